@@ -150,7 +150,7 @@ async fn round(bench: &mut Bench, number: usize, event: Event) -> Result<Round> 
     for writer in &struck {
         let progress = writer.progress();
         reach(&progress, progress.events() + AFTER).await;
-        pauses.push(progress.longest_gap().0);
+        pauses.push(progress.longest_gap_and_its_start().0);
     }
     let longest_sync = disk.longest_sync().await?;
     for writer in writers {
@@ -222,7 +222,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn report_lists_pause_and_disk_probe_time_only_for_rounds_over_the_target() {
+    fn report_lists_pause_and_disk_sync_time_only_for_rounds_that_miss_the_pause_target() {
         let stop = |pauses: &[u64], sync| Round {
             pauses: pauses.iter().copied().map(Duration::from_millis).collect(),
             longest_sync: Duration::from_millis(sync),

@@ -151,7 +151,7 @@ impl Bench {
 
     /// Waits for the round to end and returns its resource usage.
     pub async fn watch(&self, tally: &Tally, leader: usize) -> Result<Used> {
-        Probe::usage_during_round(&self.hosts, self.processes(Some(leader))?, leader, tally).await
+        Probe::measure_resources_during_round(&self.hosts, self.processes(Some(leader))?, leader, tally).await
     }
 
     /// Takes the resource readings at the start of a round. In the results, the host with index `leader` is labelled as

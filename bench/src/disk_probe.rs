@@ -32,7 +32,7 @@ impl DiskProbe {
         // than the later ones.
         timed_sync(&file)?;
         let (stop, stopped) = oneshot::channel();
-        Ok(DiskProbe { stop, task: tokio::spawn(sync_until(Arc::new(file), stopped)) })
+        Ok(DiskProbe { stop, task: tokio::spawn(time_syncs_until_stopped(Arc::new(file), stopped)) })
     }
 
     /// Stops the probe and returns the duration of its longest sync.
@@ -42,7 +42,7 @@ impl DiskProbe {
     }
 }
 
-async fn sync_until(file: Arc<File>, mut stopped: oneshot::Receiver<()>) -> Result<Duration> {
+async fn time_syncs_until_stopped(file: Arc<File>, mut stopped: oneshot::Receiver<()>) -> Result<Duration> {
     let mut ticks = tokio::time::interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut longest = Duration::ZERO;

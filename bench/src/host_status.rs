@@ -145,12 +145,12 @@ pub fn sum(hosts: &[Counters]) -> Counters {
 
 /// Returns the number of elections between two readings, computed as the total increase of all shards' terms.
 pub fn elections(before: &[Counters], now: &[Counters]) -> u64 {
-    let (before, now) = (highest_terms(before), highest_terms(now));
+    let (before, now) = (highest_term_per_shard(before), highest_term_per_shard(now));
     now.iter().map(|(shard, term)| term.saturating_sub(before.get(shard).copied().unwrap_or(*term))).sum()
 }
 
 /// Highest term of each shard that any host knows.
-fn highest_terms(hosts: &[Counters]) -> BTreeMap<u32, u64> {
+fn highest_term_per_shard(hosts: &[Counters]) -> BTreeMap<u32, u64> {
     let mut highest = BTreeMap::new();
     for (shard, term) in hosts.iter().flat_map(|host| &host.terms) {
         let known = highest.entry(*shard).or_insert(0);

@@ -38,7 +38,7 @@ impl Tally {
     }
 
     /// Returns the number of operations that all sessions have completed so far.
-    pub fn completed_by_all_sessions(&self) -> u64 {
+    pub fn completed_operation_count(&self) -> u64 {
         self.done.load(Ordering::Relaxed)
     }
 

@@ -72,7 +72,7 @@ pub async fn run(arguments: &[String]) -> Result<Vec<Row>> {
     waiters.ensure_all_still_wait()?;
 
     announce(&format!("waking {WAKE_SAMPLES} agents"));
-    let wake_us = wake_agents(&senders, &mut waiters, options.agents).await?;
+    let wake_us = measure_agent_wake_up_latency(&senders, &mut waiters, options.agents).await?;
 
     let config = format!("agents={}x{}", options.meshworks, options.agents);
     let kib_per_agent = (opened_mib.max(loaded_mib) - before_mib) * 1024.0 / options.waiting_agents() as f64;
@@ -125,7 +125,11 @@ async fn send_to_offline_agents(senders: &[Window], count: u32) -> Result<f64> {
 }
 
 /// Sends a message to one waiting agent at a time, and records the time until that agent's `wait` call returns.
-async fn wake_agents(senders: &[Window], waiters: &mut Waiters, agents: usize) -> Result<Histogram<u64>> {
+async fn measure_agent_wake_up_latency(
+    senders: &[Window],
+    waiters: &mut Waiters,
+    agents: usize,
+) -> Result<Histogram<u64>> {
     let mut wake_us = Histogram::new(3)?;
     for (sample, sender) in (0..WAKE_SAMPLES).zip(senders.iter().cycle()) {
         let message = json!({"to": agent_name(sample % agents), "text": format!("wake {sample}")});

@@ -85,7 +85,7 @@ pub async fn run(arguments: &[String]) -> Result<Vec<Row>> {
 /// Runs all `STEPS` while writers send to the shards. `resting` is the time between two calls of a writer whose shard
 /// is not moving.
 async fn measure(cluster: &mut Cluster, shards: u16, resting: Duration) -> Result<Vec<Row>> {
-    cluster.wait_until_settled().await?;
+    cluster.wait_until_replica_moves_finish().await?;
     let watcher = Arc::new(MoveWatcher::start(cluster).await?);
     let watched = watcher.clone();
     let pace = Arc::new(move |shard| if watched.is_moving(shard) { TICK } else { resting });
@@ -104,7 +104,7 @@ async fn measure(cluster: &mut Cluster, shards: u16, resting: Duration) -> Resul
     }
     println!("check the queues");
     let outcome = writers.stop_and_check(cluster).await?;
-    cluster.wait_until_settled().await?;
+    cluster.wait_until_replica_moves_finish().await?;
 
     let config = format!("shards={shards},resting={}ms", resting.as_millis());
     let quiet = phases.iter().filter(|phase| matches!(phase.step, Step::Wait)).map(|phase| phase.time.clone());
@@ -140,7 +140,7 @@ async fn perform(step: Step, cluster: &mut Cluster, watcher: &MoveWatcher) -> Re
     wait_for_last_move(cluster, watcher).await
 }
 
-/// Waits until every host has replicas, and no move is running or planned. Unlike `Cluster::wait_until_settled`, this
+/// Waits until every host has replicas, and no move is running or planned. Unlike `Cluster::wait_until_replica_moves_finish`, this
 /// function spawns no process while moves are running. An extra process would slow down the calls that the benchmark
 /// measures.
 async fn wait_for_last_move(cluster: &Cluster, watcher: &MoveWatcher) -> Result<()> {

@@ -83,7 +83,7 @@ fn pace(
         if due >= until {
             return Ok(());
         }
-        sleep_until_with_minimum_duration(due);
+        sleep_until_avoiding_short_sleeps(due);
         let session = sent as usize % sessions.len();
         let reply = sessions[session].send_items(request.clone());
         dues[session].try_send((due, reply)).map_err(|_| anyhow::anyhow!("the cluster does not keep up"))?;
@@ -101,7 +101,7 @@ async fn collect(mut replies: mpsc::Receiver<Due>, mut tally: Tally) -> Result<T
 
 /// Sleeps until `due`, but never for less than `SHORTEST_WAIT`, so it may wake late. Does not sleep at all if `due` has
 /// passed.
-pub fn sleep_until_with_minimum_duration(due: Instant) {
+pub fn sleep_until_avoiding_short_sleeps(due: Instant) {
     let early = due.saturating_duration_since(Instant::now());
     if !early.is_zero() {
         wait_until(Instant::now() + early.max(SHORTEST_WAIT));

@@ -67,7 +67,7 @@ impl<'a> Probe<'a> {
             hosts,
             leader,
             tally,
-            operations: tally.completed_by_all_sessions(),
+            operations: tally.completed_operation_count(),
             at: Instant::now(),
             usage,
             written,
@@ -78,7 +78,7 @@ impl<'a> Probe<'a> {
     }
 
     /// Waits for the round to end and returns its resource usage.
-    pub async fn usage_during_round(
+    pub async fn measure_resources_during_round(
         hosts: &'a [HostStatusClient],
         processes: Vec<(String, u32)>,
         leader: usize,
@@ -92,7 +92,7 @@ impl<'a> Probe<'a> {
 
     pub async fn end(self) -> Result<Used> {
         let seconds = self.at.elapsed().as_secs_f64();
-        let operations = self.tally.completed_by_all_sessions() - self.operations;
+        let operations = self.tally.completed_operation_count() - self.operations;
         let cpu = self.usage.since()?;
         let own: f64 = cpu.iter().map(|(_, seconds)| seconds).sum();
         let others = self.machine.cpu_share_of_unrelated_processes(own)?;
@@ -139,16 +139,16 @@ impl Round {
 
     /// Returns the CPU time of all processes per operation, in microseconds.
     pub fn cpu_us_per_operation(&self) -> f64 {
-        self.divide_by_operation_count(self.used.cpu.iter().map(|(_, seconds)| seconds * 1e6).sum())
+        self.value_per_operation(self.used.cpu.iter().map(|(_, seconds)| seconds * 1e6).sum())
     }
 
-    fn divide_by_operation_count(&self, value: f64) -> f64 {
+    fn value_per_operation(&self, value: f64) -> f64 {
         value / self.used.operations.max(1) as f64
     }
 
     /// Builds rows with the CPU time per operation.
     pub fn cpu_cost_rows(&self, work: &str, config: &str, budget: &Budget) -> Vec<Row> {
-        let per_operation = |value| self.divide_by_operation_count(value);
+        let per_operation = |value| self.value_per_operation(value);
         let row = |what: &str, value: f64, unit: &str| Row::new(&format!("{work}: {what}"), config, value, unit);
         let mut rows = Vec::new();
         let mut total = 0.0;
@@ -166,7 +166,7 @@ impl Round {
     /// Builds result rows with the bytes written and the disk flushes per operation. The numbers come from the kernel,
     /// so they are also available for systems other than Conclave.
     pub fn disk_cost_rows(&self, work: &str, config: &str) -> Vec<Row> {
-        let per_operation = |value: u64| self.divide_by_operation_count(value as f64);
+        let per_operation = |value: u64| self.value_per_operation(value as f64);
         let row = |what: &str, value: f64, unit: &str| Row::new(&format!("{work}: {what}"), config, value, unit);
         let servers = || self.used.written.iter().filter(|(process, _)| process != "generator");
         let all: u64 = servers().map(|(_, bytes)| bytes).sum();
@@ -181,7 +181,7 @@ impl Round {
 
     /// Builds rows with the storage cost per operation, from the hosts' own counters.
     pub fn storage_cost_rows(&self, work: &str, config: &str, budget: &Budget) -> Vec<Row> {
-        let per_operation = |value| self.divide_by_operation_count(value);
+        let per_operation = |value| self.value_per_operation(value);
         let row = |what: &str, value: f64, unit: &str| Row::new(&format!("{work}: {what}"), config, value, unit);
         let mut rows = Vec::new();
         let (leader, all) = (&self.used.leader, &self.used.all_hosts);

@@ -20,7 +20,7 @@ impl Ratios {
 
     /// Returns a 95% confidence interval for the median, or `None` if there are too few rounds. The number of ratios
     /// below the true median is binomial, so the interval needs no assumption about their distribution.
-    pub fn median_interval(&self) -> Option<(f64, f64)> {
+    pub fn confidence_interval_of_median(&self) -> Option<(f64, f64)> {
         const FEWEST_ROUNDS: usize = 15;
         let (mut sorted, count) = (self.rounds.clone(), self.rounds.len());
         if count < FEWEST_ROUNDS {
@@ -34,7 +34,7 @@ impl Ratios {
     /// Formats the ratios in the order they were measured. If there are many ratios, formats the 95% confidence
     /// interval of their median instead.
     pub fn each(&self) -> String {
-        if let Some((low, high)) = self.median_interval() {
+        if let Some((low, high)) = self.confidence_interval_of_median() {
             return format!("median of {} turns, 95% interval {low:.2} to {high:.2}", self.rounds.len());
         }
         let rounds: Vec<_> = self.rounds.iter().map(|ratio| format!("{ratio:.2}")).collect();

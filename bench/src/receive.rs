@@ -103,7 +103,7 @@ pub async fn consume(session: Session, parent: String, items: usize, mut tally: 
         ..Default::default()
     };
     let mut flying = VecDeque::new();
-    while tally.completed_by_all_sessions() < items as u64 && Instant::now() < tally.span.until {
+    while tally.completed_operation_count() < items as u64 && Instant::now() < tally.span.until {
         let received = session.receive_items(receive.clone()).await?;
         let spared = if received.deliveries.is_empty() { 0 } else { ACKS_IN_FLIGHT };
         if !received.deliveries.is_empty() {

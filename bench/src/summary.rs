@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn table_shows_cost_measurements_on_the_line_of_their_workload() -> Result<()> {
+    fn table_shows_resource_usage_in_the_row_of_its_workload() -> Result<()> {
         let row = |work: &str, value| Row::new(work, "window=1", value, "us/op");
         let table = table(&[row("send", 9.0), row("send: CPU leader", 4.0), row("sender", 1.0)])?;
         let lines: Vec<&str> = table.lines().skip(2).collect();

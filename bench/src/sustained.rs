@@ -27,7 +27,7 @@ pub use cluster::{Consumed, Consumers, Rooms, Sender};
 
 use crate::bench::{Bench, measurement_duration_from_env};
 use crate::host_status::{Counters, elections};
-use crate::usage::{MachineCpuUsage, UnrelatedCpuMeter};
+use crate::usage::{MachineCpuUsage, OtherProcessesCpuMeter};
 use crate::{RESULTS, report};
 use phase::{Interval, Pace, Phase, Plan};
 use rows::Measured;
@@ -125,7 +125,7 @@ impl Load<'_> {
     ) -> Result<(PhaseResult, Vec<Sender>)> {
         let batch = self.work.batch();
         let before = self.status().await?;
-        let others = UnrelatedCpuMeter::begin(&self.bench.processes(None)?)?;
+        let others = OtherProcessesCpuMeter::begin(&self.bench.processes(None)?)?;
         self.watcher.reset();
         if let Some(consumers) = self.consumers {
             consumers.take();

@@ -46,7 +46,7 @@ pub async fn run() -> Result<Vec<Row>> {
     for turn in 0..TURNS {
         let order = if turn.is_multiple_of(2) { [&mut plain, &mut tls] } else { [&mut tls, &mut plain] };
         for cluster in order {
-            cluster.measure_turn(length).await?;
+            cluster.run_one_measurement_period(length).await?;
         }
     }
     let ratios = Ratios::of(tls.rates.iter().copied(), plain.rates.iter().copied());
@@ -72,7 +72,7 @@ impl MeasuredCluster {
         Ok(MeasuredCluster { bench, items, rates: Vec::with_capacity(TURNS), latency_us: Histogram::new(3)? })
     }
 
-    async fn measure_turn(&mut self, length: Duration) -> Result<()> {
+    async fn run_one_measurement_period(&mut self, length: Duration) -> Result<()> {
         let from = Instant::now() + WARM_UP;
         let tally = Tally::new(Span { from, until: from + length }, Progress::default());
         let tally = closed(&mut self.items, WINDOW, tally).await?;

@@ -125,18 +125,18 @@ impl MachineCpuUsage {
 /// Measures the CPU share of processes that are not part of the benchmark. Holds the CPU readings from the start of the
 /// measurement.
 #[derive(Debug, Clone)]
-pub struct UnrelatedCpuMeter {
+pub struct OtherProcessesCpuMeter {
     measured: Usage,
     machine: MachineCpuUsage,
 }
 
-impl UnrelatedCpuMeter {
-    pub fn begin(measured: &[(String, u32)]) -> Result<UnrelatedCpuMeter> {
-        Ok(UnrelatedCpuMeter { measured: Usage::read(measured)?, machine: MachineCpuUsage::read()? })
+impl OtherProcessesCpuMeter {
+    pub fn begin(measured: &[(String, u32)]) -> Result<OtherProcessesCpuMeter> {
+        Ok(OtherProcessesCpuMeter { measured: Usage::read(measured)?, machine: MachineCpuUsage::read()? })
     }
 
     /// Returns the share of the machine's CPU, from 0 to 1, that processes outside the benchmark have used since
-    /// [`UnrelatedCpuMeter::begin`].
+    /// [`OtherProcessesCpuMeter::begin`].
     pub fn share(&self) -> Result<f64> {
         self.machine.cpu_share_of_unrelated_processes(self.measured.since()?.iter().map(|(_, seconds)| seconds).sum())
     }

@@ -113,7 +113,7 @@ async fn timed(bench: &Bench, room: &str) -> Result<Timed> {
         if readings.is_none() && tally.span.holds(Instant::now()) {
             readings = Some((Usage::read(&processes)?, MachineCpuUsage::read()?));
         }
-        time_one_receive_and_replace_item(&session, room, &mut bodies, &mut tally).await?;
+        time_receive_then_refill_queue(&session, room, &mut bodies, &mut tally).await?;
     }
     session.close().await;
     let (usage, machine) = readings.context("the round passed within one receive")?;
@@ -121,7 +121,7 @@ async fn timed(bench: &Bench, room: &str) -> Result<Timed> {
     Ok(Timed { latency_us: tally.latency_us, others: machine.cpu_share_of_unrelated_processes(own)? })
 }
 
-async fn time_one_receive_and_replace_item(
+async fn time_receive_then_refill_queue(
     session: &Session,
     room: &str,
     bodies: &mut Bodies,
@@ -168,7 +168,7 @@ async fn drained(bench: &Bench, items: usize) -> Result<usize> {
     let enough = items - CONSUMERS * BATCH;
     let consumers = sessions.into_iter().map(|session| consume(session, parent.clone(), enough, tally.clone()));
     futures::future::try_join_all(consumers).await?;
-    let acked = tally.completed_by_all_sessions() as usize;
+    let acked = tally.completed_operation_count() as usize;
     ensure!(acked >= enough, "{acked} of {items} items were acknowledged");
     Ok(acked)
 }

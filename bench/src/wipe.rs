@@ -54,22 +54,25 @@ impl Options {
             arguments,
             &mut [("--rooms", rooms), ("--mib", mib), ("--copy-mib-per-second", copy_mib_per_second)],
         )?;
-        ensure!(options.room_bytes() > 0, "a room would get less than 8 bytes; use fewer --rooms or more --mib");
+        ensure!(
+            options.item_bytes_per_room() > 0,
+            "a room would get less than 8 bytes; use fewer --rooms or more --mib"
+        );
         Ok(options)
     }
 
     /// Returns the total size of one room's items. The size is rounded down to a multiple of 8, because
     /// `incompressible_bytes` requires such a size.
-    fn room_bytes(&self) -> u64 {
+    fn item_bytes_per_room(&self) -> u64 {
         (u64::from(self.mib) << 20) / u64::from(self.rooms) / 8 * 8
     }
 
     fn stored_mib(&self) -> f64 {
-        (self.room_bytes() * u64::from(self.rooms)) as f64 / MIB
+        (self.item_bytes_per_room() * u64::from(self.rooms)) as f64 / MIB
     }
 
     /// Returns the time that one host needs to send all stored items at the configured rate limit for snapshots.
-    fn copy_seconds_from_one_host(&self) -> f64 {
+    fn seconds_to_copy_all_items(&self) -> f64 {
         self.stored_mib() / f64::from(self.copy_mib_per_second)
     }
 }
@@ -84,12 +87,12 @@ pub async fn run(arguments: &[String]) -> Result<Vec<Row>> {
 }
 
 async fn measure(cluster: &mut Cluster, options: &Options) -> Result<Vec<Row>> {
-    cluster.wait_until_settled().await?;
+    cluster.wait_until_replica_moves_finish().await?;
     println!("fill {} rooms with {:.0} MiB", options.rooms, options.stored_mib());
     let client = cluster.client_with_room("bench", "first").await?;
-    let filling = stream::iter(0..options.rooms).map(|room| fill(&client, room, options.room_bytes()));
+    let filling = stream::iter(0..options.rooms).map(|room| fill(&client, room, options.item_bytes_per_room()));
     filling.buffer_unordered(FILLING).try_collect::<()>().await?;
-    cluster.wait_until_settled().await?;
+    cluster.wait_until_replica_moves_finish().await?;
 
     let writers = Writers::start(cluster, WRITERS, Arc::new(|_| WRITE_EVERY)).await?;
     // Wipe the host that leads the shard of one writer's room, so that the longest measured call includes an election.
@@ -100,7 +103,7 @@ async fn measure(cluster: &mut Cluster, options: &Options) -> Result<Vec<Row>> {
     cluster.wipe_host(host)?;
     let began = Instant::now();
     cluster.start_host(host)?;
-    let limit = RECOVERED_WITHIN + Duration::from_secs_f64(options.copy_seconds_from_one_host());
+    let limit = RECOVERED_WITHIN + Duration::from_secs_f64(options.seconds_to_copy_all_items());
     let first_voter = wait_for_full_redundancy(cluster, host, began, limit).await?;
     let seconds = began.elapsed().as_secs_f64();
     sleep(MARGIN).await;
@@ -109,7 +112,7 @@ async fn measure(cluster: &mut Cluster, options: &Options) -> Result<Vec<Row>> {
     let counters = HostStatusClient::of(cluster.host_address(host))?.read().await?;
     let sst_mib = counters.families.values().map(|family| family.table_bytes).sum::<u64>() as f64 / MIB;
     let config = format!("rooms={},shards={SHARDS},rate={}MiB/s", options.rooms, options.copy_mib_per_second);
-    let needed = options.copy_seconds_from_one_host();
+    let needed = options.seconds_to_copy_all_items();
     let mut rows = vec![
         Row::new("time until full redundancy", &config, seconds, "s")
             .detail(format!("the first replica was a voter after {:.1} s", first_voter.as_secs_f64())),

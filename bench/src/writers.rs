@@ -196,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_of_the_first_shards_gets_one_room() -> Result<()> {
+    fn asking_for_four_room_names_gives_one_for_each_of_the_first_four_shards() -> Result<()> {
         let shards: Vec<u16> = one_room_name_per_shard(4, 64)?.keys().map(|shard| shard.0).collect();
         assert_eq!(shards, [0, 1, 2, 3]);
         Ok(())

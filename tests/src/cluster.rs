@@ -18,7 +18,7 @@ use conclave_workload::patience::{READY_WITHIN, eventually};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
-use self::tls::CallerTls;
+use self::tls::TlsClientSettings;
 use crate::process::{Launch, Process};
 
 /// Cluster token shared by all nodes of a test cluster.
@@ -35,7 +35,7 @@ pub struct Cluster {
     gateway: Process,
     host_addresses: Vec<String>,
     gateway_address: String,
-    caller_tls: CallerTls,
+    caller_tls: TlsClientSettings,
 }
 
 /// An additional gateway of a test cluster.
@@ -125,7 +125,7 @@ impl Cluster {
             process(format!("host-{index}"), place, "host", &founding)
         };
         let hosts = hosts.into_iter().enumerate().map(host).collect();
-        let caller_tls = CallerTls::default();
+        let caller_tls = TlsClientSettings::default();
         let mut cluster = Cluster { binary, folder, hosts, gateway, host_addresses, gateway_address, caller_tls };
         for host in &mut cluster.hosts {
             host.start()?;
@@ -188,7 +188,7 @@ impl Cluster {
     /// Stops a host gracefully and restarts it with the current production binary.
     pub async fn upgrade_host(&mut self, index: usize) -> Result<()> {
         self.stop_host(index).await?;
-        self.hosts[index].set_program("host", &self.binary);
+        self.hosts[index].set_binary_for_next_start("host", &self.binary);
         self.start_host(index)
     }
 
@@ -202,7 +202,7 @@ impl Cluster {
     /// Stops the gateway gracefully and restarts it with `binary`.
     pub async fn restart_gateway_with_binary(&mut self, binary: &Path) -> Result<()> {
         self.gateway.terminate().await?;
-        self.gateway.set_program("gateway", binary);
+        self.gateway.set_binary_for_next_start("gateway", binary);
         self.gateway.start()
     }
 

@@ -19,7 +19,7 @@ use futures::stream::FuturesOrdered;
 use tokio::sync::watch;
 
 use crate::progress::Progress;
-use crate::trace::{ConcurrentEdit, ConcurrentTrace, Patch};
+use crate::trace::{ConcurrentEdit, ConcurrentEditingTrace, Patch};
 
 /// Time for which a stream tries to reconnect. Longer than any fault that a test injects.
 const RECONNECT_FOR: Duration = Duration::from_secs(30);
@@ -44,7 +44,7 @@ pub fn edit(replica: &mut Replica, patches: &[Patch]) -> Result<Bytes> {
 /// Replays a recorded editing session of one or two authors without a cluster, and returns the final document. Each
 /// author edits a separate copy of the document. Before each edit, the author's copy receives the other author's edits
 /// that the author had seen in the recording.
-pub fn replay_trace_locally(trace: &ConcurrentTrace) -> Result<Bytes> {
+pub fn replay_trace_locally(trace: &ConcurrentEditingTrace) -> Result<Bytes> {
     let authors = 0..trace.authors.len();
     let mut copies: Vec<Replica> = authors.clone().map(|author| Replica::new(YjsClient(author as u64 + 1))).collect();
     let mut updates: Vec<Vec<Bytes>> = vec![Vec::new(); copies.len()];
@@ -155,7 +155,7 @@ impl Source {
 pub type End = watch::Receiver<Option<Clocks>>;
 
 /// Applies a document's updates until the replica reaches the state vector `end`, and returns the text.
-pub async fn read_until_state_vector(mut source: Source, mut end: End) -> Result<String> {
+pub async fn read_until_state_vector_is_reached(mut source: Source, mut end: End) -> Result<String> {
     let mut replica = Replica::new(YjsClient(1 << 40));
     let mut assembly = Assembly::default();
     loop {

@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn check_allows_one_slow_failover_but_not_two_or_a_slow_median() {
+    fn evidence_check_allows_one_slow_failover_but_fails_on_two_or_on_a_slow_median() {
         let mut evidence = Evidence::default();
         for took in [1_700, 3_300, 1_500, 1_600] {
             evidence.failover(Duration::from_millis(took));

@@ -37,12 +37,12 @@ pub fn run_with_fault_injection(
     environment: &[(&str, &str)],
     test: impl AsyncFnOnce(&mut Site) -> Result<()>,
 ) {
-    run_test_on_site(name, layout, || Site::start_with_fault_injection(layout, environment), test);
+    run_test_on_custom_cluster(name, layout, || Site::start_with_fault_injection(layout, environment), test);
 }
 
 /// Runs `test` on a [`Site`]: a cluster with the machines into which the test can inject faults. The closure `site`
 /// creates it.
-pub fn run_test_on_site(
+pub fn run_test_on_custom_cluster(
     name: &str,
     layout: Layout,
     site: impl FnOnce() -> Result<Site>,

@@ -98,7 +98,7 @@ impl Ledger {
     }
 
     /// Returns the number of acknowledged writes that were submitted after the last call of [`Ledger::flow`].
-    pub fn new_writes_acknowledged_since_last_wait(&self) -> u64 {
+    pub fn count_new_acknowledged_writes(&self) -> u64 {
         let since = |(book, mark): (&SharedBook, &u64)| lock(book).acknowledged().saturating_sub(*mark);
         self.books.iter().zip(&self.marks).map(since).sum()
     }
@@ -112,7 +112,7 @@ impl Ledger {
 
     /// Returns the longest time that any room went without an acknowledged write since the previous call.
     pub fn take_longest_write_pause(&self) -> Duration {
-        self.books.iter().map(|book| lock(book).take_longest_pause()).max().unwrap_or_default()
+        self.books.iter().map(|book| lock(book).take_longest_pause_between_writes()).max().unwrap_or_default()
     }
 
     /// Reads the messages and consumes the queue items of every room, and compares them with the acknowledged writes.
@@ -168,7 +168,7 @@ async fn read(client: Client, book: SharedBook, mut stop: watch::Receiver<bool>)
         let known = lock(&book).highest_revision();
         let question = client.get_room(GetRoomRequest { name: name.clone(), ..Default::default() });
         if let Ok(Ok(answer)) = tokio::time::timeout(READ_WITHIN, question).await {
-            lock(&book).record_revision_read(known, answer.revision);
+            lock(&book).record_read_and_check_staleness(known, answer.revision);
         }
     }
 }

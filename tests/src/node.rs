@@ -80,12 +80,12 @@ impl Kit {
     /// Starts an editor process that uses the newest tested release of the chosen Yjs provider. The editor connects to
     /// the gateway on its own.
     pub fn open(&self, opening: EditorOptions<'_>) -> Result<Editor> {
-        self.start_editor_with_release(opening.protocol.newest(), opening, &[])
+        self.start_editor_using_provider_release(opening.protocol.newest(), opening, &[])
     }
 
     /// Starts an editor that uses the given release of its Yjs provider (client library), with extra command-line
     /// options.
-    pub fn start_editor_with_release(
+    pub fn start_editor_using_provider_release(
         &self,
         release: Release,
         opening: EditorOptions<'_>,

@@ -72,7 +72,7 @@ impl Process {
 
     /// Replaces the binary in the command line, from the next start on. The binary is the word before the subcommand
     /// `role`, as in `conclave host`.
-    pub fn set_program(&mut self, role: &str, program: &Path) {
+    pub fn set_binary_for_next_start(&mut self, role: &str, program: &Path) {
         let role = self.launch.command.iter().position(|word| word == role);
         if let Some(word) = role.and_then(|role| self.launch.command.get_mut(role.checked_sub(1)?)) {
             *word = program.display().to_string();

@@ -45,7 +45,7 @@ impl Progress {
 
     /// Returns the longest time between two events, and the offset from the start of the measurement at which that gap
     /// began.
-    pub fn longest_gap(&self) -> (Duration, Duration) {
+    pub fn longest_gap_and_its_start(&self) -> (Duration, Duration) {
         let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         (state.longest, state.longest_at)
     }

@@ -86,13 +86,13 @@ impl Receipts {
     /// Sends `count` items, each after the previous one is acknowledged.
     pub async fn send(&mut self, count: usize) -> Result<()> {
         for _ in 0..count {
-            self.send_body(format!("item {}", self.sent.len()).into()).await?;
+            self.send_item_until_acknowledged(format!("item {}", self.sent.len()).into()).await?;
         }
         Ok(())
     }
 
     /// Sends one item, retrying until it is acknowledged.
-    pub async fn send_body(&mut self, body: Bytes) -> Result<()> {
+    pub async fn send_item_until_acknowledged(&mut self, body: Bytes) -> Result<()> {
         let request = self.request(body.clone());
         let until = Instant::now() + ACKNOWLEDGED_WITHIN;
         loop {
@@ -162,19 +162,19 @@ impl Receipts {
     async fn receive_all(&self) -> Result<Vec<Delivery>> {
         let mut deliveries = Vec::new();
         for number in 0.. {
-            let page = self.receive_page(number).await?;
+            let page = self.receive_item_batch(number).await?;
             if page.is_empty() {
                 break;
             }
             // Ack each batch before receiving the next. Receiving all items first could fail: a queue limits how many
             // items may be leased at once, and on a fast machine the test sends more than that.
-            self.ack_page(number, &page).await?;
+            self.ack_item_batch(number, &page).await?;
             deliveries.extend(page);
         }
         Ok(deliveries)
     }
 
-    async fn ack_page(&self, number: u32, page: &[Delivery]) -> Result<()> {
+    async fn ack_item_batch(&self, number: u32, page: &[Delivery]) -> Result<()> {
         let request = AckDeliveriesRequest {
             parent: self.queue.clone(),
             deliveries: page.iter().filter_map(|delivery| delivery.id).collect(),
@@ -196,7 +196,7 @@ impl Receipts {
     }
 
     /// Receives one batch of items. A retry uses the same request id and therefore gets the same batch.
-    async fn receive_page(&self, number: u32) -> Result<Vec<Delivery>> {
+    async fn receive_item_batch(&self, number: u32) -> Result<Vec<Delivery>> {
         let request = ReceiveItemsRequest {
             parent: self.queue.clone(),
             max_items: PAGE,

@@ -64,7 +64,7 @@ pub struct Observations {
 /// Runs editors that type in a document, and authors that commit to the same document. Each editor and each author uses
 /// one of the `clients`. `keystrokes` is the schedule of each editor, and `commits` is the schedule of all commit
 /// authors together. Has no time limit of its own.
-pub async fn type_and_commit(
+pub async fn run_editors_and_commit_authors(
     clients: Vec<Client>,
     room: &str,
     keystrokes: Schedule,
@@ -83,10 +83,10 @@ pub async fn type_and_commit(
     let begun = Instant::now();
     let writing = async {
         tokio::try_join!(
-            try_join_all(editors.iter().map(|editor| editor.type_keys(begun, keystrokes, &observed))),
+            try_join_all(editors.iter().map(|editor| editor.simulate_typing(begun, keystrokes, &observed))),
             try_join_all(commit_authors.iter().map(|author| author.make_commits(begun, commits, &observed))),
         )?;
-        end_tx.send_replace(Some(authors.iter().filter_map(Author::own_clock).collect()));
+        end_tx.send_replace(Some(authors.iter().filter_map(Author::own_yjs_client_and_clock).collect()));
         Ok(())
     };
     let following = authors.iter().zip(subscriptions).map(|(author, updates)| author.follow(updates, end_rx.clone()));
@@ -142,7 +142,12 @@ impl Author {
 
     /// Sends one document update for each keystroke, without waiting for earlier responses. Resends an update that the
     /// server refuses with NEED_SYNC.
-    async fn type_keys(&self, begun: Instant, keystrokes: Schedule, observed: &RefCell<Observations>) -> Result<()> {
+    async fn simulate_typing(
+        &self,
+        begun: Instant,
+        keystrokes: Schedule,
+        observed: &RefCell<Observations>,
+    ) -> Result<()> {
         let push = |due: Instant, update: Bytes| {
             let reply = self.session.push_update(self.push_request(update.clone()));
             async move { (due, update, reply.await) }
@@ -278,7 +283,7 @@ impl Author {
     }
 
     /// Returns the author's Yjs client and its clock, or `None` if the author has inserted nothing.
-    fn own_clock(&self) -> Option<(YjsClient, u64)> {
+    fn own_yjs_client_and_clock(&self) -> Option<(YjsClient, u64)> {
         let client = yjs_client(self.number);
         self.replica.borrow().clocks().get(&client).map(|clock| (client, *clock))
     }

@@ -250,7 +250,7 @@ impl Site {
         self.disk(host)?.fill()
     }
 
-    pub fn free_disk_space(&self, host: usize) -> Result<()> {
+    pub fn make_disk_space_available(&self, host: usize) -> Result<()> {
         self.disk(host)?.free()
     }
 

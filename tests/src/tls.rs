@@ -103,21 +103,21 @@ impl ClusterCertificates {
     /// Returns the environment variables with which a node or an operator presents `certificate` to hosts.
     pub fn node_environment(&self, certificate: &CertificateFiles) -> Vec<(String, String)> {
         vec![
-            path_variable("CONCLAVE_CLUSTER_NODE_TLS_CERT", &certificate.cert),
-            path_variable("CONCLAVE_CLUSTER_NODE_TLS_KEY", &certificate.key),
-            path_variable("CONCLAVE_CLUSTER_NODE_TLS_CA", &self.ca.file),
+            environment_variable_holding_path("CONCLAVE_CLUSTER_NODE_TLS_CERT", &certificate.cert),
+            environment_variable_holding_path("CONCLAVE_CLUSTER_NODE_TLS_KEY", &certificate.key),
+            environment_variable_holding_path("CONCLAVE_CLUSTER_NODE_TLS_CA", &self.ca.file),
         ]
     }
 
     /// Returns the environment variables with which a gateway serves TLS to clients.
     pub fn gateway_environment(&self) -> Vec<(String, String)> {
         vec![
-            path_variable("CONCLAVE_GATEWAY_TLS_CERT", &self.gateway.cert),
-            path_variable("CONCLAVE_GATEWAY_TLS_KEY", &self.gateway.key),
+            environment_variable_holding_path("CONCLAVE_GATEWAY_TLS_CERT", &self.gateway.cert),
+            environment_variable_holding_path("CONCLAVE_GATEWAY_TLS_KEY", &self.gateway.key),
         ]
     }
 }
 
-fn path_variable(name: &str, path: &Path) -> (String, String) {
+fn environment_variable_holding_path(name: &str, path: &Path) -> (String, String) {
     (name.to_owned(), path.display().to_string())
 }

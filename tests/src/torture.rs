@@ -95,7 +95,7 @@ pub async fn run(options: Options) -> Result<()> {
 /// Returns the minimum numbers of operations and faults that a run must contain.
 fn demand(seconds: u64, layout: &Layout) -> Demand {
     let demand = Demand::new(seconds * OPERATIONS_PER_SECOND)
-        .require_total_faults(seconds / SECONDS_PER_FAULT)
+        .require_minimum_fault_count(seconds / SECONDS_PER_FAULT)
         .large_items(seconds * LARGE_ITEMS_PER_MINUTE / 60);
     let full_disks = Kind::possible(layout).into_iter().filter(|kind| kind.fills_a_disk());
     full_disks.fold(demand, |demand, kind| demand.and(&kind.to_string(), seconds / SECONDS_PER_FULL_DISK))

@@ -34,7 +34,7 @@ pub struct Trace {
 
 /// A trace of several authors who typed at the same time.
 #[derive(Debug, Clone)]
-pub struct ConcurrentTrace {
+pub struct ConcurrentEditingTrace {
     pub end: String,
     /// The edits of each author, in the author's order.
     pub authors: Vec<Vec<ConcurrentEdit>>,
@@ -69,7 +69,7 @@ struct RecordedEdit {
 
 /// Loads the recorded editing trace `name`, which has several authors. If `CONCLAVE_TRACES` is not set, instead
 /// generates a trace of `stand_in_edits` edits, in which two authors take turns.
-pub fn load_concurrent_trace(name: &str, stand_in_edits: usize) -> Result<ConcurrentTrace> {
+pub fn load_concurrent_trace(name: &str, stand_in_edits: usize) -> Result<ConcurrentEditingTrace> {
     let Some(path) = trace_file_path(name) else {
         eprintln!("CONCLAVE_TRACES is not set: two generated authors who take turns stand in for {name}");
         return Ok(split_between_two_authors(generate(0x5eed, stand_in_edits)));
@@ -90,18 +90,18 @@ pub fn load_concurrent_trace(name: &str, stand_in_edits: usize) -> Result<Concur
         after[agent] += 1;
         behind.push(after);
     }
-    Ok(ConcurrentTrace { end: recorded.end, authors })
+    Ok(ConcurrentEditingTrace { end: recorded.end, authors })
 }
 
 /// Turns an editing trace of one author into a trace of two authors, who take turns making several edits each.
-fn split_between_two_authors(trace: Trace) -> ConcurrentTrace {
+fn split_between_two_authors(trace: Trace) -> ConcurrentEditingTrace {
     const TURN: usize = 20;
     let mut authors = vec![Vec::new(), Vec::new()];
     for (index, transaction) in trace.transactions.into_iter().enumerate() {
         let after = authors.iter().map(Vec::len).collect();
         authors[index / TURN % 2].push(ConcurrentEdit { after, patches: transaction.patches });
     }
-    ConcurrentTrace { end: trace.end, authors }
+    ConcurrentEditingTrace { end: trace.end, authors }
 }
 
 /// Loads the trace `name`. If `CONCLAVE_TRACES` is not set, generates a trace with `stand_in_edits` edits instead.
@@ -126,13 +126,13 @@ fn read(path: &Path) -> Result<String> {
     Ok(json)
 }
 
-impl From<Trace> for ConcurrentTrace {
+impl From<Trace> for ConcurrentEditingTrace {
     /// Converts a sequential trace to a concurrent trace with one author.
     fn from(trace: Trace) -> Self {
         let edits = trace.transactions.into_iter().enumerate();
         let edits =
             edits.map(|(index, transaction)| ConcurrentEdit { after: vec![index], patches: transaction.patches });
-        ConcurrentTrace { end: trace.end, authors: vec![edits.collect()] }
+        ConcurrentEditingTrace { end: trace.end, authors: vec![edits.collect()] }
     }
 }
 

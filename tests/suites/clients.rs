@@ -252,8 +252,8 @@ fn run_test_with_packet_loss(name: &str, program: &'static Example) {
 }
 
 #[test]
-fn python_recovers_within_20_s_from_dropped_packets() {
-    run_test_with_packet_loss("python_recovers_within_20_s_from_dropped_packets", &PYTHON);
+fn python_client_recovers_from_dropped_packets_within_20_seconds() {
+    run_test_with_packet_loss("python_client_recovers_from_dropped_packets_within_20_seconds", &PYTHON);
 }
 
 #[test]
@@ -267,8 +267,8 @@ fn go_recovers_within_20_s_from_dropped_packets() {
 }
 
 #[test]
-fn java_recovers_within_20_s_from_dropped_packets() {
-    run_test_with_packet_loss("java_recovers_within_20_s_from_dropped_packets", &JAVA);
+fn java_client_recovers_from_packet_loss_within_20_s() {
+    run_test_with_packet_loss("java_client_recovers_from_packet_loss_within_20_s", &JAVA);
 }
 
 #[test]

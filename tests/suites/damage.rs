@@ -21,7 +21,7 @@ use conclave_tests::evidence::{Evidence, FAILOVER_WITHIN, size};
 use conclave_tests::ledger::Ledger;
 use conclave_tests::site::damage::{Damage, Kind, Part, files, store};
 use conclave_tests::site::{Layout, Site, enclosed};
-use conclave_workload::dice::{Dice, seed_of_run};
+use conclave_workload::dice::{Dice, choose_and_print_seed};
 
 /// Number of files that this test damages under `cargo xtask test`, one file per round. A round takes about three
 /// seconds. Under `cargo xtask damage`, the default is 500 files.
@@ -66,7 +66,7 @@ fn damaged_data_is_never_served_and_the_host_repairs_itself() {
 }
 
 async fn run(damages: u64) -> Result<()> {
-    let seed = seed_of_run("damage");
+    let seed = choose_and_print_seed("damage");
     let mut dice = Dice::new(seed);
     let mut evidence = Evidence::default();
     evidence.fact("seed", seed);
@@ -82,7 +82,7 @@ async fn run(damages: u64) -> Result<()> {
         let here = left.min(DAMAGES_A_CLUSTER);
         let mut site = Site::start_with(Layout::plain(HOSTS, SHARDS), environment)?;
         let run = Run { site: &mut site, dice: &mut dice, evidence: &mut evidence, is_staged: !environment.is_empty() };
-        let result = run.run_damage_rounds(here).await;
+        let result = run.damage_and_recover_hosts_repeatedly(here).await;
         result.with_context(|| format!("seed {seed}\n{}", site.cluster().last_lines(30)))?;
         left -= here;
         if left == 0 {
@@ -104,7 +104,7 @@ struct Run<'a> {
 }
 
 impl Run<'_> {
-    async fn run_damage_rounds(mut self, damages: u64) -> Result<()> {
+    async fn damage_and_recover_hosts_repeatedly(mut self, damages: u64) -> Result<()> {
         let client = self.site.cluster().client_with_room("writer", "ledger").await?;
         if self.is_staged {
             stuff(self.site, &client).await?;

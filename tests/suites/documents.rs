@@ -10,10 +10,10 @@ use conclave_document::Replica;
 use conclave_proto::v1::DescribeDocumentRequest;
 use conclave_tests::alone::{kill_and_restart_leader, with_cluster};
 use conclave_tests::cluster::Cluster;
-use conclave_tests::editor::{open, push_edits_of_author, read_until_state_vector, subscribe};
+use conclave_tests::editor::{open, push_edits_of_author, read_until_state_vector_is_reached, subscribe};
 use conclave_tests::node::{EditorOptions, Kit, Protocol, report_skipped};
 use conclave_tests::progress::Progress;
-use conclave_tests::trace::{self, ConcurrentEdit, ConcurrentTrace, Trace};
+use conclave_tests::trace::{self, ConcurrentEdit, ConcurrentEditingTrace, Trace};
 use conclave_workload::news::{ROOT, root_text_from_json};
 use tokio::sync::watch;
 
@@ -21,14 +21,14 @@ use tokio::sync::watch;
 const LONGEST_GAP: Duration = Duration::from_secs(3);
 const PAPER: &str = "drafts/paper.md";
 
-fn to_concurrent_trace_with_one_author(trace: Trace) -> ConcurrentTrace {
+fn to_concurrent_trace_with_one_author(trace: Trace) -> ConcurrentEditingTrace {
     let edits = trace.transactions.into_iter().enumerate();
     let author = edits.map(|(index, edit)| ConcurrentEdit { after: vec![index], patches: edit.patches }).collect();
-    ConcurrentTrace { end: trace.end, authors: vec![author] }
+    ConcurrentEditingTrace { end: trace.end, authors: vec![author] }
 }
 
 /// Replays a trace while two readers follow the document, and compares every copy with the trace's final text.
-async fn replay_trace_and_compare_copies(room: &'static str, trace: ConcurrentTrace) {
+async fn replay_trace_and_compare_copies(room: &'static str, trace: ConcurrentEditingTrace) {
     with_cluster(|cluster| async move {
         let client = cluster.lock().await.client_with_room("author", room).await?;
         let document = format!("rooms/{room}/documents/{PAPER}");
@@ -37,7 +37,7 @@ async fn replay_trace_and_compare_copies(room: &'static str, trace: ConcurrentTr
         let (clocks, known) = watch::channel(None);
         let reader = Session::open(&client, &format!("rooms/{room}")).await?;
         let reading = [subscribe(&reader, &document).await?, open(&client, &document).await?];
-        let reading = reading.map(|source| tokio::spawn(read_until_state_vector(source, known.clone())));
+        let reading = reading.map(|source| tokio::spawn(read_until_state_vector_is_reached(source, known.clone())));
         let mut typing = Vec::new();
         for (author, edits) in trace.authors.into_iter().enumerate() {
             let session = Session::open(&client, &format!("rooms/{room}")).await?;
@@ -64,7 +64,7 @@ async fn replay_trace_and_compare_copies(room: &'static str, trace: ConcurrentTr
         for reader in reading {
             ensure!(reader.await?? == trace.end, "a reader's text differs from the trace's end");
         }
-        let late = read_until_state_vector(open(&client, &document).await?, known).await?;
+        let late = read_until_state_vector_is_reached(open(&client, &document).await?, known).await?;
         reader.close().await;
         ensure!(late == trace.end, "who opens the document at the end reads another text");
         let described =
@@ -74,7 +74,7 @@ async fn replay_trace_and_compare_copies(room: &'static str, trace: ConcurrentTr
             ensure!(replica.text(ROOT) == trace.end, "an author's text differs from the trace's end");
         }
         check_yjs_and_pycrdt_read_text(&*cluster.lock().await, room, &trace.end).await?;
-        let (gap, at) = progress.longest_gap();
+        let (gap, at) = progress.longest_gap_and_its_start();
         eprintln!("{count} updates, longest gap {gap:.2?} from {at:.2?}");
         ensure!(gap <= LONGEST_GAP, "the authors stood still for {gap:?}, allowed are {LONGEST_GAP:?}");
         let panics = cluster.lock().await.panics();

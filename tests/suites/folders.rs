@@ -265,7 +265,7 @@ async fn wait_until_host_logs_store_is_in_use(process: &Process) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_second_host_on_a_folder_takes_over_when_the_first_exits() -> Result<()> {
+async fn second_host_process_on_the_same_data_folder_takes_over_when_the_first_exits() -> Result<()> {
     within(async {
         let mut cluster = Cluster::start(3, 4).await?;
         let client = cluster.client_with_room("ada", "kept").await?;

@@ -17,7 +17,7 @@ use conclave_proto::v1::{
     ReceiveItemsRequest, SendItemsRequest,
 };
 use conclave_tests::cluster::{NodeConfig, faults_binary, free_address};
-use conclave_tests::faults::{run_test_on_site, run_with_fault_injection};
+use conclave_tests::faults::{run_test_on_custom_cluster, run_with_fault_injection};
 use conclave_tests::promise;
 use conclave_tests::raw::RawClient;
 use conclave_tests::receipts::Receipts;
@@ -245,9 +245,9 @@ fn parse_terms_as_leader(log: &str) -> Result<Vec<u64>> {
 
 /// Must fail when mutation testing injects the bug that drops the last Raft log entry on opening the log.
 #[test]
-fn the_last_entry_survives_a_power_cut_of_all_hosts() {
+fn the_last_raft_log_entry_survives_a_power_cut_of_all_hosts() {
     run_with_fault_injection(
-        "the_last_entry_survives_a_power_cut_of_all_hosts",
+        "the_last_raft_log_entry_survives_a_power_cut_of_all_hosts",
         layout_with_disk_images(),
         &NO_BUG,
         async |site| {
@@ -287,13 +287,13 @@ fn a_snapshot_corrupted_in_transit_is_refused() {
         Ok(place)
     };
     let site = || Site::start_with_host_configs(plain(), furnish);
-    run_test_on_site("a_snapshot_corrupted_in_transit_is_refused", plain(), site, async |site| {
+    run_test_on_custom_cluster("a_snapshot_corrupted_in_transit_is_refused", plain(), site, async |site| {
         let tampering = Tampering::start(site.cluster().host_address(BEHIND), listen.clone())?;
         let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
         let end = highest_log_index(site.cluster()).await?;
         site.kill_host(BEHIND)?;
         for number in 0..GENUINE {
-            receipts.send_body(format!("item {number} is genuine").into()).await?;
+            receipts.send_item_until_acknowledged(format!("item {number} is genuine").into()).await?;
         }
         receipts.send(PLAIN).await?;
         // Keep sending until the other hosts have purged the log entries that the stopped host is missing. The purge

@@ -174,7 +174,7 @@ async fn commands_suggested_by_conclave_dev_run_successfully() -> Result<()> {
 }
 
 #[tokio::test]
-async fn data_survives_a_restart_and_a_host_of_another_cluster_refuses_the_folder() -> Result<()> {
+async fn data_survives_a_restart_and_its_folder_is_refused_with_the_settings_of_another_cluster() -> Result<()> {
     within(async {
         let folder = TempDir::new()?;
         let data = folder.path().join("data");

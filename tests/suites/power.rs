@@ -14,7 +14,7 @@ use conclave_tests::evidence::{Evidence, FAILOVER_WITHIN, size};
 use conclave_tests::ledger::Ledger;
 use conclave_tests::site::{Clocks, Disks, IMAGE_MIB, Layout, Site, Wires, enclosed};
 use conclave_workload::checks::{Demand, verify_history};
-use conclave_workload::dice::{Dice, seed_of_run};
+use conclave_workload::dice::{Dice, choose_and_print_seed};
 use conclave_workload::load::{Load, Workload};
 
 /// Number of power cuts in `cargo xtask test`. They take about 90 seconds in total. Each kind of cut (one host, a
@@ -66,7 +66,7 @@ fn power_cuts_lose_no_acknowledged_write() {
 }
 
 async fn run(cuts: u64) -> Result<()> {
-    let seed = seed_of_run("power");
+    let seed = choose_and_print_seed("power");
     let mut site = Site::start(LAYOUT)?;
     let result = run_power_cut_rounds(&mut site, cuts, seed).await;
     result.with_context(|| format!("seed {seed}\n{}", site.cluster().last_lines(30)))

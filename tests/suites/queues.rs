@@ -113,7 +113,7 @@ impl Worker {
         let (resource, consumer) = (QUEUE.to_owned(), "worker".to_owned());
         let subscribe = Subscribe { resource, consumer, window: WINDOW, ..Default::default() };
         let mut deliveries = session.subscribe(subscribe).await?;
-        let (good, mut enough) = (item_numbers_of_kind(|kind| kind != ItemKind::Poison).len(), Some(enough));
+        let (good, mut enough) = (item_numbers_with_matching_kind(|kind| kind != ItemKind::Poison).len(), Some(enough));
         let mut look = tokio::time::interval(POLL);
         loop {
             tokio::select! {
@@ -171,7 +171,7 @@ impl Worker {
     }
 }
 
-fn item_numbers_of_kind(which: impl Fn(ItemKind) -> bool) -> BTreeSet<u64> {
+fn item_numbers_with_matching_kind(which: impl Fn(ItemKind) -> bool) -> BTreeSet<u64> {
     (0..ITEMS).filter(|number| which(like(*number))).collect()
 }
 
@@ -200,7 +200,7 @@ async fn delays_groups_and_dead_letters_survive_a_leader_kill() {
         };
         let (worker, began) = timeout(ALL_WITHIN, work).await.context("the work took too long")??;
 
-        let good = item_numbers_of_kind(|kind| kind != ItemKind::Poison);
+        let good = item_numbers_with_matching_kind(|kind| kind != ItemKind::Poison);
         ensure!(worker.counted.keys().copied().collect::<BTreeSet<_>>() == good, "not the items that were sent");
         let twice: Vec<_> = worker.counted.iter().filter(|(_, count)| **count != 1).collect();
         ensure!(twice.is_empty(), "acknowledged more than once: {twice:?}");
@@ -211,7 +211,7 @@ async fn delays_groups_and_dead_letters_survive_a_leader_kill() {
         for (group, items) in &worker.groups {
             ensure!(items.is_sorted(), "group {group} came in another order: {items:?}");
         }
-        check_queue_empty_and_poison_dead_lettered(&client).await?;
+        check_queue_and_dead_letters(&client).await?;
         let panics = cluster.lock().await.panics();
         ensure!(panics.is_empty(), "{panics:?}");
         Ok(())
@@ -220,9 +220,11 @@ async fn delays_groups_and_dead_letters_survive_a_leader_kill() {
 }
 
 /// Checks that the queue is empty and that each poison item is in the dead-letter queue exactly once.
-async fn check_queue_empty_and_poison_dead_lettered(client: &Client) -> Result<()> {
-    let (good, poison) =
-        (item_numbers_of_kind(|kind| kind != ItemKind::Poison), item_numbers_of_kind(|kind| kind == ItemKind::Poison));
+async fn check_queue_and_dead_letters(client: &Client) -> Result<()> {
+    let (good, poison) = (
+        item_numbers_with_matching_kind(|kind| kind != ItemKind::Poison),
+        item_numbers_with_matching_kind(|kind| kind == ItemKind::Poison),
+    );
     let queue = client.get_queue(GetQueueRequest { name: QUEUE.into(), ..Default::default() }).await?;
     let queue = queue.queue.context("no queue")?;
     let totals = queue.totals.context("no totals")?;

@@ -162,7 +162,7 @@ async fn run_commands_of_docs_page(path: &str, program: &Path) -> Result<()> {
 
 /// Runs all commands of a documentation page. First creates the room `first-room`, and waits until the cluster accepts
 /// state writes and commits.
-async fn run_page_commands_with_room(path: &str) -> Result<()> {
+async fn run_doc_commands_in_room(path: &str) -> Result<()> {
     let program = std::path::absolute(binary()?)?;
     let cluster = start_cluster(&program)?;
     let client = cluster.client_with_room("dev", "first-room").await?;
@@ -223,12 +223,12 @@ async fn the_quick_start_commands_print_the_documented_output() -> Result<()> {
 
 #[tokio::test]
 async fn commands_in_the_room_state_docs_print_the_documented_output() -> Result<()> {
-    within(run_page_commands_with_room("docs/state.md")).await
+    within(run_doc_commands_in_room("docs/state.md")).await
 }
 
 #[tokio::test]
 async fn commands_in_the_commit_docs_print_the_documented_output() -> Result<()> {
-    within(run_page_commands_with_room("docs/commits.md")).await
+    within(run_doc_commands_in_room("docs/commits.md")).await
 }
 
 #[tokio::test]
@@ -353,7 +353,7 @@ fn markdown_is_parsed_into_commands_and_expected_output() {
 }
 
 #[test]
-fn output_matching_ignores_only_ellipses_spacing_and_extra_lines() {
+fn expected_output_may_use_ellipses_change_spacing_and_omit_lines_but_must_otherwise_match() {
     for shown in ["jobs    1   acked", "jobs … acked", "…", "jobs …", "… 1 …"] {
         assert!(line_matches_expected("jobs  1  acked", shown), "{shown}");
     }

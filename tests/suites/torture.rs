@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use conclave_tests::site::{Layout, enclosed};
 use conclave_tests::torture::{self, Options};
-use conclave_workload::dice::seed_of_run;
+use conclave_workload::dice::choose_and_print_seed;
 
 /// Environment variable with the run's duration in seconds. Default: [`DEFAULT_SECONDS`].
 const SECONDS: &str = "CONCLAVE_TORTURE_SECONDS";
@@ -25,7 +25,7 @@ const SHARDS: u16 = 4;
 
 fn options(lasts: Duration, layout: Layout) -> Options {
     let report = std::env::var_os(REPORT).map(PathBuf::from);
-    Options { lasts, seed: seed_of_run("torture"), layout, report, histories: std::env::temp_dir() }
+    Options { lasts, seed: choose_and_print_seed("torture"), layout, report, histories: std::env::temp_dir() }
 }
 
 #[test]

@@ -13,7 +13,7 @@ use conclave_tests::typist::send_edits_and_rebuild_text;
 /// Maximum time that clients may be blocked during a failover.
 const LONGEST_GAP: Duration = Duration::from_secs(3);
 fn report(what: &str, progress: &Progress) -> Result<()> {
-    let (gap, at) = progress.longest_gap();
+    let (gap, at) = progress.longest_gap_and_its_start();
     eprintln!("{what}: {} events, longest gap {gap:.2?} from {at:.2?}", progress.events());
     ensure!(gap <= LONGEST_GAP, "{what} stood still for {gap:?}, allowed are {LONGEST_GAP:?}");
     Ok(())
@@ -70,7 +70,7 @@ async fn sixty_four_sessions_each_keep_their_send_order_despite_a_leader_kill() 
                     send_edits_and_rebuild_text(&client, "papers", &queue, transactions, 1, sent, acked.clone());
                 let watching = forward(&acked, &all, EDITS as u64);
                 let (text, ()) = tokio::try_join!(typed, watching)?;
-                Ok::<_, anyhow::Error>((index, text, acked.longest_gap()))
+                Ok::<_, anyhow::Error>((index, text, acked.longest_gap_and_its_start()))
             }
         });
         let losing = kill_and_restart_leader(cluster.clone(), "papers", &all, (SESSIONS * EDITS / 2) as u64);

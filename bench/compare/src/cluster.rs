@@ -46,7 +46,7 @@ pub async fn measure_send_round<S: Sender + 'static>(
         tokio::spawn(async move { closed(&mut client, window, tally).await })
     };
     let tasks: Vec<_> = clients.into_iter().map(send).collect();
-    let used = Probe::usage_during_round(&[], processes, 0, &tally).await?;
+    let used = Probe::measure_resources_during_round(&[], processes, 0, &tally).await?;
     for task in tasks {
         tally.add(&task.await??);
     }
@@ -89,7 +89,7 @@ impl Share {
     /// Records an acknowledged item. Once all items are acknowledged, ends the benchmark round for all consumers.
     pub fn done(&mut self, begun: Instant) {
         self.tally.done(begun, Instant::now());
-        if self.tally.completed_by_all_sessions() >= self.items as u64 {
+        if self.tally.completed_operation_count() >= self.items as u64 {
             self.over.cancel();
         }
     }
@@ -119,9 +119,9 @@ pub async fn measure_receive_round<C: Future<Output = Result<Share>> + Send + 's
         tally.add(&share?.tally);
     }
     ensure!(
-        tally.completed_by_all_sessions() == items as u64,
+        tally.completed_operation_count() == items as u64,
         "{} acks for {items} items",
-        tally.completed_by_all_sessions()
+        tally.completed_operation_count()
     );
     Ok(Round { latency_us: tally.latency_us, used })
 }

@@ -46,7 +46,8 @@ pub async fn run(groups: &[String]) -> Result<Vec<Row>> {
     println!("etcd {}", labels.etcd_version);
 
     let works: Vec<Work> = WORKS.into_iter().filter(|work| is_selected(work.group())).collect();
-    let measurements = if works.is_empty() { Vec::new() } else { Box::pin(measure_in_turns(&works)).await? };
+    let measurements =
+        if works.is_empty() { Vec::new() } else { Box::pin(measure_etcd_and_conclave_alternately(&works)).await? };
     let mut rows = rows::costs(&works, &measurements, &labels);
     // The rows with targets come last, so that they stay on the screen.
     rows.extend(rows::ratios(&works, &measurements, &labels));
@@ -62,7 +63,7 @@ pub async fn run(groups: &[String]) -> Result<Vec<Row>> {
 
 /// Measures etcd and Conclave alternately, once each per round. Returns the measurements grouped by system, in the
 /// order of the rounds.
-async fn measure_in_turns(works: &[Work]) -> Result<Vec<Measurement>> {
+async fn measure_etcd_and_conclave_alternately(works: &[Work]) -> Result<Vec<Measurement>> {
     #[derive(Clone, Copy)]
     enum Servers {
         Etcd,

@@ -17,7 +17,7 @@ use conclave_bench::bench::{Bench, measurement_duration_from_env};
 use conclave_bench::report::Row;
 use conclave_bench::sustained::phase::{self, BatchSender, Interval, Pace, Phase, Plan};
 use conclave_bench::sustained::work::{BATCHES, Batch};
-use conclave_bench::usage::UnrelatedCpuMeter;
+use conclave_bench::usage::OtherProcessesCpuMeter;
 
 use crate::cluster::Processes;
 use crate::comparison::run_systems_alternately;
@@ -90,7 +90,7 @@ async fn measure_all_batch_sizes(site: impl Site) -> Result<Vec<Sent>> {
 async fn size(site: &impl Site, prefix: &str, batch: Batch) -> Result<Sent> {
     let queues = site.create(prefix).await?;
     let consumers = queues.consumers();
-    let others = UnrelatedCpuMeter::begin(&site.processes()?)?;
+    let others = OtherProcessesCpuMeter::begin(&site.processes()?)?;
     let plan = Plan { batch, length: measurement_duration_from_env()?.unwrap_or(LENGTH), pace: Pace::Closed };
     let watch = |interval: &Interval| {
         println!("{:<8} {interval}", batch.to_string());

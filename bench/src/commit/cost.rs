@@ -47,7 +47,7 @@ pub async fn measure(bench: &Bench) -> Result<Vec<Measurement>> {
     for (number, client) in bench.clients(ROOM, CLIENTS).await?.into_iter().enumerate() {
         writers.push(Writer::open(client, format!("rooms/{ROOM}"), number).await?);
     }
-    timeout(READY_WITHIN, wait_until_commits_are_available(&mut writers[0])).await.context("the first commit")??;
+    timeout(READY_WITHIN, wait_until_commits_are_enabled(&mut writers[0])).await.context("the first commit")??;
     let mut measurements = Vec::new();
     for _ in 0..number_of_rounds()? {
         for form in [Form::Calls, Form::Frames] {
@@ -63,9 +63,9 @@ pub async fn measure(bench: &Bench) -> Result<Vec<Measurement>> {
 
 /// Waits until the cluster accepts `Commit` calls. The gateway and the room's leader must first learn that the cluster
 /// has reached the required feature level.
-async fn wait_until_commits_are_available(writer: &mut Writer) -> Result<()> {
+async fn wait_until_commits_are_enabled(writer: &mut Writer) -> Result<()> {
     loop {
-        match writer.write_once(Form::Calls, Grouping::Commits { writes: 3 }).await {
+        match writer.send_one_write_or_commit(Form::Calls, Grouping::Commits { writes: 3 }).await {
             Err(error) if error.reason == Some(ErrorReason::NotYetAvailable) => sleep(POLL).await,
             result => return Ok(result?),
         }

@@ -31,7 +31,7 @@ pub async fn run(bench: &Bench) -> Result<Vec<Row>> {
     };
     let (keystrokes, commits) = (schedule(KEYSTROKES_PER_SECOND), schedule(COMMITS_PER_SECOND));
     let clients = bench.clients(ROOM, EDITORS + COMMIT_AUTHORS).await?;
-    let run = shared_document::type_and_commit(clients, ROOM, keystrokes, commits);
+    let run = shared_document::run_editors_and_commit_authors(clients, ROOM, keystrokes, commits);
     let observed = timeout(duration + EXTRA_TIME, run).await.context("the copies did not converge in time")??;
 
     let (keystrokes, commits) = (histogram(&observed.keystroke_latencies), histogram(&observed.commit_latencies));

@@ -80,7 +80,7 @@ impl Writer {
             let begun = Instant::now();
             // If the cluster is overloaded, wait and retry. The waiting time counts towards the latency of this
             // request.
-            while let Err(error) = self.write_once(form, grouping).await {
+            while let Err(error) = self.send_one_write_or_commit(form, grouping).await {
                 match (error.reason, error.retry_after) {
                     (Some(ErrorReason::Overloaded), Some(delay)) => sleep(delay).await,
                     _ => return Err(error.into()),
@@ -93,7 +93,7 @@ impl Writer {
 
     /// Sends one request and waits for the response. Depending on `grouping`, the request is a single write or a
     /// commit.
-    pub async fn write_once(&mut self, form: Form, grouping: Grouping) -> Result<(), ClientError> {
+    pub async fn send_one_write_or_commit(&mut self, form: Form, grouping: Grouping) -> Result<(), ClientError> {
         match grouping {
             Grouping::SingleWrites => match self.next_write() {
                 Write::Put(put) => self.request(form, put).await,

@@ -36,7 +36,7 @@ impl Waiters {
         let openings = stream::iter(0..options.meshworks).map(|mesh| {
             for agent in 0..options.agents {
                 let window = Window::of_agent(address, key, &mesh_name(mesh), &agent_name(agent));
-                tasks.spawn(wait_forever(window.with_longest_wait(HOLD_SECONDS), woken.clone()));
+                tasks.spawn(wait_forever(window.with_max_wait_seconds(HOLD_SECONDS), woken.clone()));
             }
             until_agents_wait(owner, mesh, options.agents)
         });

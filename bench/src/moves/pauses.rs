@@ -10,7 +10,7 @@ use conclave_types::ShardId;
 use hdrhistogram::Histogram;
 use tokio::time::Instant;
 
-use super::watcher::{AFTER_END, SeenMove};
+use super::watcher::{AFTER_END, ObservedReplicaMove};
 use crate::load::LONGEST_US;
 use crate::report::{Row, Target};
 use crate::writers::Call;
@@ -23,11 +23,11 @@ const P99_MS: f64 = 200.0;
 /// during the move. For comparison, also reports the slowest calls in the `quiet` phases, which have no moves.
 pub fn rows(
     config: &str,
-    moves: &[SeenMove],
+    moves: &[ObservedReplicaMove],
     quiet: &[Range<Instant>],
     calls: &BTreeMap<ShardId, Vec<Call>>,
 ) -> Result<Vec<Row>> {
-    let time_of = |seen: &SeenMove| seen.began..seen.ended.unwrap_or_else(Instant::now) + AFTER_END;
+    let time_of = |seen: &ObservedReplicaMove| seen.began..seen.ended.unwrap_or_else(Instant::now) + AFTER_END;
     let moving = histogram(moves.iter().filter_map(|seen| longest_call(calls.get(&seen.shard)?, &time_of(seen))));
 
     // The longer an interval is, the slower its slowest call tends to be. For a fair comparison, cut the time without
@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn call_that_only_overlaps_the_interval_counts_with_its_whole_duration() {
+    fn call_that_partly_overlaps_the_interval_counts_with_its_whole_duration() {
         let start = Instant::now();
         let ms = Duration::from_millis;
         let call = |(began, took)| Call { began: start + ms(began), took: ms(took), failure: None };

@@ -18,7 +18,7 @@ pub const AFTER_END: Duration = Duration::from_millis(250);
 
 /// One move of a shard's replica, with the times at which the benchmark saw it in the cluster table.
 #[derive(Debug, Clone)]
-pub struct SeenMove {
+pub struct ObservedReplicaMove {
     pub shard: ShardId,
     /// Revision of the cluster table in which the move began. Distinguishes consecutive moves of one shard.
     pub revision: TableRevision,
@@ -29,7 +29,7 @@ pub struct SeenMove {
 /// Records the replica moves that appear in the cluster table, until this value is dropped.
 pub struct MoveWatcher {
     client: TableClient,
-    moves: Arc<Mutex<Vec<SeenMove>>>,
+    moves: Arc<Mutex<Vec<ObservedReplicaMove>>>,
     _task: JoinSet<()>,
 }
 
@@ -44,7 +44,7 @@ impl MoveWatcher {
         Ok(MoveWatcher { client, moves, _task: task })
     }
 
-    pub fn shard_moves(&self) -> Vec<SeenMove> {
+    pub fn shard_moves(&self) -> Vec<ObservedReplicaMove> {
         self.moves.lock().clone()
     }
 
@@ -64,7 +64,8 @@ impl MoveWatcher {
     /// True if no move is running, and every host of the cluster holds a replica.
     pub fn is_idle_and_uses_all_hosts(&self) -> bool {
         self.table().is_some_and(|table| {
-            table.moves.running.is_empty() && table.present_nodes().all(|node| table.replicas_held_by(node.node) > 0)
+            table.moves.running.is_empty()
+                && table.nodes_not_removed().all(|node| table.replicas_held_by(node.node) > 0)
         })
     }
 
@@ -73,7 +74,7 @@ impl MoveWatcher {
     }
 }
 
-async fn record(mut tables: TableWatch, moves: Arc<Mutex<Vec<SeenMove>>>) {
+async fn record(mut tables: TableWatch, moves: Arc<Mutex<Vec<ObservedReplicaMove>>>) {
     while tables.changed().await.is_ok() {
         let Some(table) = tables.borrow_and_update().clone() else { continue };
         let running = table.moves.running.iter().filter_map(|(group, running)| Some((group.shard()?, running.began)));
@@ -82,7 +83,7 @@ async fn record(mut tables: TableWatch, moves: Arc<Mutex<Vec<SeenMove>>>) {
 }
 
 /// Ends the recorded moves that are not `running` any more, and adds the running moves that are new.
-fn update(moves: &mut Vec<SeenMove>, mut running: Vec<(ShardId, TableRevision)>, now: Instant) {
+fn update(moves: &mut Vec<ObservedReplicaMove>, mut running: Vec<(ShardId, TableRevision)>, now: Instant) {
     for seen in moves.iter_mut().filter(|seen| seen.ended.is_none()) {
         match running.iter().position(|key| *key == (seen.shard, seen.revision)) {
             Some(index) => {
@@ -91,7 +92,12 @@ fn update(moves: &mut Vec<SeenMove>, mut running: Vec<(ShardId, TableRevision)>,
             None => seen.ended = Some(now),
         }
     }
-    moves.extend(running.into_iter().map(|(shard, revision)| SeenMove { shard, revision, began: now, ended: None }));
+    moves.extend(running.into_iter().map(|(shard, revision)| ObservedReplicaMove {
+        shard,
+        revision,
+        began: now,
+        ended: None,
+    }));
 }
 
 #[cfg(test)]
@@ -99,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn move_that_directly_follows_another_of_its_shard_is_recorded_separately() {
+    fn two_moves_of_one_shard_without_a_pause_between_them_are_recorded_as_two_moves() {
         let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         let mut moves = Vec::new();

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep_until};
 use super::calls::{Calls, Failure, call};
 use super::work::Batch;
 use crate::load::Bodies;
-use crate::open_loop::sleep_until_with_minimum_duration;
+use crate::open_loop::sleep_until_avoiding_short_sleeps;
 
 /// Time between two lines of progress, and between two points of the plot.
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -231,7 +231,7 @@ fn starts(pace: Pace, clients: usize, begun: Instant, shared: &Arc<Shared>) -> R
 fn schedule_call_starts(rate: f64, begun: Instant, clients: &[mpsc::Sender<Instant>], shared: &Shared) {
     for index in 0.. {
         let due = begun + scheduled_offset_of_call(index, rate);
-        sleep_until_with_minimum_duration(due.min(shared.until()));
+        sleep_until_avoiding_short_sleeps(due.min(shared.until()));
         if due >= shared.until() || clients[index as usize % clients.len()].try_send(due).is_err() {
             return;
         }

@@ -108,14 +108,14 @@ mod tests {
     }
 
     #[test]
-    fn targets_apply_only_to_the_fixed_rate_phase() {
+    fn performance_targets_apply_only_to_the_phase_with_a_fixed_call_rate() {
         let mut calls = Calls::default();
         (0..1_000).for_each(|_| calls.acknowledge(Duration::from_millis(49)));
         assert!(missed(loaded(calls, 0)).is_empty());
     }
 
     #[test]
-    fn run_that_loses_a_leader_fails_the_max_latency_and_election_targets_but_meets_p99() {
+    fn leader_loss_misses_the_targets_for_max_latency_and_elections_but_not_for_p99() {
         let mut calls = Calls::default();
         (0..1_000).for_each(|_| calls.acknowledge(Duration::from_millis(5)));
         calls.fail(Duration::from_secs(2), Failure::OutcomeUnknown("the leader was lost".to_owned()));
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn late_calls_miss_only_the_latency_targets_measured_from_their_scheduled_start() {
+    fn calls_that_start_late_fail_only_the_latency_targets_that_count_from_the_scheduled_start() {
         let mut calls = Calls::default();
         (0..1_000).for_each(|_| calls.acknowledge(Duration::from_millis(300)));
         calls.answered_us.record_n(20_000, 1_000).unwrap();

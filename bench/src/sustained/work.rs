@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn parse_rejects_an_unknown_or_a_second_workload() {
+    fn parse_rejects_an_unknown_workload_and_more_than_one_workload() {
         assert!(parse("64KiB").unwrap_err().to_string().contains("128Bx1, 128Bx64"));
         assert!(parse("backlog 128Bx1").is_err());
     }

@@ -58,7 +58,7 @@ mod tests {
     use crate::tests::Scene;
 
     #[tokio::test]
-    async fn flood_of_credentials_neither_overfills_the_cache_nor_evicts_the_credential_in_use() {
+    async fn many_new_credentials_neither_overfill_the_cache_nor_evict_a_frequently_used_one() {
         let scene = Scene::new();
         let entry = Entry { identity: scene.verify(&scene.operator()).await.unwrap(), until: Timestamp(0) };
         let mut cache = Cache::default();

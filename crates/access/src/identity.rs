@@ -11,7 +11,7 @@ use conclave_proto::status::ApiError;
 use conclave_proto::v1::{GetCallerRequest, IdentityProvider, RedeemInviteRequest};
 use conclave_types::Timestamp;
 
-use crate::signing_keys::is_operators_key;
+use crate::signing_keys::is_operator_signing_key;
 
 /// A caller whose credential was verified.
 #[derive(Debug, Clone)]
@@ -90,7 +90,9 @@ impl Identity {
         let access = table.access.of(&self.claims.project);
         let key_end = |kid: &str| match access.keys.get(kid) {
             Some(key) if !is_revoked_or_expired(key, now) => Ok(key.ends_ms.map(Timestamp)),
-            None if is_operators_key(kid) || table.token_keys.keys().any(|known| known.as_str() == kid) => Ok(None),
+            None if is_operator_signing_key(kid) || table.token_keys.keys().any(|known| known.as_str() == kid) => {
+                Ok(None)
+            }
             _ => Err(ApiError::token_revoked("key")),
         };
         let (end, token) = match &self.credential {

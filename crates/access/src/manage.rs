@@ -133,7 +133,7 @@ impl Context<'_> {
     fn change(&self, project: &ProjectId, change: Change) -> Result<(Option<MetaCommand>, ClusterTable), ApiError> {
         let command =
             MetaCommand::ChangeAccess(ChangeAccess { project: project.clone(), now: self.now, change }.into());
-        let table = match conclave_cluster::apply::apply(Some(self.table), &command).map_err(api_error)? {
+        let table = match conclave_cluster::apply::apply(Some(self.table), &command).map_err(api_error_from_refusal)? {
             Applied::Changed(table) => table,
             // The command changes nothing in this gateway's copy of the cluster table. Commit it anyway, because the
             // copy may be out of date.
@@ -143,7 +143,7 @@ impl Context<'_> {
     }
 }
 
-fn api_error(refusal: MetaRefusal) -> ApiError {
+fn api_error_from_refusal(refusal: MetaRefusal) -> ApiError {
     let message = refusal.to_string();
     match refusal {
         MetaRefusal::Access(AccessRefusal::UnknownProject(_)) => ApiError::new(ErrorReason::ProjectNotFound, message),

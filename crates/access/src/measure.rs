@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use conclave_auth::{AccessibleRooms, Rights, Role, TokenSpec};
+use conclave_auth::{AccessibleRooms, NewTokenContents, Rights, Role};
 use conclave_cluster::{ClusterTable, ClusterToken, Secret, TableRevision};
 use conclave_types::{ClusterUuid, FeatureLevel, ProjectId, ReplicaId, Timestamp};
 
@@ -42,7 +42,7 @@ pub async fn verification() -> Verification {
     };
     let key = signing_key_for_operator(&table, &cluster_token, &project).expect("the project exists");
     let token = |number| {
-        let spec = TokenSpec {
+        let spec = NewTokenContents {
             participant: format!("user-{number}").parse().expect("a valid name"),
             role: Role::User,
             rooms: AccessibleRooms::One("lab".parse().expect("a valid name")),

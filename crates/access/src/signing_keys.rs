@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use conclave_auth::{AccessibleRooms, KeyKind, KeyLookup, Rights, Role, RootKey, TokenKey, TokenSpec};
+use conclave_auth::{AccessibleRooms, KeyKind, KeyLookup, NewTokenContents, Rights, Role, RootKey, TokenKey};
 use conclave_cluster::{ClusterTable, ClusterToken};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{ApiKeyFormat, ErrorReason};
@@ -34,7 +34,7 @@ impl KeyLookup for SigningKeys<'_> {
         }
         match self.table.access.key(kid) {
             Some((project, key)) if key.format() != ApiKeyFormat::BuiltIn => Some(derived_key(self.root, kid, project)),
-            _ => self.table.token_key(&kid.parse().ok()?).map(built_in_key),
+            _ => self.table.token_key(&kid.parse().ok()?).map(token_key_from_cluster_table),
         }
     }
 
@@ -53,7 +53,7 @@ impl KeyLookup for SigningKeys<'_> {
 
 /// Returns a short-lived token that may call every method of `ProjectService`.
 pub fn operator_token(table: &ClusterTable, cluster_token: &ClusterToken, now: Timestamp) -> String {
-    let spec = TokenSpec {
+    let spec = NewTokenContents {
         participant: "operator".parse().expect("a valid name"),
         role: Role::default(),
         rooms: AccessibleRooms::All,
@@ -74,7 +74,7 @@ pub fn signing_key_for_operator(
     check_project_exists(table, project)?;
     let mut keys = table.token_keys.values();
     Ok(match keys.find(|key| key.project == *project && table.access.key(key.kid.as_str()).is_none()) {
-        Some(key) => built_in_key(key),
+        Some(key) => token_key_from_cluster_table(key),
         None => {
             let root = RootKey::new(cluster_token.root_key(table));
             derived_key(&root, &format!("{OPERATORS_KID_PREFIX}{project}"), project)
@@ -90,7 +90,7 @@ pub(crate) fn check_project_exists(table: &ClusterTable, project: &ProjectId) ->
 }
 
 /// True if `kid` names a key with which operators sign participant tokens. Such a key never expires.
-pub(crate) fn is_operators_key(kid: &str) -> bool {
+pub(crate) fn is_operator_signing_key(kid: &str) -> bool {
     kid.starts_with(OPERATORS_KID_PREFIX)
 }
 
@@ -102,6 +102,6 @@ fn operator_token_key(root: &RootKey) -> TokenKey {
     derived_key(root, OPERATOR_TOKEN_KID, &"operator".parse().expect("a valid project id"))
 }
 
-fn built_in_key(key: &conclave_cluster::TokenKey) -> TokenKey {
+fn token_key_from_cluster_table(key: &conclave_cluster::TokenKey) -> TokenKey {
     TokenKey { kid: key.kid.to_string(), project: key.project.clone(), secret: key.secret.bytes().into() }
 }

@@ -95,7 +95,7 @@ impl Scene {
 }
 
 #[tokio::test]
-async fn api_key_secret_is_not_in_the_table_and_the_key_is_invalid_under_another_cluster_token() {
+async fn cluster_table_holds_no_api_key_secret_and_the_key_fails_with_another_cluster_token() {
     let mut scene = Scene::new();
     let (_, key) = scene.key(Default::default()).await;
     assert_eq!(scene.refusal(&key).await, None);
@@ -143,7 +143,7 @@ async fn rotated_key_and_its_cached_token_are_refused_once_the_overlap_period_en
 }
 
 #[tokio::test]
-async fn operator_still_signs_tokens_after_the_built_in_key_is_revoked() {
+async fn operator_can_still_create_valid_tokens_after_the_built_in_key_is_revoked() {
     let mut scene = Scene::new();
     let operator = scene.operator();
     let before = scene.token(&operator, "ada").await;
@@ -172,7 +172,7 @@ async fn project_key_cannot_act_as_operator_and_admin_token_cannot_create_an_api
 }
 
 #[tokio::test]
-async fn operator_key_creates_no_token_that_would_outlive_its_revocation() {
+async fn operator_key_cannot_create_a_token_that_would_stay_valid_after_the_key_is_revoked() {
     let mut scene = Scene::new();
     let (_, operator) = scene.key(v1::CreateApiKeyRequest { operator: true, ..Default::default() }).await;
     scene.call(&operator, v1::CreateProjectRequest { name: "projects/other".into() }).await.unwrap();
@@ -182,7 +182,7 @@ async fn operator_key_creates_no_token_that_would_outlive_its_revocation() {
 }
 
 #[tokio::test]
-async fn only_meshagent_keys_may_sign_tokens_without_expiry_and_a_list_as_scope_section_is_refused() {
+async fn token_is_refused_without_expiry_unless_signed_by_a_meshagent_key_or_if_a_scope_is_a_list() {
     for (format, without_expiry) in
         [(ApiKeyFormat::Meshagent, None), (ApiKeyFormat::Conclave, Some(ErrorReason::TokenInvalid))]
     {
@@ -203,7 +203,7 @@ async fn only_meshagent_keys_may_sign_tokens_without_expiry_and_a_list_as_scope_
 }
 
 #[tokio::test]
-async fn exactly_the_project_methods_have_a_handler_and_accept_an_operator_token() {
+async fn only_project_methods_are_handled_here_and_only_they_accept_an_operator_token() {
     let scene = Scene::new();
     let caller = scene.verify(&scene.operator()).await.unwrap();
     let ctx = Context { table: &scene.table, cluster_token: &scene.cluster_token, caller: &caller, now: scene.now };

@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn split_returns_none_for_an_incomplete_api_key_or_a_token() {
+    fn split_returns_none_for_a_jwt_or_an_incomplete_api_key() {
         for text in
             ["", "ck_", "ck_abc", "ma-", "ma-a-b-c", "ma-AAAAAAAAAAAAAAAAAAAAAA-AAAAAAAAAAAAAAAAAAAAAA", "ey.e.e"]
         {

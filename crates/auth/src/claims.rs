@@ -57,7 +57,7 @@ pub struct Rights {
     /// Access to files, by their paths. Tokens can already carry this permission; no method needs it yet.
     pub files: PathRights,
     /// Permissions for calls between participants. Tokens can already carry them; no method needs them yet.
-    pub calls: CallRights,
+    pub calls: ToolCallRights,
     /// Access to a room's secrets, by their names.
     pub secrets: PathRights,
     /// Allows creating, listing and revoking room keys. The holder can create a key with any permission in the room.
@@ -69,7 +69,7 @@ pub struct Rights {
 
 /// Permissions for calls between participants. The default grants none.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct CallRights {
+pub struct ToolCallRights {
     /// Names of the toolkits (sets of tools that other participants offer) that this participant may call.
     pub call: PathRights,
     /// Allows offering tools to other participants.

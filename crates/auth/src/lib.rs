@@ -18,11 +18,11 @@ pub mod signed_claims;
 pub mod token;
 
 pub use claims::{
-    AccessibleRooms, CallRights, Claims, GrantedPath, MessagingRights, NEVER, PathPattern, PathRights, QueueRights,
-    Queues, Rights, Role, RoomRights,
+    AccessibleRooms, Claims, GrantedPath, MessagingRights, NEVER, PathPattern, PathRights, QueueRights, Queues, Rights,
+    Role, RoomRights, ToolCallRights,
 };
 pub use resume::{ResumeToken, ResumeTokenError};
 pub use room_key::{KeyLength, RoomKeyId};
-pub use root_key::{RootKey, SecretPlace};
+pub use root_key::{RootKey, SecretIdentity};
 pub use signed_claims::{CLAIMS_HEADER, ClaimsError, claims_header_value, sign_claims, verify_claims};
-pub use token::{KeyKind, KeyLookup, TokenError, TokenId, TokenKey, TokenSpec, mint, verify};
+pub use token::{KeyKind, KeyLookup, NewTokenContents, TokenError, TokenId, TokenKey, mint, verify};

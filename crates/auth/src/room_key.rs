@@ -45,7 +45,7 @@ pub enum KeyLength {
 }
 
 /// Checks a prefix against [`PREFIX_RULE`].
-pub fn is_valid_prefix(prefix: &str) -> bool {
+pub fn is_valid_room_key_prefix(prefix: &str) -> bool {
     (2..=16).contains(&prefix.len())
         && prefix.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_')
         && !prefix.starts_with('_')
@@ -54,13 +54,13 @@ pub fn is_valid_prefix(prefix: &str) -> bool {
 }
 
 impl RoomKeyId {
-    /// Returns the text of the key, which a client sends as its credential. `prefix` must be [valid](is_valid_prefix).
+    /// Returns the text of the key, which a client sends as its credential. `prefix` must be [valid](is_valid_room_key_prefix).
     pub fn write(self, root: &RootKey, prefix: &str, length: KeyLength) -> String {
         let number = self.number | if self.is_invite { INVITE_BIT } else { 0 };
         let address =
             [&self.room.slot.0.to_be_bytes()[..], &self.room.number.0.to_be_bytes(), &number.to_be_bytes()].concat();
         let bytes = if length == KeyLength::Short { SHORT_BYTES } else { LONG_BYTES };
-        let tag = seal::tag(&root.0, LABEL, &signed_bytes(&address, bytes, prefix));
+        let tag = seal::tag(&root.0, LABEL, &bytes_to_sign(&address, bytes, prefix));
         format!("{prefix}{}{}", hex::encode(address), hex::encode(&tag[..bytes - ADDRESS_BYTES]))
     }
 
@@ -68,12 +68,12 @@ impl RoomKeyId {
     /// is not a room key or invite of this cluster.
     pub fn verify(root: &RootKey, text: &str) -> Option<RoomKeyId> {
         let (prefix, digits) = text.split_at(text.rfind('_')? + 1);
-        if !is_valid_prefix(prefix) || ![2 * SHORT_BYTES, 2 * LONG_BYTES].contains(&digits.len()) {
+        if !is_valid_room_key_prefix(prefix) || ![2 * SHORT_BYTES, 2 * LONG_BYTES].contains(&digits.len()) {
             return None;
         }
         let bytes = hex::decode(digits).ok()?;
         let (address, signature) = bytes.split_at(ADDRESS_BYTES);
-        if !seal::hmac_tag_has_prefix(&root.0, LABEL, &signed_bytes(address, bytes.len(), prefix), signature) {
+        if !seal::hmac_tag_has_prefix(&root.0, LABEL, &bytes_to_sign(address, bytes.len(), prefix), signature) {
             return None;
         }
         let (slot, rest) = address.split_first_chunk()?;
@@ -86,7 +86,7 @@ impl RoomKeyId {
 
 /// Returns the bytes that the key's signature covers. They include the key's length, so that a long key cannot be
 /// truncated into a valid short key.
-fn signed_bytes(address: &[u8], key_bytes: usize, prefix: &str) -> Vec<u8> {
+fn bytes_to_sign(address: &[u8], key_bytes: usize, prefix: &str) -> Vec<u8> {
     [address, &[key_bytes as u8], prefix.as_bytes()].concat()
 }
 
@@ -115,7 +115,7 @@ mod tests {
         }
 
         #[test]
-        fn arbitrary_text_is_no_key(text in "[a-z_]{0,6}[0-9a-fé_]{0,70}") {
+        fn arbitrary_text_is_rejected_as_a_room_key(text in "[a-z_]{0,6}[0-9a-fé_]{0,70}") {
             prop_assert_eq!(RoomKeyId::verify(&ROOT, &text), None);
         }
     }

@@ -25,7 +25,7 @@ pub struct RootKey(pub(crate) [u8; 32]);
 /// Identifies a secret by project, room and name. An encrypted value can be decrypted only with the same three values
 /// that it was encrypted for.
 #[derive(Debug, Clone, Copy)]
-pub struct SecretPlace<'a> {
+pub struct SecretIdentity<'a> {
     pub project: &'a ProjectId,
     pub room: RoomUid,
     pub name: &'a EntryKey,
@@ -50,7 +50,7 @@ impl RootKey {
     }
 
     /// Encrypts and authenticates a secret's value with the key of its project. `nonce` must be random.
-    pub fn encrypt_secret(&self, place: SecretPlace<'_>, nonce: [u8; NONCE_BYTES], value: &[u8]) -> Vec<u8> {
+    pub fn encrypt_secret(&self, place: SecretIdentity<'_>, nonce: [u8; NONCE_BYTES], value: &[u8]) -> Vec<u8> {
         let payload = Payload { msg: value, aad: &place.to_bytes() };
         let encrypted = self.cipher(place.project).encrypt(&nonce.into(), payload);
         [&[SECRET_FORMAT], &nonce[..], &encrypted.expect("a secret is far below the cipher's limit")].concat()
@@ -58,7 +58,7 @@ impl RootKey {
 
     /// Decrypts a secret. Returns `None` if the bytes were changed, or were encrypted for another cluster, project,
     /// room or secret name.
-    pub fn decrypt_secret(&self, place: SecretPlace<'_>, stored: &[u8]) -> Option<Vec<u8>> {
+    pub fn decrypt_secret(&self, place: SecretIdentity<'_>, stored: &[u8]) -> Option<Vec<u8>> {
         let (nonce, encrypted) = stored.strip_prefix(&[SECRET_FORMAT])?.split_first_chunk::<NONCE_BYTES>()?;
         self.cipher(place.project).decrypt(&(*nonce).into(), Payload { msg: encrypted, aad: &place.to_bytes() }).ok()
     }
@@ -68,7 +68,7 @@ impl RootKey {
     }
 }
 
-impl SecretPlace<'_> {
+impl SecretIdentity<'_> {
     fn to_bytes(self) -> Vec<u8> {
         [&self.room.slot.0.to_be_bytes()[..], &self.room.number.0.to_be_bytes(), self.name.as_bytes()].concat()
     }
@@ -92,7 +92,7 @@ mod tests {
     #[test]
     fn secret_decrypts_only_if_unmodified_and_with_the_same_project_room_name_and_root_key() {
         let (project, name) = ("acme".parse().unwrap(), "db/password".parse().unwrap());
-        let place = SecretPlace { project: &project, room: ROOM, name: &name };
+        let place = SecretIdentity { project: &project, room: ROOM, name: &name };
         let stored = ROOT.encrypt_secret(place, [2; NONCE_BYTES], b"hunter2");
         assert_eq!(ROOT.decrypt_secret(place, &stored).unwrap(), b"hunter2");
         assert!(!stored.windows(7).any(|part| part == b"hunter2"));
@@ -100,9 +100,9 @@ mod tests {
         let (other_project, other_name) = ("other".parse().unwrap(), "db/user".parse().unwrap());
         let other_room = RoomUid { number: RoomNumber(5), ..ROOM };
         for other in [
-            SecretPlace { project: &other_project, ..place },
-            SecretPlace { room: other_room, ..place },
-            SecretPlace { name: &other_name, ..place },
+            SecretIdentity { project: &other_project, ..place },
+            SecretIdentity { room: other_room, ..place },
+            SecretIdentity { name: &other_name, ..place },
         ] {
             assert_eq!(ROOT.decrypt_secret(other, &stored), None, "{other:?}");
         }
@@ -118,7 +118,7 @@ mod tests {
     /// Users keep the signing secrets that were derived for them, so the derivation must never change. The expected
     /// value was computed with Python's `hmac` module.
     #[test]
-    fn signing_secret_has_a_fixed_derivation_and_only_the_whole_secret_verifies() {
+    fn derived_signing_secret_never_changes_and_a_truncated_secret_is_refused() {
         let secret = ROOT.signing_secret("a");
         assert_eq!(secret, "90310e04f8c243ceebe0ad952a4b910559bfbb95bd880848601827e84d589f35");
         assert!(ROOT.is_signing_secret("a", &secret));

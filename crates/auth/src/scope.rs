@@ -15,7 +15,7 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::claims::{GrantedPath, MessagingRights, PathRights, QueueRights, Queues, Rights, RoomRights};
-use later_sections::SectionsAfterFirstRelease;
+use later_sections::ScopeSectionsAddedLater;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct ApiGrantJson {
@@ -32,7 +32,7 @@ pub(crate) struct ApiGrantJson {
     #[serde(skip_serializing_if = "Option::is_none", default)]
     admin: Option<AdminSection>,
     #[serde(flatten)]
-    later: SectionsAfterFirstRelease,
+    later: ScopeSectionsAddedLater,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -79,14 +79,14 @@ struct DocumentRightsJson {
 #[serde(deny_unknown_fields)]
 struct KeyValueRightsJson {
     #[serde(default)]
-    paths: Option<Vec<KeyGrant>>,
+    paths: Option<Vec<StrictPathGrant>>,
 }
 
 /// Has the same fields as [`PathGrant`], but refuses unknown fields. Otherwise a misspelled `read_only` would be
 /// ignored, and the grant would allow writes.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct KeyGrant {
+struct StrictPathGrant {
     path: String,
     #[serde(default)]
     read_only: bool,
@@ -127,8 +127,8 @@ impl ApiGrantJson {
         let queues = match &self.queues {
             None => QueueRights::default(),
             Some(section) => QueueRights {
-                send: queues_from_names(section.send.as_deref())?,
-                receive: queues_from_names(section.receive.as_deref())?,
+                send: parse_granted_queues(section.send.as_deref())?,
+                receive: parse_granted_queues(section.receive.as_deref())?,
                 list: section.list,
             },
         };
@@ -159,8 +159,8 @@ impl ApiGrantJson {
         ApiGrantJson {
             rooms: Some(RoomsSection { read, write, list }),
             queues: (rights.queues != QueueRights::default()).then(|| QueuesSection {
-                send: queues_to_names(&rights.queues.send),
-                receive: queues_to_names(&rights.queues.receive),
+                send: allowed_queue_names(&rights.queues.send),
+                receive: allowed_queue_names(&rights.queues.receive),
                 list: rights.queues.list,
             }),
             messaging: (rights.messaging != MessagingRights::default()).then_some(MessagingSection {
@@ -176,16 +176,16 @@ impl ApiGrantJson {
             ),
             state: path_rights_to_grant_section(
                 &rights.state,
-                |path, read_only| KeyGrant { path, read_only },
+                |path, read_only| StrictPathGrant { path, read_only },
                 |paths| KeyValueRightsJson { paths },
             ),
             admin: rights.admin.then_some(AdminSection {}),
-            later: SectionsAfterFirstRelease::of(rights),
+            later: ScopeSectionsAddedLater::of(rights),
         }
     }
 }
 
-fn queues_from_names(names: Option<&[String]>) -> Option<Queues> {
+fn parse_granted_queues(names: Option<&[String]>) -> Option<Queues> {
     match names {
         None => Some(Queues::All),
         Some([]) => Some(Queues::None),
@@ -196,7 +196,7 @@ fn queues_from_names(names: Option<&[String]>) -> Option<Queues> {
     }
 }
 
-fn queues_to_names(queues: &Queues) -> Option<Vec<String>> {
+fn allowed_queue_names(queues: &Queues) -> Option<Vec<String>> {
     match queues {
         Queues::All => None,
         Queues::None => Some(Vec::new()),
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn state_section_without_paths_grants_all_keys_and_a_null_section_grants_none() {
+    fn state_grant_without_paths_allows_all_keys_and_a_null_state_grant_allows_none() {
         for all in [r#"{"state": {}}"#, r#"{"state": {"paths": null}}"#] {
             assert_eq!(rights(all), Rights { state: PathRights::All, ..Default::default() });
         }
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn all_state_rights_round_trip_through_json() {
+    fn every_kind_of_state_permission_round_trips_through_json() {
         let granted = |path: &str, read_only| GrantedPath { pattern: path.into(), read_only };
         let some = vec![granted("locks/main", true), granted("locks/*", false)];
         for state in [PathRights::None, PathRights::All, PathRights::Paths(vec![]), PathRights::Paths(some)] {
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn state_section_with_misspelled_paths_is_refused_with_the_name_of_the_field() {
+    fn misspelled_field_in_the_state_section_is_refused_and_named_in_the_error() {
         let error = serde_json::from_str::<ApiGrantJson>(r#"{"state": {"pahts": []}}"#).expect_err("an unknown field");
         assert!(error.to_string().contains("pahts"), "{error}");
     }

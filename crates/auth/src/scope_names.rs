@@ -34,7 +34,7 @@ impl Rights {
     }
 
     /// Like [`Rights::from_scopes`], for the field `field` of a request. Also checks the number and size of the scopes.
-    pub fn from_scopes_in_field(field: &str, scopes: &[String]) -> Result<Rights, ApiError> {
+    pub fn from_request_scopes(field: &str, scopes: &[String]) -> Result<Rights, ApiError> {
         let bytes = scopes.iter().map(String::len).sum();
         for (limit, actual) in [(MAX_SCOPES, scopes.len()), (MAX_SCOPES_BYTES, bytes)] {
             if actual > limit {
@@ -52,14 +52,14 @@ impl Rights {
         let mut rights = self.clone();
         let flags = rights.flags().into_iter().filter(|(_, granted)| **granted);
         let mut scopes: Vec<String> = flags.map(|(name, _)| name.to_owned()).collect();
-        for (name, queues) in rights.queue_lists() {
+        for (name, queues) in rights.queue_rights_by_scope_name() {
             match queues {
                 Queues::None => {}
                 Queues::All => scopes.push(name.to_owned()),
                 Queues::Only(queues) => scopes.extend(queues.iter().map(|queue| format!("{name}={queue}"))),
             }
         }
-        for (name, paths) in rights.path_lists() {
+        for (name, paths) in rights.path_rights_by_scope_name() {
             match paths {
                 PathRights::None => {}
                 PathRights::All => scopes.push(name.to_owned()),
@@ -76,7 +76,7 @@ impl Rights {
         let (name, argument) = scope.split_once('=').map_or((scope, None), |(name, argument)| (name, Some(argument)));
         if let Some(flag) = named(self.flags(), scope) {
             *flag = true;
-        } else if let Some(queues) = named(self.queue_lists(), name) {
+        } else if let Some(queues) = named(self.queue_rights_by_scope_name(), name) {
             match (argument.map(str::parse).transpose().ok()?, &mut *queues) {
                 (None, _) | (_, Queues::All) => *queues = Queues::All,
                 (Some(queue), Queues::None) => *queues = Queues::Only([queue].into()),
@@ -84,7 +84,7 @@ impl Rights {
             }
         } else {
             let readable = name.strip_suffix(".read").filter(|name| argument.is_some() && *name != "calls.call");
-            let paths = named(self.path_lists(), readable.unwrap_or(name))?;
+            let paths = named(self.path_rights_by_scope_name(), readable.unwrap_or(name))?;
             let granted = |path| GrantedPath { pattern: PathPattern::from(path), read_only: readable.is_some() };
             match (argument.map(granted), &mut *paths) {
                 (None, _) | (_, PathRights::All) => *paths = PathRights::All,
@@ -112,11 +112,11 @@ impl Rights {
         ]
     }
 
-    fn queue_lists(&mut self) -> [(&'static str, &mut Queues); 2] {
+    fn queue_rights_by_scope_name(&mut self) -> [(&'static str, &mut Queues); 2] {
         [("queues.send", &mut self.queues.send), ("queues.receive", &mut self.queues.receive)]
     }
 
-    fn path_lists(&mut self) -> [(&'static str, &mut PathRights); 5] {
+    fn path_rights_by_scope_name(&mut self) -> [(&'static str, &mut PathRights); 5] {
         [
             ("sync", &mut self.sync),
             ("state", &mut self.state),
@@ -170,7 +170,7 @@ mod tests {
     fn too_many_or_too_long_scopes_in_a_request_are_refused() {
         let rows = [vec!["sync".to_owned(); MAX_SCOPES + 1], vec![format!("sync={}", "a".repeat(MAX_SCOPES_BYTES))]];
         for scopes in rows {
-            let refused = Rights::from_scopes_in_field("scopes", &scopes).unwrap_err();
+            let refused = Rights::from_request_scopes("scopes", &scopes).unwrap_err();
             assert!(refused.message.starts_with("scopes is over its limit"), "{}", refused.message);
         }
     }

@@ -12,8 +12,8 @@ use conclave_types::{QueueName, Timestamp};
 use prost::Message;
 
 use crate::claims::{
-    AccessibleRooms, CallRights, Claims, GrantedPath, MessagingRights, PathRights, QueueRights, Queues, Rights, Role,
-    RoomRights,
+    AccessibleRooms, Claims, GrantedPath, MessagingRights, PathRights, QueueRights, Queues, Rights, Role, RoomRights,
+    ToolCallRights,
 };
 use crate::seal;
 
@@ -154,7 +154,7 @@ fn from_wire(message: wire::Claims) -> Option<Claims> {
             sync: path_rights_from_wire(rights.sync),
             state: path_rights_from_wire(rights.state),
             files: path_rights_from_wire(rights.files),
-            calls: CallRights { call: path_rights_from_wire(rights.calls_call), serve: rights.calls_serve },
+            calls: ToolCallRights { call: path_rights_from_wire(rights.calls_call), serve: rights.calls_serve },
             secrets: path_rights_from_wire(rights.secrets),
             keys: rights.keys,
             mesh: false,
@@ -246,7 +246,7 @@ mod tests {
     /// A gateway of version 0.1.0 signs claims without the field `state`, which holds the permissions for key-value
     /// state.
     #[test]
-    fn claims_without_the_state_field_grant_no_state() {
+    fn claims_without_the_state_field_grant_no_access_to_key_value_state() {
         let mut message = to_wire(&claims(), NOW);
         message.rights.as_mut().expect("rights").state = None;
         let rights = from_wire(message).expect("valid claims").rights;
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn signed_claims_expire_after_a_minute_or_with_the_token() {
+    fn signed_claims_expire_after_a_minute_or_earlier_if_the_token_expires() {
         let signed = sign_claims(&SECRET, &claims(), NOW);
         assert!(verify_claims(&SECRET, &signed, NOW.plus_ms(MAX_AGE_MS)).is_ok());
         assert_eq!(verify_claims(&SECRET, &signed, NOW.plus_ms(MAX_AGE_MS + 1)), Err(ClaimsError::Expired));

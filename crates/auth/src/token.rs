@@ -117,7 +117,7 @@ pub trait KeyLookup {
 
 /// The contents of a token to create.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TokenSpec {
+pub struct NewTokenContents {
     pub participant: ParticipantName,
     pub role: Role,
     pub rooms: AccessibleRooms,
@@ -150,7 +150,7 @@ impl From<TokenError> for ApiError {
 }
 
 /// Creates a signed token. `now` is the current wall-clock time.
-pub fn mint(key: &TokenKey, spec: &TokenSpec, now: Timestamp) -> String {
+pub fn mint(key: &TokenKey, spec: &NewTokenContents, now: Timestamp) -> String {
     let mut grants = Vec::new();
     if let AccessibleRooms::One(room) = &spec.rooms {
         grants.push(Grant { name: "room".into(), scope: Value::String(room.to_string()) });
@@ -188,7 +188,7 @@ pub fn verify(token: &str, keys: &impl KeyLookup, now: Timestamp) -> Result<Clai
     let token = jsonwebtoken::decode::<TokenClaims>(token, &secret, &validation(keys.audience()))
         .map_err(|_| TokenError::Invalid)?;
     // A token with unknown critical header extensions must be rejected (RFC 7515, 4.1.11).
-    if token.header.crit.is_some() || !token.claims.is_valid_for_key_kind(keys.kind(&key.kid), &key.project) {
+    if token.header.crit.is_some() || !token.claims.claims_suit_key_and_project(keys.kind(&key.kid), &key.project) {
         return Err(TokenError::Invalid);
     }
     token.claims.checked(key.project, now)
@@ -280,7 +280,7 @@ struct Grant {
 }
 
 impl TokenClaims {
-    fn is_valid_for_key_kind(&self, kind: KeyKind, project: &ProjectId) -> bool {
+    fn claims_suit_key_and_project(&self, kind: KeyKind, project: &ProjectId) -> bool {
         let names_project =
             self.sub == project.as_str() || (kind != KeyKind::BuiltIn && self.sub == project_uuid(project).to_string());
         let mut sections =

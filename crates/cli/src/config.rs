@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use conclave_cluster::ClusterToken;
 use conclave_telemetry::LogFormat;
-use conclave_tls::{NodeTlsMode, PlainText};
+use conclave_tls::{NodeTlsMode, PlainTextPolicy};
 use conclave_types::ProjectId;
 
 use crate::flags::{GatewayFlags, HostFlags};
@@ -184,7 +184,7 @@ pub fn load_host(flags: &HostFlags, environment: &[(String, String)]) -> Result<
     let node_tls = NodeTlsConfig::from_layers(&layers)?;
     if !insecure && node_tls.as_ref().is_none_or(|tls| tls.mode != NodeTlsMode::Require) {
         let remedy = "use cluster.node_tls_cert in mode require";
-        tls::check_plain_text_listener(&listen, &options::HOST_LISTEN, &options::HOST_INSECURE, remedy)?;
+        tls::require_loopback_for_plain_text(&listen, &options::HOST_LISTEN, &options::HOST_INSECURE, remedy)?;
     }
     let advertise = layers.optional(&options::HOST_ADVERTISE, parse::connectable_address)?;
     let bootstrap = Bootstrap {
@@ -197,7 +197,7 @@ pub fn load_host(flags: &HostFlags, environment: &[(String, String)]) -> Result<
         zone: layers.optional(&options::HOST_ZONE, parse::zone)?.unwrap_or_default(),
         log_bounds: LogBounds {
             compact_after_entries: layers
-                .required(&options::HOST_COMPACT_AFTER_ENTRIES, parse::log_compaction_threshold)?,
+                .required(&options::HOST_COMPACT_AFTER_ENTRIES, parse::parse_log_compaction_threshold)?,
             keep_entries: layers.required(&options::HOST_KEEP_LOG_ENTRIES, parse::log_entries_to_keep)?,
         },
         log: layers.required(&options::HOST_LOG, parse::log_filter)?,
@@ -209,9 +209,10 @@ pub fn load_host(flags: &HostFlags, environment: &[(String, String)]) -> Result<
             timings: timings(&layers)?,
             version_interval: layers
                 .required(&options::CLUSTER_VERSION_INTERVAL_S, parse::document_version_interval)?,
-            replace_after: layers.required(&options::CLUSTER_REPLACE_AFTER, parse::move_delay)?,
-            balance_leaders_after: layers.required(&options::CLUSTER_BALANCE_LEADERS_AFTER, parse::move_delay)?,
-            copy_bytes_per_second: layers.required(&options::CLUSTER_COPY_MIB_PER_SECOND, parse::copy_rate)?,
+            replace_after: layers.required(&options::CLUSTER_REPLACE_AFTER, parse::parse_move_delay)?,
+            balance_leaders_after: layers.required(&options::CLUSTER_BALANCE_LEADERS_AFTER, parse::parse_move_delay)?,
+            copy_bytes_per_second: layers
+                .required(&options::CLUSTER_COPY_MIB_PER_SECOND, parse::copy_rate_bytes_per_second)?,
         },
         probe_listen: layers.optional(&options::HOST_PROBE_LISTEN, parse::address)?,
         node_tls,
@@ -229,9 +230,9 @@ pub fn load_gateway(flags: &GatewayFlags, environment: &[(String, String)]) -> R
     let insecure = layers.required(&options::GATEWAY_INSECURE, parse::boolean)?;
     let tls = GatewayTlsConfig::from_layers(&layers)?;
     let node_tls = NodeTlsConfig::from_layers(&layers)?;
-    if !insecure && tls.as_ref().is_none_or(|tls| tls.plain_text == PlainText::Accept) {
+    if !insecure && tls.as_ref().is_none_or(|tls| tls.plain_text == PlainTextPolicy::Accept) {
         let remedy = "use gateway.tls_cert without gateway.tls_accept_plain";
-        tls::check_plain_text_listener(&listen, &options::GATEWAY_LISTEN, &options::GATEWAY_INSECURE, remedy)?;
+        tls::require_loopback_for_plain_text(&listen, &options::GATEWAY_LISTEN, &options::GATEWAY_INSECURE, remedy)?;
     }
     let hosts = layers.required(&options::GATEWAY_HOSTS, parse::addresses)?;
     if !insecure && tls.is_some() {

@@ -158,7 +158,7 @@ mod tests {
     use crate::flags::{Cli, Command};
 
     #[test]
-    fn doctor_host_accepts_the_host_flags() {
+    fn doctor_host_command_accepts_the_flags_of_the_host_command() {
         let line = "conclave doctor host --data here --output json";
         let Command::Doctor(arguments) = Cli::try_parse_from(line.split(' ')).unwrap().command else {
             panic!("another command")

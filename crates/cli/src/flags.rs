@@ -46,7 +46,7 @@ pub use project::{
     ProvidersCommand,
 };
 pub use queue::{
-    DeliveriesArgs, MoveArgs, NackArgs, Overflow, PeekArgs, PeekedState, QueueArgs, QueueCommand, QueueState,
+    DeliveryIdArgs, ItemStateToPeek, MoveArgs, NackArgs, Overflow, PeekArgs, QueueArgs, QueueCommand, QueueState,
     ReceiveArgs, SendArgs, Settings, SettingsArgs, StatsArgs, TailArgs,
 };
 pub use roles::{GatewayFlags, HostAndGatewayFlags, HostFlags};
@@ -54,7 +54,7 @@ pub use room::RoomCommand;
 pub use room_keys::{CreateRoomKeyArgs, RoomKeysCommand};
 pub use secrets::{SecretArgs, SecretValueArgs, SecretsCommand};
 pub use state::{
-    AddOutputField, AddToEntryArgs, DeleteEntryArgs, EntryArgs, EntryOutputField, EntryWriteArgs, GetEntryArgs,
+    AddToEntryArgs, AddToEntryOutputField, DeleteEntryArgs, EntryArgs, EntryOutputField, EntryWriteArgs, GetEntryArgs,
     KeySelectionArgs, ListEntriesArgs, PutEntryArgs, StateCommand, StateLimitsArgs, ValueSourceArgs, WriteOutputField,
 };
 pub use sync::{DocumentArgs, RestoreTargetArgs, SyncCommand};

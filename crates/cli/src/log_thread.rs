@@ -52,25 +52,25 @@ impl LogThread {
 }
 
 async fn run(mut writer: LogWriter, mut syncer: LogSyncer, instruments: &HostInstruments) -> Result<(), EngineError> {
-    while should_log_thread_continue(writer.step().await)? {
+    while should_continue_after_step(writer.step().await)? {
         for _ in 1..MAX_BATCHES_PER_SYNC {
             let Some(step) = writer.step().now_or_never() else { break };
-            if !should_log_thread_continue(step)? {
+            if !should_continue_after_step(step)? {
                 break;
             }
         }
         let began = Instant::now();
         if let Some(step) = syncer.step().now_or_never() {
-            should_log_thread_continue(step)?;
+            should_continue_after_step(step)?;
             instruments.sync_duration.record_duration(began.elapsed());
         }
     }
     drop(writer);
-    while should_log_thread_continue(syncer.step().await)? {}
+    while should_continue_after_step(syncer.step().await)? {}
     Ok(())
 }
 
-fn should_log_thread_continue(step: Step) -> Result<bool, EngineError> {
+fn should_continue_after_step(step: Step) -> Result<bool, EngineError> {
     match step {
         Step::Done => Ok(true),
         Step::Closed => Ok(false),

@@ -57,7 +57,7 @@ async fn run(command: Command) -> Result<()> {
         Command::Gateway(flags) => {
             roles::run_gateway(config::load_gateway(&flags, &config::process_environment())?).await
         }
-        Command::Rooms { client, command } => verbs::run_rooms(&client, command).await,
+        Command::Rooms { client, command } => verbs::run_rooms_command(&client, command).await,
         Command::Room { client, command } => verbs::run_room(&client, command).await,
         Command::Token { command } => verbs::token::run(command).await,
         Command::Projects { flags, command } => verbs::projects::run(&flags, command).await,

@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn new_host_in_the_initial_hosts_is_a_founder() {
+    fn new_host_that_is_listed_in_the_initial_hosts_helps_to_create_the_cluster() {
         let data = TempDir::new().unwrap();
         for (join, is_cluster_found) in [(None, false), (None, true), (JOIN, false)] {
             assert_eq!(chosen(&data, "a:1", FOUNDERS, join, is_cluster_found), Ok(founder()));
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn new_host_outside_the_initial_hosts_joins_only_if_a_cluster_is_found_or_named() {
+    fn host_not_listed_in_initial_hosts_joins_only_if_it_finds_a_cluster_or_has_a_join_address() {
         let data = TempDir::new().unwrap();
         assert_eq!(chosen(&data, "c:1", FOUNDERS, None, true), Ok(Origin::Joined));
         assert_eq!(chosen(&data, "c:1", FOUNDERS, JOIN, false), Ok(Origin::Joined));
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn restarted_founder_may_omit_initial_hosts_but_must_be_listed_if_they_are_given() {
+    fn restarted_founder_is_refused_only_if_initial_hosts_is_set_and_lacks_its_address() {
         let data = TempDir::new().unwrap();
         DataFolder::open(data.path(), &TOKEN.parse().unwrap(), founder()).unwrap();
         assert_eq!(chosen(&data, "a:1", None, JOIN, false), Ok(founder()));
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn host_that_has_joined_starts_with_any_host_list_or_none() {
+    fn host_that_joined_a_cluster_ignores_the_list_of_initial_hosts_on_restart() {
         let data = TempDir::new().unwrap();
         let folder = DataFolder::open(data.path(), &TOKEN.parse().unwrap(), Origin::Joined).unwrap();
         assert_eq!(chosen(&data, "a:1", FOUNDERS, None, false), Ok(founder()), "it has not reached a cluster yet");

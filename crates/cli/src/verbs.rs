@@ -32,7 +32,7 @@ use crate::flags::{ClientFlags, RoomCommand, RoomsCommand};
 pub use failure::{exit_status, explain};
 
 /// Runs `conclave rooms …`.
-pub async fn run_rooms(flags: &ClientFlags, command: RoomsCommand) -> Result<()> {
+pub async fn run_rooms_command(flags: &ClientFlags, command: RoomsCommand) -> Result<()> {
     rooms::run(&flags.connect().await?, flags.output, command).await
 }
 

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use conclave_proto::google::rpc;
-use conclave_proto::status::{metadata_of, metadata_of_frame, reason_of, reason_of_frame, retry_after_of};
+use conclave_proto::status::{
+    error_metadata_of_frame_status, metadata_of, reason_of, reason_of_frame, requested_retry_delay,
+};
 use conclave_proto::v1::ErrorReason;
 use tonic::{Code, Status};
 
@@ -56,7 +58,7 @@ impl From<Status> for ClientError {
             code: status.code(),
             reason: reason_of(&status),
             metadata: metadata_of(&status),
-            retry_after: retry_after_of(&status),
+            retry_after: requested_retry_delay(&status),
             message: status.message().to_owned(),
         }
     }
@@ -67,7 +69,7 @@ impl From<rpc::Status> for ClientError {
         ClientError {
             code: Code::from_i32(status.code),
             reason: reason_of_frame(&status),
-            metadata: metadata_of_frame(&status),
+            metadata: error_metadata_of_frame_status(&status),
             retry_after: None,
             message: status.message,
         }

@@ -152,7 +152,7 @@ impl Session {
     /// Waits until the session's participant is no longer in the room, and returns the error that caused this. Either
     /// the session has ended, or the server refused to add the participant again after a reconnect.
     pub async fn detached(&self) -> ClientError {
-        self.shared.until_detached().await
+        self.shared.wait_for_end_or_detach().await
     }
 
     /// Subscribes to one of the resources listed for `Subscribe` in `proto/conclave/v1/session.proto`. Returns once the

@@ -221,7 +221,7 @@ async fn dropped_subscription_is_unsubscribed_and_not_resumed() {
 }
 
 #[tokio::test]
-async fn cancelled_subscribe_call_unsubscribes_after_the_reply() {
+async fn subscribe_call_that_was_cancelled_sends_unsubscribe_once_its_reply_arrives() {
     let mut gateway = Gateway::start().await;
     let (session, mut attachment) = open(&mut gateway).await;
     let request = Subscribe { resource: "rooms/lab".to_owned(), ..Default::default() };

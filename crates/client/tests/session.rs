@@ -41,7 +41,7 @@ async fn frames_are_applied_once_and_in_order_although_the_host_is_killed() {
     let cluster = Cluster::new();
     let mut host = Host::start(&cluster);
     let session = session(&host).await;
-    cluster.withhold_replies_after_items(400);
+    cluster.stop_replying_above_item_count(400);
     let replies: Vec<_> = (0..FRAMES).map(|number| session.send_items(send(body(number)))).collect();
     let receive = session.receive_items(ReceiveItemsRequest::default());
     cluster.until(|seen| seen.applied >= 700).await;
@@ -80,7 +80,7 @@ async fn closing_waits_for_replies_and_acknowledges_them() {
     let reply = session.send_items(send(body(0)));
     await_with_timeout(session.close()).await;
     assert!(await_with_timeout(reply).await.is_ok());
-    assert_eq!(cluster.stored_outcomes(), 0);
+    assert_eq!(cluster.stored_response_count(), 0);
 }
 
 #[tokio::test]
@@ -88,7 +88,7 @@ async fn session_taken_over_by_another_stream_fails_instead_of_reconnecting() {
     let cluster = Cluster::new();
     let mut host = Host::start(&cluster);
     let session = session(&host).await;
-    cluster.withhold_replies_after_items(0);
+    cluster.stop_replying_above_item_count(0);
     let reply = session.send_items(send(body(0)));
     cluster.until(|seen| seen.applied == 1).await;
     cluster.supersede_all_session_streams();
@@ -108,7 +108,7 @@ async fn reconnect_timeout_reports_outcome_unknown_only_for_frames_already_sent(
     let client = Client::connect(&host.address, "token").await.unwrap();
     let options = SessionOptions { reconnect_for: Duration::from_millis(100), window: 1 };
     let session = await_with_timeout(Session::open_with(&client, "rooms/lab", options)).await.unwrap();
-    cluster.withhold_replies_after_items(0);
+    cluster.stop_replying_above_item_count(0);
     let (sent, waiting) = (session.send_items(send(body(0))), session.send_items(send(body(1))));
     cluster.until(|seen| seen.applied == 1).await;
     host.kill().await;
@@ -173,7 +173,7 @@ async fn reconnecting_stream_retries_opening_until_the_shard_has_a_leader() {
 }
 
 #[tokio::test]
-async fn reconnecting_stream_retries_if_opening_fails_with_overloaded() {
+async fn reconnecting_stream_tries_again_if_the_server_refuses_to_open_it_as_overloaded() {
     let cluster = Cluster::new();
     let host = Host::start(&cluster);
     let client = Client::connect(&host.address, "token").await.unwrap();
@@ -185,7 +185,7 @@ async fn reconnecting_stream_retries_if_opening_fails_with_overloaded() {
 }
 
 #[tokio::test]
-async fn errors_carry_their_code_and_reason() {
+async fn client_errors_expose_their_grpc_code_and_error_reason() {
     let cluster = Cluster::new();
     let host = Host::start(&cluster);
     let client = Client::connect(&host.address, "token").await.unwrap();

@@ -121,12 +121,12 @@ impl ProjectAccess {
         Ok(ProjectAccess {
             keys: access.keys.into_iter().map(|key| (key.kid.clone(), key)).collect(),
             revoked_participants: access.revoked_participants.into_iter().collect(),
-            revoked_tokens: access.revoked_tokens.iter().map(revoked_token).collect::<Result<_, _>>()?,
+            revoked_tokens: access.revoked_tokens.iter().map(revoked_token_from_wire).collect::<Result<_, _>>()?,
             providers: access.providers.into_iter().map(provider).collect(),
         })
     }
 }
 
-fn revoked_token(record: &wire::RevokedTokenRecord) -> Result<([u8; 16], Timestamp), TableError> {
+fn revoked_token_from_wire(record: &wire::RevokedTokenRecord) -> Result<([u8; 16], Timestamp), TableError> {
     Ok((crate::table::wire::uuid("token_id", &record.token_id)?, Timestamp(record.expires_ms)))
 }

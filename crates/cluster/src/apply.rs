@@ -231,7 +231,7 @@ fn raise_feature_level(table: &mut ClusterTable, level: FeatureLevel, asked: Tab
 
 /// Fails if the cluster's feature level is too low for moving replicas between hosts. Below that level, some hosts may
 /// run a version that cannot move replicas.
-pub(crate) fn require_level_for_moves(table: &ClusterTable) -> Result<(), TableError> {
+pub(crate) fn require_replica_move_support(table: &ClusterTable) -> Result<(), TableError> {
     match table.feature_level >= MOVES_FEATURE_LEVEL {
         true => Ok(()),
         false => Err(TableError::new("feature_level", "must be at least 2 to move replicas: upgrade all hosts first")),
@@ -286,7 +286,7 @@ pub(crate) mod tests {
                 lost: BTreeSet::from([NodeUuid([1; 16])]),
                 end: Vec::new(),
                 reverse: Vec::new(),
-                begin: vec![crate::command::WaitingMove {
+                begin: vec![crate::command::PendingReplicaMove {
                     group: ShardId(3).group(),
                     from: Some(NodeUuid([1; 16])),
                     to: Some(NodeUuid([4; 16])),
@@ -307,7 +307,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn each_command_changes_the_table_and_repeating_it_does_not() {
+    fn each_command_changes_the_table_the_first_time_but_not_when_repeated() {
         let mut table = None;
         for (count, command) in (1..).zip(commands()) {
             let next = changed(table.as_ref(), &command);

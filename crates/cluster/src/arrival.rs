@@ -95,14 +95,14 @@ pub async fn wait_until_node_is_replaceable(
     let mut pause = Backoff::default();
     let mut warn_at = Instant::now() + WARN_INTERVAL;
     loop {
-        let Some(node) = table.present_nodes().find(|node| node.address == advertise).map(|node| node.node) else {
+        let Some(node) = table.nodes_not_removed().find(|node| node.address == advertise).map(|node| node.node) else {
             return table;
         };
         let reports = ask_hosts(client, &table).await;
         // Fetch the newest cluster table from all hosts, and only after `ask_hosts` has returned. To replace the node,
         // this host must give its new store a higher number than the table lists for that node. With an outdated table,
         // it could pick a number that is already in use.
-        let hosts: Vec<String> = table.present_nodes().map(|node| node.address.clone()).collect();
+        let hosts: Vec<String> = table.nodes_not_removed().map(|node| node.address.clone()).collect();
         let newest = find_cluster(client, &hosts).await;
         if let Some(newest) =
             newest.filter(|newest| newest.cluster == table.cluster && newest.revision > table.revision)
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn folder_of_a_listed_node_without_a_cluster_id_keeps_its_node_id_and_store_number() {
+    fn folder_without_a_cluster_id_keeps_its_node_id_and_store_number_if_the_table_lists_it() {
         let root = tempfile::tempdir().unwrap();
         let mut table = sample();
         assert!(!is_listed(root.path(), &token(), &table));
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn new_folder_at_an_unlisted_address_gets_a_higher_store_number_only_if_it_is_a_founders() {
+    fn empty_folder_of_an_unlisted_host_gets_a_new_store_number_only_if_the_host_is_a_founder() {
         for (origin, store) in [(Origin::Joined, FIRST_STORE), (founder(), 1_000)] {
             let root = tempfile::tempdir().unwrap();
             let folder = DataFolder::open(root.path(), &token(), origin).unwrap();

@@ -26,11 +26,11 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::apply::{LostGroup, MOVES_FEATURE_LEVEL};
 use crate::client::MetaClient;
-pub use crate::command::WaitingMove;
+pub use crate::command::PendingReplicaMove;
 use crate::command::{ChangePlacement, MetaCommand};
 use crate::service::MetaEndpoint;
 use crate::table::ClusterTable;
-use avoided::AvoidedTargets;
+use avoided::AvoidedMoveTargets;
 use decide::{Rules, Waits, decide};
 use health::Health;
 use leaders::LoadMeter;
@@ -69,7 +69,7 @@ pub type Reports = BTreeMap<NodeUuid, GetHostStatusResponse>;
 /// Asks all hosts for their status. Ignores an answer whose node id is not the id that the cluster table lists for that
 /// address.
 pub async fn ask_hosts(client: &MetaClient, table: &ClusterTable) -> Reports {
-    let asked = table.present_nodes().map(async |node| {
+    let asked = table.nodes_not_removed().map(async |node| {
         let status = client.host_status(&node.address).await.ok()?;
         (status.node_uuid == node.node.0[..]).then_some((node.node, status))
     });
@@ -83,8 +83,9 @@ pub(crate) fn group_lacking_majority_without_node(
     node: NodeUuid,
 ) -> Option<LostGroup> {
     let health = Health::new(table, reports);
-    let is_concerned =
-        |group: GroupId| group == GroupId::META || table.running_replicas(group).any(|replica| replica.node == node);
+    let is_concerned = |group: GroupId| {
+        group == GroupId::META || table.replicas_that_must_run(group).any(|replica| replica.node == node)
+    };
     let has_majority = |group: GroupId| {
         let others = health.healthy_voters(group).into_iter().filter(|replica| replica.node != node).count();
         health.leader(group).is_some_and(|(_, leader)| 2 * others > leader.voters.len())
@@ -104,7 +105,7 @@ pub(crate) struct Controller {
 struct Memory {
     away: Since,
     failing: Since,
-    avoided: AvoidedTargets,
+    avoided: AvoidedMoveTargets,
     ready: Since,
     load: LoadMeter,
 }
@@ -172,17 +173,17 @@ impl Controller {
             return false;
         }
         let now = Instant::now();
-        let silent = table.present_nodes().map(|node| node.node).filter(|node| !reports.contains_key(node));
+        let silent = table.nodes_not_removed().map(|node| node.node).filter(|node| !reports.contains_key(node));
         let away = memory.away.observe(silent, now);
         let ready = memory.ready.observe(reports.iter().filter(|(_, host)| host.ready).map(|(node, _)| *node), now);
         let mut health = Health::new(table, &reports);
         memory.load.observe(&health, now);
-        let failing = memory.failing.observe(health.move_targets_not_running_replica(), now);
+        let failing = memory.failing.observe(health.nodes_not_running_incoming_replica(), now);
         health.avoided = memory.avoided.observe(&failing, &away, now);
 
         let change = decide(&health, &Waits { away, failing }, &self.rules);
         if change != ChangePlacement::keeping(table) {
-            log_decisions(table, &change);
+            log_placement_change(table, &change);
             if let Err(reason) = endpoint.commit(&MetaCommand::ChangePlacement(Box::new(change))).await {
                 tracing::info!(%reason, "the decisions about moves were not recorded; they are made again");
             }
@@ -193,13 +194,13 @@ impl Controller {
         }
         let Some(after) = self.balance_leaders_after else { return false };
         let settled = ready.into_iter().filter(|(_, ready)| *ready >= after).map(|(node, _)| node).collect();
-        let transfers = leaders::choose_transfers(&health, &settled, &memory.load);
+        let transfers = leaders::choose_leadership_transfers(&health, &settled, &memory.load);
         let done = join_all(transfers.iter().map(|transfer| transfer.run(&self.client))).await;
         done.contains(&true)
     }
 }
 
-fn log_decisions(table: &ClusterTable, change: &ChangePlacement) {
+fn log_placement_change(table: &ClusterTable, change: &ChangePlacement) {
     let address = |node: Option<NodeUuid>| node.and_then(|node| table.node(node)).map(|node| node.address.as_str());
     for node in change.lost.difference(&table.moves.lost) {
         tracing::warn!(host = address(Some(*node)), "a host counts as lost; its replicas move to other hosts");

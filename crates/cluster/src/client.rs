@@ -99,7 +99,7 @@ impl MetaClient {
 
     /// Returns a copy of this client that puts the id `cluster` into each proposal. Hosts of any other cluster reject
     /// these proposals.
-    pub(crate) fn for_cluster(&self, cluster: Option<ClusterUuid>) -> Self {
+    pub(crate) fn restricted_to_cluster(&self, cluster: Option<ClusterUuid>) -> Self {
         MetaClient { cluster, ..self.clone() }
     }
 

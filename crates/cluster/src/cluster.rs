@@ -33,7 +33,7 @@ use crate::leaders::LeaderHints;
 use crate::machine::MetaOutcome;
 use crate::service::{CommitError, MetaEndpoint};
 use crate::table::{TableError, check_address};
-use crate::table_client::{FollowingHost, TableClient};
+use crate::table_client::{SubscribingHost, TableClient};
 use crate::token::{ClusterToken, hash_initial_host_list};
 use crate::{meta_replica, retired};
 use member::Member;
@@ -125,7 +125,7 @@ impl Cluster {
         check_address(&options.advertise).map_err(StartError::Advertise)?;
         let seeds = seeds(&options, &folder)?;
         let client = MetaClient::over(options.network.clone(), token.clone());
-        retired::finish_erasing(&*engine, &raft).await?;
+        retired::finish_interrupted_replica_erasures(&*engine, &raft).await?;
         let tables = watch::Sender::new(None);
         let group = match meta_replica::known(&folder, &*engine)? {
             Some(replica) => Some(meta_replica::open(replica, &raft, engine.clone(), tables.clone()).await?),
@@ -134,7 +134,7 @@ impl Cluster {
         let initial = folder.origin().meta_replica().filter(|_| folder.store() == FIRST_STORE);
         let founding_group = group.clone().filter(|group| Some(group.replica()) == initial);
         let (address, is_founder) = (options.advertise.clone(), founding_group.is_some() && folder.cluster().is_none());
-        let following = FollowingHost { address, seeds: seeds.clone(), is_founder };
+        let following = SubscribingHost { address, seeds: seeds.clone(), is_founder };
         let follower = TableClient::for_host(following, client.clone(), tables.clone());
         let cancelled = CancellationToken::new();
         let endpoint = Arc::new(MetaEndpoint {
@@ -297,7 +297,7 @@ async fn propose(
     command: &MetaCommand,
 ) -> Result<MetaOutcome, MetaClientError> {
     let end = Instant::now() + PROPOSE_TIMEOUT;
-    let client = client.for_cluster(endpoint.table.borrow().as_ref().map(|table| table.cluster));
+    let client = client.restricted_to_cluster(endpoint.table.borrow().as_ref().map(|table| table.cluster));
     loop {
         let hint = match endpoint.commit(command).await {
             Ok(outcome) => return Ok(outcome),

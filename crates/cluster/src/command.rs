@@ -66,7 +66,7 @@ pub struct ChangePlacement {
     /// Raft groups whose running replica move is to be undone: the old replica stays, and the new replica leaves
     /// instead.
     pub reverse: Vec<GroupId>,
-    pub begin: Vec<WaitingMove>,
+    pub begin: Vec<PendingReplicaMove>,
 }
 
 impl ChangePlacement {
@@ -86,7 +86,7 @@ impl ChangePlacement {
 
 /// A move that is planned and has not begun.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct WaitingMove {
+pub struct PendingReplicaMove {
     pub group: GroupId,
     /// The node that loses its replica. `None` if the group only gains a replica.
     pub from: Option<NodeUuid>,

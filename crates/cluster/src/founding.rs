@@ -153,7 +153,7 @@ impl Founder {
                 Leadership::Stopped => return Ok(()),
                 Leadership::Leader { .. } => {
                     if let Some(answers) = self.probe_all_initial_hosts().await? {
-                        self.propose(self.bootstrap_command(&answers, cluster, &secret, &token_key)?).await?;
+                        self.propose(self.build_bootstrap_command(&answers, cluster, &secret, &token_key)?).await?;
                     }
                 }
                 Leadership::Follower { .. } => {}
@@ -229,7 +229,7 @@ impl Founder {
         meta_replicas(answers).into_iter().zip(answers).map(member).collect()
     }
 
-    fn bootstrap_command(
+    fn build_bootstrap_command(
         &self,
         answers: &[ProbedHostInfo],
         cluster: ClusterUuid,

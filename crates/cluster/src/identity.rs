@@ -236,7 +236,7 @@ impl DataFolder {
         advertise: &str,
         unix_seconds: u32,
     ) -> Result<(), FolderError> {
-        let predecessor = table.present_nodes().find(|node| node.address == advertise);
+        let predecessor = table.nodes_not_removed().find(|node| node.address == advertise);
         self.identity.change(|record| {
             if table.node(record.node).is_some() {
                 record.cluster.get_or_insert(table.cluster);

@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn valid_hints_round_trip_and_invalid_ones_fail_to_decode() {
+    fn valid_leader_hints_round_trip_and_invalid_ones_fail_to_decode() {
         assert_eq!(LeaderHint::from_wire(hint(3, 7, 9).to_wire()), Ok(hint(3, 7, 9)));
         assert!(LeaderHint::from_wire(wire::ShardLeader { shard: 70_000, ..hint(3, 7, 9).to_wire() }).is_err());
         assert!(LeaderHint::from_wire(wire::ShardLeader { address: "x".into(), ..hint(3, 7, 9).to_wire() }).is_err());

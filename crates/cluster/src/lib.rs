@@ -41,7 +41,7 @@ pub use command::{Bootstrap, ChangePlacement, MetaCommand, PlannedShard};
 pub use founding::{FoundingError, FoundingOptions};
 pub use identity::{DataFolder, FolderError, Origin, StoreInvalidator, Successor};
 pub use leaders::{LeaderHint, LeaderHints};
-pub use machine::{MetaMachine, MetaOutcome};
+pub use machine::{MetaOutcome, MetadataStateMachine};
 pub use service::MetaEndpoint;
 pub use table::{
     ClusterTable, KeyId, Move, Moves, Node, NodeState, Replica, Secret, Shard, ShardState, TableError, TableRevision,

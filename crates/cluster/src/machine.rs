@@ -27,18 +27,18 @@ pub struct MetaOutcome {
 /// The reply type of the metadata state machine.
 pub(crate) type MetaReply = Result<MetaOutcome, MetaRefusal>;
 
-pub struct MetaMachine {
+pub struct MetadataStateMachine {
     engine: Arc<dyn Engine>,
     /// The cluster table after the last `apply`. May be newer than the table that watchers see through `published`.
     table: Option<Arc<ClusterTable>>,
     published: TableSender,
 }
 
-impl MetaMachine {
+impl MetadataStateMachine {
     /// Loads the state machine from the engine. Also returns a watch on the table that it publishes.
-    pub fn open(engine: Arc<dyn Engine>) -> Result<(MetaMachine, TableWatch), EngineError> {
+    pub fn open(engine: Arc<dyn Engine>) -> Result<(MetadataStateMachine, TableWatch), EngineError> {
         let (published, watch) = watch::channel(None);
-        Ok((MetaMachine::load_and_publish_table(engine, published)?, watch))
+        Ok((MetadataStateMachine::load_and_publish_table(engine, published)?, watch))
     }
 
     /// Loads the state machine from the engine. The state machine sends each version of the cluster table to
@@ -46,10 +46,10 @@ impl MetaMachine {
     pub(crate) fn load_and_publish_table(
         engine: Arc<dyn Engine>,
         published: TableSender,
-    ) -> Result<MetaMachine, EngineError> {
+    ) -> Result<MetadataStateMachine, EngineError> {
         let table = load(engine.as_ref())?;
         publish(&published, table.clone());
-        Ok(MetaMachine { engine, table, published })
+        Ok(MetadataStateMachine { engine, table, published })
     }
 
     fn apply_meta_command(&mut self, command: &MetaCommand) -> MetaReply {
@@ -67,7 +67,7 @@ impl MetaMachine {
     }
 }
 
-impl StateMachine for MetaMachine {
+impl StateMachine for MetadataStateMachine {
     fn apply(&mut self, entries: &[Committed], writes: &mut WriteBatch) -> Result<Vec<Reply>, StateMachineError> {
         let before = self.table.clone();
         let mut replies: Vec<Reply> = Vec::with_capacity(entries.len());
@@ -136,7 +136,7 @@ mod tests {
             .collect()
     }
 
-    fn run(machine: &mut MetaMachine, commands: &[MetaCommand]) -> Vec<MetaReply> {
+    fn run(machine: &mut MetadataStateMachine, commands: &[MetaCommand]) -> Vec<MetaReply> {
         let mut writes = WriteBatch::new();
         let replies = machine.apply(&entries(commands), &mut writes).unwrap();
         machine.engine.write(writes).unwrap();
@@ -145,9 +145,9 @@ mod tests {
     }
 
     #[test]
-    fn cluster_table_is_published_only_once_written_and_is_reloaded_on_open() {
+    fn cluster_table_is_published_after_it_is_stored_and_is_loaded_again_on_reopen() {
         let engine: Arc<dyn Engine> = Arc::new(MemoryEngine::new());
-        let (mut machine, watch) = MetaMachine::open(engine.clone()).unwrap();
+        let (mut machine, watch) = MetadataStateMachine::open(engine.clone()).unwrap();
         let mut writes = WriteBatch::new();
         machine.apply(&entries(&commands()), &mut writes).unwrap();
         assert!(watch.borrow().is_none(), "published before it was written");
@@ -156,13 +156,13 @@ mod tests {
         let table = watch.borrow().clone().unwrap();
         assert_eq!(table.revision, TableRevision(8));
 
-        let (_, again) = MetaMachine::open(engine).unwrap();
+        let (_, again) = MetadataStateMachine::open(engine).unwrap();
         assert_eq!(*again.borrow(), Some(table));
     }
 
     #[test]
     fn refused_command_returns_an_error_reply_and_changes_nothing() {
-        let (mut machine, mut watch) = MetaMachine::open(Arc::new(MemoryEngine::new())).unwrap();
+        let (mut machine, mut watch) = MetadataStateMachine::open(Arc::new(MemoryEngine::new())).unwrap();
         let later = &commands()[1..2];
         assert_eq!(run(&mut machine, later), vec![Err(MetaRefusal::NotBootstrapped)]);
         assert!(!watch.has_changed().unwrap());
@@ -177,7 +177,7 @@ mod tests {
     #[test]
     fn stored_table_does_not_depend_on_how_commands_are_batched() {
         let dump = |splits: &[usize]| {
-            let (mut machine, _) = MetaMachine::open(Arc::new(MemoryEngine::new())).unwrap();
+            let (mut machine, _) = MetadataStateMachine::open(Arc::new(MemoryEngine::new())).unwrap();
             let mut rest = commands();
             for split in splits {
                 let tail = rest.split_off(*split);
@@ -193,7 +193,7 @@ mod tests {
 
     #[test]
     fn undecodable_entry_stops_the_metadata_replica() {
-        let (mut machine, _) = MetaMachine::open(Arc::new(MemoryEngine::new())).unwrap();
+        let (mut machine, _) = MetadataStateMachine::open(Arc::new(MemoryEngine::new())).unwrap();
         let entry = Committed { index: 7, payload: vec![0xff].into(), awaited: false };
         let stopped = machine.apply(&[entry], &mut WriteBatch::new());
         assert!(matches!(stopped, Err(StateMachineError::Entry { index: 7, .. })));
@@ -201,10 +201,10 @@ mod tests {
 
     #[test]
     fn a_snapshot_replaces_the_table() {
-        let (mut source, _) = MetaMachine::open(Arc::new(MemoryEngine::new())).unwrap();
+        let (mut source, _) = MetadataStateMachine::open(Arc::new(MemoryEngine::new())).unwrap();
         run(&mut source, &commands());
         let engine: Arc<dyn Engine> = Arc::new(MemoryEngine::new());
-        let (mut machine, watch) = MetaMachine::open(engine.clone()).unwrap();
+        let (mut machine, watch) = MetadataStateMachine::open(engine.clone()).unwrap();
         let mut writes = WriteBatch::new();
         writes.put(Family::State, TABLE_KEY, source.table.as_ref().unwrap().encode());
         engine.write(writes).unwrap();

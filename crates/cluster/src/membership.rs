@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn leader_changes_no_membership_if_a_member_is_too_new_for_its_cluster_table() {
+    fn leader_changes_no_membership_while_a_member_is_newer_than_its_copy_of_the_cluster_table() {
         let table = crate::table::tests::sample();
         let with_member = |id| GroupStatus { group: GroupId::META, ..status(&[1, 2, id], &[], &[]) };
         assert!(matches!(next_membership_step(&with_member(1_011), &table), Step::Add(ReplicaId(3), _)));

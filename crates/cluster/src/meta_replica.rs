@@ -18,7 +18,7 @@ use crate::client::MetaClient;
 use crate::cluster::StartError;
 use crate::identity::DataFolder;
 use crate::identity::store::FIRST_STORE;
-use crate::machine::MetaMachine;
+use crate::machine::MetadataStateMachine;
 use crate::membership::{Reconciled, Step, next_membership_step, reconcile};
 use crate::service::MetaEndpoint;
 use crate::table::ClusterTable;
@@ -60,7 +60,7 @@ pub(crate) async fn open(
     engine: Arc<dyn Engine>,
     table: TableSender,
 ) -> Result<Group, StartError> {
-    let machine = MetaMachine::load_and_publish_table(engine, table)?;
+    let machine = MetadataStateMachine::load_and_publish_table(engine, table)?;
     Ok(raft.open(GroupId::META, replica, Box::new(machine)).await?)
 }
 
@@ -92,7 +92,7 @@ impl Keeper {
             tokio::select! {
                 biased;
                 () = cancelled.cancelled() => return Ok(()),
-                () = self.wait_for_table(|table| self.has_moved_away(table, replica).then_some(())) => {}
+                () = self.wait_for_table(|table| self.must_erase_metadata_replica(table, replica).then_some(())) => {}
                 () = self.run_metadata_leader_tasks(&group) => {}
             }
             self.endpoint.group.write().take();
@@ -104,9 +104,9 @@ impl Keeper {
     /// True if `replica` was moved out of the metadata group, so that this host must erase it. Always false if the
     /// cluster table says that this host has another store (database) than the one that it has opened. Such a host runs
     /// on an old copy of its data folder, and must exit without erasing anything.
-    fn has_moved_away(&self, table: &ClusterTable, replica: ReplicaId) -> bool {
+    fn must_erase_metadata_replica(&self, table: &ClusterTable, replica: ReplicaId) -> bool {
         let is_current = table.node(self.endpoint.node).is_some_and(|node| node.store == self.store);
-        is_current && table.has_retired(GroupId::META, replica)
+        is_current && table.has_replica_left_group(GroupId::META, replica)
     }
 
     /// Runs the background tasks of the metadata group's leader. Never returns, even if a failure of the replica ends
@@ -131,7 +131,8 @@ impl Keeper {
 
     async fn wait_for_assigned_replica(&self) -> Result<ReplicaId, EngineError> {
         let assigned = |table: &ClusterTable| {
-            let listed = table.meta_replica_of(self.endpoint.node).filter(|listed| listed.store == self.store)?;
+            let listed =
+                table.metadata_replica_on_node(self.endpoint.node).filter(|listed| listed.store == self.store)?;
             let erased = retired::was_erased(&*self.engine, GroupId::META, listed.replica);
             erased.map(|erased| (!erased).then_some(listed.replica)).transpose()
         };

@@ -26,7 +26,7 @@ const MIN_OTHERS: usize = 2;
 
 /// Detects that the other hosts belong to a different cluster, by asking them repeatedly for their cluster id. Returns
 /// `None` as soon as any host reports the id `ours`. If all hosts report the same foreign id, returns that id.
-pub(crate) async fn detect_other_cluster(
+pub(crate) async fn find_foreign_cluster_id(
     client: &MetaClient,
     others: &[String],
     asking: NodeUuid,
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn data_folder_is_wrong_only_if_all_other_hosts_report_the_same_foreign_cluster_id() {
+    fn data_folder_is_foreign_only_if_all_other_hosts_agree_on_a_different_cluster_id() {
         let [a, b, c] = [1, 2, 3].map(|byte| ClusterUuid([byte; 16]));
         assert_eq!(compare_peer_cluster_ids_with_ours(&[Some(b), Some(b)], a), Verdict::Theirs(b));
         assert_eq!(compare_peer_cluster_ids_with_ours(&[Some(b), Some(a)], a), Verdict::Ours);

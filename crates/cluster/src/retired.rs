@@ -28,7 +28,10 @@ pub async fn erase(raft: &RaftNode, group: GroupId, replica: ReplicaId) -> Resul
 }
 
 /// Finishes erasing the replicas whose erasure a crash interrupted. Must run before any group is opened.
-pub(crate) async fn finish_erasing(engine: &dyn Engine, raft: &RaftNode) -> Result<(), OpenReplicaError> {
+pub(crate) async fn finish_interrupted_replica_erasures(
+    engine: &dyn Engine,
+    raft: &RaftNode,
+) -> Result<(), OpenReplicaError> {
     for group in unfinished(engine)? {
         erase_data(raft, group).await?;
     }

@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
 
 use crate::TableWatch;
-use crate::apply::require_level_for_moves;
+use crate::apply::require_replica_move_support;
 use crate::client::LEADER_KEY;
 use crate::command::MetaCommand;
 use crate::feature_level::{refusal_if_registering_host_is_too_old, understood};
@@ -174,7 +174,7 @@ impl MetaService for MetaEndpoint {
         // commands. Such a replica would stop when it finds one in the log. So refuse the commands here, before they
         // reach the log, and not when they are applied.
         if matches!(command, MetaCommand::SetNodeState { .. } | MetaCommand::ChangePlacement(_))
-            && let Some(Err(refusal)) = table.as_deref().map(require_level_for_moves)
+            && let Some(Err(refusal)) = table.as_deref().map(require_replica_move_support)
         {
             return Err(Status::failed_precondition(refusal.to_string()));
         }

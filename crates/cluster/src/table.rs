@@ -207,12 +207,12 @@ impl ClusterTable {
     }
 
     /// The shards that a node holds a replica of.
-    pub fn shards_of(&self, node: NodeUuid) -> impl Iterator<Item = (ShardId, &Shard, Replica)> {
+    pub fn shards_on_node(&self, node: NodeUuid) -> impl Iterator<Item = (ShardId, &Shard, Replica)> {
         self.shards().filter_map(move |(id, shard)| shard.replica_on(node).map(|replica| (id, shard, replica)))
     }
 
     /// The replica of the metadata group that a node holds.
-    pub fn meta_replica_of(&self, node: NodeUuid) -> Option<Replica> {
+    pub fn metadata_replica_on_node(&self, node: NodeUuid) -> Option<Replica> {
         self.meta_replicas.iter().find(|replica| replica.node == node).copied()
     }
 

@@ -45,7 +45,7 @@ pub struct TableClient {
 }
 
 /// Describes a host that subscribes to updates of the cluster table.
-pub(crate) struct FollowingHost {
+pub(crate) struct SubscribingHost {
     pub address: String,
     pub seeds: Vec<String>,
     pub is_founder: bool,
@@ -70,7 +70,7 @@ impl TableClient {
     /// Starts streaming updates of the cluster table from other hosts into this host's `table`. A host that is creating
     /// a new cluster must not adopt the table of another cluster. Such a host therefore starts streaming only after its
     /// own replica of the metadata group has published a table.
-    pub(crate) fn for_host(host: FollowingHost, client: MetaClient, table: TableSender) -> TableClient {
+    pub(crate) fn for_host(host: SubscribingHost, client: MetaClient, table: TableSender) -> TableClient {
         let started = TableClient::idle(host.seeds, client, table, Some(host.address));
         for turn in 0..TABLE_STREAMS {
             let (follower, mut table) = (started.follower.clone(), started.table());
@@ -261,7 +261,7 @@ impl Follower {
     /// Returns the addresses of the hosts in the cluster table, or the seed addresses if there is no table yet.
     fn hosts(&self, table: Option<&ClusterTable>) -> BTreeSet<String> {
         match table {
-            Some(table) => table.present_nodes().map(|node| node.address.clone()).collect(),
+            Some(table) => table.nodes_not_removed().map(|node| node.address.clone()).collect(),
             None => self.seeds.iter().cloned().collect(),
         }
     }

@@ -51,7 +51,7 @@ impl ClusterToken {
 
     /// Returns the value with which a node proves to its peers, in the transport's handshake, that it knows the cluster
     /// token.
-    pub fn peer_proof(&self) -> [u8; 32] {
+    pub fn proof_for_peer_handshake(&self) -> [u8; 32] {
         self.proof(Purpose::Peer, &[])
     }
 
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn short_tokens_are_refused_and_tokens_are_not_printed() {
+    fn short_cluster_token_is_refused_and_debug_output_hides_the_token() {
         let refused = "short".parse::<ClusterToken>().unwrap_err();
         assert_eq!(refused.to_string(), "the cluster token must have 16 to 1024 bytes, this one has 5");
         assert!(!format!("{:?}", ClusterToken::random().unwrap()).contains('0'));

@@ -14,7 +14,7 @@ use host::{Host, SHARDS, TestHostSetup, founders, token, wait_for_table_matching
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-fn create_project(name: &str) -> MetaCommand {
+fn create_project_command(name: &str) -> MetaCommand {
     MetaCommand::CreateProject { project: name.parse().unwrap() }
 }
 
@@ -48,10 +48,10 @@ async fn three_hosts_with_the_same_host_list_and_token_found_one_cluster() {
     for (host, seed) in hosts.iter().zip(&seeds) {
         let node = table.node(host.cluster.node()).unwrap();
         assert_eq!((node.address.as_str(), node.state), (seed.address.as_str(), NodeState::Up));
-        assert_eq!(table.shards_of(node.node).count(), usize::from(SHARDS));
+        assert_eq!(table.shards_on_node(node.node).count(), usize::from(SHARDS));
     }
     for (number, host) in hosts.iter().enumerate() {
-        let outcome = host.cluster.propose(create_project(&format!("project-{number}"))).await.unwrap();
+        let outcome = host.cluster.propose(create_project_command(&format!("project-{number}"))).await.unwrap();
         assert!(outcome.changed);
     }
     for host in &hosts {
@@ -79,7 +79,7 @@ async fn restarted_host_keeps_its_node_id_and_catches_up() {
     let stopped = hosts.pop().unwrap();
     let node = stopped.cluster.node();
     stopped.stop().await;
-    hosts[0].cluster.propose(create_project("meanwhile")).await.unwrap();
+    hosts[0].cluster.propose(create_project_command("meanwhile")).await.unwrap();
 
     let again = seeds[2].start().await;
     assert_eq!(again.cluster.node(), node);
@@ -110,7 +110,7 @@ async fn founding_fails_if_host_lists_or_tokens_differ() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn founding_host_restarted_with_an_empty_data_folder_is_refused_as_unknown() {
+async fn initial_host_that_restarts_with_an_empty_data_folder_is_refused_as_an_unknown_host() {
     let seeds = founders(3);
     let mut hosts = start_all(&seeds).await;
     for host in &hosts {
@@ -133,7 +133,7 @@ async fn host_without_metadata_replica_serves_the_table_and_can_propose() {
     let fourth = &hosts[3];
     assert!(fourth.cluster.meta_leadership().is_none());
     wait_for_table_matching(fourth.cluster.table(), |table| table.nodes.len() == 4).await;
-    fourth.cluster.propose(create_project("from-the-fourth")).await.unwrap();
+    fourth.cluster.propose(create_project_command("from-the-fourth")).await.unwrap();
 
     let outside = TableClient::start(vec![seeds[3].address.clone()], token());
     wait_for_table_matching(outside.table(), |table| table.projects.len() == 2).await;
@@ -160,9 +160,9 @@ async fn host_with_another_clusters_folder_cannot_change_the_table() {
     hosts.pop().unwrap().stop().await;
 
     let lost = seeds[2].moved().start().await;
-    let refused = lost.cluster.propose(create_project("of-the-first")).await;
+    let refused = lost.cluster.propose(create_project_command("of-the-first")).await;
     assert!(matches!(&refused, Err(MetaClientError::Unreachable { .. })), "{refused:?}");
-    hosts[0].cluster.propose(create_project("of-the-second")).await.unwrap();
+    hosts[0].cluster.propose(create_project_command("of-the-second")).await.unwrap();
     let table = wait_for_table_matching(hosts[0].cluster.table(), |table| table.projects.len() == 2).await;
     assert!(table.node(lost.cluster.node()).is_none() && table.nodes.len() == 3);
     hosts.push(lost);
@@ -170,7 +170,7 @@ async fn host_with_another_clusters_folder_cannot_change_the_table() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn joining_host_registers_and_updates_its_address_after_a_move() {
+async fn joining_host_registers_and_registers_again_after_restarting_at_a_new_address() {
     let seeds = founders(1);
     let mut hosts = start_all(&seeds).await;
     wait_for_table_matching(hosts[0].cluster.table(), |_| true).await;
@@ -192,7 +192,7 @@ async fn joining_host_registers_and_updates_its_address_after_a_move() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn clients_receive_tables_and_leader_hints_and_find_the_leader() {
+async fn metadata_clients_receive_the_cluster_table_and_leader_hints_and_find_the_leader() {
     let seeds = founders(3);
     let hosts = start_all(&seeds).await;
     let outside = TableClient::start(vec![seeds[1].address.clone()], token());
@@ -218,7 +218,7 @@ async fn clients_receive_tables_and_leader_hints_and_find_the_leader() {
     let client = MetaClient::new(token());
     for seed in &seeds {
         let name = format!("by-{}", seed.address.replace([':', '.'], "-"));
-        client.propose(std::slice::from_ref(&seed.address), &create_project(&name), TIMEOUT).await.unwrap();
+        client.propose(std::slice::from_ref(&seed.address), &create_project_command(&name), TIMEOUT).await.unwrap();
     }
     wait_for_table_matching(outside.table(), |table| table.projects.len() == 4).await;
 
@@ -226,7 +226,8 @@ async fn clients_receive_tables_and_leader_hints_and_find_the_leader() {
     let refused = client.propose(&[seeds[0].address.clone()], &unknown_shard, TIMEOUT).await;
     assert!(matches!(&refused, Err(MetaClientError::Refused { reason }) if reason.contains("does not exist")));
     let stranger: ClusterToken = "a stranger's own token".parse().unwrap();
-    let refused = MetaClient::new(stranger).propose(&[seeds[0].address.clone()], &create_project("x"), TIMEOUT).await;
+    let refused =
+        MetaClient::new(stranger).propose(&[seeds[0].address.clone()], &create_project_command("x"), TIMEOUT).await;
     assert!(matches!(refused, Err(MetaClientError::Token { .. })), "{refused:?}");
     stop_all(hosts).await;
 }
@@ -243,7 +244,7 @@ async fn table_updates_arrive_while_one_metadata_host_is_down() {
     }
     hosts.remove(0).stop().await;
     let started = Instant::now();
-    hosts[0].cluster.propose(create_project("later")).await.unwrap();
+    hosts[0].cluster.propose(create_project_command("later")).await.unwrap();
     wait_for_table_matching(outside.table(), |table| table.projects.len() == 2).await;
     assert!(started.elapsed() < TIMEOUT);
     stop_all(hosts).await;

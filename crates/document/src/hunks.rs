@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn diff_exceeding_the_maximum_edit_distance_still_matches_unique_elements() {
+    fn diff_beyond_the_maximum_edit_distance_still_keeps_unchanged_elements_that_occur_once() {
         // Replace every second element of 8,000, so that the edit distance exceeds `MAX_EDITS`.
         let old: Vec<u32> = (0..8_000).collect();
         let new: Vec<u32> = old.iter().map(|element| element + element % 2 * 10_000).collect();

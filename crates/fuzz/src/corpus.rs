@@ -77,8 +77,8 @@ fn generate_typing_updates() -> Vec<Bytes> {
     // rejects an edit that splits a character.
     let mut units: Vec<u32> = Vec::new();
     let edit = |_| {
-        let at = if random.once_in(4) { random.below(units.len() + 1) } else { units.len() };
-        let delete = if random.once_in(4) { (units.len() - at).min(random.below(6)) } else { 0 };
+        let at = if random.true_once_in_n_times(4) { random.below(units.len() + 1) } else { units.len() };
+        let delete = if random.true_once_in_n_times(4) { (units.len() - at).min(random.below(6)) } else { 0 };
         let insert = random.pick(&WORDS).to_owned();
         let before = units[..at].iter().sum();
         let deleted = units.splice(at..at + delete, insert.chars().map(|character| character.len_utf16() as u32)).sum();
@@ -132,15 +132,15 @@ pub fn hostile_updates() -> Vec<Bytes> {
         ]
         .concat(),
         vec![1, 1, 1, 0, 0x84, 1, 0, 1, b'a', 0],
-        nested_types(0, 257),
-        nested_types(0, 50_000),
+        update_with_nested_arrays(0, 257),
+        update_with_nested_arrays(0, 50_000),
     ];
     updates.into_iter().map(Bytes::from).collect()
 }
 
 /// Returns an update with `count` arrays, each nested in the previous one. The arrays have consecutive Yjs clocks,
 /// starting at `from`.
-pub fn nested_types(from: u64, count: u64) -> Vec<u8> {
+pub fn update_with_nested_arrays(from: u64, count: u64) -> Vec<u8> {
     let mut update = vec![1];
     crate::mutate::put_number(&mut update, count);
     update.push(1);

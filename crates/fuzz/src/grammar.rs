@@ -27,10 +27,10 @@ impl World {
     pub fn update(&mut self, random: &mut Random) -> Bytes {
         let mut clients = vec![random.pick(&CLIENTS)];
         let second = random.pick(&CLIENTS);
-        if random.once_in(4) && second != clients[0] {
+        if random.true_once_in_n_times(4) && second != clients[0] {
             clients.push(second);
         }
-        if random.once_in(12) {
+        if random.true_once_in_n_times(12) {
             clients.clear();
         }
         let mut bytes = Vec::new();
@@ -48,7 +48,7 @@ impl World {
         put_number(bytes, client);
         let mut clock = self.clocks.get(&client).copied().unwrap_or_default();
         // Sometimes start at a lower clock, so that this update overlaps an earlier update of the same client.
-        if random.once_in(40) {
+        if random.true_once_in_n_times(40) {
             clock = clock.saturating_sub(1 + random.below(4) as u64);
         }
         put_number(bytes, clock);
@@ -61,14 +61,14 @@ impl World {
 
     /// Writes one random Yjs block, and returns the number of clock values that it occupies.
     fn block(&mut self, at: (u64, u64), bytes: &mut Vec<u8>, random: &mut Random) -> u64 {
-        if random.once_in(25) {
+        if random.true_once_in_n_times(25) {
             bytes.push(0);
-            return put_random_length(bytes, random);
+            return encode_and_return_random_length(bytes, random);
         }
         let kind = random.pick(&[1_u8, 3, 4, 4, 4, 4, 5, 6, 7, 7, 7, 8, 8, 8, 9]);
         self.place(kind, bytes, random);
         match kind {
-            1 => return put_random_length(bytes, random),
+            1 => return encode_and_return_random_length(bytes, random),
             3 => put_text(bytes, "\u{1}\u{2}"),
             4 => {
                 let text = random.pick(&TEXTS);
@@ -91,7 +91,7 @@ impl World {
             8 => {
                 let count = 1 + random.below(3);
                 put_number(bytes, count as u64);
-                (0..count).for_each(|_| put_value(bytes, 0, random));
+                (0..count).for_each(|_| write_random_value(bytes, 0, random));
                 return count as u64;
             }
             _ => {
@@ -103,21 +103,21 @@ impl World {
     }
 
     fn place(&self, kind: u8, bytes: &mut Vec<u8>, random: &mut Random) {
-        let left = if random.once_in(3) { None } else { self.element(random) };
-        let right = if random.once_in(2) { None } else { self.element(random) };
+        let left = if random.true_once_in_n_times(3) { None } else { self.element(random) };
+        let right = if random.true_once_in_n_times(2) { None } else { self.element(random) };
         if left.is_some() || right.is_some() {
             bytes.push(kind | u8::from(left.is_some()) << 7 | u8::from(right.is_some()) << 6);
-            left.into_iter().chain(right).for_each(|id| put_id(bytes, id));
+            left.into_iter().chain(right).for_each(|id| append_yjs_id(bytes, id));
             return;
         }
-        let keyed = random.once_in(2);
+        let keyed = random.true_once_in_n_times(2);
         bytes.push(kind | u8::from(keyed) << 5);
         match self.types.len() {
             0 => put_random_root_name(bytes, random),
-            _ if random.once_in(3) => put_random_root_name(bytes, random),
+            _ if random.true_once_in_n_times(3) => put_random_root_name(bytes, random),
             _ => {
                 bytes.push(0);
-                put_id(bytes, random.pick(&self.types));
+                append_yjs_id(bytes, random.pick(&self.types));
             }
         }
         if keyed {
@@ -126,18 +126,18 @@ impl World {
     }
 
     fn element(&self, random: &mut Random) -> Option<(u64, u64)> {
-        if !self.types.is_empty() && random.once_in(4) {
+        if !self.types.is_empty() && random.true_once_in_n_times(4) {
             return Some(random.pick(&self.types));
         }
         let (client, clock) = self.clocks.iter().nth(random.below(self.clocks.len()))?;
         // Prefer recently inserted elements, because real typing mostly continues next to them.
-        let back = if random.once_in(3) { random.below(*clock as usize) } else { random.below(3) } as u64;
+        let back = if random.true_once_in_n_times(3) { random.below(*clock as usize) } else { random.below(3) } as u64;
         Some((*client, clock.checked_sub(1 + back)?))
     }
 
     fn deletions(&self, bytes: &mut Vec<u8>, random: &mut Random) {
         let of: Vec<(u64, u64)> = self.clocks.iter().map(|(client, clock)| (*client, *clock)).collect();
-        let of: Vec<_> = of.into_iter().filter(|(_, clock)| *clock > 0 && random.once_in(4)).collect();
+        let of: Vec<_> = of.into_iter().filter(|(_, clock)| *clock > 0 && random.true_once_in_n_times(4)).collect();
         put_number(bytes, of.len() as u64);
         for (client, clock) in of {
             let from = random.below(clock as usize) as u64;
@@ -149,13 +149,13 @@ impl World {
     }
 }
 
-fn put_random_length(bytes: &mut Vec<u8>, random: &mut Random) -> u64 {
+fn encode_and_return_random_length(bytes: &mut Vec<u8>, random: &mut Random) -> u64 {
     let length = 1 + random.below(5) as u64;
     put_number(bytes, length);
     length
 }
 
-fn put_id(bytes: &mut Vec<u8>, (client, clock): (u64, u64)) {
+fn append_yjs_id(bytes: &mut Vec<u8>, (client, clock): (u64, u64)) {
     put_number(bytes, client);
     put_number(bytes, clock);
 }
@@ -171,7 +171,7 @@ fn put_text(bytes: &mut Vec<u8>, text: &str) {
 }
 
 /// Writes a random value of any type.
-fn put_value(bytes: &mut Vec<u8>, depth: usize, random: &mut Random) {
+fn write_random_value(bytes: &mut Vec<u8>, depth: usize, random: &mut Random) {
     let kind = if depth < 3 { 116 + random.below(12) } else { 120 + random.below(8) } as u8;
     bytes.push(kind);
     match kind {
@@ -184,13 +184,13 @@ fn put_value(bytes: &mut Vec<u8>, depth: usize, random: &mut Random) {
             put_number(bytes, count as u64);
             for _ in 0..count {
                 put_text(bytes, random.pick(&KEYS));
-                put_value(bytes, depth + 1, random);
+                write_random_value(bytes, depth + 1, random);
             }
         }
         117 => {
             let count = random.below(3);
             put_number(bytes, count as u64);
-            (0..count).for_each(|_| put_value(bytes, depth + 1, random));
+            (0..count).for_each(|_| write_random_value(bytes, depth + 1, random));
         }
         116 => put_text(bytes, "bytes"),
         _ => {}

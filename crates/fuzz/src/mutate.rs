@@ -42,7 +42,7 @@ const BOUNDARIES: [u64; 20] = [
 pub fn mutate(input: &Input, other: &Input, random: &mut Random) -> Input {
     let mut parts = input.parts.clone();
     for _ in 0..1 + random.below(4) {
-        if parts.is_empty() || (input.parts.len() > 1 && random.once_in(3)) {
+        if parts.is_empty() || (input.parts.len() > 1 && random.true_once_in_n_times(3)) {
             rearrange(&mut parts, other, random);
         } else {
             let at = random.below(parts.len());
@@ -79,8 +79,11 @@ fn change(bytes: &mut Vec<u8>, donor: &[u8], random: &mut Random) {
         // Write a byte below 12, because most numbers, type tags and lengths in a Yjs update are below 12.
         2 if !bytes.is_empty() => bytes[inside] = random.below(12) as u8,
         3 if !bytes.is_empty() => {
-            bytes[inside] =
-                if random.once_in(2) { bytes[inside].wrapping_add(1) } else { bytes[inside].wrapping_sub(1) };
+            bytes[inside] = if random.true_once_in_n_times(2) {
+                bytes[inside].wrapping_add(1)
+            } else {
+                bytes[inside].wrapping_sub(1)
+            };
         }
         4 => bytes.insert(at, random.below(12) as u8),
         5 if !bytes.is_empty() => drop(bytes.remove(inside)),
@@ -96,7 +99,11 @@ fn change(bytes: &mut Vec<u8>, donor: &[u8], random: &mut Random) {
         10 => drop(bytes.splice(range(bytes.len(), random), donor[range(donor.len(), random)].to_vec())),
         11 => drop(bytes.splice(at.., donor[random.below(donor.len() + 1)..].to_vec())),
         _ => {
-            let number = if random.once_in(3) { random.number() >> random.below(64) } else { random.pick(&BOUNDARIES) };
+            let number = if random.true_once_in_n_times(3) {
+                random.number() >> random.below(64)
+            } else {
+                random.pick(&BOUNDARIES)
+            };
             let from = at.min(bytes.len());
             let length = bytes[from..].iter().take_while(|byte| **byte >= 0x80).count() + 1;
             let to = (from + length).min(bytes.len());
@@ -110,7 +117,7 @@ fn change(bytes: &mut Vec<u8>, donor: &[u8], random: &mut Random) {
 /// Returns a random range within `0..len`, usually a short one.
 fn range(len: usize, random: &mut Random) -> Range<usize> {
     let from = random.below(len + 1);
-    let most = if random.once_in(4) { len - from } else { (len - from).min(16) };
+    let most = if random.true_once_in_n_times(4) { len - from } else { (len - from).min(16) };
     from..from + random.below(most + 1)
 }
 

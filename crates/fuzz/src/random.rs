@@ -27,7 +27,7 @@ impl Random {
     }
 
     /// Returns true with probability 1 / `times`.
-    pub fn once_in(&mut self, times: usize) -> bool {
+    pub fn true_once_in_n_times(&mut self, times: usize) -> bool {
         self.below(times) == 0
     }
 

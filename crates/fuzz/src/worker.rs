@@ -196,13 +196,13 @@ impl Worker {
     fn next(&mut self, number: usize) -> Input {
         match self.seeds.get(number) {
             Some(seed) => seed.clone(),
-            None if self.seeds.is_empty() || self.random.once_in(4) => self.target.make(&mut self.random),
+            None if self.seeds.is_empty() || self.random.true_once_in_n_times(4) => self.target.make(&mut self.random),
             None => mutate(&self.any(), &self.any(), &mut self.random),
         }
     }
 
     fn any(&mut self) -> Input {
-        let pool = if self.pool.is_empty() || self.random.once_in(2) { &self.seeds } else { &self.pool };
+        let pool = if self.pool.is_empty() || self.random.true_once_in_n_times(2) { &self.seeds } else { &self.pool };
         self.random.one_of(pool).clone()
     }
 
@@ -247,7 +247,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fuzzing_duration_or_input_count_round_trips_as_text_and_counts_down() {
+    fn run_length_round_trips_as_text_and_shrinks_as_inputs_or_time_are_used_up() {
         for length in [Length::Inputs(7), Length::Time(Duration::from_millis(1_500))] {
             assert_eq!(length.to_string().parse(), Ok(length));
         }

@@ -26,7 +26,7 @@ pub struct Authority {
     meta: MetaClient,
     verifier: Verifier,
     revocations: Arc<Revocations>,
-    gone_room_keys: room_keys::GoneRoomKeys,
+    gone_room_keys: room_keys::NonexistentRoomKeyCache,
 }
 
 impl Authority {
@@ -53,7 +53,7 @@ impl Authority {
     }
 
     /// Waits up to `KEYS_TIMEOUT` for a newly started gateway to receive the cluster's keys.
-    pub async fn wait_for_token_keys(&self) {
+    pub async fn wait_for_token_verification_keys(&self) {
         if self.revocations.table.borrow().is_none() {
             self.wait_for_table(KEYS_TIMEOUT, |_| true).await;
         }
@@ -81,7 +81,7 @@ impl Authority {
     }
 
     /// Periodically checks whether the room keys with which open streams authenticated are still valid. Never returns.
-    pub async fn watch_room_keys(&self) {
+    pub async fn poll_for_revoked_room_keys(&self) {
         self.revocations.room_keys.poll(self).await;
     }
 

@@ -90,7 +90,7 @@ impl Gateway {
         // at the same time.
         let max_age = || {
             let most = core.options.max_connection_age.as_millis() as u64;
-            core.jitter.duration_ms(most - most / 10..most)
+            core.jitter.random_duration_in_ms_range(most - most / 10..most)
         };
         let server = async {
             tokio::select! {
@@ -114,7 +114,7 @@ impl Gateway {
         tokio::select! {
             () = server => {}
             () = closing => {}
-            () = authority.watch_room_keys() => {}
+            () = authority.poll_for_revoked_room_keys() => {}
             ((), ()) = join(follow(&core, table, leaders), report_ready_once_shard_map_arrives(&core, &health)) => {}
         }
     }

@@ -14,7 +14,7 @@ impl Jitter {
     }
 
     /// Returns a uniformly distributed duration from a range of milliseconds.
-    pub fn duration_ms(&self, range: Range<u64>) -> Duration {
+    pub fn random_duration_in_ms_range(&self, range: Range<u64>) -> Duration {
         let width = range.end.saturating_sub(range.start).max(1);
         Duration::from_millis(range.start + self.number() % width)
     }
@@ -36,7 +36,7 @@ mod tests {
     #[test]
     fn jittered_durations_vary_within_their_range() {
         let jitter = Jitter::new(7);
-        let waits: Vec<_> = (0..100).map(|_| jitter.duration_ms(20..100)).collect();
+        let waits: Vec<_> = (0..100).map(|_| jitter.random_duration_in_ms_range(20..100)).collect();
         assert!(waits.iter().all(|wait| (20..100).contains(&wait.as_millis())));
         assert!(waits.iter().any(|wait| *wait != waits[0]));
     }

@@ -39,7 +39,7 @@ impl ResendMemoryBudget {
     /// Reserves `bytes` of the gateway's memory budget for the lifetime of a stream. Returns false if the share of the
     /// budget for such reservations would be exceeded.
     #[must_use]
-    pub fn reserve_long_lived(&self, bytes: usize) -> bool {
+    pub fn reserve_bytes_for_stream(&self, bytes: usize) -> bool {
         let before = self.long_lived.fetch_add(bytes, Ordering::Relaxed);
         let fits = before.saturating_add(bytes) <= self.limit / LONG_LIVED_DIVISOR;
         if fits {
@@ -66,17 +66,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn long_lived_requests_use_at_most_half_of_the_budget() {
+    fn long_lived_requests_use_at_most_half_of_the_memory_budget_for_resending() {
         let budget = ResendMemoryBudget::new(100);
-        assert!(budget.reserve_long_lived(30));
+        assert!(budget.reserve_bytes_for_stream(30));
         budget.take(60);
-        assert!(budget.reserve_long_lived(20), "whatever comes and goes");
-        assert!(!budget.reserve_long_lived(1));
+        assert!(budget.reserve_bytes_for_stream(20), "whatever comes and goes");
+        assert!(!budget.reserve_bytes_for_stream(1));
         assert!(!budget.has_room());
         budget.release(60);
         assert!(budget.has_room(), "half is left");
         budget.release_long_lived_bytes(20);
-        assert!(budget.reserve_long_lived(1));
+        assert!(budget.reserve_bytes_for_stream(1));
         assert_eq!(budget.used_bytes(), 31);
     }
 }

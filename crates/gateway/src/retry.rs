@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use conclave_proto::status::{metadata_of, reason_of, retry_after_of};
+use conclave_proto::status::{metadata_of, reason_of, requested_retry_delay};
 use conclave_proto::v1::ErrorReason;
 use tonic::{Code, Status};
 
@@ -25,14 +25,14 @@ pub struct Refusal {
     pub code: Code,
     /// The Conclave error reason. `None` if the status did not come from Conclave.
     pub reason: Option<ErrorReason>,
-    pub leader: Option<NamedLeader>,
+    pub leader: Option<ReportedLeader>,
     /// The retry delay that the host requested, if any.
     pub retry_after: Option<Duration>,
 }
 
 /// A shard's leader according to the host that rejected the call. A higher term means newer information.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NamedLeader {
+pub struct ReportedLeader {
     /// The leader's address or node uuid.
     pub name: String,
     pub term: u64,
@@ -44,9 +44,9 @@ impl From<&Status> for Refusal {
         let leader = (reason == Some(ErrorReason::NotLeader)).then(|| {
             let mut metadata = metadata_of(status);
             let term = metadata.get("term").and_then(|term| term.parse().ok()).unwrap_or_default();
-            metadata.remove("leader").map(|name| NamedLeader { name, term })
+            metadata.remove("leader").map(|name| ReportedLeader { name, term })
         });
-        Refusal { code: status.code(), reason, leader: leader.flatten(), retry_after: retry_after_of(status) }
+        Refusal { code: status.code(), reason, leader: leader.flatten(), retry_after: requested_retry_delay(status) }
     }
 }
 
@@ -181,14 +181,14 @@ mod tests {
     }
 
     #[test]
-    fn expired_token_and_overload_errors_leave_an_earlier_attempts_outcome_unknown() {
+    fn expired_token_and_overload_errors_do_not_prove_that_an_earlier_attempt_failed() {
         assert!(may_be_returned_before_duplicate_check(&ApiError::token_expired().into()));
         assert!(may_be_returned_before_duplicate_check(&ApiError::overloaded(Duration::ZERO).into()));
         assert!(!may_be_returned_before_duplicate_check(&ApiError::new(ErrorReason::EtagMismatch, "").into()));
     }
 
     #[test]
-    fn not_yet_available_error_may_be_returned_before_the_duplicate_check() {
+    fn host_may_answer_not_yet_available_before_checking_whether_the_request_is_a_retry() {
         assert!(may_be_returned_before_duplicate_check(&ApiError::new(ErrorReason::NotYetAvailable, "").into()));
     }
 
@@ -196,7 +196,7 @@ mod tests {
     fn not_leader_error_redirects_to_the_named_leader() {
         let status = Status::from(ApiError::not_leader(Some("127.0.0.1:7000"), 4));
         let refusal = Refusal::from(&status);
-        assert_eq!(refusal.leader, Some(NamedLeader { name: "127.0.0.1:7000".to_owned(), term: 4 }));
+        assert_eq!(refusal.leader, Some(ReportedLeader { name: "127.0.0.1:7000".to_owned(), term: 4 }));
         assert_eq!(next(&Failure::Refused(refusal), Repeat::NonIdempotent), Next::Follow);
         let nameless = Refusal::from(&Status::from(ApiError::not_leader(None, 4)));
         assert_eq!(next(&Failure::Refused(nameless), Repeat::NonIdempotent), Next::WaitForLeader);

@@ -262,7 +262,7 @@ impl<'a> RetryLoop<'a> {
     /// longer instead of failing. A single election can exhaust the budget, and must not cause errors for all clients.
     fn leader_retry_delay(&self) -> Duration {
         let range = if self.core.retries.withdraw() { LEADER_WAIT_MS } else { BUDGET_EXHAUSTED_WAIT_MS };
-        self.core.jitter.duration_ms(range)
+        self.core.jitter.random_duration_in_ms_range(range)
     }
 
     /// Waits up to `most` for a new leader to announce itself, and selects that leader for the next attempt. On
@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn call_retries_the_known_leader_immediately_up_to_max_hops_times_and_then_waits() {
+    async fn call_goes_to_the_known_leader_without_delay_up_to_max_hops_times_and_then_waits() {
         let core = Core::new(GatewayOptions::default(), Arc::new(ManualClock::default()));
         core.router.replace_map(ShardMap { revision: 1, shards: vec![(1..=3).map(host).collect()] });
         core.router.learn(SHARD, LeaderHint { node: host(3).node, term: 5 });
@@ -368,7 +368,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn call_retries_at_once_if_the_leader_announced_itself_during_the_refused_attempt() {
+    async fn refused_call_is_retried_at_once_if_a_leader_announced_itself_during_the_attempt() {
         let core = Core::new(GatewayOptions::default(), Arc::new(ManualClock::default()));
         core.router.replace_map(ShardMap { revision: 1, shards: vec![(1..=3).map(host).collect()] });
         let mut retry_loop = RetryLoop::after(&core, SHARD, STREAM_RETRY_TIMEOUT, host(3));

@@ -43,7 +43,7 @@ impl From<&ClusterTable> for ShardMap {
             .collect();
         let shards = table.shards().map(|(id, shard)| {
             // Include a replica that is being moved off its host, because that replica may still lead the shard.
-            let mut replicas: Vec<_> = table.running_replicas(id.group()).collect();
+            let mut replicas: Vec<_> = table.replicas_that_must_run(id.group()).collect();
             replicas.sort_by_key(|replica| replica.replica != shard.preferred_leader);
             let host =
                 |node: NodeUuid| addresses.get(&node).map(|address| ShardHost { node, address: address.clone() });
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn wait_for_serving_leader_ends_on_the_leaders_announcement_not_on_a_redirect() {
+    fn waiting_for_a_leader_ends_when_it_announces_itself_but_not_when_a_redirect_names_it() {
         let (router, _) = router();
         let hint = LeaderHint { node: node(3), term: 5 };
         let mut news = std::pin::pin!(router.wait_for_new_serving_leader(SHARD));

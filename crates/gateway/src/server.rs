@@ -87,7 +87,7 @@ where
                 tokio::select! {
                     served = served.as_mut() => return served,
                     () = closing.cancelled() => {}
-                    () = max_age_reached(max_age, &handles_goaway) => {}
+                    () = wait_until_goaway_is_due(max_age, &handles_goaway) => {}
                 }
                 // Sends GOAWAY and serves the open streams to their end.
                 served.as_mut().graceful_shutdown();
@@ -118,7 +118,7 @@ fn is_from_official_grpc_library(headers: &HeaderMap) -> bool {
 /// Returns once the connection is older than `max_age` and has carried a call from a client that handles GOAWAY. If
 /// there was no such call, checks again every `max_age`. A proxy shares one connection among clients, so such a call
 /// may still come.
-async fn max_age_reached(max_age: Duration, handles_goaway: &AtomicBool) {
+async fn wait_until_goaway_is_due(max_age: Duration, handles_goaway: &AtomicBool) {
     loop {
         tokio::time::sleep(max_age).await;
         if handles_goaway.load(Ordering::Relaxed) {
@@ -179,7 +179,7 @@ mod tests {
     }
 
     /// Sends `said` on a new connection and returns how long the connection stays open.
-    async fn time_until_close_after_sending(said: &str) -> Duration {
+    async fn connection_lifetime_after_sending_text(said: &str) -> Duration {
         let (near, mut far) = duplex(1 << 10);
         let serving = serving(near);
         let began = Instant::now();
@@ -191,7 +191,7 @@ mod tests {
     }
 
     /// Makes one call with this user agent and returns the time until the connection is closed.
-    async fn time_until_close_for_user_agent(agent: &str) -> Duration {
+    async fn measure_time_until_connection_closes(agent: &str) -> Duration {
         let (near, far) = duplex(64 << 10);
         let serving = serving(near);
         let began = Instant::now();
@@ -209,7 +209,7 @@ mod tests {
     async fn connection_past_its_max_age_is_closed_only_for_official_grpc_clients() {
         let rows = [("grpc-go/1.85.0", ANSWERED_AFTER), ("tonic/0.14.9", 3 * ANSWERED_AFTER)];
         for (agent, expected) in rows {
-            assert_eq!(time_until_close_for_user_agent(agent).await.as_secs(), expected.as_secs(), "{agent}");
+            assert_eq!(measure_time_until_connection_closes(agent).await.as_secs(), expected.as_secs(), "{agent}");
         }
     }
 
@@ -222,7 +222,7 @@ mod tests {
             ("GET / HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n", ANSWERED_AFTER),
         ];
         for (said, expected) in rows {
-            assert_eq!(time_until_close_after_sending(said).await.as_secs(), expected.as_secs(), "{said:?}");
+            assert_eq!(connection_lifetime_after_sending_text(said).await.as_secs(), expected.as_secs(), "{said:?}");
         }
     }
 }

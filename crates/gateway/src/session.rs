@@ -182,8 +182,8 @@ async fn serve(core: Arc<Core>, caller: Caller, onward: Onward, mut client: Clie
         End::ClientGone => return,
         End::Status(status) => vec![trailers_with_resume_token(status, token)],
         End::Closing => {
-            let wait = core.jitter.duration_ms(RECONNECT_DELAY_MS);
-            vec![Part::Data(go_away(wait)), trailers_with_resume_token(ApiError::draining().into(), token)]
+            let wait = core.jitter.random_duration_in_ms_range(RECONNECT_DELAY_MS);
+            vec![Part::Data(go_away_frame(wait)), trailers_with_resume_token(ApiError::draining().into(), token)]
         }
     };
     for part in parts {
@@ -240,7 +240,7 @@ async fn attaching<'a>(
     onward: &'a Onward,
     session: &Session,
 ) -> Result<Attaching<'a>, Status> {
-    let room = unary::room_name_from_resource(&session.room)?;
+    let room = unary::parse_room_name_from_resource(&session.room)?;
     let shard = unary::shard_of(core, caller, &room).await?;
     Ok(Attaching { core, onward, shard })
 }
@@ -275,7 +275,7 @@ fn trailers_with_resume_token(mut status: Status, token: Option<Bytes>) -> Part 
     Part::Trailers(wire::trailers(&status))
 }
 
-fn go_away(reconnect_after: Duration) -> Bytes {
+fn go_away_frame(reconnect_after: Duration) -> Bytes {
     let reconnect_after = prost_types::Duration::try_from(reconnect_after).ok();
     let reason = "the gateway is shutting down".to_owned();
     let body = Some(server_frame::Body::GoAway(GoAway { reconnect_after, reason }));

@@ -25,7 +25,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use conclave_proto::envelope::{NO_CREATE, peek_resource_name, peek_revision, with_after_revision};
+use conclave_proto::envelope::{NO_CREATE, override_after_revision, peek_resource_name, peek_revision};
 use conclave_proto::events::EventBatch;
 use conclave_proto::methods::{Method, Resume};
 use conclave_proto::status::ApiError;
@@ -82,7 +82,7 @@ async fn serve(
         biased;
         () = to_client.closed() => Status::cancelled(CLIENT_GONE),
         () = core.closing.cancelled() => {
-            let wait = core.jitter.duration_ms(RECONNECT_DELAY_MS);
+            let wait = core.jitter.random_duration_in_ms_range(RECONNECT_DELAY_MS);
             ApiError::draining().retry_after(wait).into()
         }
         error = caller.wait_for_end_of_access() => error.into(),
@@ -181,7 +181,7 @@ impl<'a> StreamCall<'a> {
     ) -> Result<Self, Status> {
         let request = unary::collect(body).await?;
         let resource = peek_resource_name(request.single()).map_err(ApiError::from)?.unwrap_or_default();
-        let room = unary::room_name_from_resource(resource)?;
+        let room = unary::parse_room_name_from_resource(resource)?;
         let request = Request::keep(request.single(), core.retained.clone())?;
         let shard = unary::shard_of(core, caller, &room).await?;
         Ok(StreamCall { core, onward, method, shard, request, revision: 0 })
@@ -203,9 +203,9 @@ impl<'a> StreamCall<'a> {
     fn request_for_next_attempt(&self) -> Bytes {
         match self.method.resume {
             _ if self.revision == 0 => self.request.message.clone(),
-            Resume::AfterRevision => with_after_revision(&self.request.message, self.revision),
+            Resume::AfterRevision => override_after_revision(&self.request.message, self.revision),
             Resume::AfterRevisionWithoutCreate => {
-                [&with_after_revision(&self.request.message, self.revision)[..], &NO_CREATE].concat().into()
+                [&override_after_revision(&self.request.message, self.revision)[..], &NO_CREATE].concat().into()
             }
             Resume::FromStart | Resume::AsConsumer | Resume::Unspecified => self.request.message.clone(),
         }
@@ -322,7 +322,7 @@ struct Request {
 
 impl Request {
     fn keep(message: &[u8], budget: Arc<ResendMemoryBudget>) -> Result<Self, Status> {
-        if !budget.reserve_long_lived(message.len()) {
+        if !budget.reserve_bytes_for_stream(message.len()) {
             return Err(ApiError::overloaded(OVERLOADED_FOR).into());
         }
         Ok(Request { message: Bytes::copy_from_slice(message), budget })

@@ -76,7 +76,7 @@ impl<'a> Call<'a> {
     pub async fn forward_to_room(&self, request: Run, method: &Method) -> Result<Answer, Status> {
         let message = first_message_payload(&request)?;
         let resource = peek_resource_name(message).map_err(ApiError::from)?.unwrap_or_default();
-        let room = room_name_from_resource(resource)?;
+        let room = parse_room_name_from_resource(resource)?;
         let is_write = method.request_id_field.is_some();
         let is_known = method.request_id_field.is_none_or(|field| has_request_id(message, field))
             && !method.at_most_once_field.is_some_and(|field| is_bool_field_true(message, field));
@@ -107,7 +107,7 @@ impl<'a> Call<'a> {
         loop {
             let host = retry_loop.target().map_err(|_| Status::from(ApiError::no_leader()))?;
             let failed = match self
-                .run_until_deadline(self.attempt_until_leader_changes(shard, &host, request.clone(), repeat))
+                .run_until_deadline(self.attempt_unless_leader_changes(shard, &host, request.clone(), repeat))
                 .await
             {
                 None => return Err(late(repeat)),
@@ -133,7 +133,7 @@ impl<'a> Call<'a> {
 
     /// Makes one attempt. If the call is safe to resend, abandons the attempt when another host becomes leader, because
     /// the old leader may hang.
-    async fn attempt_until_leader_changes(
+    async fn attempt_unless_leader_changes(
         &self,
         shard: ShardId,
         host: &ShardHost,
@@ -218,8 +218,8 @@ pub async fn collect(mut body: Body) -> Result<Run, Status> {
 }
 
 /// Extracts the room name from a resource name.
-pub fn room_name_from_resource(resource: &str) -> Result<RoomName, Status> {
-    conclave_proto::resource::room_of(resource).map_err(|error| ApiError::from(error).into())
+pub fn parse_room_name_from_resource(resource: &str) -> Result<RoomName, Status> {
+    conclave_proto::resource::parse_room_from_resource_name(resource).map_err(|error| ApiError::from(error).into())
 }
 
 /// Returns the shard of a room in the caller's project. On a newly started gateway, first waits briefly for the shard
@@ -307,7 +307,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn grpc_retry_is_disabled_where_it_could_write_twice() {
+    fn error_disables_automatic_grpc_retries_if_a_retry_could_apply_the_write_twice() {
         let rows = [
             (ApiError::outcome_unknown(), Repeat::NonIdempotent, Some("-1")),
             (ApiError::internal("a host"), Repeat::NonIdempotent, Some("-1")),

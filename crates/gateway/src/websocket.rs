@@ -58,7 +58,7 @@ pub fn accept(core: &Arc<Core>, authority: &Arc<Authority>, mut request: Request
         // The upgrade fails if the client disconnected before it received the handshake response.
         let Ok(Ok(upgraded)) = tokio::time::timeout(UPGRADE_TIMEOUT, upgrade).await else { return };
         let socket = socket::Socket::new(TokioIo::new(upgraded));
-        authority.wait_for_token_keys().await;
+        authority.wait_for_token_verification_keys().await;
         let ctx = SocketContext { core: serving, authority, headers: head.headers };
         match address {
             Address::YWebsocket(asked) => y_websocket::serve(&ctx, asked, socket).await,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use conclave_proto::envelope::STREAM_HEADER;
-use conclave_proto::status::retry_after_of;
+use conclave_proto::status::requested_retry_delay;
 use http::header::{CONTENT_TYPE, TE};
 use http::{HeaderMap, HeaderName, HeaderValue};
 use http_body::Frame;
@@ -32,7 +32,7 @@ const RETRY_PUSHBACK: &str = "grpc-retry-pushback-ms";
 /// Builds a gRPC response that has only a status and no messages ("trailers-only").
 pub fn refused(status: &Status) -> http::Response<Body> {
     let mut response: http::Response<Body> = status.clone().into_http();
-    if let Some(delay) = retry_after_of(status) {
+    if let Some(delay) = requested_retry_delay(status) {
         response.headers_mut().entry(RETRY_PUSHBACK).or_insert_with(|| HeaderValue::from(delay.as_millis() as u64));
     }
     response
@@ -242,7 +242,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn body_is_reset_if_its_sender_is_dropped_before_the_last_part() {
+    async fn http_body_is_reset_if_its_sender_is_dropped_without_sending_the_end_or_trailers() {
         let data = || Part::Data(Bytes::from_static(b"data"));
         for (last, ends) in [(Some(Part::End), true), (Some(Part::Trailers(HeaderMap::new())), true), (None, false)] {
             let (sender, mut body) = written();

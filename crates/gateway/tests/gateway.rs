@@ -52,7 +52,7 @@ use conclave_proto::v1::{
     ServerFrame, WatchRoomRequest, client_frame, server_frame,
 };
 use conclave_types::limits::MAX_FRAME_BYTES;
-use front::{Front, signed, signed_request, token};
+use front::{Front, request_with_valid_token, signed, token};
 use tonic::{Code, Status, Streaming};
 
 /// Three hosts of one cluster behind one gateway.
@@ -125,7 +125,7 @@ async fn a_client_does_not_notice_that_its_host_is_killed() {
     const FRAMES: usize = 2_000;
     let mut edge = Edge::start().await;
     let session = edge.session().await;
-    edge.cluster.withhold_replies_after_items(500);
+    edge.cluster.stop_replying_above_item_count(500);
     let replies: Vec<_> = (0..FRAMES).map(|number| session.send_items(send(body(number)))).collect();
     let receive = session.receive_items(ReceiveItemsRequest::default());
     edge.cluster.until(|seen| seen.applied >= 800).await;
@@ -142,15 +142,15 @@ async fn a_client_does_not_notice_that_its_host_is_killed() {
     let hello = edge.cluster.hellos().pop().unwrap();
     assert!(hello.unanswered && hello.sent_sequence >= 800 && !hello.resume_token.is_empty(), "{hello:?}");
     await_with_timeout(session.close()).await;
-    assert_eq!(edge.cluster.stored_outcomes(), 0, "the client's last acknowledgement arrived");
+    assert_eq!(edge.cluster.stored_response_count(), 0, "the client's last acknowledgement arrived");
 }
 
 #[tokio::test]
-async fn frames_that_a_deposed_leader_dropped_are_sent_to_the_next_in_order() {
+async fn frames_dropped_by_a_deposed_leader_are_resent_in_order_to_the_new_leader() {
     const FRAMES: usize = 1_000;
     let edge = Edge::start().await;
     let session = edge.session().await;
-    edge.cluster.step_down_after(300);
+    edge.cluster.step_down_after_item_count(300);
     let replies: Vec<_> = (0..FRAMES).map(|number| session.send_items(send(body(number)))).collect();
     for reply in replies {
         await_with_timeout(reply).await.unwrap();
@@ -229,7 +229,7 @@ async fn frames_sent_after_hello_are_held_until_welcome() {
 }
 
 #[tokio::test]
-async fn stopping_gateway_sends_go_away_and_the_resume_token() {
+async fn gateway_that_shuts_down_sends_go_away_and_the_resume_token() {
     let edge = Edge::start().await;
     let (_frames, mut stream) = edge.stream(hello()).await;
     let Some(server_frame::Body::Welcome(welcome)) = next(&mut stream).await.body else { panic!("no Welcome") };
@@ -310,7 +310,7 @@ async fn unknown_outcome_of_a_write_disables_grpc_retry() {
     let edge = Edge::start().await;
     let mut queues = QueueServiceClient::new(edge.channel().await);
     edge.cluster.apply_next_write_but_lose_its_reply();
-    let status = await_with_timeout(queues.send_items(signed_request(send("blind")))).await.unwrap_err();
+    let status = await_with_timeout(queues.send_items(request_with_valid_token(send("blind")))).await.unwrap_err();
     assert_eq!(reason_of(&status), Some(ErrorReason::OutcomeUnknown));
     assert_eq!(status.metadata().get("grpc-retry-pushback-ms").unwrap(), "-1");
 }
@@ -321,7 +321,7 @@ async fn stream_refused_by_its_host_gets_no_response_headers() {
     let mut rooms = RoomServiceClient::new(edge.channel().await);
     let request = WatchRoomRequest { name: "rooms/lab".to_owned(), ..Default::default() };
     // If the gateway had sent response headers, the call would succeed and the error would arrive on the stream.
-    let refused = await_with_timeout(rooms.watch_room(signed_request(request))).await.unwrap_err();
+    let refused = await_with_timeout(rooms.watch_room(request_with_valid_token(request))).await.unwrap_err();
     assert_eq!(reason_of(&refused), Some(ErrorReason::RoomNotFound));
 }
 

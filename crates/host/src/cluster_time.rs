@@ -85,12 +85,12 @@ mod tests {
     }
 
     #[test]
-    fn with_two_hosts_both_clock_readings_count_as_cluster_time() {
+    fn with_two_hosts_the_time_of_either_clock_is_accepted_as_the_cluster_time() {
         assert_eq!(middle(NOW + TWO_HOURS, &[NOW]), [NOW, NOW + TWO_HOURS]);
     }
 
     #[test]
-    fn time_checks_require_clocks_from_a_majority_of_hosts() {
+    fn cluster_time_is_trusted_only_with_clocks_from_a_majority_of_hosts() {
         let time = |others: &[u64]| ClusterTime::new(Arc::new(Wall(NOW)), Box::new(Heard(others.to_vec())));
         assert!(time(&[]).knows_clocks_of_majority_of_hosts(1));
         assert!(!time(&[]).knows_clocks_of_majority_of_hosts(3));

@@ -34,7 +34,7 @@ use crate::shard::{Shard, broken};
 pub use admission::{InFlightUpdate, Outlook, PushRequest};
 pub use change::{ChangeRequest, Prepared, prepare};
 pub use describe::{describe, list};
-pub use join::{ContentKnownToClient, MissingUpdate, MissingUpdates, join};
+pub use join::{ContentKnownToClient, MissingUpdates, UpdateMissingFromReader, join};
 pub use lookup::open;
 pub use restore::restore;
 

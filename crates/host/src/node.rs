@@ -132,7 +132,7 @@ impl Host {
     ) -> Result<Host, HostError> {
         let HostResources { folder, engine, clock, incoming, blocking } = parts;
         let (node, store) = (folder.node(), folder.store());
-        let identity = LocalIdentity::new(node, options.token.peer_proof(), folder.cluster());
+        let identity = LocalIdentity::new(node, options.token.proof_for_peer_handshake(), folder.cluster());
         let lanes = PeerTransportOptions { network: options.cluster.network.clone(), ..Default::default() };
         let transport = GrpcTransport::new(lanes, identity.clone(), clock.clone());
         let (raft, writer, syncer) = RaftNode::new(options.raft, engine.clone(), transport.clone());

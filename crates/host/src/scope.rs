@@ -33,7 +33,7 @@ pub fn check(claims: &Claims, scope: Scope, resource: Resource<'_>) -> Result<()
         (Scope::SyncRead, Resource::Document(path)) => check_may_open_document(claims, path),
         (Scope::SyncWrite, Resource::Document(path)) => check_may_edit_document(claims, path),
         (Scope::StateRead, Resource::Entry(key)) => {
-            require_scope_for_keys_in_field(claims.may_read_state_entry(key), "state", "name")
+            require_scope_for_selected_keys(claims.may_read_state_entry(key), "state", "name")
         }
         (Scope::StateWrite, Resource::Entry(key)) => check_may_write_entry(claims, key),
         (Scope::SecretsRead, Resource::Secret(name)) => need(claims.may_read_secret(name), "secrets"),
@@ -58,7 +58,7 @@ pub fn check(claims: &Claims, scope: Scope, resource: Resource<'_>) -> Result<()
 
 /// Checks `scope` if it is the permission to read, write or list rooms. Any other scope passes here. This check runs
 /// before the room is looked up, so that a caller without the permission does not learn whether the room exists.
-pub fn check_room_scopes_before_room_lookup(claims: &Claims, scope: Scope) -> Result<(), Fault> {
+pub fn check_room_level_scope(claims: &Claims, scope: Scope) -> Result<(), Fault> {
     match scope {
         Scope::RoomsRead | Scope::RoomsWrite | Scope::RoomsList => check(claims, scope, Resource::Room),
         _ => Ok(()),
@@ -110,16 +110,16 @@ pub fn check_may_edit_document(claims: &Claims, path: &DocumentPath) -> Result<(
 }
 
 pub fn check_may_write_entry(claims: &Claims, key: &EntryKey) -> Result<(), Fault> {
-    require_scope_for_keys_in_field(claims.may_write_state_entry(key), "state, not read-only", "name")
+    require_scope_for_selected_keys(claims.may_write_state_entry(key), "state, not read-only", "name")
 }
 
 pub fn check_may_read_prefix(claims: &Claims, prefix: &KeyPrefix, field: &str) -> Result<(), Fault> {
-    require_scope_for_keys_in_field(claims.may_read_state_entries_with_prefix(prefix), "state", field)
+    require_scope_for_selected_keys(claims.may_read_state_entries_with_prefix(prefix), "state", field)
 }
 
 pub fn check_may_read_key_or_prefix(claims: &Claims, selector: &KeySelector) -> Result<(), Fault> {
     match selector {
-        KeySelector::Key(key) => require_scope_for_keys_in_field(claims.may_read_state_entry(key), "state", "key"),
+        KeySelector::Key(key) => require_scope_for_selected_keys(claims.may_read_state_entry(key), "state", "key"),
         KeySelector::Prefix(prefix) => check_may_read_prefix(claims, prefix, "prefix"),
     }
 }
@@ -134,7 +134,7 @@ pub fn check_may_read_any_secret(claims: &Claims) -> Result<(), Fault> {
 
 /// Like [`need`], for a scope that the caller needs for every state key that the request selects. The error names
 /// `field`, the request field that selects the keys.
-fn require_scope_for_keys_in_field(allowed: bool, scope: &str, field: &str) -> Result<(), Fault> {
+fn require_scope_for_selected_keys(allowed: bool, scope: &str, field: &str) -> Result<(), Fault> {
     need(allowed, scope).map_err(|mut fault| {
         fault.message += &format!(" for every key that `{field}` selects");
         fault.with("field", field)

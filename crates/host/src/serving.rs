@@ -94,7 +94,7 @@ impl Serving {
         let [earlier, later] = self.time.middle();
         let opened =
             secrets.verify_signed_claims(&bytes, earlier).or_else(|_| secrets.verify_signed_claims(&bytes, later));
-        let hosts = self.table.borrow().as_ref().map_or(0, |table| table.present_nodes().count());
+        let hosts = self.table.borrow().as_ref().map_or(0, |table| table.nodes_not_removed().count());
         opened.map_err(|fault| match fault.reason {
             ErrorReason::TokenExpired if !self.time.knows_clocks_of_majority_of_hosts(hosts) => Fault::no_leader(),
             _ => fault,
@@ -103,7 +103,7 @@ impl Serving {
 
     /// Returns the name that the gateway gave a client's stream. The name stays the same when the stream moves to
     /// another host. Generates a name if the gateway sent none.
-    pub fn stream_name(&self, metadata: &MetadataMap) -> Result<String, Fault> {
+    pub fn read_or_generate_stream_name(&self, metadata: &MetadataMap) -> Result<String, Fault> {
         match metadata.get(STREAM_HEADER).and_then(|name| name.to_str().ok()) {
             Some(name) => Ok(name.to_owned()),
             None => Ok(secrets::line(self.secrets()?.new_session_id()?)),

@@ -168,12 +168,13 @@ impl Bridge {
             let message = format!("{MAX_OPEN_CALLS} calls are open already. Try again when one of them has ended.");
             return ready(Some(Failure::new("unavailable", message).fallback_response(&request))).boxed_local();
         }
-        let cancelled = if request.is_wait() { self.closing.child_token() } else { CancellationToken::new() };
+        let cancelled =
+            if request.is_call_of_wait_tool() { self.closing.child_token() } else { CancellationToken::new() };
         open_calls.insert(key.clone(), cancelled.clone());
         self.gateway.remember_editor_name(&request);
         Box::pin(async move {
             let call = Call::new(&self.gateway, &self.output, &request);
-            let waits = usize::from(request.is_wait());
+            let waits = usize::from(request.is_call_of_wait_tool());
             self.open_waits.update(|open| open + waits);
             let answer = cancelled.run_until_cancelled(call.answer()).await;
             self.open_waits.update(|open| open - waits);
@@ -191,7 +192,7 @@ impl Bridge {
             // Ping only while no `wait` call is open. A ping keeps this editor registered as the one that acts as the
             // agent. During a `wait` call the gateway renews that registration itself, at less cost.
             if self.open_waits.get() == 0 && self.gateway.ping().await {
-                call::announce_tools(&self.gateway, &self.output).await;
+                call::notify_if_tool_list_changed(&self.gateway, &self.output).await;
             }
         }
     }

@@ -13,7 +13,7 @@ use crate::api::Api;
 use crate::editors::{self, Editor, entry};
 use crate::login::{self, Login};
 use crate::setup::console::say;
-use crate::setup::journal::{EditorRecord, Journal, WorkspaceRecord};
+use crate::setup::journal::{EditorSetupRecord, Journal, WorkspaceRecord};
 use crate::setup::{self, Consent, lookup};
 use crate::slot::Slot;
 use crate::workspace::{self, Machine, Workspace};
@@ -137,7 +137,7 @@ async fn check_agent(
 fn check_editor(
     machine: &Machine,
     workspace: &WorkspaceRecord,
-    record: &EditorRecord,
+    record: &EditorSetupRecord,
     program: &Program,
 ) -> Result<String> {
     let editor = editors::parse(&record.name)?;

@@ -245,12 +245,16 @@ impl Editor {
     }
 
     /// Returns true if all windows of the editor on this machine read the same configuration file.
-    pub(crate) fn is_machine_wide(&self) -> bool {
+    pub(crate) fn has_machine_wide_config_file(&self) -> bool {
         matches!(self.location, Location::Machine(_))
     }
 
     pub(crate) fn entry_name(&self, slot: &Slot) -> String {
-        if self.is_machine_wide() { format!("mesh-{}-{}", slot.mesh, slot.agent) } else { "mesh".to_owned() }
+        if self.has_machine_wide_config_file() {
+            format!("mesh-{}-{}", slot.mesh, slot.agent)
+        } else {
+            "mesh".to_owned()
+        }
     }
 }
 

@@ -33,7 +33,7 @@ pub(crate) async fn run(args: GoArgs, address: Option<&str>, program: &Program) 
     if let Some(slot) = known.clone().filter(|slot| login::guest_slots().contains(slot)) {
         return launch::start(&machine, slot, &args.run, options, address, program).await;
     }
-    let login = login::find_or_ask(address).await?;
+    let login = login::load_or_prompt_for_key(address).await?;
     let api = Api::new(&login)?;
     let meshworks = lookup::meshworks(&api).await?;
     let slot = match (known, unambiguous_meshwork(&meshworks, &args.run.agent)) {
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn meshwork_is_chosen_automatically_if_it_is_the_only_one_or_the_only_one_with_the_agent() {
+    fn team_is_chosen_automatically_if_only_one_exists_or_only_one_has_the_agent() {
         let mut meshworks = Meshworks::new();
         assert_eq!(unambiguous_meshwork(&meshworks, "backend"), None);
         meshworks.insert("blog".to_owned(), Vec::new());

@@ -41,14 +41,14 @@ pub(crate) async fn run(args: HeadersArgs, address: Option<&str>) -> Result<()> 
     let headers = json!({
         "Authorization": format!("Bearer {}", login.key),
         "Conclave-Window": format!("{:016x}", hasher.finish()),
-        "Conclave-Client": client_name("claude-code", &host),
+        "Conclave-Client": client_header_value("claude-code", &host),
     });
     Ok(writeln!(std::io::stdout(), "{headers}")?)
 }
 
 /// Returns the value of the header `Conclave-Client`, such as "cursor on laptop". The value tells a user which editor
 /// window is acting as an agent.
-pub(crate) fn client_name(editor: &str, host: &str) -> String {
+pub(crate) fn client_header_value(editor: &str, host: &str) -> String {
     let printable = |name: &str| -> String {
         let replace = |letter: char| if letter == ' ' || letter.is_ascii_graphic() { letter } else { '?' };
         name.chars().take(MAX_NAME_CHARS).map(replace).collect()
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn editor_is_the_nearest_ancestor_that_is_not_a_shell() {
+    fn editor_process_is_the_nearest_ancestor_process_that_is_not_a_shell() {
         let programs = ["init", "-zsh", "claude", "/bin/sh", "bash"];
         let describe = |id: u32| Some(process(id.checked_sub(1)?, "0", programs[id as usize]));
         for first in 2..=4 {
@@ -155,7 +155,7 @@ mod tests {
 
     #[test]
     fn client_name_is_short_printable_ascii() {
-        assert_eq!(client_name("Visual Studio Code", "büro\n"), "Visual Studio Code on b?ro?");
-        assert_eq!(client_name(&"e".repeat(500), &"h".repeat(500)).len(), 64);
+        assert_eq!(client_header_value("Visual Studio Code", "büro\n"), "Visual Studio Code on b?ro?");
+        assert_eq!(client_header_value(&"e".repeat(500), &"h".repeat(500)).len(), 64);
     }
 }

@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn end_of_turn_is_refused_only_with_unread_messages() {
+    fn hook_stops_an_agent_from_ending_its_turn_only_if_it_has_unread_messages() {
         assert_eq!(block_decision_if_unread_messages(&json!({"unread": 0})), None);
         assert_eq!(block_decision_if_unread_messages(&json!({})), None);
         let decision = block_decision_if_unread_messages(&json!({"unread": 2})).unwrap();

@@ -38,7 +38,7 @@ pub(crate) async fn run(args: RunArgs, address: Option<&str>, program: &Program)
         None => {
             let meshworks = lookup::meshworks(&Api::new(&login::find(address, None)?)?).await?;
             let with_agent = meshworks.into_iter().filter(|(_, agents)| agents.contains(&args.agent));
-            slot_if_meshwork_unambiguous(&args.agent, with_agent.map(|(name, _)| name).collect())?.with_context(
+            find_unique_meshwork_of_agent(&args.agent, with_agent.map(|(name, _)| name).collect())?.with_context(
                 || format!("no meshwork has an agent `{0}`; `{1} go {0}` creates it", args.agent, program.command()),
             )?
         }
@@ -61,7 +61,7 @@ pub(crate) fn find_agent_and_meshwork(machine: &Machine, args: &RunArgs) -> Resu
     }
     let recorded = Journal::load(machine)?.workspaces.into_iter().filter_map(|record| record.slot().ok());
     let known = recorded.chain(login::guest_slots()).filter(|slot| slot.agent == args.agent);
-    slot_if_meshwork_unambiguous(&args.agent, known.map(|slot| slot.mesh).collect())
+    find_unique_meshwork_of_agent(&args.agent, known.map(|slot| slot.mesh).collect())
 }
 
 /// Makes sure that the workspace is set up, and starts the editor in it. On Unix the editor replaces this process.
@@ -76,8 +76,8 @@ pub(crate) async fn start(
     program: &Program,
 ) -> Result<()> {
     let journal = Journal::load(machine)?;
-    let folder = find_folder(machine, &journal, &slot, args.target.dir.as_deref())?;
-    let record = journal.workspace(&folder).filter(|record| record.is_for(&slot));
+    let folder = choose_workspace_folder(machine, &journal, &slot, args.target.dir.as_deref())?;
+    let record = journal.workspace(&folder).filter(|record| record.is_for_agent(&slot));
     // Take the gateway's address from the record that `setup` keeps on this machine (the journal). Do not take it from
     // the workspace file, which may have come with a cloned repository and could name any server.
     let recorded_address = record.and_then(|record| record.editors.last()).map(|editor| editor.address.as_str());
@@ -95,7 +95,7 @@ pub(crate) async fn start(
     let options = options.or_else(|| Some(record?.editor(editor.name)?.options)).unwrap_or_default();
     let request = Request { slot, address: login.address, folder, editor, options };
     let consent = if args.target.yes { Consent::All } else { Consent::NewFilesIn(&request.folder) };
-    if is_set_up(machine, &journal, &request)? {
+    if is_editor_config_current(machine, &journal, &request)? {
         setup::confirm_and_apply_plan(machine, consent, || {
             parts::mark_editor_as_last_used(machine, &request.folder, editor)
         })?;
@@ -110,13 +110,13 @@ pub(crate) async fn start(
     // Disconnect the agent from the editor window that currently runs it. This step comes last, so that the old window
     // keeps the agent if preparing the new editor fails.
     if args.take_over {
-        api.delete(&format!("{}/window", lookup::agent_path(&request.slot))).await?;
+        api.delete(&format!("{}/window", lookup::agent_url_path(&request.slot))).await?;
     }
     say(format_args!("Starting {} as {} in {}.", editor.title, request.slot, request.folder.display()));
     execute(command).with_context(|| format!("cannot run {}; check its installation", editor.title))
 }
 
-fn slot_if_meshwork_unambiguous(agent: &str, meshworks: BTreeSet<String>) -> Result<Option<Slot>> {
+fn find_unique_meshwork_of_agent(agent: &str, meshworks: BTreeSet<String>) -> Result<Option<Slot>> {
     if meshworks.len() > 1 {
         bail!("several meshworks have an agent `{agent}` ({}); choose one with --mesh", lookup::list(&meshworks));
     }
@@ -128,8 +128,8 @@ fn slot_if_meshwork_unambiguous(agent: &str, meshworks: BTreeSet<String>) -> Res
 /// - a recorded workspace of the agent that contains the current folder;
 /// - the agent's most recently recorded workspace;
 /// - the default folder, `~/conclave/MESH-AGENT`.
-fn find_folder(machine: &Machine, journal: &Journal, slot: &Slot, dir: Option<&Path>) -> Result<PathBuf> {
-    let existing = || journal.workspaces.iter().filter(|record| record.is_for(slot) && record.folder.is_dir());
+fn choose_workspace_folder(machine: &Machine, journal: &Journal, slot: &Slot, dir: Option<&Path>) -> Result<PathBuf> {
+    let existing = || journal.workspaces.iter().filter(|record| record.is_for_agent(slot) && record.folder.is_dir());
     let around = existing().rfind(|record| machine.current_folder.starts_with(&record.folder));
     let recorded = around.or_else(|| existing().next_back()).map(|record| record.folder.as_path());
     machine.workspace_folder(slot, dir.or(recorded))
@@ -146,9 +146,9 @@ fn refuse_if_agent_live_elsewhere(slot: &Slot, agent: &Value) -> Result<()> {
 
 /// Returns true if the editor's configuration already has an up-to-date MCP server entry for the agent. Such an entry
 /// is not written again, so the user's changes to it stay.
-fn is_set_up(machine: &Machine, journal: &Journal, request: &Request) -> Result<bool> {
+fn is_editor_config_current(machine: &Machine, journal: &Journal, request: &Request) -> Result<bool> {
     let Request { slot, folder, editor, .. } = request;
-    let workspace = journal.workspace(folder).filter(|record| record.is_for(slot));
+    let workspace = journal.workspace(folder).filter(|record| record.is_for_agent(slot));
     let is_current = workspace.and_then(|record| record.editor(editor.name)).is_some_and(|record| {
         record.address == request.address && record.options == request.options && record.program.exists()
     });
@@ -198,7 +198,7 @@ mod tests {
     use crate::setup::tests::Home;
 
     #[test]
-    fn agent_that_is_already_live_is_refused_with_an_error_naming_its_editor_and_take_over() {
+    fn agent_in_use_is_refused_with_an_error_that_names_its_editor_and_the_take_over_flag() {
         let slot = Slot::new("shop", "backend").unwrap();
         assert!(refuse_if_agent_live_elsewhere(&slot, &json!({"name": "backend"})).is_ok());
         let error =
@@ -208,24 +208,26 @@ mod tests {
 
     #[test]
     fn agent_name_found_in_several_meshworks_is_refused_without_the_mesh_flag() {
-        let error =
-            slot_if_meshwork_unambiguous("backend", ["a".to_owned(), "b".to_owned()].into()).err().unwrap().to_string();
+        let error = find_unique_meshwork_of_agent("backend", ["a".to_owned(), "b".to_owned()].into())
+            .err()
+            .unwrap()
+            .to_string();
         assert!(error.contains("(a, b)") && error.contains("--mesh"), "{error}");
     }
 
     #[test]
-    fn recorded_folder_is_used_until_it_is_deleted() {
+    fn workspace_folder_recorded_by_setup_is_used_until_the_folder_is_deleted() {
         let home = Home::new();
         let request = home.request("cursor");
         home.install(&request).unwrap();
         let journal = Journal::load(&home.machine).unwrap();
-        assert_eq!(find_folder(&home.machine, &journal, &request.slot, None).unwrap(), request.folder);
-        assert!(is_set_up(&home.machine, &journal, &request).unwrap());
-        assert!(!is_set_up(&home.machine, &journal, &home.request("codex")).unwrap());
+        assert_eq!(choose_workspace_folder(&home.machine, &journal, &request.slot, None).unwrap(), request.folder);
+        assert!(is_editor_config_current(&home.machine, &journal, &request).unwrap());
+        assert!(!is_editor_config_current(&home.machine, &journal, &home.request("codex")).unwrap());
 
         fs::remove_dir_all(&request.folder).unwrap();
-        assert!(!is_set_up(&home.machine, &journal, &request).unwrap());
-        let folder = find_folder(&home.machine, &journal, &request.slot, None).unwrap();
+        assert!(!is_editor_config_current(&home.machine, &journal, &request).unwrap());
+        let folder = choose_workspace_folder(&home.machine, &journal, &request.slot, None).unwrap();
         assert_eq!(folder, home.machine.home.join("conclave/shop-backend"));
     }
 
@@ -233,8 +235,8 @@ mod tests {
     #[test]
     fn first_installed_editor_is_started_in_the_workspace_without_a_shell() {
         let mut home = Home::new();
-        let claude = home.add_program("bin/claude");
-        home.add_program("bin/codex");
+        let claude = home.create_empty_executable("bin/claude");
+        home.create_empty_executable("bin/codex");
         home.machine.search_path = Some(home.machine.home.join("bin").into());
         let editor = editors::choose(&home.machine, None, None).unwrap();
         let command = editor_command(&home.machine, editor, &home.project).unwrap();

@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn mistyped_verb_exits_with_2_and_names_the_nearest() {
+    fn mistyped_subcommand_exits_with_status_2_and_suggests_the_most_similar_one() {
         let error = parse("borad shop").unwrap_err();
         assert_eq!((error.kind(), error.exit_code()), (ErrorKind::InvalidSubcommand, 2));
         assert!(error.to_string().contains("'board'"), "{error}");

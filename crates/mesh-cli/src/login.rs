@@ -71,13 +71,13 @@ pub(crate) fn find(address: Option<&str>, slot: Option<&Slot>) -> Result<Login> 
 }
 
 /// Returns the account's key. Runs `login` if there is none.
-pub(crate) async fn find_or_ask(address: Option<&str>) -> Result<Login> {
+pub(crate) async fn load_or_prompt_for_key(address: Option<&str>) -> Result<Login> {
     let address = choose_address(address, None)?;
     if let Some(key) = stored_key(&address, None)? {
         return Ok(Login { address, key });
     }
     let login = Login { key: ask_for_key(&address)?, address };
-    check_and_store(&login).await?;
+    verify_and_store_key(&login).await?;
     Ok(login)
 }
 
@@ -88,7 +88,7 @@ pub(crate) fn guest_slots() -> Vec<Slot> {
 
 /// Returns the agents (`MESH/AGENT`) for which this user accepted an invite. If the user names a gateway address,
 /// returns only the agents at that gateway.
-pub(crate) fn guest_slots_at(address: Option<&str>) -> Result<Vec<Slot>> {
+pub(crate) fn guest_agents_at_gateway(address: Option<&str>) -> Result<Vec<Slot>> {
     let address = address_from_flag_or_environment(address)?;
     Ok(Remembered::read().map(|remembered| remembered.guest_slots(address.as_deref())).unwrap_or_default())
 }
@@ -113,9 +113,9 @@ pub(crate) fn remedy_for_refused_key() -> String {
 pub(crate) async fn log_in(args: LoginArgs, address: Option<&str>) -> Result<()> {
     let address = choose_address(address, None)?;
     if !args.key.is_empty() {
-        return check_and_store(&Login { address, key: pasted::key(&args.key.join(" "))? }).await;
+        return verify_and_store_key(&Login { address, key: pasted::key(&args.key.join(" "))? }).await;
     }
-    if let Some(key) = key_from_variable()? {
+    if let Some(key) = key_from_environment_variable()? {
         let login = Login { address, key };
         let me = Api::new(&login)?.get("/me").await?;
         remember(&login, &me)?;
@@ -123,7 +123,7 @@ pub(crate) async fn log_in(args: LoginArgs, address: Option<&str>) -> Result<()>
         return print::line(&format!("The key comes from {KEY_VARIABLE} and was not stored."));
     }
     keychain::connect().map_err(|error| add_remedy_for_missing_keychain(&error, &address))?;
-    check_and_store(&Login { key: ask_for_key(&address)?, address }).await
+    verify_and_store_key(&Login { key: ask_for_key(&address)?, address }).await
 }
 
 pub(crate) fn log_out(args: LogoutArgs, address: Option<&str>) -> Result<()> {
@@ -156,7 +156,7 @@ fn address_from_flag_or_environment(flag: Option<&str>) -> Result<Option<String>
 /// `slot`. The settings may be out of reach, because an editor may start this program without the `XDG_CONFIG_HOME` of
 /// the user's shell.
 fn stored_key(address: &str, slot: Option<&Slot>) -> Result<Option<String>> {
-    if let Some(key) = key_from_variable()? {
+    if let Some(key) = key_from_environment_variable()? {
         return Ok(Some(key));
     }
     let read =
@@ -167,7 +167,7 @@ fn stored_key(address: &str, slot: Option<&Slot>) -> Result<Option<String>> {
     }
 }
 
-fn key_from_variable() -> Result<Option<String>> {
+fn key_from_environment_variable() -> Result<Option<String>> {
     variable(KEY_VARIABLE).map(|text| pasted::key(&text).context(KEY_VARIABLE)).transpose()
 }
 
@@ -201,27 +201,27 @@ fn ask_for_key(address: &str) -> Result<String> {
 }
 
 /// Checks the key by asking the gateway for its owner, and stores the key in the system keychain.
-async fn check_and_store(login: &Login) -> Result<()> {
+async fn verify_and_store_key(login: &Login) -> Result<()> {
     let me = Api::new(login)?.get("/me").await?;
-    let entry = Entry::for_key(&login.address, guest_slot(&me)?.as_ref());
+    let entry = Entry::for_key(&login.address, meshwork_and_agent_of_guest(&me)?.as_ref());
     entry.write(&login.key).map_err(|error| {
         add_remedy_for_missing_keychain(&error.context("the key is valid, but was not stored"), &login.address)
     })?;
     remember(login, &me)?;
-    if key_from_variable().ok().flatten().is_some_and(|key| key != login.key) {
+    if key_from_environment_variable().ok().flatten().is_some_and(|key| key != login.key) {
         print::note(&format!("{KEY_VARIABLE} holds another key, which is used until you unset the variable."));
     }
     print::line(&describe(login, &me))
 }
 
 fn remember(login: &Login, me: &Value) -> Result<()> {
-    let slot = guest_slot(me)?;
+    let slot = meshwork_and_agent_of_guest(me)?;
     Remembered::update(|remembered| remembered.add(&login.address, slot.as_ref()))
 }
 
 /// Returns the team (meshwork) and agent named in `me`, the gateway's response to `/me`. Returns `None` unless the
 /// caller is a guest, whose key is valid for only that agent.
-fn guest_slot(me: &Value) -> Result<Option<Slot>> {
+fn meshwork_and_agent_of_guest(me: &Value) -> Result<Option<Slot>> {
     me["meshwork"].as_str().zip(me["agent"].as_str()).map(|(mesh, agent)| Slot::new(mesh, agent)).transpose()
 }
 

@@ -27,7 +27,7 @@ pub(crate) use self::edit::{Edit, Format};
 use self::journal::Journal;
 pub(crate) use self::plan::{FileEdits, Plan};
 use crate::api::Api;
-use crate::editors::entry::shell_words;
+use crate::editors::entry::quote_and_join_shell_words;
 use crate::editors::{self, Editor};
 use crate::login::KEY_VARIABLE;
 use crate::slot::Slot;
@@ -155,7 +155,7 @@ pub(crate) fn confirm_and_apply_plan(
     say(diff.trim_end());
     let has_consent = match consent {
         Consent::All => true,
-        Consent::NewFilesIn(folder) => planned.only_adds_to(folder),
+        Consent::NewFilesIn(folder) => planned.only_adds_files_to_folder(folder),
         Consent::Nothing => false,
     };
     if !has_consent {
@@ -169,7 +169,7 @@ pub(crate) fn confirm_and_apply_plan(
         planned = plan()?;
         ensure!(planned.diff() == diff, "nothing was changed, because a file was edited meanwhile; try again");
     }
-    let copies: Vec<PathBuf> = planned.new_copies().cloned().collect();
+    let copies: Vec<PathBuf> = planned.new_backup_paths().cloned().collect();
     planned.commit()?;
     drop(lock);
     for copy in copies {
@@ -180,7 +180,7 @@ pub(crate) fn confirm_and_apply_plan(
 
 /// Returns the `setup` command for a workspace, as a user would type it.
 pub(crate) fn command_line(program: &Program, slot: &Slot, folder: &Path) -> String {
-    let words = shell_words(&["setup", &slot.mesh, &slot.agent, "--dir", &folder.to_string_lossy()]);
+    let words = quote_and_join_shell_words(&["setup", &slot.mesh, &slot.agent, "--dir", &folder.to_string_lossy()]);
     format!("{} {words}", program.command())
 }
 
@@ -193,7 +193,7 @@ fn lock_out_other_commands(machine: &Machine) -> Option<File> {
 
 fn remove(machine: &Machine, slot: &Slot, folder: &Path, target: &Target, consent: Consent) -> Result<()> {
     let journal = Journal::load(machine)?;
-    let of_agent = || journal.workspaces.iter().filter(|record| record.is_for(slot));
+    let of_agent = || journal.workspaces.iter().filter(|record| record.is_for_agent(slot));
     let named = of_agent().find(|record| record.folder == folder);
     let Some(record) = named.or_else(|| of_agent().next_back().filter(|_| target.dir.is_none())) else {
         ensure!(
@@ -216,7 +216,7 @@ fn notes(request: &Request) -> Vec<String> {
     let Request { editor, options, .. } = request;
     let title = editor.title;
     let mut notes: Vec<String> = editor.advice.map(str::to_owned).into_iter().collect();
-    if editor.is_machine_wide() {
+    if editor.has_machine_wide_config_file() {
         notes.push(format!(
             "Warning: every window of {title} reads this file. Only one window can be the agent; \
              the others can only call meshcode_whoami and meshcode_take_over."

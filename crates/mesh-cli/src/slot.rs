@@ -17,7 +17,7 @@ pub(crate) struct Slot {
 
 impl Slot {
     pub fn new(mesh: impl AsRef<str>, agent: impl AsRef<str>) -> Result<Slot> {
-        Ok(Slot { mesh: parse_mesh(mesh.as_ref())?, agent: parse_agent(agent.as_ref())? })
+        Ok(Slot { mesh: parse_meshwork_name(mesh.as_ref())?, agent: parse_agent(agent.as_ref())? })
     }
 }
 
@@ -36,7 +36,7 @@ impl fmt::Display for Slot {
     }
 }
 
-pub(crate) fn parse_mesh(name: &str) -> Result<String> {
+pub(crate) fn parse_meshwork_name(name: &str) -> Result<String> {
     parse_name("a meshwork", name)
 }
 
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn slot_with_an_invalid_name_is_refused() {
+    fn parsing_refuses_an_invalid_meshwork_or_agent_name() {
         for text in ["", "a", "a/", "/b", "a/b/c", "A/b", "../b", "-a/b", "a/b-", "a/b?c", &format!("a/{:064}", 0)] {
             assert!(text.parse::<Slot>().is_err(), "{text}");
         }

@@ -18,7 +18,7 @@ use serde_json::Value;
 
 use crate::api::{self, Api};
 use crate::login;
-use crate::slot::parse_mesh;
+use crate::slot::parse_meshwork_name;
 
 /// Time between two requests of `board --watch` and `read --follow`.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -40,14 +40,14 @@ pub(crate) struct OutputArgs {
 #[derive(Args)]
 pub(crate) struct ListArgs {
     /// Name of the meshwork (team of agents)
-    #[arg(value_parser = parse_mesh)]
+    #[arg(value_parser = parse_meshwork_name)]
     mesh: String,
     #[command(flatten)]
     format: OutputArgs,
 }
 
 /// Returns an API client that authenticates with the key of the user's account.
-fn account_api(address: Option<&str>) -> Result<Api> {
+fn client_with_account_key(address: Option<&str>) -> Result<Api> {
     Api::new(&login::find(address, None)?)
 }
 

@@ -41,7 +41,7 @@ impl Actor {
     /// Checks that the caller may act as `agent`. A guest, whose key is valid for only one agent, may omit `agent`.
     pub async fn new(caller: Arc<Caller>, meshwork: &str, agent: Option<&str>, window: Option<Live>) -> Result<Actor> {
         let meshwork = caller.open(meshwork).await?;
-        let agent = match (caller.own_agent(&meshwork)?, agent) {
+        let agent = match (caller.agent_assigned_to_guest(&meshwork)?, agent) {
             (Some(own), Some(named)) if own != named => {
                 return Err(Error::new(Code::Forbidden, format!("this key is only for the agent {own}")));
             }
@@ -58,13 +58,13 @@ impl Actor {
     }
 
     /// Returns the agent's `live` record, if that record shows that the caller's editor window is acting as this agent.
-    pub fn own_lease<'a>(&self, board: &'a Board) -> Option<&'a Stored<Live>> {
+    pub fn lease_held_by_this_editor<'a>(&self, board: &'a Board) -> Option<&'a Stored<Live>> {
         board.live.get(&self.agent).filter(|live| live.value.window == self.window_id())
     }
 
     /// Returns the agent's `live` record, if that record shows that an editor window other than the caller's is acting
     /// as this agent.
-    pub fn lease_of_other_window<'a>(&self, board: &'a Board) -> Option<&'a Stored<Live>> {
+    pub fn live_record_of_other_window<'a>(&self, board: &'a Board) -> Option<&'a Stored<Live>> {
         board.live.get(&self.agent).filter(|live| self.window.is_some() && live.value.window != self.window_id())
     }
 
@@ -72,7 +72,7 @@ impl Actor {
     /// caller's window as the one that acts as the agent.
     pub fn check(&self, board: &Board) -> Result<()> {
         self.require_membership(board, &mut Transaction::default())?;
-        let other = self.lease_of_other_window(board);
+        let other = self.live_record_of_other_window(board);
         let is_dismissed = board.dismissed.get(&self.agent).is_some_and(|window| window.value == self.window_id());
         if other.is_none() && !is_dismissed {
             return Ok(());
@@ -105,18 +105,18 @@ impl Actor {
         let Some(window) = &self.window else { return Ok(()) };
         transaction.require(&key::dismissed(&self.agent), revision_of(board.dismissed.get(&self.agent)));
         let shared = &self.caller.shared;
-        match self.own_lease(board) {
-            Some(lease) if lease.age() < shared.window_ttl() / RENEWALS_PER_LEASE => {
+        match self.lease_held_by_this_editor(board) {
+            Some(lease) if lease.age() < shared.editor_lease_duration() / RENEWALS_PER_LEASE => {
                 transaction.require(&key::live(&self.agent), lease.revision);
             }
-            _ => grant_lease(shared, board, &self.agent, window, transaction),
+            _ => add_agent_lease_writes(shared, board, &self.agent, window, transaction),
         }
         Ok(())
     }
 
     /// Adds the condition that this editor window may act as the agent, like [`Actor::guard`]. Also updates the agent's
     /// `activity` record, so that the status board shows the agent as working.
-    pub fn guard_and_record_activity(&self, board: &Board, transaction: &mut Transaction) -> Result<()> {
+    pub fn require_lease_and_record_activity(&self, board: &Board, transaction: &mut Transaction) -> Result<()> {
         self.guard(board, transaction)?;
         let is_recent = |noted: &Stored<String>| noted.value == self.window_id() && noted.age() < ACTIVITY_INTERVAL;
         if self.window.is_some() && !board.activity.get(&self.agent).is_some_and(is_recent) {
@@ -128,9 +128,15 @@ impl Actor {
 
 /// Adds writes to `transaction` that grant or renew the lease of `window`, a running editor that acts as the agent. If
 /// the agent still has claims on tasks, the writes renew those claims too.
-pub(crate) fn grant_lease(shared: &Shared, board: &Board, agent: &str, window: &Live, transaction: &mut Transaction) {
+pub(crate) fn add_agent_lease_writes(
+    shared: &Shared,
+    board: &Board,
+    agent: &str,
+    window: &Live,
+    transaction: &mut Transaction,
+) {
     transaction.require(&key::live(agent), revision_of(board.live.get(agent)));
-    transaction.put_with_ttl(&key::live(agent), window, shared.window_ttl());
+    transaction.put_with_ttl(&key::live(agent), window, shared.editor_lease_duration());
     if let Some(claims) = board.claims.get(agent) {
         transaction.require(&key::claims(agent), claims.revision);
         transaction.put_with_ttl(&key::claims(agent), &claims.value, shared.options.claim_ttl);

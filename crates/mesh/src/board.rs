@@ -77,7 +77,7 @@ impl Board {
             "members" => set(&mut self.members, name, entry),
             "links" => set(&mut self.links, name, entry),
             "counters" => set(&mut self.counters, name, entry),
-            "envelopes" => return self.apply_envelope(name, entry.and_then(Stored::decode)),
+            "envelopes" => return self.apply_message_envelope_change(name, entry.and_then(Stored::decode)),
             _ => {}
         }
         match kind {
@@ -87,7 +87,7 @@ impl Board {
         }
     }
 
-    fn apply_envelope(&mut self, name: &str, envelope: Option<Stored<Envelope>>) -> Affected {
+    fn apply_message_envelope_change(&mut self, name: &str, envelope: Option<Stored<Envelope>>) -> Affected {
         if let Some(id) = self.letter_ids.remove(name) {
             self.letters.remove(&id);
         }

@@ -117,14 +117,14 @@ impl Caller {
         }
         let (meshwork, identity) = Meshwork::open(self.room(name)).await?;
         match self.member {
-            Some(_) => self.own_agent(&meshwork).map(|_| meshwork),
+            Some(_) => self.agent_assigned_to_guest(&meshwork).map(|_| meshwork),
             None if identity.owner == self.name => Ok(meshwork),
             None => Err(meshwork::unknown(name)),
         }
     }
 
     /// Returns the only agent as which a guest may act, or `None` if the caller is an account and not a guest.
-    pub fn own_agent(&self, meshwork: &Meshwork) -> Result<Option<String>> {
+    pub fn agent_assigned_to_guest(&self, meshwork: &Meshwork) -> Result<Option<String>> {
         let agent_of = |member| meshwork.read(|board| Some(board.members.get(member)?.value.agent.clone()));
         self.member.as_ref().map(|member| agent_of(member).ok_or_else(Error::revoked)).transpose()
     }

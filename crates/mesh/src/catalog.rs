@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn five_owner_tools_are_hidden_from_guests_in_listing_and_lookup() {
+    fn guests_can_neither_list_nor_look_up_the_five_tools_reserved_for_owners() {
         assert_eq!(list(false).as_array().unwrap().len(), 20);
         assert_eq!(list(true).as_array().unwrap().len(), 15);
         assert!(list(false).as_array().unwrap().iter().all(|tool| tool.get("guest").is_none()));
@@ -127,19 +127,19 @@ mod tests {
     }
 
     #[test]
-    fn nulls_are_dropped_and_whole_numbers_become_integers() {
+    fn argument_check_drops_nulls_and_converts_whole_floats_to_integers() {
         let checked = check_arguments("wait", json!({"after": null, "seconds": 5.0})).unwrap();
         assert_eq!(Value::Object(checked).to_string(), r#"{"seconds":5}"#);
         assert!(check_arguments("whoami", Value::Null).unwrap().is_empty());
     }
 
     #[test]
-    fn length_limits_count_characters() {
+    fn length_limits_of_tool_arguments_count_characters_not_bytes() {
         assert!(check_arguments("add_task", json!({"title": "é".repeat(200)})).is_ok());
     }
 
     #[test]
-    fn wrong_arguments_are_refused_with_field_and_remedy() {
+    fn error_for_wrong_tool_arguments_names_the_field_and_says_how_to_fix_it() {
         for (tool, arguments, field, remedy) in [
             ("remember", json!({"key": "k"}), "value", "key (required), value (required)"),
             ("remember", json!({"key": "k", "value": null}), "value", "is missing"),

@@ -123,7 +123,7 @@ pub(crate) fn check_length(code: Code, field: &str, text: &str, limit: usize) ->
 
 /// Checks that another item may be added: fails if `count` has reached `limit`. The error names the items (`what`) and
 /// suggests `remedy`.
-pub(crate) fn check_count(what: &str, count: usize, limit: usize, remedy: &str) -> Result<()> {
+pub(crate) fn check_below_limit(what: &str, count: usize, limit: usize, remedy: &str) -> Result<()> {
     if count < limit {
         return Ok(());
     }

@@ -63,7 +63,7 @@ pub(crate) async fn send(
             reply_to: answered.and_then(|letter| letter.origin),
             ..message.clone()
         };
-        transaction.put_with_offset_from_post(&format!("{outbox}{}", random_id()), |offset| Outgoing {
+        transaction.put_record_referencing_posted_message(&format!("{outbox}{}", random_id()), |offset| Outgoing {
             source,
             offset,
             message,

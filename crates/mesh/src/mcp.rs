@@ -82,13 +82,13 @@ async fn begin(shared: Arc<Shared>, request: Request<Body>) -> Result<Outcome, E
     }
     let parsed = message::parse_json(&web::read_body(body).await?);
     match parsed {
-        Ok(Value::Array(batch)) => begin_batch(shared, &request, key, batch).await,
-        Ok(single) => begin_single_message(shared, &request, key, single).await,
+        Ok(Value::Array(batch)) => start_handling_batch(shared, &request, key, batch).await,
+        Ok(single) => start_handling_single_message(shared, &request, key, single).await,
         Err(fault) => Ok(Outcome::refused(&fault, &Value::Null)),
     }
 }
 
-async fn begin_single_message(
+async fn start_handling_single_message(
     shared: Arc<Shared>,
     request: &Parts,
     key: String,
@@ -125,7 +125,12 @@ async fn begin_single_message(
 
 /// Starts handling all messages of a JSON-RPC batch. MCP version 2025-03-26 requires support for batches. The messages
 /// run concurrently and are answered together.
-async fn begin_batch(shared: Arc<Shared>, request: &Parts, key: String, batch: Vec<Value>) -> Result<Outcome, Error> {
+async fn start_handling_batch(
+    shared: Arc<Shared>,
+    request: &Parts,
+    key: String,
+    batch: Vec<Value>,
+) -> Result<Outcome, Error> {
     if let Err(fault) = check_batch(request, &batch) {
         return Ok(Outcome::refused(&fault, &Value::Null));
     }
@@ -133,7 +138,7 @@ async fn begin_batch(shared: Arc<Shared>, request: &Parts, key: String, batch: V
     let session = Session::open(shared, headers::opening(request, key, session_id.as_ref(), None)?).await?;
     let mut responses = Vec::new();
     for json in batch {
-        responses.extend(begin_in_batch(&session, request, json).await);
+        responses.extend(start_handling_batched_message(&session, request, json).await);
     }
     if responses.is_empty() {
         return Ok(Outcome::empty(StatusCode::ACCEPTED));
@@ -144,7 +149,11 @@ async fn begin_batch(shared: Arc<Shared>, request: &Parts, key: String, batch: V
 
 /// Starts handling one message of a JSON-RPC batch. Returns a future for the response, or `None` if the message gets no
 /// response.
-async fn begin_in_batch(session: &Session, request: &Parts, json: Value) -> Option<BoxFuture<'static, Value>> {
+async fn start_handling_batched_message(
+    session: &Session,
+    request: &Parts,
+    json: Value,
+) -> Option<BoxFuture<'static, Value>> {
     let id = message::id_for_error_response(&json);
     let response = match check(request, json) {
         Err(fault) => fault.response(&id),
@@ -201,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn batch_is_refused_if_empty_too_large_in_the_newest_mcp_version_or_with_a_call_id() {
+    fn batch_is_refused_if_it_is_empty_is_too_large_uses_the_newest_mcp_or_has_a_call_id() {
         let accepts =
             |headers: &[(&str, &str)], size| check_batch(&request("/mcp", headers), &vec![Value::Null; size]).is_ok();
         assert!(accepts(&[], 1));

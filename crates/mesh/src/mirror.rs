@@ -23,7 +23,7 @@ use crate::limits::MAX_EVENT_STREAMS;
 use crate::records::{BOARD, IDENTITY};
 use crate::room::Room;
 use crate::slots::pause;
-use crate::upkeep::{self, CallLog};
+use crate::upkeep::{self, UnwrittenToolCalls};
 
 /// Maximum number of agent teams (meshworks) whose records one gateway keeps in memory.
 const MAX_MIRRORS: usize = 20_000;
@@ -65,7 +65,7 @@ pub(crate) struct Mirror {
     /// Held while a call adds an agent, adds a task or claims a task, so that such calls at the same gateway do not
     /// race each other.
     pub team_turn: tokio::sync::Mutex<()>,
-    pub calls: CallLog,
+    pub calls: UnwrittenToolCalls,
     /// Limits the number of event streams that this gateway serves for one team of agents (meshwork). Each open stream
     /// holds one permit.
     pub feeds: Arc<Semaphore>,
@@ -148,7 +148,7 @@ impl Mirror {
             seats: Mutex::default(),
             last_used: Mutex::new(Instant::now()),
             team_turn: Default::default(),
-            calls: CallLog::default(),
+            calls: UnwrittenToolCalls::default(),
             feeds: Arc::new(Semaphore::new(MAX_EVENT_STREAMS)),
         }
     }
@@ -181,7 +181,11 @@ impl Mirror {
     /// Waits until the gateway's in-memory copy of a team's records (the board) has every change that the room
     /// acknowledged before this call.
     pub async fn barrier(&self, room: &Room) -> Result<()> {
-        if self.catch_up_using_change_history(room).await? { Ok(()) } else { self.wait_for_progress(room).await }
+        if self.catch_up_using_change_history(room).await? {
+            Ok(())
+        } else {
+            self.catch_up_using_progress_request(room).await
+        }
     }
 
     /// Brings the board (the gateway's in-memory copy of the team's records) up to date: asks the room which changes
@@ -216,7 +220,7 @@ impl Mirror {
         Ok(true)
     }
 
-    async fn wait_for_progress(&self, room: &Room) -> Result<()> {
+    async fn catch_up_using_progress_request(&self, room: &Room) -> Result<()> {
         let deadline = Instant::now() + BARRIER_TIMEOUT;
         let mut wanted = u64::MAX;
         while Instant::now() < deadline {

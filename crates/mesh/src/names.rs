@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn shortening_keeps_characters_whole() {
+    fn shortening_a_text_never_splits_a_multibyte_character() {
         assert_eq!(shorten("ééé", 3), "é…");
         assert_eq!(shorten("ééé", 6), "ééé");
     }

@@ -68,7 +68,7 @@ impl Receipts {
                 // just as the real id would.
                 answer.insert(
                     "id".into(),
-                    json!(meshwork.read(|board| board.message_id_by_envelope_name(&name)).unwrap_or(stored.revision)),
+                    json!(meshwork.read(|board| board.message_id_by_record_name(&name)).unwrap_or(stored.revision)),
                 );
             }
             if *kind != Match::CallId {

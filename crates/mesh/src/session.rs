@@ -109,7 +109,10 @@ impl Session {
     pub async fn call(self, tool: &'static str, arguments: Map<String, Value>, ids: CallIds) -> Result<Answer> {
         let arguments = Arguments::new(arguments);
         let Some(actor) = self.actor else {
-            return run_in_own_task(async move { tools::call_as_account(&self.caller, tool, &arguments).await }).await;
+            return run_in_own_task(
+                async move { tools::call_tool_without_agent(&self.caller, tool, &arguments).await },
+            )
+            .await;
         };
         let began = Instant::now();
         let answer = if tool == "wait" {
@@ -148,7 +151,7 @@ impl Session {
     /// that lease.
     pub async fn keep_alive(&self) -> Result<()> {
         let Some(actor) = &self.actor else { return Ok(()) };
-        let renewed = actor.meshwork.change_board(|board, transaction| match actor.own_lease(board) {
+        let renewed = actor.meshwork.change_board(|board, transaction| match actor.lease_held_by_this_editor(board) {
             Some(_) => actor.guard(board, transaction),
             None => Ok(()),
         });
@@ -160,7 +163,7 @@ impl Session {
     pub async fn close(&self) -> Result<()> {
         let Some(actor) = &self.actor else { return Ok(()) };
         let closed = actor.meshwork.change_board(|board, transaction| {
-            if let Some(lease) = actor.own_lease(board) {
+            if let Some(lease) = actor.lease_held_by_this_editor(board) {
                 end_lease(&actor.agent, lease, transaction);
             }
             Ok(())

@@ -69,12 +69,12 @@ impl Shared {
 
     /// Returns how long an agent's editor window stays live (keeps the right to act as the agent) after its last sign
     /// of life.
-    pub fn window_ttl(&self) -> Duration {
+    pub fn editor_lease_duration(&self) -> Duration {
         self.options.claim_ttl.min(WINDOW_TTL)
     }
 
     /// Returns a permit for one waiting call or event stream. Fails if the gateway has reached its limit on these.
-    pub fn admit_wait(&self) -> Result<OwnedSemaphorePermit> {
+    pub fn acquire_wait_permit(&self) -> Result<OwnedSemaphorePermit> {
         self.waits.clone().try_acquire_owned().map_err(|_| Error::unavailable("too many calls wait at this gateway"))
     }
 

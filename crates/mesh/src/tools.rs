@@ -34,7 +34,7 @@ pub(crate) fn fields(object: Value) -> Answer {
 }
 
 /// Truncates `items` so that the list, as JSON, fits into the answer of a tool call.
-pub(crate) fn cut_to_fit<T: Serialize>(items: &mut Vec<T>) {
+pub(crate) fn truncate_to_answer_size_limit<T: Serialize>(items: &mut Vec<T>) {
     let mut bytes = 0;
     let fits = |item: &&T| {
         bytes += to_json(item).len() + 1;
@@ -45,7 +45,7 @@ pub(crate) fn cut_to_fit<T: Serialize>(items: &mut Vec<T>) {
 }
 
 /// Runs a tool for a caller that has connected with an account's key, but without naming an agent.
-pub(crate) async fn call_as_account(caller: &Caller, tool: &str, arguments: &Arguments) -> Result<Answer> {
+pub(crate) async fn call_tool_without_agent(caller: &Caller, tool: &str, arguments: &Arguments) -> Result<Answer> {
     match tool {
         "whoami" => Ok(fields(json!({"live": false, "account": caller.kind()}))),
         "create_meshwork" | "add_agent" | "edit_agent" => manage::call(caller, None, tool, arguments).await,
@@ -67,7 +67,7 @@ pub(crate) async fn call_as_agent(
         "whoami" => status::whoami(actor).await?,
         "take_over" | "send" | "done" | "add_task" | "claim_task" | "remember" | "forget" | "scratchpad_set"
         | "edit_memory" => Box::pin(write(actor, tool, arguments, call_id)).await?,
-        _ => Box::pin(check_window_then_run_tool(actor, tool, arguments)).await?,
+        _ => Box::pin(run_tool_after_lease_check(actor, tool, arguments)).await?,
     };
     let unread = actor.meshwork.read(|board| board.unread(&actor.agent));
     if unread > 0 {
@@ -78,9 +78,12 @@ pub(crate) async fn call_as_agent(
 
 /// Runs a tool that only reads, or that may write to another meshwork (team of agents). First checks, in a separate
 /// transaction, that the calling editor window may act as the agent.
-async fn check_window_then_run_tool(actor: &Actor, tool: &str, arguments: &Arguments) -> Result<Answer> {
+async fn run_tool_after_lease_check(actor: &Actor, tool: &str, arguments: &Arguments) -> Result<Answer> {
     let turn = actor.seat.turn.lock().await;
-    actor.meshwork.change_board(|board, transaction| actor.guard_and_record_activity(board, transaction)).await?;
+    actor
+        .meshwork
+        .change_board(|board, transaction| actor.require_lease_and_record_activity(board, transaction))
+        .await?;
     drop(turn);
     match tool {
         "read" => messages::read(actor, arguments).await,
@@ -104,7 +107,7 @@ async fn write(actor: &Actor, tool: &str, arguments: &Arguments, call_id: Option
     let attempt = || async {
         let mut transaction = Transaction::default();
         if tool != "take_over" {
-            meshwork.read(|board| actor.guard_and_record_activity(board, &mut transaction))?;
+            meshwork.read(|board| actor.require_lease_and_record_activity(board, &mut transaction))?;
         }
         if let Some(answer) = receipts.find(actor, &mut transaction).await? {
             return Ok((Transaction::default(), answer));

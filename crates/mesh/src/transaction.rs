@@ -21,7 +21,7 @@ pub(crate) struct Transaction {
     conditions: Vec<EntryRevision>,
     post: Option<NewMessage>,
     puts: Vec<PutEntryRequest>,
-    /// Number of puts that `put_with_offset_from_post` added: records that refer to the message which this transaction
+    /// Number of puts that `put_record_referencing_posted_message` added: records that refer to the message which this transaction
     /// posts. These puts are at the start of `puts`.
     puts_after_post: usize,
     deletions: Vec<String>,
@@ -73,7 +73,7 @@ impl Transaction {
     /// Writes a record that refers to the message which this transaction posts. The closure `record` builds it from an
     /// offset: the revision of this write minus the revision of the message. The key must be new. If it held an expired
     /// entry, the write would advance the revision by two, and the offset would be wrong.
-    pub fn put_with_offset_from_post<T: Serialize>(&mut self, key: &str, record: impl FnOnce(u64) -> T) {
+    pub fn put_record_referencing_posted_message<T: Serialize>(&mut self, key: &str, record: impl FnOnce(u64) -> T) {
         self.put(key, &record(self.puts_after_post as u64 + 1));
         self.puts[self.puts_after_post..].rotate_right(1);
         self.puts_after_post += 1;
@@ -133,12 +133,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn offset_from_the_posted_message_is_correct_in_whatever_order_the_writes_were_added() {
+    fn record_gets_its_revision_offset_from_the_message_whatever_the_order_of_the_writes() {
         let mut transaction = Transaction::default();
         transaction.delete("gone");
         transaction.put("first", &1);
-        transaction.put_with_offset_from_post("second", |offset| offset);
-        transaction.put_with_offset_from_post("board/third", |offset| offset);
+        transaction.put_record_referencing_posted_message("second", |offset| offset);
+        transaction.put_record_referencing_posted_message("board/third", |offset| offset);
         transaction.post("kind", Vec::new());
         let (request, changes_board) = transaction.into_request(String::new());
         assert!(matches!(request.writes[0].kind, Some(Write::PostMessage(_))));

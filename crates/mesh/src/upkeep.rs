@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
-use crate::actor::{RENEWALS_PER_LEASE, grant_lease};
+use crate::actor::{RENEWALS_PER_LEASE, add_agent_lease_writes};
 use crate::error::Code;
 use crate::links;
 use crate::meshwork::Meshwork;
@@ -37,12 +37,12 @@ const MAX_LOGGED_CALLS: usize = 1_000;
 /// The agents' tool calls that are waiting to be recorded in the room's message log. The arguments and results of calls
 /// are never recorded.
 #[derive(Default)]
-pub(crate) struct CallLog {
+pub(crate) struct UnwrittenToolCalls {
     calls: Mutex<Vec<Value>>,
     added: Notify,
 }
 
-impl CallLog {
+impl UnwrittenToolCalls {
     pub fn add(&self, agent: &str, tool: &str, error: Option<Code>, took: Duration) {
         let outcome = error.map_or(json!("ok"), |code| json!(code));
         let mut calls = self.calls.lock();
@@ -55,13 +55,17 @@ impl CallLog {
 
 /// Never returns.
 pub(crate) async fn run(room: &Room, mirror: &Arc<Mirror>) {
-    tokio::join!(renew_leases(room, mirror), poll_linked_meshworks_for_messages(room, mirror), log_calls(room, mirror));
+    tokio::join!(
+        renew_leases_of_waiting_editors(room, mirror),
+        poll_outboxes_of_linked_teams(room, mirror),
+        log_calls(room, mirror)
+    );
 }
 
 /// Renews the lease of each editor that has a call of the `wait` tool pending at this gateway. The lease gives the
 /// editor the right to act as its AI agent.
-async fn renew_leases(room: &Room, mirror: &Mirror) {
-    let interval = room.shared.window_ttl() / RENEWALS_PER_LEASE;
+async fn renew_leases_of_waiting_editors(room: &Room, mirror: &Mirror) {
+    let interval = room.shared.editor_lease_duration() / RENEWALS_PER_LEASE;
     loop {
         // Poll on a timer, because no event signals that a lease is due for renewal.
         pause(interval / 2).await;
@@ -74,7 +78,7 @@ async fn renew_leases(room: &Room, mirror: &Mirror) {
                 // renewal at the same time, so one commit renews them all.
                 if leases().any(|(_, lease)| lease.age() >= 2 * interval) {
                     for (agent, lease) in leases() {
-                        grant_lease(&room.shared, board, agent, &lease.value, &mut transaction);
+                        add_agent_lease_writes(&room.shared, board, agent, &lease.value, &mut transaction);
                     }
                 }
             });
@@ -83,7 +87,7 @@ async fn renew_leases(room: &Room, mirror: &Mirror) {
     }
 }
 
-async fn poll_linked_meshworks_for_messages(room: &Room, mirror: &Arc<Mirror>) {
+async fn poll_outboxes_of_linked_teams(room: &Room, mirror: &Arc<Mirror>) {
     loop {
         mirror.wait_until(|board| !board.links.is_empty()).await;
         for source in mirror.read(|board| board.links.keys().cloned().collect::<Vec<_>>()) {

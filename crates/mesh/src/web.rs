@@ -102,7 +102,7 @@ async fn discard(body: Body) {
 pub(crate) fn check_origin(request: &Parts) -> Result<(), Error> {
     let Some(origin) = request.headers.get(ORIGIN) else { return Ok(()) };
     let origin = Uri::try_from(origin.as_bytes()).ok();
-    match (origin, own_authority(request)) {
+    match (origin, validated_host_and_port(request)) {
         (Some(origin), Some(own)) if origin_matches_host_and_port(&origin, &own) => Ok(()),
         _ => Err(Error::new(Code::Forbidden, "the header Origin names another host; web pages may not call this one")),
     }
@@ -123,13 +123,13 @@ pub(crate) fn base_url(request: &Parts, tls: bool) -> String {
     // Each proxy appends a value to the header, so the first value is the scheme that the client used.
     let forwarded = request.headers.get("x-forwarded-proto").and_then(|value| value.to_str().ok()?.split(',').next());
     let secure = tls || forwarded.is_some_and(|scheme| scheme.trim().eq_ignore_ascii_case("https"));
-    let authority = own_authority(request);
+    let authority = validated_host_and_port(request);
     format!("{}://{}", if secure { "https" } else { "http" }, authority.as_ref().map_or("localhost", Authority::as_str))
 }
 
 /// Returns the host and port to which the request was addressed. Returns `None` unless they are safe to show in a web
 /// page or a shell command.
-fn own_authority(request: &Parts) -> Option<Authority> {
+fn validated_host_and_port(request: &Parts) -> Option<Authority> {
     let authority = match request.uri.authority() {
         Some(authority) => authority.clone(),
         None => Authority::try_from(request.headers.get(HOST)?.as_bytes()).ok()?,
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn only_an_origin_with_the_own_host_and_port_is_accepted() {
+    fn origin_is_accepted_only_if_it_matches_the_host_and_port_of_the_request() {
         for (host, origin, accepted) in [
             ("a.example:7400", "http://A.example:7400", true),
             ("a.example", "https://a.example", true),
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_key_is_answered_with_the_bare_bearer_challenge() {
+    fn missing_key_gets_401_and_a_bearer_challenge_without_an_error_code() {
         assert_eq!(bearer(&request(&[("authorization", "bearer  abc")]).headers).unwrap(), "abc");
         for value in ["", "Bearer", "Bearer  ", "Basic abc"] {
             let response = error(&bearer(&request(&[("authorization", value)]).headers).unwrap_err());
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn unavailable_is_answered_with_retry_after() {
+    fn unavailable_error_gets_a_retry_after_header() {
         assert_eq!(error(&Error::new(Code::Unavailable, "no leader")).headers()[RETRY_AFTER], "1");
     }
 

@@ -81,7 +81,7 @@ impl Network {
                 endpoint.connect_with_connector_lazy(MapResponse::new(tcp, coalescing))
             }
             Network::Tls(dial) => {
-                let dial = CoalescingDial { inner: dial.clone(), connect_timeout };
+                let dial = WriteCoalescingDialer { inner: dial.clone(), connect_timeout };
                 endpoint.connect_with_connector_lazy(connector(Arc::new(dial)))
             }
             Network::Other(_) => self.connect_lazy(&endpoint.clone().connect_timeout(connect_timeout)),
@@ -90,12 +90,12 @@ impl Network {
 }
 
 /// Opens connections with a timeout. Each connection combines its small writes into larger ones.
-struct CoalescingDial {
+struct WriteCoalescingDialer {
     inner: Arc<dyn Dial>,
     connect_timeout: Duration,
 }
 
-impl Dial for CoalescingDial {
+impl Dial for WriteCoalescingDialer {
     fn dial(&self, address: &str) -> Dialing {
         let dialing = tokio::time::timeout(self.connect_timeout, self.inner.dial(address));
         Box::pin(async { Ok(Box::new(Coalescing::new(dialing.await??)) as Box<dyn Connection>) })

@@ -14,7 +14,7 @@ pub use accepted::{Accepted, Incoming, accept_tcp};
 pub use caller::{Caller, CallerCertificate};
 pub use coalescing::Coalescing;
 pub use dial::{Dial, Dialing, Network};
-pub use warning_limit::WarningLimit;
+pub use warning_limit::WarningRateLimiter;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 

@@ -10,11 +10,11 @@ use tokio::time::Instant;
 const WARNING_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
-pub struct WarningLimit {
+pub struct WarningRateLimiter {
     last_warning: Mutex<Option<Instant>>,
 }
 
-impl WarningLimit {
+impl WarningRateLimiter {
     /// True if the caller may log a warning now. A true result starts a new interval in which further warnings are
     /// suppressed.
     pub fn allows_warning(&self) -> bool {
@@ -33,7 +33,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn second_warning_is_allowed_only_after_the_interval() {
-        let limit = WarningLimit::default();
+        let limit = WarningRateLimiter::default();
         assert_eq!([limit.allows_warning(), limit.allows_warning()], [true, false]);
         tokio::time::advance(WARNING_INTERVAL).await;
         assert_eq!([limit.allows_warning(), limit.allows_warning()], [true, false]);

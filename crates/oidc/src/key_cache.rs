@@ -120,7 +120,7 @@ impl ProviderKeys {
             last_used: Instant::now(),
         });
         let span = tracing::info_span!(parent: None, "refresh_provider_keys");
-        let task = tokio::spawn(refresh_until_unused(fetcher, source, state.clone()).instrument(span));
+        let task = tokio::spawn(refresh_keys_while_in_use(fetcher, source, state.clone()).instrument(span));
         ProviderKeys { state, task: AbortOnDropHandle::new(task) }
     }
 
@@ -156,7 +156,7 @@ impl ProviderKeys {
     }
 }
 
-async fn refresh_until_unused(fetcher: Arc<Fetcher>, source: KeySource, state: watch::Sender<FetchState>) {
+async fn refresh_keys_while_in_use(fetcher: Arc<Fetcher>, source: KeySource, state: watch::Sender<FetchState>) {
     let mut changes = state.subscribe();
     for number in 1.. {
         let started = Instant::now();

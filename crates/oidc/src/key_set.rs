@@ -40,7 +40,10 @@ pub struct KeySetJson {
 impl From<KeySetJson> for KeySet {
     /// Skips encryption keys, malformed keys and keys of unknown types, as section 5 of RFC 7517 recommends.
     fn from(json: KeySetJson) -> KeySet {
-        let keys = json.keys.into_iter().filter_map(|key| serde_json::from_value::<KeyJson>(key).ok()?.into_key());
+        let keys = json
+            .keys
+            .into_iter()
+            .filter_map(|key| serde_json::from_value::<KeyJson>(key).ok()?.into_signature_verification_key());
         KeySet(keys.take(MAX_KEYS).collect())
     }
 }
@@ -48,7 +51,7 @@ impl From<KeySetJson> for KeySet {
 impl KeySet {
     pub fn check_signature(&self, token: &UnverifiedToken<'_>) -> SignatureCheck {
         let mut candidates = self.0.iter().filter(|key| key.fits(token)).take(MAX_KEYS_TRIED);
-        if candidates.any(|key| key.has_signed(token)) {
+        if candidates.any(|key| key.verifies_signature_of_token(token)) {
             SignatureCheck::Valid
         } else if token.key_id.is_some() && self.0.iter().any(|key| key.id == token.key_id) {
             SignatureCheck::Invalid
@@ -71,7 +74,7 @@ impl PublicKey {
         self.algorithms.contains(&token.algorithm) && (token.key_id.is_none() || token.key_id == self.id)
     }
 
-    fn has_signed(&self, token: &UnverifiedToken<'_>) -> bool {
+    fn verifies_signature_of_token(&self, token: &UnverifiedToken<'_>) -> bool {
         jsonwebtoken::crypto::verify(token.signature, token.signed_part.as_bytes(), &self.key, token.algorithm)
             .unwrap_or(false)
     }
@@ -93,7 +96,7 @@ struct KeyJson {
 }
 
 impl KeyJson {
-    fn into_key(self) -> Option<PublicKey> {
+    fn into_signature_verification_key(self) -> Option<PublicKey> {
         let is_for_signatures = self.r#use.as_deref().is_none_or(|usage| usage == "sig")
             && self.key_ops.as_ref().is_none_or(|operations| operations.iter().any(|name| name == "verify"));
         if !is_for_signatures {

@@ -54,8 +54,8 @@ impl Verifier {
         let token = UnverifiedToken::parse(token).filter(|token| token.names(provider));
         let token = token.ok_or_else(ApiError::token_invalid)?;
         self.keys.verify_signature(provider, &token).await?;
-        let expires = token.check_times(now)?;
-        rules::map_claims(&token.claims, project, provider, expires)
+        let expires = token.check_validity_and_return_expiry(now)?;
+        rules::claims_from_provider_token(&token.claims, project, provider, expires)
     }
 }
 

@@ -9,14 +9,14 @@ use serde_json::Value;
 use crate::token::{JsonObject, as_list};
 
 /// Converts a provider's token to Conclave's claims, using the provider's first rule that matches the token.
-pub fn map_claims(
+pub fn claims_from_provider_token(
     token: &JsonObject,
     project: &ProjectId,
     provider: &IdentityProvider,
     expires: Timestamp,
 ) -> Result<Claims, ApiError> {
     let participant = participant(token, provider)?;
-    let matching = provider.rules.iter().find_map(|rule| Some((rule, rooms_if_matching(rule, token)?)));
+    let matching = provider.rules.iter().find_map(|rule| Some((rule, rooms_granted_by_rule(rule, token)?)));
     let (rule, rooms) = matching.ok_or_else(|| ApiError::scope_missing("claims that match a rule of its provider"))?;
     // The rule may name a role or a scope that this gateway does not know, if a gateway of a newer version stored the
     // rule.
@@ -45,7 +45,7 @@ fn participant(token: &JsonObject, provider: &IdentityProvider) -> Result<Partic
 }
 
 /// Returns the rooms to which the rule gives the token access, or `None` if the rule does not match the token.
-fn rooms_if_matching(rule: &IdentityRule, token: &JsonObject) -> Option<AccessibleRooms> {
+fn rooms_granted_by_rule(rule: &IdentityRule, token: &JsonObject) -> Option<AccessibleRooms> {
     if !rule.conditions.iter().all(|condition| holds(condition, token)) {
         return None;
     }

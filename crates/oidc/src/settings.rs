@@ -63,7 +63,7 @@ fn check_rule(rule_field: &str, rule: &IdentityRule) -> Result<(), ApiError> {
     }
     check_text(&field("room_claim"), &rule.room_claim)?;
     role(rule).ok_or_else(|| ApiError::field_invalid(&field("role"), "must be user, agent, tool or empty"))?;
-    Rights::from_scopes_in_field(&field("scopes"), &rule.scopes).map(drop)
+    Rights::from_request_scopes(&field("scopes"), &rule.scopes).map(drop)
 }
 
 fn check_url(field: &str, url: &str) -> Result<(), ApiError> {

@@ -63,7 +63,7 @@ impl<'a> UnverifiedToken<'a> {
     }
 
     /// Checks `exp` and `nbf`, and returns the time at which the token expires.
-    pub fn check_times(&self, now: Timestamp) -> Result<Timestamp, ApiError> {
+    pub fn check_validity_and_return_expiry(&self, now: Timestamp) -> Result<Timestamp, ApiError> {
         let invalid = |message: &str| ApiError::new(ErrorReason::TokenInvalid, message);
         let expires = self.claims.get("exp").and_then(timestamp);
         let expires = expires.ok_or_else(|| invalid("the token needs a number in its claim exp"))?;

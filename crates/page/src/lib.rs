@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_paths_get_no_response_and_post_gets_method_not_allowed() {
+    fn unknown_paths_are_not_handled_by_the_page_and_a_post_to_the_page_gets_405() {
         for path in ["/conclave.v1.RoomService/GetRoom", "/yjs/r/d", "/assets", "/assets/", "/assets/../page.js", "//"]
         {
             assert!(ask(Method::GET, path, None).is_none(), "{path}");

@@ -40,7 +40,7 @@ const MIN_RELIEF_PERCENT: u64 = 25;
 const COUNT_TOLERANCE_PERCENT: u64 = 15;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LedShard {
+pub struct ShardWithLeader {
     pub shard: ShardId,
     pub leader: NodeUuid,
     /// The other nodes that may take the shard's leadership now.
@@ -52,7 +52,7 @@ pub struct LedShard {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaderInput {
     /// The shards that have a leader, in any order, each listed once.
-    pub shards: Vec<LedShard>,
+    pub shards: Vec<ShardWithLeader>,
     /// Nodes that must transfer the leadership of all their shards, and must not become leader of any other.
     pub leaving: BTreeSet<NodeUuid>,
 }
@@ -69,9 +69,9 @@ pub fn plan_leader_transfers(input: &LeaderInput, limit: usize) -> Vec<LeaderTra
     let mut transfers = Vec::new();
     while transfers.len() < limit
         && let Some(choice) = planner
-            .transfer_from_leaving_node()
+            .choose_transfer_from_leaving_node()
             .or_else(|| planner.choose_transfer_to_balance_load())
-            .or_else(|| planner.transfer_to_balance_counts())
+            .or_else(|| planner.choose_transfer_balancing_leader_counts())
     {
         planner.apply(choice);
         transfers.push(LeaderTransfer { shard: choice.shard, to: planner.nodes[choice.to].uuid });
@@ -116,7 +116,7 @@ impl Planner {
                 nodes.len() - 1
             })
         };
-        let shards: BTreeMap<ShardId, &LedShard> = input.shards.iter().map(|led| (led.shard, led)).collect();
+        let shards: BTreeMap<ShardId, &ShardWithLeader> = input.shards.iter().map(|led| (led.shard, led)).collect();
         let mut choices = Vec::new();
         for led in shards.values() {
             // Cap the load at `u32::MAX`, so that sums of loads cannot overflow.
@@ -136,7 +136,7 @@ impl Planner {
     /// Chooses a leadership transfer for the busiest shard whose leader is on a node that is leaving the cluster. If
     /// that shard has any load, the leadership goes to the eligible node with the least load. If the shard is idle, it
     /// goes to the eligible node that leads the fewest shards.
-    fn transfer_from_leaving_node(&self) -> Option<Choice> {
+    fn choose_transfer_from_leaving_node(&self) -> Option<Choice> {
         self.best(|load, from, to| {
             let receiver = if load > 0 { (to.load, to.count) } else { (to.count, to.load) };
             from.is_leaving.then_some((Reverse(load), receiver))
@@ -156,7 +156,7 @@ impl Planner {
 
     /// Chooses a leadership transfer between the two nodes that differ most in how many shards they lead. Prefers idle
     /// shards.
-    fn transfer_to_balance_counts(&self) -> Option<Choice> {
+    fn choose_transfer_balancing_leader_counts(&self) -> Option<Choice> {
         self.best(|load, from, to| {
             let gap = from.count.checked_sub(to.count).filter(|gap| *gap > self.count_tolerance)?;
             (load == 0 || to.load + load < from.load).then_some((load > 0, Reverse(gap), load))

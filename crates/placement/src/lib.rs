@@ -13,7 +13,7 @@ pub mod plan;
 pub mod ring;
 pub mod slots;
 
-pub use leaders::{LeaderInput, LeaderTransfer, LedShard, plan_leader_transfers};
-pub use moves::{MoveInput, PlannedMove, plan_moves};
-pub use plan::{CurrentShard, NodeState, Plan, PlanError, PlanInput, PlanNode, PlannedShard, plan};
+pub use leaders::{LeaderInput, LeaderTransfer, ShardWithLeader, plan_leader_transfers};
+pub use moves::{MovePlannerInput, PlannedMove, plan_moves};
+pub use plan::{CurrentShardPlacement, NodeState, Plan, PlanError, PlanInput, PlanNode, PlannedShard, plan};
 pub use slots::{shard_of, slot, slots_of};

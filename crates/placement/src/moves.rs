@@ -24,7 +24,7 @@ mod layout;
 use layout::{Layout, Step};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MoveInput {
+pub struct MovePlannerInput {
     /// The cluster's nodes in any order, each listed once. A weight of 0 counts as 1.
     pub nodes: Vec<PlanNode>,
     /// Target number of replicas per shard. A target of 0 counts as 1, so that no shard loses its last replica.
@@ -52,17 +52,17 @@ pub struct PlannedMove {
 /// Executing the whole list restores the number of replicas and their spread over zones. The nodes' loads may still be
 /// slightly uneven afterwards, because the list omits some balancing moves. A move is omitted if it could worsen the
 /// balance when the caller skips the moves of other shards. The next plan contains the omitted moves.
-pub fn plan_moves(input: &MoveInput) -> Vec<PlannedMove> {
+pub fn plan_moves(input: &MovePlannerInput) -> Vec<PlannedMove> {
     let replication = input.replication.max(1);
     let mut layout = Layout::new(input);
     let mut moves = Vec::new();
     let mut append = |layout: &mut Layout| moves.extend(interleave(layout.take_moves()));
 
-    move_until_done(&mut layout, |layout, shard| vacate_leaving_node(layout, shard, replication));
+    move_until_done(&mut layout, |layout, shard| move_replica_off_leaving_node(layout, shard, replication));
     append(&mut layout);
-    move_until_done(&mut layout, |layout, shard| correct_replica_count(layout, shard, replication));
+    move_until_done(&mut layout, |layout, shard| step_towards_target_replica_count(layout, shard, replication));
     append(&mut layout);
-    if zones_are_complete(&input.nodes) {
+    if all_staying_nodes_have_zones(&input.nodes) {
         move_until_done(&mut layout, spread_over_zones);
         append(&mut layout);
     }
@@ -80,17 +80,18 @@ fn move_until_done(layout: &mut Layout, next_step: impl Fn(&Layout, ShardId) -> 
     }
 }
 
-fn vacate_leaving_node(layout: &Layout, shard: ShardId, replication: usize) -> Option<Step> {
+fn move_replica_off_leaving_node(layout: &Layout, shard: ShardId, replication: usize) -> Option<Step> {
     // Vacate first a node that is missing from the planner's input. Such nodes count as leaving and have the highest
     // indexes, so `max` picks one of them if there is any.
     let from = layout.holders_in_state(shard, NodeState::Leaving).max()?;
-    let to = if layout.holders(shard).len() > replication { None } else { Some(best_target(layout, shard)?) };
+    let to =
+        if layout.holders(shard).len() > replication { None } else { Some(best_node_for_new_replica(layout, shard)?) };
     Some(Step { from: Some(from), to })
 }
 
-fn correct_replica_count(layout: &Layout, shard: ShardId, replication: usize) -> Option<Step> {
+fn step_towards_target_replica_count(layout: &Layout, shard: ShardId, replication: usize) -> Option<Step> {
     match layout.holders(shard).len() {
-        count if count < replication => Some(Step { from: None, to: Some(best_target(layout, shard)?) }),
+        count if count < replication => Some(Step { from: None, to: Some(best_node_for_new_replica(layout, shard)?) }),
         count if count > replication => Some(Step { from: Some(node_to_lose_replica(layout, shard)?), to: None }),
         _ => None,
     }
@@ -106,24 +107,24 @@ fn spread_over_zones(layout: &Layout, shard: ShardId) -> Option<Step> {
     if !(0..layout.zone_count()).any(is_better) {
         return None;
     }
-    Some(Step { from: Some(node_to_lose_replica(layout, shard)?), to: Some(best_target(layout, shard)?) })
+    Some(Step { from: Some(node_to_lose_replica(layout, shard)?), to: Some(best_node_for_new_replica(layout, shard)?) })
 }
 
 /// True if every node has a zone. Some nodes lack one during a rolling upgrade that introduces zones. Nodes that are
 /// leaving the cluster are ignored, because a lost node may never report its zone.
-fn zones_are_complete(nodes: &[PlanNode]) -> bool {
+fn all_staying_nodes_have_zones(nodes: &[PlanNode]) -> bool {
     nodes.iter().all(|node| node.state == NodeState::Leaving || !node.zone.is_empty())
 }
 
 /// Chooses the node for a new replica. Prefers the zone with the fewest replicas of the shard, then the emptiest node.
 /// The hash ring breaks ties.
-fn best_target(layout: &Layout, shard: ShardId) -> Option<usize> {
+fn best_node_for_new_replica(layout: &Layout, shard: ShardId) -> Option<usize> {
     let free = layout.up_nodes().filter(|node| !layout.holders(shard).contains(node));
     let rank = |node: usize| {
         let node = &layout.nodes[node];
         (layout.replicas_in_zone(shard, node.zone), node.fullness_with_replica_count(node.replicas + 1))
     };
-    nodes_with_lowest_rank(free, rank).min_by_key(|node| layout.nodes[*node].ring_distance(shard))
+    nodes_with_lowest_rank(free, rank).min_by_key(|node| layout.nodes[*node].hash_ring_distance_to_shard(shard))
 }
 
 /// Chooses the node whose replica of the shard moves away. Prefers the zone with the most replicas of the shard, then
@@ -134,7 +135,7 @@ fn node_to_lose_replica(layout: &Layout, shard: ShardId) -> Option<usize> {
         Reverse((layout.replicas_in_zone(shard, node.zone), node.fullness()))
     };
     let holders = layout.holders_in_state(shard, NodeState::Up);
-    nodes_with_lowest_rank(holders, rank).max_by_key(|node| layout.nodes[*node].ring_distance(shard))
+    nodes_with_lowest_rank(holders, rank).max_by_key(|node| layout.nodes[*node].hash_ring_distance_to_shard(shard))
 }
 
 /// Returns all nodes for which the function `rank` gives the lowest value.

@@ -35,7 +35,7 @@ pub struct PlanInput {
     pub replication: u16,
     /// The current placement of each shard, indexed by shard id; empty for a new cluster. A node that appears here but
     /// not in `nodes` is treated as having left the cluster.
-    pub current: Vec<CurrentShard>,
+    pub current: Vec<CurrentShardPlacement>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,7 +60,7 @@ pub enum NodeState {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct CurrentShard {
+pub struct CurrentShardPlacement {
     pub replicas: BTreeSet<NodeUuid>,
     pub preferred_leader: Option<NodeUuid>,
 }
@@ -73,8 +73,8 @@ pub struct Plan {
 
 impl Plan {
     /// Returns the placement that results from executing this plan.
-    fn resulting_placement(&self) -> Vec<CurrentShard> {
-        let shard = |shard: &PlannedShard| CurrentShard {
+    fn resulting_placement(&self) -> Vec<CurrentShardPlacement> {
+        let shard = |shard: &PlannedShard| CurrentShardPlacement {
             replicas: shard.replicas.iter().copied().collect(),
             preferred_leader: Some(shard.preferred_leader),
         };
@@ -201,7 +201,7 @@ impl<'a> Planner<'a> {
         self.keep_current_replicas(&mut assignment);
         self.fill(&mut assignment, Zones::Spread);
         self.fill(&mut assignment, Zones::Any);
-        self.fill_regardless_of_load(&mut assignment);
+        self.add_missing_replicas_ignoring_load(&mut assignment);
         let mut replicas = assignment.into_nodes_per_shard();
         for (nodes, order) in replicas.iter_mut().zip(&self.order) {
             // Sort the shard's nodes by their position in `order`. Nodes that are being drained are not in `order`, so
@@ -268,7 +268,7 @@ impl<'a> Planner<'a> {
 
     /// Adds the replicas that are still missing, even if a node exceeds its load limit. Draining nodes can make the
     /// limits impossible to meet, and an overloaded node is better than an under-replicated shard.
-    fn fill_regardless_of_load(&self, assignment: &mut Assignment) {
+    fn add_missing_replicas_ignoring_load(&self, assignment: &mut Assignment) {
         for (shard, order) in self.order.iter().enumerate() {
             while assignment.nodes(shard).len() < self.replication {
                 let free = order.iter().copied().filter(|node| !assignment.nodes(shard).contains(node));

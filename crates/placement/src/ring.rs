@@ -53,19 +53,19 @@ impl Ring {
     }
 }
 
-/// One node's points on the hash ring. Sorting nodes by [`NodePoints::distance`] gives the same order as
+/// One node's points on the hash ring. Sorting nodes by [`RingPointsOfNode::distance`] gives the same order as
 /// [`Ring::candidates`]. For a few nodes, sorting is much faster, because `candidates` walks the whole ring for each
 /// shard.
-pub(crate) struct NodePoints {
+pub(crate) struct RingPointsOfNode {
     sorted_hashes: Vec<u64>,
 }
 
-impl NodePoints {
-    pub(crate) fn new(node: NodeUuid, weight: u16) -> NodePoints {
+impl RingPointsOfNode {
+    pub(crate) fn new(node: NodeUuid, weight: u16) -> RingPointsOfNode {
         let points = (0..POINTS_PER_WEIGHT * u32::from(weight)).map(|index| Point { node, index });
         let mut sorted_hashes: Vec<u64> = points.map(|point| PortableHashBuilder.hash_one(point)).collect();
         sorted_hashes.sort_unstable();
-        NodePoints { sorted_hashes }
+        RingPointsOfNode { sorted_hashes }
     }
 
     /// Returns the distance along the consistent-hashing ring from the shard's hash to this node's next point. A shard
@@ -154,7 +154,7 @@ mod tests {
         let mut nodes: Vec<_> = (1..=5).map(|number| (node(number), u16::from(number % 2 + 1))).collect();
         let ring = Ring::new(nodes.clone());
         for shard in (0..64).map(ShardId) {
-            nodes.sort_by_cached_key(|(node, weight)| NodePoints::new(*node, *weight).distance(shard));
+            nodes.sort_by_cached_key(|(node, weight)| RingPointsOfNode::new(*node, *weight).distance(shard));
             assert_eq!(nodes.iter().map(|(node, _)| *node).collect::<Vec<_>>(), ring.candidates(shard));
         }
     }
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn node_with_higher_weight_is_preferred_by_more_shards() {
+    fn node_with_higher_weight_is_the_first_candidate_of_more_shards() {
         let ring = Ring::new([(node(1), 1), (node(2), 1), (node(3), 4)]);
         let first = (0..1_024).filter(|shard| ring.candidates(ShardId(*shard))[0] == node(3)).count();
         assert!((560..800).contains(&first), "{first}");

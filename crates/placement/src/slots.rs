@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn moving_characters_between_project_and_room_name_changes_the_slot() {
+    fn project_ab_with_room_c_hashes_to_another_slot_than_project_a_with_room_bc() {
         assert_ne!(slot_of("ab", "c"), slot_of("a", "bc"));
     }
 

@@ -68,9 +68,9 @@ fn read(pool: &DescriptorPool, descriptor: &MethodDescriptor) -> Result<Method, 
         name: descriptor.name().to_owned(),
         request: request.name().to_owned(),
         response: response.name().to_owned(),
-        kind: enum_option_without_prefix(rules, "kind"),
-        scope: enum_option_without_prefix(rules, "scope"),
-        resume: enum_option_without_prefix(rules, "resume"),
+        kind: enum_value_name_without_prefix(rules, "kind"),
+        scope: enum_value_name_without_prefix(rules, "scope"),
+        resume: enum_value_name_without_prefix(rules, "resume"),
         feature_level: rules.get_field_by_name("feature_level").and_then(|level| level.as_u32()).unwrap_or(0).max(1),
         resource: request.get_field(1).filter(|field| matches!(field.name(), "name" | "parent")),
         request_id: with_role("FIELD_ROLE_REQUEST_ID"),
@@ -141,7 +141,7 @@ fn find_frame_field_by_message_type(
 }
 
 /// Returns the name of an enum field's value without its prefix: `READ` if the field `kind` is `KIND_READ`.
-fn enum_option_without_prefix(rules: &DynamicMessage, field: &str) -> String {
+fn enum_value_name_without_prefix(rules: &DynamicMessage, field: &str) -> String {
     let name = rules.fields().find(|(found, _)| found.name() == field);
     let name = name.and_then(|(field, value)| enum_value_name(&field.kind(), value.as_enum_number()));
     name.map_or("UNSPECIFIED".to_owned(), |name| name[field.len() + 1..].to_owned())

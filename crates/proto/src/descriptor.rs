@@ -113,7 +113,7 @@ fn api_descriptor_matches_the_committed_file() {
 
 /// A gateway chooses the host for a request by reading only the request's field 1.
 #[test]
-fn field_1_of_every_request_is_its_resource() {
+fn field_1_of_every_routed_request_is_the_resource_name() {
     let files = public_proto_file_descriptors();
     let mut seen = 0;
     for method in files.iter().flat_map(|file| &file.service).flat_map(|service| &service.method) {
@@ -236,7 +236,7 @@ fn frame_header_fields_are_below_10_and_body_field_numbers_match_the_constants()
 /// Users of generated clients see a method's comment but not its proto options. The comment must therefore also name
 /// the scope (permission) that the method needs.
 #[test]
-fn comment_of_a_method_names_its_scope() {
+fn proto_comment_of_each_method_names_the_scope_that_the_method_needs() {
     for file in public_proto_file_descriptors() {
         for (service_index, service) in (0..).zip(&file.service) {
             for (index, method) in (0..).zip(&service.method) {
@@ -292,7 +292,7 @@ fn every_declaration_in_the_public_proto_files_has_a_comment() {
 }
 
 #[test]
-fn enum_values_are_prefixed_and_value_0_is_unspecified() {
+fn enum_values_start_with_the_enum_name_and_value_0_is_unspecified() {
     for file in public_proto_file_descriptors() {
         for (_, item) in enums(&file) {
             let prefix = screaming(item.name());

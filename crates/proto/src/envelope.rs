@@ -9,7 +9,7 @@ mod again;
 
 use crate::wire::{Fields, Malformed};
 
-pub use again::{resubscribe, with_added_credit, with_after_revision, without_sequence};
+pub use again::{override_after_revision, resubscribe, with_added_credit, without_sequence};
 
 /// Name of the gRPC header in which a gateway sends its id for a client's server stream. The gateway sends the same id
 /// when it reopens the stream, so that hosts can recognise the stream.
@@ -282,7 +282,7 @@ mod tests {
             let request = v1::FollowMessagesRequest { parent: "rooms/a".into(), after_revision: first };
             let mut bytes = request.encode_to_vec();
             bytes.extend_from_slice(&UNKNOWN_FIELD);
-            let again = with_after_revision(&bytes, after_revision);
+            let again = override_after_revision(&bytes, after_revision);
             let decoded = v1::FollowMessagesRequest::decode(again.clone()).expect("a request");
             let wanted = if after_revision == 0 { first } else { after_revision };
             prop_assert_eq!((decoded.parent, decoded.after_revision), (request.parent, wanted));
@@ -309,7 +309,7 @@ mod tests {
         }
 
         #[test]
-        fn peeked_client_frame_matches_the_encoded_frame(numbers: [u64; 3], sent in prop::option::of(arbitrary_client_frame_body())) {
+        fn peeking_at_an_encoded_client_frame_returns_its_header_fields_and_body(numbers: [u64; 3], sent in prop::option::of(arbitrary_client_frame_body())) {
             let [sequence, acknowledged, subscription] = numbers;
             let frame = v1::ClientFrame { sequence, acknowledged, subscription, body: sent.clone() }.encode_to_vec();
             let seen = ClientEnvelope::peek(&frame).expect("a frame");
@@ -323,7 +323,7 @@ mod tests {
         }
 
         #[test]
-        fn peeked_server_frame_matches_the_encoded_frame(reply_to: u64, revision: u64, first_item: u64) {
+        fn peeking_at_an_encoded_server_frame_returns_its_header_fields_and_body(reply_to: u64, revision: u64, first_item: u64) {
             let response = v1::SendItemsResponse { first_item, revision, duplicates: vec![] };
             let body = Some(server_frame::Body::SendItems(response.clone()));
             let frame = v1::ServerFrame { reply_to, revision, subscription: 0, body }.encode_to_vec();
@@ -336,7 +336,7 @@ mod tests {
         /// On arbitrary bytes, the `peek` functions and the generated decoder read the same values whenever both
         /// succeed.
         #[test]
-        fn peeking_arbitrary_bytes_agrees_with_generated_code(bytes in prop::collection::vec(any::<u8>(), 0..80)) {
+        fn peek_functions_and_generated_decoder_read_the_same_fields_from_arbitrary_bytes(bytes in prop::collection::vec(any::<u8>(), 0..80)) {
             let (peeked, decoded) = (ClientEnvelope::peek(&bytes), v1::ClientFrame::decode(&bytes[..]));
             if let (Ok(peeked), Ok(decoded)) = (peeked, decoded) {
                 prop_assert_eq!(peeked.sequence, decoded.sequence);
@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn without_sequence_removes_only_the_sequence() {
+    fn stripping_the_sequence_number_from_a_frame_keeps_all_other_fields() {
         let attach = v1::AttachParticipantRequest { parent: "rooms/a".into(), ..Default::default() };
         let frame = client_frame_with_body(client_frame::Body::AttachParticipant(attach));
         let mut bytes = frame.encode_to_vec();
@@ -389,7 +389,7 @@ mod tests {
     }
 
     #[test]
-    fn appending_create_false_overrides_the_requests_create_field() {
+    fn appending_an_encoded_create_false_to_a_request_overrides_its_create_field() {
         let asked = v1::OpenDocumentRequest { name: "x".to_owned(), create: Some(true), ..Default::default() };
         let again = [asked.encode_to_vec(), NO_CREATE.to_vec()].concat();
         let expected = v1::OpenDocumentRequest { create: Some(false), ..asked };

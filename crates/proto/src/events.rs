@@ -81,11 +81,11 @@ impl EncodedEvent {
         state: bool,
     ) -> Self {
         let part = UpdatePart { document: path, update, state, part: 0, more: false };
-        Self::document_update_part(revision, Some(time), participant, &part)
+        Self::encode_document_update_part(revision, Some(time), participant, &part)
     }
 
     /// Encodes a `DocumentUpdate` event that carries one part of a Yjs update. Copies the part's bytes only once.
-    pub fn document_update_part(
+    pub fn encode_document_update_part(
         revision: u64,
         time: Option<Timestamp>,
         participant: &str,
@@ -311,7 +311,7 @@ mod tests {
                 }
                 time => {
                     let part = UpdatePart { document: &document, update: &update, state, part, more };
-                    EncodedEvent::document_update_part(revision, time, &participant, &part)
+                    EncodedEvent::encode_document_update_part(revision, time, &participant, &part)
                 }
             };
             let update = v1::DocumentUpdate { document, update: update.into(), state, part, more };

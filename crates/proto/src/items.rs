@@ -171,7 +171,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn items_without_options_keep_the_senders_bytes(bodies in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..300), 1..20)) {
+        fn items_without_options_keep_the_encoded_bytes_of_the_request(bodies in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..300), 1..20)) {
             let items: Vec<_> = bodies.into_iter().map(item).collect();
             let send = read(items.clone()).expect("a plain send");
             prop_assert_eq!((&send.parent[..], send.create), (&b"rooms/a/queues/b"[..], false));
@@ -180,7 +180,7 @@ mod tests {
 
         /// `SendWithoutOptions::read` never panics, and accepts only input that the generated decoder also accepts.
         #[test]
-        fn arbitrary_requests_are_parsed_like_generated_code(bytes in prop::collection::vec(any::<u8>(), 0..100)) {
+        fn fast_parser_agrees_with_the_generated_decoder_on_arbitrary_bytes(bytes in prop::collection::vec(any::<u8>(), 0..100)) {
             let bytes = Bytes::from(bytes);
             if let Some(send) = SendWithoutOptions::read(&bytes, &bytes) {
                 let request = v1::SendItemsRequest::decode(bytes).expect("a request");
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn in_place_parser_rejects_items_with_options_or_over_a_limit() {
+    fn zero_copy_parser_rejects_items_that_have_options_or_exceed_a_limit() {
         let plain = item(b"x".to_vec());
         let others = [
             v1::NewItem { content_type: "application/JSON".into(), ..plain.clone() },

@@ -76,7 +76,7 @@ impl Method {
     }
 
     /// Finds a method by the field number of a frame's body.
-    pub fn by_frame_field(field: u32) -> Option<&'static Method> {
+    pub fn find_by_frame_field_number(field: u32) -> Option<&'static Method> {
         METHODS.iter().find(|method| method.frame_field == Some(field))
     }
 }

@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn only_send_frames_without_item_options_are_parsed_in_place() {
+    fn only_plain_send_items_frames_are_parsed_without_the_generated_decoder() {
         let item = NewItem { body: "hi".into(), ..Default::default() };
         let request =
             SendItemsRequest { parent: "rooms/a/queues/b".into(), items: vec![item; 2], ..Default::default() };

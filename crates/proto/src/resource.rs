@@ -93,15 +93,15 @@ const SUBSCRIBED_FORM: &str = "rooms/{room}, alone or followed by /messages, /ep
      /documents/{path} or /queues/{queue}";
 
 /// Returns the room part of a resource name, which is all that routing needs.
-pub fn room_of(resource: &str) -> Result<RoomName, ResourceError> {
-    Ok(split_resource_name_after_room(resource, "rooms/{room} or a resource of a room")?.0)
+pub fn parse_room_from_resource_name(resource: &str) -> Result<RoomName, ResourceError> {
+    Ok(split_room_from_resource_name(resource, "rooms/{room} or a resource of a room")?.0)
 }
 
 impl FromStr for RoomPath {
     type Err = ResourceError;
 
     fn from_str(text: &str) -> Result<Self, ResourceError> {
-        match split_resource_name_after_room(text, ROOM_FORM)? {
+        match split_room_from_resource_name(text, ROOM_FORM)? {
             (room, None) => Ok(RoomPath { room }),
             (_, Some(_)) => Err(ResourceError::Form { expected: ROOM_FORM }),
         }
@@ -169,7 +169,7 @@ impl FromStr for SubscribedResource {
     type Err = ResourceError;
 
     fn from_str(text: &str) -> Result<Self, ResourceError> {
-        let (room, rest) = split_resource_name_after_room(text, SUBSCRIBED_FORM)?;
+        let (room, rest) = split_room_from_resource_name(text, SUBSCRIBED_FORM)?;
         match rest {
             None => Ok(SubscribedResource::Room(room)),
             Some("messages") => Ok(SubscribedResource::Messages(room)),
@@ -207,12 +207,12 @@ fn split_room_and_child_name<'a>(
     collection: &str,
     expected: &'static str,
 ) -> Result<(RoomName, &'a str), ResourceError> {
-    let (room, rest) = split_resource_name_after_room(text, expected)?;
+    let (room, rest) = split_room_from_resource_name(text, expected)?;
     let child = rest.and_then(|rest| rest.strip_prefix(collection)).ok_or(ResourceError::Form { expected })?;
     Ok((room, child))
 }
 
-fn split_resource_name_after_room<'a>(
+fn split_room_from_resource_name<'a>(
     text: &'a str,
     expected: &'static str,
 ) -> Result<(RoomName, Option<&'a str>), ResourceError> {
@@ -291,7 +291,7 @@ mod tests {
         fn queue_path_round_trips_through_text(room in "[a-z0-9]{1,63}", queue in "[a-zA-Zäß ]{1,64}") {
             let path = QueuePath { room: room.parse().expect("a room"), queue: queue.parse().expect("a queue") };
             prop_assert_eq!(path.to_string().parse(), Ok(path.clone()));
-            prop_assert_eq!(room_of(&path.to_string()), Ok(path.room));
+            prop_assert_eq!(parse_room_from_resource_name(&path.to_string()), Ok(path.room));
         }
 
         #[test]
@@ -303,13 +303,13 @@ mod tests {
             let room: RoomName = room.parse().expect("a room");
             let document = DocumentResource { room: room.clone(), path: path.parse().expect("a path") };
             prop_assert_eq!(document.to_string().parse(), Ok(document.clone()));
-            prop_assert_eq!(room_of(&document.to_string()), Ok(room.clone()));
+            prop_assert_eq!(parse_room_from_resource_name(&document.to_string()), Ok(room.clone()));
             let subscribed = SubscribedResource::Document(document.room.clone(), document.path.clone());
             prop_assert_eq!(document.to_string().parse(), Ok(subscribed));
             let participant = participant.parse().expect("a participant");
             let participant = ParticipantPath { room: room.clone(), participant };
             prop_assert_eq!(participant.to_string().parse(), Ok(participant.clone()));
-            prop_assert_eq!(room_of(&participant.to_string()), Ok(room));
+            prop_assert_eq!(parse_room_from_resource_name(&participant.to_string()), Ok(room));
         }
 
         #[test]
@@ -317,7 +317,7 @@ mod tests {
             let path = EntryPath { room: room.parse().expect("a room"), key: key.parse().expect("a key") };
             prop_assert_eq!(path.to_string(), format!("rooms/{room}/state/{key}"));
             prop_assert_eq!(path.to_string().parse(), Ok(path.clone()));
-            prop_assert_eq!(room_of(&path.to_string()), Ok(path.room));
+            prop_assert_eq!(parse_room_from_resource_name(&path.to_string()), Ok(path.room));
         }
 
         #[test]
@@ -325,7 +325,7 @@ mod tests {
             let text = format!("rooms/a{rest}");
             if let Ok(subscribed) = text.parse::<SubscribedResource>() {
                 prop_assert_eq!(subscribed.to_string(), text.clone());
-                prop_assert_eq!(Ok(subscribed.room().clone()), room_of(&text));
+                prop_assert_eq!(Ok(subscribed.room().clone()), parse_room_from_resource_name(&text));
             } else {
                 prop_assert!(rest.starts_with("/documents/"), "{text}");
             }
@@ -343,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_form_and_invalid_name_give_different_errors() {
+    fn malformed_resource_path_and_invalid_name_in_it_give_different_errors() {
         for form in ["", "rooms", "room/a", "queues/a", "/rooms/a"] {
             assert!(matches!(form.parse::<RoomPath>(), Err(ResourceError::Form { .. })), "{form}");
         }

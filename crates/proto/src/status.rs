@@ -57,7 +57,7 @@ impl ApiError {
 
     fn details(&self) -> ErrorDetails {
         let metadata: HashMap<_, _> = self.metadata.iter().map(|(key, value)| ((*key).into(), value.clone())).collect();
-        let mut details = ErrorDetails::with_error_info(name_of(self.reason), DOMAIN, metadata);
+        let mut details = ErrorDetails::with_error_info(reason_name_without_prefix(self.reason), DOMAIN, metadata);
         if let Some(delay) = self.retry_after {
             details.set_retry_info(Some(delay));
         }
@@ -115,12 +115,12 @@ pub fn metadata_of(status: &Status) -> BTreeMap<String, String> {
 }
 
 /// Returns the `ErrorInfo` metadata of a status inside a session frame. See [`metadata_of`] for gRPC statuses.
-pub fn metadata_of_frame(status: &pb::Status) -> BTreeMap<String, String> {
+pub fn error_metadata_of_frame_status(status: &pb::Status) -> BTreeMap<String, String> {
     status.get_details_error_info().map(|info| info.metadata.into_iter().collect()).unwrap_or_default()
 }
 
 /// Returns the retry delay that the server requested.
-pub fn retry_after_of(status: &Status) -> Option<Duration> {
+pub fn requested_retry_delay(status: &Status) -> Option<Duration> {
     status.get_details_retry_info()?.retry_delay
 }
 
@@ -133,7 +133,7 @@ fn reason(info: tonic_types::ErrorInfo) -> Option<ErrorReason> {
     ErrorReason::from_str_name(&format!("{PREFIX}{}", info.reason))
 }
 
-fn name_of(reason: ErrorReason) -> &'static str {
+fn reason_name_without_prefix(reason: ErrorReason) -> &'static str {
     let name = reason.as_str_name();
     name.strip_prefix(PREFIX).unwrap_or(name)
 }
@@ -151,10 +151,10 @@ mod tests {
             assert_eq!(reason_of(&status), Some(reason));
             assert_eq!(status.code(), code_of(reason));
             assert_eq!(metadata_of(&status)["field"], "body");
-            assert_eq!(retry_after_of(&status), Some(Duration::from_millis(250)));
+            assert_eq!(requested_retry_delay(&status), Some(Duration::from_millis(250)));
             let frame = pb::Status::from(&error);
             assert_eq!(reason_of_frame(&frame), Some(reason));
-            assert_eq!(metadata_of_frame(&frame)["field"], "body");
+            assert_eq!(error_metadata_of_frame_status(&frame)["field"], "body");
             assert_eq!((frame.code, frame.message.as_str()), (code_of(reason) as i32, "why"));
         }
     }
@@ -215,9 +215,9 @@ mod tests {
         );
         assert_eq!(told(ApiError::document_too_large(10, 11)), [pair("actual", "11"), pair("limit", "10")]);
         assert_eq!(told(ApiError::subscription_limit_reached()), [pair("limit", "1000")]);
-        assert_eq!(told(ApiError::participant_limit()), [pair("limit", "1000")]);
+        assert_eq!(told(ApiError::participant_limit_reached()), [pair("limit", "1000")]);
         assert_eq!(told(ApiError::participant_not_found("ada")), [pair("participant", "ada")]);
-        assert_eq!(told(ApiError::participant_name_held("ada")), [pair("participant", "ada")]);
+        assert_eq!(told(ApiError::participant_name_in_use("ada")), [pair("participant", "ada")]);
         let invalid = ApiError::update_invalid("update", "must be a Yjs v1 update");
         assert_eq!(invalid.message, "update must be a Yjs v1 update");
         assert_eq!(told(invalid), [pair("field", "update"), pair("rule", "must be a Yjs v1 update")]);

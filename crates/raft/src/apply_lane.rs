@@ -125,7 +125,7 @@ impl StateWriteLock {
         let mut writes = WriteBatch::new();
         let built = build(&*self.engine, &mut writes).map_err(LocalWriteError::Build)?;
         assert!(
-            writes.operations().all(|write| self.changes_only_local_keys(&write)),
+            writes.operations().all(|write| self.changes_only_unreplicated_keys(&write)),
             "a local write stays in the group's local keys"
         );
         if !writes.is_empty() {
@@ -134,7 +134,7 @@ impl StateWriteLock {
         Ok(built)
     }
 
-    fn changes_only_local_keys(&self, write: &Operation<'_>) -> bool {
+    fn changes_only_unreplicated_keys(&self, write: &Operation<'_>) -> bool {
         let local = keys::local_write_key_range(self.group);
         let holds = |key: &[u8]| *local.from <= *key && *key < *local.to;
         write.family() == Family::State

@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn leader_delays_commit_index_updates_but_sends_entries_at_once() {
+    async fn leader_delays_appends_that_only_update_the_commit_index_but_sends_entries_at_once() {
         let mut follower = Follower::new().await;
         for entry in 2..5 {
             follower.send(Some(entry), entry - 1);
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn commit_index_is_sent_before_the_delay_ends_if_many_commits_are_pending() {
+    async fn commit_index_is_sent_without_delay_once_the_follower_is_unaware_of_many_commits() {
         let mut follower = Follower::new().await;
         follower.send(Some(20), MAX_UNANNOUNCED_COMMITS);
         assert_eq!(follower.next().await.0, 1);

@@ -22,7 +22,7 @@ type Request = AppendEntriesRequest<Raft>;
 /// Returns an append request with only the log's last entry. The leader sends it in place of `probe`, the request with
 /// which openraft searches for the end of a follower's log. Returns `None` if `probe` already includes the last entry.
 /// Also returns `None` unless this leader has appended exactly one entry since its election.
-pub(crate) fn append_of_last_entry(log: &GroupLog, probe: &Request) -> Option<Request> {
+pub(crate) fn append_request_with_last_entry(log: &GroupLog, probe: &Request) -> Option<Request> {
     let probed = probe.entries.last()?.log_id;
     let last = log.bounds().1.filter(|last| last.index > probed.index)?;
     // On a read error, return `None`. openraft handles such errors when it reads the log itself.

@@ -28,13 +28,13 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-pub(crate) use call_gate::CallGate;
+pub(crate) use call_gate::OpenraftCallGate;
 pub use errors::{
     InitializeGroupError, LeadershipTransferError, LocalWriteError, MembershipError, ProposeError, ReadBarrierError,
 };
 pub(crate) use failover::Failover;
 pub(crate) use keeper::Keeper;
-pub(crate) use shared_barrier::SharedBarrier;
+pub(crate) use shared_barrier::SharedReadBarrier;
 pub use status::{GroupStatus, LeaderTerm, Leadership};
 pub(crate) use ticking::LastLeaderContact;
 
@@ -57,7 +57,7 @@ pub(crate) struct Replica {
     pub(crate) id: ReplicaId,
     pub(crate) raft: OpenraftHandle,
     /// Runs the calls to `raft`, and ends them when the replica shuts down.
-    pub(crate) gate: Arc<CallGate>,
+    pub(crate) gate: Arc<OpenraftCallGate>,
     pub(crate) node: Arc<Shared>,
     pub(crate) log: Arc<GroupLog>,
     pub(crate) lane: Arc<StateWriteLock>,
@@ -67,7 +67,7 @@ pub(crate) struct Replica {
     /// Limits the number of pending proposals. Each proposal holds one permit while it waits for its reply.
     pub(crate) proposals: Arc<Semaphore>,
     pub(crate) appends: Semaphore,
-    pub(crate) read_barrier: SharedBarrier,
+    pub(crate) read_barrier: SharedReadBarrier,
     pub(crate) heard: Arc<LastLeaderContact>,
     pub(crate) failover: Arc<Failover>,
     /// True during a leadership transfer. New proposals are rejected, so that a follower can catch up fully.

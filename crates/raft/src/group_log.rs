@@ -162,7 +162,7 @@ impl GroupLog {
             let index = entry.log_id.index;
             let key = keys::entry(self.group, index);
             let value = keys::encode_entry(&key, &entry);
-            batch.put_shared(Family::Log, key, value.into());
+            batch.put_without_copying(Family::Log, key, value.into());
             state.milestones.push(index, size(&entry) as u64);
             if state.last.is_none() {
                 state.start = index;

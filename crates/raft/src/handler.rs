@@ -164,7 +164,7 @@ impl Replica {
     async fn answer_pre_vote(&self, body: Bytes) -> Result<Bytes, PeerError> {
         let request = wire::vote_request_from_wire(decode(body)?)?;
         let vote = self.raft.server_metrics().borrow_watched().vote;
-        let response = if self.failover.is_waived_leader_alive(vote) {
+        let response = if self.failover.is_presumed_dead_leader_alive(vote) {
             let (_, last) = self.log.bounds();
             VoteResponse::new(vote, last, false)
         } else {
@@ -199,7 +199,7 @@ impl Replica {
         if self.gate.is_closed() {
             return Err(stopped("it was shut down"));
         }
-        if let Some(higher) = self.higher_vote(&vote) {
+        if let Some(higher) = self.own_vote_if_higher(&vote) {
             return Ok(snapshot_response(Outcome::Finished(wire::vote_to_wire(&higher))));
         }
         let taken = self.node.incoming.lock().take(&self.node.engine, transfer, part, idle_limit);
@@ -235,7 +235,7 @@ impl Replica {
 
     /// Returns this replica's Raft vote if it is higher than `vote`, the vote of the snapshot's sender. In that case,
     /// openraft would reject the snapshot.
-    fn higher_vote(&self, vote: &Vote) -> Option<Vote> {
+    fn own_vote_if_higher(&self, vote: &Vote) -> Option<Vote> {
         let known = self.raft.server_metrics().borrow_watched().vote;
         (known > *vote).then_some(known)
     }

@@ -44,4 +44,4 @@ pub use node::{OpenReplicaError, RaftNode};
 pub use options::RaftOptions;
 pub use peers::{Lane, PeerAddress, PeerCall, PeerError, PeerHandler, PeerTransport};
 pub use state_machine::{Committed, LOCAL_CLASS, Reply, StateMachine, StateMachineError};
-pub use stored_log::stored_entries;
+pub use stored_log::read_raw_log_entries;

@@ -28,8 +28,8 @@ use openraft::raft::{
 use prost::Message;
 
 use crate::commit_notice;
-use crate::first_append::append_of_last_entry;
-use crate::group::CallGate;
+use crate::first_append::append_request_with_last_entry;
+use crate::group::OpenraftCallGate;
 use crate::group_log::GroupLog;
 use crate::node::Shared;
 use crate::snapshot::SnapshotState;
@@ -47,7 +47,7 @@ const MAX_RETRY_PAUSE: Duration = Duration::from_millis(200);
 pub(crate) struct Peers {
     pub(crate) node: Arc<Shared>,
     pub(crate) log: Arc<GroupLog>,
-    pub(crate) gate: Arc<CallGate>,
+    pub(crate) gate: Arc<OpenraftCallGate>,
     pub(crate) replica: ReplicaId,
 }
 
@@ -55,7 +55,7 @@ pub(crate) struct Peers {
 pub(crate) struct Peer {
     node: Arc<Shared>,
     log: Arc<GroupLog>,
-    gate: Arc<CallGate>,
+    gate: Arc<OpenraftCallGate>,
     from: ReplicaId,
     to: ReplicaId,
     address: PeerAddress,
@@ -232,7 +232,7 @@ impl RaftNetworkV2<Raft> for Peer {
         request: AppendEntriesRequest<Raft>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<Raft>, RPCError<Raft>> {
-        let shortcut = if self.has_answered { None } else { append_of_last_entry(&self.log, &request) };
+        let shortcut = if self.has_answered { None } else { append_request_with_last_entry(&self.log, &request) };
         if let Some(shortcut) = shortcut {
             let last = shortcut.entries.last().map(|entry| entry.log_id);
             match self.send_append(shortcut, &option).await? {
@@ -254,7 +254,7 @@ impl RaftNetworkV2<Raft> for Peer {
     where
         S: Stream<Item = AppendEntriesRequest<Raft>> + OptionalSend + Unpin + 'static,
     {
-        let delay = self.node.options.commit_delay_for_group(self.log.group);
+        let delay = self.node.options.commit_notification_delay_for_group(self.log.group);
         stream_append_sequential(self, commit_notice::delayed(requests, delay), option)
     }
 
@@ -321,7 +321,7 @@ impl Peer {
             Appends::Heartbeats => (Lane::Control, option.hard_ttl()),
             Appends::Entries => (Lane::Data, self.node.options.append_timeout),
         };
-        let request = wire::append_to_wire(request, self.log.held_by_all());
+        let request = wire::append_request_to_wire(request, self.log.held_by_all());
         let answer = self.call(lane, kind::APPEND, request, deadline).await;
         let answer = answer.and_then(|answer| Ok(wire::append_response_from_wire(answer)?));
         self.has_answered |= answer.is_ok();

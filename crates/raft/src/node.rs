@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use crate::apply::{Applier, Opened};
 use crate::apply_lane::StateWriteLock;
-use crate::group::{CallGate, Failover, Keeper, LastLeaderContact, Replica, Running};
+use crate::group::{Failover, Keeper, LastLeaderContact, OpenraftCallGate, Replica, Running};
 use crate::group_log::GroupLog;
 use crate::handler::Handler;
 use crate::keys;
@@ -119,7 +119,7 @@ impl RaftNode {
         let lane = StateWriteLock::new(group, shared.engine.clone(), shared.queue.clone());
         let opened = Applier::open(group, &shared.options, shared.engine.clone(), log.clone(), lane.clone(), machine)?;
         let Opened { applier, progress, gone } = opened;
-        let gate = Arc::new(CallGate::default());
+        let gate = Arc::new(OpenraftCallGate::default());
         let peers = Peers { node: shared.clone(), log: log.clone(), gate: gate.clone(), replica };
         let raft = openraft::Raft::build(replica.0, Arc::new(config), peers, LogStore(log.clone()), applier).await;
         let raft = raft.map_err(|fatal: Fatal<Raft>| OpenReplicaError::Start(fatal.to_string()))?;

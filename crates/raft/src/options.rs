@@ -122,7 +122,7 @@ impl RaftOptions {
 }
 
 impl RaftOptions {
-    pub(crate) fn commit_delay_for_group(&self, group: GroupId) -> Duration {
+    pub(crate) fn commit_notification_delay_for_group(&self, group: GroupId) -> Duration {
         if group == GroupId::META { META_COMMIT_DELAY } else { self.commit_delay }
     }
 

@@ -78,7 +78,7 @@ impl StoredLog {
 }
 
 /// Returns a group's stored log entries as raw bytes, by index. Used to compare replicas.
-pub fn stored_entries(
+pub fn read_raw_log_entries(
     engine: &dyn Engine,
     group: GroupId,
     indexes: Range<u64>,
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn log_positions_that_a_crash_cannot_cause_are_reported_as_data_loss() {
+    fn combination_of_log_indexes_that_no_crash_can_explain_is_reported_as_data_loss() {
         let missing = [
             // The oldest stored entry does not directly follow the last purged entry. Either entries or the record of
             // the last purge were lost.

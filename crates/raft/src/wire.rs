@@ -134,7 +134,10 @@ fn entry_from_wire(entry: proto::RaftEntry) -> Result<Entry, WireError> {
 
 /// Encodes an append request. `held_by_all` tells the follower that every replica has all log entries before this
 /// index.
-pub(crate) fn append_to_wire(request: AppendEntriesRequest<Raft>, held_by_all: u64) -> proto::RaftAppendRequest {
+pub(crate) fn append_request_to_wire(
+    request: AppendEntriesRequest<Raft>,
+    held_by_all: u64,
+) -> proto::RaftAppendRequest {
     proto::RaftAppendRequest {
         vote: Some(vote_to_wire(&request.vote)),
         previous: request.prev_log_id.as_ref().map(log_id_to_wire),

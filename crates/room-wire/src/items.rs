@@ -7,7 +7,7 @@ use conclave_proto::status::ApiError;
 use conclave_proto::wire::Malformed;
 use conclave_proto::{time, v1};
 use conclave_room::read::{ItemStatus, ItemView};
-use conclave_room::{DeadLetter, DeadLetterReason, DeliveredItem, Failure, FailureKind, ItemOptions, NotBefore};
+use conclave_room::{DeadLetter, DeadLetterReason, DeliveredItem, EarliestDelivery, Failure, FailureKind, ItemOptions};
 use conclave_types::Timestamp;
 use conclave_types::limits::{MAX_GROUP_BYTES, MAX_ITEM_TIME_MS, MAX_MESSAGE_ID_BYTES, MAX_PRIORITY};
 use prost::Message;
@@ -35,16 +35,16 @@ pub fn item_options(
     let delay = ms("delay", item.delay.as_ref())?;
     let not_before = match (delay, &item.deliver_time) {
         (Some(_), Some(_)) => return Err(invalid("deliver_time", "must not be set beside delay")),
-        (None | Some(0), None) => NotBefore::Now,
-        (Some(ms), None) => NotBefore::After(ms),
+        (None | Some(0), None) => EarliestDelivery::Now,
+        (Some(ms), None) => EarliestDelivery::After(ms),
         (None, Some(at)) => {
             let at = time::timestamp_from_protobuf(at).filter(|at| at.since_ms(now()) <= MAX_ITEM_TIME_MS);
-            NotBefore::At(
+            EarliestDelivery::At(
                 at.ok_or_else(|| invalid("deliver_time", "must be a moment of the next 366 days, or a past one"))?,
             )
         }
     };
-    if !item.group.is_empty() && not_before != NotBefore::Now {
+    if !item.group.is_empty() && not_before != EarliestDelivery::Now {
         let field = if delay.is_some() { "delay" } else { "deliver_time" };
         return Err(invalid(
             field,
@@ -82,7 +82,7 @@ pub fn delivery(item: DeliveredItem, clock: Timestamp) -> Result<v1::Delivery, M
 }
 
 /// Converts a stored item and its state to the public API message for browsing a queue.
-pub fn queue_item(view: ItemView) -> Result<v1::QueueItem, Malformed> {
+pub fn queue_item_to_wire(view: ItemView) -> Result<v1::QueueItem, Malformed> {
     let state = match view.place {
         ItemStatus::Ready => v1::ItemState::Ready,
         ItemStatus::InFlight => v1::ItemState::Leased,

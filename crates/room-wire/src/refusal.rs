@@ -39,7 +39,7 @@ pub fn refused(refusal: Refusal) -> ApiError {
         }
         Refusal::DocumentNotFound => (ErrorReason::DocumentNotFound, "the document does not exist"),
         Refusal::DocumentExists => return ApiError::document_exists(),
-        Refusal::DocumentLimit => return ApiError::document_limit(),
+        Refusal::DocumentLimit => return ApiError::too_many_documents(),
         Refusal::VersionNotFound => (ErrorReason::VersionNotFound, "the document has no such version"),
         Refusal::VersionLimit => {
             (ErrorReason::VersionLimit, "the document has as many versions, or bytes of them, as it may: delete some")
@@ -131,7 +131,7 @@ mod tests {
     fn document_refusals_map_to_the_matching_api_errors() {
         for (refusal, error) in [
             (Refusal::DocumentExists, ApiError::document_exists()),
-            (Refusal::DocumentLimit, ApiError::document_limit()),
+            (Refusal::DocumentLimit, ApiError::too_many_documents()),
             (Refusal::NeedSync, ApiError::need_sync()),
         ] {
             assert_eq!(refused(refusal), error);

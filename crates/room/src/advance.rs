@@ -49,7 +49,7 @@ impl Budget {
     }
 
     /// Charges one record and the given item size to the budget.
-    pub fn charge_one_item(&mut self, bytes: usize) {
+    pub fn charge_item_to_budget(&mut self, bytes: usize) {
         self.spend(1);
         self.bytes = self.bytes.saturating_sub(bytes);
     }
@@ -94,7 +94,7 @@ struct Revisions(BTreeMap<RoomUid, Revision>);
 
 impl Revisions {
     /// Returns the revision that this `Advance` command gives to its changes in the room. Does not increase the room's
-    /// revision: after making a change, call [`Self::allocate_room_revision_if_needed`] for that.
+    /// revision: after making a change, call [`Self::allocate_revision_once_per_room`] for that.
     fn of(&self, state: &mut State<'_>, room: RoomUid) -> Result<Revision, TableError> {
         match self.0.get(&room) {
             Some(revision) => Ok(*revision),
@@ -102,7 +102,7 @@ impl Revisions {
         }
     }
 
-    fn allocate_room_revision_if_needed(&mut self, state: &mut State<'_>, room: RoomUid) -> Result<(), TableError> {
+    fn allocate_revision_once_per_room(&mut self, state: &mut State<'_>, room: RoomUid) -> Result<(), TableError> {
         if let Entry::Vacant(unused) = self.0.entry(room) {
             unused.insert(state.next_revision(room)?);
         }
@@ -142,7 +142,7 @@ fn handle(
             budget.spend(1);
             let revision = revisions.of(state, room)?;
             if queue::fire(state, timer, deadline, room, number, budget, revision)? {
-                revisions.allocate_room_revision_if_needed(state, room)?;
+                revisions.allocate_revision_once_per_room(state, room)?;
             }
             Ok(())
         }

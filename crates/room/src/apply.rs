@@ -48,7 +48,7 @@ impl<'a> Batch<'a> {
     }
 
     fn run(&mut self, stamp: Stamp, commands: Vec<Command>, is_awaited: bool) -> Result<Applied, TableError> {
-        self.state.begin_entry(stamp, is_awaited);
+        self.state.begin_log_entry(stamp, is_awaited);
         let mut outcomes = Vec::with_capacity(commands.iter().map(Command::outcomes).sum());
         apply_commands(&mut self.state, commands, &mut outcomes)?;
         let effects = self.state.end_entry()?;
@@ -80,15 +80,15 @@ pub fn apply(
 /// applied before the deadline does nothing.
 pub fn next_due(group: GroupId, reads: &impl TableReads) -> Result<Option<Timestamp>, TableError> {
     let keys = Keys::new(group);
-    let from = keys.first_timer_key_at(ShardHeader::load(reads, &keys)?.due_from);
+    let from = keys.lowest_timer_key_for_deadline(ShardHeader::load(reads, &keys)?.due_from);
     let head = reads.scan(&from, &keys.timer_index_end_key()).next().transpose()?;
     head.map(|(key, _)| keys.parse_timer_key(&key).map(|(deadline, _)| deadline)).transpose()
 }
 
 /// True if the writes add or remove a timer, so the result of [`next_due`] may have changed.
-pub fn writes_add_or_remove_timers(group: GroupId, writes: &Writes) -> bool {
+pub fn changes_timer_index(group: GroupId, writes: &Writes) -> bool {
     let keys = Keys::new(group);
-    let (from, end) = (keys.first_timer_key_at(Timestamp(0)), keys.timer_index_end_key());
+    let (from, end) = (keys.lowest_timer_key_for_deadline(Timestamp(0)), keys.timer_index_end_key());
     let first = writes.partition_point(|(key, _)| *key < from);
     writes.get(first).is_some_and(|(key, _)| *key < end)
 }

@@ -152,7 +152,7 @@ impl<K: Ord + Clone, V: Clone> Cache<K, V> {
 
     /// Evicts the cache entries of missing or deleted records. Call only when the cache has no unwritten changes and no
     /// savepoint is open.
-    pub fn evict_missing_records(&mut self) {
+    pub fn evict_entries_for_absent_records(&mut self) {
         for key in self.touched.drain(..) {
             if self.slots.get(&key).is_some_and(|slot| slot.value.is_none()) {
                 self.slots.remove(&key);
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn record_set_without_loading_is_loaded_from_storage_after_a_rollback() {
+    fn record_overwritten_before_it_was_cached_is_read_from_storage_after_a_rollback() {
         let mut cache = Cache::default();
         cache.savepoint();
         cache.follow(1, Some(11));
@@ -222,10 +222,10 @@ mod tests {
         assert_eq!(get(&mut cache, 1), None);
         cache.follow(2, None);
         cache.follow(3, Some(3));
-        cache.evict_missing_records();
+        cache.evict_entries_for_absent_records();
         assert_eq!(cache.len(), 1);
         cache.follow(3, None);
-        cache.evict_missing_records();
+        cache.evict_entries_for_absent_records();
         assert_eq!(cache.get(&3, || Ok(Some(30))), Ok(Some(&30)));
     }
 }

@@ -252,7 +252,7 @@ impl Reader {
     }
 
     /// Reads a queue name, or `None` if the stored string is empty.
-    pub fn optional_queue_name(&mut self) -> Result<Option<QueueName>, TableError> {
+    pub fn read_optional_queue_name(&mut self) -> Result<Option<QueueName>, TableError> {
         let name = self.text()?;
         let parsed = (!name.is_empty()).then(|| name.parse()).transpose();
         parsed.map_err(|_| self.damaged("queue name"))

@@ -201,7 +201,7 @@ impl Receiver {
 pub struct ItemOptions {
     /// Priority from 0 to 9. Higher priorities are delivered first.
     pub priority: u8,
-    pub not_before: NotBefore,
+    pub not_before: EarliestDelivery,
     /// Time to live, after which the item expires whether or not it was delivered.
     pub ttl_ms: Option<u64>,
     /// Items with the same group are delivered one at a time, in order.
@@ -212,7 +212,7 @@ pub struct ItemOptions {
 
 /// Earliest time of an item's first delivery.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum NotBefore {
+pub enum EarliestDelivery {
     #[default]
     Now,
     /// The given number of milliseconds after the send.

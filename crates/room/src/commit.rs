@@ -33,7 +33,7 @@ pub struct Commit {
 
 /// A condition or a write of a commit, by its index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum CommitPart {
+pub enum ConditionOrWriteIndex {
     Condition(u32),
     Write(u32),
 }
@@ -84,19 +84,19 @@ impl Apply for Commit {
         for (index, condition) in (0..).zip(&conditions) {
             condition
                 .check(state, room)
-                .map_err(|error| error.attribute_to_commit_part(CommitPart::Condition(index)))?;
+                .map_err(|error| error.attribute_to_commit_part(ConditionOrWriteIndex::Condition(index)))?;
         }
         // All sends share one budget, so that a commit drops no more items from full queues than a single send does.
         let mut drops = Budget::new(MAX_DROPS);
         let mut results = Vec::with_capacity(writes.len());
         for (index, write) in (0..).zip(writes) {
             let result = apply_write(state, room, write, &mut drops);
-            results.push(result.map_err(|error| error.attribute_to_commit_part(CommitPart::Write(index)))?);
+            results.push(result.map_err(|error| error.attribute_to_commit_part(ConditionOrWriteIndex::Write(index)))?);
         }
         let span = CommitSpan { first: before.next(), last: state.revision(room)? };
         if span.last > span.first {
             spans::record(state, room, span, MAX_STORED_COMMITS)?;
-            state.mark_changes_as_commit(room, span);
+            state.group_changes_into_one_commit(room, span);
         }
         let first_revision = if span.last > before { span.first } else { Revision(0) };
         Ok(Outcome::Committed(Committed { first_revision, revision: span.last, results }))

@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn entry_has_stable_bytes() {
+    fn entry_encodes_to_the_expected_bytes() {
         let entry = Entry {
             value: Bytes::from_static(b"lobby"),
             headers: [("a".to_owned(), "b".to_owned())].into(),

@@ -179,12 +179,12 @@ impl Keys {
 
     /// Returns the key prefix of the records that list a project's rooms in one hash slot.
     pub fn project_rooms_prefix(&self, slot: Slot, project: &ProjectId) -> Vec<u8> {
-        let mut key = self.slot_rooms_prefix(slot);
+        let mut key = self.prefix_of_rooms_in_slot(slot);
         escape(project.as_bytes(), &mut key);
         key
     }
 
-    pub fn slot_rooms_prefix(&self, slot: Slot) -> Vec<u8> {
+    pub fn prefix_of_rooms_in_slot(&self, slot: Slot) -> Vec<u8> {
         let mut key = self.class(CLASS_DIRECTORY, 2 + 2 * 66);
         key.extend_from_slice(&slot.0.to_be_bytes());
         key
@@ -220,7 +220,7 @@ impl Keys {
     }
 
     /// Returns the key range of all data of a room except its header.
-    pub fn room_data(&self, room: RoomUid) -> Range<Vec<u8>> {
+    pub fn room_data_key_range(&self, room: RoomUid) -> Range<Vec<u8>> {
         let mut end = self.room(room, Tag::Header, 1);
         end.pop();
         end.push(0xff);
@@ -252,8 +252,8 @@ impl Keys {
         from..to
     }
 
-    /// Splits a key in [`Self::room_data`] into its tag and the bytes after the tag.
-    pub fn parse_room_data<'k>(&self, key: &'k [u8]) -> Result<(u8, &'k [u8]), TableError> {
+    /// Splits a key in [`Self::room_data_key_range`] into its tag and the bytes after the tag.
+    pub fn split_room_data_key<'k>(&self, key: &'k [u8]) -> Result<(u8, &'k [u8]), TableError> {
         match self.strip(key, CLASS_ROOM) {
             Some(rest) if rest.len() > 10 => Ok((rest[10], &rest[11..])),
             _ => Err(damaged("room data", "key")),
@@ -282,7 +282,7 @@ impl Keys {
 
 /// Returns the smallest key greater than `key`, by appending a zero byte. Incrementing the number at the end of `key`
 /// instead could overflow.
-pub(crate) fn key_after(mut key: Vec<u8>) -> Vec<u8> {
+pub(crate) fn smallest_greater_key(mut key: Vec<u8>) -> Vec<u8> {
     key.push(0);
     key
 }
@@ -324,7 +324,7 @@ fn unescape(rest: &mut &[u8]) -> Option<Vec<u8>> {
 
 /// Parses the escaped name at the end of a storage key that belongs to a room.
 fn parse_trailing_name<T: std::str::FromStr>(keys: &Keys, key: &[u8]) -> Result<Option<T>, TableError> {
-    let (_, mut rest) = keys.parse_room_data(key)?;
+    let (_, mut rest) = keys.split_room_data_key(key)?;
     let text = unescape(&mut rest).and_then(name);
     Ok(text.filter(|_| rest.is_empty()))
 }

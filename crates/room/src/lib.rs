@@ -55,14 +55,14 @@ mod memory;
 #[cfg(test)]
 mod tests;
 
-pub use apply::{Batch, Writes, apply, next_due, writes_add_or_remove_timers};
+pub use apply::{Batch, Writes, apply, changes_timer_index, next_due};
 pub use command::{
-    Command, Configure, ConsumerStreamEvent, ItemOptions, MessageRetention, NotBefore, Origin, Receiver, SessionFrame,
-    Stamp,
+    Command, Configure, ConsumerStreamEvent, EarliestDelivery, ItemOptions, MessageRetention, Origin, Receiver,
+    SessionFrame, Stamp,
 };
 pub use commit::condition::CommitCondition;
 pub use commit::spans::CommitSpan;
-pub use commit::{CommitPart, Committed};
+pub use commit::{Committed, ConditionOrWriteIndex};
 pub use entry::Entry;
 pub use entry::changes::EntryChange;
 pub use entry::condition::EntryCondition;

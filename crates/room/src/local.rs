@@ -32,7 +32,7 @@ use crate::TableError;
 use crate::codec::{Reader, Record, Writer};
 
 pub use swap::store_compacted_document;
-pub use sweep::{SweepCursor, sweep};
+pub use sweep::{LocalDataCleanupCursor, sweep};
 pub(crate) use update::UpdateRecord;
 
 /// Size of the chunks in which a compacted document is stored. A chunk is small enough not to crowd the RocksDB block

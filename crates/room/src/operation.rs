@@ -71,7 +71,7 @@ operations! {
     AckDeliveries in queue::ack = Some(5),
     NackDeliveries in queue::nack = Some(11),
     ExtendLeases in queue::extend = Some(12),
-    RecordStreamEvent in queue::record_stream_event = None,
+    RecordStreamEventCommand in queue::record_stream_event = None,
     ConfigureQueue in queue::configure = Some(13),
     DeleteQueue in queue::delete = Some(19),
     CancelItems in queue::cancel = Some(14),

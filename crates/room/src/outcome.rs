@@ -10,7 +10,7 @@ use conclave_types::{
     RoomKeyNumber, RoomUid, SessionId, Timestamp,
 };
 
-use crate::commit::{CommitPart, Committed};
+use crate::commit::{Committed, ConditionOrWriteIndex};
 use crate::entry::Entry;
 use crate::entry::changes::EntryChange;
 use crate::queue::DeadLetter;
@@ -148,7 +148,7 @@ pub enum Outcome {
     Committed(Committed),
     /// The commit had no effect, because one of its conditions or writes was refused.
     CommitRefused {
-        part: CommitPart,
+        part: ConditionOrWriteIndex,
         refusal: Refusal,
     },
     /// Outcome of running the timers that are due. `more` is true if the command reached its work limit before it had

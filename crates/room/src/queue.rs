@@ -189,23 +189,23 @@ impl Queue {
             }
         }
         state.queue_changed(self.room, self.number);
-        self.store_without_revision(state);
+        self.store_without_increasing_revision(state);
         Ok(())
     }
 
     /// Stores changes to the queue that clients cannot see, such as a lease extension. Does not increase the room's
     /// revision.
-    pub fn store_without_revision(mut self, state: &mut State<'_>) {
+    pub fn store_without_increasing_revision(mut self, state: &mut State<'_>) {
         self.write_pending_pack(state);
         if self.wakes && self.can_deliver() {
             state.emit(Effect::QueueReady { room: self.room, queue: self.header.name.clone() });
         }
-        let is_gone = self.is_deleted_without_timers();
+        let is_gone = self.is_deleted_and_timers_done();
         state.set_queue(self.room, self.number, (!is_gone).then_some(self.header));
     }
 
     /// True if the queue is deleted and has no pending timers, so its header can be removed.
-    pub fn is_deleted_without_timers(&self) -> bool {
+    pub fn is_deleted_and_timers_done(&self) -> bool {
         self.header.standing == QueueStatus::Deleted && self.header.timers.iter().all(Option::is_none)
     }
 

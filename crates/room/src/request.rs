@@ -99,7 +99,7 @@ pub(crate) fn run(
 }
 
 /// Returns the stored outcome of the document push that used this request id, if any.
-pub(crate) fn load_stored_push_outcome(
+pub(crate) fn load_outcome_of_document_push(
     reads: &(impl TableReads + ?Sized),
     keys: &Keys,
     id: &[u8],

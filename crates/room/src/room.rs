@@ -113,14 +113,14 @@ pub(crate) fn label_bytes(labels: &Labels) -> usize {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct RoomLabels {
+pub(crate) struct RoomNameAndLabels {
     pub project: ProjectId,
     pub name: RoomName,
     pub metadata: Labels,
     pub annotations: Labels,
 }
 
-impl Record for RoomLabels {
+impl Record for RoomNameAndLabels {
     const NAME: &'static str = "room labels";
 
     fn write(&self, writer: &mut Writer) {
@@ -131,7 +131,7 @@ impl Record for RoomLabels {
     }
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
-        Ok(RoomLabels {
+        Ok(RoomNameAndLabels {
             project: reader.text()?.parse().map_err(|_| reader.damaged("project"))?,
             name: reader.text()?.parse().map_err(|_| reader.damaged("room name"))?,
             metadata: read_labels(reader)?,
@@ -193,14 +193,14 @@ mod tests {
         let deleting = RoomHeader { state: RoomState::Deleting, ..header };
         assert_eq!(RoomHeader::decode(deleting.encode()), Ok(deleting));
 
-        let labels = RoomLabels {
+        let labels = RoomNameAndLabels {
             project: "p".parse().unwrap(),
             name: "r".parse().unwrap(),
             metadata: [("k".into(), "v".into())].into(),
             annotations: Labels::new(),
         };
         assert_eq!(&labels.encode()[..], b"\x01\x01p\x01r\x01\x01k\x01v\x00");
-        assert_eq!(RoomLabels::decode(labels.encode()), Ok(labels));
+        assert_eq!(RoomNameAndLabels::decode(labels.encode()), Ok(labels));
         assert_eq!(&RoomNumber(9).encode()[..], [1, 9]);
     }
 

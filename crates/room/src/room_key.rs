@@ -81,7 +81,7 @@ pub(crate) fn after<'a, R: TableReads + ?Sized>(
     room: RoomUid,
     after: RoomKeyNumber,
 ) -> impl Iterator<Item = Result<(RoomKeyNumber, RoomKey), TableError>> + 'a {
-    let range = keys.room_keys_after(room, after);
+    let range = keys.key_range_of_later_room_keys(room, after);
     reads.scan(&range.start, &range.end).map(move |pair| {
         let (key, value) = pair?;
         Ok((keys.parse_room_key_number(&key)?, RoomKey::decode(value)?))
@@ -90,11 +90,11 @@ pub(crate) fn after<'a, R: TableReads + ?Sized>(
 
 impl RoomKeyCounts {
     fn load(state: &State<'_>, room: RoomUid) -> Result<RoomKeyCounts, TableError> {
-        Ok(load(&state.overlay, &state.keys.room_key_counts_record_key(room))?.unwrap_or_default())
+        Ok(load(&state.overlay, &state.keys.key_of_room_key_counts(room))?.unwrap_or_default())
     }
 
     fn store(self, state: &mut State<'_>, room: RoomUid) {
-        state.overlay.put(state.keys.room_key_counts_record_key(room), self.encode());
+        state.overlay.put(state.keys.key_of_room_key_counts(room), self.encode());
     }
 
     /// Deletes the records of a room key, and decrements the room's count of stored keys.

@@ -30,7 +30,7 @@ use crate::keys::Due;
 use crate::state::State;
 use crate::{SessionFrame, TableError, Tables};
 
-pub(crate) use kept::{CurrentEntryOutcomes, StoredOutcomeRange};
+pub(crate) use kept::{SessionOutcomesInLogEntry, StoredOutcomeRange};
 
 /// Maximum number of outcomes that a session stores for retries. Above this number, the oldest outcomes are dropped as
 /// if the client had acknowledged them. All outcomes of one log entry are dropped together, because they share a key,

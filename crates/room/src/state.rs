@@ -19,7 +19,7 @@ use crate::codec::Record;
 use crate::keys::{Due, Keys, QueueNumber};
 use crate::overlay::Overlay;
 use crate::queue::{QueueHeader, QueueStatus};
-use crate::session::CurrentEntryOutcomes;
+use crate::session::SessionOutcomesInLogEntry;
 use crate::{Change, ChangeKind, CommitSpan, Effect, Endings, Stamp, TableError, TableReads, Tables, Writes};
 
 use effects::Effects;
@@ -44,7 +44,7 @@ pub(crate) struct State<'a> {
     endings_saved: Endings,
     records: Records,
     /// Outcomes of the commands applied so far in the current log entry, by session.
-    open_outcomes: BTreeMap<(RoomUid, SessionId), CurrentEntryOutcomes>,
+    open_outcomes: BTreeMap<(RoomUid, SessionId), SessionOutcomesInLogEntry>,
     effects: Effects,
     /// Participant and session on whose behalf the current command runs.
     actor: Actor,
@@ -80,7 +80,7 @@ impl<'a> State<'a> {
         })
     }
 
-    pub fn begin_entry(&mut self, stamp: Stamp, is_awaited: bool) {
+    pub fn begin_log_entry(&mut self, stamp: Stamp, is_awaited: bool) {
         self.is_awaited = is_awaited;
         self.level = stamp.level;
         self.shard.clock = self.shard.clock.max(stamp.time);
@@ -142,7 +142,7 @@ impl<'a> State<'a> {
 
     /// Begins a change without opening a savepoint. Use this only for a change that cannot be refused, because the
     /// change cannot be rolled back.
-    pub fn begin_without_savepoint(&mut self) {
+    pub fn begin_change_without_savepoint(&mut self) {
         self.effects.discard_command_effects();
     }
 
@@ -173,8 +173,10 @@ impl<'a> State<'a> {
         records.queues.clean(|(room, queue), header| write(overlay, keys.queue_header(*room, *queue), header));
         records
             .document_numbers
-            .clean(|(room, path), number| write(overlay, keys.document_directory_key(*room, path), number));
-        records.documents.clean(|(room, number), header| write(overlay, keys.document_header(*room, *number), header));
+            .clean(|(room, path), number| write(overlay, keys.document_path_index_key(*room, path), number));
+        records
+            .documents
+            .clean(|(room, number), header| write(overlay, keys.document_header_key(*room, *number), header));
         records.clocks.clean(|(room, number, client), clock| {
             write(overlay, keys.document_clock(*room, *number, *client), clock);
         });
@@ -189,7 +191,7 @@ impl<'a> State<'a> {
         self.shard.clock
     }
 
-    pub fn next_room_number(&mut self) -> u64 {
+    pub fn allocate_room_number(&mut self) -> u64 {
         let number = self.shard.next_room;
         self.shard.next_room += 1;
         number
@@ -223,8 +225,8 @@ impl<'a> State<'a> {
 
     /// Records that the changes at the revisions of `span` belong to one commit. A rollback does not undo this call, so
     /// call it only once the commit can no longer be refused.
-    pub fn mark_changes_as_commit(&mut self, room: RoomUid, span: CommitSpan) {
-        self.effects.add_commit(room, span);
+    pub fn group_changes_into_one_commit(&mut self, room: RoomUid, span: CommitSpan) {
+        self.effects.record_commit_revision_range(room, span);
     }
 
     /// Marks a queue as changed. At the end of the log entry, watchers get the item counts of each marked queue.
@@ -239,11 +241,11 @@ impl<'a> State<'a> {
     }
 
     /// Returns the outcomes of one session's commands that were applied so far in the current log entry.
-    pub fn session_outcomes_in_current_entry(
+    pub fn session_outcomes_in_log_entry(
         &mut self,
         room: RoomUid,
         session: SessionId,
-    ) -> &mut CurrentEntryOutcomes {
+    ) -> &mut SessionOutcomesInLogEntry {
         self.open_outcomes.entry((room, session)).or_default()
     }
 
@@ -258,8 +260,8 @@ impl<'a> State<'a> {
 
     /// Returns up to `limit` timers whose deadlines the clock has reached, earliest first.
     pub fn timers_due_now(&self, limit: usize) -> Result<Vec<(Timestamp, Due)>, TableError> {
-        let to = self.keys.first_timer_key_at(self.clock().plus_ms(1));
-        let pairs = self.overlay.scan(&self.keys.first_timer_key_at(self.shard.due_from), &to);
+        let to = self.keys.lowest_timer_key_for_deadline(self.clock().plus_ms(1));
+        let pairs = self.overlay.scan(&self.keys.lowest_timer_key_for_deadline(self.shard.due_from), &to);
         pairs.take(limit).map(|pair| self.keys.parse_timer_key(&pair?.0)).collect()
     }
 
@@ -299,10 +301,10 @@ mod tests {
         let tables = crate::memory::MemoryTables::default();
         let mut state = State::new(GroupId(1), &tables, Warm::default()).unwrap();
         let room = RoomUid { slot: conclave_types::Slot(1), number: conclave_types::RoomNumber(1) };
-        state.begin_entry(Timestamp(5).into(), true);
+        state.begin_log_entry(Timestamp(5).into(), true);
         state.savepoint();
         state.schedule(Timestamp(9), &Due::Purge(room));
-        state.next_room_number();
+        state.allocate_room_number();
         assert_eq!(state.room(room), Ok(None));
         let header = RoomHeader {
             state: RoomState::Active,
@@ -346,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn record_deleted_from_the_write_buffer_after_a_cache_flush_reads_as_missing() {
+    fn record_flushed_from_the_cache_and_then_deleted_from_the_write_buffer_reads_as_missing() {
         let tables = crate::memory::MemoryTables::default();
         let mut state = State::new(GroupId(1), &tables, Warm::default()).unwrap();
         let room = RoomUid { slot: conclave_types::Slot(1), number: conclave_types::RoomNumber(1) };

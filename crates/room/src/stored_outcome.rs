@@ -12,7 +12,7 @@ use conclave_types::limits::MAX_BATCH_ITEMS;
 use conclave_types::{Revision, RoomKeyNumber, RoomNumber, RoomUid, Slot};
 
 use crate::codec::{Reader, Writer};
-use crate::{CancelResult, CommitPart, DeliveryResult, Outcome, RoomKeyFormat, TableError};
+use crate::{CancelResult, ConditionOrWriteIndex, DeliveryResult, Outcome, RoomKeyFormat, TableError};
 
 use refusal::{read_refusal, write_refusal};
 
@@ -136,8 +136,8 @@ pub(crate) fn write(outcome: &Outcome, writer: &mut Writer) -> Result<(), TableE
         }
         Outcome::CommitRefused { part, refusal } => {
             let (kind, index) = match *part {
-                CommitPart::Condition(index) => (CONDITION_REFUSED, index),
-                CommitPart::Write(index) => (WRITE_REFUSED, index),
+                ConditionOrWriteIndex::Condition(index) => (CONDITION_REFUSED, index),
+                ConditionOrWriteIndex::Write(index) => (WRITE_REFUSED, index),
             };
             writer.u8(kind);
             writer.varint(index.into());
@@ -164,17 +164,18 @@ pub(crate) fn decode(bytes: Bytes) -> Result<Outcome, TableError> {
     let outcome = match reader.u8()? {
         COMMITTED => Outcome::Committed(commit::read(&mut reader)?),
         kind @ (CONDITION_REFUSED | WRITE_REFUSED) => {
-            let part = if kind == WRITE_REFUSED { CommitPart::Write } else { CommitPart::Condition };
+            let part =
+                if kind == WRITE_REFUSED { ConditionOrWriteIndex::Write } else { ConditionOrWriteIndex::Condition };
             Outcome::CommitRefused { part: part(reader.u32()?), refusal: read_refusal(&mut reader)? }
         }
-        kind => read_single_write(kind, &mut reader)?,
+        kind => read_non_commit_outcome(kind, &mut reader)?,
     };
     reader.end()?;
     Ok(outcome)
 }
 
 /// Reads the outcome of any operation other than a commit.
-fn read_single_write(kind: u8, reader: &mut Reader) -> Result<Outcome, TableError> {
+fn read_non_commit_outcome(kind: u8, reader: &mut Reader) -> Result<Outcome, TableError> {
     Ok(match kind {
         ROOM_CREATED => {
             let slot = u16::try_from(reader.varint()?).map_err(|_| reader.damaged("slot"))?;

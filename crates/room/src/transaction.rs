@@ -3,7 +3,7 @@
 use conclave_types::{RoomKeyNumber, RoomName, RoomUid, Slot};
 
 use crate::state::State;
-use crate::{CommitPart, Outcome, Refusal, TableError};
+use crate::{ConditionOrWriteIndex, Outcome, Refusal, TableError};
 
 /// Defines how an operation changes the shard's state. Each operation has its own file, and is listed in
 /// [`crate::operation`].
@@ -40,7 +40,7 @@ pub(crate) enum ApplyError {
     /// The command is refused, and the refusal becomes its outcome.
     Refused(Refusal),
     /// A condition or write of a commit is refused, which refuses the whole commit.
-    PartRefused(CommitPart, Refusal),
+    PartRefused(ConditionOrWriteIndex, Refusal),
     /// A storage error, which stops the replica.
     Table(TableError),
 }
@@ -48,7 +48,7 @@ pub(crate) enum ApplyError {
 impl ApplyError {
     /// If this error is a refusal, adds to it which condition or write of the commit was refused. Returns other errors
     /// unchanged.
-    pub fn attribute_to_commit_part(self, part: CommitPart) -> ApplyError {
+    pub fn attribute_to_commit_part(self, part: ConditionOrWriteIndex) -> ApplyError {
         match self {
             ApplyError::Refused(refusal) => ApplyError::PartRefused(part, refusal),
             other => other,

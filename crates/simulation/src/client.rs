@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use conclave_auth::{AccessibleRooms, Rights, Role, TokenSpec};
+use conclave_auth::{AccessibleRooms, NewTokenContents, Rights, Role};
 use conclave_client::Client;
 use conclave_cluster::{ClusterTable, MetaClient, TableClient};
 use conclave_types::Clock;
@@ -111,7 +111,7 @@ fn mint(table: &ClusterTable, participant: usize, clock: &MachineClock) -> Resul
         project: key.project.clone(),
         secret: key.secret.bytes().into(),
     };
-    let spec = TokenSpec {
+    let spec = NewTokenContents {
         participant: format!("participant-{participant}").parse()?,
         role: Role::default(),
         rooms: AccessibleRooms::All,

@@ -50,11 +50,11 @@ impl Disk {
     /// Makes the disk full. A few more write batches still succeed, to simulate the space that the write-ahead log has
     /// preallocated.
     pub fn fill(&self) {
-        self.faults.limit_remaining_batches(self.dice.lock().roll(BATCHES_ON_A_FULL_DISK));
+        self.faults.fill_disk_after_batches(self.dice.lock().roll(BATCHES_ON_A_FULL_DISK));
     }
 
     pub fn free(&self) {
-        self.faults.limit_remaining_batches(usize::MAX);
+        self.faults.fill_disk_after_batches(usize::MAX);
     }
 
     /// True once a write by the current process has failed because the disk is full.
@@ -82,11 +82,11 @@ impl Disk {
     /// Spawns the log writer and the log syncer as tasks, which end with the simulated process.
     pub fn drive(self: Arc<Self>, mut writer: LogWriter, mut syncer: LogSyncer) {
         let disk = self.clone();
-        tokio::spawn(async move { while disk.should_continue_after(writer.step().await) {} });
+        tokio::spawn(async move { while disk.should_continue_after_step(writer.step().await) {} });
         tokio::spawn(async move {
             while syncer.gather().await {
                 self.spin().await;
-                if !self.should_continue_after(syncer.sync()) {
+                if !self.should_continue_after_step(syncer.sync()) {
                     return;
                 }
             }
@@ -102,7 +102,7 @@ impl Disk {
         let _ = pace.wait_for(|pace| !pace.hangs).await;
     }
 
-    fn should_continue_after(&self, step: Step) -> bool {
+    fn should_continue_after_step(&self, step: Step) -> bool {
         match step {
             Step::Done => true,
             Step::Closed => false,

@@ -90,10 +90,10 @@ impl Growth {
         let now = sim.elapsed();
         let requests = std::mem::take(&mut self.operator.lock().requests);
         for request in requests {
-            self.carry_out(request, sim, nemesis);
+            self.execute_operator_request(request, sim, nemesis);
         }
         for (host, machine) in self.machines.iter().enumerate() {
-            if machine.is_in_service() && machine.has_noticed_its_removal() {
+            if machine.has_started_and_not_retired() && machine.has_noticed_its_removal() {
                 nemesis.retire_host(sim, host);
                 *self.events.entry(DRAINED_FOUNDERS).or_default() += 1;
             }
@@ -101,7 +101,7 @@ impl Growth {
         if now < self.harm_ends {
             nemesis.act(sim, now, faults);
         } else if self.are_faults_paused {
-            nemesis.advance_active_faults(sim, now, faults);
+            nemesis.heal_expired_faults(sim, now, faults);
         } else {
             self.are_faults_paused = true;
             nemesis.heal(sim, now, faults);
@@ -122,7 +122,7 @@ impl Growth {
         events.map(|(event, count)| (event.to_owned(), count)).collect()
     }
 
-    fn carry_out(&mut self, request: Request, sim: &mut Sim<'static>, nemesis: &mut Nemesis) {
+    fn execute_operator_request(&mut self, request: Request, sim: &mut Sim<'static>, nemesis: &mut Nemesis) {
         tracing::info!(target: "conclave_simulation", ?request, "operator");
         match request {
             Request::BeginStage => {
@@ -130,7 +130,9 @@ impl Growth {
                 self.are_faults_paused = false;
                 self.interruptions.choose_steps();
             }
-            Request::Start(host) => self.machines[host].put_in_service(sim, addresses_in_service(&self.machines)),
+            Request::Start(host) => {
+                self.machines[host].add_to_simulation_and_start(sim, addresses_in_service(&self.machines))
+            }
             Request::Kill(host) => {
                 nemesis.retire_host(sim, host);
                 *self.events.entry(KILLED_FOUNDERS).or_default() += 1;

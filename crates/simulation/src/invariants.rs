@@ -81,7 +81,7 @@ impl Invariants {
 
 /// True if the column family `family`, which must be the log or the state family, holds a key of `group`. In both
 /// families every key starts with the group id, so the same key range works for both.
-fn holds_keys_of(engine: &dyn Engine, family: Family, group: GroupId) -> bool {
+fn has_keys_of_group(engine: &dyn Engine, family: Family, group: GroupId) -> bool {
     engine.scan(family, state_range(group)).next().is_some()
 }
 

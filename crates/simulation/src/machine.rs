@@ -97,7 +97,7 @@ impl Machine {
 
     /// Adds the machine to the simulation and starts its first host process. The host joins the cluster through the
     /// hosts at `join`. If `join` is empty, the host is a founder.
-    pub fn put_in_service(self: &Arc<Self>, sim: &mut Sim<'_>, join: Vec<String>) {
+    pub fn add_to_simulation_and_start(self: &Arc<Self>, sim: &mut Sim<'_>, join: Vec<String>) {
         *self.join.lock() = join;
         self.in_service.store(true, Ordering::Relaxed);
         let machine = self.clone();
@@ -110,7 +110,7 @@ impl Machine {
     }
 
     /// True from the first start of the host until its permanent end, also while a fault keeps the host down.
-    pub fn is_in_service(&self) -> bool {
+    pub fn has_started_and_not_retired(&self) -> bool {
         self.in_service.load(Ordering::Relaxed)
     }
 
@@ -271,7 +271,11 @@ pub fn newest_table(machines: &[Arc<Machine>]) -> Option<Arc<ClusterTable>> {
 
 /// Returns the addresses of the hosts that are in service.
 pub fn addresses_in_service(machines: &[Arc<Machine>]) -> Vec<String> {
-    machines.iter().filter(|machine| machine.is_in_service()).map(|machine| wire::address(&machine.name)).collect()
+    machines
+        .iter()
+        .filter(|machine| machine.has_started_and_not_retired())
+        .map(|machine| wire::address(&machine.name))
+        .collect()
 }
 
 fn is_leader_of_group(group: &Group) -> bool {

@@ -107,7 +107,7 @@ impl Nemesis {
 
     /// Heals expired faults and injects the next fault if it is due.
     pub fn act(&mut self, sim: &mut Sim<'_>, now: Duration, faults: &Faults) {
-        self.advance_active_faults(sim, now, faults);
+        self.heal_expired_faults(sim, now, faults);
         if now < self.next {
             return;
         }
@@ -133,7 +133,7 @@ impl Nemesis {
                 active.ends = now;
             }
         }
-        self.advance_active_faults(sim, now, faults);
+        self.heal_expired_faults(sim, now, faults);
     }
 
     /// Returns true if no fault is active.
@@ -142,7 +142,7 @@ impl Nemesis {
     }
 
     /// Heals expired faults without injecting new ones.
-    pub fn advance_active_faults(&mut self, sim: &mut Sim<'_>, now: Duration, faults: &Faults) {
+    pub fn heal_expired_faults(&mut self, sim: &mut Sim<'_>, now: Duration, faults: &Faults) {
         let mut left = Vec::new();
         for mut active in std::mem::take(&mut self.active) {
             if self.is_over(sim, &mut active, now) {
@@ -355,7 +355,7 @@ impl Nemesis {
     }
 
     fn hosts_in_service(&self) -> impl Iterator<Item = usize> {
-        (0..self.machines.len()).filter(|host| self.machines[*host].is_in_service())
+        (0..self.machines.len()).filter(|host| self.machines[*host].has_started_and_not_retired())
     }
 
     fn pick_random_host<'a>(&mut self, free: &'a [usize]) -> Option<&'a usize> {

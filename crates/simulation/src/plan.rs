@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn growth_plans_kill_founders_only_if_dead_hosts_are_replaced_soon() {
+    fn growth_scenario_kills_initial_hosts_only_if_dead_hosts_are_replaced_soon() {
         for seed in 0..20 {
             let plan = Plan::for_growth(seed, Duration::from_secs(60));
             let replaces_soon = plan.balance.replace_after.is_some_and(|after| after < HEAL);

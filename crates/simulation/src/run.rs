@@ -135,7 +135,7 @@ impl World {
             let disk = Arc::new(Disk::new(plan.disk(), dice.fork()));
             let machine = Machine::new(name.clone(), clock, disk, folders.path().join(name), settings.clone());
             if host < plan.founders() {
-                machine.put_in_service(&mut sim, Vec::new());
+                machine.add_to_simulation_and_start(&mut sim, Vec::new());
             }
             machines.push(machine);
         }

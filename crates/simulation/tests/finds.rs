@@ -21,7 +21,7 @@ fn assert_seed_passes(seed: u64) {
 /// - The rejecting host's wall clock was two hours off. The host trusted that clock, because it had no clock readings
 ///   from other hosts to compare with.
 #[test]
-fn unanswered_frames_have_an_unknown_outcome_when_a_host_rejects_the_session() {
+fn unanswered_frames_have_an_unknown_outcome_when_a_host_rejects_their_session() {
     assert_seed_passes(15);
 }
 

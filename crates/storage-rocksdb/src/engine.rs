@@ -225,7 +225,7 @@ impl Engine for RocksEngine {
         }
         let mut writes = self.translated(&batch);
         let bytes = writes.size_in_bytes();
-        let mut tail = self.wal.lock_tail();
+        let mut tail = self.wal.lock_end_of_wal();
         // Check for an earlier failure while holding the WAL lock. If RocksDB rejected an earlier write, accepting this
         // one would leave a gap in the sequence of writes.
         self.fail_if_earlier_write_failed()?;
@@ -235,7 +235,7 @@ impl Engine for RocksEngine {
             self.failed.store(true, Ordering::SeqCst);
             return Err(self.failed(&error));
         }
-        self.wal.unlock_and_write_if_large(tail)?;
+        self.wal.unlock_and_write_large_buffer(tail)?;
         self.count(&batch, bytes);
         Ok(())
     }

@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn database_without_its_synced_position_file_fails_to_open() {
+    fn database_fails_to_open_if_the_file_with_its_last_synced_position_is_missing() {
         for file in ["CURRENT", "000004.log", "WAL-0", "000009.sst", "MANIFEST-000005"] {
             let folder = tempfile::tempdir().unwrap();
             std::fs::write(folder.path().join(file), "").unwrap();
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn store_with_a_synced_position_but_no_database_fails_to_open() {
+    fn store_with_a_synced_file_but_no_database_fails_to_open_as_damaged() {
         let folder = tempfile::tempdir().unwrap();
         SyncedPositionFile::open(folder.path()).unwrap().record(synced(7)).unwrap();
         assert!(matches!(SyncedPositionFile::open(folder.path()), Err(EngineError::Damaged(_))));

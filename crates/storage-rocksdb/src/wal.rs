@@ -190,7 +190,7 @@ impl WalFiles {
 impl Wal {
     /// Locks the end of the WAL so that the caller can add a record. The caller must not do disk I/O while it holds the
     /// lock.
-    pub fn lock_tail(&self) -> MutexGuard<'_, Tail> {
+    pub fn lock_end_of_wal(&self) -> MutexGuard<'_, Tail> {
         self.tail.lock()
     }
 
@@ -203,9 +203,9 @@ impl Wal {
         tail.records
     }
 
-    /// Releases the lock from `lock_tail`. If the buffered records exceed `MAX_WAITING_BYTES`, also writes them to the
+    /// Releases the lock from `lock_end_of_wal`. If the buffered records exceed `MAX_WAITING_BYTES`, also writes them to the
     /// file.
-    pub fn unlock_and_write_if_large(&self, tail: MutexGuard<'_, Tail>) -> Result<(), EngineError> {
+    pub fn unlock_and_write_large_buffer(&self, tail: MutexGuard<'_, Tail>) -> Result<(), EngineError> {
         self.segment_bytes.store(tail.position - HEADER_BLOCK + tail.waiting.len() as u64, Ordering::Relaxed);
         let is_much = tail.waiting.len() > MAX_WAITING_BYTES;
         drop(tail);

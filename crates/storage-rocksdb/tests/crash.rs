@@ -224,7 +224,7 @@ fn corruption_in_unsynced_wal_records_loses_only_unsynced_writes() {
 /// The `SYNCED` file records how much of the WAL is durable. The file is not synced after each update, so after a power
 /// cut it may be half a minute out of date. Later WAL records must then prove that a corrupt record had been synced.
 #[test]
-fn corruption_of_a_synced_wal_record_is_detected_even_if_the_sync_position_is_outdated() {
+fn corruption_of_a_synced_wal_record_is_detected_even_if_the_synced_file_is_outdated() {
     let running = Running::new();
     (100..110).for_each(|number| write(&running.engine, number));
     running.engine.sync().unwrap();

@@ -2,7 +2,7 @@
 //!
 //! All operations are copied into one buffer. A typical command writes about five small key-value pairs, and copying
 //! those is cheaper than allocating each key and value separately. Large values can be referenced instead of copied
-//! ([`WriteBatch::put_shared`]).
+//! ([`WriteBatch::put_without_copying`]).
 
 use bytes::Bytes;
 
@@ -106,7 +106,7 @@ impl WriteBatch {
         WriteBatch { records: Vec::with_capacity(bytes), ..WriteBatch::default() }
     }
 
-    /// Reserves buffer space for upcoming deletes and [`WriteBatch::put_shared`] calls. `lengths` yields the key length
+    /// Reserves buffer space for upcoming deletes and [`WriteBatch::put_without_copying`] calls. `lengths` yields the key length
     /// and value length of each operation.
     pub fn reserve(&mut self, lengths: impl Iterator<Item = (usize, usize)>) {
         let record_bytes = |(key, value)| HEADER_BYTES + key + if value < SHARED_VALUE_BYTES { value } else { 0 };
@@ -118,7 +118,7 @@ impl WriteBatch {
     }
 
     /// Same as [`WriteBatch::put`], but does not copy a large value.
-    pub fn put_shared(&mut self, family: Family, key: impl AsRef<[u8]>, value: Bytes) {
+    pub fn put_without_copying(&mut self, family: Family, key: impl AsRef<[u8]>, value: Bytes) {
         if value.len() < SHARED_VALUE_BYTES {
             return self.put(family, key, value);
         }
@@ -273,7 +273,7 @@ mod tests {
         let (mut shared, mut copied) = (WriteBatch::new(), WriteBatch::new());
         for value in &values {
             let mut next = batch_with_put_delete_and_delete_range();
-            next.put_shared(Family::Log, b"entry", value.clone());
+            next.put_without_copying(Family::Log, b"entry", value.clone());
             shared.append(next);
             copied.append(batch_with_put_delete_and_delete_range());
             copied.put(Family::Log, b"entry", value);

@@ -130,7 +130,13 @@ impl Engine for MemoryEngine {
         let mut batch = WriteBatch::new();
         batch.delete_range(family, range.clone());
         let crashes = self.store.lock().crashes;
-        Ok(Box::new(MemoryStaging { engine: self, crashes, family, order: StagedKeyValidator::new(range), batch }))
+        Ok(Box::new(StagedRangeReplacement {
+            engine: self,
+            crashes,
+            family,
+            order: StagedKeyValidator::new(range),
+            batch,
+        }))
     }
 
     fn snapshot(self: Arc<Self>) -> Arc<dyn EngineView> {
@@ -153,7 +159,7 @@ impl Engine for MemoryEngine {
 }
 
 /// Collects the new contents of a key range in one batch. `install` writes and syncs that batch.
-struct MemoryStaging {
+struct StagedRangeReplacement {
     engine: Arc<MemoryEngine>,
     /// The store's number of simulated crashes when this value was created. `install` fails if the store has crashed
     /// since.
@@ -163,7 +169,7 @@ struct MemoryStaging {
     batch: WriteBatch,
 }
 
-impl Staging for MemoryStaging {
+impl Staging for StagedRangeReplacement {
     fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), EngineError> {
         self.order.take(key)?;
         self.batch.put(self.family, key, value);
@@ -350,7 +356,7 @@ impl Versions {
     }
 
     /// Drops the key's old values that no reader at sequence number `floor` or later can see.
-    fn drop_versions_invisible_from(&mut self, floor: u64) {
+    fn drop_values_no_reader_sees(&mut self, floor: u64) {
         let visible = self.0.iter().rposition(|(written, _)| *written <= floor);
         self.0.drain(..visible.unwrap_or(0));
         if matches!(self.0.first(), Some((written, None)) if *written <= floor) {
@@ -358,7 +364,7 @@ impl Versions {
         }
     }
 
-    fn undo_versions_above(&mut self, sequence: u64) {
+    fn drop_versions_newer_than_sequence(&mut self, sequence: u64) {
         while matches!(self.0.last(), Some((written, _)) if *written > sequence) {
             self.0.pop();
         }
@@ -434,7 +440,7 @@ impl Store {
     fn crash_keeping(&mut self, batches: u64) {
         let kept = self.synced + batches.min(self.written - self.synced);
         while let Some(change) = self.changes.pop_back_if(|change| change.sequence > kept) {
-            self.amend(change, |versions| versions.undo_versions_above(kept));
+            self.amend(change, |versions| versions.drop_versions_newer_than_sequence(kept));
         }
         self.written = kept;
         self.synced = kept;
@@ -481,7 +487,7 @@ impl Store {
         let oldest_pin = self.pins.first_key_value().map_or(u64::MAX, |(sequence, _)| *sequence);
         let floor = self.synced.min(oldest_pin);
         while let Some(change) = self.changes.pop_front_if(|change| change.sequence <= floor) {
-            self.amend(change, |versions| versions.drop_versions_invisible_from(floor));
+            self.amend(change, |versions| versions.drop_values_no_reader_sees(floor));
         }
     }
 

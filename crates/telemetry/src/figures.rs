@@ -114,7 +114,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "is of another kind")]
-    fn setting_a_number_on_a_histogram_panics() {
+    fn setting_a_single_value_for_a_histogram_metric_panics() {
         Figures::default().set(&metrics::ENTRY_DURATION, 1);
     }
 }

@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn counter_gets_a_new_start_time_on_first_export_and_after_missing_from_an_export() {
+    fn counter_gets_a_new_start_time_when_first_exported_and_when_it_reappears() {
         let at = |seconds| UNIX_EPOCH + Duration::from_secs(seconds);
         let series = |shard| (metrics::REPLICA_APPLIED.name, vec![LabelValue::Number(shard)]);
         let first = persistent_counter_start_times(&figures(&[1]), &StartTimes::new(), at(1));

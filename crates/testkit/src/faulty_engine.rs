@@ -31,7 +31,7 @@ impl Default for DiskFaults {
 
 impl DiskFaults {
     /// Leaves disk space for `batches` more batches; `usize::MAX` means unlimited.
-    pub fn limit_remaining_batches(&self, batches: usize) {
+    pub fn fill_disk_after_batches(&self, batches: usize) {
         self.batches.store(batches, Ordering::Relaxed);
     }
 
@@ -45,12 +45,12 @@ impl DiskFaults {
         self.refused.store(false, Ordering::Relaxed);
     }
 
-    /// Makes all syncs fail until [`DiskFaults::restore_syncs`].
+    /// Makes all syncs fail until [`DiskFaults::stop_failing_syncs`].
     pub fn fail_syncs(&self) {
         self.syncs_fail.store(true, Ordering::Relaxed);
     }
 
-    pub fn restore_syncs(&self) {
+    pub fn stop_failing_syncs(&self) {
         self.syncs_fail.store(false, Ordering::Relaxed);
     }
 

@@ -19,10 +19,10 @@ fn after_a_disk_full_error_writes_fail_until_restart() {
         engine.write(batch).is_ok()
     };
     assert!(write(b"before"));
-    faults.limit_remaining_batches(1);
+    faults.fill_disk_after_batches(1);
     assert!(write(b"last") && !faults.has_failed_a_write());
     assert!(!write(b"refused") && faults.has_failed_a_write());
-    faults.limit_remaining_batches(usize::MAX);
+    faults.fill_disk_after_batches(usize::MAX);
     assert!(!write(b"late"));
     faults.simulate_restart();
     assert!(write(b"next"));
@@ -35,6 +35,6 @@ fn syncs_fail_until_they_are_restored() {
     let (engine, faults) = engine();
     faults.fail_syncs();
     assert!(matches!(engine.sync(), Err(EngineError::Io(_))));
-    faults.restore_syncs();
+    faults.stop_failing_syncs();
     assert!(engine.sync().is_ok());
 }

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use conclave_network::{Accepted, Caller, Incoming, WarningLimit, accept_tcp};
+use conclave_network::{Accepted, Caller, Incoming, WarningRateLimiter, accept_tcp};
 use futures::stream::{self, Stream, StreamExt};
 use rustls::ServerConfig;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
@@ -37,7 +37,7 @@ const TLS_FIRST_BYTE: u8 = 22;
 
 /// Treatment of a client that does not use TLS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum PlainText {
+pub enum PlainTextPolicy {
     Accept,
     /// Answers with an error that says that the port requires TLS.
     Refuse,
@@ -47,11 +47,11 @@ pub(crate) fn incoming(
     listeners: Vec<TcpListener>,
     credentials: Arc<Reloading>,
     port: Port,
-    plain_text: PlainText,
+    plain_text: PlainTextPolicy,
 ) -> Incoming {
     let handshakes = Handshakes {
         connections: accept_tcp(listeners),
-        acceptor: Arc::new(Acceptor { credentials, port, plain_text, warnings: WarningLimit::default() }),
+        acceptor: Arc::new(Acceptor { credentials, port, plain_text, warnings: WarningRateLimiter::default() }),
         tasks: JoinSet::new(),
         oldest_first: VecDeque::new(),
     };
@@ -104,8 +104,8 @@ impl<S: Stream<Item = io::Result<TcpStream>> + Unpin> Handshakes<S> {
 struct Acceptor {
     credentials: Arc<Reloading>,
     port: Port,
-    plain_text: PlainText,
-    warnings: WarningLimit,
+    plain_text: PlainTextPolicy,
+    warnings: WarningRateLimiter,
 }
 
 impl Acceptor {
@@ -120,8 +120,8 @@ impl Acceptor {
             return self.handshake(connection, from).await;
         }
         match self.plain_text {
-            PlainText::Accept => Some(Accepted::plain_text(connection)),
-            PlainText::Refuse => {
+            PlainTextPolicy::Accept => Some(Accepted::plain_text(connection)),
+            PlainTextPolicy::Refuse => {
                 self.log_refusal(from, "the caller uses plain text, and this port requires TLS");
                 let _ = timeout(REFUSAL_TIMEOUT, plain_text::refuse(connection, self.port)).await;
                 None

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 
-use conclave_network::{Connection, Dial, Dialing, Network, WarningLimit};
+use conclave_network::{Connection, Dial, Dialing, Network, WarningRateLimiter};
 use rustls::client::{ResolvesClientCert, Resumption};
 use rustls::pki_types::ServerName;
 use rustls::sign::CertifiedKey;
@@ -40,7 +40,7 @@ pub(crate) fn network(credentials: Arc<Reloading>, port: Port) -> Network {
 struct Dialer {
     credentials: Arc<Reloading>,
     port: Port,
-    warnings: Arc<WarningLimit>,
+    warnings: Arc<WarningRateLimiter>,
 }
 
 impl Dial for Dialer {
@@ -51,7 +51,7 @@ impl Dial for Dialer {
 }
 
 impl Dialer {
-    async fn connect(&self, address: &str) -> io::Result<DialedStream> {
+    async fn connect(&self, address: &str) -> io::Result<PrefaceSkippingStream> {
         let invalid = || io::Error::new(io::ErrorKind::InvalidInput, format!("{address} is not host:port"));
         let (host, port) = split_address(address);
         let port = port.map_or(Ok(HTTPS_PORT), str::parse).map_err(|_| invalid())?;
@@ -67,7 +67,7 @@ impl Dialer {
         })
     }
 
-    async fn handshake(&self, name: ServerName<'static>, connection: TcpStream) -> io::Result<DialedStream> {
+    async fn handshake(&self, name: ServerName<'static>, connection: TcpStream) -> io::Result<PrefaceSkippingStream> {
         let credentials = self.credentials.current();
         let certificate = Arc::new(ClientCertificate { identity: credentials.identity, was_requested: false.into() });
         let mut config = ClientConfig::builder_with_provider(PROVIDER.clone())
@@ -80,7 +80,7 @@ impl Dialer {
         let connection = BufReader::with_capacity(READ_BUFFER_BYTES, connection);
         let mut stream = TlsConnector::from(Arc::new(config)).connect(name, connection).await?;
         if !certificate.was_requested.load(Ordering::Relaxed) {
-            return Ok(DialedStream { stream, bytes_to_skip: 0 });
+            return Ok(PrefaceSkippingStream { stream, bytes_to_skip: 0 });
         }
         // If the server has already refused the certificate, a write may fail. The read below then returns the reason.
         let _ = stream.write_all(HTTP2_PREFACE).await;
@@ -88,7 +88,7 @@ impl Dialer {
         if stream.fill_buf().await?.is_empty() {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        Ok(DialedStream { stream, bytes_to_skip: HTTP2_PREFACE.len() })
+        Ok(PrefaceSkippingStream { stream, bytes_to_skip: HTTP2_PREFACE.len() })
     }
 }
 
@@ -113,18 +113,18 @@ impl ResolvesClientCert for ClientCertificate {
 /// A TLS connection on which the dialer may have already sent the HTTP/2 preface. The HTTP/2 client later writes a
 /// preface of its own. If the dialer has sent one, the stream discards the client's preface, so that the server gets
 /// only one.
-struct DialedStream {
+struct PrefaceSkippingStream {
     stream: TlsStream<BufReader<TcpStream>>,
     bytes_to_skip: usize,
 }
 
-impl AsyncRead for DialedStream {
+impl AsyncRead for PrefaceSkippingStream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.stream).poll_read(cx, into)
     }
 }
 
-impl AsyncWrite for DialedStream {
+impl AsyncWrite for PrefaceSkippingStream {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         self.poll_write_vectored(cx, &[IoSlice::new(bytes)])
     }

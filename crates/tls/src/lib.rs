@@ -24,12 +24,12 @@ mod plain_text;
 mod reload;
 mod server;
 
-pub use accept::PlainText;
+pub use accept::PlainTextPolicy;
 pub use authority::{Authority, Issued};
 pub use client::ClientTls;
 pub use error::{FileKind, FileProblem, TlsError};
 pub use explain::is_tls_failure;
-pub use node::{NodeFiles, NodeTls, NodeTlsMode, UnknownTlsModeError};
+pub use node::{NodeTls, NodeTlsFiles, NodeTlsMode, UnknownTlsModeError};
 pub use plain_text::TLS_REQUIRED;
 pub use server::ServerTls;
 

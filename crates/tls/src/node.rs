@@ -9,11 +9,11 @@ use tokio::net::TcpListener;
 
 use crate::credentials::{Files, Requirements, Trust};
 use crate::reload::Reloading;
-use crate::{PlainText, Port, TlsError, accept, dial};
+use crate::{PlainTextPolicy, Port, TlsError, accept, dial};
 
 /// A node's certificate chain and key, and the CA certificates that sign the certificates of all nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NodeFiles {
+pub struct NodeTlsFiles {
     pub cert: PathBuf,
     pub key: PathBuf,
     pub ca: PathBuf,
@@ -56,13 +56,13 @@ pub struct NodeTls {
 
 impl NodeTls {
     /// Loads the files of a host, whose certificate must be valid for its `advertised` address (`host:port`).
-    pub fn for_host(files: &NodeFiles, mode: NodeTlsMode, advertised: &str) -> Result<NodeTls, TlsError> {
+    pub fn for_host(files: &NodeTlsFiles, mode: NodeTlsMode, advertised: &str) -> Result<NodeTls, TlsError> {
         NodeTls::load(files, mode, Requirements::Host { address: advertised.to_owned() })
     }
 
     /// Loads the TLS files of a gateway or an operator. Both connect to hosts only as clients, so any client
     /// certificate that the CA has signed is sufficient.
-    pub fn for_caller(files: &NodeFiles, mode: NodeTlsMode) -> Result<NodeTls, TlsError> {
+    pub fn for_gateway_or_operator(files: &NodeTlsFiles, mode: NodeTlsMode) -> Result<NodeTls, TlsError> {
         NodeTls::load(files, mode, Requirements::Client)
     }
 
@@ -77,13 +77,13 @@ impl NodeTls {
     /// Returns the connections of a host's internal listener, each after its handshake.
     pub fn incoming(&self, listener: TcpListener) -> Incoming {
         let plain_text = match self.mode {
-            NodeTlsMode::Accept | NodeTlsMode::Prefer => PlainText::Accept,
-            NodeTlsMode::Require => PlainText::Refuse,
+            NodeTlsMode::Accept | NodeTlsMode::Prefer => PlainTextPolicy::Accept,
+            NodeTlsMode::Require => PlainTextPolicy::Refuse,
         };
         accept::incoming(vec![listener], self.credentials.clone(), Port::Node, plain_text)
     }
 
-    fn load(files: &NodeFiles, mode: NodeTlsMode, requirements: Requirements) -> Result<NodeTls, TlsError> {
+    fn load(files: &NodeTlsFiles, mode: NodeTlsMode, requirements: Requirements) -> Result<NodeTls, TlsError> {
         let files = Files {
             trust: Trust::File(files.ca.clone()),
             cert_and_key: Some((files.cert.clone(), files.key.clone())),

@@ -8,7 +8,7 @@ use tokio::net::TcpListener;
 
 use crate::credentials::{Files, Requirements, Trust};
 use crate::reload::Reloading;
-use crate::{PlainText, Port, TlsError, accept};
+use crate::{PlainTextPolicy, Port, TlsError, accept};
 
 #[derive(Debug, Clone)]
 pub struct ServerTls {
@@ -27,7 +27,7 @@ impl ServerTls {
     }
 
     /// Returns the connections of `listeners`, each after its handshake.
-    pub fn incoming(&self, listeners: Vec<TcpListener>, plain_text: PlainText) -> Incoming {
+    pub fn incoming(&self, listeners: Vec<TcpListener>, plain_text: PlainTextPolicy) -> Incoming {
         accept::incoming(listeners, self.credentials.clone(), Port::Client, plain_text)
     }
 }

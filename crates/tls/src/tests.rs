@@ -37,19 +37,19 @@ impl TestCa {
     }
 
     /// Issues a certificate for `name`, replacing the files of an earlier one for that name.
-    fn issue(&self, name: &str) -> NodeFiles {
+    fn issue(&self, name: &str) -> NodeTlsFiles {
         self.save(name, &self.authority.issue(&[name]).unwrap())
     }
 
-    fn save(&self, name: &str, issued: &Issued) -> NodeFiles {
+    fn save(&self, name: &str, issued: &Issued) -> NodeTlsFiles {
         let [cert, key] = ["pem", "key"].map(|ending| self.folder.path().join(format!("{name}.{ending}")));
         fs::write(&cert, &issued.certificate_pem).unwrap();
         fs::write(&key, &issued.key_pem).unwrap();
-        NodeFiles { cert, key, ca: self.path() }
+        NodeTlsFiles { cert, key, ca: self.path() }
     }
 
     /// Returns the network of a client that trusts this CA.
-    fn client(&self, identity: Option<&NodeFiles>) -> Network {
+    fn client(&self, identity: Option<&NodeTlsFiles>) -> Network {
         let cert_and_key = identity.map(|files| (files.cert.as_path(), files.key.as_path()));
         ClientTls::from_files(Some(&self.path()), cert_and_key).unwrap().network()
     }
@@ -64,9 +64,9 @@ async fn serve(incoming: impl FnOnce(TcpListener) -> Incoming) -> String {
     address
 }
 
-async fn serve_clients(files: &NodeFiles, client_ca: Option<PathBuf>) -> String {
+async fn start_tls_server_for_clients(files: &NodeTlsFiles, client_ca: Option<PathBuf>) -> String {
     let tls = ServerTls::from_files(&files.cert, &files.key, client_ca.as_deref()).unwrap();
-    serve(|listener| tls.incoming(vec![listener], PlainText::Refuse)).await
+    serve(|listener| tls.incoming(vec![listener], PlainTextPolicy::Refuse)).await
 }
 
 /// Makes one call the way a gateway calls a host. If connecting fails, the returned error text starts with "not sent".
@@ -87,17 +87,17 @@ async fn assert_handshake_fails(network: &Network, address: &str, cause: &str) {
 #[tokio::test]
 async fn client_accepts_only_a_server_certificate_of_its_ca_for_the_dialed_name() {
     let (ca, other_ca) = (TestCa::new("ours"), TestCa::new("other"));
-    let address = serve_clients(&ca.issue(LOOPBACK), None).await;
+    let address = start_tls_server_for_clients(&ca.issue(LOOPBACK), None).await;
     assert_eq!(call(&ca.client(None), &address).await, Ok(()));
     assert_handshake_fails(&other_ca.client(None), &address, "unknown CA").await;
-    let misnamed = serve_clients(&ca.issue("127.0.0.3"), None).await;
+    let misnamed = start_tls_server_for_clients(&ca.issue("127.0.0.3"), None).await;
     assert_handshake_fails(&ca.client(None), &misnamed, "not valid for name").await;
 }
 
 #[tokio::test]
-async fn missing_foreign_or_expired_client_certificate_fails_before_the_request_is_sent() {
+async fn handshake_fails_if_the_client_certificate_is_missing_expired_or_from_another_ca() {
     let (ca, other_ca) = (TestCa::new("ours"), TestCa::new("other"));
-    let address = serve_clients(&ca.issue(LOOPBACK), Some(ca.path())).await;
+    let address = start_tls_server_for_clients(&ca.issue(LOOPBACK), Some(ca.path())).await;
     assert_eq!(call(&ca.client(Some(&ca.issue("client"))), &address).await, Ok(()));
     let expired = ca.save("expired", &ca.authority.issue_expired(&["client"]).unwrap());
     assert_handshake_fails(&ca.client(None), &address, "requires a client certificate").await;
@@ -106,9 +106,9 @@ async fn missing_foreign_or_expired_client_certificate_fails_before_the_request_
 }
 
 #[tokio::test]
-async fn plain_text_on_a_tls_port_and_tls_on_a_plain_port_name_the_cause() {
+async fn error_names_the_cause_for_plain_text_on_a_tls_port_and_for_tls_on_a_plain_port() {
     let ca = TestCa::new("ours");
-    let address = serve_clients(&ca.issue(LOOPBACK), None).await;
+    let address = start_tls_server_for_clients(&ca.issue(LOOPBACK), None).await;
     let error = call(&Network::System, &address).await.unwrap_err();
     assert!(error.starts_with(TLS_REQUIRED) && error.contains("https://"), "{error}");
 
@@ -124,7 +124,7 @@ async fn plain_text_on_a_tls_port_and_tls_on_a_plain_port_name_the_cause() {
 #[tokio::test]
 async fn stalled_tls_handshakes_do_not_delay_another_client() {
     let ca = TestCa::new("ours");
-    let address = serve_clients(&ca.issue(LOOPBACK), None).await;
+    let address = start_tls_server_for_clients(&ca.issue(LOOPBACK), None).await;
     let _silent = TcpStream::connect(&address).await.unwrap();
     let mut stalled = TcpStream::connect(&address).await.unwrap();
     stalled.write_all(&[22, 3]).await.unwrap();
@@ -132,7 +132,7 @@ async fn stalled_tls_handshakes_do_not_delay_another_client() {
 }
 
 #[tokio::test]
-async fn nodes_reach_each_other_if_their_tls_modes_are_at_most_one_step_apart() {
+async fn calls_succeed_between_adjacent_tls_modes_in_the_order_off_accept_prefer_require() {
     let ca = TestCa::new("ours");
     let mut nodes = vec![(Network::System, serve(Incoming::from).await)];
     let files = ca.issue(LOOPBACK);
@@ -158,7 +158,7 @@ async fn accepted_connection_exposes_the_names_in_the_callers_certificate() {
     let listener = TcpListener::bind((LOOPBACK, 0)).await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let host = NodeTls::for_host(&ca.issue(LOOPBACK), NodeTlsMode::Require, &address).unwrap();
-    let network = NodeTls::for_caller(&ca.issue("127.0.0.3"), NodeTlsMode::Require).unwrap().network();
+    let network = NodeTls::for_gateway_or_operator(&ca.issue("127.0.0.3"), NodeTlsMode::Require).unwrap().network();
     tokio::spawn(async move { call(&network, &address).await });
     let Some(Ok(Accepted::Tls(_, Caller::Certified(certificate)))) = host.incoming(listener).next().await else {
         panic!("the caller has a certificate")
@@ -170,7 +170,7 @@ async fn accepted_connection_exposes_the_names_in_the_callers_certificate() {
 #[tokio::test]
 async fn client_of_a_removed_ca_is_refused_after_the_reload() {
     let (ca, old_ca) = (TestCa::new("ours"), TestCa::new("old"));
-    let address = serve_clients(&ca.issue(LOOPBACK), Some(old_ca.path())).await;
+    let address = start_tls_server_for_clients(&ca.issue(LOOPBACK), Some(old_ca.path())).await;
     let network = ca.client(Some(&old_ca.issue("client")));
     assert_eq!(call(&network, &address).await, Ok(()));
     fs::write(old_ca.path(), ca.authority.certificate_pem()).unwrap();

@@ -19,7 +19,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use conclave_network::{Caller, CallerCertificate, WarningLimit};
+use conclave_network::{Caller, CallerCertificate, WarningRateLimiter};
 use conclave_types::NodeUuid;
 use futures::stream::{BoxStream, StreamExt};
 use tokio::time::{Instant, timeout_at};
@@ -39,35 +39,35 @@ pub trait NodeDirectory: Send + Sync + 'static {
     fn reported_addresses(&self, node: NodeUuid) -> BoxStream<'static, String>;
 }
 
-pub(crate) struct CallerCheck {
+pub(crate) struct CallerCertificateChecker {
     directory: Arc<dyn NodeDirectory>,
-    warnings: WarningLimit,
+    warnings: WarningRateLimiter,
 }
 
 /// A postponed check of a calling node's certificate. The check could not run during the handshake, because this host's
 /// cluster table did not list the node yet.
-pub(crate) struct PendingCheck {
-    check: Arc<CallerCheck>,
+pub(crate) struct PostponedCertificateCheck {
+    check: Arc<CallerCertificateChecker>,
     node: NodeUuid,
     certificate: Arc<dyn CallerCertificate>,
 }
 
-impl CallerCheck {
-    pub fn new(directory: Arc<dyn NodeDirectory>) -> Arc<CallerCheck> {
-        Arc::new(CallerCheck { directory, warnings: WarningLimit::default() })
+impl CallerCertificateChecker {
+    pub fn new(directory: Arc<dyn NodeDirectory>) -> Arc<CallerCertificateChecker> {
+        Arc::new(CallerCertificateChecker { directory, warnings: WarningRateLimiter::default() })
     }
 
     /// Checks the certificate of a caller that claims to be `node`. If the cluster table does not list the node yet,
-    /// checks nothing and returns a `PendingCheck`, which must be run later.
+    /// checks nothing and returns a `PostponedCertificateCheck`, which must be run later.
     pub async fn check_caller_in_handshake(
         self: &Arc<Self>,
         node: NodeUuid,
         caller: Caller,
-    ) -> Result<Option<PendingCheck>, HandshakeError> {
+    ) -> Result<Option<PostponedCertificateCheck>, HandshakeError> {
         let Caller::Certified(certificate) = caller else { return Ok(None) };
         match self.directory.listed_address(node) {
             Some(_) => self.verify(node, &*certificate).await.map(|()| None),
-            None => Ok(Some(PendingCheck { check: self.clone(), node, certificate })),
+            None => Ok(Some(PostponedCertificateCheck { check: self.clone(), node, certificate })),
         }
     }
 
@@ -94,7 +94,7 @@ impl CallerCheck {
     }
 }
 
-impl PendingCheck {
+impl PostponedCertificateCheck {
     pub async fn run(self) -> Result<(), HandshakeError> {
         self.check.verify(self.node, &*self.certificate).await
     }
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn caller_is_accepted_only_if_its_certificate_names_the_listed_or_a_reported_address() {
+    async fn caller_is_accepted_only_if_its_certificate_matches_its_address_known_here_or_to_a_peer() {
         let wrong_certificate = Err(HandshakeError::Certificate { node: NODE, address: "b:1".to_owned() });
         let rows = [
             (Some("a:1"), None, Ok(())),
@@ -146,7 +146,7 @@ mod tests {
             (None, None, Err(HandshakeError::UnknownNode(NODE))),
         ];
         for (listed, reported, expected) in rows {
-            let check = CallerCheck::new(Arc::new(Directory { listed, reported }));
+            let check = CallerCertificateChecker::new(Arc::new(Directory { listed, reported }));
             let result = match check
                 .check_caller_in_handshake(NODE, Caller::Certified(Arc::new(CertificateValidForNodeA)))
                 .await
@@ -163,7 +163,7 @@ mod tests {
 
     #[tokio::test]
     async fn plain_text_caller_is_not_checked() {
-        let check = CallerCheck::new(Arc::new(Directory { listed: Some("b:1"), reported: None }));
+        let check = CallerCertificateChecker::new(Arc::new(Directory { listed: Some("b:1"), reported: None }));
         assert!(matches!(check.check_caller_in_handshake(NODE, Caller::Anonymous).await, Ok(None)));
     }
 }

@@ -38,7 +38,7 @@ pub(crate) fn call_from_frame(frame: PeerFrame) -> Result<PeerCall, PeerError> {
 }
 
 /// Builds the frame that answers the call with id `request_id`.
-pub(crate) fn answer_frame(request_id: u64, answer: Result<bytes::Bytes, PeerError>) -> PeerFrame {
+pub(crate) fn build_answer_frame(request_id: u64, answer: Result<bytes::Bytes, PeerError>) -> PeerFrame {
     let content = match answer {
         Ok(body) => Content::Body(body),
         Err(error) => Content::Refusal(refusal(error)),
@@ -124,7 +124,7 @@ mod tests {
             tx.try_send(Bytes::from(vec![0; 1_000])).unwrap();
         }
         let first = rx.try_recv().unwrap();
-        let message = pack(first, &mut rx, 4_000, |body| Some(answer_frame(1, Ok(body))));
+        let message = pack(first, &mut rx, 4_000, |body| Some(build_answer_frame(1, Ok(body))));
         assert_eq!(message.frames.len(), 4);
         assert_eq!(rx.len(), 5);
     }
@@ -134,7 +134,7 @@ mod tests {
         for error in
             [PeerError::Busy, PeerError::Refused("no replica".into()), PeerError::Unreachable("stopped".into())]
         {
-            let back = answer_from_frame(answer_frame(1, Err(error.clone()))).unwrap_err();
+            let back = answer_from_frame(build_answer_frame(1, Err(error.clone()))).unwrap_err();
             assert_eq!(back.to_string(), error.to_string());
         }
     }

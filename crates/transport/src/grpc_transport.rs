@@ -80,7 +80,7 @@ impl GrpcTransport {
     }
 
     /// Calls `action` with the stream to `target`, and creates that stream if there is none.
-    fn with_link<T>(
+    fn with_stream_to_peer<T>(
         &self,
         target: PeerAddress,
         lane: Lane,
@@ -100,7 +100,7 @@ impl GrpcTransport {
                 loop {
                     link.serve_until_idle_or_stopped().await;
                     let mut lanes = all.lock();
-                    // Remove the stream to this peer only if no call uses it and no task watches its state. `with_link`
+                    // Remove the stream to this peer only if no call uses it and no task watches its state. `with_stream_to_peer`
                     // adds calls and watchers while holding the `lanes` lock, so none can be added between this check
                     // and the removal.
                     if link.has_no_work_left() {
@@ -134,7 +134,7 @@ impl PeerTransport for GrpcTransport {
         let (answer, waiting) = oneshot::channel();
         // Queue the call now, not when the future is polled, so that calls are sent in the order they were made.
         let outgoing = Outgoing { frame: call_to_frame(call, deadline_ms), answer };
-        let queued = self.with_link(target, lane, |link| link.send(outgoing));
+        let queued = self.with_stream_to_peer(target, lane, |link| link.send(outgoing));
         Box::pin(async move {
             queued?;
             wait(waiting, deadline).await
@@ -142,7 +142,7 @@ impl PeerTransport for GrpcTransport {
     }
 
     fn wait_until_gone(&self, node: PeerAddress) -> GoneFuture {
-        let watched = self.with_link(node, Lane::Control, |link| Ok(link.watch_node()));
+        let watched = self.with_stream_to_peer(node, Lane::Control, |link| Ok(link.watch_for_peer_exit()));
         Box::pin(async move {
             if let Ok(mut gone) = watched
                 && gone.changed().await.is_ok()

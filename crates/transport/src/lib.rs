@@ -25,4 +25,4 @@ pub use clocks::{ClockReading, PeerClocks};
 pub use grpc_transport::GrpcTransport;
 pub use handshake::{HandshakeError, LocalIdentity, PROTOCOL_VERSION};
 pub use options::PeerTransportOptions;
-pub use service::{PeerMux, peer_service, peer_service_checking_certificates};
+pub use service::{PeerMultiplexer, peer_service, peer_service_checking_certificates};

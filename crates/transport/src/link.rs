@@ -67,7 +67,7 @@ struct LinkState {
 impl LinkHandle {
     /// Returns a receiver that is notified the next time the peer's process is found to have ended: its connection is
     /// lost, and its address refuses a new one.
-    pub fn watch_node(&self) -> watch::Receiver<()> {
+    pub fn watch_for_peer_exit(&self) -> watch::Receiver<()> {
         let gone = self.state.gone.subscribe();
         self.state.wanted.notify_one();
         gone
@@ -124,17 +124,17 @@ impl Link {
     /// True if the task that maintains the stream to the peer can end. It can end once the transport has stopped. It
     /// can also end if no call is queued and no task is watching for the end of the peer's process.
     pub fn has_no_work_left(&self) -> bool {
-        self.context.cancelled.is_cancelled() || (self.queue.is_empty() && !self.is_watched())
+        self.context.cancelled.is_cancelled() || (self.queue.is_empty() && !self.has_peer_exit_watchers())
     }
 
-    fn is_watched(&self) -> bool {
+    fn has_peer_exit_watchers(&self) -> bool {
         self.state.gone.receiver_count() > 0
     }
 
     async fn serve(&mut self) {
         let (shortest, longest) = self.context.options.backoff;
         let mut pause = shortest;
-        while self.is_watched()
+        while self.has_peer_exit_watchers()
             || timeout(self.context.options.forget_after, self.state.wanted.notified()).await.is_ok()
         {
             let reason = match self.connect().await {

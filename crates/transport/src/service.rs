@@ -17,7 +17,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::task::TaskTracker;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::caller_check::{CallerCheck, NodeDirectory, PendingCheck};
+use crate::caller_check::{CallerCertificateChecker, NodeDirectory, PostponedCertificateCheck};
 use crate::frames::{clock_message, hello_message, pack};
 use crate::grpc_transport::GrpcTransport;
 use crate::handshake::HandshakeError;
@@ -30,7 +30,7 @@ use dispatch::Dispatcher;
 const ANSWER_QUEUE: usize = 1_024;
 
 /// Returns the service for a listener without TLS. Its tasks belong to `transport` and end with it.
-pub fn peer_service(transport: &GrpcTransport, handler: Arc<dyn PeerHandler>) -> PeerServiceServer<PeerMux> {
+pub fn peer_service(transport: &GrpcTransport, handler: Arc<dyn PeerHandler>) -> PeerServiceServer<PeerMultiplexer> {
     service(transport, handler, None)
 }
 
@@ -40,30 +40,35 @@ pub fn peer_service_checking_certificates(
     transport: &GrpcTransport,
     handler: Arc<dyn PeerHandler>,
     directory: Arc<dyn NodeDirectory>,
-) -> PeerServiceServer<PeerMux> {
-    service(transport, handler, Some(CallerCheck::new(directory)))
+) -> PeerServiceServer<PeerMultiplexer> {
+    service(transport, handler, Some(CallerCertificateChecker::new(directory)))
 }
 
 fn service(
     transport: &GrpcTransport,
     handler: Arc<dyn PeerHandler>,
-    caller_check: Option<Arc<CallerCheck>>,
-) -> PeerServiceServer<PeerMux> {
-    let mux = PeerMux { handler, caller_check, context: transport.context().clone(), tasks: transport.tasks().clone() };
+    caller_check: Option<Arc<CallerCertificateChecker>>,
+) -> PeerServiceServer<PeerMultiplexer> {
+    let mux = PeerMultiplexer {
+        handler,
+        caller_check,
+        context: transport.context().clone(),
+        tasks: transport.tasks().clone(),
+    };
     PeerServiceServer::new(mux)
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES)
 }
 
-pub struct PeerMux {
+pub struct PeerMultiplexer {
     handler: Arc<dyn PeerHandler>,
-    caller_check: Option<Arc<CallerCheck>>,
+    caller_check: Option<Arc<CallerCertificateChecker>>,
     context: Arc<LinkContext>,
     tasks: TaskTracker,
 }
 
 #[tonic::async_trait]
-impl PeerService for PeerMux {
+impl PeerService for PeerMultiplexer {
     type MuxStream = ReceiverStream<Result<MuxMessage, Status>>;
 
     async fn mux(&self, request: Request<Streaming<MuxMessage>>) -> Result<Response<Self::MuxStream>, Status> {
@@ -87,12 +92,12 @@ impl PeerService for PeerMux {
     }
 }
 
-impl PeerMux {
+impl PeerMultiplexer {
     async fn greet(
         &self,
         inbound: &mut Streaming<MuxMessage>,
         caller: Caller,
-    ) -> Result<(NodeUuid, Lane, Option<PendingCheck>), Status> {
+    ) -> Result<(NodeUuid, Lane, Option<PostponedCertificateCheck>), Status> {
         let first = timeout(self.context.options.connect_timeout, inbound.message())
             .await
             .map_err(|_| Status::deadline_exceeded("no hello came"))??
@@ -124,7 +129,7 @@ impl PeerStream {
     async fn serve(
         self,
         inbound: Streaming<MuxMessage>,
-        pending_check: Option<PendingCheck>,
+        pending_check: Option<PostponedCertificateCheck>,
         dispatcher: Dispatcher,
         answers: mpsc::Receiver<PeerFrame>,
     ) {
@@ -145,7 +150,7 @@ impl PeerStream {
     async fn receive(
         &self,
         mut inbound: Streaming<MuxMessage>,
-        mut pending_check: Option<PendingCheck>,
+        mut pending_check: Option<PostponedCertificateCheck>,
         dispatcher: Dispatcher,
     ) -> Result<(), HandshakeError> {
         while let Ok(Some(message)) = inbound.message().await {

@@ -269,7 +269,7 @@ async fn calls_to_a_stopped_peer_fail_fast_and_succeed_after_its_restart() {
 }
 
 #[tokio::test]
-async fn call_uses_the_current_address_of_the_target_node_uuid() {
+async fn call_to_a_node_uuid_uses_the_nodes_current_address_instead_of_the_given_one() {
     let (ann, bob) = pair().await;
     ann.transport.set_addresses([(BOB, bob.address.to_string())]);
     let old = PeerAddress { node: Some(BOB), address: "127.0.0.1:1".into() };

@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn update_is_new_only_if_its_first_clock_equals_the_documents_clock() {
+    fn update_is_new_only_if_it_starts_at_the_documents_current_clock_for_its_client() {
         let update = adds(1, 3, 5);
         assert_eq!(fit(&update, &[(1, 3)]), Fit::New);
         for known in [0, 2, 4] {

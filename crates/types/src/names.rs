@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn key_or_prefix_with_control_characters_or_above_512_bytes_is_refused_with_its_field() {
+    fn error_for_a_key_or_prefix_with_control_characters_or_over_512_bytes_names_the_field() {
         for bad in ["\0", "a\nb", "a\t", "\u{7f}", "\u{85}", &"x".repeat(513), &"ä".repeat(257)] {
             assert_eq!(bad.parse::<EntryKey>().map_err(|error| error.field), Err("key"));
             assert_eq!(bad.parse::<KeyPrefix>().map_err(|error| error.field), Err("prefix"));

@@ -90,7 +90,7 @@ pub const INVARIANTS: [(&str, Check); 29] = [
         commits::run(history, room, commits::effects::check)
     }),
     ("each commit has its own consecutive revisions", |history, room| {
-        commits::run(history, room, commits::replies::check_revision_ranges)
+        commits::run(history, room, commits::replies::check_commit_revision_ranges)
     }),
     ("a repeated commit returns the same revisions", |history, room| {
         commits::run(history, room, commits::replies::check_retries_get_same_reply)
@@ -103,7 +103,7 @@ pub const INVARIANTS: [(&str, Check); 29] = [
         commits::run(history, room, commits::workers::check_leases)
     }),
     ("each acknowledged item has one result", |history, room| {
-        commits::run(history, room, commits::workers::check_results)
+        commits::run(history, room, commits::workers::check_result_counters)
     }),
 ];
 

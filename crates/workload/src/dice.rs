@@ -50,7 +50,7 @@ impl Dice {
 }
 
 /// Returns the seed from `CONCLAVE_SEED`, or else from the clock. Prints it, so that a failure can be reproduced.
-pub fn seed_of_run(suite: &str) -> u64 {
+pub fn choose_and_print_seed(suite: &str) -> u64 {
     let given = std::env::var(SEED).ok().and_then(|seed| seed.parse().ok());
     let clock = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos() as u64;
     let seed = given.unwrap_or_else(clock);

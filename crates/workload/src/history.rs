@@ -18,14 +18,16 @@ use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
 pub use commit::{
-    Commit, CommitEvent, CommitEventKind, CommitHistory, CommitReply, CommitWatch, CommitWrite, FinalCommitRoomState,
-    Listing, WatchMethod, WatchedBatch, WorkerDelivery, result_key,
+    Commit, CommitEvent, CommitEventKind, CommitHistory, CommitReply, CommitWatcherRecord, CommitWrite,
+    FinalCommitRoomState, Listing, ReceivedEventBatch, WatchMethod, WorkerDelivery, result_key,
 };
 pub use queue::{
     Consumption, DeadLetter, DeadLetterReason, Failure, ItemOptions, QueueRules, Received, StreamDelivery, numbered,
 };
-pub use rare_call::{RareCall, RareOperation, RareOutcome};
-pub use state::{ChangeKind, Entry, EntryAction, EntryChange, EntryWrite, KeptChanges, Watch, WatchSpan};
+pub use rare_call::{InfrequentCall, InfrequentOperationRecord, RareOutcome};
+pub use state::{
+    ChangeKind, Entry, EntryAction, EntryChange, EntryWrite, RetainedEntryChanges, SnapshotWithLaterChanges, Watch,
+};
 pub use value::{Value, Values, tokens};
 
 /// Format identifier stored in each history file.
@@ -45,7 +47,7 @@ pub struct History {
     /// The less frequent operations, sorted by invocation time.
     #[serde(default)]
     #[serde(rename = "errands")]
-    pub rare_operations: Vec<RareOperation>,
+    pub rare_operations: Vec<InfrequentOperationRecord>,
     pub transcripts: Vec<Transcript>,
     #[serde(default)]
     pub consumptions: Vec<Consumption>,
@@ -253,7 +255,7 @@ pub struct Ending {
     pub dead_letters: Vec<DeadLetter>,
     pub copies: Vec<DocumentCopy>,
     #[serde(default)]
-    pub entry_changes: KeptChanges,
+    pub entry_changes: RetainedEntryChanges,
 }
 
 /// One reader's final copy of a document.
@@ -321,7 +323,7 @@ impl Operation {
 
     /// Returns true if the operation certainly created a new revision. Always false for a queue receive, whose reply
     /// may be the repetition of a lost earlier reply and then carries an old revision.
-    pub fn certainly_created_revision(&self) -> bool {
+    pub fn has_certainly_created_a_revision(&self) -> bool {
         match (&self.call, self.answer()) {
             (Call::Post { again, .. }, Some(_)) => !again,
             (Call::Send { values, .. }, Some(Answer::Sent { duplicates, .. })) => duplicates.len() < values.len(),

@@ -236,8 +236,8 @@ impl Workload {
         let actor = |workload: &Workload| workload.actor(room, stopped);
         self.actors.spawn(state::use_state_by_unary_calls(actor(self)));
         self.actors.spawn(state::access_state_through_sessions(actor(self)));
-        self.actors.spawn(state::renew_lock_at_expiry(actor(self)));
-        self.actors.spawn(state::watchers::watch_by_stream(actor(self)));
+        self.actors.spawn(state::keep_renewing_lock_near_expiry(actor(self)));
+        self.actors.spawn(state::watchers::watch_entries_over_grpc_stream(actor(self)));
         self.actors.spawn(state::watchers::watch_in_session(actor(self)));
     }
 

@@ -85,7 +85,7 @@ impl Events {
         }
     }
 
-    fn reinsert_event(&mut self, place: usize) {
+    fn relink_removed_event(&mut self, place: usize) {
         let Event { before, after, .. } = self.0[place];
         self.0[before].after = place;
         if after < self.0.len() {
@@ -123,8 +123,8 @@ pub fn order<M: Model>(initial: M, history: &[Timed<M::Operation>]) -> Order {
             state = before;
             ordered[operation / 64] &= !(1 << (operation % 64));
             known_ordered -= usize::from(history[operation].returned.is_some());
-            events.reinsert_event(returns[operation]);
-            events.reinsert_event(call);
+            events.relink_removed_event(returns[operation]);
+            events.relink_removed_event(call);
             place = events.0[call].after;
             continue;
         }

@@ -104,7 +104,7 @@ fn kill_tree(root: u32) {
 }
 
 /// Kills this process, its descendants, and its process group.
-pub fn kill_own_group() {
+pub fn kill_own_process_group() {
     let own = std::process::id();
     let group = format!("-{own}");
     // The `kill` command signals its targets in order. This process comes first, so that it does not report the exits
@@ -116,7 +116,7 @@ pub fn kill_own_group() {
 /// parent.
 fn tree(root: u32) -> Vec<u32> {
     let mut tree = vec![root];
-    let parents = process_parent_pairs();
+    let parents = process_ids_with_parent_ids();
     let mut next = 0;
     while let Some(&parent) = tree.get(next) {
         tree.extend(parents.iter().filter(|(_, its_parent)| *its_parent == parent).map(|(id, _)| *id));
@@ -134,7 +134,7 @@ fn kill(ids: impl Iterator<Item = String>) {
 
 /// Returns the id of each process together with its parent's id. On a system without `/proc` the list is empty, so the
 /// caller finds no descendants to kill.
-fn process_parent_pairs() -> Vec<(u32, u32)> {
+fn process_ids_with_parent_ids() -> Vec<(u32, u32)> {
     let Ok(entries) = std::fs::read_dir("/proc") else { return Vec::new() };
     let ids = entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
     ids.filter_map(|id| {

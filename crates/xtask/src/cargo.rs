@@ -95,7 +95,7 @@ impl Cargo {
         let target = target_directory()?;
         checkout::claim(&root, &target)?;
         let tools = tools_folder_beside_target(&target);
-        let quick_build = QuickBuild::from_environment_if_enabled(&tools)?;
+        let quick_build = QuickBuild::set_up_if_enabled(&tools)?;
         let cargo = Cargo { root, target, compilers: compilers::variables(&tools)?, quick_build };
         checkout::claim(&cargo.root, &cargo.simulation_target_directory())?;
         Ok(cargo)
@@ -167,7 +167,7 @@ impl Cargo {
     }
 
     /// Returns the path at which a simulation binary is built.
-    pub fn simulation_binary(&self, name: &str) -> PathBuf {
+    pub fn simulation_binary_path(&self, name: &str) -> PathBuf {
         self.simulation_target_directory().join("simulation").join(name)
     }
 
@@ -326,14 +326,14 @@ pub fn parse_artifacts(lines: &str) -> Artifacts {
                 target,
                 path,
             });
-        } else if is_binary(&message["target"]["kind"]) {
+        } else if is_binary_target(&message["target"]["kind"]) {
             artifacts.binaries.push((target, path));
         }
     }
     artifacts
 }
 
-fn is_binary(kinds: &Value) -> bool {
+fn is_binary_target(kinds: &Value) -> bool {
     kinds.as_array().is_some_and(|kinds| kinds.iter().any(|kind| kind == "bin"))
 }
 
@@ -370,7 +370,7 @@ not json
     }
 
     #[test]
-    fn tests_with_the_same_name_are_selected_by_package() {
+    fn package_name_selects_between_test_executables_with_the_same_name() {
         let test = |package: &str| TestExecutable {
             package: package.to_owned(),
             package_root: PathBuf::new(),
@@ -384,7 +384,7 @@ not json
     }
 
     #[test]
-    fn package_name_falls_back_to_the_folder_name() {
+    fn package_name_is_the_folder_name_if_the_package_id_has_no_name() {
         assert_eq!(package_name("path+file:///src/conclave-tests#0.1.0"), "conclave-tests");
         assert_eq!(package_name("path+file:///src/tests#conclave-tests@0.1.0"), "conclave-tests");
     }

@@ -36,7 +36,7 @@ pub fn claim(root: &Path, target: &Path) -> Result<()> {
     if note.lines().next() == Some(&root.display().to_string()) {
         return Ok(());
     }
-    let known = if is_source_record_current(target) { parse(&note) } else { Known::new() };
+    let known = if is_built_sources_record_current(target) { parse(&note) } else { Known::new() };
     let now = SystemTime::now();
     for file in sources(root)? {
         let same = known.get(&name(root, &file)).filter(|(held, _)| hash(&file).is_ok_and(|hash| hash == *held));
@@ -70,7 +70,7 @@ fn parse(note: &str) -> Known {
 
 /// True if the file in `target` that records the built sources is up to date. The file is up to date if no workspace
 /// crate has been built since the file was written.
-fn is_source_record_current(target: &Path) -> bool {
+fn is_built_sources_record_current(target: &Path) -> bool {
     let modified = |path: &Path| fs::metadata(path).and_then(|meta| meta.modified()).ok();
     let Some(noted) = modified(&target.join(NOTE)) else { return false };
     let entries = |folder: &Path| fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn file_identical_to_one_built_in_another_checkout_gets_that_files_mtime() {
+    fn file_gets_the_mtime_of_an_identical_file_that_was_built_in_another_checkout() {
         let folders = Folders::new("same");
         let (ours, theirs) = (folders.write("ours", "same"), folders.write("theirs", "same"));
         let long_ago = backdate_file(&ours);
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn build_outside_xtask_marks_all_sources_as_modified() {
+    fn sources_get_the_current_time_after_cargo_has_run_outside_xtask() {
         let folders = Folders::new("unnoted");
         let (ours, theirs) = (folders.write("ours", "same"), folders.write("theirs", "same"));
         folders.claim("ours");

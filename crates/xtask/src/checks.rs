@@ -82,7 +82,7 @@ pub fn check(cargo: &Cargo) -> Result<ExitCode> {
             failed.push(check.name);
         }
     }
-    for (file, lines) in sizes::long_files(cargo.root())? {
+    for (file, lines) in sizes::files_over_line_limit(cargo.root())? {
         println!("hint: {} has {lines} lines; consider splitting it", file.display());
     }
     for hint in prose::hints::hints(&prose::sources(cargo.root())?) {
@@ -116,7 +116,7 @@ mod tests {
     use crate::sizes::files_under;
 
     #[test]
-    fn xtask_fix_runs_a_test_of_every_source_file_that_rewrites_a_golden_file() {
+    fn xtask_fix_runs_every_test_file_that_regenerates_a_golden_file() {
         let crates = Path::new(&std::env::var("CARGO_MANIFEST_DIR").unwrap()).join("..");
         let filters: Vec<&str> = GOLDEN.into_iter().skip_while(|argument| *argument != "--").skip(1).collect();
         let mut checked = 0;

@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn bench_arguments_nats_rabbitmq_and_yjs_select_the_system_to_compare_with() {
+    fn bench_argument_that_names_another_system_selects_it_for_comparison() {
         let named = |name: &str| Peer::named(&[name.to_owned()]);
         assert_eq!((named("nats"), named("rabbitmq"), named("send")), (Some(Peer::Nats), Some(Peer::RabbitMq), None));
         assert_eq!((named("yjs"), Peer::named(&[])), (Some(Peer::Yjs), None));

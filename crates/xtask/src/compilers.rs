@@ -43,7 +43,7 @@ exec "${compiler[@]}" "$@"
 /// Returns the values for the environment variables `CC` and `CXX`. Omits a variable that the user has already set.
 pub fn variables(tools: &Path) -> Result<Vec<(&'static str, OsString)>> {
     let mut variables = vec![("CXX", wrapper::install(tools, GROUPING_COMPILER_NAME, GROUPING_COMPILER)?.into())];
-    if setup::on_path("ccache") {
+    if setup::is_program_installed("ccache") {
         variables.push(("CC", "ccache cc".into()));
     }
     variables.retain(|(name, _)| std::env::var_os(name).is_none());
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn grouped_build_compiles_each_source_once_into_the_first_object_file_of_its_group() {
+    fn sources_compiled_as_a_group_put_their_code_only_into_the_groups_first_object_file() {
         let folder = std::env::temp_dir().join(format!("conclave xtask groups {}", std::process::id()));
         fs::create_dir_all(folder.join("rocksdb/db")).unwrap();
         let mut listed: Vec<String> = (0..26).map(|number| format!("db/{number}.cc")).collect();

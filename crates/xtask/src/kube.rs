@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_options_are_refused_with_the_remedy() {
+    fn error_for_bad_options_says_how_to_correct_them() {
         for (line, remedy) in [
             ("", "needs --cluster FOLDER"),
             ("--cluster", "--cluster needs a value"),

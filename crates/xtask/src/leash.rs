@@ -55,7 +55,7 @@ fn kill_process_group_when_stdin_closes() {
     // The parent xtask process never writes to the watchdog's stdin. `io::copy` therefore blocks until the parent exits
     // and the pipe closes.
     let _ = io::copy(&mut io::stdin(), &mut io::sink());
-    bounded::kill_own_group();
+    bounded::kill_own_process_group();
 }
 
 #[cfg(test)]

@@ -38,7 +38,7 @@ const MUTATIONS: [Mutation; 7] = [
     Mutation { bug: "ignore-fence", test: "an_ack_is_stale_after_its_item_was_redelivered" },
     Mutation { bug: "read-without-barrier", test: "a_replica_without_a_majority_answers_no_read" },
     Mutation { bug: "restore-leadership", test: "a_restarted_leader_does_not_resume_leading_in_its_old_term" },
-    Mutation { bug: "drop-last-entry", test: "the_last_entry_survives_a_power_cut_of_all_hosts" },
+    Mutation { bug: "drop-last-entry", test: "the_last_raft_log_entry_survives_a_power_cut_of_all_hosts" },
     Mutation { bug: "skip-snapshot-checksum", test: "a_snapshot_corrupted_in_transit_is_refused" },
 ];
 

@@ -8,7 +8,7 @@ use std::process::{Command, ExitCode, Stdio};
 use anyhow::{Context, Result, bail, ensure};
 
 use crate::cargo::Cargo;
-use crate::setup::{Purpose, on_path};
+use crate::setup::{Purpose, is_program_installed};
 
 const CHART: &str = "helm/conclave";
 const DOCKERFILE: &str = "deploy/Dockerfile";
@@ -28,9 +28,9 @@ pub fn run(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
         [flag] if flag == "--chart-only" => (None, Vec::new()),
         _ => bail!("package-kubernetes takes at most one argument: --chart-only or --without-docker"),
     };
-    ensure!(on_path("helm"), "there is no helm on the PATH: install Helm 3.17 or later");
+    ensure!(is_program_installed("helm"), "there is no helm on the PATH: install Helm 3.17 or later");
     for program in programs {
-        ensure!(on_path(program), "there is no {program} on the PATH: install it, or pass --chart-only");
+        ensure!(is_program_installed(program), "there is no {program} on the PATH: install it, or pass --chart-only");
     }
     let (root, folder) = (cargo.root(), cargo.packages());
     fs::create_dir_all(&folder).with_context(|| format!("cannot make {}", folder.display()))?;
@@ -74,7 +74,7 @@ fn build_with_buildah(root: &Path, version: &str, archive: &Path) -> Result<()> 
     }
     let context = work.join("context");
     fs::create_dir_all(&context).with_context(|| format!("cannot make {}", context.display()))?;
-    fs::write(context.join("Dockerfile"), last_stage_on_local_base(&fs::read_to_string(root.join(DOCKERFILE))?)?)?;
+    fs::write(context.join("Dockerfile"), last_stage_with_base_tar(&fs::read_to_string(root.join(DOCKERFILE))?)?)?;
     run_in(&context, Command::new("objcopy").arg("--strip-debug").arg(binary).arg("conclave"))?;
     run_in(&context, Command::new("mmdebstrap").args(["--variant=minbase", release, "base.tar"]))?;
 
@@ -93,7 +93,7 @@ fn build_with_buildah(root: &Path, version: &str, archive: &Path) -> Result<()> 
 }
 
 /// Returns the last stage of a Dockerfile, with the files of `base.tar` in place of its base image.
-fn last_stage_on_local_base(dockerfile: &str) -> Result<String> {
+fn last_stage_with_base_tar(dockerfile: &str) -> Result<String> {
     let stage = dockerfile.rsplit_once("\nFROM ").and_then(|(_, stage)| stage.split_once('\n'));
     let (_, instructions) = stage.with_context(|| format!("{DOCKERFILE} has no stage"))?;
     Ok(format!("FROM scratch\nADD base.tar /\n{instructions}"))
@@ -111,8 +111,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn recipe_for_buildah_copies_the_binary_and_needs_no_base_image() {
-        let recipe = last_stage_on_local_base(include_str!("../../../deploy/Dockerfile")).unwrap();
+    fn dockerfile_for_buildah_copies_the_binary_and_needs_no_base_image() {
+        let recipe = last_stage_with_base_tar(include_str!("../../../deploy/Dockerfile")).unwrap();
         assert_eq!(recipe.lines().filter(|line| line.starts_with("FROM ")).collect::<Vec<_>>(), ["FROM scratch"]);
         assert!(recipe.contains("COPY --from=build /conclave ") && !recipe.contains("cargo build"), "{recipe}");
     }

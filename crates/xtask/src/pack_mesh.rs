@@ -12,7 +12,7 @@ use anyhow::{Context, Result, bail, ensure};
 use crate::cargo::Cargo;
 use crate::long_run::printed;
 use crate::pack_release::host_target;
-use crate::setup::on_path;
+use crate::setup::is_program_installed;
 
 pub const BINARY: &str = "conclave-mesh";
 const PACKAGE: &str = "conclave-mesh-cli";
@@ -48,7 +48,7 @@ const CROSS_COMPILERS: [CrossCompiler; 3] = [
 pub fn run(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     let host = host_target()?;
     let target = parse_target_argument(arguments)?.unwrap_or(&host);
-    let compiler = cross_compiler(&host, target)?;
+    let compiler = find_cross_compiler(&host, target)?;
     ensure_tools(target, compiler)?;
 
     let mut build = cargo.command("build");
@@ -78,7 +78,7 @@ pub fn pack(cargo: &Cargo, binary: &Path, target: &str) -> Result<()> {
     let content = work.join(&name);
     fs::create_dir_all(&content).with_context(|| format!("cannot make {}", content.display()))?;
     fs::copy(cargo.root().join("LICENSE"), content.join("LICENSE")).context("cannot copy the licence")?;
-    let prefix = cross_compiler(&host_target()?, target)?.map_or("", |compiler| compiler.prefix);
+    let prefix = find_cross_compiler(&host_target()?, target)?.map_or("", |compiler| compiler.prefix);
     let stripped = content.join(binary.file_name().context("the binary has no name")?);
     execute(Command::new(format!("{prefix}strip")).arg("-o").arg(stripped).arg(binary))?;
 
@@ -103,7 +103,7 @@ fn parse_target_argument(arguments: &[String]) -> Result<Option<&str>> {
 
 /// Returns the cross compiler that `host` needs to build for `target`, or `None` if the host's native compiler is
 /// enough.
-fn cross_compiler(host: &str, target: &str) -> Result<Option<&'static CrossCompiler>> {
+fn find_cross_compiler(host: &str, target: &str) -> Result<Option<&'static CrossCompiler>> {
     let is_mac = |triple: &str| triple.ends_with("-apple-darwin");
     if host == target || (is_mac(host) && is_mac(target)) {
         return Ok(None);
@@ -132,11 +132,11 @@ fn ensure_tools(target: &str, compiler: Option<&CrossCompiler>) -> Result<()> {
         missing.push(format!("Rust's standard library: rustup target add {target}"));
     }
     if let Some(CrossCompiler { prefix, debian_packages, .. }) = compiler
-        && !on_path(&format!("{prefix}gcc"))
+        && !is_program_installed(&format!("{prefix}gcc"))
     {
         missing.push(format!("the C compiler {prefix}gcc: apt-get install {debian_packages}"));
     }
-    if is_windows(target) && !on_path("zip") {
+    if is_windows(target) && !is_program_installed("zip") {
         missing.push("zip: apt-get install zip".to_owned());
     }
     ensure!(missing.is_empty(), "for {target}, this machine lacks\n  {}", missing.join("\n  "));
@@ -159,7 +159,7 @@ fn make_archive(work: &Path, name: &str, target: &str) -> Result<String> {
 /// Writes the file that `sha256sum --check` reads, and returns its name.
 fn write_checksum(work: &Path, archive: &str) -> Result<String> {
     let (program, options): (&str, &[&str]) =
-        if on_path("sha256sum") { ("sha256sum", &[]) } else { ("shasum", &["-a", "256"]) };
+        if is_program_installed("sha256sum") { ("sha256sum", &[]) } else { ("shasum", &["-a", "256"]) };
     let line = printed(Command::new(program).args(options).arg(archive).current_dir(work))?;
     let checksum = format!("{archive}.sha256");
     fs::write(work.join(&checksum), format!("{}\n", line.trim())).context("cannot write the checksum")?;
@@ -183,10 +183,10 @@ mod tests {
     const LINUX: &str = "x86_64-unknown-linux-gnu";
 
     #[test]
-    fn only_another_platform_needs_a_cross_compiler() {
-        assert_eq!(cross_compiler(LINUX, LINUX).unwrap(), None);
-        assert_eq!(cross_compiler("aarch64-apple-darwin", "x86_64-apple-darwin").unwrap(), None);
-        assert_eq!(cross_compiler(LINUX, "x86_64-pc-windows-gnu").unwrap().unwrap().prefix, "x86_64-w64-mingw32-");
+    fn cross_compiler_is_needed_only_when_building_for_another_platform() {
+        assert_eq!(find_cross_compiler(LINUX, LINUX).unwrap(), None);
+        assert_eq!(find_cross_compiler("aarch64-apple-darwin", "x86_64-apple-darwin").unwrap(), None);
+        assert_eq!(find_cross_compiler(LINUX, "x86_64-pc-windows-gnu").unwrap().unwrap().prefix, "x86_64-w64-mingw32-");
     }
 
     #[test]
@@ -196,7 +196,7 @@ mod tests {
             ("x86_64-pc-windows-msvc", "use --target x86_64-pc-windows-gnu"),
             ("windows", "the targets are x86_64-pc-windows-gnu"),
         ] {
-            let error = cross_compiler(LINUX, target).unwrap_err().to_string();
+            let error = find_cross_compiler(LINUX, target).unwrap_err().to_string();
             assert!(error.contains(alternative), "{error}");
         }
     }

@@ -14,7 +14,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 
 use crate::bounded;
-use crate::setup::on_path;
+use crate::setup::is_program_installed;
 
 /// Time limit for one download. Most downloads are a few megabytes, but the Node.js release for the benchmark against
 /// other Yjs servers is 50 MB.
@@ -116,7 +116,7 @@ impl Pins {
             download(&folder, "npm", &["ci", "--ignore-scripts", "--no-audit", "--no-fund"])?;
         }
         if self.files.contains(&REQUIREMENTS)
-            && on_path("python3")
+            && is_program_installed("python3")
             && !folder.join("venv").is_dir()
             && let Err(error) = install_python_packages(&folder)
         {
@@ -127,7 +127,7 @@ impl Pins {
 }
 
 pub fn has_node() -> bool {
-    on_path("node") && on_path("npm")
+    is_program_installed("node") && is_program_installed("npm")
 }
 
 fn install_python_packages(folder: &Path) -> Result<()> {

@@ -62,7 +62,7 @@ impl Program {
     }
 
     fn install(&self, folder: &Path) -> Result<()> {
-        ensure!(setup::on_path(INSTALLER), "{INSTALLER} is not on PATH");
+        ensure!(setup::is_program_installed(INSTALLER), "{INSTALLER} is not on PATH");
         if folder.exists() {
             fs::remove_dir_all(folder).with_context(|| format!("cannot remove {}", folder.display()))?;
         }

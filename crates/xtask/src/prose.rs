@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn markdown_line_is_paired_with_its_heading_and_tables_are_skipped() {
+    fn markdown_passages_carry_their_heading_and_exclude_tables_and_code_blocks() {
         let text = "# Title\n\n```sh\n# no heading\n```\n| a |\nA line.";
         assert_eq!(passages("a.md", text), [(7, "A line.".into(), false, "# Title".into())]);
     }

@@ -51,7 +51,7 @@ pub struct QuickBuild {
 impl QuickBuild {
     /// Sets up a build with little optimisation, which compiles faster. Returns `None` unless `CONCLAVE_QUICK_BUILD` is
     /// set.
-    pub fn from_environment_if_enabled(tools: &Path) -> Result<Option<QuickBuild>> {
+    pub fn set_up_if_enabled(tools: &Path) -> Result<Option<QuickBuild>> {
         if std::env::var_os(VARIABLE).is_none() {
             return Ok(None);
         }

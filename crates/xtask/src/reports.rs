@@ -186,7 +186,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn work_amount_flag_is_optional_and_must_be_a_positive_number() {
+    fn numeric_flag_has_a_default_and_accepts_only_a_positive_number() {
         let number = |arguments: &[&str]| {
             let arguments: Vec<String> = arguments.iter().map(|word| (*word).to_owned()).collect();
             number("--cuts", 100, &arguments)

@@ -57,22 +57,22 @@ const fn wanted(purpose: Purpose, what: &'static str, package: &'static str, is_
 }
 
 const NEEDS: [Need; 16] = [
-    required(Purpose::Trial, "a C compiler", "gcc", || on_path("cc")),
-    required(Purpose::Build, "a C++ compiler", "g++", || on_path("c++")),
+    required(Purpose::Trial, "a C compiler", "gcc", || is_program_installed("cc")),
+    required(Purpose::Build, "a C++ compiler", "g++", || is_program_installed("c++")),
     required(Purpose::Build, "libclang", "libclang-dev", has_libclang),
-    wanted(Purpose::Build, "ccache", "ccache", || on_path("ccache")),
-    wanted(Purpose::Faults, "ip", "iproute2", || on_path("ip")),
-    wanted(Purpose::Faults, "iptables", "iptables", || on_path("iptables")),
-    wanted(Purpose::Faults, "mkfs.ext4", "e2fsprogs", || on_path("mkfs.ext4")),
-    wanted(Purpose::Faults, "faketime", "faketime", || on_path("faketime")),
+    wanted(Purpose::Build, "ccache", "ccache", || is_program_installed("ccache")),
+    wanted(Purpose::Faults, "ip", "iproute2", || is_program_installed("ip")),
+    wanted(Purpose::Faults, "iptables", "iptables", || is_program_installed("iptables")),
+    wanted(Purpose::Faults, "mkfs.ext4", "e2fsprogs", || is_program_installed("mkfs.ext4")),
+    wanted(Purpose::Faults, "faketime", "faketime", || is_program_installed("faketime")),
     wanted(Purpose::Faults, "protoc with its protos", "protobuf-compiler libprotobuf-dev", has_protoc),
-    wanted(Purpose::Faults, "openssl", "openssl", || on_path("openssl")),
-    wanted(Purpose::Faults, "Prometheus", "prometheus", || on_path("promtool")),
-    wanted(Purpose::Faults, "Chromium", "chromium", || on_path("chromium")),
+    wanted(Purpose::Faults, "openssl", "openssl", || is_program_installed("openssl")),
+    wanted(Purpose::Faults, "Prometheus", "prometheus", || is_program_installed("promtool")),
+    wanted(Purpose::Faults, "Chromium", "chromium", || is_program_installed("chromium")),
     wanted(Purpose::Faults, "Python with virtual environments", "python3-venv", has_python_venv),
     wanted(Purpose::Faults, "a keychain", "gnome-keyring dbus-daemon dbus-bin", has_keychain),
-    required(Purpose::RabbitMq, "RabbitMQ", "rabbitmq-server", || on_path("rabbitmq-server")),
-    required(Purpose::Etcd, "etcd", "etcd-server", || on_path("etcd")),
+    required(Purpose::RabbitMq, "RabbitMQ", "rabbitmq-server", || is_program_installed("rabbitmq-server")),
+    required(Purpose::Etcd, "etcd", "etcd-server", || is_program_installed("etcd")),
 ];
 
 /// Debian packages that would start background services on installation, with the names of those services.
@@ -131,7 +131,7 @@ impl Installer {
             command.args(arguments).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
             command.status().is_ok_and(|status| status.success())
         };
-        if !on_path("apt-get") {
+        if !is_program_installed("apt-get") {
             Installer::NoApt
         } else if succeeds("sh", &["-c", "test \"$(id -u)\" = 0"]) {
             Installer::Root
@@ -197,7 +197,7 @@ fn shell(command: &str) -> Result<()> {
 }
 
 /// True if `program` is on `PATH` or in an sbin folder, which is not always on `PATH`.
-pub fn on_path(program: &str) -> bool {
+pub fn is_program_installed(program: &str) -> bool {
     let administrators = ["/usr/sbin", "/sbin"].map(PathBuf::from);
     find(program, &administrators).is_some()
 }
@@ -228,7 +228,7 @@ fn has_protoc() -> bool {
 }
 
 fn has_keychain() -> bool {
-    ["gnome-keyring-daemon", "dbus-daemon", "dbus-send"].into_iter().all(on_path)
+    ["gnome-keyring-daemon", "dbus-daemon", "dbus-send"].into_iter().all(is_program_installed)
 }
 
 /// True if `python3 -m venv` works. That command needs the module `ensurepip`, which Debian ships in a separate
@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn libclang_is_distinguished_from_similar_file_names() {
+    fn libclang_is_recognised_by_its_file_name_and_similar_names_are_not() {
         for good in ["libclang.so", "libclang.so.1", "libclang-14.so.1", "libclang-14.so", "libclang.dylib"] {
             assert!(is_libclang(Path::new(good)), "{good}");
         }

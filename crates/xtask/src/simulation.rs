@@ -22,7 +22,7 @@ pub fn run(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     }
     let asks = |flag: &str| arguments.iter().any(|argument| argument == flag);
     let date = printed(Command::new("date").args(["-u", "+%Y-%m-%d"]))?;
-    let mut command = Command::new(cargo.simulation_binary("conclave-sweep"));
+    let mut command = Command::new(cargo.simulation_binary_path("conclave-sweep"));
     command.args(arguments).env(LABEL, format!("{date}, {}", commit(cargo.root())?));
     if !["--mutations", "--seed", "--expiries", "--grow"].into_iter().any(asks) {
         command.arg("--ledger").arg(cargo.root().join(REPORTS).join(REPORT));

@@ -9,7 +9,7 @@ const LONG_FILE_LINES: usize = 500;
 
 /// Returns the Rust and protobuf files under `root` that have more than `LONG_FILE_LINES` lines, with their line
 /// counts, longest first.
-pub fn long_files(root: &Path) -> Result<Vec<(PathBuf, usize)>> {
+pub fn files_over_line_limit(root: &Path) -> Result<Vec<(PathBuf, usize)>> {
     let mut long = Vec::new();
     for file in files_under(root, &["rs", "proto"])? {
         let lines = std::fs::read_to_string(&file)?.lines().count();

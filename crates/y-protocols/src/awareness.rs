@@ -204,7 +204,7 @@ impl LocalAwarenessStates {
     /// Returns an awareness update that makes the editor replace its oversized awareness state with the smaller version
     /// that the gateway made of it. Returns `Some` at most once per editor. The update has a newer awareness clock than
     /// the editor's own state, so the editor keeps the smaller version until the application sets a new state.
-    pub fn take_shrunken_state_update(&mut self) -> Option<Vec<u8>> {
+    pub fn take_update_replacing_oversized_state(&mut self) -> Option<Vec<u8>> {
         let Reduction::Untold(_) = self.reduction else { return None };
         match std::mem::replace(&mut self.reduction, Reduction::Told) {
             Reduction::Untold(reduced) => Some(reduced),
@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn other_clients_states_that_the_editor_sends_back_are_not_published() {
+    fn states_of_other_clients_are_not_published_when_the_editor_echoes_them() {
         let mut heard = RemoteAwarenessStates::default();
         heard.hear(1, &update(&[(7, 4, "{}")]));
         let mut shown = LocalAwarenessStates::default();
@@ -331,17 +331,17 @@ mod tests {
     }
 
     #[test]
-    fn awareness_state_with_a_48_kib_picture_is_not_reduced() {
+    fn awareness_state_with_a_48_kib_picture_is_forwarded_unchanged() {
         let portrait = "x".repeat(48 << 10);
         let state = format!(r#"{{"user":{{"name":"ada","portrait":"{portrait}"}}}}"#);
         let mut shown = LocalAwarenessStates::default();
         assert_eq!(shown.take(&update(&[(7, 1, &state)]), &RemoteAwarenessStates::default()), Ok(true));
         assert_eq!(decode(&shown.payload()).unwrap()[0].state, state);
-        assert_eq!(shown.take_shrunken_state_update(), None);
+        assert_eq!(shown.take_update_replacing_oversized_state(), None);
     }
 
     #[test]
-    fn oversized_awareness_state_is_reduced_and_reported_once() {
+    fn oversized_awareness_state_is_shrunk_and_the_editor_is_told_only_once() {
         let portrait = "x".repeat(MAX_AWARENESS_BYTES);
         let state = format!(r#"{{"user":{{"name":"ada","portrait":"{portrait}"}}}}"#);
         let rest = r#"{"user":{"name":"ada"}}"#;
@@ -349,17 +349,17 @@ mod tests {
         assert_eq!(shown.take(&update(&[(7, 1, &state)]), &RemoteAwarenessStates::default()), Ok(true));
         assert_eq!(told(Some(shown.payload())), [(7, 1, rest.to_owned())]);
         assert_eq!(
-            told(shown.take_shrunken_state_update()),
+            told(shown.take_update_replacing_oversized_state()),
             [(7, 2, rest.to_owned())],
             "newer than what the editor has"
         );
         assert_eq!(shown.take(&update(&[(7, 3, &state)]), &RemoteAwarenessStates::default()), Ok(true));
         assert_eq!(told(Some(shown.payload())), [(7, 3, rest.to_owned())]);
-        assert_eq!(shown.take_shrunken_state_update(), None);
+        assert_eq!(shown.take_update_replacing_oversized_state(), None);
     }
 
     #[test]
-    fn maximum_number_of_clients_fits_in_the_awareness_size_limit() {
+    fn awareness_states_of_the_maximum_number_of_clients_are_shrunk_to_fit_the_size_limit() {
         let state = format!(r#"{{"name":"ada","portrait":"{}"}}"#, "x".repeat(100));
         let entries: Vec<_> =
             (0..MAX_ENTRIES).map(|client| (MAX_NUMBER - client, MAX_NUMBER, state.as_str())).collect();

@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_permanent_errors_map_to_final_close_codes() {
+    fn only_permanent_errors_get_close_codes_that_signal_a_permanent_failure() {
         for code in [Code::InvalidArgument, Code::Unauthenticated, Code::PermissionDenied, Code::NotFound] {
             assert!(Close::of(code, "").is_permanent_failure(), "{code:?}");
         }

@@ -233,7 +233,7 @@ impl Editor {
                 Ok(events) => events.into_iter().for_each(|event| self.handle_room_event(event, out)),
                 Err(_) => out.close = Some(Close::new(Close::INTERNAL, "an event cannot be read")),
             },
-            Response::Live(live) if frame.subscription == DOCUMENT => self.handle_live_frame(live, out),
+            Response::Live(live) if frame.subscription == DOCUMENT => self.handle_caught_up_frame(live, out),
             Response::Status(status) if frame.subscription == DOCUMENT => close(&status, out),
             Response::Welcome(Welcome { limits: Some(limits), .. }) if limits.max_update_bytes > 0 => {
                 self.max_update_bytes = limits.max_update_bytes as usize;
@@ -407,7 +407,7 @@ impl Editor {
         }
     }
 
-    fn handle_live_frame(&mut self, live: Live, out: &mut Outputs) {
+    fn handle_caught_up_frame(&mut self, live: Live, out: &mut Outputs) {
         self.send_queued_updates_to_editor(out);
         // Never lower a clock in `self.room`, the gateway's copy of the document's state vector. The state vector in
         // this `Live` frame may be older than updates that the room has already confirmed.
@@ -441,7 +441,7 @@ impl Editor {
 
     /// Notifies the editor that its awareness state was reduced to fit the size limit.
     fn notify_editor_of_truncated_awareness(&mut self, out: &mut Outputs) {
-        if let Some(reduced) = self.shown.take_shrunken_state_update() {
+        if let Some(reduced) = self.shown.take_update_replacing_oversized_state() {
             let reason = format!("awareness over {MAX_AWARENESS_BYTES} bytes is shown without its largest values");
             out.to_editor.extend(self.options.dialect.refused(&reason));
             out.to_editor.push(self.options.dialect.awareness(&reduced));

@@ -38,7 +38,7 @@ impl Provider {
     }
 
     /// Returns the messages that tell the editor to close one of the documents that share its WebSocket.
-    pub fn close_document_messages(self, document: &Dialect, close: &Close) -> Vec<Vec<u8>> {
+    pub fn messages_that_close_document(self, document: &Dialect, close: &Close) -> Vec<Vec<u8>> {
         let denied = || document.denied(&close.reason);
         match self {
             // Release 2 of the Hocuspocus provider throws an exception on a `CLOSE` message, so send only "permission
@@ -72,24 +72,24 @@ mod tests {
     }
 
     #[test]
-    fn only_provider_4_and_later_gets_ping_and_close_messages() {
+    fn only_hocuspocus_client_version_4_and_later_gets_ping_and_close_messages() {
         let gone = Close::new(Close::NOT_FOUND, "x");
         let versioned = Provider::of(Some("4.0.0"));
         assert_eq!(versioned.keep_alive_message(), [9]);
-        assert_eq!(versioned.close_document_messages(&document(), &gone), [[1, b'd', 7, 1, b'x']]);
+        assert_eq!(versioned.messages_that_close_document(&document(), &gone), [[1, b'd', 7, 1, b'x']]);
         let unversioned = Provider::of(None);
         assert_eq!(
             unversioned.keep_alive_message(),
             [0, 1, 1, 0],
             "awareness of no client, for a document without a name"
         );
-        assert_eq!(unversioned.close_document_messages(&document(), &gone), [document().denied("x")]);
+        assert_eq!(unversioned.messages_that_close_document(&document(), &gone), [document().denied("x")]);
     }
 
     #[test]
     fn provider_4_gets_denied_and_close_messages_when_document_access_is_forbidden() {
         let forbidden = Close::new(Close::FORBIDDEN, "x");
-        let told = Provider::Versioned.close_document_messages(&document(), &forbidden);
+        let told = Provider::Versioned.messages_that_close_document(&document(), &forbidden);
         assert_eq!(told, [document().denied("x"), document().close("x").unwrap()]);
     }
 

@@ -88,7 +88,7 @@ impl Cluster {
     }
 
     /// Returns the record of one host from `conclave status`. Fails if the cluster does not list the host.
-    pub async fn host_record(&self, index: usize) -> Result<Value> {
+    pub async fn fetch_host_status_record(&self, index: usize) -> Result<Value> {
         let records: Vec<Value> = serde_json::from_str(&self.run_as_operator(&["status", "--output", "json"]).await?)?;
         let record = records.into_iter().find(|record| record["host"] == self.host_address(index));
         record.with_context(|| format!("the cluster does not list host {index}"))
@@ -97,7 +97,7 @@ impl Cluster {
     /// Waits until `conclave status` lists a host as serving.
     pub async fn wait_until_host_is_listed(&self, index: usize) -> Result<()> {
         eventually("a host that the cluster lists", || async {
-            let record = self.host_record(index).await?;
+            let record = self.fetch_host_status_record(index).await?;
             ensure!(record["state"] == "serving", "{record}");
             Ok(())
         })
@@ -106,7 +106,7 @@ impl Cluster {
 
     /// Waits until no replica is left to move, and all replicas of every Raft group are voters and have caught up. A
     /// host may be down if it holds no replicas.
-    pub async fn wait_until_settled(&self) -> Result<()> {
+    pub async fn wait_until_replica_moves_finish(&self) -> Result<()> {
         // The cluster does not move replicas until it has reached the latest feature level.
         self.wait_for_latest_feature_level().await?;
         eventually("a cluster with nothing left to move", || async {

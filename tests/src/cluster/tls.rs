@@ -11,7 +11,7 @@ use crate::tls::{ClusterCertificates, TestCa};
 
 /// TLS settings with which a test calls its cluster. The default is plain text.
 #[derive(Debug, Default)]
-pub(super) struct CallerTls {
+pub(super) struct TlsClientSettings {
     /// Environment variables with which operator commands and additional gateways reach the hosts.
     pub operator_environment: Vec<(String, String)>,
     pub to_hosts: Network,

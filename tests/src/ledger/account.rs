@@ -104,14 +104,14 @@ pub async fn of_room(client: &Client, book: &SharedBook) -> Result<Account> {
     let book = lock(book);
     account.acknowledged = (messages.len() + items.len()) as u64;
     (account.unknown, account.refused, account.reads) = (book.unknown, book.refused, book.reads);
-    check_message_log_against_acknowledged(&book, &messages, &log, &mut account);
+    check_log_against_acknowledged_messages(&book, &messages, &log, &mut account);
     check_received_items_against_acknowledged(&book, &items, &mut account);
     account.stale_reads = book.stale_reads.len() as u64;
     book.stale_reads.iter().for_each(|stale| account.tell(stale.clone()));
     Ok(account)
 }
 
-fn check_message_log_against_acknowledged(
+fn check_log_against_acknowledged_messages(
     book: &Book,
     acknowledged: &BTreeMap<u64, u64>,
     log: &Log,

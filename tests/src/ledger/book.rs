@@ -118,7 +118,7 @@ impl Book {
     }
 
     /// Records a read that returned `revision`. `known` is the highest revision acknowledged before the read began.
-    pub fn record_revision_read(&mut self, known: u64, revision: u64) {
+    pub fn record_read_and_check_staleness(&mut self, known: u64, revision: u64) {
         self.reads += 1;
         if revision < known {
             self.stale_reads.push(format!("{}: read revision {revision} after {known}", self.room));
@@ -126,7 +126,7 @@ impl Book {
         self.highest_revision = self.highest_revision.max(revision);
     }
 
-    pub fn take_longest_pause(&mut self) -> Duration {
+    pub fn take_longest_pause_between_writes(&mut self) -> Duration {
         std::mem::take(&mut self.longest_pause)
     }
 
@@ -167,10 +167,10 @@ mod tests {
     fn read_is_stale_if_its_revision_is_below_one_seen_earlier() {
         let mut book = Book::new("rooms/a".to_owned());
         book.record_acknowledged_message(1, 5);
-        book.record_revision_read(5, 5);
-        book.record_revision_read(4, 9);
+        book.record_read_and_check_staleness(5, 5);
+        book.record_read_and_check_staleness(4, 9);
         assert!(book.stale_reads.is_empty());
-        book.record_revision_read(book.highest_revision(), 8);
+        book.record_read_and_check_staleness(book.highest_revision(), 8);
         assert_eq!(book.stale_reads.len(), 1);
     }
 }

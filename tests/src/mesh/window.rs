@@ -65,7 +65,7 @@ impl Window {
     }
 
     /// Returns a copy that sends the query parameter `hold`, the longest time for which a call may wait.
-    pub fn with_longest_wait(&self, seconds: u32) -> Window {
+    pub fn with_max_wait_seconds(&self, seconds: u32) -> Window {
         let mut window = self.clone();
         window.query.push(format!("hold={seconds}"));
         window
@@ -87,14 +87,14 @@ impl Window {
 
     /// Returns a copy of this client that uses another version of MCP. The copy sends no `initialize` and no session
     /// id.
-    pub fn with_protocol(&self, protocol: &'static str) -> Window {
+    pub fn with_mcp_version(&self, protocol: &'static str) -> Window {
         Window { protocol, ..self.clone() }
     }
 
     /// Calls a tool, named without `meshcode_`. Returns its answer as `Ok`, or its tool error as `Err`. The outer error
     /// stands for a broken connection, a status other than 200, or a protocol error.
     pub async fn try_call(&self, tool: &str, arguments: Value) -> Result<Result<Value, Value>> {
-        self.raw_call(tool, arguments).await?.tool_outcome()
+        self.call_tool_without_checking_status(tool, arguments).await?.tool_outcome()
     }
 
     /// Calls a tool that must succeed, and returns its answer.
@@ -111,7 +111,7 @@ impl Window {
     }
 
     /// Calls a tool and returns the HTTP answer, whatever its status.
-    pub async fn raw_call(&self, tool: &str, arguments: Value) -> Result<Answer> {
+    pub async fn call_tool_without_checking_status(&self, tool: &str, arguments: Value) -> Result<Answer> {
         let params = json!({"name": format!("meshcode_{tool}"), "arguments": arguments});
         self.rpc(Some(unique_number()), "tools/call", params).await
     }

@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn damage_changes_only_the_requested_kind_of_file_in_the_newest_store() -> Result<()> {
+    fn injected_damage_hits_only_the_requested_kind_of_file_in_the_newest_store() -> Result<()> {
         let data = tempfile::tempdir()?;
         for folder in ["store", "store-2", "store-2/staging"] {
             std::fs::create_dir(data.path().join(folder))?;

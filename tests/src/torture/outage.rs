@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_write_gap_after_a_fault_is_attributed_to_it() {
+    fn outage_time_of_a_fault_is_the_longest_gap_between_writes_after_it() {
         let history = history(&[900, 1_050, 2_500, 2_600, 9_900], &[("kill", 1_000, 2_000)]);
         let found = outage_times_by_fault_kind(&history);
         assert_eq!(found["kill"].longest(), Duration::from_millis(7_300));

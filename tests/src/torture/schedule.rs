@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn a_store_is_not_damaged_while_another_is_rebuilt() {
+    fn no_store_damage_is_scheduled_while_another_store_is_being_rebuilt() {
         let mut schedule = Schedule::new(1, vec![Kind::Damage], 3);
         assert!(schedule.needs_full_replication());
         assert_eq!(schedule.choose(&Situation { is_whole: false, ..calm() }), None);

@@ -209,7 +209,7 @@ impl FaultInjector {
     fn heal(&mut self, mut active: Active) -> Result<()> {
         let first = active.choice.hosts.first().copied().unwrap_or_default();
         if active.disk != Disk::HasSpace {
-            self.site.free_disk_space(first)?;
+            self.site.make_disk_space_available(first)?;
             self.excused[first] = Some(Instant::now() + AFTERMATH);
             if active.choice.kind == Kind::DiskFullThenKill {
                 (active.disk, active.heal_at) = (Disk::HasSpace, Instant::now() + self.dice.time(KILLED_WITHIN));

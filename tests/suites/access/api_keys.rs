@@ -19,21 +19,21 @@ use crate::fixture::{Fixture, OTHER_PROJECT, PROJECT, create_key, refused, secon
 use crate::signer::Signer;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn api_keys_rotate_sign_tokens_and_stay_within_their_project() -> Result<()> {
+async fn api_keys_can_be_rotated_can_sign_tokens_and_cannot_reach_other_projects() -> Result<()> {
     within(async {
         let fixture = Fixture::start(1).await?;
-        old_key_works_until_the_overlap_ends(&fixture).await.context("rotation")?;
+        rotated_key_works_until_its_grace_period_ends(&fixture).await.context("rotation")?;
         request_sent_after_the_revocation_of_its_key_is_refused(&fixture).await.context("late request")?;
         project_key_cannot_manage_operator_keys(&fixture).await.context("operator keys")?;
         key_cannot_reach_another_project(&fixture).await.context("another project")?;
-        check_user_signed_token_grants(&fixture).await.context("ck_ key")?;
-        meshagent_key_signs_tokens_without_expiry(&fixture).await.context("ma- key")?;
+        check_grants_of_handmade_token(&fixture).await.context("ck_ key")?;
+        meshagent_key_signs_unexpiring_tokens(&fixture).await.context("ma- key")?;
         fixture.finish()
     })
     .await
 }
 
-async fn old_key_works_until_the_overlap_ends(fixture: &Fixture) -> Result<()> {
+async fn rotated_key_works_until_its_grace_period_ends(fixture: &Fixture) -> Result<()> {
     let owner = fixture.user(&fixture.key).await?;
     let old = create_key(&owner, ApiKeyFormat::Conclave).await?;
     let create = request!(CreateTokenRequest { parent: PROJECT, participant: "ada" });
@@ -133,7 +133,7 @@ async fn key_cannot_reach_another_project(fixture: &Fixture) -> Result<()> {
     Ok(())
 }
 
-async fn check_user_signed_token_grants(fixture: &Fixture) -> Result<()> {
+async fn check_grants_of_handmade_token(fixture: &Fixture) -> Result<()> {
     let signer = Signer::from_key(&fixture.key)?;
     let grants = json!([
         {"name": "room", "scope": "same-name"},
@@ -155,7 +155,7 @@ async fn check_user_signed_token_grants(fixture: &Fixture) -> Result<()> {
     refused(fixture.caller(&signer.sign(json!({"exp": null}))?).await, TokenInvalid)
 }
 
-async fn meshagent_key_signs_tokens_without_expiry(fixture: &Fixture) -> Result<()> {
+async fn meshagent_key_signs_unexpiring_tokens(fixture: &Fixture) -> Result<()> {
     let operator = fixture.user(&fixture.operator_token).await?;
     let key = create_key(&operator, ApiKeyFormat::Meshagent).await?;
     let mut parts = key.text.strip_prefix("ma-").context("not an ma- key")?.splitn(3, '-');

@@ -78,7 +78,7 @@ impl Connections {
             ("receive", receive.boxed_local()),
         ];
         for (protocol, editor) in editors {
-            ends.push((protocol.name(), wait_for_revocation_of_editor(*protocol, editor).boxed_local()));
+            ends.push((protocol.name(), wait_until_editor_sees_revocation(*protocol, editor).boxed_local()));
         }
         let timed =
             ends.into_iter().map(|(name, end)| end.map(move |end| end.context(name).map(|()| (name, Instant::now()))));
@@ -130,7 +130,7 @@ async fn start_waiting_receive(
 
 /// Waits for the first event by which an editor learns of the revocation. Checks the error's message text, because
 /// WebSockets do not carry the `ErrorReason` code.
-async fn wait_for_revocation_of_editor(protocol: Protocol, editor: &mut Editor) -> Result<()> {
+async fn wait_until_editor_sees_revocation(protocol: Protocol, editor: &mut Editor) -> Result<()> {
     let event = editor.event(if protocol == Protocol::Hocuspocus { "closed" } else { "denied" }).await?;
     ensure!(event["reason"].as_str().is_some_and(|reason| reason.contains("revoked")), "{event}");
     Ok(())

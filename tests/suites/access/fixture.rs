@@ -40,7 +40,7 @@ impl Fixture {
         cluster.wait_for_latest_feature_level().await?;
         let table = cluster.table().await?;
         let operator_token = conclave_access::operator_token(&table, &CLUSTER_TOKEN.parse()?, now()?);
-        let operator = connect_when_accepted(&managing_gateway.address, &operator_token).await?;
+        let operator = connect_once_credential_is_accepted(&managing_gateway.address, &operator_token).await?;
         let key = create_project_with_key(&operator, PROJECT).await?;
         let other_key = create_project_with_key(&operator, OTHER_PROJECT).await?;
         let issuer = TcpListener::bind("127.0.0.1:0")?;
@@ -80,13 +80,13 @@ impl Fixture {
     /// Returns a client of the gateway that the tests use for management calls. Waits until that gateway accepts the
     /// credential.
     pub async fn manager(&self, credential: &str) -> Result<Client> {
-        connect_when_accepted(&self.managing_gateway.address, credential).await
+        connect_once_credential_is_accepted(&self.managing_gateway.address, credential).await
     }
 
     /// Connects to the cluster's first gateway (not `managing_gateway`), and waits until that gateway accepts the
     /// credential.
     pub async fn user(&self, credential: &str) -> Result<Client> {
-        connect_when_accepted(&self.cluster.address(), credential).await
+        connect_once_credential_is_accepted(&self.cluster.address(), credential).await
     }
 
     /// Connects to the cluster's own gateway, without a credential.
@@ -161,7 +161,7 @@ async fn create_project_with_key(operator: &Client, project: &str) -> Result<Str
     Ok(operator.create_api_key(request!(CreateApiKeyRequest { parent: project })).await?.key)
 }
 
-async fn connect_when_accepted(address: &str, credential: &str) -> Result<Client> {
+async fn connect_once_credential_is_accepted(address: &str, credential: &str) -> Result<Client> {
     eventually("a gateway that accepts the credential", || async {
         let client = Client::connect(address, credential).await?;
         client.get_caller(GetCallerRequest {}).await?;

@@ -30,7 +30,7 @@ const MIN_SOCKET_AGE: Duration = Duration::from_secs(5);
 const CLOCK_TOLERANCE: Duration = Duration::from_millis(100);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn revocation_ends_connections_on_other_gateway_even_after_restart_or_with_a_host_down() -> Result<()> {
+async fn revocation_ends_connections_at_another_gateway_also_after_a_restart_or_a_host_failure() -> Result<()> {
     within(async {
         let kit = Kit::find().inspect_err(|lack| report_skipped("revocation of editors", lack)).ok();
         let mut fixture = Fixture::start(3).await?;

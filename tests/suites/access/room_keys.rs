@@ -15,15 +15,13 @@ const ROOM: &str = "rooms/game";
 const ENTRY: &str = "rooms/game/state/score";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn room_keys_and_invites_admit_one_participant_to_one_room() -> Result<()> {
+async fn room_key_or_invite_gives_access_to_only_one_room_as_one_participant() -> Result<()> {
     within(async {
         let fixture = Fixture::start(1).await?;
         let owner = fixture.manager(&fixture.key).await?;
         owner.create_room(request!(CreateRoomRequest { name: ROOM })).await?;
-        room_keys_in_sync_parc_land_format_grant_their_room_and_scopes(&fixture, &owner)
-            .await
-            .context("parc's tokens")?;
-        replaced_token_fails_immediately(&fixture, &owner).await.context("replacement")?;
+        room_keys_with_custom_prefixes_grant_their_room_and_scopes(&fixture, &owner).await.context("parc's tokens")?;
+        replaced_room_key_is_refused_immediately(&fixture, &owner).await.context("replacement")?;
         concurrent_redemptions_make_one_key(&fixture, &owner).await.context("invite")?;
         recreated_room_refuses_old_keys(&fixture, &owner).await.context("recreated room")?;
         fixture.finish()
@@ -31,10 +29,7 @@ async fn room_keys_and_invites_admit_one_participant_to_one_room() -> Result<()>
     .await
 }
 
-async fn room_keys_in_sync_parc_land_format_grant_their_room_and_scopes(
-    fixture: &Fixture,
-    owner: &Client,
-) -> Result<()> {
+async fn room_keys_with_custom_prefixes_grant_their_room_and_scopes(fixture: &Fixture, owner: &Client) -> Result<()> {
     let put = request!(PutEntryRequest { name: ENTRY, value: "1" });
     for (prefix, participant, scope) in
         [("room_", "host", "admin"), ("as_", "bot", "state"), ("view_", "eye", "state.read=*")]
@@ -57,7 +52,7 @@ async fn room_keys_in_sync_parc_land_format_grant_their_room_and_scopes(
     refused(fixture.caller(&format!("room_{}", "0".repeat(48))).await, TokenInvalid)
 }
 
-async fn replaced_token_fails_immediately(fixture: &Fixture, owner: &Client) -> Result<()> {
+async fn replaced_room_key_is_refused_immediately(fixture: &Fixture, owner: &Client) -> Result<()> {
     let get = request!(GetEntryRequest { name: ENTRY });
     let neighbour = fixture.user(&create_or_replace_short_key(owner, "as_", "neighbour", "state").await?).await?;
     let old = fixture.user(&create_or_replace_short_key(owner, "as_", "player", "state").await?).await?;

@@ -31,7 +31,7 @@ pub async fn prepare(fixture: &Fixture, client: &Client, method: &Method, room: 
     let metadata = [("project".to_owned(), PROJECT_ID.to_owned())];
     client.create_room(request!(CreateRoomRequest { name: room, metadata: metadata })).await?;
     let samples = match method.path.trim_start_matches("/conclave.v1.").split('/').next().unwrap_or_default() {
-        "RoomService" | "SessionService" => rooms_and_sessions(room),
+        "RoomService" | "SessionService" => room_and_session_samples(room),
         "MessagingService" => messages(room),
         "StateService" => state(client, room).await?,
         "QueueService" => queues(client, room).await?,
@@ -60,26 +60,26 @@ impl Sample {
         Sample { filtered_name: Some(name), ..self }
     }
 
-    fn without_existing_room(self) -> Sample {
+    fn not_needing_existing_room(self) -> Sample {
         Sample { needs_existing_room: false, ..self }
     }
 }
 
-fn rooms_and_sessions(room: &str) -> Vec<Sample> {
+fn room_and_session_samples(room: &str) -> Vec<Sample> {
     let put = request!(PutEntryRequest { name: format!("{room}/state/a") });
     let write = request!(CommitWrite { kind: commit_write::Kind::PutEntry(put) });
     let hello = client_frame::Body::Hello(request!(Hello { room: room }));
     vec![
-        sample(request!(CreateRoomRequest { name: format!("{room}-new") })).without_existing_room(),
+        sample(request!(CreateRoomRequest { name: format!("{room}-new") })).not_needing_existing_room(),
         sample(request!(GetRoomRequest { name: room })),
-        sample(ListRoomsRequest::default()).without_existing_room(),
+        sample(ListRoomsRequest::default()).not_needing_existing_room(),
         sample(request!(UpdateRoomRequest { name: room, metadata: [("a".to_owned(), "b".to_owned())] })),
         sample(request!(DeleteRoomRequest { name: room })),
         sample(request!(CommitRequest { parent: room, writes: [write] })).needing(Scope::StateWrite),
         sample(request!(WatchRoomRequest { name: room, topics: [Topic::Messages as i32] }))
             .needing(Scope::MessagingRead),
         sample(request!(ClientFrame { body: hello })).needing(Scope::None),
-        sample(GetLimitsRequest {}).without_existing_room(),
+        sample(GetLimitsRequest {}).not_needing_existing_room(),
     ]
 }
 
@@ -225,5 +225,5 @@ async fn projects(fixture: &Fixture) -> Result<Vec<Sample>> {
         sample(request!(DeleteIdentityProviderRequest { name: provider })),
         sample(request!(ListIdentityProvidersRequest { parent: PROJECT })),
     ];
-    Ok(samples.map(Sample::without_existing_room).into())
+    Ok(samples.map(Sample::not_needing_existing_room).into())
 }

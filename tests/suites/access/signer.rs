@@ -1,7 +1,7 @@
 //! Signs participant tokens as a user's own server does: with an API key and a JWT library, and no code of Conclave.
 
 use anyhow::{Context, Result};
-use conclave_auth::{AccessibleRooms, Rights, Role, TokenKey, TokenSpec};
+use conclave_auth::{AccessibleRooms, NewTokenContents, Rights, Role, TokenKey};
 use jsonwebtoken::{EncodingKey, Header};
 use serde_json::{Value, json};
 
@@ -47,7 +47,7 @@ impl Signer {
         let key = TokenKey { kid, project: PROJECT_ID.parse()?, secret };
         let rights = Rights::from_scopes(scopes)?;
         let lifetime = std::time::Duration::from_secs(HOUR_SECONDS);
-        let spec = TokenSpec { participant: "ada".parse()?, role: Role::User, rooms, rights, lifetime };
+        let spec = NewTokenContents { participant: "ada".parse()?, role: Role::User, rooms, rights, lifetime };
         Ok(conclave_auth::mint(&key, &spec, now()?))
     }
 }

@@ -52,7 +52,7 @@ pub fn ahead(after_revision: u64) -> Expected {
     error.with("field", "after_revision").with("after_revision", after_revision).telling("revision")
 }
 
-pub fn request_names_other_room_error() -> Expected {
+pub fn other_room_error() -> Expected {
     refused(Code::InvalidArgument, ErrorReason::OtherRoom)
 }
 

@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result};
-use conclave_auth::{AccessibleRooms, Rights, Role, TokenKey, TokenSpec};
+use conclave_auth::{AccessibleRooms, NewTokenContents, Rights, Role, TokenKey};
 use conclave_client::Client;
 use conclave_proto::v1::{CreateRoomRequest, NewItem, SendItemsRequest};
 use conclave_tests::cluster::Cluster;
@@ -121,7 +121,7 @@ impl Fixture {
     }
 
     /// Returns a token with a key id that the cluster does not know.
-    pub fn token_of_unknown_key(&self) -> Result<String> {
+    pub fn token_signed_with_unknown_key(&self) -> Result<String> {
         let key = TokenKey { kid: "nobodys".into(), ..self.key.clone() };
         token(&key, "admin", AccessibleRooms::All, Rights::admin())
     }
@@ -167,8 +167,8 @@ fn token(key: &TokenKey, participant: &str, rooms: AccessibleRooms, rights: Righ
     Ok(conclave_auth::mint(key, &spec(participant, rooms, rights)?, now()?))
 }
 
-fn spec(participant: &str, rooms: AccessibleRooms, rights: Rights) -> Result<TokenSpec> {
-    Ok(TokenSpec { participant: participant.parse()?, role: Role::User, rooms, rights, lifetime: HOUR })
+fn spec(participant: &str, rooms: AccessibleRooms, rights: Rights) -> Result<NewTokenContents> {
+    Ok(NewTokenContents { participant: participant.parse()?, role: Role::User, rooms, rights, lifetime: HOUR })
 }
 
 fn now() -> Result<Timestamp> {

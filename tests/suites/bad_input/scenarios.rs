@@ -65,7 +65,10 @@ fn session_and_request_scenarios(place: &Fixture) -> Vec<(&'static str, Scenario
         ("an update after another one", Box::pin(room_update_with_stale_etag_is_refused(place))),
         ("a resume token of a room that was there", Box::pin(resume_token_of_a_deleted_room_is_refused(place))),
         ("numbers at their ends", Box::pin(maximum_sequence_numbers_do_not_overflow(place))),
-        ("acknowledging what was never sent", Box::pin(acknowledging_unsent_replies_is_refused(place))),
+        (
+            "acknowledging what was never sent",
+            Box::pin(acknowledgement_of_a_reply_that_was_never_sent_is_refused(place)),
+        ),
         ("deadlines at their ends", Box::pin(extreme_or_malformed_grpc_timeouts_are_tolerated(place))),
         ("a token for this cluster and another", Box::pin(token_with_several_audiences_is_accepted(place))),
         ("bytes that are no HTTP", Box::pin(invalid_http_closes_the_connection(place))),
@@ -264,7 +267,7 @@ async fn maximum_sequence_numbers_do_not_overflow(place: &Fixture) -> Result<()>
 }
 
 /// A client that acknowledges replies which the server never sent gets an error. Other sessions are not affected.
-async fn acknowledging_unsent_replies_is_refused(place: &Fixture) -> Result<()> {
+async fn acknowledgement_of_a_reply_that_was_never_sent_is_refused(place: &Fixture) -> Result<()> {
     let queue = "rooms/here/queues/never";
     let (mut session, _) = place.admin.attach(hello(ROOM, &[])).await?;
     acknowledging(&mut session, 1, u64::MAX, Body::SendItems(send(queue, 1)));

@@ -34,8 +34,8 @@ fn options() -> Result<BTreeSet<String>> {
 }
 
 #[test]
-fn chart_sets_only_known_options_and_covers_all_needed_ones() -> Result<()> {
-    let Some(kit) = kit("chart_sets_only_known_options_and_covers_all_needed_ones") else { return Ok(()) };
+fn chart_sets_no_unknown_option_and_can_set_every_option_that_it_needs() -> Result<()> {
+    let Some(kit) = kit("chart_sets_no_unknown_option_and_can_set_every_option_that_it_needs") else { return Ok(()) };
     let mut set = BTreeSet::new();
     for (case, name) in ["everything", "tls-secrets"].into_iter().flat_map(|case| [(case, "host"), (case, "gateway")]) {
         let manifests = kit.read(&golden(case))?;

@@ -35,8 +35,8 @@ fn installed_rules(kit: &Kit) -> Result<Value> {
 }
 
 #[test]
-fn chart_alerts_match_the_deploy_folder_and_select_only_this_helm_releases_metrics() -> Result<()> {
-    let Some(kit) = kit("chart_alerts_match_the_deploy_folder_and_select_only_this_helm_releases_metrics") else {
+fn chart_alerts_equal_those_in_deploy_and_query_only_metrics_of_their_own_helm_release() -> Result<()> {
+    let Some(kit) = kit("chart_alerts_equal_those_in_deploy_and_query_only_metrics_of_their_own_helm_release") else {
         return Ok(());
     };
     let source = fs::read_to_string(root().join("deploy/alerts/rules.yaml"))?;

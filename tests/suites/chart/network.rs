@@ -27,8 +27,8 @@ fn default_values_create_only_the_network_policy_of_the_hosts() -> Result<()> {
 }
 
 #[test]
-fn gateway_policy_admits_the_test_pod_the_configured_peers_and_metrics_scrapers() -> Result<()> {
-    let Some(kit) = kit("gateway_policy_admits_the_test_pod_the_configured_peers_and_metrics_scrapers") else {
+fn gateway_network_policy_admits_the_test_pod_configured_peers_and_metrics_scrapers() -> Result<()> {
+    let Some(kit) = kit("gateway_network_policy_admits_the_test_pod_configured_peers_and_metrics_scrapers") else {
         return Ok(());
     };
     let manifests = kit.read(&golden("everything"))?;
@@ -65,8 +65,8 @@ fn gateway_network_policy_with_tls_lets_scrapers_reach_only_ports_that_serve_met
 }
 
 #[test]
-fn egress_policy_limits_hosts_and_gateways_but_not_hooks() -> Result<()> {
-    let Some(kit) = kit("egress_policy_limits_hosts_and_gateways_but_not_hooks") else { return Ok(()) };
+fn egress_policy_applies_to_hosts_and_gateways_but_not_to_helm_hook_pods() -> Result<()> {
+    let Some(kit) = kit("egress_policy_applies_to_hosts_and_gateways_but_not_to_helm_hook_pods") else { return Ok(()) };
     let manifests = kit.read(&golden("everything"))?;
     let policy = &named(&manifests, "NetworkPolicy", "conclave-rooms-egress")?["spec"];
     let dns = json!([{ "port": 53, "protocol": "UDP" }, { "port": 53, "protocol": "TCP" }]);

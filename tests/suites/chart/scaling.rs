@@ -62,8 +62,8 @@ fn changing_the_host_count_runs_helm_hooks_and_restarts_no_pod() -> Result<()> {
 }
 
 #[test]
-fn chart_remembers_the_founder_count_if_either_configmap_or_statefulset_is_missing() -> Result<()> {
-    let Some(kit) = kit("chart_remembers_the_founder_count_if_either_configmap_or_statefulset_is_missing") else {
+fn chart_keeps_the_initial_host_count_if_only_the_configmap_or_the_statefulset_exists() -> Result<()> {
+    let Some(kit) = kit("chart_keeps_the_initial_host_count_if_only_the_configmap_or_the_statefulset_exists") else {
         return Ok(());
     };
     let first = kit.read(&golden("defaults"))?;
@@ -98,8 +98,10 @@ fn chart_remembers_the_founder_count_if_either_configmap_or_statefulset_is_missi
 }
 
 #[test]
-fn hook_pods_pass_the_network_policy_and_match_no_service_or_budget() -> Result<()> {
-    let Some(kit) = kit("hook_pods_pass_the_network_policy_and_match_no_service_or_budget") else { return Ok(()) };
+fn helm_hook_pods_pass_the_network_policy_and_match_no_service_or_disruption_budget() -> Result<()> {
+    let Some(kit) = kit("helm_hook_pods_pass_the_network_policy_and_match_no_service_or_disruption_budget") else {
+        return Ok(());
+    };
     let manifests = kit.read(&golden("tls-cert-manager"))?;
     let policy = &named(&manifests, "NetworkPolicy", "conclave-host")?["spec"];
     for name in ROLLBACK_JOBS {
@@ -131,7 +133,7 @@ const FAKE_CONCLAVE: &str = r#"conclave() {
 "#;
 
 #[test]
-fn hook_scripts_drain_resume_and_remove_only_the_hosts_that_change() -> Result<()> {
+fn helm_hooks_call_drain_resume_and_remove_only_for_hosts_that_scaling_adds_or_removes() -> Result<()> {
     // Each row has a script, three host counts, the expected `conclave node` calls, and whether the script succeeds.
     // The three counts are the hosts now in the cluster, the hosts in the installed Helm release, and the hosts in the
     // new release.

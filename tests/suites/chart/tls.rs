@@ -41,8 +41,9 @@ fn generated_certificates_are_valid_only_for_their_own_names() -> Result<()> {
 }
 
 #[test]
-fn certificate_requests_name_each_hosts_address_but_no_dns_name_for_the_gateway() -> Result<()> {
-    let Some(kit) = kit("certificate_requests_name_each_hosts_address_but_no_dns_name_for_the_gateway") else {
+fn host_certificates_name_the_hosts_address_and_the_gateways_node_certificate_has_no_dns_name() -> Result<()> {
+    let Some(kit) = kit("host_certificates_name_the_hosts_address_and_the_gateways_node_certificate_has_no_dns_name")
+    else {
         return Ok(());
     };
     let manifests = kit.read(&golden("tls-cert-manager"))?;
@@ -77,8 +78,10 @@ fn only_the_sidecar_mounts_the_keys_of_all_hosts() -> Result<()> {
 }
 
 #[test]
-fn insecure_is_set_only_where_plain_text_is_accepted_or_dialled() -> Result<()> {
-    let Some(kit) = kit("insecure_is_set_only_where_plain_text_is_accepted_or_dialled") else { return Ok(()) };
+fn insecure_option_is_set_only_for_processes_that_accept_or_open_plain_text_connections() -> Result<()> {
+    let Some(kit) = kit("insecure_option_is_set_only_for_processes_that_accept_or_open_plain_text_connections") else {
+        return Ok(());
+    };
     for (case, change, expected) in [
         ("tls-secrets", "tls.nodes.mode=accept,tls.clients.acceptPlain=false", [true, true]),
         ("tls-secrets", "tls.nodes.mode=prefer,tls.clients.acceptPlain=false", [true, false]),
@@ -98,8 +101,10 @@ fn insecure_is_set_only_where_plain_text_is_accepted_or_dialled() -> Result<()> 
 }
 
 #[test]
-fn probes_and_scrapes_use_the_probe_port_when_only_tls_is_served() -> Result<()> {
-    let Some(kit) = kit("probes_and_scrapes_use_the_probe_port_when_only_tls_is_served") else { return Ok(()) };
+fn probes_and_metric_scrapes_use_the_probe_port_if_the_main_ports_require_tls() -> Result<()> {
+    let Some(kit) = kit("probes_and_metric_scrapes_use_the_probe_port_if_the_main_ports_require_tls") else {
+        return Ok(());
+    };
     let manifests = kit.read(&golden("tls-cert-manager"))?;
     let scrapes = &named(&manifests, "PodMonitor", "conclave")?["spec"]["podMetricsEndpoints"];
     for name in ["host", "gateway"] {

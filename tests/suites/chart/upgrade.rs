@@ -40,8 +40,8 @@ fn helm_upgrade_refuses_changes_to_immutable_settings() -> Result<()> {
 }
 
 #[test]
-fn chart_renders_when_helm_upgrade_reuses_values_of_the_first_release() -> Result<()> {
-    let Some(kit) = kit("chart_renders_when_helm_upgrade_reuses_values_of_the_first_release") else { return Ok(()) };
+fn chart_renders_with_values_reused_from_the_first_chart_version() -> Result<()> {
+    let Some(kit) = kit("chart_renders_with_values_reused_from_the_first_chart_version") else { return Ok(()) };
     // Helm values that were added to the chart after its first release. `helm upgrade --reuse-values` leaves them
     // unset, because it ignores the new chart's defaults and uses the old chart's.
     let later = [

@@ -12,7 +12,7 @@ use conclave_workload::history::{
 pub type Falsify = fn(&mut History) -> Option<()>;
 
 pub const ALL: [(&str, Falsify); 18] = [
-    ("an acknowledged message is lost", lose_message),
+    ("an acknowledged message is lost", remove_one_stored_message),
     ("a message is there twice", duplicate_message_in_log),
     ("a byte of a message is wrong", corrupt_message_body),
     ("two messages changed places", swap_messages),
@@ -22,9 +22,9 @@ pub const ALL: [(&str, Falsify); 18] = [
     ("a token is lost", lose_document_edit),
     ("one copy of a document differs", diverge),
     ("an acknowledged item comes back", redeliver),
-    ("an item is lost", lose_item),
-    ("an old lease is accepted", record_two_successful_acks_of_one_item),
-    ("a dead letter is lost", lose_dead_letter),
+    ("an item is lost", add_leftover_item_to_queue),
+    ("an old lease is accepted", duplicate_last_successful_ack),
+    ("a dead letter is lost", remove_dead_letter_from_history),
     ("an acknowledged item is dead", record_acked_item_as_dead_letter),
     ("an item is tried too often", make_delivery_exceed_max_attempts),
     ("two items of a group are out at once", put_all_items_in_one_group),
@@ -32,7 +32,7 @@ pub const ALL: [(&str, Falsify); 18] = [
     ("a message id has two items", hide_duplicates_reported_by_a_send),
 ];
 
-fn lose_message(history: &mut History) -> Option<()> {
+fn remove_one_stored_message(history: &mut History) -> Option<()> {
     let log = &mut history.endings[0].log;
     let middle = log.len() / 2;
     (!log.is_empty()).then(|| log.remove(middle)).map(|_| ())
@@ -108,12 +108,12 @@ fn redeliver(history: &mut History) -> Option<()> {
     Some(())
 }
 
-fn lose_item(history: &mut History) -> Option<()> {
+fn add_leftover_item_to_queue(history: &mut History) -> Option<()> {
     *history.endings[0].left_in_queues.first_mut()? += 1;
     Some(())
 }
 
-fn record_two_successful_acks_of_one_item(history: &mut History) -> Option<()> {
+fn duplicate_last_successful_ack(history: &mut History) -> Option<()> {
     let counted = |operation: &Operation| match operation.answer() {
         Some(Answer::Acked { results }) => results.contains(&AckResult::Acked),
         _ => false,
@@ -126,7 +126,7 @@ fn record_two_successful_acks_of_one_item(history: &mut History) -> Option<()> {
     Some(())
 }
 
-fn lose_dead_letter(history: &mut History) -> Option<()> {
+fn remove_dead_letter_from_history(history: &mut History) -> Option<()> {
     let letters = history.endings.iter_mut().map(|ending| &mut ending.dead_letters);
     letters.into_iter().find_map(Vec::pop).map(|_| ())
 }

@@ -1,7 +1,7 @@
 //! Mutations of the commits in a valid history, each simulating a bug in the cluster.
 
 use conclave_workload::history::{
-    Commit, CommitEventKind, CommitReply, History, WatchedBatch, WorkerDelivery, result_key,
+    Commit, CommitEventKind, CommitReply, History, ReceivedEventBatch, WorkerDelivery, result_key,
 };
 
 use crate::falsify::Falsify;
@@ -18,15 +18,15 @@ const RESULTS: &str = "each acknowledged item has one result";
 /// alters the history.
 pub const ALL: [(&str, &str, Falsify); 10] = [
     ("a refused commit took effect", EFFECTS, mark_applied_commit_as_refused),
-    ("a refused commit left its item in the queue", EFFECTS, count_one_more_sent_item),
+    ("a refused commit left its item in the queue", EFFECTS, inflate_final_sent_item_count),
     ("two commits have the same revisions", RANGES, copy_acknowledged_commit),
-    ("a repeated commit gets new revisions", REPEATS, shift_revision_in_retry_reply),
+    ("a repeated commit gets new revisions", REPEATS, make_retry_report_wrong_revision),
     ("a listing lacks one write of a commit", READERS, drop_listed_entry),
-    ("a watcher gets a commit in two batches", WATCHERS, split_batch),
-    ("a watcher gets a commit twice", WATCHERS, repeat_batch),
+    ("a watcher gets a commit in two batches", WATCHERS, split_commit_across_two_batches),
+    ("a watcher gets a commit twice", WATCHERS, duplicate_watched_commit_batch),
     ("an event does not name its commit", WATCHERS, clear_commit_revision),
     ("a worker commits after its item was delivered again", LEASES, deliver_completed_item_again),
-    ("an item is processed twice", RESULTS, count_result_twice),
+    ("an item is processed twice", RESULTS, double_a_stored_result_counter),
 ];
 
 fn mark_applied_commit_as_refused(history: &mut History) -> Option<()> {
@@ -34,7 +34,7 @@ fn mark_applied_commit_as_refused(history: &mut History) -> Option<()> {
     Some(())
 }
 
-fn count_one_more_sent_item(history: &mut History) -> Option<()> {
+fn inflate_final_sent_item_count(history: &mut History) -> Option<()> {
     history.commits.ending.as_mut()?.items_sent += 1;
     Some(())
 }
@@ -45,7 +45,7 @@ fn copy_acknowledged_commit(history: &mut History) -> Option<()> {
     Some(())
 }
 
-fn shift_revision_in_retry_reply(history: &mut History) -> Option<()> {
+fn make_retry_report_wrong_revision(history: &mut History) -> Option<()> {
     let mut commits = history.commits.commits.iter_mut();
     commits.find_map(|commit| match &mut commit.replies[..] {
         [CommitReply::Committed { .. }, CommitReply::Committed { revision, .. }] => {
@@ -60,7 +60,7 @@ fn drop_listed_entry(history: &mut History) -> Option<()> {
     history.commits.listings.iter_mut().find_map(|listing| listing.entries.pop()).map(drop)
 }
 
-fn split_batch(history: &mut History) -> Option<()> {
+fn split_commit_across_two_batches(history: &mut History) -> Option<()> {
     let (batches, index) = batch_with_several_events_of_one_commit(history)?;
     let mut rest = batches[index].clone();
     rest.events = batches[index].events.split_off(1);
@@ -68,7 +68,7 @@ fn split_batch(history: &mut History) -> Option<()> {
     Some(())
 }
 
-fn repeat_batch(history: &mut History) -> Option<()> {
+fn duplicate_watched_commit_batch(history: &mut History) -> Option<()> {
     let (batches, index) = batch_with_several_events_of_one_commit(history)?;
     batches.insert(index, batches[index].clone());
     Some(())
@@ -89,7 +89,7 @@ fn deliver_completed_item_again(history: &mut History) -> Option<()> {
     Some(())
 }
 
-fn count_result_twice(history: &mut History) -> Option<()> {
+fn double_a_stored_result_counter(history: &mut History) -> Option<()> {
     let result = result_key(first_acknowledged_worker_commit(history)?.delivery()?.item);
     let batches = &mut history.commits.ending.as_mut()?.all_events.batches;
     batches.iter_mut().flat_map(|batch| &mut batch.events).find_map(|event| match &mut event.kind {
@@ -105,8 +105,8 @@ fn first_acknowledged_worker_commit(history: &mut History) -> Option<&mut Commit
 }
 
 /// Returns a watcher's batches, and the index of a batch whose first two events belong to one commit.
-fn batch_with_several_events_of_one_commit(history: &mut History) -> Option<(&mut Vec<WatchedBatch>, usize)> {
-    let is_wanted = |batch: &WatchedBatch| match &batch.events[..] {
+fn batch_with_several_events_of_one_commit(history: &mut History) -> Option<(&mut Vec<ReceivedEventBatch>, usize)> {
+    let is_wanted = |batch: &ReceivedEventBatch| match &batch.events[..] {
         [first, second, ..] => first.commit_revision == second.commit_revision,
         _ => false,
     };

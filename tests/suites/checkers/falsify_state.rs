@@ -15,24 +15,24 @@ const EXPIRY: &str = "an expired entry is gone for all readers at once";
 
 /// Each mutation with its description and the invariant that must catch it.
 pub const ALL: [(&str, &str, Falsify); 8] = [
-    ("an acknowledged write of an entry is lost", WRITES, lose_write),
+    ("an acknowledged write of an entry is lost", WRITES, remove_write_from_change_history),
     ("a refused write changed an entry", WRITES, mark_applied_write_as_refused),
     ("a read returns a wrong value", READS, corrupt_read_value),
     ("a condition fails against a revision that the entry never had", CONDITIONS, report_nonexistent_entry_revision),
     ("a watcher missed a change", WATCHERS, drop_watched_change),
     ("a watcher got a change twice", WATCHERS, repeat_watched_change),
-    ("an entry expires too early", EXPIRY, expire_early),
+    ("an entry expires too early", EXPIRY, make_entry_expire_too_early),
     ("an entry is removed without an expiry", EXPIRY, report_expiry_as_deletion),
 ];
 
-fn lose_write(history: &mut History) -> Option<()> {
-    let revision = first_operation(history, is_applied_write)?.revision()?;
+fn remove_write_from_change_history(history: &mut History) -> Option<()> {
+    let revision = first_operation(history, is_applied_entry_write)?.revision()?;
     history.endings[0].entry_changes.changes.retain(|change| change.revision != revision);
     Some(())
 }
 
 fn mark_applied_write_as_refused(history: &mut History) -> Option<()> {
-    first_operation(history, is_applied_write)?.outcome = Outcome::Refused { reason: "OVERLOADED".to_owned() };
+    first_operation(history, is_applied_entry_write)?.outcome = Outcome::Refused { reason: "OVERLOADED".to_owned() };
     Some(())
 }
 
@@ -53,16 +53,16 @@ fn report_nonexistent_entry_revision(history: &mut History) -> Option<()> {
 }
 
 fn drop_watched_change(history: &mut History) -> Option<()> {
-    watched_changes(history)?.remove(0);
+    first_nonempty_watched_changes(history)?.remove(0);
     Some(())
 }
 
 fn repeat_watched_change(history: &mut History) -> Option<()> {
-    watched_changes(history)?.extend_from_within(..1);
+    first_nonempty_watched_changes(history)?.extend_from_within(..1);
     Some(())
 }
 
-fn expire_early(history: &mut History) -> Option<()> {
+fn make_entry_expire_too_early(history: &mut History) -> Option<()> {
     first_expiry(history)?.time_ms = 0;
     Some(())
 }
@@ -72,8 +72,8 @@ fn report_expiry_as_deletion(history: &mut History) -> Option<()> {
     Some(())
 }
 
-fn is_applied_write(operation: &Operation) -> bool {
-    matches!(operation.call, Call::WriteEntry(_)) && operation.certainly_created_revision()
+fn is_applied_entry_write(operation: &Operation) -> bool {
+    matches!(operation.call, Call::WriteEntry(_)) && operation.has_certainly_created_a_revision()
 }
 
 fn first_operation(history: &mut History, is_wanted: impl Fn(&Operation) -> bool) -> Option<&mut Operation> {
@@ -81,7 +81,7 @@ fn first_operation(history: &mut History, is_wanted: impl Fn(&Operation) -> bool
 }
 
 /// Returns the first non-empty list of changes that a watcher received after a snapshot.
-fn watched_changes(history: &mut History) -> Option<&mut Vec<EntryChange>> {
+fn first_nonempty_watched_changes(history: &mut History) -> Option<&mut Vec<EntryChange>> {
     let spans = history.watches.iter_mut().filter(|watch| watch.room == 0).flat_map(|watch| &mut watch.spans);
     spans.map(|span| &mut span.changes).find(|changes| !changes.is_empty())
 }

@@ -33,9 +33,9 @@ async fn record_history_without_faults(clients: Vec<Client>) -> Result<History> 
     let (recorder, demand) = (workload.recorder(), Demand::new(OPERATIONS));
     eventually("a load that has done something", || async {
         let tally = recorder.tally();
-        let lacking = demand.missing_operations(&tally);
+        let lacking = demand.describe_operation_count_shortfalls(&tally);
         ensure!(lacking.is_empty(), "{lacking:?}");
-        for event in Tally::state_and_commit_events() {
+        for event in Tally::state_and_commit_event_names() {
             ensure!(tally.sights.get(event).is_some_and(|count| *count >= RARE_EVENTS), "too rare: {event}");
         }
         Ok(())

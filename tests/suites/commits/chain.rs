@@ -94,7 +94,7 @@ async fn run(cluster: &mut Cluster, client: &Client, items: u64) -> Result<()> {
         send_items(client, first..end).await?;
         let finished = wait_for_last_stage_acks(client, &mut workers, first + 1).await?;
         match kill {
-            Kill::Workers => workers.kill_and_restart_one_per_stage()?,
+            Kill::Workers => workers.restart_one_worker_per_stage()?,
             Kill::Leader => cluster.kill_host(leader).and_then(|()| cluster.start_host(leader))?,
             Kill::Gateway => cluster.restart_gateway()?,
         }
@@ -108,8 +108,8 @@ async fn run(cluster: &mut Cluster, client: &Client, items: u64) -> Result<()> {
     wait_for_last_stage_acks(client, &mut workers, items).await?;
     evidence.fact("time until the last item was finished", format!("{} s", begun.elapsed().as_secs()));
     evidence.fact("commits refused because a delivery had ended", workers.count_refused_commits());
-    evidence.fact("deliveries that were repeated", results::require_empty_queues(client, items).await?);
-    evidence.fact("results, each with the value 1", results::require_each_result_once(client, items).await?);
+    evidence.fact("deliveries that were repeated", results::check_queues_and_count_redeliveries(client, items).await?);
+    evidence.fact("results, each with the value 1", results::check_each_result_written_once(client, items).await?);
     evidence.save()?;
     eprintln!("{}", evidence.report());
     evidence.check()

@@ -29,7 +29,7 @@ const ITEMS_PER_SEND: usize = MAX_COMMIT_RECORDS / MAX_COMMIT_WRITES;
 const QUEUE: &str = "queues/jobs";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn commits_of_128_writes_of_each_kind_stop_no_replica_in_a_room_with_10000_documents() {
+async fn replicas_survive_a_128_write_commit_of_each_write_kind_in_a_room_with_10000_documents() {
     with_room(WITHIN, async |site, client| {
         let mut replica = Replica::new(YjsClient(1));
         let (first_update, second_update) = (replica.insert(ROOT, 0, "first")?, replica.insert(ROOT, 5, " second")?);
@@ -39,16 +39,16 @@ async fn commits_of_128_writes_of_each_kind_stop_no_replica_in_a_room_with_10000
             client.commit(request).await.with_context(|| format!("the documents from number {first} on"))?;
         }
         commit_state_writes_and_messages(client).await?;
-        commit_sends_acks_and_nacks(client).await?;
+        check_commits_of_128_writes(client).await?;
         commit_128_writes(client, "updates", |number| push(number, &second_update)).await?;
-        require_refusal_of_new_document(client, &first_update).await?;
+        assert_document_limit_refuses_commit(client, &first_update).await?;
 
         // Make each host the leader in turn, and check its copy of the room. `make_leader` also checks that no replica
         // has stopped and that each has applied the whole log.
         for host in 0..HOSTS {
             site.make_leader(host, ROOM_ID).await?;
-            eventually("the room's content", || require_expected_content(client)).await?;
-            let refusal = || require_refusal_of_new_document(client, &first_update);
+            eventually("the room's content", || check_content_after_commits(client)).await?;
+            let refusal = || assert_document_limit_refuses_commit(client, &first_update);
             eventually("the refusal of a new document", refusal).await?;
         }
         Ok(())
@@ -91,7 +91,7 @@ async fn commit_state_writes_and_messages(client: &Client) -> Result<()> {
 }
 
 /// Commits sends of 1,024 items, acknowledgements of 896 of them, and nacks that dead-letter the other 128.
-async fn commit_sends_acks_and_nacks(client: &Client) -> Result<()> {
+async fn check_commits_of_128_writes(client: &Client) -> Result<()> {
     let items = vec![NewItem { body: vec![b'x'; 400].into(), ..Default::default() }; ITEMS_PER_SEND];
     let send = SendItemsRequest { parent: QUEUE.to_owned(), items, ..Default::default() };
     commit_128_writes(client, "sends", |_| Kind::SendItems(send.clone())).await?;
@@ -125,9 +125,9 @@ async fn receive(client: &Client, count: usize) -> Result<Vec<DeliveryId>> {
 }
 
 /// Checks that a commit is refused if its second write would exceed the room's document limit. The commit's first write
-/// puts a state entry, which must be rolled back. [`require_expected_content`] checks the rollback by counting the
+/// puts a state entry, which must be rolled back. [`check_content_after_commits`] checks the rollback by counting the
 /// entries.
-async fn require_refusal_of_new_document(client: &Client, update: &Bytes) -> Result<()> {
+async fn assert_document_limit_refuses_commit(client: &Client, update: &Bytes) -> Result<()> {
     let put = Kind::PutEntry(PutEntryRequest { name: "state/refused".to_owned(), ..Default::default() });
     match client.commit(commit_of([put, push(DOCUMENTS, update)])).await {
         Err(error) if error.reason == Some(ErrorReason::DocumentLimit) => {
@@ -139,7 +139,7 @@ async fn require_refusal_of_new_document(client: &Client, update: &Bytes) -> Res
 }
 
 /// Requires that the room's leader serves the entries, items and documents that the commits left.
-async fn require_expected_content(client: &Client) -> Result<()> {
+async fn check_content_after_commits(client: &Client) -> Result<()> {
     let state = client.describe_state(DescribeStateRequest { parent: ROOM.to_owned(), ..Default::default() }).await?;
     ensure!(state.entry_count == MAX_COMMIT_WRITES as u64, "the state is {state:?}");
 

@@ -6,16 +6,18 @@ use std::time::Duration;
 use anyhow::ensure;
 
 use crate::{ROOM_ID, WITHIN, with_room};
-use conclave_tests::shared_document::{COMMIT_AUTHORS, EDITORS, REFUSED_COMMIT_EVERY, Schedule, type_and_commit};
+use conclave_tests::shared_document::{
+    COMMIT_AUTHORS, EDITORS, REFUSED_COMMIT_EVERY, Schedule, run_editors_and_commit_authors,
+};
 
 const KEYSTROKES: Schedule = Schedule { count: 50, interval: Duration::from_millis(40) };
 const COMMITS: Schedule = Schedule { count: 100, interval: Duration::from_millis(20) };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn commits_into_a_document_cause_no_need_sync_for_its_editors_and_all_copies_converge() {
+async fn editors_get_no_need_sync_error_and_converge_while_commits_write_to_their_document() {
     with_room(WITHIN, async |_, client| {
         let clients = vec![client.clone(); EDITORS + COMMIT_AUTHORS];
-        let observed = type_and_commit(clients, ROOM_ID, KEYSTROKES, COMMITS).await?;
+        let observed = run_editors_and_commit_authors(clients, ROOM_ID, KEYSTROKES, COMMITS).await?;
         ensure!(observed.need_sync_errors == 0, "the editors got {} NEED_SYNC errors", observed.need_sync_errors);
         let errors = &observed.unexpected_commit_errors;
         ensure!(errors.is_empty(), "commits failed although their conditions held: {errors:?}");

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use conclave_tests::evidence::size;
 use conclave_tests::receipts::Receipts;
 use conclave_tests::site::{Site, enclosed};
-use conclave_workload::dice::{Dice, seed_of_run};
+use conclave_workload::dice::{Dice, choose_and_print_seed};
 use conclave_workload::patience::READY_WITHIN;
 use tokio::time::{interval, sleep, timeout};
 
@@ -39,11 +39,11 @@ const STEPS: [Step; 4] = [
 ];
 
 #[test]
-fn a_power_cut_during_the_founding_leaves_a_cluster_that_comes_up() {
-    let name = "founding::a_power_cut_during_the_founding_leaves_a_cluster_that_comes_up";
+fn new_cluster_starts_after_a_power_cut_during_its_creation() {
+    let name = "founding::new_cluster_starts_after_a_power_cut_during_its_creation";
     let cuts = size(CUTS_VARIABLE, CUTS);
     enclosed(name, &layout_with_disk_images().needs(), CUT_WITHIN * cuts as u32, || async {
-        let seed = seed_of_run("founding");
+        let seed = choose_and_print_seed("founding");
         let mut dice = Dice::new(seed);
         for (cut, step) in (0..cuts).zip(STEPS.into_iter().cycle()) {
             let delay = dice.time(LONGEST_DELAY);
@@ -57,7 +57,7 @@ fn a_power_cut_during_the_founding_leaves_a_cluster_that_comes_up() {
 }
 
 async fn cut_power_and_restart(site: &mut Site, step: Step, delay: Duration) -> Result<()> {
-    timeout(READY_WITHIN, wait_until_any_host_reaches(site, step)).await.context("no host reached the step")?;
+    timeout(READY_WITHIN, wait_until_host_reaches_step(site, step)).await.context("no host reached the step")?;
     // Let the power cut hit at a random moment after the step. The test does not rely on anything happening during this
     // sleep.
     sleep(delay).await;
@@ -75,7 +75,7 @@ async fn cut_power_and_restart(site: &mut Site, step: Step, delay: Duration) -> 
 
 /// Waits until any host has reached `step`. Polls every millisecond, because the steps follow each other faster than
 /// the tests' usual polling interval.
-async fn wait_until_any_host_reaches(site: &Site, step: Step) {
+async fn wait_until_host_reaches_step(site: &Site, step: Step) {
     let has_reached = |host| match step {
         Step::Wrote(file) => site.data(host).join(file).exists(),
         Step::Logged(text) => site.cluster().host_log(host).contains(text),

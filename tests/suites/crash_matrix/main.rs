@@ -6,7 +6,7 @@
 //!
 //! | crash | test |
 //! |---|---|
-//! | while the hosts found the cluster | [`founding::a_power_cut_during_the_founding_leaves_a_cluster_that_comes_up`] |
+//! | while the hosts found the cluster | [`founding::new_cluster_starts_after_a_power_cut_during_its_creation`] |
 //! | after log write, before sync | [`log::power_cut_before_log_sync_loses_no_acknowledged_write`] |
 //! | after sync, before callback | [`log::a_synced_entry_survives_a_follower_power_cut`] |
 //! | vote written, not synced | [`log::power_cut_before_vote_sync_loses_no_acknowledged_write`] |

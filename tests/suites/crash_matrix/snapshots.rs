@@ -32,7 +32,7 @@ async fn pause_snapshot_receiver_at_crash_point(site: &mut Site, point: &str) ->
     while receipts.acknowledged() < MISSED || !have_purged_log_beyond(site.cluster(), &OTHERS, end).await? {
         let mut body = format!("item {}", receipts.acknowledged()).into_bytes();
         body.resize(BODY_BYTES, b'.');
-        receipts.send_body(Bytes::from(body)).await?;
+        receipts.send_item_until_acknowledged(Bytes::from(body)).await?;
     }
     site.arm(VICTIM, point);
     site.start_host(VICTIM)?;

@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use conclave_tests::node::{Editor, EditorOptions, Protocol};
-use conclave_workload::dice::seed_of_run;
+use conclave_workload::dice::choose_and_print_seed;
 use conclave_workload::patience::eventually;
 use futures::future::try_join;
 use serde_json::json;
@@ -130,7 +130,7 @@ async fn random_edits_through_two_gateways_converge() {
     play("random_edits_through_two_gateways_converge", async |scene| {
         let document = "notes/random";
         let second = scene.cluster.lock().await.start_extra_gateway()?;
-        let seed = seed_of_run("editors");
+        let seed = choose_and_print_seed("editors");
         let mut editors = Vec::new();
         for gateway in [&scene.gateway, &second.address] {
             for protocol in Protocol::ALL {

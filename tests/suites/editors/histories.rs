@@ -14,7 +14,7 @@ use anyhow::{Context, Error, Result, ensure};
 use conclave_document::MAX_NESTED_TYPES;
 use conclave_proto::v1::DescribeDocumentRequest;
 use conclave_types::limits::{MAX_UPDATE_BYTES, MAX_UPDATE_CLIENTS};
-use conclave_workload::dice::seed_of_run;
+use conclave_workload::dice::choose_and_print_seed;
 use serde_json::json;
 use tokio::time::{Instant, timeout};
 
@@ -83,7 +83,7 @@ impl History {
 }
 
 /// Runs random editing histories with consecutive seeds until `time` has passed. Runs at least one.
-async fn play_histories_for_duration(time: Duration, seed: &mut u32, scene: &Fixture) -> Result<()> {
+async fn run_random_editing_histories(time: Duration, seed: &mut u32, scene: &Fixture) -> Result<()> {
     let end = Instant::now() + time;
     // Wait until the new cluster has raised its feature level to the latest. At a lower level the size limits are
     // smaller, so the editors would not send large pictures.
@@ -131,11 +131,11 @@ async fn smallest(mut failing: History, mut failure: Error, scene: &Fixture) -> 
 async fn document_copies_are_equal_after_random_editing_histories() {
     let seconds = env::var(SECONDS).ok().and_then(|seconds| seconds.parse().ok()).unwrap_or(DEFAULT_SECONDS);
     let mut left = Duration::from_secs(seconds);
-    let mut seed = seed_of_run("histories") as u32;
+    let mut seed = choose_and_print_seed("histories") as u32;
     while !left.is_zero() {
         let time = left.min(ROUND);
         play("document_copies_are_equal_after_random_editing_histories", async |scene| {
-            play_histories_for_duration(time, &mut seed, scene).await
+            run_random_editing_histories(time, &mut seed, scene).await
         })
         .await;
         left -= time;

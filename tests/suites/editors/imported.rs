@@ -5,7 +5,7 @@ use std::time::Instant;
 use anyhow::{Context, Result, ensure};
 use conclave_tests::editor::replay_trace_locally;
 use conclave_tests::node::Protocol;
-use conclave_tests::trace::{self, ConcurrentTrace};
+use conclave_tests::trace::{self, ConcurrentEditingTrace};
 use conclave_workload::patience::eventually;
 
 use crate::scene::{Fixture, play};
@@ -26,15 +26,18 @@ async fn first_editor_uploads_a_large_existing_document_completely() {
     .await;
 }
 
-async fn import(scene: &Fixture, paper: &str, protocol: Protocol, typed: ConcurrentTrace) -> Result<()> {
+async fn import(scene: &Fixture, paper: &str, protocol: Protocol, typed: ConcurrentEditingTrace) -> Result<()> {
     let document = replay_trace_locally(&typed)?;
     let folder = tempfile::tempdir()?;
     let state = folder.path().join(paper);
     std::fs::write(&state, &document)?;
     let state = state.to_str().context("a folder whose name is no text")?;
 
-    let mut editor =
-        scene.kit.start_editor_with_release(protocol.newest(), scene.opening(protocol, paper), &["--state", state])?;
+    let mut editor = scene.kit.start_editor_using_provider_release(
+        protocol.newest(),
+        scene.opening(protocol, paper),
+        &["--state", state],
+    )?;
     editor.event("synced").await?;
     let began = Instant::now();
     eventually("the whole text over gRPC", async || {

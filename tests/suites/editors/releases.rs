@@ -32,11 +32,11 @@ const POSTER_BYTES: usize = 100 << 10;
 
 /// Opens one document with every tested release of the Yjs providers. The editors write, see each other's awareness
 /// state, lose their connections and reconnect.
-async fn check_provider_releases_edit_one_document(scene: &Fixture) -> Result<()> {
+async fn check_all_provider_versions_interoperate(scene: &Fixture) -> Result<()> {
     let document = "notes/together";
     let opened = scene.releases().into_iter().map(|release: Release| async move {
         let mut editor =
-            scene.kit.start_editor_with_release(release, scene.opening(release.protocol, document), &[])?;
+            scene.kit.start_editor_using_provider_release(release, scene.opening(release.protocol, document), &[])?;
         editor.event("synced").await?;
         anyhow::Ok((release, editor))
     });
@@ -53,7 +53,7 @@ async fn check_provider_releases_edit_one_document(scene: &Fixture) -> Result<()
         let portrait = "x".repeat(PORTRAIT_BYTES);
         editor.show(json!({"user": {"name": release.package, "portrait": portrait}})).await?;
     }
-    wait_until_editors_see_all_portraits(&mut editors).await?;
+    wait_for_all_user_portraits(&mut editors).await?;
 
     for (release, editor) in editors.iter_mut().filter(|(release, _)| release.protocol != Pycrdt) {
         editor.cut().await?;
@@ -64,7 +64,7 @@ async fn check_provider_releases_edit_one_document(scene: &Fixture) -> Result<()
         let expected = if release.protocol == Pycrdt { 1 } else { 2 };
         ensure!(state.look.connects == expected, "{}: {} connections", release.package, state.look.connects);
     }
-    wait_until_editors_see_all_portraits(&mut editors).await?;
+    wait_for_all_user_portraits(&mut editors).await?;
     let text = scene.text(document).await?;
     ensure!(text_consists_of_words(&text, &words), "a program reads {text:?}");
     Ok(())
@@ -82,10 +82,10 @@ async fn wait_until_editors_show_words(
     try_join_all(holding).await
 }
 
-async fn wait_until_editors_see_all_portraits(editors: &mut [(Release, Editor)]) -> Result<()> {
+async fn wait_for_all_user_portraits(editors: &mut [(Release, Editor)]) -> Result<()> {
     let seeing = editors.iter_mut().filter(|(release, _)| release.protocol != Pycrdt).map(|(_, editor)| async move {
         let sees_all = |state: &State| {
-            Release::ALL.iter().all(|release| sees_user_with_portrait(state, release.package, PORTRAIT_BYTES))
+            Release::ALL.iter().all(|release| sees_user_with_profile_picture(state, release.package, PORTRAIT_BYTES))
         };
         editor.until("everybody with a portrait", sees_all).await
     });
@@ -93,7 +93,7 @@ async fn wait_until_editors_see_all_portraits(editors: &mut [(Release, Editor)])
 }
 
 /// Returns true if the editor's awareness shows a user with this name whose profile picture has `portrait` bytes.
-fn sees_user_with_portrait(state: &State, name: &str, portrait: usize) -> bool {
+fn sees_user_with_profile_picture(state: &State, name: &str, portrait: usize) -> bool {
     state.awareness.values().any(|shown| {
         let seen = shown["user"]["portrait"].as_str().map_or(0, str::len);
         shown["user"]["name"] == name && seen == portrait
@@ -108,8 +108,11 @@ async fn check_idle_editors_stay_connected(scene: &Fixture) -> Result<()> {
         // Make the editor slow to fetch its token. Only Hocuspocus fetches the token through a callback, so the option
         // applies only there. y-websocket puts its token in the URL, and the pycrdt test program takes no options.
         let options: &[&str] = if release.protocol == Hocuspocus { &["--token-takes", SLOW_TOKEN] } else { &[] };
-        let mut editor =
-            scene.kit.start_editor_with_release(release, scene.opening(release.protocol, &document), options)?;
+        let mut editor = scene.kit.start_editor_using_provider_release(
+            release,
+            scene.opening(release.protocol, &document),
+            options,
+        )?;
         editor.event("synced").await?;
         editor.assert_stays_connected(QUIET).await?;
         editor.append("still here").await?;
@@ -126,9 +129,9 @@ async fn check_idle_editors_stay_connected(scene: &Fixture) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_provider_release_edits_reconnects_and_survives_idling() {
-    play("every_provider_release_edits_reconnects_and_survives_idling", async |scene| {
-        try_join(check_provider_releases_edit_one_document(scene), check_idle_editors_stay_connected(scene))
+async fn each_yjs_provider_version_can_edit_reconnect_and_stay_connected_while_idle() {
+    play("each_yjs_provider_version_can_edit_reconnect_and_stay_connected_while_idle", async |scene| {
+        try_join(check_all_provider_versions_interoperate(scene), check_idle_editors_stay_connected(scene))
             .await
             .map(drop)
     })
@@ -143,7 +146,8 @@ async fn every_provider_release_reconnects_with_a_renewed_token() {
         let returning = Release::ALL.into_iter().enumerate().map(|(number, release)| async move {
             let document = format!("notes/renewed-{number}");
             let opening = EditorOptions { token: ending, ..scene.opening(release.protocol, &document) };
-            let mut editor = scene.kit.start_editor_with_release(release, opening, &["--renewed", &scene.token])?;
+            let mut editor =
+                scene.kit.start_editor_using_provider_release(release, opening, &["--renewed", &scene.token])?;
             editor.event("synced").await?;
             editor.event("closed").await?;
             editor.append("with a new token").await?;
@@ -168,7 +172,7 @@ async fn an_editor_with_an_invalid_token_does_not_reconnect_in_a_tight_loop() {
     play("an_editor_with_an_invalid_token_does_not_reconnect_in_a_tight_loop", async |scene| {
         let refused = Release::ALL.into_iter().map(|release| async move {
             let opening = EditorOptions { token: "nonsense", ..scene.opening(release.protocol, "notes/refused") };
-            let mut editor = scene.kit.start_editor_with_release(release, opening, &[])?;
+            let mut editor = scene.kit.start_editor_using_provider_release(release, opening, &[])?;
             editor.event("denied").await?;
             if release.protocol == YWebsocket {
                 let closed = editor.event("closed").await?;
@@ -191,9 +195,9 @@ async fn an_oversized_picture_is_removed_from_the_awareness_state() {
             let mut ada = scene.editor(protocol, &document).await?;
             let mut bob = scene.editor(protocol, &document).await?;
             ada.show(json!({"user": {"name": "ada", "portrait": "x".repeat(POSTER_BYTES)}})).await?;
-            bob.until("ada without her picture", |state| sees_user_with_portrait(state, "ada", 0)).await?;
+            bob.until("ada without her picture", |state| sees_user_with_profile_picture(state, "ada", 0)).await?;
             // The oversized picture must also disappear from Ada's own copy of her awareness state.
-            ada.until("that it is too large", |state| sees_user_with_portrait(state, "ada", 0)).await?;
+            ada.until("that it is too large", |state| sees_user_with_profile_picture(state, "ada", 0)).await?;
             ensure!(protocol == Hocuspocus || ada.told("denied"), "y-websocket was not told the reason");
         }
         Ok(())

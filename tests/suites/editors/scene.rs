@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, bail, ensure};
-use conclave_auth::{AccessibleRooms, GrantedPath, PathRights, Rights, Role, TokenKey, TokenSpec};
+use conclave_auth::{AccessibleRooms, GrantedPath, NewTokenContents, PathRights, Rights, Role, TokenKey};
 use conclave_client::Client;
 use conclave_document::Replica;
 use conclave_proto::v1::{DescribeDocumentRequest, ListDocumentsRequest, OpenDocumentRequest, PushUpdateRequest};
@@ -131,7 +131,7 @@ pub fn name_of(document: &str) -> String {
 }
 
 pub fn minted(key: &TokenKey, rights: Rights, at: Timestamp) -> Result<String> {
-    let spec = TokenSpec {
+    let spec = NewTokenContents {
         participant: "writer".parse()?,
         role: Role::User,
         rooms: AccessibleRooms::All,

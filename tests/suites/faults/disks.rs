@@ -50,7 +50,7 @@ fn a_host_whose_disk_fails_exits_and_acknowledges_nothing() {
         }
         ensure!(scene.ledger.flow(WATCHED_FOR).await.is_err(), "writes were acknowledged without a sync on a majority");
         ensure!(
-            scene.ledger.new_writes_acknowledged_since_last_wait() == 0,
+            scene.ledger.count_new_acknowledged_writes() == 0,
             "a write was acknowledged without a sync on a majority"
         );
         for host in both {
@@ -74,7 +74,7 @@ fn a_host_with_a_full_disk_exits_and_recovers_once_space_is_free() {
         // until the full disk makes the host exit a second time. That may take a while, because the host may free some
         // space by deleting files at startup.
         write_until_host_exits(scene, leader, &client).await?;
-        eventually("room on the disk", || async { scene.site.free_disk_space(leader) }).await?;
+        eventually("room on the disk", || async { scene.site.make_disk_space_available(leader) }).await?;
         scene.site.wait_until_replicated(RECOVER_WITHIN).await?;
         ensure!(store(scene.site.data(leader))? == before, "a full disk condemned a whole store");
         Ok(())

@@ -17,18 +17,18 @@ async fn misconfigured_hosts_and_invalid_node_commands_are_refused_and_change_no
     with_cluster(3, SHARDS, &[], async |fixture| {
         let cluster = &*fixture.cluster;
         let before = cluster.table().await?;
-        check_other_token_is_refused(cluster).await.context("a host with another token")?;
+        check_foreign_cluster_token_refused(cluster).await.context("a host with another token")?;
         check_folder_of_other_cluster_is_refused(cluster).await.context("a host with another cluster's folder")?;
         check_duplicate_address_is_refused(cluster).await.context("two hosts with one name")?;
         check_node_commands_are_refused(cluster).await?;
         let after = cluster.table().await?;
         ensure!(after.nodes == before.nodes, "the nodes {:?} have become {:?}", before.nodes, after.nodes);
-        cluster.wait_until_settled().await
+        cluster.wait_until_replica_moves_finish().await
     })
     .await
 }
 
-async fn check_other_token_is_refused(cluster: &Cluster) -> Result<()> {
+async fn check_foreign_cluster_token_refused(cluster: &Cluster) -> Result<()> {
     let data = cluster.folder().join("other-token");
     let host = start_untracked_joining_host(cluster, &data, &["--cluster-token", "the-token-of-another-test-cluster"])?;
     eventually("a refusal of the token", || async { says(&host.log(), &["another cluster token"]) }).await

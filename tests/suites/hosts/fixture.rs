@@ -62,7 +62,7 @@ impl<'a> Fixture<'a> {
             queue.send(2).await?;
             queues.push(queue);
         }
-        cluster.wait_until_settled().await?;
+        cluster.wait_until_replica_moves_finish().await?;
         let mut writers = Ledger::open(client, WRITTEN_ROOMS).await?;
         writers.flow(READY_WITHIN).await?;
         Ok(Fixture { cluster, writers, queues })
@@ -96,7 +96,7 @@ impl<'a> Fixture<'a> {
     /// Waits until the host's record in `conclave status` meets a condition, and returns the record.
     pub async fn wait_for_host(&self, host: usize, what: &str, condition: impl Fn(&Value) -> bool) -> Result<Value> {
         eventually(what, || async {
-            let record = self.cluster.host_record(host).await?;
+            let record = self.cluster.fetch_host_status_record(host).await?;
             ensure!(condition(&record), "host {host}: {record}");
             Ok(record)
         })
@@ -105,21 +105,21 @@ impl<'a> Fixture<'a> {
 
     /// Waits until the host has the membership state `up` and holds replicas, and the cluster has no replica left to
     /// move.
-    pub async fn wait_until_host_has_its_share(&self, host: usize) -> Result<()> {
+    pub async fn wait_until_host_has_replicas(&self, host: usize) -> Result<()> {
         let has_replicas = |record: &Value| record["membership"] == "up" && record["replicas"].as_u64() > Some(0);
         self.wait_for_host(host, "a host with replicas", has_replicas).await?;
-        self.cluster.wait_until_settled().await
+        self.cluster.wait_until_replica_moves_finish().await
     }
 
     /// Adds a host, waits until the host has received its share of the replicas, and returns the host's index.
     pub async fn grow(&mut self, flags: &[&str]) -> Result<usize> {
         let host = self.cluster.add_host(flags).await?;
-        self.wait_until_host_has_its_share(host).await?;
+        self.wait_until_host_has_replicas(host).await?;
         Ok(host)
     }
 
     /// Starts a host that must exit with an error, and returns what the host logged during this start.
-    pub async fn refusal_at_next_start(&mut self, host: usize) -> Result<String> {
+    pub async fn start_host_expecting_error_exit(&mut self, host: usize) -> Result<String> {
         let earlier_bytes = self.cluster.host_log(host).len();
         self.cluster.start_host(host)?;
         self.wait_for_error_exit(host).await?;

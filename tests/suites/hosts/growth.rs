@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use conclave_tests::claims::says;
 use conclave_workload::checks::{Demand, Tally, violations};
-use conclave_workload::dice::seed_of_run;
+use conclave_workload::dice::choose_and_print_seed;
 use conclave_workload::load::{Load, Workload};
 use conclave_workload::patience::eventually;
 use serde_json::Value;
@@ -24,15 +24,15 @@ const OPERATIONS: u64 = 10;
 const REMOVED: &str = "was removed from the cluster";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn replacing_all_founders_under_load_fails_no_call_and_loses_no_data() -> Result<()> {
+async fn replacing_all_initial_hosts_under_load_causes_no_failed_call_and_no_data_loss() -> Result<()> {
     with_cluster(FOUNDERS.len(), SHARDS, &[], async |fixture| {
         let client = fixture.cluster.client_with_room("participant", "first").await?;
-        let load = Load { pace: Duration::from_millis(200), ..Load::new(1, seed_of_run("hosts")) };
+        let load = Load { pace: Duration::from_millis(200), ..Load::new(1, choose_and_print_seed("hosts")) };
         let workload = Workload::start(vec![client], load).await?;
         grow_to_five_hosts(fixture).await.context("growing to five hosts")?;
-        remove_founders(fixture).await.context("removing the founders")?;
+        remove_initial_hosts(fixture).await.context("removing the founders")?;
         check_no_call_failed(fixture, workload).await?;
-        restart_without_founders(fixture).await.context("restarting without the founders")?;
+        restart_without_initial_hosts(fixture).await.context("restarting without the founders")?;
         resume_removed_and_drained_hosts(fixture).await.context("resuming hosts")
     })
     .await
@@ -44,7 +44,7 @@ async fn grow_to_five_hosts(fixture: &mut Fixture<'_>) -> Result<()> {
     // Start the fifth host like a pod that is added to a StatefulSet: it has the same flags as the founding hosts, but
     // is not listed in `--initial-hosts`.
     let fifth = fixture.cluster.start_new_host(&["--initial-hosts", &founders, "--shards", &SHARDS.to_string()])?;
-    fixture.wait_until_host_has_its_share(fifth).await?;
+    fixture.wait_until_host_has_replicas(fifth).await?;
     for host in 0..=fifth {
         let has_share = |record: &Value| SHARE_OF_FIVE.contains(&record["replicas"].as_u64().unwrap_or(0));
         fixture.wait_for_host(host, "a fair share of the replicas", has_share).await?;
@@ -52,7 +52,7 @@ async fn grow_to_five_hosts(fixture: &mut Fixture<'_>) -> Result<()> {
     fixture.check_three_replicas_per_group().await
 }
 
-async fn remove_founders(fixture: &mut Fixture<'_>) -> Result<()> {
+async fn remove_initial_hosts(fixture: &mut Fixture<'_>) -> Result<()> {
     // Like the other new hosts, the sixth host joins through the addresses of the founders (the initial hosts). Once
     // the founders are removed, no host's `--join` flag names a running host. The cluster must still be able to restart
     // later in the test.
@@ -64,7 +64,7 @@ async fn remove_founders(fixture: &mut Fixture<'_>) -> Result<()> {
         fixture.wait_for_error_exit(founder).await?;
         says(&fixture.cluster.host_log(founder), &[REMOVED])?;
     }
-    fixture.cluster.wait_until_settled().await?;
+    fixture.cluster.wait_until_replica_moves_finish().await?;
     fixture.check_three_replicas_per_group().await?;
     let metadata_hosts = fixture.metadata_hosts().await?;
     ensure!(metadata_hosts == SUCCESSORS, "the metadata group is on the hosts {metadata_hosts:?}");
@@ -77,7 +77,7 @@ async fn remove_founders(fixture: &mut Fixture<'_>) -> Result<()> {
 async fn check_no_call_failed(fixture: &Fixture<'_>, workload: Workload) -> Result<()> {
     let recorder = workload.recorder();
     eventually("enough operations", || async {
-        let missing = Demand::new(OPERATIONS).missing_operations(&recorder.tally());
+        let missing = Demand::new(OPERATIONS).describe_operation_count_shortfalls(&recorder.tally());
         ensure!(missing.is_empty(), "{missing:?}");
         Ok(())
     })
@@ -95,7 +95,7 @@ async fn check_no_call_failed(fixture: &Fixture<'_>, workload: Workload) -> Resu
     Ok(())
 }
 
-async fn restart_without_founders(fixture: &mut Fixture<'_>) -> Result<()> {
+async fn restart_without_initial_hosts(fixture: &mut Fixture<'_>) -> Result<()> {
     fixture.cluster.kill_hosts(&SUCCESSORS)?;
     for host in SUCCESSORS {
         fixture.cluster.start_host(host)?;
@@ -104,7 +104,7 @@ async fn restart_without_founders(fixture: &mut Fixture<'_>) -> Result<()> {
     fixture.write_to_all_shards().await?;
     fixture.writers.compare_and_fail_on_violation().await?;
     for founder in FOUNDERS {
-        says(&fixture.refusal_at_next_start(founder).await?, &[REMOVED])?;
+        says(&fixture.start_host_expecting_error_exit(founder).await?, &[REMOVED])?;
     }
     Ok(())
 }
@@ -115,10 +115,10 @@ async fn resume_removed_and_drained_hosts(fixture: &mut Fixture<'_>) -> Result<(
     let [drained, drained_next, _] = SUCCESSORS;
     fixture.run_node_command("resume", removed).await?;
     fixture.cluster.start_host(removed)?;
-    fixture.wait_until_host_has_its_share(removed).await?;
+    fixture.wait_until_host_has_replicas(removed).await?;
     drain_one_of_four_hosts(fixture, drained, removed).await?;
     fixture.run_node_command("resume", drained).await?;
-    fixture.wait_until_host_has_its_share(drained).await?;
+    fixture.wait_until_host_has_replicas(drained).await?;
     drain_one_of_four_hosts(fixture, drained_next, drained).await
 }
 
@@ -136,5 +136,5 @@ async fn drain_one_of_four_hosts(fixture: &Fixture<'_>, host: usize, remaining: 
             record["replicas"] == SHARDS && (record["metadata"] == "votes" || record["metadata"] == "leads")
         })
         .await?;
-    fixture.cluster.wait_until_settled().await
+    fixture.cluster.wait_until_replica_moves_finish().await
 }

@@ -29,13 +29,13 @@ async fn moves_finish_despite_killed_hosts_and_are_undone_if_the_receiving_host_
         fill_shards(fixture).await?;
 
         let newcomer = fixture.cluster.add_host(&[]).await?;
-        wait_until_shard_is_copying(fixture).await?;
+        wait_for_shard_being_copied(fixture).await?;
         kill_and_restart(fixture, newcomer).await.context("the receiving host was killed")?;
-        fixture.wait_until_host_has_its_share(newcomer).await?;
+        fixture.wait_until_host_has_replicas(newcomer).await?;
 
         let address = fixture.cluster.host_address(newcomer);
         fixture.cluster.run_as_operator(&["node", "drain", "--no-wait", address]).await?;
-        let sender = shard_leader(fixture, wait_until_shard_is_copying(fixture).await?).await?;
+        let sender = shard_leader(fixture, wait_for_shard_being_copied(fixture).await?).await?;
         kill_and_restart(fixture, sender).await.context("the sending host was killed")?;
         fixture.run_node_command("drain", newcomer).await?;
 
@@ -43,9 +43,9 @@ async fn moves_finish_despite_killed_hosts_and_are_undone_if_the_receiving_host_
 
         let metadata_leader = metadata_leader(fixture).await?;
         fixture.run_node_command("resume", newcomer).await?;
-        wait_until_shard_is_copying(fixture).await?;
+        wait_for_shard_being_copied(fixture).await?;
         kill_and_restart(fixture, metadata_leader).await.context("the metadata leader was killed")?;
-        fixture.wait_until_host_has_its_share(newcomer).await?;
+        fixture.wait_until_host_has_replicas(newcomer).await?;
         fixture.check_three_replicas_per_group().await
     })
     .await
@@ -57,14 +57,14 @@ async fn fill_shards(fixture: &mut Fixture<'_>) -> Result<()> {
     for queue in &mut fixture.queues {
         for _ in 0..ITEMS_PER_SHARD {
             let body: Bytes = (0..ITEM_BYTES).map(|_| dice.roll(256) as u8).collect();
-            queue.send_body(body).await?;
+            queue.send_item_until_acknowledged(body).await?;
         }
     }
     Ok(())
 }
 
 /// Waits until `conclave status --moves` shows that a shard is being copied, and returns the shard.
-async fn wait_until_shard_is_copying(fixture: &Fixture<'_>) -> Result<ShardId> {
+async fn wait_for_shard_being_copied(fixture: &Fixture<'_>) -> Result<ShardId> {
     eventually("a shard that is being copied", || async {
         let moves = fixture.cluster.moves().await?;
         let mut copies = moves.iter().filter(|record| record["step"] == "copying");
@@ -84,13 +84,13 @@ async fn kill_and_restart(fixture: &mut Fixture<'_>, host: usize) -> Result<()> 
 /// once more while the first shard is being copied to it. That shard must end up with its old replica ids. If the move
 /// had instead finished and a second move had undone it, one replica would have a new id.
 async fn check_interrupted_move_is_cancelled(fixture: &Fixture<'_>, host: usize) -> Result<()> {
-    fixture.cluster.wait_until_settled().await?;
+    fixture.cluster.wait_until_replica_moves_finish().await?;
     let before = fixture.cluster.table().await?;
     fixture.run_node_command("resume", host).await?;
-    let shard = wait_until_shard_is_copying(fixture).await?;
+    let shard = wait_for_shard_being_copied(fixture).await?;
     fixture.run_node_command("drain", host).await?;
     fixture.wait_for_host(host, "a drained host without replicas", |record| record["replicas"] == 0).await?;
-    fixture.cluster.wait_until_settled().await?;
+    fixture.cluster.wait_until_replica_moves_finish().await?;
     let (before, after) = (replica_ids(&before, shard), replica_ids(&*fixture.cluster.table().await?, shard));
     ensure!(before == after, "shard {} had the replicas {before:?}, and now has {after:?}", shard.0);
     Ok(())

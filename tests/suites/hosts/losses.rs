@@ -18,7 +18,7 @@ async fn a_lost_host_is_replaced_and_gets_its_share_of_replicas_when_it_returns(
         fixture.cluster.kill_host(lost)?;
         fixture.wait_for_host(lost, "a host that is marked as lost", |record| record["membership"] == "lost").await?;
         // This wait ends only when every replica in the cluster table is on a running host.
-        fixture.cluster.wait_until_settled().await?;
+        fixture.cluster.wait_until_replica_moves_finish().await?;
         fixture.check_three_replicas_per_group().await?;
         fixture.write_to_all_shards().await?;
 
@@ -30,14 +30,14 @@ async fn a_lost_host_is_replaced_and_gets_its_share_of_replicas_when_it_returns(
             Ok(())
         })
         .await?;
-        fixture.wait_until_host_has_its_share(lost).await?;
+        fixture.wait_until_host_has_replicas(lost).await?;
         fixture.check_three_replicas_per_group().await?;
-        wait_until_host_runs_only_listed_replicas(fixture, lost).await
+        wait_for_outdated_replica_removal(fixture, lost).await
     })
     .await
 }
 
-async fn wait_until_host_runs_only_listed_replicas(fixture: &Fixture<'_>, host: usize) -> Result<()> {
+async fn wait_for_outdated_replica_removal(fixture: &Fixture<'_>, host: usize) -> Result<()> {
     let table = fixture.cluster.table().await?;
     let listed = table.shards().filter(|(shard, _)| holds(&table, *shard, fixture.cluster.host_address(host))).count();
     fixture
@@ -47,7 +47,7 @@ async fn wait_until_host_runs_only_listed_replicas(fixture: &Fixture<'_>, host: 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn with_auto_replace_off_dead_hosts_stay_and_moves_pause_while_a_shard_lacks_voters() -> Result<()> {
+async fn with_replacement_off_dead_hosts_remain_members_and_a_shard_without_majority_pauses_moves() -> Result<()> {
     with_cluster(3, SHARDS, &[(REPLACE_AFTER, "off")], async |fixture| {
         fixture.grow(&[]).await?;
         let before = fixture.cluster.table().await?;
@@ -68,9 +68,9 @@ async fn with_auto_replace_off_dead_hosts_stay_and_moves_pause_while_a_shard_lac
 
         fixture.cluster.kill_host(victims[1])?;
         let newcomer = fixture.cluster.add_host(&[]).await?;
-        wait_until_moves_are_paused(fixture).await?;
+        wait_for_paused_replica_moves(fixture).await?;
         for victim in victims {
-            let record = fixture.cluster.host_record(victim).await?;
+            let record = fixture.cluster.fetch_host_status_record(victim).await?;
             ensure!(record["membership"] == "up", "replacement is off, but: {record}");
         }
         let table = fixture.cluster.table().await?;
@@ -79,12 +79,12 @@ async fn with_auto_replace_off_dead_hosts_stay_and_moves_pause_while_a_shard_lac
         for victim in victims {
             fixture.cluster.start_host(victim)?;
         }
-        fixture.wait_until_host_has_its_share(newcomer).await
+        fixture.wait_until_host_has_replicas(newcomer).await
     })
     .await
 }
 
-async fn wait_until_moves_are_paused(fixture: &Fixture<'_>) -> Result<()> {
+async fn wait_for_paused_replica_moves(fixture: &Fixture<'_>) -> Result<()> {
     eventually("paused moves", || async {
         let moves = fixture.cluster.moves().await?;
         ensure!(moves.iter().any(|record| record["step"] == "paused"), "{moves:?}");

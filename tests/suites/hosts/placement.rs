@@ -29,8 +29,8 @@ async fn a_single_host_grows_to_three_zones_with_balanced_leaders_and_survives_l
         let leads = |record: &Value| record["leading"].as_u64() > Some(0);
         fixture.wait_for_host(FOUNDER, "a restarted host that leads shards", leads).await?;
 
-        let second_in_zone_a = grow_in_zone(fixture, "a").await?;
-        grow_in_zone(fixture, "b").await?;
+        let second_in_zone_a = add_host_in_zone(fixture, "a").await?;
+        add_host_in_zone(fixture, "b").await?;
 
         fixture.cluster.kill_hosts(&[FOUNDER, second_in_zone_a])?;
         fixture.write_to_all_shards().await.context("without zone a")
@@ -39,9 +39,9 @@ async fn a_single_host_grows_to_three_zones_with_balanced_leaders_and_survives_l
 }
 
 /// Adds a host to a zone, checks that all groups still span three zones, and returns the host's index.
-async fn grow_in_zone(fixture: &mut Fixture<'_>, zone: &str) -> Result<usize> {
+async fn add_host_in_zone(fixture: &mut Fixture<'_>, zone: &str) -> Result<usize> {
     let host = fixture.grow(&["--zone", zone]).await?;
-    let record = fixture.cluster.host_record(host).await?;
+    let record = fixture.cluster.fetch_host_status_record(host).await?;
     ensure!(record["zone"] == zone, "{record}");
     check_three_zones_per_group(fixture).await?;
     Ok(host)

@@ -16,11 +16,11 @@ async fn host_with_an_empty_folder_replaces_the_old_node_and_the_old_folder_is_t
         // Pick one of the three original hosts (founders). `metadata_hosts` returns three host indexes in ascending
         // order. The one host that joined later has the highest index, so the first index belongs to a founder.
         let founder = *fixture.metadata_hosts().await?.first().context("no host has a metadata replica")?;
-        replace_folder_and_bring_old_one_back(fixture, founder).await.context("a founder")?;
-        replace_folder_and_bring_old_one_back(fixture, joined).await.context("a host that has joined")?;
-        wipe_and_start_before_all_other_hosts(fixture, joined).await.context("a wiped host that starts first")?;
+        check_outdated_folder_is_refused(fixture, founder).await.context("a founder")?;
+        check_outdated_folder_is_refused(fixture, joined).await.context("a host that has joined")?;
+        restart_wiped_host_alone(fixture, joined).await.context("a wiped host that starts first")?;
 
-        let before = fixture.cluster.host_record(founder).await?;
+        let before = fixture.cluster.fetch_host_status_record(founder).await?;
         fixture.cluster.kill_host(founder)?;
         fixture.cluster.wipe_host(founder)?;
         fixture.cluster.start_host(founder)?;
@@ -29,8 +29,8 @@ async fn host_with_an_empty_folder_replaces_the_old_node_and_the_old_folder_is_t
     .await
 }
 
-async fn replace_folder_and_bring_old_one_back(fixture: &mut Fixture<'_>, host: usize) -> Result<()> {
-    let before = fixture.cluster.host_record(host).await?;
+async fn check_outdated_folder_is_refused(fixture: &mut Fixture<'_>, host: usize) -> Result<()> {
+    let before = fixture.cluster.fetch_host_status_record(host).await?;
     let folder = fixture.cluster.data_folder(host);
     let (old, newest) = (folder.with_extension("old"), folder.with_extension("newest"));
     fixture.cluster.kill_host(host)?;
@@ -41,17 +41,17 @@ async fn replace_folder_and_bring_old_one_back(fixture: &mut Fixture<'_>, host: 
     fixture.cluster.stop_host(host).await?;
     fs::rename(&folder, &newest)?;
     fs::rename(&old, &folder)?;
-    says(&fixture.refusal_at_next_start(host).await?, &["an older copy"])?;
+    says(&fixture.start_host_expecting_error_exit(host).await?, &["an older copy"])?;
     fs::remove_dir_all(&folder)?;
     fs::rename(&newest, &folder)?;
     fixture.cluster.start_host(host)?;
-    fixture.cluster.wait_until_settled().await
+    fixture.cluster.wait_until_replica_moves_finish().await
 }
 
 /// Wipes the data folder of a host that joined the cluster later, and starts that host while no other host runs. The
 /// host must wait for the other hosts without exiting, and then rejoin as the same node.
-async fn wipe_and_start_before_all_other_hosts(fixture: &mut Fixture<'_>, host: usize) -> Result<()> {
-    let before = fixture.cluster.host_record(host).await?;
+async fn restart_wiped_host_alone(fixture: &mut Fixture<'_>, host: usize) -> Result<()> {
+    let before = fixture.cluster.fetch_host_status_record(host).await?;
     let all = fixture.cluster.running_hosts();
     fixture.cluster.kill_hosts(&all)?;
     fixture.cluster.wipe_host(host)?;
@@ -83,7 +83,7 @@ async fn wait_until_host_is_rebuilt(fixture: &Fixture<'_>, host: usize, before: 
     };
     let after = fixture.wait_for_host(host, "a host with its replicas in a new store", is_rebuilt).await?;
     ensure!(after["node"].is_string() && after["node"] == before["node"], "{before} has become {after}");
-    fixture.cluster.wait_until_settled().await?;
+    fixture.cluster.wait_until_replica_moves_finish().await?;
     let listed = fixture.cluster.status()?;
     ensure!(listed.len() == fixture.cluster.hosts(), "the cluster lists these hosts: {listed:?}");
     fixture.check_three_replicas_per_group().await

@@ -5,7 +5,7 @@ use conclave_tests::mesh::Window;
 use futures::{StreamExt, TryStreamExt, stream};
 use serde_json::{Value, json};
 
-use crate::fixture::{Fixture, call_until_available, history, list, send};
+use crate::fixture::{Fixture, history, list, retry_tool_while_unavailable, send};
 
 const MAX_NOTES: usize = 100;
 
@@ -18,7 +18,7 @@ async fn bad_input_is_refused_and_changes_nothing() -> Result<()> {
             every_tool_refuses_an_unknown_argument,
             missing_and_mistyped_arguments_are_refused_with_their_name,
             body_over_one_mib_gets_413,
-            memory_filled_through_two_gateways_at_once_holds_exactly_100_notes,
+            concurrent_notes_through_two_gateways_stop_at_exactly_100,
         ]
     )
 }
@@ -87,7 +87,7 @@ async fn missing_and_mistyped_arguments_are_refused_with_their_name(fixture: &Fi
 async fn body_over_one_mib_gets_413(fixture: &Fixture) -> Result<()> {
     let [alice, _] = fixture.team("large-body", ["alice", "bob"]).await?;
     let text = "x".repeat(1 << 20);
-    alice.raw_call("send", json!({"to": "bob", "text": text})).await?.expect_status(413)?;
+    alice.call_tool_without_checking_status("send", json!({"to": "bob", "text": text})).await?.expect_status(413)?;
     // The gateway may close the connection after a refused request. Send the next request from a new client (`window`),
     // which opens a new connection.
     let message = json!({"from": "alice", "to": "bob", "text": text});
@@ -98,11 +98,11 @@ async fn body_over_one_mib_gets_413(fixture: &Fixture) -> Result<()> {
     Ok(())
 }
 
-async fn memory_filled_through_two_gateways_at_once_holds_exactly_100_notes(fixture: &Fixture) -> Result<()> {
+async fn concurrent_notes_through_two_gateways_stop_at_exactly_100(fixture: &Fixture) -> Result<()> {
     const ATTEMPTS: usize = MAX_NOTES + 20;
     let [alice, bob] = fixture.team("memory", ["alice", "bob"]).await?;
     alice.call("status", json!({})).await?;
-    let windows = [alice.clone(), fixture.on_second_gateway(&alice)];
+    let windows = [alice.clone(), fixture.copy_using_second_gateway(&alice)];
     let attempts = stream::iter(0..ATTEMPTS).map(|number| remember(&windows[number % 2], number));
     let outcomes: Vec<Result<Value, Value>> = attempts.buffered(6).try_collect().await?;
 
@@ -125,5 +125,5 @@ async fn memory_filled_through_two_gateways_at_once_holds_exactly_100_notes(fixt
 }
 
 async fn remember(window: &Window, number: usize) -> Result<Result<Value, Value>> {
-    call_until_available(window, "remember", json!({"key": format!("note-{number}"), "value": "v"})).await
+    retry_tool_while_unavailable(window, "remember", json!({"key": format!("note-{number}"), "value": "v"})).await
 }

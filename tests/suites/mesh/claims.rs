@@ -14,19 +14,19 @@ use crate::fixture::{Fixture, wait_for_agent_status};
 const CLAIM_TTL: Duration = Duration::from_secs(2);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn task_claim_expires_if_the_agent_is_silent_but_not_while_it_calls_wait() -> Result<()> {
+async fn task_claim_expires_if_the_agent_makes_no_calls_but_not_during_a_long_wait_call() -> Result<()> {
     let fixture = Fixture::with_claim_ttl(CLAIM_TTL).await?;
     // Both checks mostly wait for time to pass, so they run side by side.
     let (ending, staying) = tokio::join!(
-        within(Box::pin(task_fails_after_three_ended_claims_and_late_reports_change_nothing(&fixture))),
+        within(Box::pin(task_fails_after_three_claims_expire_and_late_reports_change_nothing(&fixture))),
         within(Box::pin(long_wait_keeps_leases_alive(&fixture))),
     );
     fixture.finish([("claims that end", ending), ("a long wait", staying)])
 }
 
-async fn task_fails_after_three_ended_claims_and_late_reports_change_nothing(fixture: &Fixture) -> Result<()> {
+async fn task_fails_after_three_claims_expire_and_late_reports_change_nothing(fixture: &Fixture) -> Result<()> {
     let [observer, alice, bob, carol] = fixture.team("ending", ["observer", "alice", "bob", "carol"]).await?;
-    let observer = fixture.on_second_gateway(&observer);
+    let observer = fixture.copy_using_second_gateway(&observer);
     observer.call("add_task", json!({"title": "too hard"})).await?;
     let late_report = json!({"task": "t1", "report": "too late"});
 
@@ -52,14 +52,14 @@ async fn task_fails_after_three_ended_claims_and_late_reports_change_nothing(fix
 
 async fn long_wait_keeps_leases_alive(fixture: &Fixture) -> Result<()> {
     let [observer, alice] = fixture.team("staying", ["observer", "alice"]).await?;
-    let observer = fixture.on_second_gateway(&observer);
-    let second_window = fixture.on_second_gateway(&fixture.window("staying", "alice"));
+    let observer = fixture.copy_using_second_gateway(&observer);
+    let second_window = fixture.copy_using_second_gateway(&fixture.window("staying", "alice"));
     observer.call("add_task", json!({"title": "takes long"})).await?;
     claim(&alice, 1).await?;
 
     let answer = tokio::select! {
         answer = alice.call("wait", json!({"seconds": 3 * CLAIM_TTL.as_secs()})) => answer?,
-        Err(error) = poll_until_claim_or_window_is_lost(&observer, &second_window) => return Err(error),
+        Err(error) = poll_until_agent_loses_its_task_or_window(&observer, &second_window) => return Err(error),
     };
     ensure!(answer["timed_out"] == true, "{answer}");
     let done = alice.call("done", json!({"task": "t1", "report": "finished"})).await?;
@@ -67,7 +67,7 @@ async fn long_wait_keeps_leases_alive(fixture: &Fixture) -> Result<()> {
     wait_for_agent_status(&second_window, |status| status == "offline").await
 }
 
-async fn poll_until_claim_or_window_is_lost(observer: &Window, second_window: &Window) -> Result<()> {
+async fn poll_until_agent_loses_its_task_or_window(observer: &Window, second_window: &Window) -> Result<()> {
     let mut polls = tokio::time::interval(4 * POLL);
     loop {
         polls.tick().await;

@@ -8,7 +8,7 @@ use conclave_workload::patience::eventually;
 use serde_json::json;
 use tokio::sync::watch;
 
-use crate::fixture::{Fixture, OpenWait, expect_messages, history, send, texts};
+use crate::fixture::{Fixture, PendingWaitCall, expect_messages, history, send, texts};
 
 const KILLS: usize = 4;
 const MESSAGES_PER_KILL: usize = 20;
@@ -16,7 +16,7 @@ const MESSAGES_PER_KILL: usize = 20;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_message_is_lost_or_repeated_when_a_gateway_is_killed_or_stopped() -> Result<()> {
     let mut fixture = Fixture::start().await?;
-    let stopped = within(Box::pin(stopping_gateway_answers_waits_at_once(&mut fixture))).await;
+    let stopped = within(Box::pin(pending_wait_calls_return_at_once_when_the_gateway_stops(&mut fixture))).await;
     let killed = within(Box::pin(linked_meshwork_receives_each_message_once_and_in_order_despite_gateway_restarts(
         &mut fixture,
     )))
@@ -24,17 +24,17 @@ async fn no_message_is_lost_or_repeated_when_a_gateway_is_killed_or_stopped() ->
     fixture.finish([("a stopped gateway", stopped), ("a killed gateway", killed)])
 }
 
-async fn stopping_gateway_answers_waits_at_once(fixture: &mut Fixture) -> Result<()> {
+async fn pending_wait_calls_return_at_once_when_the_gateway_stops(fixture: &mut Fixture) -> Result<()> {
     let [alice, bob] = fixture.team("stopping", ["alice", "bob"]).await?;
-    let wait = OpenWait::begin(&bob).await?;
+    let wait = PendingWaitCall::begin(&bob).await?;
     let binary = binary()?;
     let (answer, restarted) = tokio::join!(wait.answer(), fixture.cluster.restart_gateway_with_binary(&binary));
     restarted?;
     wait_until_gateway_lists_meshworks(&fixture.cluster.address(), &fixture.key).await?;
     let answer = answer?;
     ensure!(answer["timed_out"] == true, "{answer}");
-    send(&fixture.on_second_gateway(&alice), "bob", "go on").await?;
-    expect_messages(&fixture.on_second_gateway(&bob), &["go on"]).await
+    send(&fixture.copy_using_second_gateway(&alice), "bob", "go on").await?;
+    expect_messages(&fixture.copy_using_second_gateway(&bob), &["go on"]).await
 }
 
 async fn linked_meshwork_receives_each_message_once_and_in_order_despite_gateway_restarts(
@@ -43,7 +43,7 @@ async fn linked_meshwork_receives_each_message_once_and_in_order_despite_gateway
     let [alice] = fixture.team("near", ["alice"]).await?;
     let [bob] = fixture.team("far", ["bob"]).await?;
     alice.call("link", json!({"target_meshwork": "far"})).await?;
-    let (surviving_alice, bob) = (fixture.on_second_gateway(&alice), fixture.on_second_gateway(&bob));
+    let (surviving_alice, bob) = (fixture.copy_using_second_gateway(&alice), fixture.copy_using_second_gateway(&bob));
     let mut sent: Vec<String> = (0..KILLS * MESSAGES_PER_KILL).map(|number| format!("message {number}")).collect();
 
     for (round, texts) in sent.chunks(MESSAGES_PER_KILL).enumerate() {

@@ -52,7 +52,7 @@ impl Fixture {
     }
 
     /// Returns a copy of the test client `window` that sends its requests to the second gateway.
-    pub fn on_second_gateway(&self, window: &Window) -> Window {
+    pub fn copy_using_second_gateway(&self, window: &Window) -> Window {
         window.through(&self.second_gateway.address)
     }
 
@@ -67,21 +67,21 @@ impl Fixture {
 }
 
 /// A call of `meshcode_wait` that is in progress. Dropping it closes the call's connection.
-pub struct OpenWait(JoinHandle<Result<Answer>>);
+pub struct PendingWaitCall(JoinHandle<Result<Answer>>);
 
-impl OpenWait {
+impl PendingWaitCall {
     /// Starts a long `wait` call, and returns once the status board shows the agent as waiting.
-    pub async fn begin(window: &Window) -> Result<OpenWait> {
-        let wait = OpenWait::start(window, 1);
+    pub async fn begin(window: &Window) -> Result<PendingWaitCall> {
+        let wait = PendingWaitCall::start(window, 1);
         wait_for_agent_status(window, |status| status == "waiting").await?;
         Ok(wait)
     }
 
     /// Starts a long `meshcode_wait` call in the background, with the JSON-RPC id `id`.
-    pub fn start(window: &Window, id: u64) -> OpenWait {
+    pub fn start(window: &Window, id: u64) -> PendingWaitCall {
         let window = window.clone();
         let params = json!({"name": "meshcode_wait", "arguments": {"seconds": LONG_WAIT_SECONDS}});
-        OpenWait(tokio::spawn(async move { window.rpc(Some(id), "tools/call", params).await }))
+        PendingWaitCall(tokio::spawn(async move { window.rpc(Some(id), "tools/call", params).await }))
     }
 
     /// Returns the HTTP response to the `wait` call. Fails unless the response arrives promptly.
@@ -98,14 +98,14 @@ impl OpenWait {
     }
 
     /// Fails unless the open `wait` call ends at once with the tool error `code`.
-    pub async fn ends_with_error(self, code: &str) -> Result<()> {
+    pub async fn assert_ends_with_error(self, code: &str) -> Result<()> {
         let outcome = self.end().await?.tool_outcome()?;
         ensure!(outcome.as_ref().is_err_and(|error| error["error"] == code), "expected {code}, got {outcome:?}");
         Ok(())
     }
 }
 
-impl Drop for OpenWait {
+impl Drop for PendingWaitCall {
     fn drop(&mut self) {
         self.0.abort();
     }
@@ -126,7 +126,11 @@ pub async fn wait_for_agent_status(window: &Window, is_wanted: impl Fn(&str) -> 
 }
 
 /// Calls a tool again for as long as the tool answers `unavailable`.
-pub async fn call_until_available(window: &Window, tool: &str, arguments: Value) -> Result<Result<Value, Value>> {
+pub async fn retry_tool_while_unavailable(
+    window: &Window,
+    tool: &str,
+    arguments: Value,
+) -> Result<Result<Value, Value>> {
     eventually("an answer other than `unavailable`", || async {
         let outcome = window.try_call(tool, arguments.clone()).await?;
         ensure!(!outcome.as_ref().is_err_and(|error| error["error"] == "unavailable"), "{outcome:?}");

@@ -17,7 +17,7 @@ use prost::Message;
 use serde_json::{Value, json};
 use tonic::Code;
 
-use crate::fixture::{Fixture, OpenWait, history, list, text};
+use crate::fixture::{Fixture, PendingWaitCall, history, list, text};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn keys_and_invites_grant_only_their_own_rights_and_stop_working_when_revoked() -> Result<()> {
@@ -26,10 +26,10 @@ async fn keys_and_invites_grant_only_their_own_rights_and_stop_working_when_revo
         &fixture,
         [
             guest_key_and_mesh_key_read_nothing_over_grpc,
-            revoking_a_guest_on_another_gateway_ends_its_access_open_wait_and_task_claim,
+            revoking_a_guest_via_another_gateway_refuses_its_calls_ends_its_wait_and_frees_its_task,
             account_token_revoked_during_a_wait_ends_the_wait,
             guest_who_names_another_agent_gets_403,
-            invite_redeemed_by_eight_at_once_makes_one_key,
+            concurrent_redemptions_create_one_key,
             join_page_shows_markup_in_a_role_as_text,
         ]
     )
@@ -76,23 +76,28 @@ async fn guest_key_and_mesh_key_read_nothing_over_grpc(fixture: &Fixture) -> Res
     Ok(())
 }
 
-async fn revoking_a_guest_on_another_gateway_ends_its_access_open_wait_and_task_claim(fixture: &Fixture) -> Result<()> {
+async fn revoking_a_guest_via_another_gateway_refuses_its_calls_ends_its_wait_and_frees_its_task(
+    fixture: &Fixture,
+) -> Result<()> {
     let [alice] = fixture.team("revoked", ["alice"]).await?;
     let joined = join(fixture, "revoked", "designer").await?;
-    let guest = fixture.on_second_gateway(&Window::new(&fixture.cluster.address(), text(&joined["key"])?));
+    let guest = fixture.copy_using_second_gateway(&Window::new(&fixture.cluster.address(), text(&joined["key"])?));
     alice.call("add_task", json!({"title": "draw"})).await?;
     guest.call("claim_task", json!({"task": "t1"})).await?;
     guest.call("remember", json!({"key": "colour", "value": "blue"})).await?;
-    let wait = OpenWait::begin(&guest).await?;
+    let wait = PendingWaitCall::begin(&guest).await?;
 
     let member = format!("/meshworks/revoked/members/{}", text(&joined["member"])?);
     fixture.owner.delete(&member).await?.expect_status(200)?;
-    guest.raw_call("recall", json!({})).await?.expect_status(401)?;
-    guest.raw_call("done", json!({"task": "t1", "report": "drawn"})).await?.expect_status(401)?;
+    guest.call_tool_without_checking_status("recall", json!({})).await?.expect_status(401)?;
+    guest
+        .call_tool_without_checking_status("done", json!({"task": "t1", "report": "drawn"}))
+        .await?
+        .expect_status(401)?;
     guest.get("/meshworks/revoked/board").await?.expect_status(401)?;
     let claimed = alice.call("claim_task", json!({"task": "t1"})).await?;
     ensure!(claimed["task"]["holder"] == "alice", "{claimed}");
-    wait.ends_with_error("revoked").await?;
+    wait.assert_ends_with_error("revoked").await?;
 
     let successor = fixture.window("revoked", "designer");
     successor.call("take_over", json!({})).await?;
@@ -105,16 +110,16 @@ async fn account_token_revoked_during_a_wait_ends_the_wait(fixture: &Fixture) ->
     let token = create_account_key(&fixture.cluster, "leaver").await;
     let alice = Window::of_agent(&fixture.cluster.address(), &token, "leaving", "alice");
     Window::new(&fixture.cluster.address(), &token).create_meshwork("leaving", &["alice"]).await?;
-    let alice = fixture.on_second_gateway(&alice);
-    let wait = OpenWait::begin(&alice).await?;
+    let alice = fixture.copy_using_second_gateway(&alice);
+    let wait = PendingWaitCall::begin(&alice).await?;
 
     let table = fixture.cluster.table().await?;
     let now = Timestamp(SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis() as u64);
     let operator_token = conclave_access::operator_token(&table, &CLUSTER_TOKEN.parse()?, now);
     let request = RevokeTokenRequest { parent: "projects/default".to_owned(), token, ..Default::default() };
     fixture.cluster.connect(&operator_token).await?.revoke_token(request).await?;
-    wait.ends_with_error("revoked").await?;
-    alice.raw_call("status", json!({})).await?.expect_status(401).map(drop)
+    wait.assert_ends_with_error("revoked").await?;
+    alice.call_tool_without_checking_status("status", json!({})).await?.expect_status(401).map(drop)
 }
 
 async fn guest_who_names_another_agent_gets_403(fixture: &Fixture) -> Result<()> {
@@ -124,7 +129,7 @@ async fn guest_who_names_another_agent_gets_403(fixture: &Fixture) -> Result<()>
     let key = text(&joined["key"])?;
     let pretender = Window::of_agent(&fixture.cluster.address(), key, "pretending", "alice");
     for tool in ["whoami", "take_over", "recall", "read"] {
-        pretender.raw_call(tool, json!({})).await?.expect_status(403).context(tool)?;
+        pretender.call_tool_without_checking_status(tool, json!({})).await?.expect_status(403).context(tool)?;
     }
     pretender.http(Method::DELETE, "/mcp?mesh=pretending&agent=alice", String::new()).await?.expect_status(403)?;
     for path in ["/meshworks/pretending/agents/alice", "/meshworks/pretending/agents/alice/messages"] {
@@ -138,11 +143,11 @@ async fn guest_who_names_another_agent_gets_403(fixture: &Fixture) -> Result<()>
     own_slot.call("status", json!({})).await.map(drop)
 }
 
-async fn invite_redeemed_by_eight_at_once_makes_one_key(fixture: &Fixture) -> Result<()> {
+async fn concurrent_redemptions_create_one_key(fixture: &Fixture) -> Result<()> {
     fixture.team("crowded", ["alice"]).await?;
     let invite = invite(fixture, "crowded", "designer", "draws").await?;
     let stranger = Window::new(&fixture.cluster.address(), "");
-    let strangers = [fixture.on_second_gateway(&stranger), stranger];
+    let strangers = [fixture.copy_using_second_gateway(&stranger), stranger];
     let redeem = |number: usize| {
         let name = format!("guest-{number}");
         strangers[number % 2].post("/join", json!({"invite": invite, "display_name": name, "request_id": name}))

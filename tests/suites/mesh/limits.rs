@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use conclave_tests::mesh::Window;
 use serde_json::{Value, json};
 
-use crate::fixture::{Fixture, OpenWait, expect_messages, history, list, send, text, texts};
+use crate::fixture::{Fixture, PendingWaitCall, expect_messages, history, list, send, text, texts};
 
 const MAX_AGENTS: usize = 200;
 const MAX_ANSWER_BYTES: usize = 64 << 10;
@@ -12,7 +12,7 @@ const MAX_UNCONFIRMED: usize = 1_000;
 const HISTORY: usize = 1_000;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn meshwork_at_its_limits_works_and_keeps_answers_small() -> Result<()> {
+async fn agent_team_at_its_size_limits_still_works_and_tool_answers_stay_below_64_kib() -> Result<()> {
     let fixture = Fixture::start().await?;
     run_checks!(
         &fixture,
@@ -20,7 +20,7 @@ async fn meshwork_at_its_limits_works_and_keeps_answers_small() -> Result<()> {
             broadcast_reaches_200_agents_and_the_next_agent_is_refused,
             answers_with_the_longest_messages_stay_below_64_kib,
             answers_with_the_longest_notes_and_tasks_stay_below_64_kib,
-            full_inbox_refuses_messages_and_history_keeps_the_newest,
+            full_inbox_refuses_messages_and_history_keeps_only_the_newest_messages,
         ]
     )
 }
@@ -33,7 +33,8 @@ async fn broadcast_reaches_200_agents_and_the_next_agent_is_refused(fixture: &Fi
     }
     alice.refused("add_agent", json!({"name": "one-more", "role": "waits"}), "limit_reached").await?;
 
-    let wait = OpenWait::begin(&fixture.on_second_gateway(&fixture.window("largest", &others[0]))).await?;
+    let wait =
+        PendingWaitCall::begin(&fixture.copy_using_second_gateway(&fixture.window("largest", &others[0]))).await?;
     let sent = send(&alice, "*", "stand-up").await?;
     ensure!(list(&sent["to"]).len() == others.len(), "{sent}");
     let answer = wait.answer().await?;
@@ -93,7 +94,7 @@ async fn answers_with_the_longest_notes_and_tasks_stay_below_64_kib(fixture: &Fi
     Ok(())
 }
 
-async fn full_inbox_refuses_messages_and_history_keeps_the_newest(fixture: &Fixture) -> Result<()> {
+async fn full_inbox_refuses_messages_and_history_keeps_only_the_newest_messages(fixture: &Fixture) -> Result<()> {
     let [alice, bob, carol] = fixture.team("busy", ["alice", "bob", "carol"]).await?;
     send(&alice, "carol", "old and unconfirmed").await?;
     let sent: Vec<String> = (0..1_200).map(|number| format!("message {number}")).collect();
@@ -104,7 +105,7 @@ async fn full_inbox_refuses_messages_and_history_keeps_the_newest(fixture: &Fixt
         if batch.len() == MAX_UNCONFIRMED {
             alice.refused("send", json!({"to": "bob", "text": "one too many"}), "inbox_full").await?;
         }
-        expect_messages(&fixture.on_second_gateway(&bob), batch).await?;
+        expect_messages(&fixture.copy_using_second_gateway(&bob), batch).await?;
     }
     let kept = history(&bob).await?;
     let kept = texts(&kept);
@@ -120,7 +121,7 @@ fn texts_with_byte_length(bytes: usize) -> Vec<String> {
 
 /// Calls a tool, and checks the size of the text that the editor gives to the model.
 async fn call_and_check_answer_size(window: &Window, tool: &str, arguments: Value) -> Result<Value> {
-    let mut response = window.raw_call(tool, arguments).await?.expect_status(200)?;
+    let mut response = window.call_tool_without_checking_status(tool, arguments).await?.expect_status(200)?;
     let shown = text(&response["result"]["content"][0]["text"])?;
     ensure!(response["result"]["isError"] != true, "{tool} was refused: {shown:.500}");
     ensure!(shown.len() < MAX_ANSWER_BYTES, "the answer of {tool} has {} bytes", shown.len());

@@ -7,10 +7,10 @@ use futures::future::try_join_all;
 use serde_json::json;
 use tokio::time::timeout;
 
-use crate::fixture::{Fixture, call_until_available, expect_messages, history, list, receive, send, texts};
+use crate::fixture::{Fixture, expect_messages, history, list, receive, retry_tool_while_unavailable, send, texts};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn call_that_is_sent_again_has_one_effect() -> Result<()> {
+async fn repeated_call_takes_effect_only_once() -> Result<()> {
     let fixture = Fixture::start().await?;
     run_checks!(
         &fixture,
@@ -18,9 +18,9 @@ async fn call_that_is_sent_again_has_one_effect() -> Result<()> {
             repeated_text_is_a_duplicate_until_the_agent_sends_or_receives_another_message,
             adding_the_same_task_twice_creates_one_task,
             concurrent_sends_with_one_idempotency_key_on_two_gateways_store_one_message,
-            send_cut_off_by_a_dying_editor_and_repeated_arrives_once,
-            message_that_two_gateways_deliver_over_a_link_arrives_once,
-            claim_repeated_with_the_same_call_id_header_returns_the_same_task,
+            message_arrives_once_if_an_interrupted_send_is_repeated,
+            message_that_two_gateways_forward_to_another_team_arrives_once,
+            claim_task_repeated_with_the_same_conclave_call_header_returns_the_same_task,
             retry_with_the_same_call_id_does_not_undo_a_later_write,
         ]
     )
@@ -31,7 +31,7 @@ async fn repeated_text_is_a_duplicate_until_the_agent_sends_or_receives_another_
 ) -> Result<()> {
     let [alice, bob] = fixture.team("same-words", ["alice", "bob"]).await?;
     let first = send(&alice, "bob", "yes").await?;
-    let second = send(&fixture.on_second_gateway(&alice), "bob", "yes").await?;
+    let second = send(&fixture.copy_using_second_gateway(&alice), "bob", "yes").await?;
     ensure!(second["id"] == first["id"] && second["duplicate"] == true, "{first}, then {second}");
 
     send(&bob, "alice", "and the tests?").await?;
@@ -46,7 +46,7 @@ async fn repeated_text_is_a_duplicate_until_the_agent_sends_or_receives_another_
 async fn adding_the_same_task_twice_creates_one_task(fixture: &Fixture) -> Result<()> {
     let [alice] = fixture.team("same-task", ["alice"]).await?;
     let first = alice.call("add_task", json!({"title": "test"})).await?;
-    let second = fixture.on_second_gateway(&alice).call("add_task", json!({"title": "test"})).await?;
+    let second = fixture.copy_using_second_gateway(&alice).call("add_task", json!({"title": "test"})).await?;
     ensure!(second["task"]["id"] == first["task"]["id"] && second["duplicate"] == true, "{first}, then {second}");
     let tasks = alice.call("tasks", json!({})).await?;
     ensure!(list(&tasks["tasks"]).len() == 1, "{tasks}");
@@ -55,24 +55,28 @@ async fn adding_the_same_task_twice_creates_one_task(fixture: &Fixture) -> Resul
 
 async fn concurrent_sends_with_one_idempotency_key_on_two_gateways_store_one_message(fixture: &Fixture) -> Result<()> {
     let [alice, bob] = fixture.team("same-key", ["alice", "bob"]).await?;
-    let windows = [fixture.on_second_gateway(&alice), alice];
+    let windows = [fixture.copy_using_second_gateway(&alice), alice];
     let message = json!({"to": "bob", "text": "deploy", "key": "k"});
-    let calls = (0..6).map(|number| call_until_available(&windows[number % 2], "send", message.clone()));
+    let calls = (0..6).map(|number| retry_tool_while_unavailable(&windows[number % 2], "send", message.clone()));
     let outcomes = try_join_all(calls).await?;
     let ids: Vec<Option<u64>> = outcomes.iter().map(|outcome| outcome.as_ref().ok()?["id"].as_u64()).collect();
     ensure!(ids.iter().all(|id| id.is_some() && *id == ids[0]), "{outcomes:?}");
     expect_messages(&bob, &["deploy"]).await
 }
 
-async fn send_cut_off_by_a_dying_editor_and_repeated_arrives_once(fixture: &Fixture) -> Result<()> {
+async fn message_arrives_once_if_an_interrupted_send_is_repeated(fixture: &Fixture) -> Result<()> {
     let [alice, bob] = fixture.team("cut-off", ["alice", "bob"]).await?;
     let texts: Vec<String> = (0..12).map(|number| format!("message {number}")).collect();
     for (lifetime_ms, text) in (0..).zip(&texts) {
         let message = json!({"to": "bob", "text": text, "key": text});
         // Simulate an editor that dies during the call, a little later in each iteration. Ignore the result, because a
         // dead editor would never read it.
-        let _ = timeout(Duration::from_millis(lifetime_ms), alice.raw_call("send", message.clone())).await;
-        fixture.on_second_gateway(&alice).call("send", message).await?;
+        let _ = timeout(
+            Duration::from_millis(lifetime_ms),
+            alice.call_tool_without_checking_status("send", message.clone()),
+        )
+        .await;
+        fixture.copy_using_second_gateway(&alice).call("send", message).await?;
     }
     expect_messages(&bob, &texts).await
 }
@@ -80,11 +84,11 @@ async fn send_cut_off_by_a_dying_editor_and_repeated_arrives_once(fixture: &Fixt
 /// Checks that a message to another meshwork (team of agents) arrives only once. Such messages wait in the sender's
 /// outbox, and each `send` call tries to deliver the whole outbox. Concurrent calls therefore try to deliver the same
 /// messages.
-async fn message_that_two_gateways_deliver_over_a_link_arrives_once(fixture: &Fixture) -> Result<()> {
+async fn message_that_two_gateways_forward_to_another_team_arrives_once(fixture: &Fixture) -> Result<()> {
     let [a, b, c, d] = fixture.team("near", ["a", "b", "c", "d"]).await?;
     let [bob] = fixture.team("far", ["bob"]).await?;
     a.call("link", json!({"target_meshwork": "far"})).await?;
-    let senders = [a, b, fixture.on_second_gateway(&c), fixture.on_second_gateway(&d)];
+    let senders = [a, b, fixture.copy_using_second_gateway(&c), fixture.copy_using_second_gateway(&d)];
     let mut sent = Vec::new();
     for round in 0..10 {
         let batch = [0, 1, 2, 3].map(|sender| format!("{round}.{sender}"));
@@ -99,13 +103,13 @@ async fn message_that_two_gateways_deliver_over_a_link_arrives_once(fixture: &Fi
     Ok(())
 }
 
-async fn claim_repeated_with_the_same_call_id_header_returns_the_same_task(fixture: &Fixture) -> Result<()> {
+async fn claim_task_repeated_with_the_same_conclave_call_header_returns_the_same_task(fixture: &Fixture) -> Result<()> {
     let [alice] = fixture.team("repeated-claim", ["alice"]).await?;
     for title in ["first", "second"] {
         alice.call("add_task", json!({"title": title})).await?;
     }
     let call = alice.with_header("conclave-call", "call-1");
-    for window in [call.clone(), fixture.on_second_gateway(&call)] {
+    for window in [call.clone(), fixture.copy_using_second_gateway(&call)] {
         let claimed = window.call("claim_task", json!({})).await?;
         ensure!(claimed["task"]["id"] == "t1" && claimed["task"]["attempt"] == 1, "{claimed}");
     }
@@ -125,7 +129,7 @@ async fn retry_with_the_same_call_id_does_not_undo_a_later_write(fixture: &Fixtu
     // count as a retry of hers.
     let later = json!({"key": "plan", "value": "by bob"});
     bob.with_header("conclave-call", "call-1").call("scratchpad_set", later).await?;
-    let second = fixture.on_second_gateway(&call).call("scratchpad_set", write).await?;
+    let second = fixture.copy_using_second_gateway(&call).call("scratchpad_set", write).await?;
     ensure!(second["version"] == first["version"], "{first}, then {second}");
     let entry = alice.call("scratchpad_get", json!({"key": "plan"})).await?;
     ensure!(entry["value"] == "by bob", "{entry}");

@@ -9,7 +9,7 @@ use http::Method;
 use serde_json::json;
 use tokio::time::timeout;
 
-use crate::fixture::{AT_ONCE, Fixture, OpenWait, expect_messages, list, send, texts, wait_for_agent_status};
+use crate::fixture::{AT_ONCE, Fixture, PendingWaitCall, expect_messages, list, send, texts, wait_for_agent_status};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_message_is_lost_however_a_wait_call_ends() -> Result<()> {
@@ -19,10 +19,10 @@ async fn no_message_is_lost_however_a_wait_call_ends() -> Result<()> {
         [
             cancellation_through_another_gateway_ends_the_wait,
             newer_wait_on_either_gateway_supersedes_the_older_one,
-            take_over_ends_the_wait_of_the_other_window,
+            takeover_ends_previous_editors_wait,
             editor_that_dies_during_a_wait_gets_its_messages_later,
-            message_delivered_twice_no_longer_ends_a_wait,
-            wait_does_not_confirm_messages_that_the_agent_has_not_received,
+            wait_blocks_if_its_only_message_was_already_delivered_twice,
+            wait_tool_does_not_mark_undelivered_messages_as_confirmed,
             event_stream_resumes_after_a_revision_and_then_delivers_new_events,
         ]
     )
@@ -30,11 +30,15 @@ async fn no_message_is_lost_however_a_wait_call_ends() -> Result<()> {
 
 async fn cancellation_through_another_gateway_ends_the_wait(fixture: &Fixture) -> Result<()> {
     let [alice, bob] = fixture.team("cancelled", ["alice", "bob"]).await?;
-    let bob = bob.with_protocol("2025-06-18");
-    let wait = OpenWait::start(&bob, 77);
+    let bob = bob.with_mcp_version("2025-06-18");
+    let wait = PendingWaitCall::start(&bob, 77);
     wait_for_agent_status(&bob, |status| status == "waiting").await?;
     let cancellation = json!({"requestId": 77});
-    fixture.on_second_gateway(&bob).rpc(None, "notifications/cancelled", cancellation).await?.expect_status(202)?;
+    fixture
+        .copy_using_second_gateway(&bob)
+        .rpc(None, "notifications/cancelled", cancellation)
+        .await?
+        .expect_status(202)?;
     // MCP does not specify whether a cancelled request gets an answer, so the test checks only that the HTTP response
     // ends.
     wait.end().await?;
@@ -45,9 +49,9 @@ async fn cancellation_through_another_gateway_ends_the_wait(fixture: &Fixture) -
 
 async fn newer_wait_on_either_gateway_supersedes_the_older_one(fixture: &Fixture) -> Result<()> {
     let [alice, bob] = fixture.team("superseded", ["alice", "bob"]).await?;
-    let mut wait = OpenWait::begin(&bob).await?;
-    for (id, window) in [(2, bob.clone()), (3, fixture.on_second_gateway(&bob))] {
-        let older = std::mem::replace(&mut wait, OpenWait::start(&window, id));
+    let mut wait = PendingWaitCall::begin(&bob).await?;
+    for (id, window) in [(2, bob.clone()), (3, fixture.copy_using_second_gateway(&bob))] {
+        let older = std::mem::replace(&mut wait, PendingWaitCall::start(&window, id));
         let answer = older.answer().await.with_context(|| format!("after wait {id} began"))?;
         ensure!(answer["superseded"] == true && list(&answer["messages"]).is_empty(), "{answer}");
     }
@@ -57,14 +61,14 @@ async fn newer_wait_on_either_gateway_supersedes_the_older_one(fixture: &Fixture
     Ok(())
 }
 
-async fn take_over_ends_the_wait_of_the_other_window(fixture: &Fixture) -> Result<()> {
+async fn takeover_ends_previous_editors_wait(fixture: &Fixture) -> Result<()> {
     let [alice, bob] = fixture.team("taken-over", ["alice", "bob"]).await?;
     let bob = bob.with_header("conclave-client", "first-editor");
-    let wait = OpenWait::begin(&bob).await?;
-    let successor = fixture.on_second_gateway(&fixture.window("taken-over", "bob"));
+    let wait = PendingWaitCall::begin(&bob).await?;
+    let successor = fixture.copy_using_second_gateway(&fixture.window("taken-over", "bob"));
     let taken = successor.call("take_over", json!({})).await?;
     ensure!(taken["taken_from"]["client"] == "first-editor", "{taken}");
-    wait.ends_with_error("agent_live_elsewhere").await?;
+    wait.assert_ends_with_error("agent_live_elsewhere").await?;
     send(&alice, "bob", "for the new window").await?;
     bob.refused("wait", json!({"seconds": 0}), "agent_live_elsewhere").await?;
     expect_messages(&successor, &["for the new window"]).await
@@ -72,23 +76,23 @@ async fn take_over_ends_the_wait_of_the_other_window(fixture: &Fixture) -> Resul
 
 async fn editor_that_dies_during_a_wait_gets_its_messages_later(fixture: &Fixture) -> Result<()> {
     let [alice, bob] = fixture.team("dying", ["alice", "bob"]).await?;
-    drop(OpenWait::begin(&bob).await?);
+    drop(PendingWaitCall::begin(&bob).await?);
     wait_for_agent_status(&bob, |status| status != "waiting").await?;
     // In the second case, the editor dies after a message was sent to it, but before it reads the response to its
     // `wait` call.
-    let wait = OpenWait::begin(&bob).await?;
+    let wait = PendingWaitCall::begin(&bob).await?;
     send(&alice, "bob", "never read").await?;
     drop(wait);
-    let restarted = fixture.on_second_gateway(&fixture.window("dying", "bob"));
+    let restarted = fixture.copy_using_second_gateway(&fixture.window("dying", "bob"));
     restarted.call("take_over", json!({})).await?;
     expect_messages(&restarted, &["never read"]).await
 }
 
-async fn message_delivered_twice_no_longer_ends_a_wait(fixture: &Fixture) -> Result<()> {
+async fn wait_blocks_if_its_only_message_was_already_delivered_twice(fixture: &Fixture) -> Result<()> {
     let [alice, bob] = fixture.team("spinning", ["alice", "bob"]).await?;
     send(&alice, "bob", "old").await?;
-    OpenWait::start(&bob, 1).answer().await?;
-    let second = OpenWait::start(&fixture.on_second_gateway(&bob), 2).answer().await?;
+    PendingWaitCall::start(&bob, 1).answer().await?;
+    let second = PendingWaitCall::start(&fixture.copy_using_second_gateway(&bob), 2).answer().await?;
     ensure!(second["messages"][0]["again"] == true, "{second}");
 
     let begun = Instant::now();
@@ -97,12 +101,12 @@ async fn message_delivered_twice_no_longer_ends_a_wait(fixture: &Fixture) -> Res
     ensure!(third["timed_out"] == true && texts(list(&third["messages"])) == ["old"], "{third}");
 
     send(&alice, "bob", "new").await?;
-    let fourth = OpenWait::start(&bob, 4).answer().await?;
+    let fourth = PendingWaitCall::start(&bob, 4).answer().await?;
     ensure!(texts(list(&fourth["messages"])) == ["old", "new"], "{fourth}");
     Ok(())
 }
 
-async fn wait_does_not_confirm_messages_that_the_agent_has_not_received(fixture: &Fixture) -> Result<()> {
+async fn wait_tool_does_not_mark_undelivered_messages_as_confirmed(fixture: &Fixture) -> Result<()> {
     let [alice, bob] = fixture.team("beyond", ["alice", "bob"]).await?;
     for text in ["one", "two"] {
         let unseen = send(&alice, "bob", text).await?["id"].clone();
@@ -118,18 +122,18 @@ async fn event_stream_resumes_after_a_revision_and_then_delivers_new_events(fixt
     let first = send(&alice, "bob", "already seen").await?;
     send(&alice, "bob", "missed meanwhile").await?;
     let path = format!("/mesh/v1/meshworks/events/events?after={}", first["id"]);
-    let response = fixture.on_second_gateway(&fixture.owner).open(Method::GET, &path, String::new()).await?;
+    let response = fixture.copy_using_second_gateway(&fixture.owner).open(Method::GET, &path, String::new()).await?;
     ensure!(response.status() == 200, "{response:?}");
     let mut events = Events::new(response);
-    let mut seen = read_until(&mut events, "missed meanwhile").await?;
+    let mut seen = read_events_until_text_appears(&mut events, "missed meanwhile").await?;
     send(&alice, "bob", "sent live").await?;
-    seen += &read_until(&mut events, "sent live").await?;
+    seen += &read_events_until_text_appears(&mut events, "sent live").await?;
     ensure!(!seen.contains("already seen"), "{seen}");
     Ok(())
 }
 
 /// Reads events until one contains `words`, and returns the data of all these events.
-async fn read_until(events: &mut Events, words: &str) -> Result<String> {
+async fn read_events_until_text_appears(events: &mut Events, words: &str) -> Result<String> {
     let mut seen = String::new();
     while !seen.contains(words) {
         let event = timeout(AT_ONCE, events.next()).await.with_context(|| format!("no {words:?} in {seen}"))??;

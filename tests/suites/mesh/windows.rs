@@ -15,18 +15,18 @@ async fn two_editor_windows_never_act_as_the_same_agent_at_once() -> Result<()> 
     run_checks!(
         &fixture,
         [
-            window_released_by_the_owner_is_refused_until_it_calls_take_over,
+            editor_disconnected_by_the_owner_is_refused_until_it_calls_take_over,
             resent_take_over_does_not_undo_a_later_take_over_by_another_window,
-            nameless_windows_with_different_keys_are_different_windows,
+            unnamed_editor_windows_are_told_apart_by_their_account_keys,
         ]
     )
 }
 
-async fn window_released_by_the_owner_is_refused_until_it_calls_take_over(fixture: &Fixture) -> Result<()> {
+async fn editor_disconnected_by_the_owner_is_refused_until_it_calls_take_over(fixture: &Fixture) -> Result<()> {
     let [old] = fixture.team("freed", ["alice"]).await?;
     old.call("status", json!({})).await?;
     fixture
-        .on_second_gateway(&fixture.owner)
+        .copy_using_second_gateway(&fixture.owner)
         .delete("/meshworks/freed/agents/alice/window")
         .await?
         .expect_status(200)?;
@@ -40,7 +40,7 @@ async fn window_released_by_the_owner_is_refused_until_it_calls_take_over(fixtur
 
 async fn resent_take_over_does_not_undo_a_later_take_over_by_another_window(fixture: &Fixture) -> Result<()> {
     let [first] = fixture.team("repeated", ["alice"]).await?;
-    let second = fixture.on_second_gateway(&fixture.window("repeated", "alice"));
+    let second = fixture.copy_using_second_gateway(&fixture.window("repeated", "alice"));
     let call = first.with_header("conclave-call", "answer-was-lost");
     call.call("take_over", json!({})).await?;
     second.call("take_over", json!({})).await?;
@@ -49,7 +49,7 @@ async fn resent_take_over_does_not_undo_a_later_take_over_by_another_window(fixt
     second.call("status", json!({})).await.map(drop)
 }
 
-async fn nameless_windows_with_different_keys_are_different_windows(fixture: &Fixture) -> Result<()> {
+async fn unnamed_editor_windows_are_told_apart_by_their_account_keys(fixture: &Fixture) -> Result<()> {
     let keys = [
         create_account_key(&fixture.cluster, "two-keys").await,
         create_account_key(&fixture.cluster, "two-keys").await,
@@ -59,6 +59,6 @@ async fn nameless_windows_with_different_keys_are_different_windows(fixture: &Fi
     first.create_meshwork("nameless", &["alice"]).await?;
     let [first, second] = [first, second].map(|window| window.acting_as_agent("nameless", "alice"));
     first.call("status", json!({})).await?;
-    fixture.on_second_gateway(&first).call("status", json!({})).await?;
+    fixture.copy_using_second_gateway(&first).call("status", json!({})).await?;
     second.refused("status", json!({}), ELSEWHERE).await.map(drop)
 }

@@ -10,13 +10,13 @@ use crate::bridge_process::{BridgeProcess, EDITOR_NAME, OLD_PROTOCOL};
 use crate::user::{User, assert_contains, start_cluster_with_account_owner, texts};
 
 #[tokio::test]
-async fn bridge_relays_every_mcp_version_and_exits_when_its_editor_ends() -> Result<()> {
+async fn local_mcp_server_relays_every_protocol_version_and_exits_when_its_editor_ends() -> Result<()> {
     let (cluster, owner) = start_cluster_with_account_owner().await?;
-    every_version_lists_and_calls_tools(&owner).await?;
-    second_bridge_is_refused_until_it_takes_over(&owner).await?;
+    tools_can_be_listed_and_called_with_every_mcp_version(&owner).await?;
+    second_bridge_for_an_agent_is_refused_until_it_calls_take_over(&owner).await?;
     for (mesh, protocol) in [("old", OLD_PROTOCOL), ("new", NEWEST_PROTOCOL)] {
         cancelled_wait_is_not_answered_and_takes_no_message(&owner, &format!("cancel-{mesh}"), protocol).await?;
-        editor_that_ends_during_a_wait_frees_its_agent(&owner, &format!("close-{mesh}"), protocol).await?;
+        agent_goes_offline_when_its_editor_exits_during_a_wait(&owner, &format!("close-{mesh}"), protocol).await?;
         killed_bridge_loses_no_message(&owner, &format!("kill-{mesh}"), protocol).await?;
     }
     bad_input_is_answered_and_the_bridge_goes_on(&owner).await?;
@@ -25,7 +25,7 @@ async fn bridge_relays_every_mcp_version_and_exits_when_its_editor_ends() -> Res
     Ok(())
 }
 
-async fn every_version_lists_and_calls_tools(owner: &User) -> Result<()> {
+async fn tools_can_be_listed_and_called_with_every_mcp_version(owner: &User) -> Result<()> {
     owner.create_team("versions").await?;
     for protocol in ["2024-11-05", "2025-03-26", OLD_PROTOCOL, "2025-11-25", NEWEST_PROTOCOL] {
         let mut bob = BridgeProcess::of_bob(owner, "versions", protocol).await?;
@@ -43,11 +43,11 @@ async fn every_version_lists_and_calls_tools(owner: &User) -> Result<()> {
     Ok(())
 }
 
-async fn second_bridge_is_refused_until_it_takes_over(owner: &User) -> Result<()> {
+async fn second_bridge_for_an_agent_is_refused_until_it_calls_take_over(owner: &User) -> Result<()> {
     owner.create_team("windows").await?;
     let mut first = BridgeProcess::of_bob(owner, "windows", NEWEST_PROTOCOL).await?;
     let wait = first.begin_call("wait", json!({})).await?;
-    owner.until_bob_waits("windows").await?;
+    owner.wait_until_bob_is_waiting("windows").await?;
 
     let mut second = BridgeProcess::of_bob(owner, "windows", OLD_PROTOCOL).await?;
     let refusal = second.call("status", json!({})).await?;
@@ -70,7 +70,7 @@ async fn cancelled_wait_is_not_answered_and_takes_no_message(
     let mut bob = BridgeProcess::of_bob(owner, mesh, protocol).await?;
     let wait = bob.begin_call("wait", json!({})).await?;
     bob.next_matching(|message| message["params"]["progressToken"] == wait).await?;
-    owner.until_bob_waits(mesh).await?;
+    owner.wait_until_bob_is_waiting(mesh).await?;
     assert_eq!(bob.call("recall", json!({})).await?["ok"], true, "a call beside the wait");
 
     bob.cancel(wait).await?;
@@ -81,7 +81,7 @@ async fn cancelled_wait_is_not_answered_and_takes_no_message(
     bob.close().await
 }
 
-async fn editor_that_ends_during_a_wait_frees_its_agent(
+async fn agent_goes_offline_when_its_editor_exits_during_a_wait(
     owner: &User,
     mesh: &str,
     protocol: &'static str,
@@ -90,7 +90,7 @@ async fn editor_that_ends_during_a_wait_frees_its_agent(
     for signal in [None, Some(Signal::TERM), Some(Signal::INT)] {
         let mut bob = BridgeProcess::of_bob(owner, mesh, protocol).await?;
         bob.begin_call("wait", json!({})).await?;
-        owner.until_bob_waits(mesh).await?;
+        owner.wait_until_bob_is_waiting(mesh).await?;
         match signal {
             None => bob.close().await?,
             Some(signal) => assert_eq!(bob.end_with_signal(signal).await?, Some(0)),
@@ -110,7 +110,7 @@ async fn killed_bridge_loses_no_message(owner: &User, mesh: &str, protocol: &'st
     let alice = owner.create_team(mesh).await?;
     let mut bob = BridgeProcess::of_bob(owner, mesh, protocol).await?;
     bob.begin_call("wait", json!({})).await?;
-    owner.until_bob_waits(mesh).await?;
+    owner.wait_until_bob_is_waiting(mesh).await?;
     alice.call("send", json!({"to": "bob", "text": "before"})).await?;
     assert_eq!(bob.end_with_signal(Signal::KILL).await?, None);
     alice.call("send", json!({"to": "bob", "text": "after"})).await?;

@@ -11,29 +11,29 @@ use crate::relay::Relay;
 use crate::user::{User, assert_contains, start_cluster_with_account_owner, texts};
 
 #[tokio::test]
-async fn bridge_hides_gateway_restarts_and_lost_answers() -> Result<()> {
+async fn editor_sees_no_error_when_the_gateway_restarts_or_an_answer_is_lost() -> Result<()> {
     let (mut cluster, owner) = start_cluster_with_account_owner().await?;
-    waits_outlast_a_killed_and_a_stopped_gateway(&mut cluster, &owner).await?;
-    send_to_a_dying_gateway_arrives_once(&mut cluster, &owner).await?;
+    check_wait_survives_gateway_restarts(&mut cluster, &owner).await?;
+    check_send_survives_gateway_kill(&mut cluster, &owner).await?;
     call_whose_answer_is_lost_is_repeated(&owner).await?;
     editor_that_starts_without_a_gateway_gets_its_tools_later(&owner).await?;
     assert_eq!(cluster.panics(), Vec::<String>::new());
     Ok(())
 }
 
-async fn waits_outlast_a_killed_and_a_stopped_gateway(cluster: &mut Cluster, owner: &User) -> Result<()> {
+async fn check_wait_survives_gateway_restarts(cluster: &mut Cluster, owner: &User) -> Result<()> {
     let mut waits = Vec::new();
     for (mesh, protocol) in [("wait-old", OLD_PROTOCOL), ("wait-new", NEWEST_PROTOCOL)] {
         owner.create_team(mesh).await?;
         let command = owner.mesh(&["serve", &format!("{mesh}/bob"), "--hold", "600"])?;
         let mut bob = BridgeProcess::start(command, protocol).await?;
         let wait = bob.begin_call("wait", json!({})).await?;
-        owner.until_bob_waits(mesh).await?;
+        owner.wait_until_bob_is_waiting(mesh).await?;
         waits.push((mesh, bob, wait));
     }
     cluster.restart_gateway()?;
     for (mesh, ..) in &waits {
-        owner.until_bob_waits(mesh).await?;
+        owner.wait_until_bob_is_waiting(mesh).await?;
     }
     cluster.restart_gateway_with_binary(&binary()?).await?;
     wait_until_gateway_lists_meshworks(&owner.address, &owner.key).await?;
@@ -50,7 +50,7 @@ async fn waits_outlast_a_killed_and_a_stopped_gateway(cluster: &mut Cluster, own
     Ok(())
 }
 
-async fn send_to_a_dying_gateway_arrives_once(cluster: &mut Cluster, owner: &User) -> Result<()> {
+async fn check_send_survives_gateway_kill(cluster: &mut Cluster, owner: &User) -> Result<()> {
     owner.create_team("send").await?;
     let mut bob = BridgeProcess::of_bob(owner, "send", NEWEST_PROTOCOL).await?;
     // Pause the gateway, so that it cannot answer the next call before the test kills it.
@@ -72,7 +72,7 @@ async fn call_whose_answer_is_lost_is_repeated(owner: &User) -> Result<()> {
     let user = User::new(&relay.address, &owner.key)?;
     let mut bob = BridgeProcess::of_bob(&user, "lost", NEWEST_PROTOCOL).await?;
 
-    relay.cut_connection_at_text("\"result\"");
+    relay.cut_when_gateway_sends("\"result\"");
     let sent = bob.call("send", json!({"to": "alice", "text": "once"})).await?;
     let requests = relay.take_requests();
     let call_ids: Vec<&str> = requests.lines().filter(|line| line.starts_with("conclave-call:")).collect();
@@ -82,7 +82,7 @@ async fn call_whose_answer_is_lost_is_repeated(owner: &User) -> Result<()> {
     assert_eq!(heard["messages"][0]["id"], sent["id"]);
 
     alice.call("send", json!({"to": "bob", "text": "not lost"})).await?;
-    relay.cut_connection_at_text("\"result\"");
+    relay.cut_when_gateway_sends("\"result\"");
     assert_eq!(texts(&bob.call("wait", json!({})).await?), ["not lost"]);
     // The `wait` call has a default timeout of 50 s. When the bridge retries the call, it must ask only for the
     // remaining time.

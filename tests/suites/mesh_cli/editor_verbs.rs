@@ -12,12 +12,12 @@ use crate::bridge_process::{BridgeProcess, EDITOR_NAME};
 use crate::user::{User, assert_contains, finish, start_cluster_with_account_owner};
 
 #[tokio::test]
-async fn commands_run_doctor_hook_and_headers_work_with_an_editor() -> Result<()> {
+async fn run_doctor_hook_and_headers_subcommands_each_work_with_an_editor() -> Result<()> {
     let (cluster, owner) = start_cluster_with_account_owner().await?;
     let new_machine = || User::new(&owner.address, &owner.key);
     run_command_starts_the_editor_unless_the_agent_is_live(&new_machine()?).await?;
     doctor_reports_a_broken_file_and_a_wrong_key(new_machine()?).await?;
-    hook_blocks_once_for_unread_messages_and_never_for_errors(new_machine()?).await?;
+    hook_blocks_only_the_first_stop_with_unread_messages_and_never_blocks_on_errors(new_machine()?).await?;
     headers_command_prints_one_stable_window_id_per_editor_process(&owner).await?;
     assert_eq!(cluster.panics(), Vec::<String>::new());
     Ok(())
@@ -64,7 +64,7 @@ async fn doctor_reports_a_broken_file_and_a_wrong_key(mut user: User) -> Result<
     Ok(())
 }
 
-async fn hook_blocks_once_for_unread_messages_and_never_for_errors(mut user: User) -> Result<()> {
+async fn hook_blocks_only_the_first_stop_with_unread_messages_and_never_blocks_on_errors(mut user: User) -> Result<()> {
     let alice = user.create_team("hooked").await?;
     user.run(&["setup", "hooked", "bob", "--editor", "claude-code", "--yes"]).await?;
     let below_workspace = user.home().join("conclave/hooked-bob/src");

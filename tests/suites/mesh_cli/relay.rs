@@ -39,7 +39,7 @@ impl Relay {
     }
 
     /// Closes the next connection on which the gateway sends `text`, without passing the text on.
-    pub fn cut_connection_at_text(&self, text: &'static str) {
+    pub fn cut_when_gateway_sends(&self, text: &'static str) {
         self.state.lock().cut_at = Some(text);
     }
 

@@ -53,7 +53,7 @@ async fn setup_keeps_other_config_entries_and_remove_restores_the_original_file_
     let mut table = vec![format!("{:<15} {:<45} {:<5} result", "editor", "file", "hold")];
     let mut failures = 0;
     for (editor, file, hold) in EDITORS {
-        let result = match set_up_and_remove(&owner, editor, file, hold).await {
+        let result = match check_editor_setup_and_removal(&owner, editor, file, hold).await {
             Ok(()) => "diff shown, entries and comments kept, bridge works, bytes restored".to_owned(),
             Err(error) => {
                 failures += 1;
@@ -68,7 +68,7 @@ async fn setup_keeps_other_config_entries_and_remove_restores_the_original_file_
     file_that_does_not_parse_is_left_alone(&owner).await
 }
 
-async fn set_up_and_remove(owner: &User, editor: &str, file: &str, hold: &str) -> Result<()> {
+async fn check_editor_setup_and_removal(owner: &User, editor: &str, file: &str, hold: &str) -> Result<()> {
     let mesh = format!("team-{editor}");
     owner.create_team(&mesh).await?;
     let user = User::new(&owner.address, &owner.key)?;

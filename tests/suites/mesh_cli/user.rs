@@ -108,15 +108,15 @@ impl User {
         agents.find(|agent| agent["name"] == "bob").cloned().with_context(|| format!("bob is not on {board}"))
     }
 
-    pub async fn until_bob_waits(&self, mesh: &str) -> Result<()> {
-        self.until_status_of_bob(mesh, |status| status == "waiting").await
+    pub async fn wait_until_bob_is_waiting(&self, mesh: &str) -> Result<()> {
+        self.wait_until_bobs_status_matches(mesh, |status| status == "waiting").await
     }
 
     pub async fn until_bob_stops_waiting(&self, mesh: &str) -> Result<()> {
-        self.until_status_of_bob(mesh, |status| status != "waiting").await
+        self.wait_until_bobs_status_matches(mesh, |status| status != "waiting").await
     }
 
-    async fn until_status_of_bob(&self, mesh: &str, is_wanted: fn(&Value) -> bool) -> Result<()> {
+    async fn wait_until_bobs_status_matches(&self, mesh: &str, is_wanted: fn(&Value) -> bool) -> Result<()> {
         eventually("another status of bob", || async {
             let bob = self.bob(mesh).await?;
             ensure!(is_wanted(&bob["status"]), "{bob}");

@@ -12,7 +12,7 @@ use crate::user::{User, assert_contains, start_cluster_with_account_owner, texts
 async fn owner_and_guest_manage_a_meshwork_from_the_command_line() -> Result<()> {
     let (cluster, owner) = start_cluster_with_account_owner().await?;
     cli_send_and_read_neither_mark_an_agent_live_nor_confirm_messages(&owner).await?;
-    board_projects_and_status_commands_show_the_team(&owner).await?;
+    commands_board_projects_and_status_each_show_the_team(&owner).await?;
     guest_works_until_the_owner_revokes_the_key(&owner).await?;
     revoked_invite_cannot_be_used(&owner).await?;
     assert_eq!(cluster.panics(), Vec::<String>::new());
@@ -51,7 +51,7 @@ async fn cli_send_and_read_neither_mark_an_agent_live_nor_confirm_messages(owner
     Ok(())
 }
 
-async fn board_projects_and_status_commands_show_the_team(owner: &User) -> Result<()> {
+async fn commands_board_projects_and_status_each_show_the_team(owner: &User) -> Result<()> {
     let alice = owner.create_team("shop").await?.with_header("conclave-client", "editor-of-alice");
     alice.call("add_task", json!({"title": "paint the door"})).await?;
     alice.call("done", json!({"report": "bought paint"})).await?;
@@ -90,7 +90,7 @@ async fn guest_works_until_the_owner_revokes_the_key(owner: &User) -> Result<()>
 
     let mut bob = BridgeProcess::of_bob(&guest, "party", NEWEST_PROTOCOL).await?;
     let wait = bob.begin_call("wait", json!({})).await?;
-    owner.until_bob_waits("party").await?;
+    owner.wait_until_bob_is_waiting("party").await?;
     assert_contains(&owner.run(&["members", "party"]).await?, &["Gus", "bob"]);
     let members = run_with_json_output(owner, &["members", "party"]).await?;
     owner.run(&["revoke-member", "party", members[0]["id"].as_str().context("no id of a member")?]).await?;

@@ -25,9 +25,9 @@ const ALL_PASSED: &str = "56 passed, 0 failed";
 const PRINTED_LINES: usize = 3;
 
 #[tokio::test]
-async fn acceptance_kit_passes_with_the_newest_protocol_and_with_2025_06_18() {
-    let test = "acceptance_kit_passes_with_the_newest_protocol_and_with_2025_06_18";
-    let (kit, python) = match find_kit().and_then(|kit| Ok((kit, find_python()?))) {
+async fn external_mcp_tests_pass_with_the_newest_mcp_version_and_with_version_2025_06_18() {
+    let test = "external_mcp_tests_pass_with_the_newest_mcp_version_and_with_version_2025_06_18";
+    let (kit, python) = match find_mcp_runner_script().and_then(|kit| Ok((kit, find_python()?))) {
         Ok(found) => found,
         Err(lack) => return report_skipped(test, &lack),
     };
@@ -52,7 +52,7 @@ async fn acceptance_kit_passes_with_the_newest_protocol_and_with_2025_06_18() {
     .await;
 }
 
-fn find_kit() -> Result<PathBuf> {
+fn find_mcp_runner_script() -> Result<PathBuf> {
     let kits = std::env::var_os(KITS).with_context(|| format!("{KITS} does not name the folder of the kits"))?;
     Ok(Path::new(&kits).join("mcp/run.py"))
 }

@@ -126,12 +126,12 @@ impl<'a> Team<'a> {
         eventually("hosts that have caught up", || status::whole(&*self.cluster)).await?;
         let leader = self.cluster.leader_of(MESH).await?;
         let follower = (leader + 1) % self.cluster.hosts();
-        self.agents.begin_round();
+        self.agents.mark_round_start_in_journal();
         if round.suspends {
             self.agents.suspend_next_task_holder()?;
         }
         let mut tasks = self.planner.add_tasks(TASKS_BEFORE_KILLS).await?;
-        let gateway = self.agents.wait_for_call(round.during_call, &tasks).await?;
+        let gateway = self.agents.wait_for_announced_tool_call(round.during_call, &tasks).await?;
         for victim in round.kills {
             match victim {
                 Victim::Leader => self.cluster.kill_host(leader)?,
@@ -146,7 +146,7 @@ impl<'a> Team<'a> {
             self.agents.wait_for(&format!("an agent to finish {id}"), is_finished).await?;
         }
         if round.suspends {
-            self.resume_and_check_late_report().await?;
+            self.check_late_task_report_fails().await?;
         }
         for victim in round.kills {
             match victim {
@@ -164,8 +164,8 @@ impl<'a> Team<'a> {
 
     /// Resumes the suspended agent, whose task another agent has finished in the meantime. Checks that the resumed
     /// agent's late call of the tool `done` changes nothing.
-    async fn resume_and_check_late_report(&mut self) -> Result<()> {
-        let (agent, id) = self.agents.wait_for_suspension().await?;
+    async fn check_late_task_report_fails(&mut self) -> Result<()> {
+        let (agent, id) = self.agents.wait_for_suspended_agent().await?;
         let before = self.planner.task(&id).await?;
         ensure!(before["state"] == "done", "the task of the suspended agent is {before}");
         self.agents.resume(agent)?;
@@ -177,7 +177,7 @@ impl<'a> Team<'a> {
         promise!(matches!(outcome, Event::ClaimLost { .. }), "the late report of {agent} was accepted: {outcome:?}");
         let after = self.planner.task(&id).await?;
         promise!(after == before, "the late report of {agent} changed {before} to {after}");
-        checks::no_refused_report_is_on_the_board(self.agents.journal(), &self.planner.board().await?)
+        checks::check_status_omits_refused_reports(self.agents.journal(), &self.planner.board().await?)
     }
 
     fn summary(&self, questions: usize, took: Duration) -> String {

@@ -31,7 +31,7 @@ const REVOKED_WITHIN: Duration = Duration::from_secs(2);
 
 #[tokio::test]
 async fn provider_tokens_get_the_rights_of_their_rule_until_they_are_revoked() -> Result<()> {
-    let packages = match provider::find_packages() {
+    let packages = match provider::find_oidc_provider_packages() {
         Ok(packages) => packages,
         Err(missing) => {
             report_skipped("tokens of an identity provider", &missing);
@@ -45,8 +45,8 @@ async fn provider_tokens_get_the_rights_of_their_rule_until_they_are_revoked() -
         token_with_wrong_claims_is_refused(fixture).await.context("wrong claims")?;
         token_without_an_asymmetric_signature_is_refused(fixture).await.context("wrong algorithm")?;
         new_key_is_accepted_and_the_replaced_key_is_refused(fixture).await.context("key rotation")?;
-        outage_affects_only_uncached_keys(fixture).await.context("outage")?;
-        revoking_a_token_ends_only_that_token(fixture).await.context("token revocation")?;
+        provider_outage_refuses_only_tokens_with_uncached_keys(fixture).await.context("outage")?;
+        check_revoking_a_token_leaves_the_users_other_tokens_valid(fixture).await.context("token revocation")?;
         revoked_participant_is_refused_until_restored(fixture).await.context("participant revocation")?;
         deleting_the_provider_ends_an_open_stream(fixture).await.context("provider deletion")
     };
@@ -123,7 +123,7 @@ async fn new_key_is_accepted_and_the_replaced_key_is_refused(fixture: &mut Fixtu
     Ok(())
 }
 
-async fn outage_affects_only_uncached_keys(fixture: &mut Fixture) -> Result<()> {
+async fn provider_outage_refuses_only_tokens_with_uncached_keys(fixture: &mut Fixture) -> Result<()> {
     fixture.provider.run(json!({"command": "beginOutage"})).await?;
     fixture.provider.run(json!({"command": "rotateKey"})).await?;
     let with_unknown_key = fixture.staff_token("ES256", "ada").await?;
@@ -135,7 +135,7 @@ async fn outage_affects_only_uncached_keys(fixture: &mut Fixture) -> Result<()> 
     Ok(())
 }
 
-async fn revoking_a_token_ends_only_that_token(fixture: &mut Fixture) -> Result<()> {
+async fn check_revoking_a_token_leaves_the_users_other_tokens_valid(fixture: &mut Fixture) -> Result<()> {
     let token = fixture.staff_token("RS256", "bob").await?;
     let stream = open_stream(fixture, &token).await?;
     let request = RevokeTokenRequest { parent: PROJECT.into(), token: token.clone(), ..Default::default() };

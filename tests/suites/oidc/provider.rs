@@ -25,7 +25,7 @@ pub const CLIENT_ID: &str = "app";
 
 /// Returns the folder with the npm packages of the test's identity provider. If Node.js or the packages are missing,
 /// the error says which.
-pub fn find_packages() -> Result<PathBuf> {
+pub fn find_oidc_provider_packages() -> Result<PathBuf> {
     require_nodejs()?;
     let own = || Path::new(env!("CARGO_MANIFEST_DIR")).join("identity");
     let folder = std::env::var_os(FOLDER).map_or_else(own, PathBuf::from);

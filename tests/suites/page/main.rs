@@ -124,7 +124,7 @@ async fn edits_in_one_browser_window_appear_in_the_other() -> Result<()> {
         let mut pair = Pair::open(&kit, &dev.link).await?;
         check_windows_see_each_others_writes(&mut pair).await?;
         save_screenshot(&mut pair.browser).await?;
-        check_text_deletion_window_reload_and_window_close(&mut pair).await?;
+        check_deleting_reloading_and_closing(&mut pair).await?;
         check_generated_name_survives_reloads(&mut pair.browser, &dev.link).await?;
         pair.check_no_foreign_requests_or_console_errors(dev.host()).await
     };
@@ -157,7 +157,7 @@ async fn check_windows_see_each_others_writes(pair: &mut Pair) -> Result<()> {
 
 /// Checks three things in the browser: deleting text becomes durable, a reloaded window rejoins the room, and the user
 /// of a closed window leaves the room.
-async fn check_text_deletion_window_reload_and_window_close(pair: &mut Pair) -> Result<()> {
+async fn check_deleting_reloading_and_closing(pair: &mut Pair) -> Result<()> {
     let (ada, bela) = (pair.ada, pair.bela);
     let before = pair.browser.read(ada).await?.revision;
     pair.browser.write(ada, "!?").await?;

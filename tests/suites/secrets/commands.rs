@@ -12,7 +12,7 @@ use crate::shell::Shell;
 #[tokio::test]
 async fn documented_commands_create_use_and_revoke_each_kind_of_credential() -> Result<()> {
     let cluster = Cluster::start(1, 1).await?;
-    let operator = Shell::of_operator(&cluster).await?;
+    let operator = Shell::with_cluster_token(&cluster).await?;
     let guest = Shell::without_credential(&cluster);
 
     let key = create_project_with_key(&operator, &guest)?;

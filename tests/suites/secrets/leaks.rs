@@ -43,7 +43,7 @@ const MIN_PATTERN_BYTES: usize = 8;
 #[tokio::test]
 async fn secret_survives_a_restart_and_appears_in_no_file_log_metric_or_event() -> Result<()> {
     let mut cluster = Cluster::start_with(HOSTS.len(), 1, &ENVIRONMENT).await?;
-    let operator = Shell::of_operator(&cluster).await?;
+    let operator = Shell::with_cluster_token(&cluster).await?;
     let api_key = operator.run_until_success("keys create").await?;
     let owner = operator.with("CONCLAVE_TOKEN", &api_key);
     owner.run_until_success("rooms create lab").await?;

@@ -16,7 +16,7 @@ pub struct Shell {
 
 impl Shell {
     /// Waits until `conclave projects list` succeeds, and returns a shell that has the cluster token.
-    pub async fn of_operator(cluster: &Cluster) -> Result<Shell> {
+    pub async fn with_cluster_token(cluster: &Cluster) -> Result<Shell> {
         cluster.wait_for_latest_feature_level().await?;
         let shell = Shell::without_credential(cluster).with("CONCLAVE_CLUSTER_TOKEN", CLUSTER_TOKEN);
         shell.run_until_success("projects list").await?;

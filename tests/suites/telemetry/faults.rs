@@ -58,7 +58,7 @@ impl MonitoredCluster {
     }
 
     /// Kills one host after the other, until none runs.
-    async fn lose_all_hosts(&mut self) -> Result<()> {
+    async fn kill_hosts_and_check_alerts(&mut self) -> Result<()> {
         // Wait for the latest feature level before killing a host. The cluster can mark a host as lost only at that
         // level, and the level rises only while all hosts answer.
         self.cluster.wait_for_latest_feature_level().await?;
@@ -93,8 +93,8 @@ impl MonitoredCluster {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn real_faults_trigger_alerts_and_every_selector_has_data() -> Result<()> {
-    if !prometheus::is_installed("real_faults_trigger_alerts_and_every_selector_has_data") {
+async fn real_faults_trigger_alerts_and_every_metric_in_the_alert_rules_has_data() -> Result<()> {
+    if !prometheus::is_installed("real_faults_trigger_alerts_and_every_metric_in_the_alert_rules_has_data") {
         return Ok(());
     }
     within(async {
@@ -121,7 +121,7 @@ async fn real_faults_trigger_alerts_and_every_selector_has_data() -> Result<()> 
         monitored.wait_until_alerts_stop_firing(&OUTAGE).await?;
         drop(connections);
 
-        monitored.lose_all_hosts().await?;
+        monitored.kill_hosts_and_check_alerts().await?;
         load.abort_all();
         fs::remove_dir_all(monitored.cluster.data_folder(2).join("store"))?;
         (0..3).try_for_each(|host| monitored.cluster.start_host(host))?;

@@ -104,8 +104,8 @@ async fn send_continuously(client: Client, body: Bytes) {
 /// The host slows writes when 192 MiB of memtable data wait for a flush. It refuses large items when about 320 MiB
 /// wait. Each item counts twice towards these limits, because both the Raft log and the queue store it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn hanging_flushes_trigger_the_alerts_for_slowed_and_refused_writes() -> Result<()> {
-    if !prometheus::is_installed("hanging_flushes_trigger_the_alerts_for_slowed_and_refused_writes") {
+async fn stuck_store_flushes_fire_the_alerts_for_slowed_and_refused_writes() -> Result<()> {
+    if !prometheus::is_installed("stuck_store_flushes_fire_the_alerts_for_slowed_and_refused_writes") {
         return Ok(());
     }
     monitor(Cluster::start(1, 1).await?, async |monitored, client| {
@@ -160,7 +160,7 @@ async fn slow_copy_of_a_shard_triggers_the_alert_for_stuck_moves() -> Result<()>
 /// the number of corrupted packs. The log's checksums still match, as if a bug or bad memory had changed the packs
 /// before the write. The test wants the host to stop only one replica, and a wrong checksum would make the host replace
 /// its whole store.
-fn corrupt_packs(store: &Path) -> Result<usize> {
+fn corrupt_queue_records_in_wal(store: &Path) -> Result<usize> {
     /// The polynomial of CRC-32C, as a bit pattern. XOR-ing it into a record at any offset leaves the record's checksum
     /// unchanged.
     const FLIPPED_BITS: [u8; 5] = [0xf1, 0x76, 0xec, 0x05, 0x01];
@@ -194,7 +194,10 @@ async fn corrupt_record_triggers_the_alert_for_a_stopped_replica() -> Result<()>
         send(&client, "first".into()).await?;
         send(&client, "second".into()).await?;
         monitored.cluster.kill_host(0)?;
-        ensure!(corrupt_packs(&monitored.cluster.data_folder(0).join("store"))? > 0, "the log holds no pack");
+        ensure!(
+            corrupt_queue_records_in_wal(&monitored.cluster.data_folder(0).join("store"))? > 0,
+            "the log holds no pack"
+        );
         monitored.cluster.start_host(0)?;
 
         // Keep trying to receive an item, which makes the replica read the corrupted record. The calls fail while the
@@ -207,7 +210,7 @@ async fn corrupt_record_triggers_the_alert_for_a_stopped_replica() -> Result<()>
             }
         });
         monitored.wait_until_firing("ConclaveReplicaStopped").await?;
-        let record = monitored.cluster.host_record(0).await?;
+        let record = monitored.cluster.fetch_host_status_record(0).await?;
         ensure!(record["state"].as_str().is_some_and(|state| state.starts_with("shard 0: ")), "{record}");
         Ok(())
     })

@@ -44,7 +44,7 @@ enum Expected {
 }
 
 impl Expected {
-    fn is_met_by(self, outcome: &Outcome) -> bool {
+    fn matches_outcome(self, outcome: &Outcome) -> bool {
         match (self, outcome) {
             (Expected::Served, Outcome::Served) | (Expected::Refused, Outcome::Refused(_)) => true,
             // Match only the lowercase stem "certificat", because Java's error says "certification path" and Python's
@@ -56,7 +56,7 @@ impl Expected {
 }
 
 #[tokio::test]
-async fn every_tool_is_served_only_with_valid_certificates() -> Result<()> {
+async fn client_programs_can_call_a_gateway_only_with_valid_certificates() -> Result<()> {
     let (tools, missing): (Vec<_>, Vec<_>) = Tool::find_all().into_iter().partition(Result::is_ok);
     let tools: Vec<Tool> = tools.into_iter().flatten().collect();
     let missing: Vec<String> = missing.into_iter().filter_map(Result::err).map(|lack| format!("{lack:#}")).collect();
@@ -67,15 +67,15 @@ async fn every_tool_is_served_only_with_valid_certificates() -> Result<()> {
         let token = cluster.token("newcomer").await?;
         let other_ca = TestCa::create(cluster.folder(), "other-ca")?;
         let (mut cases, _gateways) =
-            start_gateways_for_certificate_cases(cluster, certificates, &other_ca, &token).await?;
+            start_gateway_per_certificate_kind(cluster, certificates, &other_ca, &token).await?;
         let (client_cases, _gateway) = client_certificate_cases(cluster, certificates, &other_ca, &token).await?;
         cases.extend(client_cases);
-        call_and_print_table(&tools, &cases, &token).await
+        check_each_case_with_each_tool(&tools, &cases, &token).await
     })
     .await
 }
 
-async fn call_and_print_table(tools: &[Tool], cases: &[Case], token: &str) -> Result<()> {
+async fn check_each_case_with_each_tool(tools: &[Tool], cases: &[Case], token: &str) -> Result<()> {
     let mut table = format!("\n{:<28}", "");
     table.extend(tools.iter().map(|tool| format!("{:<10}", tool.name())));
     let mut failures = Vec::new();
@@ -85,7 +85,7 @@ async fn call_and_print_table(tools: &[Tool], cases: &[Case], token: &str) -> Re
         table.push_str(&format!("\n{:<28}", case.name));
         for (tool, outcome) in tools.iter().zip(outcomes) {
             table.push_str(&format!("{:<10}", if matches!(outcome, Outcome::Served) { "served" } else { "refused" }));
-            if !case.expected.is_met_by(&outcome) {
+            if !case.expected.matches_outcome(&outcome) {
                 failures.push(format!("{}, {}: expected {:?}, got {outcome:?}", tool.name(), case.name, case.expected));
             }
         }
@@ -98,7 +98,7 @@ async fn call_and_print_table(tools: &[Tool], cases: &[Case], token: &str) -> Re
 
 /// Starts four gateways: with a valid certificate, with an expired one, with one from another CA, and without TLS. The
 /// clients have no certificates.
-async fn start_gateways_for_certificate_cases(
+async fn start_gateway_per_certificate_kind(
     cluster: &Cluster,
     certificates: &ClusterCertificates,
     other_ca: &TestCa,

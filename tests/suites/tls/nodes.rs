@@ -31,8 +31,8 @@ async fn cluster_on_mutual_tls_serves_writes_and_refuses_wrong_certificates() ->
         ensure!(cluster.status()?.len() == 3, "conclave status does not list three hosts");
 
         check_internal_port_needs_certificate(cluster, certificates).await.context("the internal port")?;
-        check_peer_must_hold_its_own_certificate(cluster, certificates).await.context("the peer stream")?;
-        check_dialer_refuses_wrong_name(cluster, certificates).await.context("the dialer")?;
+        check_peer_impersonation_is_refused(cluster, certificates).await.context("the peer stream")?;
+        check_wrong_certificate_name_refused(cluster, certificates).await.context("the dialer")?;
         check_host_stops_with_wrong_certificate(cluster, certificates).await.context("the start of a host")?;
 
         writers.flow(READY_WITHIN).await?;
@@ -62,7 +62,7 @@ async fn check_internal_port_needs_certificate(cluster: &Cluster, certificates: 
 
 /// Opens Raft peer streams to host 0 while claiming to be host 1, each with a different certificate. Host 0 must accept
 /// only the stream with host 1's certificate.
-async fn check_peer_must_hold_its_own_certificate(cluster: &Cluster, certificates: &ClusterCertificates) -> Result<()> {
+async fn check_peer_impersonation_is_refused(cluster: &Cluster, certificates: &ClusterCertificates) -> Result<()> {
     let node = fetch_host_status(cluster, 1).await?.node_uuid;
     let open = async |certificate: &CertificateFiles| {
         open_peer_stream(&certificates.ca.network(Some(certificate))?, cluster.host_address(0), node.clone()).await
@@ -80,7 +80,7 @@ async fn check_peer_must_hold_its_own_certificate(cluster: &Cluster, certificate
 async fn open_peer_stream(network: &Network, address: &str, node: Bytes) -> Result<Result<(), Status>> {
     let hello = PeerHello {
         protocol_version: PEER_PROTOCOL_VERSION,
-        cluster_proof: Bytes::copy_from_slice(&CLUSTER_TOKEN.parse::<ClusterToken>()?.peer_proof()),
+        cluster_proof: Bytes::copy_from_slice(&CLUSTER_TOKEN.parse::<ClusterToken>()?.proof_for_peer_handshake()),
         node_uuid: node,
         lane: PeerLane::Control.into(),
         ..PeerHello::default()
@@ -93,7 +93,7 @@ async fn open_peer_stream(network: &Network, address: &str, node: Bytes) -> Resu
 
 /// Checks that a node refuses to connect to a server whose certificate is for another address, here that of host 1. A
 /// host would refuse to start with such a certificate, so the test uses a gateway as the server.
-async fn check_dialer_refuses_wrong_name(cluster: &Cluster, certificates: &ClusterCertificates) -> Result<()> {
+async fn check_wrong_certificate_name_refused(cluster: &Cluster, certificates: &ClusterCertificates) -> Result<()> {
     let CertificateFiles { cert, key } = &certificates.hosts[1];
     let flags = [format!("--tls-cert={}", cert.display()), format!("--tls-key={}", key.display())];
     let server = cluster.start_extra_gateway_with_flags(&flags)?;

@@ -22,7 +22,7 @@ async fn replaced_certificates_and_ca_take_effect_while_a_session_stays_open() -
         let client = cluster.connect(&cluster.token("writer").await?).await?;
         let session = Session::open(&client, &format!("rooms/{ROOM}")).await?;
         send_item(&session, 1).await?;
-        check_broken_key_keeps_old_certificate(cluster, certificates).await.context("a broken key")?;
+        check_broken_key_is_ignored(cluster, certificates).await.context("a broken key")?;
         send_item(&session, 2).await?;
 
         let renewed = certificates.ca.issue("renewed-gateway", GATEWAY_IP)?;
@@ -55,7 +55,7 @@ async fn send_item(session: &Session, number: u64) -> Result<()> {
     Ok(())
 }
 
-async fn check_broken_key_keeps_old_certificate(cluster: &Cluster, certificates: &ClusterCertificates) -> Result<()> {
+async fn check_broken_key_is_ignored(cluster: &Cluster, certificates: &ClusterCertificates) -> Result<()> {
     let key = fs::read(&certificates.gateway.key)?;
     fs::write(&certificates.gateway.key, &key[..key.len() / 2])?;
     eventually("the gateway's warning", || async { says(&cluster.gateway_log(), &["cannot reload"]) }).await?;

@@ -16,13 +16,13 @@ use conclave_client::{Client, ClientError};
 use conclave_proto::v1::{DescribeDocumentRequest, ErrorReason, PushUpdateRequest};
 use conclave_tests::cluster::NodeConfig;
 use conclave_tests::evidence::Evidence;
-use conclave_tests::faults::run_test_on_site;
+use conclave_tests::faults::run_test_on_custom_cluster;
 use conclave_tests::node::report_skipped;
 use conclave_tests::site::{Layout, Site};
 use conclave_tests::tls::move_to_tls_under_load;
 use conclave_types::FeatureLevel;
 use conclave_workload::checks::{Demand, verify_history};
-use conclave_workload::dice::seed_of_run;
+use conclave_workload::dice::choose_and_print_seed;
 use conclave_workload::load::{Load, Workload};
 use conclave_workload::patience::eventually;
 use prost::encoding::encode_varint;
@@ -104,11 +104,11 @@ fn run_on_mixed_versions(name: &str, old: usize, test: impl AsyncFnOnce(&mut Sit
             Ok(NodeConfig { binary: (host < old).then(|| released.clone()), ..place })
         })
     };
-    run_test_on_site(name, layout, site, async |site| test(site, &released, old).await);
+    run_test_on_custom_cluster(name, layout, site, async |site| test(site, &released, old).await);
 }
 
 async fn upgrade(site: &mut Site) -> Result<()> {
-    let seed = seed_of_run("upgrade");
+    let seed = choose_and_print_seed("upgrade");
     let client = site.cluster().client_with_room("writer", "before").await?;
     let workload = Workload::start(vec![client.clone()], Load::new(ROOMS, seed)).await?;
     for host in 0..HOSTS {

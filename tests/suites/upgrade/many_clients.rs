@@ -16,7 +16,7 @@ use conclave_client::Client;
 use conclave_proto::v1::CreateRoomRequest;
 use conclave_tests::claims::says;
 use conclave_tests::cluster::{self, CLUSTER_TOKEN, Cluster, NodeConfig};
-use conclave_tests::faults::run_test_on_site;
+use conclave_tests::faults::run_test_on_custom_cluster;
 use conclave_tests::node::{Kit, report_skipped};
 use conclave_tests::site::{Layout, Site};
 use conclave_types::FeatureLevel;
@@ -24,7 +24,7 @@ use conclave_workload::patience::{POLL, READY_WITHIN};
 use tokio::time::Instant;
 
 use self::editors::Editors;
-use self::figures::ClientFigures;
+use self::figures::ClientStatistics;
 use self::gateway::BalancedGateway;
 use self::sessions::Sessions;
 use crate::{HOSTS, REPLICATED_WITHIN, SHARDS, level, released_binary};
@@ -55,9 +55,9 @@ fn upgrade_and_rollback_reconnect_400_clients_once_per_gateway_and_lose_no_write
             Ok(NodeConfig { binary: Some(link_host_binary(links.path(), host, &released)?), ..config })
         })
     };
-    run_test_on_site(NAME, layout, site, async |site| {
+    run_test_on_custom_cluster(NAME, layout, site, async |site| {
         let mut rollout = Rollout::start(site, links.path(), &released, &kit).await?;
-        rollout.upgrade_roll_back_and_upgrade(&released, &current).await?;
+        rollout.run_upgrade_rollback_upgrade_sequence(&released, &current).await?;
         rollout.stop_and_check_stored_writes().await
     });
     Ok(())
@@ -112,7 +112,7 @@ impl<'a> Rollout<'a> {
 
     /// Upgrades part of the cluster, rolls it back, and then upgrades all of it. Follows the order in the manual: an
     /// upgrade replaces hosts before gateways, and a rollback replaces gateways before hosts.
-    async fn upgrade_roll_back_and_upgrade(&mut self, released: &Path, current: &Path) -> Result<()> {
+    async fn run_upgrade_rollback_upgrade_sequence(&mut self, released: &Path, current: &Path) -> Result<()> {
         self.replace_hosts(&[0, 1], current).await.context("the first upgrade")?;
         self.replace_gateways(current).await.context("the first upgrade")?;
         check_drain_is_refused(self.site.cluster())?;
@@ -148,10 +148,10 @@ impl<'a> Rollout<'a> {
 
     /// Returns the figures of the sessions, followed by those of the editors. Fails if a write has failed, or if a
     /// client has reconnected more often than its gateway was replaced.
-    async fn check_and_collect_client_figures(&mut self) -> Result<Vec<ClientFigures>> {
+    async fn check_and_collect_client_figures(&mut self) -> Result<Vec<ClientStatistics>> {
         let figures = [self.sessions.figures(), self.editors.figures().await?].concat();
         let is_disturbed =
-            |client: &&ClientFigures| !client.failures.is_empty() || client.reconnects > self.gateway_replacements;
+            |client: &&ClientStatistics| !client.failures.is_empty() || client.reconnects > self.gateway_replacements;
         let disturbed: Vec<_> = figures.iter().filter(is_disturbed).collect();
         ensure!(
             disturbed.is_empty(),
@@ -168,12 +168,12 @@ impl<'a> Rollout<'a> {
     async fn wait_for_a_new_write_of_each_client(&mut self) -> Result<()> {
         let wanted: Vec<u64> =
             self.check_and_collect_client_figures().await?.iter().map(|client| client.written + 1).collect();
-        self.wait_until_acknowledged(&wanted).await.map(drop)
+        self.wait_for_acknowledged_write_counts(&wanted).await.map(drop)
     }
 
     /// Waits until each client has at least as many acknowledged writes as its element of `wanted`. Returns the
     /// clients' statistics.
-    async fn wait_until_acknowledged(&mut self, wanted: &[u64]) -> Result<Vec<ClientFigures>> {
+    async fn wait_for_acknowledged_write_counts(&mut self, wanted: &[u64]) -> Result<Vec<ClientStatistics>> {
         let deadline = Instant::now() + READY_WITHIN;
         loop {
             let figures = self.check_and_collect_client_figures().await?;
@@ -189,7 +189,7 @@ impl<'a> Rollout<'a> {
         self.editors.stop_writing().await?;
         let written: Vec<u64> =
             self.check_and_collect_client_figures().await?.iter().map(|client| client.written).collect();
-        let figures = self.wait_until_acknowledged(&written).await?;
+        let figures = self.wait_for_acknowledged_write_counts(&written).await?;
         eprintln!("each gateway was replaced {} times\n\n{}", self.gateway_replacements, figures::table(&figures));
 
         let (by_sessions, by_editors) = written.split_at(CLIENTS);

@@ -30,27 +30,27 @@ pub async fn serve(site: &mut Site, released: &Path, old: usize) -> Result<()> {
     for leader in 0..HOSTS {
         // Make the host a leader if it leads no shard. On a busy machine, a host can start too late to win any of the
         // first elections.
-        if unused_room_name_in_shard_led_by(site.cluster(), leader, "probe").await.is_err() {
+        if room_name_led_by_host(site.cluster(), leader, "probe").await.is_err() {
             site.make_leader(leader, "probe").await?;
         }
         let cluster = site.cluster();
         for (gateway, client) in [("new", &new_client), ("old", &old_client)] {
-            let room = unused_room_name_in_shard_led_by(cluster, leader, gateway).await?;
+            let room = room_name_led_by_host(cluster, leader, gateway).await?;
             let served = every_method::call_all_released_methods(client, &room).await;
             served.with_context(|| format!("host {leader} leads, {old} hosts are old, the gateway is {gateway}"))?;
         }
-        let room = unused_room_name_in_shard_led_by(cluster, leader, "refusing").await?;
+        let room = room_name_led_by_host(cluster, leader, "refusing").await?;
         new_client.create_room(v1::CreateRoomRequest { name: room.clone(), ..Default::default() }).await?;
         let mut refusals = call_methods_added_after_release(&new_client, &room).await;
-        refusals.extend(open_streams_added_after_release(&new_client, &room).await);
-        refusals.extend(send_frames_unknown_to_release(&new_client, &room).await?);
+        refusals.extend(try_newly_added_streaming_methods(&new_client, &room).await);
+        refusals.extend(send_frames_old_release_lacks(&new_client, &room).await?);
         ensure!(!refusals.is_empty(), "no method is new");
         refusals.into_iter().try_for_each(|refusal| check(refusal, &old_hosts))?;
         // Also send the new kinds of frames through an old gateway, which does not check them and forwards them to the
         // leader. If the leader runs the new version, it must refuse the frames itself. Unlike a new gateway's error,
         // the leader's error does not list the hosts that run the old version.
         if leader >= old {
-            send_frames_unknown_to_release(&old_client, &room)
+            send_frames_old_release_lacks(&old_client, &room)
                 .await?
                 .into_iter()
                 .try_for_each(|refusal| check(refusal, ""))?;
@@ -76,7 +76,7 @@ pub async fn connect(address: &str, token: &str) -> Result<Client> {
 }
 
 /// Returns the name of a room that does not exist yet, in a shard that this host leads.
-async fn unused_room_name_in_shard_led_by(cluster: &Cluster, host: usize, prefix: &str) -> Result<String> {
+async fn room_name_led_by_host(cluster: &Cluster, host: usize, prefix: &str) -> Result<String> {
     for number in 0..200 {
         let room = format!("{prefix}-{host}-{number}");
         if cluster.leader_of(&room).await? == host {
@@ -129,7 +129,7 @@ conclave_proto::for_each_unary!(calls);
 
 macro_rules! streams {
     ($($method:ident($request:ident) -> $element:ident in $module:ident;)*) => {
-        async fn open_streams_added_after_release(client: &Client, room: &str) -> Vec<Refusal> {
+        async fn try_newly_added_streaming_methods(client: &Client, room: &str) -> Vec<Refusal> {
             let mut refusals = Vec::new();
             $(if let Some(request) = minimal_request_if_method_is_new::<v1::$request>(room) {
                 refusals.push(open_stream(client, request).await);
@@ -155,7 +155,7 @@ async fn try_subscribing_to_state(client: &Client, room: &str) -> Result<Refusal
 
 macro_rules! frames {
     ($($variant:ident: $method:ident($request:ident) -> $response:ident;)*) => {
-        async fn send_frames_unknown_to_release(client: &Client, room: &str) -> Result<Vec<Refusal>> {
+        async fn send_frames_old_release_lacks(client: &Client, room: &str) -> Result<Vec<Refusal>> {
             let (session, mut refusals) = (Session::open(client, room).await?, Vec::new());
             $(if let Some(request) = minimal_request_if_method_is_new::<v1::$request>(room) {
                 refusals.push((v1::$request::METHOD.name, session.call(request).await.err()));

@@ -22,14 +22,14 @@ impl Layout {
         let mut revisions = Vec::with_capacity(events.len());
         for event in events {
             if let Some(entry) = nested(event, self.path)? {
-                revisions.push(self.read_entry(entry)?);
+                revisions.push(self.check_entry_and_read_revision(entry)?);
             }
         }
         Ok(revisions)
     }
 
     /// Checks that the entry has a key and a value, and returns its revision.
-    fn read_entry(&self, entry: &[u8]) -> Result<u64> {
+    fn check_entry_and_read_revision(&self, entry: &[u8]) -> Result<u64> {
         let (mut key, mut value, mut revision) = ("", &[][..], 0);
         for field in Fields::of(entry) {
             match field? {
@@ -69,14 +69,14 @@ mod tests {
     }
 
     #[test]
-    fn only_written_entries_count_as_changes() {
+    fn change_revisions_come_from_write_events_and_not_from_snapshot_events() {
         let snapshot = v1::Event { kind: Some(Kind::EntrySnapshot(Default::default())), ..Default::default() };
         let batch = EventBatch::of(&[written(7, "x"), snapshot, written(300, "y")]);
         assert_eq!(CHANGE.revisions(batch.encoded_events()).unwrap(), [7, 300]);
     }
 
     #[test]
-    fn change_without_its_value_is_an_error() {
+    fn watched_change_that_lacks_the_entrys_value_is_an_error() {
         let error = CHANGE.revisions(EventBatch::of(&[written(7, "")]).encoded_events()).unwrap_err();
         assert_eq!(error.to_string(), "the change at revision 7 lacks its key or its value");
     }

@@ -75,7 +75,7 @@ async fn measure(site: &impl Site) -> Result<Contention> {
     let from = Instant::now();
     let mut tally = Tally::new(Span { from, until: from + LENGTH }, Progress::default());
     let mut tasks: JoinSet<_> = clients.into_iter().map(|client| increment_repeatedly(client, tally.clone())).collect();
-    let used = Probe::usage_during_round(&[], processes, 0, &tally).await?;
+    let used = Probe::measure_resources_during_round(&[], processes, 0, &tally).await?;
     let mut clients = Vec::with_capacity(CLIENTS);
     while let Some(ended) = tasks.join_next().await {
         let (increments, client_tally) = ended?.context(system.name())?;

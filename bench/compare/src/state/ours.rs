@@ -31,13 +31,13 @@ pub struct Ours<'a> {
 }
 
 impl Site for Ours<'_> {
-    type Client = OurClient;
+    type Client = ConclaveBenchmarkClient;
 
     fn system(&self) -> System {
         System::Ours(self.form)
     }
 
-    async fn connect(&self, key_space: &str, count: usize) -> Result<Connected<OurClient>> {
+    async fn connect(&self, key_space: &str, count: usize) -> Result<Connected<ConclaveBenchmarkClient>> {
         // Use a separate room for each way of sending requests (`Form`), so that one measurement does not see the
         // entries that another wrote.
         let room_id = match self.form {
@@ -47,7 +47,7 @@ impl Site for Ours<'_> {
         };
         let room = format!("rooms/{room_id}");
         let connections = self.bench.clients(&room_id, count).await?;
-        wait_until_state_is_served(connections.first().context("no client was requested")?, &room).await?;
+        wait_for_key_value_service(connections.first().context("no client was requested")?, &room).await?;
         let mut clients = Vec::with_capacity(count);
         for connection in connections {
             let session = match self.form {
@@ -55,7 +55,7 @@ impl Site for Ours<'_> {
                 Form::Frames => Some(Session::open(&connection, &room).await?),
             };
             let for_update = self.form == Form::CallsForUpdate;
-            clients.push(OurClient { connection, session, room: room.clone(), for_update });
+            clients.push(ConclaveBenchmarkClient { connection, session, room: room.clone(), for_update });
         }
         let leader = self.bench.cluster.leader_of(&room_id).await?;
         Ok(Connected { clients, processes: self.bench.processes(Some(leader))? })
@@ -64,7 +64,7 @@ impl Site for Ours<'_> {
 
 /// Waits until a call to the room's key-value state succeeds. The first calls may fail, because the gateway and the
 /// room's leader learn of a new feature level with a delay.
-async fn wait_until_state_is_served(connection: &conclave_client::Client, room: &str) -> Result<()> {
+async fn wait_for_key_value_service(connection: &conclave_client::Client, room: &str) -> Result<()> {
     eventually("the room's state", || async {
         connection.describe_state(DescribeStateRequest { parent: room.to_owned(), ..Default::default() }).await?;
         Ok(())
@@ -73,7 +73,7 @@ async fn wait_until_state_is_served(connection: &conclave_client::Client, room: 
 }
 
 /// One connection to the gateway.
-pub struct OurClient {
+pub struct ConclaveBenchmarkClient {
     connection: conclave_client::Client,
     /// Carries all requests if it is set; otherwise they are unary calls.
     session: Option<Session>,
@@ -81,7 +81,7 @@ pub struct OurClient {
     for_update: bool,
 }
 
-impl OurClient {
+impl ConclaveBenchmarkClient {
     /// Lists one page of the entries under a prefix, with their values. Returns the number of listed entries.
     pub async fn list(&self, prefix: String, page_size: u32) -> Result<usize> {
         let request = ListEntriesRequest { parent: self.room.clone(), prefix, page_size, ..Default::default() };
@@ -106,7 +106,7 @@ impl OurClient {
     }
 }
 
-impl Client for OurClient {
+impl Client for ConclaveBenchmarkClient {
     type Watcher = OurWatcher;
 
     async fn put(&self, key: &str, value: Bytes) -> Result<u64> {

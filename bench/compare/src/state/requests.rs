@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::client::{Client, Connected, Site};
-use super::work::{VALUE_BYTES, next_value, tally_after_warm_up};
+use super::work::{VALUE_BYTES, next_value, tally_starting_after_warm_up};
 
 /// Number of keys that each client of the put workload writes in rotation. The keys of all clients together must fit
 /// into the default limit of a room, which is 100,000 entries.
@@ -30,11 +30,12 @@ pub async fn get(site: &impl Site, clients: usize) -> Result<Round> {
 async fn connect_and_create_keys<S: Site>(site: &S, key_space: &str, count: usize) -> Result<Connected<S::Client>> {
     let connected = site.connect(key_space, count).await?;
     let clients = connected.clients.iter().enumerate();
-    try_join_all(clients.map(|(index, client)| async move { client.put(&key_of(index), next_value()).await })).await?;
+    try_join_all(clients.map(|(index, client)| async move { client.put(&key_for_client(index), next_value()).await }))
+        .await?;
     Ok(connected)
 }
 
-fn key_of(client_index: usize) -> String {
+fn key_for_client(client_index: usize) -> String {
     format!("client-{client_index}")
 }
 
@@ -43,10 +44,11 @@ async fn round<C, F>(connected: Connected<C>, load: impl Fn(C, String, Tally) ->
 where
     F: Future<Output = Result<Tally>> + Send + 'static,
 {
-    let mut tally = tally_after_warm_up()?;
+    let mut tally = tally_starting_after_warm_up()?;
     let clients = connected.clients.into_iter().enumerate();
-    let mut tasks: JoinSet<_> = clients.map(|(index, client)| load(client, key_of(index), tally.clone())).collect();
-    let used = Probe::usage_during_round(&[], connected.processes, 0, &tally).await?;
+    let mut tasks: JoinSet<_> =
+        clients.map(|(index, client)| load(client, key_for_client(index), tally.clone())).collect();
+    let used = Probe::measure_resources_during_round(&[], connected.processes, 0, &tally).await?;
     while let Some(ended) = tasks.join_next().await {
         tally.add(&ended??);
     }

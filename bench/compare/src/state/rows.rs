@@ -55,7 +55,7 @@ pub fn ratios(works: &[Work], measurements: &[Measurement], labels: &Labels) -> 
     for work in works {
         let etcd = Series::of(measurements, System::Etcd, *work);
         for system in Form::COMPARED_IN_TURNS.map(System::Ours) {
-            let row = Series::of(measurements, system, *work).ratio_to(&etcd);
+            let row = Series::of(measurements, system, *work).throughput_ratio_row(&etcd);
             rows.push(labels.ratio_row(row, system, work.targets()));
         }
     }
@@ -97,7 +97,7 @@ impl<'a> Series<'a> {
         self.rounds().map(|round| round.used.others * 100.0).fold(0.0, f64::max)
     }
 
-    fn ratio_to(&self, etcd: &Series<'_>) -> Row {
+    fn throughput_ratio_row(&self, etcd: &Series<'_>) -> Row {
         let ratios = Ratios::of(self.rates(), etcd.rates());
         let detail = format!(
             "ours {}, theirs {} {}; {}; others took up to {:.0}% of the machine",

@@ -10,13 +10,13 @@ use conclave_bench::bench::Span;
 use conclave_bench::load::{Progress, Tally};
 use conclave_bench::ratio::Ratios;
 use conclave_bench::report::{Row, Target};
-use conclave_bench::usage::UnrelatedCpuMeter;
+use conclave_bench::usage::OtherProcessesCpuMeter;
 use conclave_types::limits::DEFAULT_MAX_CHANGES;
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::Instant;
 
 use super::client::{Client, Site};
-use super::ours::{self, OurClient, Ours};
+use super::ours::{self, ConclaveBenchmarkClient, Ours};
 use super::work::{Form, VALUE_BYTES, next_value};
 
 const SMALL_ENTRIES: usize = 100;
@@ -73,17 +73,17 @@ pub async fn run() -> Result<Vec<Row>> {
     // the large room look better in comparison.
     let mut rows = Vec::new();
     for operation in [Operation::Get, Operation::List] {
-        rows.extend(measure(&mut rooms, operation, UnrelatedCpuMeter::begin(&processes)?).await?);
+        rows.extend(measure(&mut rooms, operation, OtherProcessesCpuMeter::begin(&processes)?).await?);
     }
     // The large room's change history is full, so each put there also deletes the oldest change. Fill the small room's
     // history too, so that puts do the same work in both rooms.
     rooms[0].put_in_key_order(DEFAULT_MAX_CHANGES as usize).await?;
-    rows.extend(measure(&mut rooms, Operation::Put, UnrelatedCpuMeter::begin(&processes)?).await?);
+    rows.extend(measure(&mut rooms, Operation::Put, OtherProcessesCpuMeter::begin(&processes)?).await?);
     Ok(rows)
 }
 
 /// Times one operation in the small and in the large room, and returns the rows for the report.
-async fn measure(rooms: &mut [Room; 2], operation: Operation, others: UnrelatedCpuMeter) -> Result<Vec<Row>> {
+async fn measure(rooms: &mut [Room; 2], operation: Operation, others: OtherProcessesCpuMeter) -> Result<Vec<Row>> {
     let title = operation.title();
     println!("{title} for {} s", operation.length().as_secs());
     let mut periods = Vec::new();
@@ -135,7 +135,7 @@ fn p99_ms(tally: &Tally) -> f64 {
 
 /// A room with a fixed number of entries, and the client's session in it.
 struct Room {
-    client: OurClient,
+    client: ConclaveBenchmarkClient,
     entries: usize,
     /// Index of the key-value entry that the last request read or wrote.
     position: usize,
@@ -161,7 +161,7 @@ impl Room {
             Operation::Get => self.client.get(&key_of(self.position)).await.map(drop),
             Operation::Put => self.client.put(&key_of(self.position), next_value()).await.map(drop),
             Operation::List => {
-                let listed = self.client.list(prefix_of(self.position), ENTRIES_PER_PREFIX as u32).await?;
+                let listed = self.client.list(key_prefix_of_entry(self.position), ENTRIES_PER_PREFIX as u32).await?;
                 ensure!(listed == ENTRIES_PER_PREFIX, "a list returned {listed} of {ENTRIES_PER_PREFIX} entries");
                 Ok(())
             }
@@ -169,10 +169,10 @@ impl Room {
     }
 }
 
-fn prefix_of(entry_number: usize) -> String {
+fn key_prefix_of_entry(entry_number: usize) -> String {
     format!("{:04}/", entry_number / ENTRIES_PER_PREFIX)
 }
 
 fn key_of(entry_number: usize) -> String {
-    format!("{}{:02}", prefix_of(entry_number), entry_number % ENTRIES_PER_PREFIX)
+    format!("{}{:02}", key_prefix_of_entry(entry_number), entry_number % ENTRIES_PER_PREFIX)
 }

@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use super::client::{Client, Connected, Site, WatchMessage, Watcher};
-use super::work::{next_value, tally_after_warm_up};
+use super::work::{next_value, tally_starting_after_warm_up};
 
 pub const WATCHERS: usize = 100;
 /// Number of puts that the writer keeps in flight, each to a different key.
@@ -36,13 +36,13 @@ pub async fn round(site: &impl Site) -> Result<(Round, Check)> {
     let Connected { clients, processes } = site.connect("watch", WATCHERS + 1).await?;
     let (writer, watching_clients) = clients.split_first().context("no client is connected")?;
     let watchers = try_join_all(watching_clients.iter().map(Client::watch)).await?;
-    let mut tally = tally_after_warm_up()?;
+    let mut tally = tally_starting_after_warm_up()?;
     let last_revision = Arc::new(OnceLock::new());
     let mut tasks: JoinSet<_> =
         watchers.into_iter().map(|watcher| receive(watcher, tally.clone(), last_revision.clone())).collect();
 
     let writing = try_join_all((0..PUTS_IN_FLIGHT).map(|key| put_repeatedly(writer, key.to_string(), &tally)));
-    let (used, puts) = tokio::try_join!(Probe::usage_during_round(&[], processes, 0, &tally), writing)?;
+    let (used, puts) = tokio::try_join!(Probe::measure_resources_during_round(&[], processes, 0, &tally), writing)?;
     let puts: Vec<Put> = puts.into_iter().flatten().collect();
     puts.iter().for_each(|put| tally.latency(put.begun, put.acknowledged));
     let mut written: Vec<u64> = puts.iter().map(|put| put.revision).collect();
@@ -120,17 +120,17 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn gap_is_reported_and_its_changes_are_not_counted() -> Result<()> {
+    async fn watcher_counts_a_gap_but_not_the_changes_that_it_missed_in_the_gap() -> Result<()> {
         let messages = vec![
             WatchMessage::Changes(vec![1, 2]),
             WatchMessage::Gap { to_revision: 9 },
             WatchMessage::Changes(Vec::new()),
             WatchMessage::Changes(vec![10]),
         ];
-        let tally = tally_after_warm_up()?;
+        let tally = tally_starting_after_warm_up()?;
         let received = receive(messages.into_iter(), tally.clone(), Arc::new(OnceLock::from(9))).await?;
         assert_eq!(received, Received { revisions: vec![1, 2, 10], gaps: 1 });
-        assert_eq!(tally.completed_by_all_sessions(), 3);
+        assert_eq!(tally.completed_operation_count(), 3);
         Ok(())
     }
 }

@@ -124,7 +124,7 @@ impl Work {
 
 /// Returns an empty tally that counts the operations of one measurement period. The period begins when the warm-up
 /// ends.
-pub fn tally_after_warm_up() -> Result<Tally> {
+pub fn tally_starting_after_warm_up() -> Result<Tally> {
     let from = Instant::now() + WARM_UP;
     let until = from + measurement_duration_from_env()?.unwrap_or(ROUND);
     Ok(Tally::new(Span { from, until }, Progress::default()))

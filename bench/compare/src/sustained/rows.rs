@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_ratio_to_nats_with_fsync_has_a_target() {
+    fn ratio_to_nats_has_a_target_only_if_nats_syncs_every_write() {
         let peers = [turns(System::Nats(Fsync::ServerDefault), 200), turns(System::Nats(Fsync::Always), 50)];
         let rows = rows(&turns(System::Ours, 100), &peers);
         assert_eq!(rows.len(), BATCHES.len() * (2 + 3));

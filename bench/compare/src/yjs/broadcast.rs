@@ -66,7 +66,7 @@ pub async fn round(site: &impl Site, document: &str, peers: usize, pace: Pace) -
         Pace::Steady => futures::future::Either::Left(steadily(writer, begun, tally.clone())),
         Pace::Saturated => futures::future::Either::Right(saturated(writer, sight, tally.clone())),
     });
-    let used = Probe::usage_during_round(&[], processes, 0, &tally).await?;
+    let used = Probe::measure_resources_during_round(&[], processes, 0, &tally).await?;
     let written = timeout(SILENCE_TIMEOUT, writing).await.context("the writer does not end")???;
     over.cancel();
     tally.add(&written);

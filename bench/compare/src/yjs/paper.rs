@@ -119,16 +119,16 @@ async fn send_trace_updates(mut writer: Writer, paper: Paper, mut sight: watch::
 pub async fn open(site: &impl Site, document: &str, paper: &Paper, clients: usize) -> Result<Round> {
     let processes = site.processes().await?;
     let mut tally = Tally::new(Span::starting_after_warm_up()?, Progress::default());
-    let open = |_| tokio::spawn(time_opens_until_round_ends(site.address(document), paper.end, tally.clone()));
+    let open = |_| tokio::spawn(measure_document_opens_in_loop(site.address(document), paper.end, tally.clone()));
     let tasks: Vec<_> = (0..clients).map(open).collect();
-    let used = Probe::usage_during_round(&[], processes, 0, &tally).await?;
+    let used = Probe::measure_resources_during_round(&[], processes, 0, &tally).await?;
     for task in tasks {
         tally.add(&timeout(SILENCE_TIMEOUT, task).await.context("a client does not end")???);
     }
     Ok(Round { latency_us: tally.latency_us, used })
 }
 
-async fn time_opens_until_round_ends(address: Address, end: Held, mut tally: Tally) -> Result<Tally> {
+async fn measure_document_opens_in_loop(address: Address, end: Held, mut tally: Tally) -> Result<Tally> {
     while Instant::now() < tally.span.until {
         time_one_document_open(&address, end, &mut tally).await?;
     }

@@ -41,7 +41,7 @@ pub async fn round(site: &impl Site, kit: &Kit, document: &str) -> Result<Round>
     // generates the load, so measure the Node process instead.
     processes[0].1 = node.id().context("the providers' process ended")?;
     let mut tally = Tally::new(Span::starting_after_warm_up()?, Progress::default());
-    let mut used = Probe::usage_during_round(&[], processes, 0, &tally).await?;
+    let mut used = Probe::measure_resources_during_round(&[], processes, 0, &tally).await?;
     let result = timeout(READY_WITHIN, lines.next_line()).await.context("the providers do not end")??;
     let latencies: Vec<f64> = serde_json::from_str(&result.context("the providers' process ended")?)?;
     for latency_ms in &latencies {

@@ -44,14 +44,14 @@ pub(super) fn create(ctx: &Context<'_>, request: v1::CreateApiKeyRequest) -> Res
 
 pub(super) fn list(ctx: &Context<'_>, request: v1::ListApiKeysRequest) -> Result<Plan, ApiError> {
     let project = ctx.project(&request.parent)?;
-    let mut keys: Vec<ApiKeyRecord> = keys_of(ctx.table, &project).into_values().collect();
+    let mut keys: Vec<ApiKeyRecord> = project_keys_by_id(ctx.table, &project).into_values().collect();
     keys.sort_by_key(|key| key.created_ms);
     let api_keys = keys.iter().map(|key| describe(ctx, &project, key)).collect();
     Ok(Plan::new(None, v1::ListApiKeysResponse { api_keys }))
 }
 
 pub(super) fn rotate(ctx: &Context<'_>, request: v1::RotateApiKeyRequest) -> Result<Plan, ApiError> {
-    let (project, old) = find_key_caller_may_end(ctx, &request.name)?;
+    let (project, old) = find_key_caller_may_revoke(ctx, &request.name)?;
     let overlap_ms = parse_bounded_duration_ms("overlap", request.overlap, 0, MAX_OVERLAP_DAYS)?.unwrap_or(DAY_MS);
     let lifetime_ms = old.lifetime_ms;
     let kid = old.kid.clone();
@@ -64,7 +64,7 @@ pub(super) fn rotate(ctx: &Context<'_>, request: v1::RotateApiKeyRequest) -> Res
 }
 
 pub(super) fn revoke(ctx: &Context<'_>, request: v1::RevokeApiKeyRequest) -> Result<Plan, ApiError> {
-    let (project, key) = find_key_caller_may_end(ctx, &request.name)?;
+    let (project, key) = find_key_caller_may_revoke(ctx, &request.name)?;
     let end = EndKey { kid: key.kid.clone(), ends_ms: ctx.now.0, successor: None };
     let (command, table) = ctx.change(&project, Change::EndKey(end))?;
     let api_key = Some(describe(ctx, &project, table.access.key(&key.kid).map_or(&key, |(_, ended)| ended)));
@@ -73,10 +73,10 @@ pub(super) fn revoke(ctx: &Context<'_>, request: v1::RevokeApiKeyRequest) -> Res
 
 /// Finds the API key with this resource name, if the caller may revoke or rotate it. Only operators may do so for an
 /// operator key, because rotating an operator key produces a new operator key.
-fn find_key_caller_may_end(ctx: &Context<'_>, name: &str) -> Result<(ProjectId, ApiKeyRecord), ApiError> {
+fn find_key_caller_may_revoke(ctx: &Context<'_>, name: &str) -> Result<(ProjectId, ApiKeyRecord), ApiError> {
     let (project, kid) = ctx.child(name, "apiKeys")?;
     let missing = || ApiError::new(ErrorReason::KeyNotFound, format!("project {project} has no key {kid}"));
-    let key = keys_of(ctx.table, &project).remove(&kid).ok_or_else(missing)?;
+    let key = project_keys_by_id(ctx.table, &project).remove(&kid).ok_or_else(missing)?;
     if key.operator {
         ctx.check_operator()?;
     }
@@ -85,7 +85,7 @@ fn find_key_caller_may_end(ctx: &Context<'_>, name: &str) -> Result<(ProjectId, 
 
 /// Returns a project's API keys and the signing keys that were created with the cluster (built-in keys), indexed by key
 /// id.
-fn keys_of(table: &ClusterTable, project: &ProjectId) -> BTreeMap<String, ApiKeyRecord> {
+fn project_keys_by_id(table: &ClusterTable, project: &ProjectId) -> BTreeMap<String, ApiKeyRecord> {
     let keys = table.built_in_keys(project).chain(table.access.of(project).keys.values().cloned());
     keys.map(|key| (key.kid.clone(), key)).collect()
 }

@@ -11,7 +11,7 @@ use prost::Message;
 
 use super::{Context, Plan, expire_time, full, parse_project_name};
 use crate::Credential;
-use crate::signing_keys::is_operators_key;
+use crate::signing_keys::is_operator_signing_key;
 
 pub(super) fn create(ctx: &Context<'_>, request: v1::CreateProjectRequest) -> Result<Plan, ApiError> {
     let project = parse_project_name("name", &request.name)?;
@@ -34,7 +34,8 @@ pub(super) fn get_caller(ctx: &Context<'_>, _: v1::GetCallerRequest) -> Result<P
         AccessibleRooms::All => String::new(),
         AccessibleRooms::One(room) => format!("rooms/{room}"),
     };
-    let key_name = |kid: &str| if is_operators_key(kid) { String::new() } else { format!("{project}/apiKeys/{kid}") };
+    let key_name =
+        |kid: &str| if is_operator_signing_key(kid) { String::new() } else { format!("{project}/apiKeys/{kid}") };
     let (kind, source, token_id) = match &ctx.caller.credential {
         Credential::Token { kid, id } => (CredentialKind::Token, key_name(kid), Some(id)),
         Credential::ApiKey { kid, .. } => (CredentialKind::ApiKey, key_name(kid), None),

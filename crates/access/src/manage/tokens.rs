@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use conclave_auth::api_key::project_uuid;
 use conclave_auth::token::{MAX_TOKEN_BYTES, Unverified};
-use conclave_auth::{AccessibleRooms, NEVER, Rights, Role, TokenId, TokenSpec};
+use conclave_auth::{AccessibleRooms, NEVER, NewTokenContents, Rights, Role, TokenId};
 use conclave_proto::internal::v1::RevokedTokenRecord;
 use conclave_proto::internal::v1::change_access::Change;
 use conclave_proto::status::ApiError;
@@ -22,7 +22,7 @@ const MAX_LIFETIME_DAYS: u64 = 366;
 
 pub(super) fn create(ctx: &Context<'_>, request: v1::CreateTokenRequest) -> Result<Plan, ApiError> {
     let project = ctx.project(&request.parent)?;
-    let spec = TokenSpec {
+    let spec = NewTokenContents {
         participant: parse_name_field("participant", &request.participant)?,
         role: match request.role.as_str() {
             "" => Role::default(),
@@ -32,7 +32,7 @@ pub(super) fn create(ctx: &Context<'_>, request: v1::CreateTokenRequest) -> Resu
             "" => AccessibleRooms::All,
             room => AccessibleRooms::One(parse_name_field("room", room)?),
         },
-        rights: Rights::from_scopes_in_field("scopes", &request.scopes)?,
+        rights: Rights::from_request_scopes("scopes", &request.scopes)?,
         lifetime: Duration::from_millis(
             parse_bounded_duration_ms("ttl", request.ttl, 1, MAX_LIFETIME_DAYS)?.unwrap_or(DAY_MS),
         ),

@@ -104,7 +104,7 @@ fn document_rights_can_grant_all_documents_or_none() {
 }
 
 /// Returns claims with the scope `state` for these patterns, each with its `read_only` flag.
-fn with_state_paths(paths: &[(&str, bool)]) -> Claims {
+fn claims_with_state_paths(paths: &[(&str, bool)]) -> Claims {
     claims(AccessibleRooms::All, Rights { state: syncing(paths).rights.sync, ..Default::default() })
 }
 
@@ -123,7 +123,7 @@ fn admin_and_unrestricted_state_rights_grant_every_key_and_prefix() {
     for claims in [
         claims(AccessibleRooms::All, Rights::admin()),
         claims(AccessibleRooms::All, Rights { state: PathRights::All, ..Default::default() }),
-        with_state_paths(&[("*", false)]),
+        claims_with_state_paths(&[("*", false)]),
     ] {
         assert_eq!(entry_access(&claims, "a"), (true, true));
         assert!(may_list(&claims, "") && may_list(&claims, "a/") && claims.may_read_any_state_entry());
@@ -131,9 +131,9 @@ fn admin_and_unrestricted_state_rights_grant_every_key_and_prefix() {
 }
 
 #[test]
-fn default_rights_or_sync_rights_or_an_empty_path_list_give_no_access_to_state() {
+fn state_access_is_denied_with_default_rights_only_sync_rights_or_no_state_paths() {
     let default = claims(AccessibleRooms::All, Rights::default());
-    for claims in [default, syncing(&[("*", false)]), with_state_paths(&[])] {
+    for claims in [default, syncing(&[("*", false)]), claims_with_state_paths(&[])] {
         assert_eq!(entry_access(&claims, "a"), (false, false));
         assert!(!may_list(&claims, "") && !may_list(&claims, "a/") && !claims.may_read_any_state_entry());
     }
@@ -141,7 +141,8 @@ fn default_rights_or_sync_rights_or_an_empty_path_list_give_no_access_to_state()
 
 #[test]
 fn first_matching_state_path_decides_access_to_a_key() {
-    let claims = with_state_paths(&[("locks/main", true), ("locks/*", false), ("config/*", true), ("config/a", false)]);
+    let claims =
+        claims_with_state_paths(&[("locks/main", true), ("locks/*", false), ("config/*", true), ("config/a", false)]);
     for (key, expected) in [
         ("locks/main", (true, false)),
         ("locks/main/a", (true, true)),
@@ -155,16 +156,16 @@ fn first_matching_state_path_decides_access_to_a_key() {
 }
 
 #[test]
-fn exact_state_path_grants_its_key_but_not_the_prefix_with_the_same_text() {
-    let claims = with_state_paths(&[("phase", false)]);
+fn state_permission_for_one_key_does_not_allow_longer_keys_or_prefix_listing() {
+    let claims = claims_with_state_paths(&[("phase", false)]);
     assert_eq!(entry_access(&claims, "phase"), (true, true));
     assert_eq!(entry_access(&claims, "phase2"), (false, false));
     assert!(claims.may_read_any_state_entry() && !may_list(&claims, "phase"));
 }
 
 #[test]
-fn prefix_is_readable_only_if_one_state_path_covers_all_its_keys() {
-    let claims = with_state_paths(&[("config/main", false), ("config/*", true)]);
+fn prefix_is_readable_only_if_one_granted_path_covers_every_key_under_the_prefix() {
+    let claims = claims_with_state_paths(&[("config/main", false), ("config/*", true)]);
     for prefix in ["config/", "config/main", "config/a/b"] {
         assert!(may_list(&claims, prefix), "{prefix}");
     }

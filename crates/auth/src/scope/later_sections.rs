@@ -8,11 +8,11 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{KeyGrant, KeyValueRightsJson, granted, path_rights_from_grants, path_rights_to_grant_section};
-use crate::claims::{CallRights, GrantedPath, PathPattern, PathRights, Rights};
+use super::{KeyValueRightsJson, StrictPathGrant, granted, path_rights_from_grants, path_rights_to_grant_section};
+use crate::claims::{GrantedPath, PathPattern, PathRights, Rights, ToolCallRights};
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct SectionsAfterFirstRelease {
+pub(super) struct ScopeSectionsAddedLater {
     #[serde(skip_serializing_if = "Option::is_none", default)]
     files: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none", default)]
@@ -34,7 +34,7 @@ pub(super) struct SectionsAfterFirstRelease {
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct CallsSection {
+struct ToolkitCallsGrantSection {
     /// Names of the toolkits whose tools the participant may call. If the field is absent, all toolkits are allowed.
     #[serde(default)]
     call: Option<Vec<String>>,
@@ -52,7 +52,7 @@ struct AgentsSection {
     register_public_toolkit: bool,
 }
 
-impl SectionsAfterFirstRelease {
+impl ScopeSectionsAddedLater {
     /// Converts these sections of a token's grant to `Rights`. Permissions that belong to other sections are left
     /// unset.
     pub(super) fn rights(&self) -> Rights {
@@ -62,12 +62,12 @@ impl SectionsAfterFirstRelease {
         };
         let calls = match &self.calls {
             Some(_) => read(&self.calls),
-            None => read(&self.agents).map(|agents: AgentsSection| CallsSection {
+            None => read(&self.agents).map(|agents: AgentsSection| ToolkitCallsGrantSection {
                 call: if agents.use_tools { agents.allowed_toolkits } else { Some(Vec::new()) },
                 serve: agents.register_public_toolkit,
             }),
         };
-        let calls = calls.map_or_else(CallRights::default, |section| CallRights {
+        let calls = calls.map_or_else(ToolCallRights::default, |section| ToolCallRights {
             call: match section.call.as_deref() {
                 Some([]) => PathRights::None,
                 _ => path_rights_from_grants(&section.call, |name| (name, false)),
@@ -93,16 +93,16 @@ impl SectionsAfterFirstRelease {
         }
     }
 
-    pub(super) fn of(rights: &Rights) -> SectionsAfterFirstRelease {
+    pub(super) fn of(rights: &Rights) -> ScopeSectionsAddedLater {
         let paths = |rights: &PathRights| {
-            let grant = |path, read_only| KeyGrant { path, read_only };
+            let grant = |path, read_only| StrictPathGrant { path, read_only };
             path_rights_to_grant_section(rights, grant, |paths| json!(KeyValueRightsJson { paths }))
         };
         let call = path_rights_to_grant_section(&rights.calls.call, |name, _| name, |names| names);
-        let calls = CallsSection { call: call.unwrap_or(Some(Vec::new())), serve: rights.calls.serve };
-        SectionsAfterFirstRelease {
+        let calls = ToolkitCallsGrantSection { call: call.unwrap_or(Some(Vec::new())), serve: rights.calls.serve };
+        ScopeSectionsAddedLater {
             files: paths(&rights.files),
-            calls: (rights.calls != CallRights::default()).then(|| json!(calls)),
+            calls: (rights.calls != ToolCallRights::default()).then(|| json!(calls)),
             secrets: paths(&if rights.secrets == PathRights::All {
                 rights_with_wildcard_path()
             } else {
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn meshagent_sections_grant_files_and_calls() {
+    fn meshagent_storage_and_agents_sections_grant_the_files_and_calls_scopes() {
         assert_eq!(scopes(json!({"storage": {}, "agents": {}})), ["calls.serve", "files", "calls.call"]);
         let storage = json!({"paths": [{"path": "in/", "read_only": true}]});
         let agents = json!({"allowed_toolkits": ["math"], "register_public_toolkit": false, "call": true});
@@ -168,13 +168,13 @@ mod tests {
     }
 
     #[test]
-    fn secrets_are_granted_only_by_a_list_of_paths() {
+    fn access_to_secrets_is_granted_only_if_the_token_lists_secret_paths() {
         assert_eq!(scopes(json!({"secrets": {}, "sync": {}})), ["sync"]);
         assert_eq!(scopes(json!({"secrets": {"paths": [{"path": "*"}]}})), ["secrets"]);
     }
 
     #[test]
-    fn unreadable_sections_grant_nothing_and_leave_the_token_valid() {
+    fn malformed_permission_sections_grant_nothing_and_leave_the_token_valid() {
         for section in ["files", "calls", "secrets", "keys", "mesh", "storage"] {
             for content in
                 [json!([]), json!(true), json!(null), json!({"path": []}), json!({"request_oauth_token": []})]

@@ -27,8 +27,8 @@ fn keys() -> Keys {
     Keys(all.into_iter().map(|key| (key.kid.clone(), key)).collect())
 }
 
-fn spec() -> TokenSpec {
-    TokenSpec {
+fn spec() -> NewTokenContents {
+    NewTokenContents {
         participant: "ada".parse().expect("a participant"),
         role: Role::User,
         rooms: AccessibleRooms::One("lab".parse().expect("a room")),
@@ -69,11 +69,11 @@ fn changed(key: &str, value: Value) -> Value {
 fn minted_token_has_the_requested_claims() {
     for spec in [
         spec(),
-        TokenSpec { rooms: AccessibleRooms::All, rights: Rights::admin(), ..spec() },
-        TokenSpec { rights: Rights::default(), ..spec() },
-        TokenSpec { rights: Rights { state: PathRights::All, ..Rights::default() }, ..spec() },
-        TokenSpec { role: Role::Agent, ..spec() },
-        TokenSpec { role: Role::Tool, rights: Rights { sync: PathRights::All, ..Rights::default() }, ..spec() },
+        NewTokenContents { rooms: AccessibleRooms::All, rights: Rights::admin(), ..spec() },
+        NewTokenContents { rights: Rights::default(), ..spec() },
+        NewTokenContents { rights: Rights { state: PathRights::All, ..Rights::default() }, ..spec() },
+        NewTokenContents { role: Role::Agent, ..spec() },
+        NewTokenContents { role: Role::Tool, rights: Rights { sync: PathRights::All, ..Rights::default() }, ..spec() },
     ] {
         let claims = verify(&mint(&key("first", "acme", 1), &spec, NOW), &keys(), NOW).expect("a valid token");
         assert_eq!((claims.participant, claims.role), (spec.participant, spec.role));
@@ -193,9 +193,9 @@ fn token_with_any_version_claim_is_accepted() {
 }
 
 /// A key lookup that returns the usual test keys and expects the audience "conclave".
-struct KeysWithAudience;
+struct KeyLookupExpectingAudience;
 
-impl KeyLookup for KeysWithAudience {
+impl KeyLookup for KeyLookupExpectingAudience {
     fn key(&self, kid: &str) -> Option<TokenKey> {
         keys().key(kid)
     }
@@ -207,14 +207,17 @@ impl KeyLookup for KeysWithAudience {
 
 #[test]
 fn wrong_audience_is_rejected_if_an_audience_is_configured() {
-    let verified = |audience: Value| verify(&hs256(&changed("aud", audience)), &KeysWithAudience, NOW);
+    let verified = |audience: Value| verify(&hs256(&changed("aud", audience)), &KeyLookupExpectingAudience, NOW);
     for ours in [json!("conclave"), json!(["other", "conclave"])] {
         assert!(verified(ours).is_ok());
     }
     for foreign in [json!("other"), json!(["other"])] {
         assert_eq!(verified(foreign), Err(TokenError::Invalid));
     }
-    assert!(verify(&hs256(&claims_without_grants()), &KeysWithAudience, NOW).is_ok(), "a token without an audience");
+    assert!(
+        verify(&hs256(&claims_without_grants()), &KeyLookupExpectingAudience, NOW).is_ok(),
+        "a token without an audience"
+    );
     assert!(verify(&hs256(&changed("aud", json!("other"))), &keys(), NOW).is_ok(), "a cluster without a name");
 }
 

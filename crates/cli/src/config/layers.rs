@@ -78,17 +78,18 @@ impl Layers {
         })?;
         for (table, content) in document.into_inner() {
             let (place, name) = (source(table.span().start), table.into_inner());
-            let section = Section::named(&name).ok_or_else(|| unknown_table(&name, place.clone()))?;
+            let section = Section::named(&name).ok_or_else(|| unknown_table_error(&name, place.clone()))?;
             let DeValue::Table(entries) = content.into_inner() else {
-                return Err(unknown_table(&name, place));
+                return Err(unknown_table_error(&name, place));
             };
             for (key, value) in entries {
                 let place = source(key.span().start);
                 let Some(spec) = options::find(section, key.get_ref()) else {
                     return Err(unknown_key_error(section, key.get_ref(), place));
                 };
-                let text = toml_value_as_text(spec, value.get_ref())
-                    .ok_or_else(|| invalid(spec, &text[value.span()], place.clone(), describe_toml_type(spec.kind)))?;
+                let text = toml_value_as_text(spec, value.get_ref()).ok_or_else(|| {
+                    invalid(spec, &text[value.span()], place.clone(), describe_expected_toml_type(spec.kind))
+                })?;
                 self.set(spec, text, place);
             }
         }
@@ -116,7 +117,7 @@ impl Layers {
     }
 }
 
-fn unknown_table(name: &str, place: Source) -> ConfigError {
+fn unknown_table_error(name: &str, place: Source) -> ConfigError {
     let names = Section::ALL.map(Section::name);
     let likeness = |section: &&str| (strsim::jaro_winkler(section, name) * 1_000.0) as u32;
     let nearest = names.into_iter().max_by_key(likeness).unwrap_or_default();
@@ -155,7 +156,7 @@ fn toml_value_as_text(spec: &Spec, value: &DeValue<'_>) -> Option<String> {
     }
 }
 
-fn describe_toml_type(kind: Kind) -> Rule {
+fn describe_expected_toml_type(kind: Kind) -> Rule {
     let words = match kind {
         Kind::Text => "a text in quotes",
         Kind::Integer => "a whole number without quotes",

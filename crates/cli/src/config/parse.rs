@@ -110,7 +110,7 @@ pub fn mesh_claim_ttl(text: &str) -> Result<Duration, Rule> {
 }
 
 /// Parses the time that the cluster waits before it moves replicas or leaders automatically. Returns `None` for `off`.
-pub fn move_delay(text: &str) -> Result<Option<Duration>, Rule> {
+pub fn parse_move_delay(text: &str) -> Result<Option<Duration>, Rule> {
     match text {
         "off" => Ok(None),
         _ => duration(text, MOVE_DELAY_RANGE_MS).map(Some).map_err(|rule| format!("{rule}, or off")),
@@ -126,13 +126,13 @@ fn duration(text: &str, range_ms: std::ops::RangeInclusive<u64>) -> Result<Durat
 }
 
 /// Parses a rate in MiB per second, and returns the rate in bytes per second.
-pub fn copy_rate(text: &str) -> Result<u64, Rule> {
+pub fn copy_rate_bytes_per_second(text: &str) -> Result<u64, Rule> {
     let (least, most) = (COPY_RATE_RANGE_MIB.start(), COPY_RATE_RANGE_MIB.end());
     let mib = text.parse::<u64>().ok().filter(|mib| COPY_RATE_RANGE_MIB.contains(mib));
     mib.map(|mib| mib << 20).ok_or_else(|| format!("MiB per second from {least} to {most}"))
 }
 
-pub fn log_compaction_threshold(text: &str) -> Result<u64, Rule> {
+pub fn parse_log_compaction_threshold(text: &str) -> Result<u64, Rule> {
     entries(text, COMPACT_RANGE_ENTRIES)
 }
 
@@ -243,8 +243,8 @@ mod tests {
 
     #[test]
     fn log_bounds_out_of_range_are_rejected() {
-        assert_eq!((log_compaction_threshold("100"), log_entries_to_keep("10")), (Ok(100), Ok(10)));
-        assert_eq!(log_compaction_threshold("99"), Err("log entries from 100 to 10000000".to_owned()));
+        assert_eq!((parse_log_compaction_threshold("100"), log_entries_to_keep("10")), (Ok(100), Ok(10)));
+        assert_eq!(parse_log_compaction_threshold("99"), Err("log entries from 100 to 10000000".to_owned()));
         assert_eq!(log_entries_to_keep("9"), Err("log entries from 10 to 10000000".to_owned()));
     }
 

@@ -109,7 +109,7 @@ fn unrelated_and_kubernetes_service_variables_are_ignored() {
 }
 
 #[test]
-fn invalid_value_error_names_field_value_source_and_range() {
+fn error_for_an_invalid_value_names_the_field_the_value_its_source_and_the_allowed_range() {
     assert_eq!(
         host_config_error_message("[cluster]\nshards = 3\n", &[], HostFlags::default()),
         "cluster.shards is \"3\", set in conclave.toml line 2, but must be a power of two from 1 to 4096"
@@ -179,7 +179,7 @@ fn wildcard_listen_address_requires_an_advertised_address() {
 }
 
 #[test]
-fn other_hosts_are_the_initial_and_join_hosts_without_duplicates_or_the_own_address() {
+fn other_hosts_list_merges_initial_and_join_hosts_and_omits_duplicates_and_this_host() {
     let file = "[cluster]\ninitial_hosts = [\"a:1\", \"b:1\"]\n";
     let config = host(file, &[("CONCLAVE_HOST_JOIN", "b:1,c:1")], HostFlags::default()).unwrap();
     assert_eq!(config.bootstrap.initial_hosts, [address("a:1"), address("b:1")]);
@@ -293,7 +293,7 @@ fn mesh_claim_ttl_defaults_to_30_minutes_and_must_be_2_seconds_to_24_hours() {
 }
 
 #[test]
-fn uncommented_sample_is_valid_for_host_and_gateway() {
+fn sample_config_with_its_options_uncommented_is_valid_for_host_and_gateway() {
     let sample = sample();
     let values = sample.lines().map(|line| match line.strip_prefix('#') {
         Some(option) if !option.is_empty() && !option.starts_with(' ') => option.to_owned(),

@@ -5,7 +5,7 @@
 use std::path::PathBuf;
 
 use conclave_network::Network;
-use conclave_tls::{FileKind, NodeFiles, NodeTls, NodeTlsMode, PlainText, ServerTls, TlsError};
+use conclave_tls::{FileKind, NodeTls, NodeTlsFiles, NodeTlsMode, PlainTextPolicy, ServerTls, TlsError};
 
 use super::options::{self, Spec};
 use super::{Address, ConfigError, Layers, parse};
@@ -13,7 +13,7 @@ use super::{Address, ConfigError, Layers, parse};
 /// Mutual TLS on the hosts' internal port.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeTlsConfig {
-    pub files: NodeFiles,
+    pub files: NodeTlsFiles,
     pub mode: NodeTlsMode,
 }
 
@@ -24,7 +24,7 @@ pub struct GatewayTlsConfig {
     pub key: PathBuf,
     /// CA whose certificates clients must present; `None` if clients need no certificate.
     pub client_ca: Option<PathBuf>,
-    pub plain_text: PlainText,
+    pub plain_text: PlainTextPolicy,
 }
 
 /// The options that name the certificate, the key and the CA of one kind of port.
@@ -47,7 +47,7 @@ impl NodeTlsConfig {
             return Ok(None);
         }
         let reason = "TLS between nodes needs a certificate, a key and a CA";
-        let files = NodeFiles {
+        let files = NodeTlsFiles {
             cert: cert.ok_or_else(|| missing(&options::CLUSTER_NODE_TLS_CERT, reason))?,
             key: key.ok_or_else(|| missing(&options::CLUSTER_NODE_TLS_KEY, reason))?,
             ca: ca.ok_or_else(|| missing(&options::CLUSTER_NODE_TLS_CA, reason))?,
@@ -80,7 +80,7 @@ impl GatewayTlsConfig {
             cert: cert.ok_or_else(|| missing(&options::GATEWAY_TLS_CERT, reason))?,
             key: key.ok_or_else(|| missing(&options::GATEWAY_TLS_KEY, reason))?,
             client_ca,
-            plain_text: if accepts_plain_text { PlainText::Accept } else { PlainText::Refuse },
+            plain_text: if accepts_plain_text { PlainTextPolicy::Accept } else { PlainTextPolicy::Refuse },
         }))
     }
 
@@ -94,12 +94,13 @@ impl GatewayTlsConfig {
 /// plain TCP if there are none.
 pub fn network_to_hosts(config: Option<&NodeTlsConfig>) -> Result<Network, ConfigError> {
     let Some(config) = config else { return Ok(Network::System) };
-    let tls = NodeTls::for_caller(&config.files, config.mode).map_err(|error| unusable(error, NODE_FILES))?;
+    let tls =
+        NodeTls::for_gateway_or_operator(&config.files, config.mode).map_err(|error| unusable(error, NODE_FILES))?;
     Ok(tls.network())
 }
 
 /// Fails if a listener that accepts plain text is reachable from other machines. `tls_remedy` says how to require TLS.
-pub(super) fn check_plain_text_listener(
+pub(super) fn require_loopback_for_plain_text(
     address: &Address,
     listen: &Spec,
     insecure: &Spec,

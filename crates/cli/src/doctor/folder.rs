@@ -58,7 +58,7 @@ fn check(
         return Ok((known(&path, folder.condemned()), origin));
     }
     check_folder_is_unused(&config.data)?;
-    let found = match cluster.is_some_and(|table| table.present_nodes().any(|node| node.address == own)) {
+    let found = match cluster.is_some_and(|table| table.nodes_not_removed().any(|node| node.address == own)) {
         true => format!("{path} is free for a new host, which replaces the cluster's host at {own}"),
         false => format!("{path} is free for a new host"),
     };
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
     use crate::config::load_host;
     use crate::flags::HostFlags;
-    use crate::verbs::node::tests::table_of;
+    use crate::verbs::node::tests::cluster_table_with_hosts;
 
     fn config(data: &Path, token: &str, founders: Option<&str>) -> HostConfig {
         let data = data.to_str().expect("a path").to_owned();
@@ -121,9 +121,9 @@ mod tests {
         let found = look(&config, None).finding;
         assert_eq!(found.verdict, Verdict::Problem);
         assert!(found.found.contains("not in cluster.initial_hosts"), "{found:?}");
-        let folder = look(&config, Some(&table_of(&["a:1", "b:1", "c:1"])));
+        let folder = look(&config, Some(&cluster_table_with_hosts(&["a:1", "b:1", "c:1"])));
         assert_eq!((folder.finding.verdict, folder.origin), (Verdict::Ok, Some(Origin::Joined)));
-        let found = look(&config, Some(&table_of(&["a:1", "b:1", "127.0.0.1:7100"]))).finding;
+        let found = look(&config, Some(&cluster_table_with_hosts(&["a:1", "b:1", "127.0.0.1:7100"]))).finding;
         assert!(found.found.ends_with("replaces the cluster's host at 127.0.0.1:7100"), "{found:?}");
     }
 
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn used_data_folder_passes_only_with_a_matching_configuration() {
+    fn existing_data_folder_passes_the_check_only_if_the_token_and_initial_hosts_match() {
         let root = tempfile::tempdir().expect("a folder");
         let hosts = FOUNDERS.split(',').map(str::to_owned).collect();
         let origin = Origin::founder(hosts, "127.0.0.1:7100").expect("a founder");

@@ -30,7 +30,7 @@ struct Memory {
 
 /// Checks that the CPU supports the instructions that RocksDB is compiled to use.
 pub fn processor() -> Finding {
-    check_processor(&missing_instructions())
+    check_cpu_instruction_support(&missing_instructions())
 }
 
 /// Checks the memory size; returns `None` if the system does not report it.
@@ -57,7 +57,7 @@ fn missing_instructions() -> Vec<&'static str> {
     Vec::new()
 }
 
-fn check_processor(missing: &[&str]) -> Finding {
+fn check_cpu_instruction_support(missing: &[&str]) -> Finding {
     if missing.is_empty() {
         return Finding::ok("processor", "has all instructions that the store needs");
     }
@@ -110,8 +110,8 @@ mod tests {
 
     #[test]
     fn missing_cpu_instructions_are_reported_by_name() {
-        assert_eq!(check_processor(&[]).verdict, Verdict::Ok);
-        let found = check_processor(&["SSE4.2", "PCLMULQDQ"]);
+        assert_eq!(check_cpu_instruction_support(&[]).verdict, Verdict::Ok);
+        let found = check_cpu_instruction_support(&["SSE4.2", "PCLMULQDQ"]);
         assert_eq!(found.verdict, Verdict::Problem);
         assert!(found.found.contains("SSE4.2 and PCLMULQDQ"), "{found:?}");
     }

@@ -95,7 +95,7 @@ fn hello(token: &ClusterToken) -> Result<PeerHello, ProbeError> {
     getrandom::fill(&mut node).map_err(|error| ProbeError::Unreachable(format!("no random bytes: {error}")))?;
     Ok(PeerHello {
         protocol_version: PROTOCOL_VERSION,
-        cluster_proof: Bytes::copy_from_slice(&token.peer_proof()),
+        cluster_proof: Bytes::copy_from_slice(&token.proof_for_peer_handshake()),
         node_uuid: Bytes::copy_from_slice(&node),
         lane: PeerLane::Control.into(),
         ..PeerHello::default()
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn unreachable_hosts_are_only_warnings_unless_the_node_needs_a_host_and_reaches_none() {
+    fn unreachable_host_is_a_warning_but_a_problem_if_a_host_is_needed_and_none_answers() {
         assert_eq!(verdicts(&[Ok(0), away()], Need::AtLeastOneHost), [Verdict::Ok, Verdict::Warning]);
         assert_eq!(verdicts(&[away(), away()], Need::NoHosts), [Verdict::Warning; 2]);
         assert_eq!(verdicts(&[away(), away()], Need::AtLeastOneHost), [Verdict::Problem; 2]);

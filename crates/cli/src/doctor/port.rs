@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn port_check_tells_apart_free_used_by_conclave_used_by_others_and_unbindable() {
+    async fn check_finds_whether_a_port_is_free_is_ours_belongs_to_another_program_or_cannot_be_bound() {
         let taken = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let listen = Address::loopback(taken.local_addr().expect("an address").port());
         assert_eq!(read(&listen, async { true }).await, Port::Ours);

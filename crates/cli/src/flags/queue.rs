@@ -31,13 +31,13 @@ pub enum QueueCommand {
     /// Print items as they arrive, until interrupted; they stay in the queue unless --ack is given
     Tail(TailArgs),
     /// Acknowledge deliveries
-    Ack(DeliveriesArgs),
+    Ack(DeliveryIdArgs),
     /// Report deliveries as failed, so that their items are retried or dead-lettered
     Nack(NackArgs),
     /// Extend or shorten the leases of deliveries
     Extend {
         #[command(flatten)]
-        deliveries: DeliveriesArgs,
+        deliveries: DeliveryIdArgs,
         /// New lease duration from now, 1s to 12h [default: the queue's]
         #[arg(long, value_parser = duration::within(LEASE_RANGE_MS))]
         lease: Option<Duration>,
@@ -208,7 +208,7 @@ pub struct TailArgs {
 }
 
 #[derive(Debug, Clone, Args)]
-pub struct DeliveriesArgs {
+pub struct DeliveryIdArgs {
     #[command(flatten)]
     pub target: QueueArgs,
     /// Delivery ids as `receive` printed them
@@ -219,7 +219,7 @@ pub struct DeliveriesArgs {
 #[derive(Debug, Clone, Args)]
 pub struct NackArgs {
     #[command(flatten)]
-    pub deliveries: DeliveriesArgs,
+    pub deliveries: DeliveryIdArgs,
     /// Delay before redelivery, up to 8784h (366 days) [default: the queue's backoff]
     #[arg(long, value_parser = duration::within(0..=MAX_ITEM_TIME_MS), conflicts_with = "reject")]
     pub delay: Option<Duration>,
@@ -236,15 +236,15 @@ pub struct PeekArgs {
     #[command(flatten)]
     pub target: QueueArgs,
     /// State of the items to show
-    #[arg(long, value_enum, default_value_t = PeekedState::Ready)]
-    pub state: PeekedState,
+    #[arg(long, value_enum, default_value_t = ItemStateToPeek::Ready)]
+    pub state: ItemStateToPeek,
     /// Maximum number of items to show, 1 to 100000; the command fetches as many pages of items as needed
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub max: u32,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum PeekedState {
+pub enum ItemStateToPeek {
     /// Ready to be delivered; listed in the order of delivery
     Ready,
     /// Held by receivers

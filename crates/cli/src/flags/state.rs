@@ -149,11 +149,11 @@ pub struct AddToEntryArgs {
     pub write: EntryWriteArgs,
     /// Print only this field, instead of a table or JSON
     #[arg(long, value_enum, conflicts_with = "previous")]
-    pub field: Option<AddOutputField>,
+    pub field: Option<AddToEntryOutputField>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum AddOutputField {
+pub enum AddToEntryOutputField {
     /// The entry's new value
     Sum,
     /// The revision of this write

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use conclave_auth::{AccessibleRooms, Rights, Role, TokenSpec};
+use conclave_auth::{AccessibleRooms, NewTokenContents, Rights, Role};
 use conclave_cluster::{BalanceOptions, ClusterToken, DataFolder, Origin};
 use conclave_gateway::GatewayOptions;
 use conclave_host::Host;
@@ -210,7 +210,7 @@ async fn create_dev_admin_token(host: &Host, cluster_token: &ClusterToken, confi
     let table = born.context("the cluster was not born in time: look at the log with --log info")??.clone();
     let table = table.context("the table went away")?;
     let participant: ParticipantName = "dev".parse()?;
-    let spec = TokenSpec {
+    let spec = NewTokenContents {
         participant,
         role: Role::default(),
         rooms: AccessibleRooms::All,
@@ -256,11 +256,11 @@ Ctrl-C ends the cluster; {end}
         hosts = config.hosts,
         data = if store::KEEPS_DATA { folder.display().to_string() } else { "memory".to_owned() },
         project = config.project,
-        path = path_assignment_for_own_binary(),
+        path = shell_assignment_extending_path(),
         ca = certificates.map_or(String::new(), |certificates| {
             format!("  ca       {} (a browser warns until it trusts this CA)\n", certificates.ca().display())
         }),
-        tls = certificates.map_or(String::new(), Certificates::shell_assignments),
+        tls = certificates.map_or(String::new(), Certificates::tls_variables_as_shell_assignments),
         internal = plan.hosts.join(","),
         secret = plan.cluster_token,
         end = match config.data {
@@ -272,7 +272,7 @@ Ctrl-C ends the cluster; {end}
 
 /// Returns a shell assignment that appends this binary's folder to `PATH`. Returns an empty string if `PATH` already
 /// contains the folder.
-fn path_assignment_for_own_binary() -> String {
+fn shell_assignment_extending_path() -> String {
     let own = std::env::current_exe().ok();
     let Some(folder) = own.as_deref().and_then(Path::parent) else { return String::new() };
     let path = std::env::var_os("PATH").unwrap_or_default();

@@ -11,7 +11,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
-use super::mesh::{self, ProjectTokens};
+use super::mesh::{self, ProjectTokenCache};
 use super::{bind, probes, shutdown_signal, start_telemetry};
 use crate::config::{Address, GatewayConfig, GatewayTlsConfig, network_to_hosts};
 use crate::system_clock::SystemClock;
@@ -79,7 +79,7 @@ pub(super) async fn serve(
     let options = GatewayOptions { seed: u64::from_le_bytes(seed), ..options };
     let clock = Arc::new(SystemClock::new());
     let mut gateway = Gateway::new(options, table.meta_client(), table.table(), table.leaders(), clock.clone());
-    let mesh_tokens = ProjectTokens::new(table.table(), token, clock);
+    let mesh_tokens = ProjectTokenCache::new(table.table(), token, clock);
     mesh::mount(&mut gateway, mesh_tokens.clone(), mesh_options, stop.clone());
     export(gateway.figures());
     let probes = listeners.probes.map(|listener| {

@@ -32,7 +32,7 @@ pub async fn run(config: HostConfig) -> Result<()> {
     let (telemetry, identity) = start_telemetry("conclave-host", &config.log, config.log_format)?;
     let mut told = pin!(shutdown_signal());
     let found = tokio::select! {
-        found = Box::pin(find_cluster_if_new(&config)) => found?,
+        found = Box::pin(find_cluster_for_new_folder(&config)) => found?,
         stop = &mut told => {
             info!("stopping: it has not served yet");
             return stop;
@@ -84,7 +84,7 @@ pub async fn run(config: HostConfig) -> Result<()> {
 ///
 /// Must run before this host binds its listener. A bound listener accepts connections but does not answer yet, so two
 /// starting hosts that ask each other for the cluster table would both wait.
-async fn find_cluster_if_new(config: &HostConfig) -> Result<Option<ClusterTable>> {
+async fn find_cluster_for_new_folder(config: &HostConfig) -> Result<Option<ClusterTable>> {
     if !arrival::is_new(&config.data, &config.cluster.token) {
         return Ok(None);
     }

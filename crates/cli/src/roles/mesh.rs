@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use conclave_auth::{AccessibleRooms, Rights, Role, TokenSpec};
+use conclave_auth::{AccessibleRooms, NewTokenContents, Rights, Role};
 use conclave_cluster::{ClusterTable, ClusterToken, TableWatch};
 use conclave_gateway::Gateway;
 use conclave_mesh::{Credentials, Options};
@@ -22,7 +22,7 @@ const TOKEN_LIFETIME: Duration = Duration::from_secs(2 * 60 * 60);
 const RENEW_AFTER_MS: u64 = 60 * 60 * 1_000;
 
 /// Serves the paths of the MCP endpoint on the gateway's port. `stop` must be the token that stops the gateway.
-pub(super) fn mount(gateway: &mut Gateway, tokens: Arc<ProjectTokens>, options: Options, stop: CancellationToken) {
+pub(super) fn mount(gateway: &mut Gateway, tokens: Arc<ProjectTokenCache>, options: Options, stop: CancellationToken) {
     let service = conclave_mesh::service(&gateway.in_process_network(), tokens, options, stop);
     for prefix in conclave_mesh::PATHS {
         gateway.mount(prefix, service.clone());
@@ -30,7 +30,7 @@ pub(super) fn mount(gateway: &mut Gateway, tokens: Arc<ProjectTokens>, options: 
 }
 
 /// Signs and caches one token per project. Each token grants all permissions in its project.
-pub(super) struct ProjectTokens {
+pub(super) struct ProjectTokenCache {
     table: TableWatch,
     cluster_token: ClusterToken,
     clock: Arc<dyn Clock>,
@@ -51,10 +51,10 @@ struct CachedToken {
     renew_at: Timestamp,
 }
 
-impl ProjectTokens {
+impl ProjectTokenCache {
     pub fn new(table: TableWatch, cluster_token: ClusterToken, clock: Arc<dyn Clock>) -> Arc<Self> {
         let access_changed = watch::Sender::new(());
-        Arc::new(ProjectTokens { table, cluster_token, clock, cache: Mutex::default(), access_changed })
+        Arc::new(ProjectTokenCache { table, cluster_token, clock, cache: Mutex::default(), access_changed })
     }
 
     /// Watches the cluster table. Whenever the credentials in the table change, notifies the receivers of
@@ -62,7 +62,7 @@ impl ProjectTokens {
     pub async fn follow_table(&self) {
         let mut table = self.table.clone();
         loop {
-            drop(self.current_cache());
+            drop(self.lock_and_refresh_cache());
             if table.changed().await.is_err() {
                 // The sender was dropped, which happens when the process shuts down.
                 return std::future::pending().await;
@@ -72,11 +72,13 @@ impl ProjectTokens {
 
     /// Locks the cache and updates it to the newest cluster table. If the accepted credentials differ from those of the
     /// previous table, drops all cached tokens and notifies the receivers of [`Credentials::revocations`].
-    fn current_cache(&self) -> MutexGuard<'_, Cache> {
+    fn lock_and_refresh_cache(&self) -> MutexGuard<'_, Cache> {
         let mut cache = self.cache.lock();
         let Some(newest) = self.table.borrow().clone() else { return cache };
         let previous = cache.table.replace(newest.clone());
-        if !previous.is_some_and(|previous| Arc::ptr_eq(&previous, &newest) || has_same_access(&previous, &newest)) {
+        if !previous
+            .is_some_and(|previous| Arc::ptr_eq(&previous, &newest) || accept_same_credentials(&previous, &newest))
+        {
             cache.tokens.clear();
             self.access_changed.send_replace(());
         }
@@ -84,17 +86,17 @@ impl ProjectTokens {
     }
 }
 
-impl Credentials for ProjectTokens {
+impl Credentials for ProjectTokenCache {
     fn token(&self, project: &str) -> Option<String> {
         let project: ProjectId = project.parse().ok()?;
         let now = self.clock.wall();
-        let mut cache = self.current_cache();
+        let mut cache = self.lock_and_refresh_cache();
         if let Some(cached) = cache.tokens.get(&project).filter(|cached| now < cached.renew_at) {
             return Some(cached.text.clone());
         }
         let table = cache.table.as_deref()?;
         let key = conclave_access::signing_key_for_operator(table, &self.cluster_token, &project).ok()?;
-        let spec = TokenSpec {
+        let spec = NewTokenContents {
             participant: PARTICIPANT.parse().expect("a valid participant name"),
             role: Role::default(),
             rooms: AccessibleRooms::All,
@@ -112,7 +114,7 @@ impl Credentials for ProjectTokens {
 }
 
 /// True if both tables have the same projects, keys, revocations and identity providers.
-fn has_same_access(one: &ClusterTable, other: &ClusterTable) -> bool {
+fn accept_same_credentials(one: &ClusterTable, other: &ClusterTable) -> bool {
     one.projects == other.projects && one.token_keys == other.token_keys && one.access == other.access
 }
 

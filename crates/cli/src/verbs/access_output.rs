@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn table_cell_has_no_control_characters_also_in_a_list() {
+    fn table_cell_replaces_control_characters_in_strings_and_in_lists() {
         assert_eq!(cell(&json!("a\n\u{1b}[2J")), "a  [2J");
         assert_eq!(cell(&json!(["sync=\u{9b}a", "keys"])), "sync= a,keys");
     }

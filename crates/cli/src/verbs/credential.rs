@@ -6,7 +6,7 @@ use conclave_cluster::ClusterToken;
 use conclave_proto::v1;
 use conclave_types::{Clock, ProjectId};
 
-use super::operator::{table, table_client};
+use super::operator::{start_operator_client, table};
 use super::payload;
 use crate::config::ConfigError;
 use crate::flags::{ClientFlags, CredentialArgs, OperatorFlags, ProjectFlags};
@@ -29,7 +29,7 @@ impl ProjectClient {
     pub async fn connect(flags: &ProjectFlags) -> Result<ProjectClient> {
         let project = flags.project.as_ref();
         if let Some(key) = &flags.api_key {
-            return ProjectClient::with_key(&flags.client, &key.0, project).await;
+            return ProjectClient::connect_with_api_key(&flags.client, &key.0, project).await;
         }
         match flags.operator.token() {
             Ok(cluster_token) => {
@@ -38,7 +38,7 @@ impl ProjectClient {
             }
             Err(ConfigError::Missing { .. }) => {
                 let token = flags.client.token.as_deref().context(NO_CREDENTIAL)?;
-                ProjectClient::with_key(&flags.client, token, project).await
+                ProjectClient::connect_with_api_key(&flags.client, token, project).await
             }
             Err(error) => Err(error.into()),
         }
@@ -46,7 +46,11 @@ impl ProjectClient {
 
     /// Returns a client that authenticates with `key`. If `project` is `None`, asks the gateway which project the key
     /// belongs to.
-    pub async fn with_key(flags: &ClientFlags, key: &str, project: Option<&ProjectId>) -> Result<ProjectClient> {
+    pub async fn connect_with_api_key(
+        flags: &ClientFlags,
+        key: &str,
+        project: Option<&ProjectId>,
+    ) -> Result<ProjectClient> {
         let client = connect(flags, key).await?;
         let name = match project {
             Some(project) => project_name(project),
@@ -85,7 +89,7 @@ pub fn project_name(project: &ProjectId) -> String {
 }
 
 async fn operator_token(flags: &OperatorFlags, cluster_token: &ClusterToken) -> Result<String> {
-    let hosts = table_client(flags)?;
+    let hosts = start_operator_client(flags)?;
     let table = table(&hosts).await?;
     hosts.shutdown().await;
     Ok(conclave_access::operator_token(&table, cluster_token, SystemClock::new().wall()))

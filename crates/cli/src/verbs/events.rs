@@ -33,7 +33,7 @@ pub async fn print_event_stream(
             UpdateKind::Events(batch) => {
                 let events = batch.events().context("the events cannot be read")?;
                 for event in events.into_iter().take(usize::try_from(left).unwrap_or(usize::MAX)) {
-                    print::text(&event_lines(output, event))?;
+                    print::text(&format_event_as_lines(output, event))?;
                     left -= 1;
                 }
             }
@@ -54,14 +54,14 @@ pub async fn print_event_stream(
 pub fn rendered(output: Output, events: Vec<v1::Event>) -> Result<String> {
     match output {
         Output::Json => print::document(&events.into_iter().map(|event| Row::of(event).to_json()).collect()),
-        Output::Table => {
-            Ok(events.into_iter().fold(head() + "\n", |table, event| table + event_lines(output, event).as_str()))
-        }
+        Output::Table => Ok(events
+            .into_iter()
+            .fold(head() + "\n", |table, event| table + format_event_as_lines(output, event).as_str())),
     }
 }
 
 /// Formats an event as one line. For a snapshot of the room's key-value state, table output adds one line per entry.
-fn event_lines(output: Output, event: v1::Event) -> String {
+fn format_event_as_lines(output: Output, event: v1::Event) -> String {
     let entries = match (output, &event.kind) {
         (Output::Table, Some(Kind::EntrySnapshot(snapshot))) => snapshot.entries.iter().map(Row::entry).collect(),
         _ => Vec::new(),

@@ -14,7 +14,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use conclave_cluster::{ClusterTable, MetaClientError, MetaCommand, Node, NodeState, TableRevision};
 use conclave_types::{FeatureLevel, GroupId};
 
-use super::operator::{OperatorClient, table, table_client};
+use super::operator::{OperatorClient, start_operator_client, table};
 use crate::flags::{NodeCommand, NodesArgs, written_duration};
 pub(super) use list::{membership, zone};
 use names::NameError;
@@ -46,17 +46,17 @@ pub async fn run(command: NodeCommand) -> Result<()> {
         NodeCommand::Remove(nodes) => (Action::Remove, nodes),
         NodeCommand::Resume(nodes) => (Action::Resume, nodes),
     };
-    let client = table_client(&arguments.operator)?;
+    let client = start_operator_client(&arguments.operator)?;
     let work = Box::pin(change_nodes(&client, action, &arguments));
     let done = match arguments.timeout {
-        Some(limit) => tokio::time::timeout(limit, work).await.unwrap_or_else(|_| Err(timed_out(limit))),
+        Some(limit) => tokio::time::timeout(limit, work).await.unwrap_or_else(|_| Err(timeout_error(limit))),
         None => work.await,
     };
     client.shutdown().await;
     done
 }
 
-fn timed_out(limit: Duration) -> anyhow::Error {
+fn timeout_error(limit: Duration) -> anyhow::Error {
     anyhow!(
         "the command did not finish within --timeout {}; a drain that has begun continues: see `conclave status \
          --moves`, repeat the command to wait again, or end the drain with `conclave node resume`",
@@ -74,7 +74,7 @@ async fn change_nodes(client: &OperatorClient, action: Action, arguments: &Nodes
     if nodes.is_empty() {
         return Ok(());
     }
-    check_feature_level(&table)?;
+    check_node_commands_are_supported(&table)?;
     if action == Action::Resume {
         set_states(client, &nodes, NodeState::Up).await?;
     } else {
@@ -88,7 +88,7 @@ async fn change_nodes(client: &OperatorClient, action: Action, arguments: &Nodes
         }
     }
     for node in nodes {
-        eprintln!("{} {}", node.address, result_and_next_step(action, node));
+        eprintln!("{} {}", node.address, describe_result_and_next_step(action, node));
     }
     Ok(())
 }
@@ -127,7 +127,7 @@ fn reason_to_skip(table: &ClusterTable, action: Action, node: &Node) -> Option<&
     }
 }
 
-fn check_feature_level(table: &ClusterTable) -> Result<()> {
+fn check_node_commands_are_supported(table: &ClusterTable) -> Result<()> {
     ensure!(
         table.feature_level >= NODE_STATES_LEVEL,
         "all hosts must be upgraded first: this command needs feature level {NODE_STATES_LEVEL}, and the cluster uses \
@@ -143,7 +143,7 @@ fn check_enough_hosts_remain(table: &ClusterTable, leaving: &[&Node]) -> Result<
     let stays = |node: &&Node| {
         node.state != NodeState::Draining && !leaving.contains(node) && !table.moves.lost.contains(&node.node)
     };
-    let remaining = table.present_nodes().filter(stays).count();
+    let remaining = table.nodes_not_removed().filter(stays).count();
     ensure!(
         remaining >= table.replication,
         "too few hosts: {remaining} would remain, and each shard needs {} for its replicas; nothing was changed, add \
@@ -186,7 +186,7 @@ fn newest_table(client: &OperatorClient) -> Result<Arc<ClusterTable>> {
 
 /// Describes what the action did to a node, and what the operator does next. `node` is the node's record in the cluster
 /// table before the action.
-fn result_and_next_step(action: Action, node: &Node) -> &'static str {
+fn describe_result_and_next_step(action: Action, node: &Node) -> &'static str {
     match action {
         Action::BeginDrain => "is draining; `conclave status --moves` shows the progress",
         Action::Drain => {

@@ -19,7 +19,7 @@ const DIAGNOSE_AFTER: Duration = Duration::from_millis(500);
 /// Runs `conclave leader`.
 #[expect(clippy::print_stdout, reason = "the address is what this command is for")]
 pub async fn print_leader(leader: LeaderArgs) -> Result<()> {
-    let client = table_client(&leader.operator)?;
+    let client = start_operator_client(&leader.operator)?;
     let table = table(&client).await?;
     let slot = conclave_placement::slot(&leader.project, &leader.room);
     let shard = conclave_placement::shard_of(slot, table.shard_count());
@@ -47,7 +47,7 @@ impl Deref for OperatorClient {
     }
 }
 
-pub(super) fn table_client(flags: &OperatorFlags) -> Result<OperatorClient> {
+pub(super) fn start_operator_client(flags: &OperatorFlags) -> Result<OperatorClient> {
     let hosts: Vec<String> = flags.hosts()?.iter().map(Address::to_string).collect();
     Ok(OperatorClient { client: TableClient::start_with_meta_client(hosts.clone(), flags.meta_client()?), hosts })
 }
@@ -57,7 +57,7 @@ pub(super) async fn table(client: &OperatorClient) -> Result<Arc<ClusterTable>> 
     let found = async { table.wait_for(Option::is_some).await.map(|table| table.clone()) };
     let found = tokio::select! {
         found = tokio::time::timeout(ANSWER_WITHIN, found) => found,
-        Some(failure) = tls_failure_of_all_hosts(client) => bail!(failure),
+        Some(failure) = diagnose_tls_failure(client) => bail!(failure),
     };
     let found =
         found.context("no host answered with the cluster's table: are --hosts and the cluster token right?")??;
@@ -67,7 +67,7 @@ pub(super) async fn table(client: &OperatorClient) -> Result<Arc<ClusterTable>> 
 /// Checks whether a TLS problem keeps the cluster table from arriving. The check is needed because the client that
 /// fetches the table retries without reporting errors. Returns the TLS error if no host answers and at least one call
 /// fails because of TLS. In that case, waiting longer for the table would not help.
-async fn tls_failure_of_all_hosts(client: &OperatorClient) -> Option<String> {
+async fn diagnose_tls_failure(client: &OperatorClient) -> Option<String> {
     tokio::time::sleep(DIAGNOSE_AFTER).await;
     let meta_client = client.meta_client();
     let answers = join_all(client.hosts.iter().map(|host| meta_client.host_status(host))).await;

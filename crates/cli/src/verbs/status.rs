@@ -11,7 +11,7 @@ use futures::future::join_all;
 use serde_json::{Value, json};
 
 use super::node::{membership, zone};
-use super::operator::{table, table_client};
+use super::operator::{start_operator_client, table};
 use super::print;
 use crate::flags::{Output, StatusArgs};
 
@@ -34,14 +34,14 @@ struct HostReport {
 
 /// Runs `conclave status`.
 pub async fn print_status(arguments: StatusArgs) -> Result<()> {
-    let client = table_client(&arguments.operator)?;
+    let client = start_operator_client(&arguments.operator)?;
     let table = table(&client).await?;
     let hosts = client.meta_client();
     client.shutdown().await;
     if arguments.moves {
         return moves::print_moves(&hosts, &table, arguments.output).await;
     }
-    let asked = join_all(table.present_nodes().map(|node| async {
+    let asked = join_all(table.nodes_not_removed().map(|node| async {
         let status = hosts.host_status(&node.address).await.map_err(|error| error.to_string());
         HostReport { address: node.address.clone(), status }
     }));
@@ -55,7 +55,7 @@ pub async fn print_status(arguments: StatusArgs) -> Result<()> {
     }
 }
 
-/// Renders one output record per host. `asked` must have one report for each node of `table.present_nodes()`, in the
+/// Renders one output record per host. `asked` must have one report for each node of `table.nodes_not_removed()`, in the
 /// same order.
 fn rendered_hosts(table: &ClusterTable, asked: &[HostReport], output: Output) -> Result<String> {
     let columns = match output {
@@ -66,7 +66,7 @@ fn rendered_hosts(table: &ClusterTable, asked: &[HostReport], output: Output) ->
         let more = [json!(zone(node)), json!(membership(table, node)), json!(node.node.to_string())];
         host(asked).into_iter().chain(more).take(columns.len()).collect()
     };
-    print::rendered(output, &columns, &table.present_nodes().zip(asked).map(record).collect::<Vec<_>>())
+    print::rendered(output, &columns, &table.nodes_not_removed().zip(asked).map(record).collect::<Vec<_>>())
 }
 
 fn host(asked: &HostReport) -> Vec<Value> {
@@ -180,7 +180,7 @@ mod tests {
     use conclave_cluster::{Move, NodeState, TableRevision};
 
     use super::*;
-    use crate::verbs::node::tests::{id, replica_on_node, table_of};
+    use crate::verbs::node::tests::{cluster_table_with_hosts, id, replica_on_node};
 
     fn silent(address: &str) -> HostReport {
         HostReport { address: address.to_owned(), status: Err("refused".into()) }
@@ -188,7 +188,7 @@ mod tests {
 
     #[test]
     fn host_list_omits_removed_hosts_and_shows_the_membership_field_only_in_json() {
-        let mut table = table_of(&["a:1", "b:1", "c:1"]);
+        let mut table = cluster_table_with_hosts(&["a:1", "b:1", "c:1"]);
         table.nodes.get_mut(&id(1)).unwrap().state = NodeState::Gone;
         table.moves.lost.insert(id(3));
         let rendered = |output| rendered_hosts(&table, &[silent("b:1"), silent("c:1")], output).unwrap();
@@ -200,8 +200,8 @@ mod tests {
     }
 
     #[test]
-    fn new_replica_of_a_move_is_shown_as_behind_only_if_the_old_replica_is_unhealthy() {
-        let mut table = table_of(&["a:1", "b:1", "c:1", "d:1"]);
+    fn status_shows_a_moves_new_replica_as_behind_only_if_the_old_replica_does_not_answer() {
+        let mut table = cluster_table_with_hosts(&["a:1", "b:1", "c:1", "d:1"]);
         let running = Move { from: Some(replica_on_node(4)), to: Some(id(3)), began: TableRevision(1) };
         table.moves.running.insert(ShardId(0).group(), running);
         let report = |replica_id, address: &str| {
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn replica_is_behind_unless_reachable_voting_and_caught_up() {
+    fn replica_counts_as_behind_unless_it_is_reachable_and_a_voter_and_caught_up() {
         let replica = |replica_id, applied| ShardStatus {
             replica_id,
             applied_index: Some(applied),

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result};
 use conclave_auth::token::Unverified;
-use conclave_auth::{AccessibleRooms, Rights, TokenId, TokenSpec};
+use conclave_auth::{AccessibleRooms, NewTokenContents, Rights, TokenId};
 use conclave_cluster::{ClusterTable, ClusterToken};
 use conclave_proto::v1;
 use conclave_types::{Clock, ProjectId};
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::access_output::{self, optional, time};
 use super::credential::{self, ProjectClient};
-use super::operator::{table, table_client};
+use super::operator::{start_operator_client, table};
 use super::print;
 use crate::flags::{CreateToken, InspectToken, Output, RevokeToken, TokenCommand};
 use crate::system_clock::SystemClock;
@@ -29,7 +29,7 @@ pub fn create_signed_token(
     table: &ClusterTable,
     cluster_token: &ClusterToken,
     project: &ProjectId,
-    spec: &TokenSpec,
+    spec: &NewTokenContents,
 ) -> Result<String> {
     let key = conclave_access::signing_key_for_operator(table, cluster_token, project)
         .map_err(|error| anyhow::anyhow!(error.message))?;
@@ -52,7 +52,7 @@ async fn create(create: &CreateToken) -> Result<()> {
 }
 
 async fn sign_with_api_key(create: &CreateToken, scopes: Vec<String>, key: &str) -> Result<String> {
-    let project = ProjectClient::with_key(&create.client, key, create.project.as_ref()).await?;
+    let project = ProjectClient::connect_with_api_key(&create.client, key, create.project.as_ref()).await?;
     let request = v1::CreateTokenRequest {
         parent: project.name,
         participant: create.name.to_string(),
@@ -65,7 +65,7 @@ async fn sign_with_api_key(create: &CreateToken, scopes: Vec<String>, key: &str)
 }
 
 async fn sign_with_cluster_token(create: &CreateToken, scopes: &[String]) -> Result<String> {
-    let spec = TokenSpec {
+    let spec = NewTokenContents {
         participant: create.name.clone(),
         role: create.role,
         rooms: create.room.clone().map_or(AccessibleRooms::All, AccessibleRooms::One),
@@ -73,7 +73,7 @@ async fn sign_with_cluster_token(create: &CreateToken, scopes: &[String]) -> Res
         lifetime: create.expires,
     };
     let project = create.project.as_ref().context("no project: give --project")?;
-    let client = table_client(&create.operator)?;
+    let client = start_operator_client(&create.operator)?;
     let table = table(&client).await?;
     client.shutdown().await;
     create_signed_token(&table, &create.operator.token()?, project, &spec)

@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sequence_fields_written_before_an_encoded_body_decode_as_one_frame() {
+    fn sequence_fields_followed_by_a_pre_encoded_body_decode_as_one_client_frame() {
         let body = Some(client_frame::Body::Ping(Ping {}));
         let encoded = ClientFrame { body: body.clone(), ..Default::default() }.encode_to_vec();
         let mut bytes = Vec::new();

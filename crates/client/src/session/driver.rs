@@ -161,7 +161,7 @@ async fn read(shared: &Shared, stream: &mut Streaming<ServerFrame>) -> Ended {
 /// server does not consider the client dead.
 async fn wait_for_subscription_buffer_space(shared: &Shared, overflow: Overflow, pulse: &mut Keepalive) {
     let taken = overflow.reader.send(overflow.told);
-    let closing = shared.until_closing();
+    let closing = shared.wait_until_closing_or_ended();
     tokio::pin!(taken, closing);
     loop {
         tokio::select! {
@@ -208,7 +208,7 @@ fn take(shared: &Shared, frame: ServerFrame) -> Handled {
             return shared.hand(frame.subscription, Err(status.into())).map_or(Handled::Event, Handled::Overflow);
         }
         Response::Status(status) => {
-            shared.record_failed_reattach(status.into());
+            shared.record_failed_participant_reattach(status.into());
             return Handled::Answer;
         }
         response => {

@@ -193,14 +193,14 @@ impl Shared {
 
     /// Waits until the session ends, or until the server refuses to put the participant back into the room after a
     /// reconnect. Returns the error.
-    pub async fn until_detached(&self) -> ClientError {
+    pub async fn wait_for_end_or_detach(&self) -> ClientError {
         self.until(|state| state.over.is_some() || state.presence.lost().is_some()).await;
         let state = self.state.lock();
         state.presence.lost().or(state.over.as_ref()).cloned().unwrap_or_else(ClientError::closed)
     }
 
     /// Waits until the session is closing or has ended.
-    pub async fn until_closing(&self) {
+    pub async fn wait_until_closing_or_ended(&self) {
         self.until(|state| state.closing || state.over.is_some()).await;
     }
 
@@ -230,7 +230,7 @@ impl Shared {
         let hello = Hello {
             room: room.to_owned(),
             resume_token: state.resume_token.clone(),
-            sent_sequence: state.window.highest_sent(),
+            sent_sequence: state.window.highest_sent_sequence(),
             unanswered: state.window.has_unanswered_write(),
         };
         let hello = bare(0, encoded(Request::Hello(hello)));
@@ -292,7 +292,7 @@ impl Shared {
     }
 
     /// Records that the server refused to put the session's participant back into the room after a reconnect.
-    pub fn record_failed_reattach(&self, why: ClientError) {
+    pub fn record_failed_participant_reattach(&self, why: ClientError) {
         self.state.lock().presence.lose(why);
         self.changed.notify_waiters();
     }

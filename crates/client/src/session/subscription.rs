@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn subscription_dropped_before_the_host_confirms_it_is_unsubscribed_on_confirmation() {
+    fn dropping_an_unconfirmed_subscription_sends_unsubscribe_once_the_host_confirms() {
         let mut subscriptions = Subscriptions::default();
         let (number, _updates) = subscriptions.add(request("rooms/lab")).expect("room for it");
         assert_eq!(subscriptions.abandon(number), None);
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn full_buffer_returns_the_update_to_the_caller_and_an_error_still_ends_the_subscription() {
+    fn update_that_overflows_the_buffer_is_handed_back_and_an_error_still_ends_the_subscription() {
         let mut subscriptions = Subscriptions::default();
         let (number, mut updates) = subscriptions.add(request("rooms/lab")).expect("room for it");
         subscriptions.begin(number);
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn resubscribe_frame_includes_earlier_increases_of_the_delivery_limit() {
+    fn resubscribe_frame_includes_the_credit_granted_since_subscribing() {
         let mut subscriptions = Subscriptions::default();
         let (number, _updates) = subscriptions.add(request("rooms/lab/queues/jobs")).expect("room for it");
         subscriptions.begin(number);

@@ -190,7 +190,7 @@ impl<R> Window<R> {
     }
 
     /// Returns the highest sequence number that the session has sent so far, on the current or an earlier stream.
-    pub fn highest_sent(&self) -> u64 {
+    pub fn highest_sent_sequence(&self) -> u64 {
         self.highest_sent
     }
 
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn full_window_sends_nothing_until_a_reply_arrives() {
+    fn client_at_its_limit_of_unanswered_frames_sends_nothing_until_a_reply_arrives() {
         let mut window = window(2);
         fill(&mut window, &[Durable; 4]);
         assert_eq!(sent(&mut window), [1, 2]);
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn acknowledged_sequence_stops_before_the_first_unanswered_write() {
+    fn client_acknowledges_replies_only_up_to_the_first_unanswered_write() {
         let mut window = window(10);
         fill(&mut window, &[Durable, Durable, Transient, Durable]);
         assert_eq!(sent(&mut window), [1, 2, 3, 4]);
@@ -301,11 +301,11 @@ mod tests {
         window.enqueue(Durable, Bytes::new(), 6).unwrap();
         assert_eq!(sent(&mut window), [1, 4, 5, 6]);
         assert_eq!(window.answer(3), None, "a reply counts once");
-        assert_eq!(window.highest_sent(), 6);
+        assert_eq!(window.highest_sent_sequence(), 6);
     }
 
     #[test]
-    fn answered_frame_occupies_the_window_after_reconnect_until_earlier_frames_are_answered() {
+    fn after_reconnect_an_answered_frame_fills_the_send_window_until_earlier_ones_are_answered() {
         let mut window = window(2);
         fill(&mut window, &[Durable; 5]);
         assert_eq!(sent(&mut window), [1, 2]);

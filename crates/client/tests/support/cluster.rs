@@ -94,7 +94,7 @@ impl Cluster {
         self.seen.send_modify(|seen| seen.hung = Some(host));
     }
 
-    pub fn withhold_replies_after_items(&self, items: usize) {
+    pub fn stop_replying_above_item_count(&self, items: usize) {
         self.state.lock().mute_after = Some(items);
     }
 
@@ -103,7 +103,7 @@ impl Cluster {
     }
 
     /// Makes the leader hand leadership to the next host once the cluster has applied `items` items.
-    pub fn step_down_after(&self, items: usize) {
+    pub fn step_down_after_item_count(&self, items: usize) {
         self.state.lock().step_down_after = Some(items);
     }
 
@@ -155,7 +155,7 @@ impl Cluster {
 
     /// Returns the number of responses that the fake cluster keeps for retries. The cluster deletes a response once the
     /// client has acknowledged it.
-    pub fn stored_outcomes(&self) -> usize {
+    pub fn stored_response_count(&self) -> usize {
         self.state.lock().sessions.values().map(|record| record.outcomes.len()).sum()
     }
 

@@ -14,7 +14,7 @@ use conclave_types::limits::{
 use conclave_types::{FeatureLevel, ProjectId, Timestamp};
 use prost::Message;
 
-use super::{Access, ProjectAccess, is_revoked_or_expired, revoked_token};
+use super::{Access, ProjectAccess, is_revoked_or_expired, revoked_token_from_wire};
 use crate::apply::MetaRefusal;
 use crate::table::{ClusterTable, KeyId, TableError, wire::project};
 
@@ -78,13 +78,13 @@ pub(crate) fn apply(table: &mut ClusterTable, command: &ChangeAccess) -> Result<
     match change {
         Change::CreateKey(key) => create_key(table, &mut access, key)?,
         Change::EndKey(end) => {
-            end_key(table, &mut access, command, end)?;
+            expire_or_revoke_key(table, &mut access, command, end)?;
             if end.successor.is_none() {
                 max_bytes = usize::MAX;
             }
         }
         Change::RevokeToken(record) => {
-            let (id, expires) = revoked_token(record)?;
+            let (id, expires) = revoked_token_from_wire(record)?;
             let kept_until = access.revoked_tokens.entry(id).or_insert(expires);
             *kept_until = expires.max(*kept_until);
             max_bytes = MAX_ACCESS_BYTES;
@@ -99,11 +99,11 @@ pub(crate) fn apply(table: &mut ClusterTable, command: &ChangeAccess) -> Result<
     }
     remove_obsolete_records(table, &mut access, *now);
     check_project_limits(table.access.of(project), &access, *now)?;
-    let bytes_before = encoded_bytes(&table.access);
+    let bytes_before = encoded_size_in_bytes(&table.access);
     let mut projects = std::mem::take(&mut table.access.projects);
     projects.insert(project.clone(), Arc::new(access));
     table.access = Access::new(projects);
-    if encoded_bytes(&table.access) > max_bytes.max(bytes_before) {
+    if encoded_size_in_bytes(&table.access) > max_bytes.max(bytes_before) {
         return Err(AccessRefusal::Full { what: "bytes of credentials in the cluster", limit: max_bytes }.into());
     }
     Ok(())
@@ -123,7 +123,7 @@ fn create_key(table: &ClusterTable, access: &mut ProjectAccess, key: &ApiKeyReco
     Ok(())
 }
 
-fn end_key(
+fn expire_or_revoke_key(
     table: &ClusterTable,
     access: &mut ProjectAccess,
     command: &ChangeAccess,
@@ -195,6 +195,6 @@ fn check_project_limits(before: &ProjectAccess, after: &ProjectAccess, now: Time
     Ok(())
 }
 
-fn encoded_bytes(access: &Access) -> usize {
+fn encoded_size_in_bytes(access: &Access) -> usize {
     access.to_wire().iter().map(Message::encoded_len).sum()
 }

@@ -50,7 +50,7 @@ fn token(expires_ms: u64) -> Change {
 }
 
 #[test]
-fn each_change_survives_encoding_and_repeating_it_changes_nothing() {
+fn each_access_change_round_trips_through_encoding_and_is_idempotent() {
     let mut table = table();
     for change in [
         Change::CreateKey(key("a")),
@@ -121,7 +121,7 @@ fn two_providers_cannot_share_issuer_and_audience() {
 }
 
 #[test]
-fn full_project_refuses_another_key_until_one_is_revoked() {
+fn project_at_its_api_key_limit_refuses_another_key_until_one_is_revoked() {
     let create = |number: usize| Change::CreateKey(key(&number.to_string()));
     let table = (0..MAX_API_KEYS).fold(table(), |table, number| after(&table, NOW, create(number)));
     let full = AccessRefusal::Full { what: "API keys", limit: MAX_API_KEYS };
@@ -130,7 +130,7 @@ fn full_project_refuses_another_key_until_one_is_revoked() {
 }
 
 #[test]
-fn full_cluster_still_revokes_keys_and_restores_participants() {
+fn keys_can_be_revoked_and_participants_restored_when_access_data_is_at_its_size_limit() {
     let names = (0..MAX_REVOKED_PARTICIPANTS).map(|number| format!("{number:0128}"));
     let full = Arc::new(ProjectAccess { revoked_participants: names.collect(), ..Default::default() });
     let mut table = after(&table(), NOW, Change::RevokeParticipant("eve".into()));

@@ -5,19 +5,19 @@
 
 use conclave_types::{Epoch, GroupId, ReplicaId};
 
-use super::{MetaRefusal, new_store, require_level_for_moves};
-use crate::command::{ChangePlacement, WaitingMove};
+use super::{MetaRefusal, new_store, require_replica_move_support};
+use crate::command::{ChangePlacement, PendingReplicaMove};
 use crate::table::{ClusterTable, Move, NodeState, Replica, ShardState, TableError};
 
 pub(super) fn change_placement(table: &mut ClusterTable, change: &ChangePlacement) -> Result<(), MetaRefusal> {
-    require_level_for_moves(table)?;
+    require_replica_move_support(table)?;
     if change.decided_at != table.revision {
         return Ok(());
     }
     table.replication = change.replication;
     table.moves.lost.clone_from(&change.lost);
     for group in &change.end {
-        take_move(table, *group)?;
+        remove_running_move(table, *group)?;
         table.moves.ended += 1;
     }
     for group in &change.reverse {
@@ -26,15 +26,15 @@ pub(super) fn change_placement(table: &mut ClusterTable, change: &ChangePlacemen
     change.begin.iter().try_for_each(|waiting| begin(table, waiting))
 }
 
-fn take_move(table: &mut ClusterTable, group: GroupId) -> Result<Move, TableError> {
+fn remove_running_move(table: &mut ClusterTable, group: GroupId) -> Result<Move, TableError> {
     table.moves.running.remove(&group).ok_or_else(|| TableError::new("group", format!("{} has no move", group.0)))
 }
 
-fn begin(table: &mut ClusterTable, waiting: &WaitingMove) -> Result<(), MetaRefusal> {
+fn begin(table: &mut ClusterTable, waiting: &PendingReplicaMove) -> Result<(), MetaRefusal> {
     if table.moves.running.contains_key(&waiting.group) {
         return Err(TableError::new("group", format!("{} has a move already", waiting.group.0)).into());
     }
-    let leaving = waiting.from.map(|node| replica_listed_on_node(table, waiting.group, node)).transpose()?;
+    let leaving = waiting.from.map(|node| find_replica_on_node(table, waiting.group, node)).transpose()?;
     let joining = match waiting.to {
         Some(node) => {
             let target = table.node(node).filter(|target| target.state == NodeState::Up);
@@ -51,8 +51,8 @@ fn begin(table: &mut ClusterTable, waiting: &WaitingMove) -> Result<(), MetaRefu
 /// Reverses the group's running move: puts the leaving replica back into the replica list, and makes the new replica
 /// leave instead.
 fn reverse(table: &mut ClusterTable, group: GroupId) -> Result<(), MetaRefusal> {
-    let running = take_move(table, group)?;
-    let leaving = running.to.map(|node| replica_listed_on_node(table, group, node)).transpose()?;
+    let running = remove_running_move(table, group)?;
+    let leaving = running.to.map(|node| find_replica_on_node(table, group, node)).transpose()?;
     exchange(table, group, leaving, running.from)?;
     // Reversing the move has put the old replica back into the table. If that replica's host lost its store during the
     // move, the replica needs a new id.
@@ -60,7 +60,7 @@ fn reverse(table: &mut ClusterTable, group: GroupId) -> Result<(), MetaRefusal> 
     Ok(())
 }
 
-fn replica_listed_on_node(
+fn find_replica_on_node(
     table: &ClusterTable,
     group: GroupId,
     node: conclave_types::NodeUuid,
@@ -124,7 +124,7 @@ pub(crate) mod tests {
 
     /// Returns the table of a cluster with `hosts` hosts and four active shards, at feature level 2. Hosts 1 to 3 hold
     /// all replicas.
-    pub(crate) fn running_cluster(hosts: u8) -> ClusterTable {
+    pub(crate) fn running_cluster_table(hosts: u8) -> ClusterTable {
         let activate = (0..4).map(|shard| MetaCommand::ActivateShard { shard: ShardId(shard) });
         let commands = activate.chain((4..=hosts).map(|number| register(number, 1)));
         let table = commands.fold(founded(), |table, command| changed(Some(&table), &command));
@@ -138,7 +138,9 @@ pub(crate) mod tests {
     }
 
     fn begin(table: &ClusterTable, from: Option<u8>, to: Option<u8>) -> MetaCommand {
-        decided(table, |change| change.begin.push(WaitingMove { group: GROUP, from: from.map(node), to: to.map(node) }))
+        decided(table, |change| {
+            change.begin.push(PendingReplicaMove { group: GROUP, from: from.map(node), to: to.map(node) })
+        })
     }
 
     fn ids(table: &ClusterTable) -> Vec<u64> {
@@ -146,31 +148,31 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn leaving_replica_is_retired_only_when_its_move_ends() {
-        let before = running_cluster(4);
+    fn replica_that_moves_away_counts_as_retired_only_after_the_move_ends() {
+        let before = running_cluster_table(4);
         let moving = changed(Some(&before), &begin(&before, Some(2), Some(4)));
         assert_eq!(ids(&moving), [1_000, 1_002, 1_012]);
         assert_eq!((moving.shards[0].epoch, moving.shards[0].preferred_leader), (Epoch(2), ReplicaId(1_000)));
         assert_eq!(ClusterTable::decode(&moving.encode()).as_ref(), Ok(&moving));
-        assert!(!moving.has_retired(GROUP, ReplicaId(1_001)));
-        assert!(!before.has_retired(GROUP, ReplicaId(1_012)), "an old table does not know the new replica");
+        assert!(!moving.has_replica_left_group(GROUP, ReplicaId(1_001)));
+        assert!(!before.has_replica_left_group(GROUP, ReplicaId(1_012)), "an old table does not know the new replica");
         assert_eq!((moving.replicas_held_by(node(2)), moving.replicas_held_by(node(4))), (5, 1));
 
         let ended = changed(Some(&moving), &decided(&moving, |change| change.end.push(GROUP)));
-        assert!(ended.has_retired(GROUP, ReplicaId(1_001)));
+        assert!(ended.has_replica_left_group(GROUP, ReplicaId(1_001)));
         assert_eq!((ended.replicas_held_by(node(2)), ended.moves.ended), (4, 1));
     }
 
     #[test]
     fn decisions_from_an_outdated_table_change_nothing() {
-        let before = running_cluster(4);
+        let before = running_cluster_table(4);
         let later = changed(Some(&before), &register(5, 1));
         assert_eq!(apply(Some(&later), &begin(&before, Some(2), Some(4))), Ok(Applied::Unchanged));
     }
 
     #[test]
-    fn reversed_move_restores_the_old_replica_id_unless_that_replicas_store_was_lost() {
-        let before = running_cluster(4);
+    fn reversing_a_move_reuses_the_old_replica_id_unless_the_old_host_lost_its_store() {
+        let before = running_cluster_table(4);
         let moving = changed(Some(&before), &begin(&before, Some(2), Some(4)));
         let reversed =
             |table: &ClusterTable| changed(Some(table), &decided(table, |change| change.reverse.push(GROUP)));
@@ -184,7 +186,7 @@ pub(crate) mod tests {
 
     #[test]
     fn impossible_moves_are_refused() {
-        let table = running_cluster(4);
+        let table = running_cluster_table(4);
         for (from, to) in [(Some(4), Some(1)), (Some(1), Some(2)), (Some(1), Some(1)), (None, Some(9))] {
             assert!(apply(Some(&table), &begin(&table, from, to)).is_err(), "{from:?} to {to:?}");
         }
@@ -193,8 +195,8 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn host_cannot_replace_a_store_whose_only_replica_is_still_moving_away() {
-        let mut table = running_cluster(4);
+    fn host_with_a_new_store_cannot_register_while_a_shards_only_replica_is_moving_off_it() {
+        let mut table = running_cluster_table(4);
         table.shards[0].replicas.retain(|replica| replica.node == node(2));
         let moving = changed(Some(&table), &begin(&table, Some(2), Some(4)));
         assert!(matches!(apply(Some(&moving), &register(2, 7)), Err(MetaRefusal::OnlyReplica { .. })));

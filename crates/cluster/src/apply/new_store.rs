@@ -25,7 +25,7 @@ pub(super) fn replace_lost_replicas(
     lost: u32,
     given: u32,
 ) -> Result<(), MetaRefusal> {
-    if let Some(group) = find_group_only_on_node(table, node) {
+    if let Some(group) = find_group_with_sole_replica(table, node) {
         return Err(MetaRefusal::OnlyReplica { node, lost, group });
     }
     table.nodes.entry(node).and_modify(|known| known.store = given);
@@ -77,9 +77,9 @@ fn renew(
 }
 
 /// Returns a group whose only replica is on `node`, if there is one.
-fn find_group_only_on_node(table: &ClusterTable, node: NodeUuid) -> Option<LostGroup> {
+fn find_group_with_sole_replica(table: &ClusterTable, node: NodeUuid) -> Option<LostGroup> {
     let is_alone = |group: &GroupId| {
-        table.members(*group).count() == 1 && table.running_replicas(*group).any(|replica| replica.node == node)
+        table.members(*group).count() == 1 && table.replicas_that_must_run(*group).any(|replica| replica.node == node)
     };
     table.groups().find(is_alone).map(LostGroup::from)
 }
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn replicas_of_a_lost_store_get_new_ids_at_the_same_positions() {
+    fn lost_replicas_get_new_ids_and_keep_their_positions_in_the_replica_lists() {
         let before = active();
         assert_eq!(before.shards[1].preferred_leader, ReplicaId(1_004), "the sample has the lost node lead");
         let after = changed(Some(&before), &register(2));
@@ -121,7 +121,7 @@ mod tests {
         assert_eq!(after.shards[1].preferred_leader, ReplicaId(1_014));
         assert!(after.shards.iter().all(|shard| shard.epoch == Epoch(2)));
         assert_eq!((after.next_replica, after.node(LOST).unwrap().store), (ReplicaId(1_017), 2));
-        assert_eq!(after.meta_replica_of(LOST).unwrap().replica, ReplicaId(1_012));
+        assert_eq!(after.metadata_replica_on_node(LOST).unwrap().replica, ReplicaId(1_012));
 
         assert_eq!(apply(Some(&after), &register(2)), Ok(Applied::Unchanged), "once a store");
         let again = changed(Some(&after), &register(4));
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn node_that_registers_with_an_outdated_store_is_refused_and_told_how_to_recover() {
+    fn registering_an_older_copy_of_a_store_is_refused_with_advice_on_how_to_recover() {
         let table = changed(Some(&active()), &register(3));
         let refused = apply(Some(&table), &register(2)).unwrap_err();
         assert_eq!(refused, MetaRefusal::OldStore { node: LOST, known: 3, given: 2 });
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn shard_keeps_its_initial_members_until_it_is_activated() {
+    fn replica_in_a_lost_store_is_replaced_only_once_its_shard_is_activated() {
         let before = founded();
         let lost = changed(Some(&before), &register(2));
         assert_eq!(lost.shards, before.shards, "whoever gives the groups their members sees one list only");

@@ -13,9 +13,9 @@ const AVOID_FOR: Duration = Duration::from_secs(10 * 60);
 
 /// Hosts that could not run a new replica, each with the time until which no replica is moved to it.
 #[derive(Default)]
-pub(super) struct AvoidedTargets(BTreeMap<NodeUuid, Instant>);
+pub(super) struct AvoidedMoveTargets(BTreeMap<NodeUuid, Instant>);
 
-impl AvoidedTargets {
+impl AvoidedMoveTargets {
     /// Returns the hosts that must not receive replicas in this round of balancing. `failing` and `away` come from
     /// [`Waits`](super::decide::Waits). A host in `failing` answers, but has not started a replica that is moving to
     /// it. If that takes too long, the host is put on the returned list for a while. A host in `away` does not answer.
@@ -40,7 +40,7 @@ mod tests {
 
     #[test]
     fn failed_move_target_is_avoided_until_a_timeout_or_until_the_target_restarts() {
-        let (mut avoided, now, none) = (AvoidedTargets::default(), Instant::now(), BTreeMap::new());
+        let (mut avoided, now, none) = (AvoidedMoveTargets::default(), Instant::now(), BTreeMap::new());
         let failing = BTreeMap::from([(node(1), TARGET_TIMEOUT), (node(2), TARGET_TIMEOUT), (node(3), Duration::ZERO)]);
         assert_eq!(avoided.observe(&failing, &none, now), BTreeSet::from([node(1), node(2)]));
         let away = BTreeMap::from([(node(2), Duration::ZERO)]);

@@ -8,7 +8,7 @@ use conclave_types::{GroupId, NodeUuid};
 
 use super::health::Health;
 use super::plan::waiting_moves;
-use crate::command::{ChangePlacement, WaitingMove};
+use crate::command::{ChangePlacement, PendingReplicaMove};
 use crate::table::{Move, NodeState, Replica};
 
 /// Maximum number of concurrent moves in the whole cluster. Each move copies a replica, and so competes with clients
@@ -101,12 +101,12 @@ fn judge(health: &Health<'_>, group: GroupId, running: &Move, is_given_up: impl 
     }
 }
 
-fn moves_to_begin(health: &Health<'_>, ending: &[GroupId]) -> Vec<WaitingMove> {
+fn moves_to_begin(health: &Health<'_>, ending: &[GroupId]) -> Vec<PendingReplicaMove> {
     let running = &health.table.moves.running;
     let continuing = running.iter().filter(|(group, _)| !ending.contains(group));
     let mut targets: Vec<Option<NodeUuid>> = continuing.map(|(_, running)| running.to).collect();
     let mut seen: BTreeSet<GroupId> = running.keys().copied().collect();
-    let is_paused = health.endangered_group().is_some();
+    let is_paused = health.group_lacking_healthy_voters().is_some();
     let mut begin = Vec::new();
     for waiting in waiting_moves(health) {
         if targets.len() >= MAX_MOVES {
@@ -134,9 +134,9 @@ fn moves_to_begin(health: &Health<'_>, ending: &[GroupId]) -> Vec<WaitingMove> {
 /// True if the move can safely begin now. If the leaving replica's host does not answer, the group only needs to have
 /// enough voters. Any other move requires that moves are not paused, and that all replicas that stay in the group are
 /// healthy.
-pub(super) fn may_begin_move(health: &Health<'_>, waiting: &WaitingMove, is_paused: bool) -> bool {
+pub(super) fn may_begin_move(health: &Health<'_>, waiting: &PendingReplicaMove, is_paused: bool) -> bool {
     match waiting.from {
-        Some(node) if !health.answers(node) => health.has_enough_voters(waiting.group),
+        Some(node) if !health.answers(node) => health.has_enough_healthy_voters(waiting.group),
         from => {
             // Require only the replicas that stay in the group to be healthy. The leaving replica may be faulty, which
             // may be the very reason why its host is being drained.

@@ -43,7 +43,8 @@ impl<'a> Health<'a> {
 
     /// Returns the group's leader. If two replicas claim to lead, the one with the higher term is right.
     pub fn leader(&self, group: GroupId) -> Option<(Replica, &'a ShardStatus)> {
-        let reported = self.table.running_replicas(group).filter_map(|replica| Some((replica, self.status(replica)?)));
+        let reported =
+            self.table.replicas_that_must_run(group).filter_map(|replica| Some((replica, self.status(replica)?)));
         reported.filter(|(_, status)| status.leading).max_by_key(|(_, status)| status.term)
     }
 
@@ -53,7 +54,7 @@ impl<'a> Health<'a> {
         let is_healthy = |replica: &Replica| {
             leader.voters.contains(&replica.replica.0) && self.lag(*replica, leader).is_some_and(|lag| lag <= MAX_LAG)
         };
-        self.table.running_replicas(group).filter(is_healthy).collect()
+        self.table.replicas_that_must_run(group).filter(is_healthy).collect()
     }
 
     /// Returns the number of entries that the leader has applied and the replica has not. Returns `None` if the replica
@@ -64,7 +65,7 @@ impl<'a> Health<'a> {
 
     /// True if the group is active and has at least two healthy voters. For a group with a single voter, it is enough
     /// that this voter is healthy.
-    pub fn has_enough_voters(&self, group: GroupId) -> bool {
+    pub fn has_enough_healthy_voters(&self, group: GroupId) -> bool {
         let shard = group.shard().and_then(|id| self.table.shard(id));
         let is_active = shard.is_none_or(|shard| shard.state == ShardState::Active);
         let needed = self.leader(group).map(|(_, leader)| leader.voters.len().min(MIN_HEALTHY_VOTERS));
@@ -73,7 +74,7 @@ impl<'a> Health<'a> {
 
     /// Returns the nodes that should be running a new replica for an unfinished move, but are not. Counts only nodes
     /// whose copy of the cluster table already contains the move.
-    pub fn move_targets_not_running_replica(&self) -> impl Iterator<Item = NodeUuid> {
+    pub fn nodes_not_running_incoming_replica(&self) -> impl Iterator<Item = NodeUuid> {
         self.table.moves.running.iter().filter_map(|(group, running)| {
             let (new, _) = self.table.members(*group).find(|(replica, _)| Some(replica.node) == running.to)?;
             let knows_move = self.reports.get(&new.node)?.table_revision >= running.began.0;
@@ -83,7 +84,7 @@ impl<'a> Health<'a> {
 
     /// Returns a node that does not answer, and whose replica of the group is listed in the cluster table but is not a
     /// voter yet.
-    pub fn silent_learner(&self, group: GroupId) -> Option<NodeUuid> {
+    pub fn node_of_unresponsive_learner(&self, group: GroupId) -> Option<NodeUuid> {
         let (_, leader) = self.leader(group)?;
         let mut listed = self.table.members(group).map(|(replica, _)| replica);
         let found = listed.find(|replica| !self.answers(replica.node) && !leader.voters.contains(&replica.replica.0));
@@ -92,7 +93,7 @@ impl<'a> Health<'a> {
 
     /// Returns a Raft group that has too few healthy voters, if there is one. While such a group exists, only replica
     /// moves that repair a group may begin.
-    pub fn endangered_group(&self) -> Option<GroupId> {
-        self.table.groups().find(|group| !self.has_enough_voters(*group))
+    pub fn group_lacking_healthy_voters(&self) -> Option<GroupId> {
+        self.table.groups().find(|group| !self.has_enough_healthy_voters(*group))
     }
 }

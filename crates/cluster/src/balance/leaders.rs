@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use conclave_placement::{LeaderInput, LedShard, plan_leader_transfers};
+use conclave_placement::{LeaderInput, ShardWithLeader, plan_leader_transfers};
 use conclave_types::{NodeUuid, ReplicaId, ShardId};
 use tokio::time::Instant;
 
@@ -64,13 +64,22 @@ impl Transfer {
 
 /// Chooses the next leadership transfers. Only the hosts in `settled`, which have been ready for long enough, can
 /// become leaders.
-pub(super) fn choose_transfers(health: &Health<'_>, settled: &BTreeSet<NodeUuid>, load: &LoadMeter) -> Vec<Transfer> {
+pub(super) fn choose_leadership_transfers(
+    health: &Health<'_>,
+    settled: &BTreeSet<NodeUuid>,
+    load: &LoadMeter,
+) -> Vec<Transfer> {
     let table = health.table;
     let led = |shard: ShardId| {
         let leader = health.leader(shard.group())?.0.node;
         let voters = health.healthy_voters(shard.group()).into_iter().map(|replica| replica.node);
         let candidates = voters.filter(|node| *node != leader && settled.contains(node)).collect();
-        Some(LedShard { shard, leader, candidates, load: load.entries_per_second.get(&shard).copied().unwrap_or(0) })
+        Some(ShardWithLeader {
+            shard,
+            leader,
+            candidates,
+            load: load.entries_per_second.get(&shard).copied().unwrap_or(0),
+        })
     };
     let input = LeaderInput {
         shards: table.shards().filter_map(|(id, _)| led(id)).collect(),

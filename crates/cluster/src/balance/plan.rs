@@ -1,34 +1,34 @@
 //! Asks the placement planner which replicas still have to move to other hosts.
 
-use conclave_placement::{MoveInput, NodeState as PlanState, PlanNode, plan_moves};
+use conclave_placement::{MovePlannerInput, NodeState as PlanState, PlanNode, plan_moves};
 use conclave_types::{GroupId, NodeUuid};
 
 use super::health::Health;
-use crate::command::WaitingMove;
+use crate::command::PendingReplicaMove;
 use crate::table::{ClusterTable, Node, NodeState};
 
 /// Returns the replica moves that will still be needed once the running moves have ended, most urgent first. The list
 /// may have several moves for one group.
-pub(super) fn waiting_moves(health: &Health<'_>) -> Vec<WaitingMove> {
+pub(super) fn waiting_moves(health: &Health<'_>) -> Vec<PendingReplicaMove> {
     let table = health.table;
     let nodes: Vec<PlanNode> =
-        table.present_nodes().filter_map(|node| describe_node_for_planner(health, node)).collect();
+        table.nodes_not_removed().filter_map(|node| describe_node_for_planner(health, node)).collect();
     let holders = |group| -> Vec<NodeUuid> { table.members(group).map(|(replica, _)| replica.node).collect() };
-    let metadata = MoveInput {
+    let metadata = MovePlannerInput {
         nodes: nodes.clone(),
         replication: target_metadata_replica_count(table),
         shards: vec![holders(GroupId::META)],
     };
     let shards = table.shards().map(|(id, _)| holders(id.group())).collect();
-    let shards = MoveInput { nodes, replication: table.replication, shards };
+    let shards = MovePlannerInput { nodes, replication: table.replication, shards };
     let of_metadata = plan_moves(&metadata).into_iter().map(|planned| (GroupId::META, planned));
     let of_shards = plan_moves(&shards).into_iter().map(|planned| (planned.shard.group(), planned));
     let waiting = of_metadata.chain(of_shards).map(|(group, planned)| {
         // A repair is a move away from a node that does not answer. The group may also have a learner that does not
         // answer. Such a learner blocks every change of the voters, so the repair replaces the learner first.
         let is_repair = planned.from.is_some_and(|node| !health.answers(node));
-        let learner = is_repair.then(|| health.silent_learner(group)).flatten();
-        WaitingMove { group, from: learner.or(planned.from), to: planned.to }
+        let learner = is_repair.then(|| health.node_of_unresponsive_learner(group)).flatten();
+        PendingReplicaMove { group, from: learner.or(planned.from), to: planned.to }
     });
     waiting.collect()
 }

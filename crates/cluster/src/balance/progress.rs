@@ -9,14 +9,14 @@ use super::decide::may_begin_move;
 use super::health::Health;
 use super::plan::waiting_moves;
 use crate::apply::MOVES_FEATURE_LEVEL;
-use crate::command::WaitingMove;
+use crate::command::PendingReplicaMove;
 use crate::table::{ClusterTable, Move};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Progress {
     pub running: Vec<MoveProgress>,
     /// The moves that are planned and have not begun, most urgent first.
-    pub waiting: Vec<WaitingMove>,
+    pub waiting: Vec<PendingReplicaMove>,
     /// The reason why none of the waiting moves can begin.
     pub paused: Option<String>,
 }
@@ -90,12 +90,12 @@ fn describe(health: &Health<'_>, group: GroupId, running: &Move) -> MoveProgress
     MoveProgress { group, from: running.from.map(|old| old.node), to: running.to, step, entries_behind }
 }
 
-fn reason_for_pause(health: &Health<'_>, waiting: &[WaitingMove]) -> Option<String> {
+fn reason_for_pause(health: &Health<'_>, waiting: &[PendingReplicaMove]) -> Option<String> {
     let first = waiting.first()?;
     if health.table.feature_level < MOVES_FEATURE_LEVEL {
         return Some("replicas move only after all hosts are upgraded".into());
     }
-    let endangered = health.endangered_group();
+    let endangered = health.group_lacking_healthy_voters();
     if waiting.iter().any(|waiting| may_begin_move(health, waiting, endangered.is_some())) {
         return None;
     }

@@ -8,7 +8,7 @@ use conclave_types::{GroupId, ShardId};
 
 use super::decide::{MAX_MOVES, MAX_MOVES_PER_TARGET, TARGET_TIMEOUT};
 use super::*;
-use crate::apply::moves::tests::{node, running_cluster};
+use crate::apply::moves::tests::{node, running_cluster_table};
 use crate::apply::tests::changed;
 use crate::table::{NodeState, Replica};
 
@@ -23,14 +23,14 @@ struct Model {
 
 impl Model {
     fn new(table: ClusterTable) -> Model {
-        let voters = table.groups().map(|group| (group, table.running_replicas(group).collect())).collect();
+        let voters = table.groups().map(|group| (group, table.replicas_that_must_run(group).collect())).collect();
         let rules = Rules { replace_after: Some(REPLACE_AFTER), replication: 3 };
         Model { table, voters, waits: Waits::default(), rules }
     }
 
     fn reports(&self) -> Reports {
         let host = GetHostStatusResponse { ready: true, table_revision: self.table.revision.0, ..Default::default() };
-        let here = self.table.present_nodes().filter(|node| !self.waits.away.contains_key(&node.node));
+        let here = self.table.nodes_not_removed().filter(|node| !self.waits.away.contains_key(&node.node));
         let mut reports: Reports = here.map(|node| (node.node, host.clone())).collect();
         for (group, voters) in &self.voters {
             let alive: Vec<_> = voters.iter().filter(|voter| !self.waits.away.contains_key(&voter.node)).collect();
@@ -67,7 +67,10 @@ impl Model {
             assert!(running.values().filter(|running| running.to == Some(*node)).count() <= MAX_MOVES_PER_TARGET);
         }
         for (group, voters) in &self.voters {
-            assert!(voters.iter().all(|voter| !self.table.has_retired(*group, voter.replica)), "a voter is erased");
+            assert!(
+                voters.iter().all(|voter| !self.table.has_replica_left_group(*group, voter.replica)),
+                "a voter is erased"
+            );
         }
         true
     }
@@ -99,13 +102,13 @@ impl Model {
     }
 
     fn shards_per_host(&self) -> Vec<usize> {
-        self.table.nodes.keys().map(|node| self.table.shards_of(*node).count()).collect()
+        self.table.nodes.keys().map(|node| self.table.shards_on_node(*node).count()).collect()
     }
 }
 
 #[test]
 fn new_hosts_get_their_share_and_drained_hosts_keep_nothing() {
-    let mut model = Model::new(running_cluster(6));
+    let mut model = Model::new(running_cluster_table(6));
     model.settle();
     assert_eq!(model.shards_per_host(), [2; 6]);
     (1..=3).for_each(|number| model.drain(number));
@@ -117,7 +120,7 @@ fn new_hosts_get_their_share_and_drained_hosts_keep_nothing() {
 
 #[test]
 fn silent_host_loses_its_replicas_after_the_timeout_and_gets_replicas_again_on_return() {
-    let mut model = Model::new(running_cluster(4));
+    let mut model = Model::new(running_cluster_table(4));
     model.settle();
     model.waits.away.insert(node(1), REPLACE_AFTER - Duration::from_secs(1));
     assert!(!model.decide());
@@ -138,7 +141,7 @@ fn silent_host_loses_its_replicas_after_the_timeout_and_gets_replicas_again_on_r
 
 #[test]
 fn move_waits_for_a_restarting_target_and_is_reversed_if_the_target_stays_down() {
-    let mut model = Model::new(running_cluster(4));
+    let mut model = Model::new(running_cluster_table(4));
     assert!(model.decide());
     assert_eq!(progress(&model.table, &model.reports()).running[0].step, MoveStep::Starting);
     model.waits.away.insert(node(4), TARGET_TIMEOUT / 2);
@@ -150,7 +153,7 @@ fn move_waits_for_a_restarting_target_and_is_reversed_if_the_target_stays_down()
 
 #[test]
 fn move_ends_only_after_a_leader_with_the_current_table_has_committed_the_new_voters() {
-    let mut model = Model::new(running_cluster(4));
+    let mut model = Model::new(running_cluster_table(4));
     model.decide();
     model.follow_table();
     let ended = |change: fn(&mut GetHostStatusResponse)| {
@@ -165,7 +168,7 @@ fn move_ends_only_after_a_leader_with_the_current_table_has_committed_the_new_vo
 
 #[test]
 fn moves_pause_while_any_shard_has_too_few_healthy_voters() {
-    let model = Model::new(running_cluster(4));
+    let model = Model::new(running_cluster_table(4));
     let mut reports = model.reports();
     for number in [2, 3] {
         reports.get_mut(&node(number)).unwrap().shards[4].stopped_reason = Some("it broke".into());
@@ -176,7 +179,7 @@ fn moves_pause_while_any_shard_has_too_few_healthy_voters() {
 
 #[test]
 fn cluster_of_one_host_gets_three_replicas_once_it_has_three_hosts() {
-    let mut table = running_cluster(3);
+    let mut table = running_cluster_table(3);
     table.replication = 1;
     table.meta_replicas.truncate(1);
     for shard in &mut table.shards {
@@ -194,12 +197,12 @@ fn cluster_of_one_host_gets_three_replicas_once_it_has_three_hosts() {
 
 #[test]
 fn leaders_move_only_to_hosts_that_have_been_ready_long_enough() {
-    let model = Model::new(running_cluster(3));
+    let model = Model::new(running_cluster_table(3));
     let reports = model.reports();
     let health = Health::new(&model.table, &reports);
     let choose = |settled: &[u8]| {
         let settled: BTreeSet<_> = settled.iter().copied().map(node).collect();
-        leaders::choose_transfers(&health, &settled, &LoadMeter::default())
+        leaders::choose_leadership_transfers(&health, &settled, &LoadMeter::default())
     };
     assert_eq!(choose(&[1]), []);
     let transfers = choose(&[1, 3]);
@@ -211,11 +214,11 @@ fn leaders_move_only_to_hosts_that_have_been_ready_long_enough() {
 }
 
 #[test]
-fn leader_of_a_busy_shard_moves_only_after_a_whole_window_of_high_load() {
+fn leader_of_a_busy_shard_moves_only_after_high_load_for_a_whole_measuring_period() {
     // Host that leads each shard. The hosts lead nearly the same number of shards, so only a difference in load can
     // cause a leadership transfer.
     const LEADER_OF_SHARD: [u8; 4] = [1, 1, 2, 3];
-    let model = Model::new(running_cluster(3));
+    let model = Model::new(running_cluster_table(3));
     let settled = BTreeSet::from([1, 2, 3].map(node));
     let (mut meter, start) = (LoadMeter::default(), Instant::now());
     // Passes status reports to the load meter. In these reports, the two shards that the first host leads have each
@@ -230,9 +233,13 @@ fn leader_of_a_busy_shard_moves_only_after_a_whole_window_of_high_load() {
             }
         }
         let health = Health::new(&model.table, &reports);
-        assert_eq!(leaders::choose_transfers(&health, &settled, &LoadMeter::default()), [], "an empty meter");
+        assert_eq!(
+            leaders::choose_leadership_transfers(&health, &settled, &LoadMeter::default()),
+            [],
+            "an empty meter"
+        );
         meter.observe(&health, start + Duration::from_secs(seconds));
-        let transfers = leaders::choose_transfers(&health, &settled, &meter);
+        let transfers = leaders::choose_leadership_transfers(&health, &settled, &meter);
         transfers.into_iter().map(|transfer| (transfer.shard, transfer.leader)).collect::<Vec<_>>()
     };
     let busy_shard = [(ShardId(0), "host-1:7000".to_owned())];
@@ -245,9 +252,10 @@ fn leader_of_a_busy_shard_moves_only_after_a_whole_window_of_high_load() {
 
 #[test]
 fn move_is_reversed_if_its_target_host_responds_but_never_starts_the_replica() {
-    let mut model = Model::new(running_cluster(4));
+    let mut model = Model::new(running_cluster_table(4));
     model.decide();
-    let failing: BTreeSet<_> = Health::new(&model.table, &model.reports()).move_targets_not_running_replica().collect();
+    let failing: BTreeSet<_> =
+        Health::new(&model.table, &model.reports()).nodes_not_running_incoming_replica().collect();
     assert_eq!(failing, BTreeSet::from([node(4)]));
     model.waits.failing.insert(node(4), TARGET_TIMEOUT);
     assert_eq!(model.decisions().reverse.len(), 2);
@@ -255,7 +263,7 @@ fn move_is_reversed_if_its_target_host_responds_but_never_starts_the_replica() {
 
 #[test]
 fn moves_off_a_lost_host_begin_although_no_host_is_ready() {
-    let mut model = Model::new(running_cluster(4));
+    let mut model = Model::new(running_cluster_table(4));
     let begun = |model: &Model| {
         let mut reports = model.reports();
         reports.values_mut().for_each(|host| host.ready = false);
@@ -268,8 +276,8 @@ fn moves_off_a_lost_host_begin_although_no_host_is_ready() {
 }
 
 #[test]
-fn node_cannot_be_taken_over_while_one_of_its_groups_has_no_majority_without_it() {
-    let mut model = Model::new(running_cluster(3));
+fn group_is_reported_if_it_has_no_majority_without_the_node_to_be_replaced() {
+    let mut model = Model::new(running_cluster_table(3));
     model.waits.away.insert(node(1), Duration::ZERO);
     let mut reports = model.reports();
     assert_eq!(group_lacking_majority_without_node(&model.table, &reports, node(1)), None);
@@ -281,8 +289,8 @@ fn node_cannot_be_taken_over_while_one_of_its_groups_has_no_majority_without_it(
 }
 
 #[test]
-fn replicas_of_a_lost_host_are_not_rebuilt_on_an_avoided_host() {
-    let mut model = Model::new(running_cluster(5));
+fn lost_replicas_are_not_rebuilt_on_a_host_that_recently_failed_to_run_a_new_replica() {
+    let mut model = Model::new(running_cluster_table(5));
     model.waits.away.insert(node(3), REPLACE_AFTER);
     model.decide();
     let reports = model.reports();

@@ -30,12 +30,16 @@ impl Member {
     /// Does this host's background work as a cluster member: checks its cluster token and data folder, and keeps the
     /// host registered. Runs until the host can no longer take part in the cluster.
     pub async fn run(&self, folder: &DataFolder) -> Result<(), ClusterError> {
-        tokio::try_join!(self.check_token(), self.check_folder_matches_cluster(folder), self.keep_registered(folder))
-            .map(drop)
+        tokio::try_join!(
+            self.check_seeds_accept_cluster_token(),
+            self.check_folder_matches_cluster(folder),
+            self.keep_registered(folder)
+        )
+        .map(drop)
     }
 
     /// Waits until this host has a cluster table. Fails if all seed hosts reject this host's cluster token before then.
-    async fn check_token(&self) -> Result<(), ClusterError> {
+    async fn check_seeds_accept_cluster_token(&self) -> Result<(), ClusterError> {
         let mut pause = Backoff::default();
         loop {
             pause.wait().await;
@@ -54,7 +58,7 @@ impl Member {
     /// Saves the addresses of the other hosts in the data folder, for the next start. Does nothing if this host is a
     /// founder of the cluster and its list of initial hosts already contains all those addresses.
     fn remember_other_hosts(&self, table: &ClusterTable, folder: &DataFolder) {
-        let others = table.present_nodes().filter(|other| other.node != self.endpoint.node);
+        let others = table.nodes_not_removed().filter(|other| other.node != self.endpoint.node);
         let others: BTreeSet<String> = others.map(|other| other.address.clone()).collect();
         let are_founders = match folder.origin() {
             Origin::Founder { hosts, .. } => others.iter().all(|other| hosts.contains(other)),
@@ -112,7 +116,7 @@ impl Member {
         };
         let Some(found) = found else { return Ok(()) };
         let named = configured_seeds(&self.options, folder.origin());
-        match neighbours::detect_other_cluster(&self.client, &named, self.endpoint.node, found).await {
+        match neighbours::find_foreign_cluster_id(&self.client, &named, self.endpoint.node, found).await {
             Some(expected) => Err(FolderError::Cluster { path: folder.path().into(), found, expected }.into()),
             None => Ok(()),
         }

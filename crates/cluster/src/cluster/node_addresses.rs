@@ -33,20 +33,25 @@ impl Cluster {
         let answers: FuturesUnordered<BoxFuture<'static, Option<String>>> = FuturesUnordered::new();
         for host in hosts {
             if own_table.is_none() {
-                answers.push(address_if_host_is_node(self.client.clone(), host.clone(), self.node, node).boxed());
+                answers.push(address_if_node_answers_there(self.client.clone(), host.clone(), self.node, node).boxed());
             }
-            answers.push(address_in_newer_table(self.client.clone(), host, own_table.clone(), node).boxed());
+            answers.push(fetch_newer_node_address(self.client.clone(), host, own_table.clone(), node).boxed());
         }
         answers.filter_map(ready).boxed()
     }
 }
 
-async fn address_if_host_is_node(client: MetaClient, host: String, asking: NodeUuid, node: NodeUuid) -> Option<String> {
+async fn address_if_node_answers_there(
+    client: MetaClient,
+    host: String,
+    asking: NodeUuid,
+    node: NodeUuid,
+) -> Option<String> {
     let answer = client.probe(&host, asking).await.ok()?;
     (answer.node == node).then_some(host)
 }
 
-async fn address_in_newer_table(
+async fn fetch_newer_node_address(
     client: MetaClient,
     host: String,
     own_table: Option<Arc<ClusterTable>>,

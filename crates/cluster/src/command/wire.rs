@@ -5,12 +5,12 @@ use conclave_proto::internal::v1::{self as wire, meta_command::Command};
 use conclave_types::{ClusterUuid, FeatureLevel, ShardId};
 use prost::Message;
 
-use super::{Bootstrap, ChangePlacement, MetaCommand, PlannedShard, WaitingMove};
+use super::{Bootstrap, ChangePlacement, MetaCommand, PendingReplicaMove, PlannedShard};
 use crate::access::ChangeAccess;
 use crate::table::moves::{
     group_from_wire, lost_nodes_from_wire, lost_nodes_to_wire, optional_node_from_wire, optional_node_to_wire,
 };
-use crate::table::wire::{node_uuid, project, store, to_u32, uuid};
+use crate::table::wire::{count_to_u32, node_uuid, project, store, uuid};
 use crate::table::{Node, NodeState, Replica, Secret, TableError, TableRevision, TokenKey};
 
 impl MetaCommand {
@@ -89,7 +89,7 @@ impl Bootstrap {
     fn to_wire(&self) -> wire::Bootstrap {
         wire::Bootstrap {
             cluster_uuid: Bytes::copy_from_slice(&self.cluster.0),
-            replication: to_u32(self.replication),
+            replication: count_to_u32(self.replication),
             cluster_secret: Bytes::copy_from_slice(self.secret.bytes()),
             nodes: self.nodes.iter().map(Node::to_wire).collect(),
             meta_replicas: self.meta_replicas.iter().copied().map(Replica::to_wire).collect(),
@@ -123,7 +123,7 @@ impl ChangePlacement {
         });
         wire::ChangePlacement {
             table_revision: self.decided_at.0,
-            replication: to_u32(self.replication),
+            replication: count_to_u32(self.replication),
             lost_nodes: lost_nodes_to_wire(&self.lost),
             end_moves: groups(&self.end),
             reverse_moves: groups(&self.reverse),
@@ -134,7 +134,7 @@ impl ChangePlacement {
     fn from_wire(change: &wire::ChangePlacement) -> Result<Self, TableError> {
         let groups = |numbers: &[u32]| numbers.iter().copied().map(group_from_wire).collect::<Result<_, _>>();
         let begin = change.begin_moves.iter().map(|begin| {
-            Ok(WaitingMove {
+            Ok(PendingReplicaMove {
                 group: group_from_wire(begin.group)?,
                 from: optional_node_from_wire("begin_moves.from_node_uuid", &begin.from_node_uuid)?,
                 to: optional_node_from_wire("begin_moves.to_node_uuid", &begin.to_node_uuid)?,
@@ -155,7 +155,7 @@ impl PlannedShard {
     fn to_wire(&self) -> wire::PlannedShard {
         wire::PlannedShard {
             node_uuids: self.nodes.iter().map(|node| Bytes::copy_from_slice(&node.0)).collect(),
-            preferred_leader: to_u32(self.preferred_leader),
+            preferred_leader: count_to_u32(self.preferred_leader),
         }
     }
 

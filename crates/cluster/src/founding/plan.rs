@@ -1,7 +1,7 @@
 //! Chooses the hosts for each shard of a new cluster, using `conclave_placement`. The cluster table only stores the
 //! result.
 
-use conclave_placement::{MoveInput, NodeState, PlanInput, PlanNode, plan, plan_moves};
+use conclave_placement::{MovePlannerInput, NodeState, PlanInput, PlanNode, plan, plan_moves};
 
 use super::FoundingError;
 use crate::command::PlannedShard;
@@ -33,7 +33,7 @@ pub(super) fn plan_shards(
     // A running cluster balances replicas more strictly than `plan` does, and would soon move some of them. Apply those
     // moves to the initial placement now, while the replicas have no data to copy.
     let holders = shards.iter().map(|shard| shard.nodes.clone()).collect();
-    for planned in plan_moves(&MoveInput { nodes: input.nodes, replication, shards: holders }) {
+    for planned in plan_moves(&MovePlannerInput { nodes: input.nodes, replication, shards: holders }) {
         let nodes = &mut shards[usize::from(planned.shard.0)].nodes;
         if let Some((node, to)) = nodes.iter_mut().find(|node| Some(**node) == planned.from).zip(planned.to) {
             *node = to;

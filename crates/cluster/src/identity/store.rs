@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn unusable_store_is_replaced_once_and_older_stores_are_removed() {
+    fn each_unusable_store_gets_one_replacement_and_older_stores_are_removed() {
         let root = tempfile::tempdir().expect("a folder");
         let mut folder = open(root.path());
         assert_eq!((folder.store(), folder.is_store_created(), folder.condemned()), (1, false, None));
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn marking_a_store_unusable_twice_keeps_the_first_reason_and_truncates_it() {
+    fn store_marked_unusable_twice_keeps_the_first_reason_cut_to_the_length_limit() {
         let root = tempfile::tempdir().expect("a folder");
         let folder = open(root.path());
         folder.verdict().condemn(&"é ".repeat(1_000)).expect("condemned");

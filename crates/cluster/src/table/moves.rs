@@ -32,7 +32,7 @@ pub struct Move {
 
 impl ClusterTable {
     /// Returns the nodes that have not been removed.
-    pub fn present_nodes(&self) -> impl Iterator<Item = &Node> {
+    pub fn nodes_not_removed(&self) -> impl Iterator<Item = &Node> {
         self.nodes.values().filter(|node| node.state != NodeState::Gone)
     }
 
@@ -48,24 +48,27 @@ impl ClusterTable {
 
     /// Returns the replicas of a group that must keep running. The group's members in the table come first. If an
     /// unfinished move is removing a replica, that replica comes last.
-    pub fn running_replicas(&self, group: GroupId) -> impl Iterator<Item = Replica> {
+    pub fn replicas_that_must_run(&self, group: GroupId) -> impl Iterator<Item = Replica> {
         self.members(group).map(|(replica, _)| replica).chain(self.leaving_replica(group))
     }
 
     /// Counts a node's replicas, including its metadata replica and the replicas that are leaving the node.
     pub fn replicas_held_by(&self, node: NodeUuid) -> usize {
-        self.groups().flat_map(|group| self.running_replicas(group)).filter(|replica| replica.node == node).count()
+        self.groups()
+            .flat_map(|group| self.replicas_that_must_run(group))
+            .filter(|replica| replica.node == node)
+            .count()
     }
 
     /// True if the replica has left its group for ever. False if the replica's id was assigned after this version of
     /// the cluster table.
-    pub fn has_retired(&self, group: GroupId, replica: ReplicaId) -> bool {
-        replica < self.next_replica && self.running_replicas(group).all(|running| running.replica != replica)
+    pub fn has_replica_left_group(&self, group: GroupId, replica: ReplicaId) -> bool {
+        replica < self.next_replica && self.replicas_that_must_run(group).all(|running| running.replica != replica)
     }
 
     pub(super) fn check_moves(&self) -> Result<(), TableError> {
         for (group, running) in &self.moves.running {
-            let replicas: Vec<Replica> = self.running_replicas(*group).collect();
+            let replicas: Vec<Replica> = self.replicas_that_must_run(*group).collect();
             self.check_replicas("moves", &replicas)?;
             let is_listed = |node| self.members(*group).any(|(replica, _)| replica.node == node);
             if self.members(*group).next().is_none() || running.to.is_some_and(|node| !is_listed(node)) {

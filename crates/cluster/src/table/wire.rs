@@ -28,7 +28,7 @@ impl ClusterTable {
             cluster_uuid: Bytes::copy_from_slice(&self.cluster.0),
             revision: self.revision.0,
             shard_count: self.shard_count().into(),
-            replication: to_u32(self.replication),
+            replication: count_to_u32(self.replication),
             cluster_secret: Bytes::copy_from_slice(self.secret.bytes()),
             feature_level: self.feature_level.0,
             next_replica_id: self.next_replica.0,
@@ -194,7 +194,7 @@ pub(crate) fn uuid(field: &'static str, bytes: &[u8]) -> Result<[u8; 16], TableE
     bytes.try_into().map_err(|_| TableError::new(field, format!("must have 16 bytes, not {}", bytes.len())))
 }
 
-pub(crate) fn to_u32(count: usize) -> u32 {
+pub(crate) fn count_to_u32(count: usize) -> u32 {
     u32::try_from(count).expect("counts of a checked table are small")
 }
 

@@ -106,7 +106,7 @@ impl TestHostSetup {
 
     pub async fn start(&self) -> Host {
         let folder = DataFolder::open(self.folder.path(), &self.token, self.origin.clone()).unwrap();
-        let identity = LocalIdentity::new(folder.node(), self.token.peer_proof(), folder.cluster());
+        let identity = LocalIdentity::new(folder.node(), self.token.proof_for_peer_handshake(), folder.cluster());
         let transport = GrpcTransport::new(PeerTransportOptions::default(), identity, Arc::new(ClockStoppedAtZero));
         let engine: Arc<dyn Engine> = self.engine.clone();
         let (raft, mut writer, mut syncer) = RaftNode::new(RaftOptions::for_tests(), engine.clone(), transport.clone());

@@ -299,7 +299,7 @@ impl Patcher<'_, '_> {
                 true
             }
             (Shape::Array(array), Value::Array(wanted)) => {
-                self.change_array(array, wanted);
+                self.edit_array_to_match(array, wanted);
                 true
             }
             (Shape::Text(text), Value::String(wanted)) => rewrite(text, self.txn, wanted),
@@ -308,7 +308,7 @@ impl Patcher<'_, '_> {
     }
 
     /// Changes the array to `wanted`, leaving the common prefix and suffix untouched.
-    fn change_array(&mut self, array: &ArrayRef, wanted: &[Value]) {
+    fn edit_array_to_match(&mut self, array: &ArrayRef, wanted: &[Value]) {
         let present: Vec<Value> = array.iter(self.txn).map(|element| view::value(element, self.txn)).collect();
         let prefix = present.iter().zip(wanted).take_while(|(one, other)| same(one, other)).count();
         let (old, new) = (&present[prefix..], &wanted[prefix..]);

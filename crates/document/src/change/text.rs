@@ -58,7 +58,7 @@ pub fn edit(txn: &mut TransactionMut<'_>, root: &str, edits: &[TextEdit]) -> Res
 pub fn rewrite(text: &TextRef, txn: &mut TransactionMut<'_>, wanted: &str) -> bool {
     let content = Content::of(text, txn);
     let length = text.len(txn);
-    if content.position_after_embeds(content.characters.len()) != length {
+    if content.utf16_position_after_embeds(content.characters.len()) != length {
         return false;
     }
     if wanted.is_empty() {
@@ -69,8 +69,8 @@ pub fn rewrite(text: &TextRef, txn: &mut TransactionMut<'_>, wanted: &str) -> bo
     let (old, new) = (&content.characters[prefix..], &wanted[prefix..]);
     let suffix = same(old.chars().rev(), new.chars().rev());
     let (old, new) = (&old[..old.len() - suffix], &new[..new.len() - suffix]);
-    let at = content.position_after_embeds(prefix);
-    let end = if old.is_empty() { at } else { content.position_before_embeds(prefix + old.len()) };
+    let at = content.utf16_position_after_embeds(prefix);
+    let end = if old.is_empty() { at } else { content.utf16_position_before_embeds(prefix + old.len()) };
     replace(text, txn, at, end - at, new);
     true
 }
@@ -97,13 +97,13 @@ impl Content {
 
     /// Converts a byte offset to a UTF-16 position. If there are embeds at that offset, returns the position before
     /// them.
-    fn position_before_embeds(&self, bytes: usize) -> u32 {
+    fn utf16_position_before_embeds(&self, bytes: usize) -> u32 {
         units(&self.characters[..bytes]) + self.embedded.partition_point(|at| *at < bytes) as u32
     }
 
     /// Converts a byte offset to a UTF-16 position. If there are embeds at that offset, returns the position after
     /// them.
-    fn position_after_embeds(&self, bytes: usize) -> u32 {
+    fn utf16_position_after_embeds(&self, bytes: usize) -> u32 {
         units(&self.characters[..bytes]) + self.embedded.partition_point(|at| *at <= bytes) as u32
     }
 }

@@ -66,13 +66,13 @@ impl Restorer<'_, '_, '_> {
         };
         let (mut delta, mut left, mut right) = (Vec::new(), 0, 0);
         for hunk in &hunks {
-            self.restore_matched_embeds(&old, &new, (left, right), hunk.old.start);
+            self.restore_embeds_in_both_states(&old, &new, (left, right), hunk.old.start);
             delta.push(Delta::Retain(old.units(left..hunk.old.start), None));
             delta.push(Delta::Deleted(old.units(hunk.old.clone())));
             self.append_insertions_to_delta(&new, hunk.new.clone(), &mut delta);
             (left, right) = (hunk.old.end, hunk.new.end);
         }
-        self.restore_matched_embeds(&old, &new, (left, right), old.names.len());
+        self.restore_embeds_in_both_states(&old, &new, (left, right), old.names.len());
         delta.retain(|step| !matches!(step, Delta::Retain(0, None) | Delta::Deleted(0)));
         if !hunks.is_empty() {
             present.apply_delta(self.txn, delta);
@@ -96,7 +96,13 @@ impl Restorer<'_, '_, '_> {
     }
 
     /// Restores the content of the Yjs types that are embedded in both the current text and the text to restore.
-    fn restore_matched_embeds(&mut self, old: &Elements, new: &Elements, (left, right): (usize, usize), end: usize) {
+    fn restore_embeds_in_both_states(
+        &mut self,
+        old: &Elements,
+        new: &Elements,
+        (left, right): (usize, usize),
+        end: usize,
+    ) {
         let names = old.names[left..end].iter().enumerate();
         for (at, _) in names.filter(|(_, name)| **name >= FIRST_EMBEDDED) {
             let (found, wanted) = (old.piece(left + at).0, new.piece(right + at).0);

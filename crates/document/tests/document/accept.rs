@@ -128,7 +128,7 @@ proptest! {
     /// The randomly generated editors paste oversized values and miss some updates. Their documents have content from
     /// many Yjs clients.
     #[test]
-    fn editor_matches_the_room_after_deleting_the_elements_that_the_room_omitted(
+    fn editor_copy_equals_the_rooms_once_the_editor_deletes_the_elements_the_room_left_out(
         seed in any::<u64>(), gc_mode in gc_mode(), known in 0_usize..40, lost in 0_u32..4, max in 200_usize..4_000,
     ) {
         let (server, _) = session(seed, gc_mode, 40);
@@ -235,7 +235,7 @@ fn unsupported_content_is_omitted_and_the_rest_of_the_update_is_accepted() {
 /// `accept` describes each element that it omits from an update, and each description names the element's root type.
 /// Without truncation, one client message could make the server repeat a name of a million bytes a million times.
 #[test]
-fn long_root_type_name_is_truncated_in_the_description_of_omitted_elements() {
+fn long_root_type_name_is_truncated_when_accept_reports_an_omitted_element() {
     let mut block = vec![2, 1];
     number(10_000, &mut block);
     block.extend([b'n'; 10_000]);

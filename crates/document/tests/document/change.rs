@@ -61,7 +61,7 @@ fn text_edit_positions_are_counted_in_utf16_units() {
 }
 
 #[test]
-fn invalid_text_edit_is_rejected_with_its_index() {
+fn error_for_an_invalid_text_edit_names_the_index_of_that_edit() {
     let mut document = TestDocument::default();
     document.edit(&[insert(None, "a🌍b")]).unwrap();
     let error = |document: &mut TestDocument, edit| document.edit(&[insert(0, "x"), edit]).unwrap_err().to_string();
@@ -187,7 +187,7 @@ fn patch_on_a_new_document_infers_the_root_type_from_the_path() {
 /// Each step is a separate JSON patch. The first step adds `/board` as `{}`, and Yjs stores nothing for an empty root
 /// type. The later steps must still be able to use `/board`.
 #[test]
-fn a_document_is_built_step_by_step_from_empty_values() {
+fn later_patches_can_fill_empty_maps_and_arrays_that_earlier_patches_added() {
     let mut document = TestDocument::default();
     let mut step = |op: &str, path: &str, value: Value| {
         document.patch(&json!([{"op": op, "path": path, "value": value}])).unwrap();

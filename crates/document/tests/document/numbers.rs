@@ -103,7 +103,7 @@ fn strings_booleans_and_null_round_trip_through_a_patch() {
 }
 
 #[test]
-fn keys_of_any_characters_are_written_and_read_back() {
+fn map_keys_with_special_characters_can_be_written_and_read_back() {
     let keys =
         ["", " ", "a/b", "~", "~1", "~0", "0", "-", "é", "🌍", "\"", "\\", "\u{0}", "\n", "__proto__", "a.b", "#"];
     let mut updates: Vec<Bytes> = Vec::new();

@@ -62,7 +62,7 @@ fn element_between_a_list_item_and_a_map_entry_joins_the_list() {
 }
 
 #[test]
-fn element_with_neighbours_in_two_types_belongs_to_the_left_type() {
+fn element_whose_origins_have_different_parents_joins_the_parent_of_its_left_origin() {
     let arrays = [[TYPE, 1, 1, b'l', ARRAY].as_slice(), &[TYPE | BEHIND, 1, 0, ARRAY]];
     let elements = [[VALUES, 0, 1, 0, 1, 120].as_slice(), &[VALUES, 0, 1, 1, 1, 121]];
     let between = [VALUES | BEHIND | BEFORE, 1, 2, 1, 3, 1, 126];
@@ -77,7 +77,7 @@ fn element_with_neighbours_in_two_types_belongs_to_the_left_type() {
 }
 
 #[test]
-fn element_whose_parent_is_not_a_type_is_garbage_collected() {
+fn element_whose_parent_is_not_a_shared_type_is_garbage_collected() {
     let text = [TEXT, 1, 1, b't', 2, b'a', b'b'];
     let inside = [TEXT, 0, 1, 0, 1, b'x'];
     let behind = [TEXT | BEHIND | BEFORE, 1, 2, 1, 1, 1, b'y'];
@@ -102,7 +102,7 @@ fn update_with_several_values_for_one_map_key_keeps_the_last_value() {
 /// The second update contains two values for one map key in a single block, so Conclave rewrites the update before
 /// applying it. The second update also repeats the letter "a" that the first update inserted.
 #[test]
-fn update_that_must_be_rewritten_is_applied_even_if_it_repeats_stored_elements() {
+fn update_that_the_server_must_rewrite_is_applied_even_if_it_repeats_known_elements() {
     let known = [1, 2, 0, TEXT, 1, 1, b't', 1, b'a'];
     let entry = [1, 1, 0, VALUES | KEYED, 1, 1, b'm', 1, b'k', 2, 120, 121];
     let tail = [

@@ -22,7 +22,7 @@ impl Target for Documents {
         let mut seeds = vec![
             Input { parts: corpus::orphans(8_000) },
             // Several updates that are each within the nesting limit but exceed it together.
-            Input { parts: [0, 200, 400].map(|from| Bytes::from(corpus::nested_types(from, 200))).into() },
+            Input { parts: [0, 200, 400].map(|from| Bytes::from(corpus::update_with_nested_arrays(from, 200))).into() },
         ];
         for session in corpus::sessions().into_iter().chain([corpus::typed()]) {
             for from in (0..session.len().saturating_sub(WINDOW)).step_by(session.len() / 12 + 1) {

@@ -52,7 +52,7 @@ impl Target for Editors {
     fn make(&self, random: &mut Random) -> Input {
         let mut parts = vec![Bytes::from(vec![random.byte() & 1, random.byte() & random.byte() & 1, 0])];
         // Usually start with the steps that open the document successfully.
-        if !random.once_in(4) {
+        if !random.true_once_in_n_times(4) {
             parts.extend([&[1, 0][..], &[11, 0], &[2, 0, 0]].map(Bytes::from_static));
         }
         for _ in 0..random.below(24) {
@@ -77,7 +77,7 @@ impl Target for Editors {
                 return Outcome::Refused;
             }
         }
-        play.answer_until_idle();
+        play.answer_requests_until_none_remain();
         if play.closed { Outcome::Refused } else { Outcome::Passed }
     }
 }
@@ -248,7 +248,7 @@ impl Play {
 
     /// Answers all open requests of the editor and of the room. Then checks that the editor got a status for each of
     /// its changes: stored or rejected. A change may get two statuses: first rejected, and later stored.
-    fn answer_until_idle(&mut self) {
+    fn answer_requests_until_none_remain(&mut self) {
         self.hear(Message::SyncStep1(&[0]));
         self.live(&[0]);
         for _ in 0..MAX_ANSWERS {

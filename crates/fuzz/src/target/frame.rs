@@ -3,8 +3,8 @@
 
 use bytes::Bytes;
 use conclave_proto::envelope::{
-    ClientEnvelope, ServerEnvelope, peek_resource_name, peek_revision, resubscribe, with_added_credit,
-    with_after_revision, without_sequence,
+    ClientEnvelope, ServerEnvelope, override_after_revision, peek_resource_name, peek_revision, resubscribe,
+    with_added_credit, without_sequence,
 };
 use conclave_proto::events::EventBatch;
 use conclave_proto::v1::{self, client_frame, event, server_frame};
@@ -73,7 +73,7 @@ impl Target for Frames {
         if let (Ok(peeked), Ok(decoded)) = (peek_revision(frame), v1::WatchRoomResponse::decode(frame)) {
             assert_eq!(peeked, decoded.revision, "another revision");
         }
-        check_frame_parses_after_resend_rewrites(frame, credit);
+        check_rewritten_frame_parses(frame, credit);
         if client || server { Outcome::Passed } else { Outcome::Refused }
     }
 }
@@ -104,7 +104,7 @@ fn check_server_frame_parsing(frame: &[u8]) -> bool {
 
 /// The gateway rewrites a client frame before resending it, for example by removing the sequence number. Checks that a
 /// valid frame still parses after each kind of rewrite.
-fn check_frame_parses_after_resend_rewrites(frame: &[u8], credit: &[u8]) {
+fn check_rewritten_frame_parses(frame: &[u8], credit: &[u8]) {
     let Ok(peeked) = ClientEnvelope::peek(frame) else { return };
     let again = without_sequence(frame).expect("a frame that was read");
     let expected = ClientEnvelope { sequence: 0, ..peeked };
@@ -114,6 +114,6 @@ fn check_frame_parses_after_resend_rewrites(frame: &[u8], credit: &[u8]) {
             let changed = ClientEnvelope::peek(&changed).expect("what was changed is a frame");
             assert!(changed.subscribe().is_some(), "it does not subscribe any more");
         }
-        let _ = with_after_revision(subscribe, 77);
+        let _ = override_after_revision(subscribe, 77);
     }
 }

@@ -47,7 +47,7 @@ impl Held {
         to_json(Some(&base), &[]).expect("a compacted document is shown");
         self.check_whole_document_is_a_valid_update(&base);
         self.check_diffs_contain_the_missing_elements(&base);
-        self.check_client_applies_whole_document(&base);
+        self.check_client_accepts_compacted_document(&base);
         self.check_client_applies_updates_one_by_one();
         for max_bytes in [24, base.len() / 3] {
             self.check_document_splits_into_valid_updates(&base, max_bytes);
@@ -84,7 +84,7 @@ impl Held {
 
     /// Checks that a client can apply the compacted document `base`. The only allowed error is that shared types are
     /// nested too deeply.
-    fn check_client_applies_whole_document(&self, base: &[u8]) {
+    fn check_client_accepts_compacted_document(&self, base: &[u8]) {
         let mut taken = Replica::new(YjsClient(u64::from(u32::MAX)));
         match taken.apply(base) {
             Err(ReplicaError::Document(DocumentError::Invalid(UpdateError::TypeNesting { .. }))) => {}

@@ -32,7 +32,7 @@ impl Target for Entries {
             // Sometimes repeat the previous command. A log entry has a shorter encoding for fields that repeat, and
             // this exercises it.
             let command = match commands.last() {
-                Some(last) if random.once_in(3) => last.clone(),
+                Some(last) if random.true_once_in_n_times(3) => last.clone(),
                 _ => Command { origin: origin(random), operation: operation(random) },
             };
             commands.push(command);
@@ -77,7 +77,7 @@ fn origin(random: &mut Random) -> Origin {
 
 fn operation(random: &mut Random) -> Operation {
     let room = room(random);
-    if random.once_in(6) { commit(random, room) } else { single_operation(random, room) }
+    if random.true_once_in_n_times(6) { commit(random, room) } else { single_operation(random, room) }
 }
 
 fn commit(random: &mut Random, room: RoomUid) -> Operation {
@@ -107,19 +107,19 @@ fn single_operation(random: &mut Random, room: RoomUid) -> Operation {
         0 => Operation::PushUpdate(PushUpdate {
             room,
             path: "notes/day".parse().expect("a path"),
-            create: random.once_in(2),
+            create: random.true_once_in_n_times(2),
             author: "ada".parse().expect("a name"),
             clocks: UpdateClocks {
                 added: vec![AddedClocks { client: YjsClient(7), from: 3, to: 300 }],
                 required: vec![RequiredClock { client: YjsClient(9), clock: 1 }],
-                deletes: random.once_in(2),
+                deletes: random.true_once_in_n_times(2),
             },
             update: Bytes::from_static(&[1, 1, 7, 3, 0, 1, 0]),
         }),
         1 => Operation::SendItems(SendItems {
             room,
             queue: "q".parse().expect("a name"),
-            create: random.once_in(2),
+            create: random.true_once_in_n_times(2),
             sender: "ada".parse().expect("a name"),
             items: (0..random.below(4)).map(|at| Bytes::from(vec![at as u8; at])).collect(),
             options: vec![(1, ItemOptions::default())],
@@ -129,7 +129,7 @@ fn single_operation(random: &mut Random, room: RoomUid) -> Operation {
             metadata: Some([("key".to_owned(), "value".to_owned())].into()),
             annotations: None,
             retention: None,
-            expected_etag: random.once_in(2).then_some(300),
+            expected_etag: random.true_once_in_n_times(2).then_some(300),
         }),
         3 => random_state_entry_operation(random, room),
         _ => Operation::DeleteRoom(DeleteRoom { room, expected_etag: None }),
@@ -150,9 +150,9 @@ fn random_state_entry_operation(random: &mut Random, room: RoomUid) -> Operation
         key: "game/phase".parse().expect("a key"),
         writer: "ada".parse().expect("a name"),
         condition,
-        return_previous: random.once_in(2),
+        return_previous: random.true_once_in_n_times(2),
     };
-    let ttl_ms = random.once_in(2).then_some(30_000);
+    let ttl_ms = random.true_once_in_n_times(2).then_some(30_000);
     let headers = [("key".to_owned(), "value".to_owned())].into();
     match random.below(3) {
         0 => PutEntry { write, value: Bytes::from_static(b"lobby"), headers, ttl_ms }.into(),

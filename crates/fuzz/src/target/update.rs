@@ -37,7 +37,7 @@ impl Target for Updates {
 
     fn make(&self, random: &mut Random) -> Input {
         let mut world = World::default();
-        let before = if random.once_in(2) { 0 } else { random.below(6) };
+        let before = if random.true_once_in_n_times(2) { 0 } else { random.below(6) };
         (0..before).for_each(|_| drop(world.update(random)));
         Input::of(world.update(random))
     }
@@ -130,11 +130,11 @@ fn ground(clocks: &UpdateClocks) -> Option<Held> {
         put_number(&mut bytes, client.0);
         bytes.push(0);
         for clock in 0..types {
-            put_element_after_previous(&mut bytes, 7, client.0, clock);
+            encode_element_header_after_previous(&mut bytes, 7, client.0, clock);
             bytes.push(0);
         }
         if types < *end {
-            put_element_after_previous(&mut bytes, 1, client.0, types);
+            encode_element_header_after_previous(&mut bytes, 1, client.0, types);
             put_number(&mut bytes, end - types);
         }
     }
@@ -147,7 +147,7 @@ fn ground(clocks: &UpdateClocks) -> Option<Held> {
 
 /// Writes the kind and position of a Yjs element. The element at clock 0 goes into the root type `t`. Every other
 /// element goes after the same client's previous element.
-fn put_element_after_previous(bytes: &mut Vec<u8>, kind: u8, client: u64, clock: u64) {
+fn encode_element_header_after_previous(bytes: &mut Vec<u8>, kind: u8, client: u64, clock: u64) {
     match clock.checked_sub(1) {
         None => bytes.extend([kind, 1, 1, b't']),
         Some(left) => {

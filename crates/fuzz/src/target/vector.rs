@@ -65,7 +65,7 @@ impl Target for Vectors {
     fn make(&self, random: &mut Random) -> Input {
         let base = random.one_of(&self.bases);
         let mut bytes = Vec::new();
-        let of: Vec<_> = base.clocks.added.iter().filter(|_| random.once_in(2)).collect();
+        let of: Vec<_> = base.clocks.added.iter().filter(|_| random.true_once_in_n_times(2)).collect();
         put_number(&mut bytes, of.len() as u64);
         for added in of {
             put_number(&mut bytes, added.client.0);

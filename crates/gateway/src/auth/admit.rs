@@ -61,7 +61,7 @@ where
         let copy = self.inner.clone();
         let mut inner = std::mem::replace(&mut self.inner, copy);
         Box::pin(async move {
-            authority.wait_for_token_keys().await;
+            authority.wait_for_token_verification_keys().await;
             let (mut head, body) = request.into_parts();
             let caller = async { authority.authenticate(bearer(&head.headers)?).await };
             match caller.await {

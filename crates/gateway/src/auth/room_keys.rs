@@ -105,9 +105,9 @@ impl RoomKeysInUse {
 /// outdated. A revoked key still has a valid signature, so without this cache its holder could flood a host with key
 /// lookups.
 #[derive(Default)]
-pub(super) struct GoneRoomKeys(Mutex<BTreeSet<RoomKeyId>>);
+pub(super) struct NonexistentRoomKeyCache(Mutex<BTreeSet<RoomKeyId>>);
 
-impl GoneRoomKeys {
+impl NonexistentRoomKeyCache {
     /// Returns the permissions of a room key, which it requests from the host that serves the key's room. Sends no
     /// request if an earlier lookup found that the key does not exist.
     pub async fn look_up(

@@ -22,7 +22,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use conclave_proto::envelope::NO_CREATE;
 use conclave_proto::envelope::{
-    Body, ClientEnvelope, body, peek_resource_name, resubscribe, with_added_credit, with_after_revision,
+    Body, ClientEnvelope, body, override_after_revision, peek_resource_name, resubscribe, with_added_credit,
     without_sequence,
 };
 use conclave_proto::status::ApiError;
@@ -218,7 +218,7 @@ impl ActiveRequests {
     fn end(&mut self, subject: Subject) {
         match subject {
             Subject::Subscription(number) => self.subscription_ended(number),
-            Subject::Participant => self.participant_ended(),
+            Subject::Participant => self.forget_attached_participant(),
         }
     }
 
@@ -236,7 +236,7 @@ impl ActiveRequests {
         }
     }
 
-    pub fn participant_ended(&mut self) {
+    pub fn forget_attached_participant(&mut self) {
         if let Some(ended) = self.participant.take() {
             self.release(&ended);
         }
@@ -269,7 +269,7 @@ impl ActiveRequests {
 
     fn keep(&mut self, frame: &[u8]) -> Kept {
         let frame = Bytes::from(without_sequence(frame).expect(READ_BEFORE));
-        if self.bytes + frame.len() > BYTES_LIMIT || !self.budget.reserve_long_lived(frame.len()) {
+        if self.bytes + frame.len() > BYTES_LIMIT || !self.budget.reserve_bytes_for_stream(frame.len()) {
             return Kept::Forgotten;
         }
         self.bytes += frame.len();
@@ -313,7 +313,7 @@ fn again(frame: &[u8], revision: u64) -> Result<Vec<u8>, Malformed> {
     if revision == 0 || !is_document {
         return resubscribe(frame, revision);
     }
-    let request = [&with_after_revision(request, revision)[..], &NO_CREATE].concat();
+    let request = [&override_after_revision(request, revision)[..], &NO_CREATE].concat();
     let mut again = Vec::with_capacity(frame.len() + request.len());
     encoding::uint64::encode(SUBSCRIPTION, &envelope.subscription, &mut again);
     encoding::bytes::encode(body::SUBSCRIBE, &request, &mut again);

@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn cancelling_frame_is_resent_and_freed_together_with_the_request_it_cancels() {
+    fn cancel_frame_is_stored_with_its_request_so_both_are_resent_and_freed_together() {
         let mut ledger = ledger();
         for sequence in 1..=2 {
             ledger.keep(sequence, FrameClass::Transient, frame(sequence));
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn answered_frames_are_removed_even_behind_a_long_waiting_request() {
+    fn answered_frames_are_removed_even_while_an_earlier_request_stays_unanswered() {
         let mut ledger = ledger();
         ledger.keep(1, FrameClass::Transient, frame(1));
         for sequence in 2..=10_000 {
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn frame_limit_stops_reading_until_a_reply_arrives() {
+    fn gateway_stops_reading_at_the_limit_of_unanswered_frames_until_a_reply_arrives() {
         let mut ledger = ledger();
         for sequence in 1..=FRAMES_LIMIT as u64 {
             assert!(ledger.has_room());

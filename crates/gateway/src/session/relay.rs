@@ -196,7 +196,8 @@ impl<'a> Relay<'a> {
             else {
                 return true;
             };
-            let Some(Err(error)) = Method::by_frame_field(body.field).map(|method| self.session.levels.check(method))
+            let Some(Err(error)) =
+                Method::find_by_frame_field_number(body.field).map(|method| self.session.levels.check(method))
             else {
                 return true;
             };
@@ -251,7 +252,7 @@ impl<'a> Relay<'a> {
             // A status frame without `reply_to` or `subscription` can have only one cause. After a failover the gateway
             // resent the AttachParticipant request, and the new host refused it.
             Some(Body { field: body::STATUS, .. }) => {
-                self.session.active_requests.participant_ended();
+                self.session.active_requests.forget_attached_participant();
                 Ok(true)
             }
             // Record the revision as delivered, although its frame is only queued for the client. A failover cannot

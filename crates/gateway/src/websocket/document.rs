@@ -72,7 +72,7 @@ async fn talk<E: EditorConnection>(
         }
         if !out.to_editor.is_empty() {
             let writing = end.write(std::mem::take(&mut out.to_editor));
-            if let Err(Gone) = write_without_holding_permit(writing, large.is_some(), &mut turns).await {
+            if let Err(Gone) = await_write_releasing_permit(writing, large.is_some(), &mut turns).await {
                 return Ok(());
             }
         }
@@ -111,7 +111,7 @@ async fn talk<E: EditorConnection>(
                 Err(status) => out.close = Some(Close::of(status.code(), status.message())),
             },
             _ = ping.tick() => {
-                if let Err(Gone) = write_without_holding_permit(end.ping(), large.is_some(), &mut turns).await {
+                if let Err(Gone) = await_write_releasing_permit(end.ping(), large.is_some(), &mut turns).await {
                     return Ok(());
                 }
                 if ctx.authority.feature_level() > FeatureLevel::FIRST {
@@ -147,7 +147,7 @@ async fn acquire_large_message_permit(
 /// Waits for a write to the editor, which may be slow. The gateway has a single permit for processing a large message,
 /// and `in_line` is true if this editor's task is waiting for that permit. If the task gets the permit during the
 /// write, this function releases it at once, so that a slow editor does not block other editors.
-async fn write_without_holding_permit<T>(
+async fn await_write_releasing_permit<T>(
     writing: impl Future<Output = T>,
     in_line: bool,
     turns: &mut PollSemaphore,
@@ -262,13 +262,13 @@ pub mod tests {
     }
 
     #[tokio::test]
-    async fn editor_blocked_on_a_write_gives_the_large_message_permit_to_the_next_editor() {
+    async fn editor_blocked_on_a_socket_write_does_not_keep_the_permit_for_large_messages() {
         let large_messages = Arc::new(Semaphore::new(1));
         let held = large_messages.clone().acquire_owned().await.unwrap();
         let mut turns = PollSemaphore::new(large_messages.clone());
         assert!(poll_fn(|context| turns.poll_acquire(context)).now_or_never().is_none(), "it is in the line");
         let (read, reading) = oneshot::channel::<()>();
-        let mut writing = pin!(write_without_holding_permit(reading, true, &mut turns));
+        let mut writing = pin!(await_write_releasing_permit(reading, true, &mut turns));
         assert!(writing.as_mut().now_or_never().is_none());
         drop(held);
         assert!(large_messages.acquire().now_or_never().is_none(), "it is the editor's first");

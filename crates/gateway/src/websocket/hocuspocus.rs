@@ -258,7 +258,7 @@ impl Serving<'_> {
             // opens a new socket.
             Close::UNAUTHENTICATED => Err(Some(close)),
             Close::RESTART | Close::TRY_AGAIN | Close::INTERNAL => Err(Some(close)),
-            _ => self.write(self.provider.close_document_messages(&dialect, &close)).await,
+            _ => self.write(self.provider.messages_that_close_document(&dialect, &close)).await,
         }
     }
 
@@ -456,7 +456,7 @@ mod tests {
     }
 
     #[test]
-    fn second_large_message_waits_until_the_first_is_dropped() {
+    fn second_large_message_waits_until_the_bytes_of_the_first_are_freed() {
         let large = Arc::new(Semaphore::new(LARGE_MESSAGES));
         let (one, messages) = Inbox::new(large.clone());
         let (other, _) = Inbox::new(large);

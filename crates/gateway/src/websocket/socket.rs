@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn socket_stays_open_until_its_minimum_age_unless_the_peer_disconnects() {
+    async fn closing_socket_lingers_until_the_given_age_unless_the_peer_disconnects() {
         const AGE: Duration = Duration::from_secs(5);
         let (mut socket, mut peer) = pair();
         let opened = Instant::now();

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use conclave_auth::{AccessibleRooms, Rights, Role, TokenSpec, mint};
+use conclave_auth::{AccessibleRooms, NewTokenContents, Rights, Role, mint};
 use conclave_cluster::{
     ClusterTable, KeyId, LeaderHint, LeaderHints, Node, NodeState, Replica, Secret, Shard, ShardState, TableRevision,
     TokenKey,
@@ -120,14 +120,14 @@ pub async fn open_session_stream_on_channel(
 ) -> (mpsc::Sender<ClientFrame>, Streaming<ServerFrame>, CancellationHandle) {
     let (frames, waiting) = mpsc::channel(64);
     frames.send(first).await.unwrap();
-    let mut request = signed_request(ReceiverStream::new(waiting));
+    let mut request = request_with_valid_token(ReceiverStream::new(waiting));
     let cancel = request.cancellation_handle();
     let mut service = SessionServiceClient::new(channel);
     (frames, await_with_timeout(service.connect(request)).await.unwrap().into_inner(), cancel)
 }
 
 /// Wraps a message in a request with a valid token.
-pub fn signed_request<T>(message: T) -> Request<T> {
+pub fn request_with_valid_token<T>(message: T) -> Request<T> {
     let mut request = Request::new(message);
     request.metadata_mut().insert("authorization", format!("Bearer {}", token()).parse().unwrap());
     request
@@ -142,7 +142,7 @@ pub fn signed(secret: u8, lifetime: Duration) -> String {
     let key = conclave_auth::TokenKey { kid: "first".to_owned(), project, secret: Arc::from([secret; 32]) };
     let participant = "ada".parse().unwrap();
     let (rooms, rights) = (AccessibleRooms::All, Rights::admin());
-    let spec = TokenSpec { participant, role: Role::User, rooms, rights, lifetime };
+    let spec = NewTokenContents { participant, role: Role::User, rooms, rights, lifetime };
     // Backdate the token by ten seconds, so that a token with a short lifetime is already expired.
     let signed_at = Timestamp(SystemClock(Instant::now()).wall().0 - 10_000);
     mint(&key, &spec, signed_at)

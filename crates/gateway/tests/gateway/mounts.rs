@@ -116,7 +116,7 @@ async fn in_process_calls_are_authenticated_with_the_token_of_each_client() {
 }
 
 #[tokio::test]
-async fn stopping_gateway_serves_in_process_calls_until_the_last_outside_request_ends() {
+async fn gateway_keeps_serving_in_process_calls_during_shutdown_until_external_requests_end() {
     let mut scene = Scene::start().await;
     let client = scene.client.with_token(&token()).unwrap();
     await_with_timeout(client.get_room(get_room())).await.unwrap();

@@ -8,7 +8,7 @@ use conclave_proto::v1::{ListRoomsRequest, ListRoomsResponse, Room};
 use tonic::Status;
 
 use crate::await_with_timeout;
-use crate::front::{Front, signed_request};
+use crate::front::{Front, request_with_valid_token};
 use crate::scripted::ScriptedHost;
 
 #[tokio::test]
@@ -22,7 +22,7 @@ async fn list_rooms_returns_two_pages_if_two_shards_together_exceed_the_message_
     for (page_token, asked) in [("", &["", "1"][..]), ("1", &["1", "2"][..])] {
         let mut rooms = rooms.clone();
         let request = ListRoomsRequest { page_token: page_token.to_owned(), ..Default::default() };
-        let listing = tokio::spawn(async move { rooms.list_rooms(signed_request(request)).await });
+        let listing = tokio::spawn(async move { rooms.list_rooms(request_with_valid_token(request)).await });
         for shard in asked {
             let mut call = host.call().await;
             assert_eq!(call.read::<ListRoomsRequest>().await.page_token, *shard);

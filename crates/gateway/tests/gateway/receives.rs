@@ -6,7 +6,7 @@ use conclave_proto::v1::queue_service_client::QueueServiceClient;
 use conclave_proto::v1::{ErrorReason, ReceiveItemsRequest, ReceiveItemsResponse};
 
 use crate::await_with_timeout;
-use crate::front::{Front, signed_request};
+use crate::front::{Front, request_with_valid_token};
 use crate::scripted::ScriptedHost;
 
 /// Calls ReceiveItems with a request id, drops the host's first response, and returns the client's result.
@@ -16,7 +16,7 @@ async fn receive_with_first_response_lost(take: bool) -> Result<u64, Option<Erro
     let mut queues = QueueServiceClient::new(front.channel().await);
     let parent = "rooms/lab/queues/jobs".to_owned();
     let request = ReceiveItemsRequest { parent, request_id: "once".to_owned(), take, ..Default::default() };
-    let received = tokio::spawn(async move { queues.receive_items(signed_request(request)).await });
+    let received = tokio::spawn(async move { queues.receive_items(request_with_valid_token(request)).await });
     let mut first = host.call().await;
     first.read::<ReceiveItemsRequest>().await;
     first.cut().await;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use conclave_gateway::GatewayOptions;
 use conclave_proto::events::EventBatch;
-use conclave_proto::status::{ApiError, reason_of, retry_after_of};
+use conclave_proto::status::{ApiError, reason_of, requested_retry_delay};
 use conclave_proto::v1::document_service_client::DocumentServiceClient;
 use conclave_proto::v1::messaging_service_client::MessagingServiceClient;
 use conclave_proto::v1::queue_service_client::QueueServiceClient;
@@ -21,7 +21,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 
 use crate::await_with_timeout;
-use crate::front::{Front, signed_request};
+use crate::front::{Front, request_with_valid_token};
 use crate::scripted::{Call, ScriptedHost, framed};
 
 struct Fixture {
@@ -46,7 +46,10 @@ impl Fixture {
 
     async fn follow(&self, after_revision: u64) -> Streaming<FollowMessagesResponse> {
         let request = FollowMessagesRequest { parent: "rooms/lab".to_owned(), after_revision };
-        await_with_timeout(self.messaging().await.follow_messages(signed_request(request))).await.unwrap().into_inner()
+        await_with_timeout(self.messaging().await.follow_messages(request_with_valid_token(request)))
+            .await
+            .unwrap()
+            .into_inner()
     }
 }
 
@@ -126,7 +129,7 @@ async fn ephemeral_message_stream_is_reopened_with_the_original_request_after_fa
     let mut fixture = Fixture::set().await;
     let request = ReceiveEphemeralRequest { parent: "rooms/lab".to_owned(), participant_uid: "uid".to_owned() };
     let mut messaging = fixture.messaging().await;
-    let listening = messaging.receive_ephemeral(signed_request(request.clone()));
+    let listening = messaging.receive_ephemeral(request_with_valid_token(request.clone()));
     let mut stream = await_with_timeout(listening).await.unwrap().into_inner();
     let body = Some(receive_ephemeral_response::Body::Live(Live::default()));
     let element = ReceiveEphemeralResponse { revision: 0, body };
@@ -163,7 +166,7 @@ async fn gateway_reopens_consume_stream_with_the_same_stream_id_after_failover()
     };
     let mut queues = QueueServiceClient::new(fixture.front.channel().await);
     let mut stream =
-        await_with_timeout(queues.consume_items(signed_request(request.clone()))).await.unwrap().into_inner();
+        await_with_timeout(queues.consume_items(request_with_valid_token(request.clone()))).await.unwrap().into_inner();
     let [first_host, second_host, third_host] = &mut fixture.hosts;
     let mut first = first_host.call().await;
     assert_eq!(first.path, "/conclave.v1.QueueService/ConsumeItems");
@@ -191,7 +194,7 @@ async fn gateway_reopens_consume_stream_with_the_same_stream_id_after_failover()
     assert_eq!(next(&mut stream).await, live());
     third.end(ApiError::new(ErrorReason::Superseded, "a newer stream has begun").into()).await;
     assert_eq!(reason_of(&end(&mut stream).await), Some(ErrorReason::Superseded));
-    let _another = await_with_timeout(queues.consume_items(signed_request(request))).await.unwrap();
+    let _another = await_with_timeout(queues.consume_items(request_with_valid_token(request))).await.unwrap();
     assert_ne!(third_host.call().await.stream, first.stream, "another stream is another consumer");
 }
 
@@ -201,7 +204,7 @@ async fn consumed(fixture: &mut Fixture) -> (ConsumeItemsRequest, Streaming<Cons
     let request = ConsumeItemsRequest { parent, consumer, window: 7, lease: None };
     let mut queues = QueueServiceClient::new(fixture.front.channel().await);
     let mut stream =
-        await_with_timeout(queues.consume_items(signed_request(request.clone()))).await.unwrap().into_inner();
+        await_with_timeout(queues.consume_items(request_with_valid_token(request.clone()))).await.unwrap().into_inner();
     let mut call = fixture.hosts[0].call().await;
     let live = consume_items_response::Body::Live(Live::default());
     let element = ConsumeItemsResponse { revision: 0, body: Some(live) };
@@ -244,8 +247,10 @@ async fn document_deleted_during_failover_is_not_recreated() {
     let mut fixture = Fixture::set().await;
     let request = OpenDocumentRequest { name: "rooms/lab/documents/notes".to_owned(), ..Default::default() };
     let mut documents = DocumentServiceClient::new(fixture.front.channel().await);
-    let mut stream =
-        await_with_timeout(documents.open_document(signed_request(request.clone()))).await.unwrap().into_inner();
+    let mut stream = await_with_timeout(documents.open_document(request_with_valid_token(request.clone())))
+        .await
+        .unwrap()
+        .into_inner();
     let [first_host, second_host, _] = &mut fixture.hosts;
     let mut first = first_host.call().await;
     assert_eq!(first.read::<OpenDocumentRequest>().await, request);
@@ -284,7 +289,8 @@ async fn invalid_stream_requests_are_rejected_by_the_gateway() {
     for (parent, reason) in [("", ErrorReason::NameInvalid), ("rooms/No Room", ErrorReason::NameInvalid)] {
         let request = FollowMessagesRequest { parent: parent.to_owned(), after_revision: 0 };
         let mut messaging = fixture.messaging().await;
-        let refused = await_with_timeout(messaging.follow_messages(signed_request(request))).await.unwrap_err();
+        let refused =
+            await_with_timeout(messaging.follow_messages(request_with_valid_token(request))).await.unwrap_err();
         assert_eq!(reason_of(&refused), Some(reason), "{parent:?}");
     }
 }
@@ -389,7 +395,7 @@ async fn stopping_gateway_ends_streams_with_a_retry_delay() {
     fixture.front.stop.cancel();
     let status = end(&mut stream).await;
     assert_eq!((status.code(), reason_of(&status)), (Code::Unavailable, Some(ErrorReason::Draining)));
-    assert!(retry_after_of(&status).expect("a time") < Duration::from_secs(1));
+    assert!(requested_retry_delay(&status).expect("a time") < Duration::from_secs(1));
     call.left().await;
     drop(stream);
     await_with_timeout(fixture.front.served).await.unwrap();
@@ -408,7 +414,8 @@ async fn server_streams_and_unary_calls_have_separate_concurrency_limits() {
     }
     let request = FollowMessagesRequest { parent: "rooms/lab".to_owned(), after_revision: 0 };
     let mut messaging = fixture.messaging().await;
-    let refused = await_with_timeout(messaging.follow_messages(signed_request(request.clone()))).await.unwrap_err();
+    let refused =
+        await_with_timeout(messaging.follow_messages(request_with_valid_token(request.clone()))).await.unwrap_err();
     assert_eq!((refused.code(), reason_of(&refused)), (Code::ResourceExhausted, Some(ErrorReason::Overloaded)));
     let (stream, mut call) = open.pop().unwrap();
     drop(stream);
@@ -417,7 +424,7 @@ async fn server_streams_and_unary_calls_have_separate_concurrency_limits() {
     // accepted.
     let mut again = await_with_timeout(async {
         loop {
-            match messaging.follow_messages(signed_request(request.clone())).await {
+            match messaging.follow_messages(request_with_valid_token(request.clone())).await {
                 Ok(stream) => return stream.into_inner(),
                 Err(_) => tokio::task::yield_now().await,
             }

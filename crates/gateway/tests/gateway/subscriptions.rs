@@ -284,7 +284,7 @@ async fn ended_or_failed_subscriptions_are_not_restored_after_failover() {
 }
 
 #[tokio::test]
-async fn error_when_participant_rejoins_after_failover_reaches_client_and_is_not_retried() {
+async fn refused_reattach_of_a_participant_after_failover_is_told_to_the_client_and_not_retried() {
     let mut fixture = Fixture::set().await;
     let attached = Said::AttachParticipant(Box::default());
     fixture.exchange(1, 0, Asked::AttachParticipant(participant("guest")), attached).await;
@@ -301,7 +301,7 @@ async fn error_when_participant_rejoins_after_failover_reaches_client_and_is_not
 const LARGE_BYTES: usize = 512 << 10;
 
 #[tokio::test]
-async fn subscription_over_the_gateways_size_limit_ends_with_an_error_on_failover() {
+async fn subscription_too_large_for_the_gateway_to_keep_ends_with_an_error_on_failover() {
     let mut fixture = Fixture::set().await;
     let large = |subscription: u64| {
         let state_vector = Bytes::from(vec![subscription as u8; LARGE_BYTES]);

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use conclave_auth::{AccessibleRooms, Rights, Role, TokenKey, TokenSpec, mint};
+use conclave_auth::{AccessibleRooms, NewTokenContents, Rights, Role, TokenKey, mint};
 use conclave_gateway::{GatewayOptions, RESUME_TOKEN_TRAILER};
 use conclave_proto::status::reason_of;
 use conclave_proto::v1::client_frame::Body as Asked;
@@ -34,7 +34,7 @@ fn longer() -> String {
 fn token_of_another_participant() -> String {
     let key = TokenKey { kid: "first".to_owned(), project: "demo".parse().unwrap(), secret: [6; 32].into() };
     let (participant, rooms, rights) = ("bob".parse().unwrap(), AccessibleRooms::All, Rights::admin());
-    let spec = TokenSpec { participant, role: Role::User, rooms, rights, lifetime: Duration::from_secs(3_600) };
+    let spec = NewTokenContents { participant, role: Role::User, rooms, rights, lifetime: Duration::from_secs(3_600) };
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap();
     mint(&key, &spec, Timestamp(now.as_millis() as u64))
 }

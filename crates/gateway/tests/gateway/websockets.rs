@@ -225,7 +225,7 @@ async fn large_messages_are_accepted_only_after_a_valid_token() {
 }
 
 #[tokio::test]
-async fn missing_document_and_host_errors_map_to_close_codes() {
+async fn missing_documents_and_errors_from_the_host_map_to_websocket_close_codes() {
     let (mut host, front) = fixture().await;
     let path = format!("/yjs/lab/notes/a?create=false&token={}", token());
     let mut editor = connect(&front, &path).await;

@@ -59,7 +59,7 @@ impl PublicApi {
         R: StreamHandler<Response: From<Element>>,
     {
         let claims = self.serving.claims(request.metadata())?;
-        let stream = self.serving.stream_name(request.metadata())?;
+        let stream = self.serving.read_or_generate_stream_name(request.metadata())?;
         let request = request.into_inner();
         let (room_name, target) = handler::resolve(&claims, &request)?;
         let ctx = Context::locate(&self.serving, Arc::new(claims), room_name).await?;

@@ -15,13 +15,13 @@ use tower::Service;
 
 /// Wraps a service so that a cancellation by the peer appears as a stream error.
 #[derive(Clone)]
-pub struct CancelAsError<S>(pub S);
+pub struct PeerCancellationAsStreamError<S>(pub S);
 
-impl<S: NamedService> NamedService for CancelAsError<S> {
+impl<S: NamedService> NamedService for PeerCancellationAsStreamError<S> {
     const NAME: &'static str = S::NAME;
 }
 
-impl<S: Service<Request<Body>>> Service<Request<Body>> for CancelAsError<S> {
+impl<S: Service<Request<Body>>> Service<Request<Body>> for PeerCancellationAsStreamError<S> {
     type Response = S::Response;
     type Error = S::Error;
     type Future = S::Future;
@@ -72,7 +72,7 @@ mod tests {
             let mut frames = Streaming::new_request(NoOpDecoder, request.into_body(), None, None);
             Ok::<_, Status>(frames.next().await.map(|next| next.expect_err("an error").code()))
         });
-        CancelAsError(service).call(Request::new(body)).await.expect("never fails")
+        PeerCancellationAsStreamError(service).call(Request::new(body)).await.expect("never fails")
     }
 
     #[tokio::test]

@@ -24,7 +24,7 @@ use super::target::{Room, Target};
 use crate::documents::InFlightUpdate;
 use crate::faults::Fault;
 
-use errors::{CommitPartPath, Parts};
+use errors::{ConditionOrWritePath, Parts};
 
 impl Handler for v1::CommitRequest {
     type Target = Room;
@@ -35,13 +35,13 @@ impl Handler for v1::CommitRequest {
         let mut commit = Commit { room: ctx.room, digest, conditions: Vec::new(), writes: Vec::new() };
         let (mut parts, mut unchecked_updates) = (Parts::default(), Vec::new());
         for (index, condition) in self.conditions.into_iter().enumerate() {
-            let name = CommitPartPath::of_condition(index, &condition);
+            let name = ConditionOrWritePath::of_condition(index, &condition);
             let condition = conditions::admit(ctx, condition).await.map_err(|fault| name.locate(fault))?;
             parts.add_condition(name, &condition);
             commit.conditions.push(condition);
         }
         for (index, asked) in self.writes.into_iter().enumerate() {
-            let name = CommitPartPath::of_write(index, &asked);
+            let name = ConditionOrWritePath::of_write(index, &asked);
             let admitted = writes::admit(ctx, asked).await.map_err(|fault| name.locate(fault))?;
             parts.add_write(name, admitted.entry_key());
             match admitted {

@@ -20,7 +20,7 @@ impl ConsumerService for PublicApi {
         request: Request<ReportDisconnectRequest>,
     ) -> Result<Response<ReportDisconnectResponse>, Status> {
         let claims = self.serving.claims(request.metadata())?;
-        let stream = self.serving.stream_name(request.metadata())?;
+        let stream = self.serving.read_or_generate_stream_name(request.metadata())?;
         let ReportDisconnectRequest { parent, consumer } = request.into_inner();
         let (room_name, queue) = QueueName::parse(&parent)?;
         let Context { shard, leading, claims, room, .. } =

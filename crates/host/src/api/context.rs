@@ -6,7 +6,7 @@ use conclave_auth::{Claims, RootKey};
 use conclave_telemetry::trace;
 use conclave_types::{Revision, RoomName, RoomUid, Sequence, SessionId};
 
-use crate::events::feed::FeedContext;
+use crate::events::feed::SubscriptionContext;
 use crate::events::hub::Listener;
 use crate::faults::{self, Fault};
 use crate::scope;
@@ -72,8 +72,8 @@ impl Context {
         RoomOnLeader { shard: &self.shard, leading: &self.leading, room: self.room, room_name: &self.room_name }
     }
 
-    pub fn feed_context(&self, listener: Listener) -> FeedContext {
+    pub fn feed_context(&self, listener: Listener) -> SubscriptionContext {
         let Context { shard, leading, claims, room, room_name, .. } = self.clone();
-        FeedContext { shard, leading, claims, room, room_name, listener }
+        SubscriptionContext { shard, leading, claims, room, room_name, listener }
     }
 }

@@ -101,7 +101,7 @@ where
 
 /// Returns the room and the resource that a request names.
 pub fn resolve<T: Target, R: Call>(claims: &Claims, request: &R) -> Result<(RoomName, T), Fault> {
-    scope::check_room_scopes_before_room_lookup(claims, R::METHOD.scope)?;
+    scope::check_room_level_scope(claims, R::METHOD.scope)?;
     T::parse(request.resource())
 }
 

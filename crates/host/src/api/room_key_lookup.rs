@@ -22,15 +22,15 @@ impl RoomKeyLookupService for PublicApi {
         request: Request<LookUpRoomKeysRequest>,
     ) -> Result<Response<LookUpRoomKeysResponse>, Status> {
         self.serving.claims(request.metadata())?;
-        let wanted = parse_addresses(&request.get_ref().keys)?;
+        let wanted = parse_room_key_ids(&request.get_ref().keys)?;
         let shard = self.serving.shard(common_shard_of_keys(&wanted, self.serving.shard_count()?)?)?;
         shard.leading()?;
         shard.read_barrier().await?;
-        Ok(Response::new(LookUpRoomKeysResponse { keys: read_grants(&shard, &wanted).map_err(broken)? }))
+        Ok(Response::new(LookUpRoomKeysResponse { keys: read_room_key_grants(&shard, &wanted).map_err(broken)? }))
     }
 }
 
-fn parse_addresses(addresses: &[RoomKeyAddress]) -> Result<Vec<(RoomUid, RoomKeyNumber)>, Fault> {
+fn parse_room_key_ids(addresses: &[RoomKeyAddress]) -> Result<Vec<(RoomUid, RoomKeyNumber)>, Fault> {
     if addresses.len() > MAX_ROOM_KEY_LOOKUPS {
         return Err(Fault::too_large("keys", MAX_ROOM_KEY_LOOKUPS, addresses.len()));
     }
@@ -51,7 +51,7 @@ fn common_shard_of_keys(wanted: &[(RoomUid, RoomKeyNumber)], shard_count: u16) -
     }
 }
 
-fn read_grants(shard: &Shard, wanted: &[(RoomUid, RoomKeyNumber)]) -> Result<Vec<RoomKeyGrant>, TableError> {
+fn read_room_key_grants(shard: &Shard, wanted: &[(RoomUid, RoomKeyNumber)]) -> Result<Vec<RoomKeyGrant>, TableError> {
     let (tables, group) = (shard.snapshot_tables(), shard.group_id());
     // Cache each room's project and name. Reading them is costly, because they are in the room's record, which also
     // holds up to half a mebibyte of metadata.

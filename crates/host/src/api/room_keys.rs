@@ -3,7 +3,7 @@
 
 use std::ops::RangeInclusive;
 
-use conclave_auth::room_key::{MAX_NUMBER, PREFIX_RULE, is_valid_prefix};
+use conclave_auth::room_key::{MAX_NUMBER, PREFIX_RULE, is_valid_room_key_prefix};
 use conclave_auth::{KeyLength, Rights, Role, RoomKeyId};
 use conclave_proto::resource::RoomKeyPath;
 use conclave_proto::time::{ms_of_duration, timestamp};
@@ -114,7 +114,7 @@ fn build_create_key_operation(room: RoomUid, request: v1::CreateRoomKeyRequest) 
         "" => Role::default(),
         role => role.parse().map_err(|_| Fault::field_invalid("role", "must be user, agent or tool"))?,
     };
-    Rights::from_scopes_in_field("scopes", &scopes)?;
+    Rights::from_request_scopes("scopes", &scopes)?;
     let ttl_rule = "must be 1 ms to 10 years; leave it out for a key that does not expire";
     Ok(CreateRoomKey {
         room,
@@ -122,7 +122,7 @@ fn build_create_key_operation(room: RoomUid, request: v1::CreateRoomKeyRequest) 
         role: role.to_string(),
         scopes,
         format: RoomKeyFormat { prefix: prefix_or_default("prefix", prefix, DEFAULT_KEY_PREFIX)?, short },
-        ttl_ms: ttl_ms("ttl", ttl, ROOM_KEY_TTL_RANGE_MS, ttl_rule)?,
+        ttl_ms: parse_ttl_ms("ttl", ttl, ROOM_KEY_TTL_RANGE_MS, ttl_rule)?,
         replace,
         invite: invite.map(invite_settings).transpose()?,
     })
@@ -130,19 +130,19 @@ fn build_create_key_operation(room: RoomUid, request: v1::CreateRoomKeyRequest) 
 
 fn invite_settings(v1::Invite { prefix, ttl }: v1::Invite) -> Result<InviteSettings, Fault> {
     let prefix = prefix_or_default("invite.prefix", prefix, DEFAULT_INVITE_PREFIX)?;
-    let ttl_ms = ttl_ms("invite.ttl", ttl, INVITE_TTL_RANGE_MS, "must be 1 ms to 366 days")?;
+    let ttl_ms = parse_ttl_ms("invite.ttl", ttl, INVITE_TTL_RANGE_MS, "must be 1 ms to 366 days")?;
     Ok(InviteSettings { prefix, ttl_ms: ttl_ms.unwrap_or(DEFAULT_INVITE_TTL_MS) })
 }
 
 fn prefix_or_default(field: &str, prefix: String, default: &str) -> Result<String, Fault> {
     match prefix.as_str() {
         "" => Ok(default.to_owned()),
-        text if is_valid_prefix(text) => Ok(prefix),
+        text if is_valid_room_key_prefix(text) => Ok(prefix),
         _ => Err(Fault::field_invalid(field, PREFIX_RULE)),
     }
 }
 
-fn ttl_ms(
+fn parse_ttl_ms(
     field: &str,
     ttl: Option<prost_types::Duration>,
     range: RangeInclusive<u64>,

@@ -1,6 +1,6 @@
 //! Handlers of `SecretService`. A value is encrypted here before it is proposed, and decrypted only for a response.
 
-use conclave_auth::SecretPlace;
+use conclave_auth::SecretIdentity;
 use conclave_auth::root_key::NONCE_BYTES;
 use conclave_proto::resource::SecretPath;
 use conclave_proto::time::timestamp;
@@ -86,8 +86,8 @@ impl Handler for v1::ListSecretsRequest {
     }
 }
 
-fn place<'a>(ctx: &'a Context, name: &'a EntryKey) -> SecretPlace<'a> {
-    SecretPlace { project: &ctx.claims.project, room: ctx.room, name }
+fn place<'a>(ctx: &'a Context, name: &'a EntryKey) -> SecretIdentity<'a> {
+    SecretIdentity { project: &ctx.claims.project, room: ctx.room, name }
 }
 
 fn describe(ctx: &Context, name: EntryKey, description: SecretDescription) -> v1::Secret {

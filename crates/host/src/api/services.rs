@@ -12,7 +12,7 @@ use tonic::service::Routes;
 use tonic::{Request, Response, Status};
 
 use super::calls::PublicApi;
-use super::cancel_as_error::CancelAsError;
+use super::cancel_as_error::PeerCancellationAsStreamError;
 use super::shed::Shed;
 use crate::serving::Serving;
 
@@ -30,7 +30,7 @@ pub fn add_services(routes: Routes, serving: Arc<Serving>) -> Routes {
     add_public_services(routes, &api)
         .add_service(Shed::new(consumers, MAX_UNARY_CALLS))
         .add_service(Shed::new(RoomKeyLookupServiceServer::new(api), MAX_UNARY_CALLS))
-        .add_service(CancelAsError(sessions))
+        .add_service(PeerCancellationAsStreamError(sessions))
 }
 
 macro_rules! services {

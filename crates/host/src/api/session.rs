@@ -261,7 +261,7 @@ impl Session {
                 // Propose the writes of earlier frames first, so that this request can receive items that the session
                 // has just sent.
                 self.queue_batched_commands().await?;
-                self.receives.push(self.receive_items_with_read_barrier(sequence, receive));
+                self.receives.push(self.confirm_empty_receive_with_barrier(sequence, receive));
             }
             Ok(Admitted::Done(body)) => self.known(sequence, Ok(body)).await?,
             // Report the unknown outcome in an ordinary reply that contains an error status. Passing the error as `Err`
@@ -280,7 +280,7 @@ impl Session {
         match subject.and_then(|subject| Ok((self.subscriptions.reserve(number)?, subject))) {
             Ok((reserved, subject)) => {
                 self.queue_batched_commands().await?;
-                let opening = self.open_feed(reserved, subject, after);
+                let opening = self.open_subscription_feed(reserved, subject, after);
                 self.pending_replies.opening(Box::pin(async move { (sequence, opening.await) }));
                 Ok(())
             }
@@ -307,7 +307,7 @@ impl Session {
                 let subject = self.subject(subscription, request, true);
                 match subject.and_then(|subject| Ok((self.subscriptions.resume(subscription, after.0)?, subject))) {
                     Ok((reserved, subject)) => {
-                        self.reopening.push(self.open_feed(reserved, subject, after));
+                        self.reopening.push(self.open_subscription_feed(reserved, subject, after));
                         Ok(())
                     }
                     Err(fault) => self.send_subscription_end(subscription, fault).await,
@@ -323,7 +323,7 @@ impl Session {
         }
     }
 
-    fn open_feed(&self, reserved: Reserved, subject: Subject, after: Revision) -> OpeningFuture {
+    fn open_subscription_feed(&self, reserved: Reserved, subject: Subject, after: Revision) -> OpeningFuture {
         let (wake, turns) = (self.subscriptions.wake.clone(), self.subscriptions.turns.clone());
         let opening = feed::open_with_shared_document_permits(
             self.ctx.feed_context(Listener::Session(self.at.session)),
@@ -439,7 +439,7 @@ impl Session {
         Ok(())
     }
 
-    fn receive_items_with_read_barrier(&self, sequence: Sequence, receive: ReadFuture) -> ReceiveFuture {
+    fn confirm_empty_receive_with_barrier(&self, sequence: Sequence, receive: ReadFuture) -> ReceiveFuture {
         let shard = self.ctx.shard.clone();
         let has_followed = !self.subscriptions.is_empty();
         Box::pin(async move {

@@ -61,7 +61,7 @@ impl Documents {
     /// Like [`Self::admit`], for an update in a commit. Does not refuse an update whose dependencies are missing from
     /// the document. The state machine checks the dependencies later, once the commit's conditions and earlier writes
     /// have succeeded.
-    pub async fn admit_in_commit(
+    pub async fn admit_update_of_commit(
         &self,
         shard: &Shard,
         request: PushRequest,
@@ -87,7 +87,7 @@ impl Documents {
         let stored = StoredDocumentAtPath { shard, room: push.room, path: &push.path };
         let decide = |admitted: &mut Admitted| match outlook {
             Outlook::LikelyApplied => admitted.check_update(&push.clocks, bytes, &stored),
-            Outlook::Doubtful => admitted.check_size_of_uncertain_update(&push.clocks, bytes, &stored),
+            Outlook::Doubtful => admitted.check_update_size_only(&push.clocks, bytes, &stored),
         };
         let mut verdict = decide(&mut admitted.lock()).map_err(broken)?;
         if verdict != Verdict::Propose {
@@ -122,7 +122,7 @@ async fn validate(shard: &Shard, request: PushRequest) -> Result<PushUpdate, Fau
     if create.is_none() && stored.would_recreate_document(&clocks).map_err(broken)? {
         shard.read_barrier().await?;
         if stored.would_recreate_document(&clocks).map_err(broken)? {
-            return Err(Fault::copy_of_deleted_document(path.as_str()));
+            return Err(Fault::client_has_deleted_document(path.as_str()));
         }
     }
     Ok(PushUpdate { room, path, create: create.unwrap_or(true), author, clocks, update })

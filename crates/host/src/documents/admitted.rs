@@ -90,7 +90,7 @@ impl Admitted {
     /// Like [`Self::check_update`], but checks only the size limit and not the Yjs clocks. Meant for an update in a
     /// commit that will probably be refused, or that may have been applied already. Discards the cached state vector,
     /// because the leader cannot tell whether that vector should include the update.
-    pub fn check_size_of_uncertain_update<S: Stored>(
+    pub fn check_update_size_only<S: Stored>(
         &mut self,
         update: &UpdateClocks,
         bytes: u64,
@@ -167,7 +167,7 @@ impl Admitted {
 
     /// Records that an in-flight update was applied.
     pub fn applied(&mut self, bytes: u64) {
-        self.subtract_finished_update(bytes);
+        self.remove_update_from_in_flight(bytes);
         if let Some(known) = &mut self.known {
             known.stored_bytes += bytes;
         }
@@ -175,7 +175,7 @@ impl Admitted {
 
     /// Records that an in-flight update was refused or that its outcome is unknown.
     pub fn failed(&mut self, bytes: u64) {
-        self.subtract_finished_update(bytes);
+        self.remove_update_from_in_flight(bytes);
         self.known = None;
     }
 
@@ -184,7 +184,7 @@ impl Admitted {
         self.known = None;
     }
 
-    fn subtract_finished_update(&mut self, bytes: u64) {
+    fn remove_update_from_in_flight(&mut self, bytes: u64) {
         self.in_flight -= 1;
         self.in_flight_bytes -= bytes;
     }

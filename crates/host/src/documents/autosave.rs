@@ -65,7 +65,7 @@ async fn save(shard: &Shard, leading: &LeaderState, (room, document): DocumentKe
     }
     let (path, label, bytes) = (header.document.path.clone(), String::new(), header.bytes());
     let operation = Operation::CreateVersion(CreateVersion { room, path, label, automatic: true, bytes });
-    match leading.proposer.propose_waiting_for_capacity(Command { origin: Origin::Host, operation }).await {
+    match leading.proposer.propose_when_queue_has_space(Command { origin: Origin::Host, operation }).await {
         Ok(Outcome::Refused(refusal)) => Err(refused(refusal)),
         Ok(_) => Ok(()),
         Err(unproposed) => Err(shard.unproposed(unproposed)),

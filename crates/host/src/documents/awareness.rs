@@ -120,7 +120,7 @@ impl Awareness {
         let mut showing = self.shown.lock();
         // Some awareness states may have been removed earlier without their subscribers being told yet. Publish those
         // removals before this payload, to keep the events in order.
-        showing.publish_removals(hub, now);
+        showing.publish_removed_awareness_states(hub, now);
         if leaves {
             showing.sources.hide(source);
         } else {
@@ -128,7 +128,7 @@ impl Awareness {
             let shown = Shown { path, participant: participant.clone(), session, event: event.clone() };
             let driven_out = showing.sources.show(now, source, session, bytes, shown);
             showing.gone.extend(driven_out);
-            showing.publish_removals(hub, now);
+            showing.publish_removed_awareness_states(hub, now);
             if is_first {
                 self.due.notify_one();
             }
@@ -144,7 +144,7 @@ impl Awareness {
         while let Some(expired) = showing.sources.remove_one_expired_source(now) {
             showing.gone.push(expired);
         }
-        showing.publish_removals(hub, now);
+        showing.publish_removed_awareness_states(hub, now);
         showing.sources.next()
     }
 
@@ -168,7 +168,7 @@ impl Awareness {
 }
 
 impl Showing {
-    fn publish_removals(&mut self, hub: &Hub, now: Timestamp) {
+    fn publish_removed_awareness_states(&mut self, hub: &Hub, now: Timestamp) {
         for (source, Shown { path, participant, session, .. }) in self.gone.drain(..) {
             let (room, document) = source.document;
             let channel = Channel::Document(document);

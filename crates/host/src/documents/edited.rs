@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn number_of_tracked_documents_is_limited() {
+    fn number_of_documents_tracked_as_edited_is_limited() {
         let edited = Edited::default();
         (0..MAX_EDITED as u32 + 3).for_each(|document| edited.note(&[updated(document, 1)]));
         assert_eq!(edited.take_documents_with_first_edit_at_or_before(Timestamp(1)).len(), 3);

@@ -35,7 +35,7 @@ pub enum ContentKnownToClient {
 #[derive(Debug)]
 pub struct MissingUpdates {
     /// Updates in revision order. Merging them in any other order gives the same result.
-    pub updates: Vec<MissingUpdate>,
+    pub updates: Vec<UpdateMissingFromReader>,
     /// The room's revision at the time of the read.
     pub revision: Revision,
     /// The document's state vector, Yjs v1.
@@ -43,7 +43,7 @@ pub struct MissingUpdates {
 }
 
 #[derive(Debug)]
-pub struct MissingUpdate {
+pub struct UpdateMissingFromReader {
     /// Revision at which the update was pushed. For a document's compacted state, the revision of the newest update in
     /// that state.
     pub revision: Revision,
@@ -95,11 +95,11 @@ impl Header {
         base + self.document.bytes.saturating_sub(held)
     }
 
-    pub fn base_revision(&self) -> Revision {
+    pub fn compacted_up_to_revision(&self) -> Revision {
         self.local.as_ref().map_or(Revision(0), |local| local.base_revision)
     }
 
-    fn kept_from(&self) -> Revision {
+    fn last_revision_not_stored_individually(&self) -> Revision {
         self.local.as_ref().map_or(Revision(0), |local| local.kept_from)
     }
 }
@@ -132,7 +132,7 @@ impl DocumentReader {
 
     /// Returns the document's compacted state, if it has one, and all later updates.
     pub fn content(&self, header: &Header) -> Result<(Option<Bytes>, Vec<StoredUpdate>), Fault> {
-        Ok((self.base()?, self.updates(header.base_revision())?))
+        Ok((self.base()?, self.updates(header.compacted_up_to_revision())?))
     }
 
     fn base(&self) -> Result<Option<Bytes>, Fault> {
@@ -147,7 +147,7 @@ impl DocumentReader {
     fn joined(&self, have: &ContentKnownToClient) -> Result<MissingUpdates, Fault> {
         let header = self.header()?;
         let updates = match have {
-            ContentKnownToClient::After(after) if *after >= header.kept_from() => {
+            ContentKnownToClient::After(after) if *after >= header.last_revision_not_stored_individually() => {
                 self.updates(*after)?.into_iter().map(pushed).collect()
             }
             ContentKnownToClient::After(_) => self.missing(&header, &Clocks::new())?,
@@ -157,7 +157,7 @@ impl DocumentReader {
     }
 
     /// Returns the updates that a reader with this state vector is missing.
-    fn missing(&self, header: &Header, vector: &Clocks) -> Result<Vec<MissingUpdate>, Fault> {
+    fn missing(&self, header: &Header, vector: &Clocks) -> Result<Vec<UpdateMissingFromReader>, Fault> {
         let (base, behind) = self.content(header)?;
         let mut updates = Vec::with_capacity(behind.len() + 1);
         if let Some(base) = base {
@@ -165,17 +165,24 @@ impl DocumentReader {
                 true => base,
                 false => diff(&base, vector).map_err(|reason| unreadable(&reason))?,
             };
-            let (revision, time) = (header.base_revision(), header.document.update_time);
-            updates.push(MissingUpdate { revision, time, participant: None, session: None, update, state: true });
+            let (revision, time) = (header.compacted_up_to_revision(), header.document.update_time);
+            updates.push(UpdateMissingFromReader {
+                revision,
+                time,
+                participant: None,
+                session: None,
+                update,
+                state: true,
+            });
         }
         updates.extend(behind.into_iter().filter(|update| !covers(vector, &update.clocks)).map(pushed));
         Ok(updates)
     }
 }
 
-fn pushed(stored: StoredUpdate) -> MissingUpdate {
+fn pushed(stored: StoredUpdate) -> UpdateMissingFromReader {
     let StoredUpdate { revision, time, author, session, update, .. } = stored;
-    MissingUpdate { revision, time, participant: Some(author), session, update, state: false }
+    UpdateMissingFromReader { revision, time, participant: Some(author), session, update, state: false }
 }
 
 /// Logs and returns an internal error for stored data that no longer decodes, which means a bug or corruption.

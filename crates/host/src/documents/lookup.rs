@@ -25,7 +25,7 @@ pub async fn open(
     if create {
         let operation = Operation::CreateDocument(CreateDocument { room, path: path.clone() });
         let origin = Origin::Call { participant: participant.clone() };
-        match leading.proposer.propose_waiting_for_capacity(Command { origin, operation }).await {
+        match leading.proposer.propose_when_queue_has_space(Command { origin, operation }).await {
             Ok(Outcome::DocumentReady { .. }) => {}
             Ok(Outcome::Refused(refusal)) => return Err(refused(refusal)),
             Ok(other) => return Err(faults::unexpected_outcome("create_document", &other)),

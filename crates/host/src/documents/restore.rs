@@ -89,7 +89,7 @@ pub async fn restore(
     let mut writer = leading.documents.writer(room, &path).lock_owned().await;
     shard.wait_for_read_consistency(Consistency::Linearizable.into()).await?;
     let restoring = RestoreContext { shard, leading, claims, room, path, request_id };
-    if let Some(response) = restoring.stored_result_of_retry()? {
+    if let Some(response) = restoring.first_result_if_retry()? {
         return Ok(response);
     }
     let found = find(shard, room, &restoring.path)?;
@@ -107,7 +107,7 @@ impl RestoreContext<'_> {
     /// Returns the first attempt's stored result if this request is a retry. Called before all other steps of a
     /// restore. Other clients may have edited the document since the first attempt, and a retry must not revert their
     /// edits.
-    fn stored_result_of_retry(&self) -> Result<Option<v1::RestoreDocumentResponse>, Fault> {
+    fn first_result_if_retry(&self) -> Result<Option<v1::RestoreDocumentResponse>, Fault> {
         let Some(request_id) = &self.request_id else { return Ok(None) };
         let (tables, group) = (self.shard.tables(), self.shard.group_id());
         let request = (&self.claims.project, &self.claims.participant, &request_id[..]);
@@ -189,7 +189,7 @@ impl RestoreContext<'_> {
     }
 
     async fn propose(&self, operation: Operation, origin: Origin) -> Result<Outcome, Fault> {
-        match self.leading.proposer.propose_waiting_for_capacity(Command { origin, operation }).await {
+        match self.leading.proposer.propose_when_queue_has_space(Command { origin, operation }).await {
             Ok(Outcome::Refused(refusal)) => Err(refused(refusal)),
             Ok(outcome) => Ok(outcome),
             Err(unproposed) => Err(self.shard.unproposed(unproposed)),

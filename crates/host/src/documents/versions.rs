@@ -172,7 +172,7 @@ impl DocumentReader {
     pub fn content_at_room_revision(&self, revision: Revision) -> Result<Option<DocumentContent>, Fault> {
         let header = self.header()?;
         let has_changed = header.document.revision > revision;
-        if header.revision < revision || has_changed && header.base_revision() > revision {
+        if header.revision < revision || has_changed && header.compacted_up_to_revision() > revision {
             return Ok(None);
         }
         let (base, updates) = self.content(&header)?;

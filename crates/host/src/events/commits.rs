@@ -40,7 +40,7 @@ impl<'a> CommitLookup<'a> {
     /// Reads a page of the changes after revision `after` to the key-value entries that `selector` matches. If `limits`
     /// would end the page inside a commit, reads on to the end of that commit. Returns the events and the revision up
     /// to which the changes were read.
-    pub fn entry_changes(
+    pub fn read_entry_change_events(
         &mut self,
         view: &StateView<'_, SnapshotTables>,
         selector: &KeySelector,

@@ -41,13 +41,13 @@ use tokio::sync::Notify;
 use crate::faults::Fault;
 use crate::queues::consume::{Consume, Deliveries};
 use crate::scope;
-use crate::state::reads::commit_current_time_if_state_entries_may_have_expired;
+use crate::state::reads::commit_time_if_expiry_due;
 
 pub use element::{Element, ElementBody};
-pub use place::FeedContext;
+pub use place::SubscriptionContext;
 pub use room::Topics;
 pub use state::publish_progress_event;
-pub use turns::DocumentMemoryPermits;
+pub use turns::InMemoryDocumentPermits;
 
 /// The kind of events that a feed delivers.
 #[derive(Debug, Clone)]
@@ -93,18 +93,23 @@ enum Kind {
 
 /// Opens a feed, which reads one subscription's events after revision `after`. The feed notifies `wake` whenever
 /// [`Feed::next`] may have something new to return.
-pub async fn open(at: FeedContext, subject: Subject, after: Revision, wake: Arc<Notify>) -> Result<Feed, Fault> {
-    open_with_shared_document_permits(at, subject, after, wake, DocumentMemoryPermits::default()).await
+pub async fn open(
+    at: SubscriptionContext,
+    subject: Subject,
+    after: Revision,
+    wake: Arc<Notify>,
+) -> Result<Feed, Fault> {
+    open_with_shared_document_permits(at, subject, after, wake, InMemoryDocumentPermits::default()).await
 }
 
 /// Opens a feed like [`open`]. All feeds of one stream share the permits in `turns`, which limit the memory that they
 /// use to load documents.
 pub async fn open_with_shared_document_permits(
-    at: FeedContext,
+    at: SubscriptionContext,
     subject: Subject,
     after: Revision,
     wake: Arc<Notify>,
-    turns: DocumentMemoryPermits,
+    turns: InMemoryDocumentPermits,
 ) -> Result<Feed, Fault> {
     let kind = match subject {
         Subject::Room { topics } => {
@@ -135,7 +140,7 @@ pub async fn open_with_shared_document_permits(
         Subject::Entries { selector, wants_progress } => {
             scope::check_may_read_key_or_prefix(&at.claims, &selector)?;
             at.check_room_has_reached_revision(after).await?;
-            commit_current_time_if_state_entries_may_have_expired(at.room_on_leader()).await?;
+            commit_time_if_expiry_due(at.room_on_leader()).await?;
             Kind::State(Box::new(state::StateFeed::open(at, selector, wants_progress, after, wake)))
         }
         Subject::Deliveries(asked) => {

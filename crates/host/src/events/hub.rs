@@ -134,7 +134,7 @@ impl PublishedEvent {
 }
 
 impl Listener {
-    fn may_see(self, event: &PublishedEvent) -> bool {
+    fn may_receive_event(self, event: &PublishedEvent) -> bool {
         if let (Some(origin), Listener::Session(session)) = (event.origin, self)
             && origin == session
         {
@@ -195,7 +195,7 @@ struct Member {
 
 impl Member {
     fn count_evicted_event_if_unread(&self, position: u64, event: &PublishedEvent) {
-        if self.position.load(Ordering::Relaxed) <= position && self.listener.may_see(event) {
+        if self.position.load(Ordering::Relaxed) <= position && self.listener.may_receive_event(event) {
             self.dropped.fetch_add(1, Ordering::Relaxed);
         }
     }
@@ -278,11 +278,11 @@ impl Hub {
         }
         let Some(last) = last else { return 0 };
         if channel == Channel::State {
-            wake::wake_with_pacing(&state, &members, bytes);
+            wake::wake_listeners_now_or_gradually(&state, &members, bytes);
         } else {
             wake::idle(&members);
         }
-        members.iter().filter(|member| member.listener.may_see(&last)).count()
+        members.iter().filter(|member| member.listener.may_receive_event(&last)).count()
     }
 }
 
@@ -341,7 +341,8 @@ impl ListenerHandle {
         let mut at = position.load(Ordering::Relaxed);
         if at < ring.first {
             let passed =
-                ring.events.iter().filter(|event| event.is_memory_only() && listener.may_see(event)).count() as u64;
+                ring.events.iter().filter(|event| event.is_memory_only() && listener.may_receive_event(event)).count()
+                    as u64;
             position.store(ring.end(), Ordering::Relaxed);
             return Taken::Behind { dropped: dropped.swap(0, Ordering::Relaxed) + passed };
         }
@@ -361,7 +362,7 @@ impl ListenerHandle {
                 self.over = true;
                 self.member.pending.store(true, Ordering::Release);
             }
-            if listener.may_see(event) && wanted(event) {
+            if listener.may_receive_event(event) && wanted(event) {
                 bytes += event.event.len();
                 taken.push(event.clone());
             }

@@ -182,22 +182,22 @@ mod tests {
 
     /// Returns the reason why a host that has just started and is described by `view` is not ready, or `None` if it is
     /// ready.
-    fn unready_reason_after_start(view: &HostReadinessFacts) -> Option<String> {
+    fn why_new_host_is_unready(view: &HostReadinessFacts) -> Option<String> {
         decide(view, &MetAt::new(), START).1
     }
 
     #[test]
     fn a_host_whose_replicas_have_caught_up_is_ready_at_once() {
-        assert_eq!(unready_reason_after_start(&host(&[Some(CAUGHT_UP), Some(CAUGHT_UP)])), None);
+        assert_eq!(why_new_host_is_unready(&host(&[Some(CAUGHT_UP), Some(CAUGHT_UP)])), None);
         let under_load = ReplicaReadinessFacts { entries_behind: Some(CAUGHT_UP_WITHIN), ..CAUGHT_UP };
-        assert_eq!(unready_reason_after_start(&host(&[Some(under_load)])), None);
-        assert_eq!(unready_reason_after_start(&host(&[])), None, "a host that joined later has no replicas");
+        assert_eq!(why_new_host_is_unready(&host(&[Some(under_load)])), None);
+        assert_eq!(why_new_host_is_unready(&host(&[])), None, "a host that joined later has no replicas");
     }
 
     #[test]
     fn host_missing_from_the_cluster_table_is_not_ready() {
         let missing =
-            unready_reason_after_start(&HostReadinessFacts { replicas: None, takes_writes: true }).expect("not ready");
+            why_new_host_is_unready(&HostReadinessFacts { replicas: None, takes_writes: true }).expect("not ready");
         assert_eq!(missing, "the cluster's table does not list this host with its store yet");
     }
 
@@ -207,7 +207,7 @@ mod tests {
         let behind = ReplicaReadinessFacts { entries_behind: Some(CAUGHT_UP_WITHIN + 1), ..CAUGHT_UP };
         let unknown = ReplicaReadinessFacts { entries_behind: None, ..CAUGHT_UP };
         let missing =
-            unready_reason_after_start(&host(&[Some(learner), None, Some(CAUGHT_UP), Some(behind), Some(unknown)]));
+            why_new_host_is_unready(&host(&[Some(learner), None, Some(CAUGHT_UP), Some(behind), Some(unknown)]));
         let expected = "replicas not open yet: shard 0; replicas without a vote yet: metadata; replicas behind: shard 2, \
                         shard 3";
         assert_eq!(missing.as_deref(), Some(expected));
@@ -215,9 +215,9 @@ mod tests {
 
     #[test]
     fn not_ready_message_lists_five_replicas_and_counts_the_rest() {
-        let missing = unready_reason_after_start(&host(&[None, None, None, None, None])).expect("not ready");
+        let missing = why_new_host_is_unready(&host(&[None, None, None, None, None])).expect("not ready");
         assert_eq!(missing, "replicas not open yet: metadata, shard 0, shard 1, shard 2, shard 3");
-        let missing = unready_reason_after_start(&host(&vec![None; 129])).expect("not ready");
+        let missing = why_new_host_is_unready(&host(&vec![None; 129])).expect("not ready");
         assert_eq!(missing, "replicas not open yet: metadata, shard 0, shard 1, shard 2, shard 3, 124 more");
     }
 

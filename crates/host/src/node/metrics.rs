@@ -31,7 +31,7 @@ impl Source for Admin {
         // Leave out the cluster metrics until the host has a cluster table. Reporting zeros would suggest that the
         // cluster has no hosts and that its counters were reset.
         if let Some(table) = table {
-            cluster::add_cluster_metrics(figures, table.present_nodes(), &table.moves);
+            cluster::add_cluster_metrics(figures, table.nodes_not_removed(), &table.moves);
         }
         for queues in self.queue_metrics() {
             add_queue_metrics(figures, &queues);
@@ -120,7 +120,7 @@ mod tests {
     use crate::queues::counts::{ReceiverCounts, Tally};
 
     #[test]
-    fn host_with_its_first_store_and_no_replicas_reports_zeros_and_no_shard() {
+    fn new_host_without_replicas_reports_zero_counts_and_no_per_shard_metrics() {
         let mut figures = Figures::default();
         add_host_status_metrics(&mut figures, &GetHostStatusResponse { store: 1, ..GetHostStatusResponse::default() });
         let page = page::text(&figures);

@@ -45,7 +45,7 @@ mod tests {
     use conclave_storage::MemoryEngine;
 
     #[test]
-    fn recorded_replicas_are_listed_until_they_are_forgotten() {
+    fn stored_list_of_hosted_replicas_contains_each_replica_until_it_is_removed() {
         let engine = MemoryEngine::new();
         for (shard, replica) in [(0, 7), (300, 1_000)] {
             engine.write(recording(ShardId(shard), ReplicaId(replica))).expect("recorded");

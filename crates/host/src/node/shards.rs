@@ -83,12 +83,12 @@ impl ReplicaManager {
             return Ok(());
         }
         self.transport.set_addresses(table.nodes.values().map(|node| (node.node, node.address.clone())));
-        for (id, replica) in self.held_replicas() {
-            if !keep.is_cancelled() && table.has_retired(id.group(), replica) {
+        for (id, replica) in self.replicas_in_store() {
+            if !keep.is_cancelled() && table.has_replica_left_group(id.group(), replica) {
                 self.retire(table, id, replica).await?;
             }
         }
-        for (id, shard, listed) in table.shards_of(self.node) {
+        for (id, shard, listed) in table.shards_on_node(self.node) {
             if keep.is_cancelled() {
                 return Ok(());
             }
@@ -112,7 +112,7 @@ impl ReplicaManager {
     }
 
     /// Returns this store's replicas, including those that could not be opened.
-    fn held_replicas(&self) -> Vec<(ShardId, ReplicaId)> {
+    fn replicas_in_store(&self) -> Vec<(ShardId, ReplicaId)> {
         let mut held: Vec<_> =
             self.serving.shards.read().iter().map(|(id, shard)| (*id, shard.group().replica())).collect();
         held.extend(self.serving.unopened.read().iter().map(|(id, unopened)| (*id, unopened.replica)));

@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn lease_does_not_expire_while_held_and_restarts_when_released() {
+    fn lease_does_not_expire_while_held_and_gets_its_full_duration_when_released() {
         let lease = Lease::new(LENGTH_MS, START);
         lease.hold();
         let released = START.plus_ms(60_000);

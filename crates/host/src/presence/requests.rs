@@ -108,8 +108,8 @@ pub fn format_uid_as_hex(uid: ParticipantUid) -> String {
 
 pub fn fault(error: AttachError, name: &ParticipantName) -> Fault {
     match error {
-        AttachError::NameHeld => Fault::participant_name_held(name.as_str()),
-        AttachError::Limit => Fault::participant_limit(),
+        AttachError::NameHeld => Fault::participant_name_in_use(name.as_str()),
+        AttachError::Limit => Fault::participant_limit_reached(),
         AttachError::UidForeign => Fault::field_invalid("uid", "must be of a participant that this token attached"),
     }
 }
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn participant_uid_round_trips_as_text_and_a_session_attach_must_not_send_one() {
+    fn participant_uid_round_trips_as_text_and_is_refused_when_attaching_in_a_session() {
         let one = ParticipantUid([7; 16]);
         assert_eq!(uid("uid", &format_uid_as_hex(one)).expect("a uid"), Some(one));
         assert_eq!(uid("uid", "").expect("none"), None);

@@ -355,7 +355,7 @@ impl RoomPresence {
             self.record_pending_change(&present.name, attaching.attacher.session());
         }
         self.place(now, changed.clone());
-        self.drop_change_if_reverted(&present.name);
+        self.drop_unpublished_change_if_reverted(&present.name);
         changed
     }
 
@@ -409,7 +409,7 @@ impl RoomPresence {
         {
             unpublished.left = Some((kind, by));
         }
-        self.drop_change_if_reverted(name);
+        self.drop_unpublished_change_if_reverted(name);
     }
 
     /// Marks the participant `name` as having a change that watchers have not been told of. Also remembers the
@@ -424,7 +424,7 @@ impl RoomPresence {
 
     /// Drops the unpublished change of the participant `name` if the participant is back in the state that watchers
     /// last saw. Call this after changing or removing the participant.
-    fn drop_change_if_reverted(&mut self, name: &ParticipantName) {
+    fn drop_unpublished_change_if_reverted(&mut self, name: &ParticipantName) {
         let Some(unpublished) = self.unpublished.get(name) else { return };
         let present = self.by_name.get(name).map(|entry| &entry.attached);
         let same = match (&unpublished.last_published, present) {

@@ -104,7 +104,7 @@ fn presence_change_reaches_all_watchers_except_its_author() {
 }
 
 #[test]
-fn snapshot_has_published_participants_plus_the_sessions_own_changes() {
+fn presence_snapshot_omits_unpublished_changes_except_those_of_the_reading_session() {
     let (clock, presence) = presence();
     let hub = Hub::default();
     attach(&presence, "eve", None);
@@ -162,7 +162,7 @@ fn presence_task_is_woken_by_an_attach_or_a_read_of_an_expired_lease_but_not_by_
 }
 
 #[test]
-fn participant_stays_while_its_lease_is_held_and_expires_one_lease_length_after_release() {
+fn participant_stays_while_a_stream_holds_its_lease_and_expires_one_lease_duration_afterwards() {
     let (clock, presence) = presence();
     let ada = attach(&presence, "ada", None);
     let uid = uid("uid", &ada.uid).expect("a uid").expect("a uid");

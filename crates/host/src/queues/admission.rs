@@ -339,7 +339,7 @@ fn bounded(field: &'static str, asked: AskedDuration, range: RangeInclusive<u64>
 mod tests {
     use super::*;
 
-    fn is_body_accepted(content_type: &str, body: impl AsRef<[u8]>) -> bool {
+    fn body_passes_json_validation(content_type: &str, body: impl AsRef<[u8]>) -> bool {
         let body = body.as_ref().to_vec().into();
         json(&v1::NewItem { body, content_type: content_type.into(), ..Default::default() }, 0).is_ok()
     }
@@ -350,14 +350,14 @@ mod tests {
         let values = ["null", " {\"a\": [1, \"\\\"]\"]} ", "1e999", "\"[[[\"", &nested(128)].map(str::to_owned);
         let wide = format!("[{}[]]", "[\"]\"],{},".repeat(1_000));
         for value in values.into_iter().chain([wide]) {
-            assert!(is_body_accepted("application/json", &value), "{value}");
+            assert!(body_passes_json_validation("application/json", &value), "{value}");
         }
         for other in ["", "{", "{} {}", "[1,]", "nul", &nested(129), &"[".repeat(100_000), &nested(100_000)] {
             for kind in ["application/json", "application/foo+json", "Application/JSON; charset=utf-8"] {
-                assert!(!is_body_accepted(kind, other), "{kind}: {}", &other[..other.len().min(20)]);
+                assert!(!body_passes_json_validation(kind, other), "{kind}: {}", &other[..other.len().min(20)]);
             }
-            assert!(is_body_accepted("text/plain", other) && is_body_accepted("", other));
+            assert!(body_passes_json_validation("text/plain", other) && body_passes_json_validation("", other));
         }
-        assert!(!is_body_accepted("application/json", b"\"\xff\""));
+        assert!(!body_passes_json_validation("application/json", b"\"\xff\""));
     }
 }

@@ -11,7 +11,7 @@ use crate::shard::{Shard, broken};
 
 /// A consumer that wants to lease items from a queue.
 #[derive(Debug, Clone)]
-pub struct LeasingConsumer {
+pub struct ConsumerAskingForItems {
     pub room: RoomUid,
     pub queue: QueueName,
     pub consumer: String,
@@ -35,7 +35,7 @@ pub enum Availability {
     ConsumerIsFull,
 }
 
-impl LeasingConsumer {
+impl ConsumerAskingForItems {
     pub fn availability(&self, shard: &Shard) -> Result<Availability, Fault> {
         let (tables, group) = (shard.tables(), shard.group_id());
         let Some(view) = read::queue(&tables, group, self.room, &self.queue).map_err(broken)? else {

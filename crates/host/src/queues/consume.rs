@@ -34,9 +34,9 @@ use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
 use crate::events::feed::element::Element;
-use crate::events::feed::place::FeedContext;
+use crate::events::feed::place::SubscriptionContext;
 use crate::faults::{self, Fault};
-use crate::queues::availability::{Availability, LeasingConsumer};
+use crate::queues::availability::{Availability, ConsumerAskingForItems};
 use crate::queues::consumers::{ConsumerId, ConsumerStreamRegistration};
 use crate::queues::receive::{freed, propose_lease, wake_next_waiter_on_drop_if_items_remain};
 use crate::queues::stream_events;
@@ -106,7 +106,7 @@ struct Window {
 impl Deliveries {
     /// Starts a task that leases items for the consumer. The task notifies `wake` whenever `next` may have something to
     /// return.
-    pub fn begin(at: FeedContext, asked: Consume, wake: Arc<Notify>) -> Self {
+    pub fn begin(at: SubscriptionContext, asked: Consume, wake: Arc<Notify>) -> Self {
         let (sender, elements) = mpsc::channel(ELEMENTS);
         let window = Arc::new(Window { size: AtomicU32::new(asked.window), grown: Notify::new() });
         let (shard, leading, stream) = (at.shard.clone(), at.leading.clone(), asked.stream.name.clone());
@@ -175,7 +175,7 @@ fn superseded(consumer: &str) -> Fault {
 }
 
 struct Consumer {
-    at: FeedContext,
+    at: SubscriptionContext,
     asked: Consume,
     id: ConsumerId,
     registration: ConsumerStreamRegistration,
@@ -307,7 +307,7 @@ impl Consumer {
 
     /// Waits until the consumer holds no delivery, but at most `ms` milliseconds.
     async fn wait_until_no_delivery_is_held(&self, ms: u64) -> Result<(), Fault> {
-        let FeedContext { shard, leading, room, .. } = &self.at;
+        let SubscriptionContext { shard, leading, room, .. } = &self.at;
         let Consume { queue, consumer, .. } = &self.asked;
         let until = Instant::now() + Duration::from_millis(ms);
         loop {
@@ -325,10 +325,16 @@ impl Consumer {
         }
     }
 
-    fn taker(&self) -> LeasingConsumer {
+    fn taker(&self) -> ConsumerAskingForItems {
         let Consume { queue, consumer, .. } = &self.asked;
         let window = self.window.size.load(Ordering::Relaxed);
-        LeasingConsumer { room: self.at.room, queue: queue.clone(), consumer: consumer.clone(), take: false, window }
+        ConsumerAskingForItems {
+            room: self.at.room,
+            queue: queue.clone(),
+            consumer: consumer.clone(),
+            take: false,
+            window,
+        }
     }
 
     async fn lease(&self, max_items: u32, window: u32, create: bool) -> Result<(Vec<DeliveredItem>, Revision), Fault> {

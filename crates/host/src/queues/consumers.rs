@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn disconnect_ends_only_the_matching_stream_and_new_streams_wait_until_it_is_handled() {
+    fn disconnect_ends_only_the_named_stream_and_a_new_stream_waits_for_the_disconnect() {
         let consumers = Arc::<Consumers>::default();
         let first = consumers.begin(id("ada", "worker"), "first");
         assert!(consumers.replace(id("ada", "worker"), "another").is_none());

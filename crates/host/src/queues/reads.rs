@@ -116,7 +116,7 @@ pub async fn list_items(
     let Some((views, last)) = page.map_err(broken)? else { return Err(refused(Refusal::QueueNotFound)) };
     let is_full = views.len() >= size || views.iter().map(ItemView::page_bytes).sum::<usize>() >= PAGE_BYTES;
     let next_page_token = last.filter(|_| is_full).map(|last| token(&last)).unwrap_or_default();
-    let items = views.into_iter().map(items::queue_item).collect::<Result<_, _>>();
+    let items = views.into_iter().map(items::queue_item_to_wire).collect::<Result<_, _>>();
     let items = items.map_err(|reason| faults::unreadable(&reason))?;
     let revision = shard.room_revision(room)?.0;
     Ok(v1::ListItemsResponse { items, next_page_token, revision })
@@ -140,7 +140,7 @@ pub async fn get_item(
         let message = format!("queue {name} holds no item {number}");
         return Err(Fault::new(v1::ErrorReason::ItemNotFound, message).with("item", number));
     };
-    let item = items::queue_item(view).map_err(|reason| faults::unreadable(&reason))?;
+    let item = items::queue_item_to_wire(view).map_err(|reason| faults::unreadable(&reason))?;
     let revision = shard.room_revision(room)?.0;
     Ok(v1::GetItemResponse { item: Some(item), revision })
 }

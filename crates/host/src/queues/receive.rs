@@ -18,7 +18,7 @@ use conclave_types::{ParticipantName, QueueName, Revision, RoomUid, Timestamp};
 use tokio::time::Instant;
 
 use crate::faults::{self, Fault};
-use crate::queues::availability::{Availability, LeasingConsumer};
+use crate::queues::availability::{Availability, ConsumerAskingForItems};
 use crate::queues::consumers::ConsumerId;
 use crate::queues::stream_events;
 use crate::queues::waiters::WaitListEntry;
@@ -101,7 +101,7 @@ pub async fn receive(
 pub async fn freed(
     shard: &Shard,
     leading: &LeaderState,
-    taker: &LeasingConsumer,
+    taker: &ConsumerAskingForItems,
     until: Instant,
 ) -> Result<bool, Fault> {
     loop {
@@ -126,7 +126,7 @@ async fn empty(
     shard: &Shard,
     leading: &LeaderState,
     request: &Receive,
-    taker: &LeasingConsumer,
+    taker: &ConsumerAskingForItems,
     mut place: WaitListEntry<'_>,
 ) -> Result<v1::ReceiveItemsResponse, Fault> {
     shard.read_barrier().await?;
@@ -147,7 +147,7 @@ async fn empty(
 /// task runs. Meanwhile, a waiter that arrived after it could take newly sent items.
 pub fn wake_next_waiter_on_drop_if_items_remain(
     shard: &Shard,
-    taker: &LeasingConsumer,
+    taker: &ConsumerAskingForItems,
     place: &mut WaitListEntry<'_>,
 ) -> Result<(), Fault> {
     match taker.availability(shard)? {
@@ -171,8 +171,8 @@ impl Receive {
         }
     }
 
-    fn taker(&self) -> LeasingConsumer {
-        LeasingConsumer {
+    fn taker(&self) -> ConsumerAskingForItems {
+        ConsumerAskingForItems {
             room: self.room,
             queue: self.queue.clone(),
             consumer: self.consumer.clone(),
@@ -205,7 +205,7 @@ pub async fn propose_lease(
     operation: Operation,
 ) -> Result<(Vec<DeliveredItem>, Revision), Fault> {
     let origin = Origin::Call { participant };
-    match leading.proposer.propose_waiting_for_capacity(Command { origin, operation }).await? {
+    match leading.proposer.propose_when_queue_has_space(Command { origin, operation }).await? {
         Outcome::Leased { deliveries, revision } => {
             if !deliveries.is_empty() {
                 reached(Point::LeaseCommitted);

@@ -11,7 +11,7 @@
 //! If the gateway stops at the same time as the client, the host never learns that the client crashed. The next client
 //! with the same consumer name then receives the same deliveries again, with unchanged attempt numbers.
 
-use conclave_room::operation::RecordStreamEvent;
+use conclave_room::operation::RecordStreamEventCommand;
 use conclave_room::{Command, ConsumerStreamEvent, Operation, Origin, Outcome, read};
 use conclave_room_wire::refusal::refused;
 use conclave_types::FeatureLevel;
@@ -21,7 +21,7 @@ use crate::queues::consumers::ConsumerId;
 use crate::shard::leadership::LeaderState;
 use crate::shard::{Shard, broken};
 
-/// Lowest feature level at which all hosts understand the `RecordStreamEvent` command.
+/// Lowest feature level at which all hosts understand the `RecordStreamEventCommand` command.
 const LEVEL: FeatureLevel = FeatureLevel(2);
 
 /// Records that a client started or resumed a stream. If the consumer's previous client crashed, this function returns
@@ -78,8 +78,14 @@ fn holds_deliveries(shard: &Shard, id: &ConsumerId) -> Result<bool, Fault> {
 async fn record(leading: &LeaderState, id: &ConsumerId, event: ConsumerStreamEvent) -> Result<bool, Fault> {
     let ConsumerId { room, queue, participant, name } = id.clone();
     let origin = Origin::Call { participant: participant.clone() };
-    let operation = Operation::RecordStreamEvent(RecordStreamEvent { room, queue, consumer: name, participant, event });
-    match leading.proposer.propose_waiting_for_capacity(Command { origin, operation }).await? {
+    let operation = Operation::RecordStreamEventCommand(RecordStreamEventCommand {
+        room,
+        queue,
+        consumer: name,
+        participant,
+        event,
+    });
+    match leading.proposer.propose_when_queue_has_space(Command { origin, operation }).await? {
         Outcome::Advanced { more } => Ok(more),
         Outcome::Refused(refusal) => Err(refused(refusal)),
         other => Err(faults::unexpected_outcome("consume", &other)),

@@ -30,7 +30,7 @@ pub struct Waiters {
     queues: Mutex<HashMap<(RoomUid, QueueName), Waiting>>,
     next_ticket: AtomicU64,
     full: Mutex<HashMap<ConsumerId, Arc<Notify>>>,
-    /// Two counts: the entries in all wait lists, and the existing [`FreeDeliverySlotWait`]s.
+    /// Two counts: the entries in all wait lists, and the existing [`WaitForFreeDeliverySlot`]s.
     counts: Counts,
 }
 
@@ -92,11 +92,11 @@ impl Waiters {
         room: RoomUid,
         queue: &QueueName,
         consumer: &str,
-    ) -> FreeDeliverySlotWait<'_> {
+    ) -> WaitForFreeDeliverySlot<'_> {
         let id = (room, queue.clone(), consumer.to_owned());
         let notify = self.full.lock().entry(id.clone()).or_default().clone();
         self.counts.full.fetch_add(1, Ordering::Relaxed);
-        FreeDeliverySlotWait {
+        WaitForFreeDeliverySlot {
             waiters: self,
             id,
             freed: Some(Box::pin(notify.clone().notified_owned())),
@@ -117,12 +117,12 @@ impl Waiters {
 
     /// Wakes the first waiter in a queue's wait list.
     pub fn wake_first_waiter(&self, room: RoomUid, queue: &QueueName) {
-        self.wake_first_waiter_from_ticket(room, queue, 0);
+        self.wake_waiter_with_minimum_ticket(room, queue, 0);
     }
 
     /// Wakes the earliest waiter among those whose ticket is at least `lowest`. A ticket is a waiter's number in order
     /// of arrival.
-    fn wake_first_waiter_from_ticket(&self, room: RoomUid, queue: &QueueName, lowest: u64) {
+    fn wake_waiter_with_minimum_ticket(&self, room: RoomUid, queue: &QueueName, lowest: u64) {
         let mut queues = self.queues.lock();
         let key = (room, queue.clone());
         let Some(waiting) = queues.get_mut(&key) else { return };
@@ -174,14 +174,14 @@ impl Waiters {
 
 /// A wait until a consumer holds fewer deliveries than its limit. The wait catches every notification from the moment
 /// this value is created, even one that is sent before `freed` is called.
-pub struct FreeDeliverySlotWait<'a> {
+pub struct WaitForFreeDeliverySlot<'a> {
     waiters: &'a Waiters,
     id: ConsumerId,
     freed: Option<Pin<Box<OwnedNotified>>>,
     notify: Option<Arc<Notify>>,
 }
 
-impl FreeDeliverySlotWait<'_> {
+impl WaitForFreeDeliverySlot<'_> {
     pub async fn freed(&mut self) {
         if let Some(freed) = &mut self.freed {
             freed.await;
@@ -189,7 +189,7 @@ impl FreeDeliverySlotWait<'_> {
     }
 }
 
-impl Drop for FreeDeliverySlotWait<'_> {
+impl Drop for WaitForFreeDeliverySlot<'_> {
     fn drop(&mut self) {
         self.waiters.counts.full.fetch_sub(1, Ordering::Relaxed);
         (self.freed, self.notify) = (None, None);
@@ -239,7 +239,7 @@ impl WaitListEntry<'_> {
     /// in the list.
     pub fn forward_wakeup(&mut self) {
         if std::mem::take(&mut self.holds_wake) {
-            self.waiters.wake_first_waiter_from_ticket(self.room, &self.queue, self.ticket + 1);
+            self.waiters.wake_waiter_with_minimum_ticket(self.room, &self.queue, self.ticket + 1);
         }
     }
 
@@ -394,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn raising_the_limit_wakes_only_consumers_at_the_limit_and_deleting_the_queue_wakes_all() {
+    fn raising_the_delivery_limit_wakes_only_full_consumers_but_deleting_the_queue_wakes_all() {
         let waiters = Waiters::default();
         let other: QueueName = "other".parse().expect("a valid name");
         let mut places = [waiters.join(room(), &queue()), waiters.join(room(), &queue())];

@@ -40,7 +40,7 @@ pub struct LeaderClock {
 }
 
 impl LeaderClock {
-    /// Starts the clock with which a new leader timestamps log entries. `median` is the [`lower_median`] of all voters'
+    /// Starts the clock with which a new leader timestamps log entries. `median` is the [`lower_median_of_clocks`] of all voters'
     /// wall clocks, including the leader's.
     pub fn start(applied: Timestamp, wall: Timestamp, median: Timestamp, monotonic: Duration) -> Self {
         let tolerance = MEDIAN_TOLERANCE.as_millis() as u64;
@@ -80,7 +80,11 @@ impl LeaderClock {
 /// Ignores a clock that is far behind `applied`, the timestamp of the last applied entry. Otherwise, with only two
 /// clocks, a clock that is hours behind would be chosen as the earlier one. If all clocks are far behind, none is
 /// ignored.
-pub fn lower_median(applied: Timestamp, own: Timestamp, others: impl IntoIterator<Item = Timestamp>) -> Timestamp {
+pub fn lower_median_of_clocks(
+    applied: Timestamp,
+    own: Timestamp,
+    others: impl IntoIterator<Item = Timestamp>,
+) -> Timestamp {
     let mut readings: Vec<Timestamp> = others.into_iter().chain([own]).collect();
     readings.sort_unstable();
     let earliest = applied.minus_ms(SURELY_BEHIND.as_millis() as u64);
@@ -100,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn leader_with_a_wall_clock_two_hours_fast_starts_one_second_ahead_of_the_median() {
+    fn leader_whose_wall_clock_is_two_hours_fast_starts_only_one_second_ahead_of_the_median_clock() {
         let median = Timestamp(1_000_000);
         let mut clock = LeaderClock::start(Timestamp(0), Timestamp(1_000_000 + 2 * HOUR_MS), median, secs(5));
         assert_eq!(clock.stamp(secs(5), median), Timestamp(1_001_000));
@@ -139,7 +143,7 @@ mod tests {
     #[test]
     fn one_clock_far_ahead_does_not_move_the_median() {
         let honest = Timestamp(1_000);
-        let median = |own, others: &[Timestamp]| lower_median(Timestamp(0), own, others.iter().copied());
+        let median = |own, others: &[Timestamp]| lower_median_of_clocks(Timestamp(0), own, others.iter().copied());
         assert_eq!(median(honest, &[Timestamp(1_001), Timestamp(u64::MAX)]), Timestamp(1_001));
         assert_eq!(median(Timestamp(u64::MAX), &[honest]), honest);
         assert_eq!(median(honest, &[]), honest);
@@ -149,14 +153,18 @@ mod tests {
     fn median_ignores_a_clock_that_is_hours_behind_unless_all_clocks_are_behind() {
         let (now, applied) = (Timestamp(10 * HOUR_MS), Timestamp(10 * HOUR_MS - 8_000));
         let behind = Timestamp(8 * HOUR_MS);
-        assert_eq!(lower_median(applied, now, [behind]), now);
-        assert_eq!(lower_median(applied, behind, [now]), now);
-        assert_eq!(lower_median(applied, behind, [behind.plus_ms(1)]), behind, "there is no other");
-        assert_eq!(lower_median(applied, now, [now.minus_ms(59_000)]), now.minus_ms(59_000), "it may be right");
+        assert_eq!(lower_median_of_clocks(applied, now, [behind]), now);
+        assert_eq!(lower_median_of_clocks(applied, behind, [now]), now);
+        assert_eq!(lower_median_of_clocks(applied, behind, [behind.plus_ms(1)]), behind, "there is no other");
+        assert_eq!(
+            lower_median_of_clocks(applied, now, [now.minus_ms(59_000)]),
+            now.minus_ms(59_000),
+            "it may be right"
+        );
     }
 
     #[test]
-    fn leader_with_a_wall_clock_two_hours_slow_starts_one_second_behind_the_median() {
+    fn new_leader_whose_clock_is_two_hours_slow_starts_one_second_behind_the_median_clock() {
         let median = Timestamp(10 * HOUR_MS);
         let applied = median.minus_ms(8_000);
         let mut clock = LeaderClock::start(applied, Timestamp(8 * HOUR_MS), median, secs(5));

@@ -130,7 +130,7 @@ impl LeaderState {
                 Effect::QueueDeleted { room, queue } => self.waiters.wake_all_waiters_of_queue(room, &queue),
                 Effect::Changed(change) => {
                     if let ChangeKind::EntryChanged { key, .. } = &change.kind {
-                        self.turns.end_turn_after_entry_change(change.room, key);
+                        self.turns.release_key_after_entry_change(change.room, key);
                     }
                     changed.push(change);
                 }
@@ -169,7 +169,7 @@ async fn run_deadline_timer(leading: Arc<LeaderState>, mut next_due: watch::Rece
             // case, propose nothing and wait again.
             () = reached => if due.is_some_and(|due| due <= leading.time.stamp()) {
                 let operation = Operation::Advance(Advance { limit: ADVANCE_LIMIT });
-                if let Err(reason) = leading.proposer.propose_waiting_for_capacity(Command { origin: Origin::Host, operation }).await {
+                if let Err(reason) = leading.proposer.propose_when_queue_has_space(Command { origin: Origin::Host, operation }).await {
                     debug!(%reason, "cannot propose Advance; the next leader will handle expired deadlines");
                     return;
                 }

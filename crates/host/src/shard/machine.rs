@@ -14,9 +14,7 @@ use bytes::Bytes;
 use conclave_faults::{Bug, planted};
 use conclave_raft::{Committed, Reply, StateMachine, StateMachineError};
 use conclave_room::operation::AckDeliveries;
-use conclave_room::{
-    Applied, Batch, Command, Effect, Operation, TableError, TableReads, Warm, writes_add_or_remove_timers,
-};
+use conclave_room::{Applied, Batch, Command, Effect, Operation, TableError, TableReads, Warm, changes_timer_index};
 use conclave_room_wire::log::decode_batch;
 use conclave_storage::{Engine, EngineError, Family, WriteBatch};
 use conclave_telemetry::instruments::HostInstruments;
@@ -146,11 +144,11 @@ impl StateMachine for ShardMachine {
         }
         let (changed, warm) = batch.finish();
         self.warm = warm;
-        self.due_changed |= writes_add_or_remove_timers(self.group, &changed);
+        self.due_changed |= changes_timer_index(self.group, &changed);
         writes.reserve(changed.iter().map(|(key, value)| (key.len(), value.as_ref().map_or(0, Bytes::len))));
         for (key, value) in changed {
             match value {
-                Some(value) => writes.put_shared(Family::State, key, value),
+                Some(value) => writes.put_without_copying(Family::State, key, value),
                 None => writes.delete(Family::State, key),
             }
         }

@@ -131,7 +131,7 @@ impl Proposer {
 
     /// Queues a command and waits for its outcome. Unlike [`Proposer::propose`], waits if the proposal queue is full,
     /// and applies no write throttling. Used for the host's own commands and for commands that a session waits for.
-    pub async fn propose_waiting_for_capacity(&self, command: Command) -> Result<Outcome, ProposalFailure> {
+    pub async fn propose_when_queue_has_space(&self, command: Command) -> Result<Outcome, ProposalFailure> {
         let mut outcomes = wait_for_outcomes(self.queue(vec![command], Passage::for_current_span()).await?).await?;
         outcomes.pop().ok_or(ProposalFailure::Unknown)
     }
@@ -186,7 +186,7 @@ impl ProposerLoop {
         loop {
             let may_begin = match under_way.len() {
                 0 => !gathered.is_empty(),
-                others => others < ENTRIES_UNDER_WAY && gathered.has_enough_to_start_second_log_entry(),
+                others => others < ENTRIES_UNDER_WAY && gathered.may_start_second_log_entry(),
             };
             let may_wait = may_begin && gathered.may_delay_entry_for_expected_send();
             let wait_until = may_wait.then(|| anticipation.deadline_for_expected_send(Instant::now())).flatten();
@@ -257,14 +257,14 @@ impl Gathered {
 
     /// True if enough commands or bytes are waiting to justify a second log entry while the previous entry is still
     /// being replicated.
-    fn has_enough_to_start_second_log_entry(&self) -> bool {
+    fn may_start_second_log_entry(&self) -> bool {
         self.commands >= SECOND_ENTRY_COMMANDS || self.bytes >= SECOND_ENTRY_BYTES
     }
 
     /// True if the next log entry is small and holds only queue leases and acks. The proposer may hold such an entry
     /// back briefly, so that an expected send can share the entry.
     fn may_delay_entry_for_expected_send(&self) -> bool {
-        !self.has_enough_to_start_second_log_entry()
+        !self.may_start_second_log_entry()
             && !self.is_full()
             && self.proposals.iter().all(Proposal::has_only_leases_and_acks)
     }
@@ -433,9 +433,9 @@ mod tests {
     fn log_entry_is_filled_up_to_its_command_limit_without_splitting_a_proposal() {
         let mut gathered = Gathered::default();
         gathered.add(proposal(SECOND_ENTRY_COMMANDS - 1));
-        assert!(!gathered.has_enough_to_start_second_log_entry() && !gathered.is_full());
+        assert!(!gathered.may_start_second_log_entry() && !gathered.is_full());
         gathered.add(proposal(1));
-        assert!(gathered.has_enough_to_start_second_log_entry() && !gathered.is_full());
+        assert!(gathered.may_start_second_log_entry() && !gathered.is_full());
         gathered.add(proposal(MAX_BATCH_COMMANDS - SECOND_ENTRY_COMMANDS - 1));
         gathered.add(proposal(2));
         assert!(gathered.is_full(), "the last would be one too many");
@@ -446,7 +446,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_small_log_entry_of_leases_and_acks_may_be_delayed_for_an_expected_send() {
+    fn log_entry_may_wait_for_an_expected_send_only_if_it_holds_just_a_few_leases_and_acks() {
         let acks = |commands| {
             let mut acks = proposal(commands);
             let room = RoomUid { slot: Slot(1), number: RoomNumber(1) };

@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn session_stream_is_ended_only_by_a_stream_with_a_higher_number() {
+    fn session_stream_is_superseded_only_by_a_stream_with_a_higher_attachment_number() {
         let streams = Streams::default();
         let stream = streams.join(SESSION, ROOM, AttachmentNumber(2));
         streams.supersede(SESSION, AttachmentNumber(2));
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn leave_callback_runs_only_for_the_sessions_newest_stream() {
+    fn callback_for_a_closed_stream_runs_only_if_it_was_the_newest_stream_of_its_session() {
         let streams = Streams::default();
         let leaves = |attachment| {
             let mut left = false;

@@ -65,13 +65,13 @@ async fn start_single_replica_leader() -> Arc<Shard> {
 }
 
 /// Proposes a harmless command repeatedly until `wanted` accepts the result.
-async fn propose_until(shard: &Shard, wanted: impl Fn(&Result<Outcome, ProposalFailure>) -> bool) {
+async fn propose_until_result_matches(shard: &Shard, wanted: impl Fn(&Result<Outcome, ProposalFailure>) -> bool) {
     let proposing = async {
         loop {
             if let Ok(leading) = shard.leading() {
                 let operation = Operation::Advance(Advance { limit: 1 });
                 let outcome =
-                    leading.proposer.propose_waiting_for_capacity(Command { origin: Origin::Host, operation }).await;
+                    leading.proposer.propose_when_queue_has_space(Command { origin: Origin::Host, operation }).await;
                 if wanted(&outcome) {
                     return;
                 }
@@ -85,10 +85,10 @@ async fn propose_until(shard: &Shard, wanted: impl Fn(&Result<Outcome, ProposalF
 #[tokio::test]
 async fn shard_serves_again_after_a_failed_leadership_transfer() {
     let shard = start_single_replica_leader().await;
-    propose_until(&shard, Result::is_ok).await;
-    let refused = propose_until(&shard, |outcome| *outcome == Err(ProposalFailure::NotLeader));
+    propose_until_result_matches(&shard, Result::is_ok).await;
+    let refused = propose_until_result_matches(&shard, |outcome| *outcome == Err(ProposalFailure::NotLeader));
     let (handed_over, ()) = tokio::join!(shard.transfer(), refused);
     assert!(handed_over.is_err(), "nobody is there to take it");
-    propose_until(&shard, Result::is_ok).await;
+    propose_until_result_matches(&shard, Result::is_ok).await;
     shard.stop().await;
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use conclave_types::{Clock, Timestamp};
 use parking_lot::Mutex;
 
-use crate::shard::leader_clock::{LeaderClock, MEDIAN_TOLERANCE, lower_median};
+use crate::shard::leader_clock::{LeaderClock, MEDIAN_TOLERANCE, lower_median_of_clocks};
 
 /// The wall clocks of a shard's other voters, extrapolated from their last reports.
 pub trait VoterClocks: Send + Sync {
@@ -25,7 +25,7 @@ pub struct ShardTime {
 impl ShardTime {
     pub fn start(applied: Timestamp, clock: Arc<dyn Clock>, voters: Box<dyn VoterClocks>) -> Self {
         let wall = clock.wall();
-        let median = lower_median(applied, wall, voters.others());
+        let median = lower_median_of_clocks(applied, wall, voters.others());
         let leader = LeaderClock::start(applied, wall, median, clock.monotonic());
         ShardTime { clock, voters, applied, leader: Mutex::new(leader) }
     }
@@ -47,7 +47,7 @@ impl ShardTime {
         if others.is_empty() {
             leader.timestamp_without_peer_clocks(monotonic)
         } else {
-            leader.stamp(monotonic, lower_median(self.applied, self.clock.wall(), others))
+            leader.stamp(monotonic, lower_median_of_clocks(self.applied, self.clock.wall(), others))
         }
     }
 }
@@ -56,7 +56,7 @@ impl ShardTime {
 /// the distance is within [`MEDIAN_TOLERANCE`].
 pub fn clock_skew_beyond_tolerance_ms(applied: Timestamp, clock: &dyn Clock, voters: &dyn VoterClocks) -> Option<u64> {
     let wall = clock.wall();
-    let median = lower_median(applied, wall, voters.others());
+    let median = lower_median_of_clocks(applied, wall, voters.others());
     let distance = wall.since_ms(median).max(median.since_ms(wall));
     (distance > MEDIAN_TOLERANCE.as_millis() as u64).then_some(distance)
 }
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn with_two_voters_the_clock_far_behind_the_last_applied_timestamp_is_reported_as_skewed() {
+    fn of_two_clocks_only_the_one_far_behind_the_last_applied_timestamp_counts_as_skewed() {
         let skewed =
             |wall, other| clock_skew_beyond_tolerance_ms(Timestamp(8_000_000), &Fixed(wall), &Heard(vec![other]));
         assert_eq!(skewed(8_010_000, 810_000), None);

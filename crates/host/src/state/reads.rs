@@ -49,12 +49,12 @@ async fn commit_log_entry_with_current_time(at: RoomOnLeader<'_>) -> Result<(), 
     let command = Command { origin: Origin::Host, operation: Advance { limit: 1 }.into() };
     // Report every failure as "not leader". The client only asked for a read, so an "outcome unknown" error about this
     // internal write would mislead the client.
-    at.leading.proposer.propose_waiting_for_capacity(command).await.map(drop).map_err(|_| at.shard.not_leader_error())
+    at.leading.proposer.propose_when_queue_has_space(command).await.map(drop).map_err(|_| at.shard.not_leader_error())
 }
 
 /// If a key-value entry may have expired by now, commits a log entry that advances the shard's clock to the leader's
 /// current time. Snapshots that are taken afterwards omit the expired key-value entries.
-pub async fn commit_current_time_if_state_entries_may_have_expired(at: RoomOnLeader<'_>) -> Result<(), Fault> {
+pub async fn commit_time_if_expiry_due(at: RoomOnLeader<'_>) -> Result<(), Fault> {
     let header = view(at, &at.shard.snapshot_tables())?.header().map_err(broken)?;
     if header.may_have_expired_entries_at(at.leading.time.stamp()) {
         commit_log_entry_with_current_time(at).await
@@ -134,14 +134,14 @@ pub async fn list_entries(
         token => Some(ListEntriesPageToken::parse(token).ok_or_else(invalid_page_token)?),
     };
     at.shard.wait_for_read_consistency(request.consistency).await?;
-    commit_current_time_if_state_entries_may_have_expired(at).await?;
+    commit_time_if_expiry_due(at).await?;
     let tables = at.shard.snapshot_tables();
     let view = view(at, &tables)?;
     let changed = match &token {
         None => false,
         Some(token) if token.changed => true,
         Some(token) => {
-            revision_before_first_change_under_prefix(&view, &prefix, token.revision).await? != Some(view.revision)
+            revision_before_first_prefix_change(&view, &prefix, token.revision).await? != Some(view.revision)
                 || view.may_have_expired_under(&prefix).map_err(broken)?
         }
     };
@@ -171,13 +171,13 @@ pub async fn latest_revision_before_prefix_change(
     since: Revision,
 ) -> Result<Revision, Fault> {
     let tables = at.shard.snapshot_tables();
-    Ok(revision_before_first_change_under_prefix(&view(at, &tables)?, prefix, since).await?.unwrap_or(since))
+    Ok(revision_before_first_prefix_change(&view(at, &tables)?, prefix, since).await?.unwrap_or(since))
 }
 
 /// Finds the first change of a key under `prefix` after the revision `since`, and returns the revision just before that
 /// change. If there is no such change, returns the view's revision. Returns `None` if the view does not have all
 /// changes after `since`.
-async fn revision_before_first_change_under_prefix(
+async fn revision_before_first_prefix_change(
     view: &StateView<'_, SnapshotTables>,
     prefix: &KeyPrefix,
     since: Revision,
@@ -225,7 +225,7 @@ pub async fn list_changes(
     let mut commits = CommitLookup::new(at.shard, &tables, at.room);
     while events.is_empty() && read_to < view.revision {
         (events, read_to) =
-            commits.entry_changes(&view, &selector, read_to, ReadLimits { count, bytes: PAGE_BYTES })?;
+            commits.read_entry_change_events(&view, &selector, read_to, ReadLimits { count, bytes: PAGE_BYTES })?;
         tokio::task::yield_now().await;
     }
     Ok(v1::ListEntryChangesResponse {

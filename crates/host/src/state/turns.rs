@@ -60,7 +60,7 @@ impl Turns {
     /// Ends the current turn on a key, because the key's entry has changed. Clients that read a key in order to update
     /// it take turns. A change means that the current client has made its write, or that another write has made its
     /// read outdated.
-    pub fn end_turn_after_entry_change(&self, room: RoomUid, key: &EntryKey) {
+    pub fn release_key_after_entry_change(&self, room: RoomUid, key: &EntryKey) {
         let keys = self.0.lock();
         if !keys.lines.is_empty()
             && let Some(line) = keys.lines.get(&(room, key.clone()))
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn each_write_to_a_key_lets_the_longest_waiting_read_for_update_proceed() {
+    async fn each_write_to_a_key_wakes_the_reader_that_has_waited_longest_to_update_that_key() {
         let (turns, counter) = (Turns::default(), key("counter"));
         turns.wait_for_turn_to_update_key(ROOM, &counter).await;
         let mut second = Box::pin(turns.wait_for_turn_to_update_key(ROOM, &counter));
@@ -118,16 +118,16 @@ mod tests {
         assert!(poll!(&mut second).is_pending() && poll!(&mut third).is_pending());
         assert!(turns.wait_for_turn_to_update_key(ROOM, &key("other")).now_or_never().is_some());
 
-        turns.end_turn_after_entry_change(ROOM, &key("other"));
+        turns.release_key_after_entry_change(ROOM, &key("other"));
         assert!(poll!(&mut second).is_pending());
-        turns.end_turn_after_entry_change(ROOM, &counter);
+        turns.release_key_after_entry_change(ROOM, &counter);
         assert!(poll!(&mut third).is_pending() && poll!(&mut second).is_ready() && poll!(&mut third).is_pending());
-        turns.end_turn_after_entry_change(ROOM, &counter);
+        turns.release_key_after_entry_change(ROOM, &counter);
         assert!(poll!(&mut third).is_ready());
     }
 
     #[tokio::test(start_paused = true)]
-    async fn readers_that_never_write_delay_others_by_a_bounded_time() {
+    async fn for_update_readers_that_never_write_delay_other_readers_by_at_most_max_wait() {
         let (turns, counter, start) = (Turns::default(), key("counter"), Instant::now());
         let waits =
             join_all((0..50).map(|_| turns.wait_for_turn_to_update_key(ROOM, &counter).map(|()| start.elapsed())))

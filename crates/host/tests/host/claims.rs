@@ -19,21 +19,21 @@ async fn start_cluster_with_lab_room() -> (Cluster, Caller) {
     (cluster, ada)
 }
 
-fn get_lab_room_request() -> v1::GetRoomRequest {
+fn request_for_room_named_lab() -> v1::GetRoomRequest {
     v1::GetRoomRequest { name: "rooms/lab".into(), ..Default::default() }
 }
 
 #[tokio::test]
 async fn calls_without_correctly_signed_claims_are_refused() {
     let (cluster, ada) = start_cluster_with_lab_room().await;
-    let missing = ada.rooms().get_room(Request::new(get_lab_room_request())).await.unwrap_err();
+    let missing = ada.rooms().get_room(Request::new(request_for_room_named_lab())).await.unwrap_err();
     assert_eq!(reason(&missing), ErrorReason::TokenMissing);
 
     let mut changed = ada.signed();
     changed[10] ^= 1;
     for forged in [changed, b"not claims".to_vec(), Vec::new()] {
         let refused =
-            ada.rooms().get_room(request_with_signed_claims(get_lab_room_request(), &forged)).await.unwrap_err();
+            ada.rooms().get_room(request_with_signed_claims(request_for_room_named_lab(), &forged)).await.unwrap_err();
         assert_eq!(reason(&refused), ErrorReason::TokenInvalid);
     }
     let stranger = ada.with_secret([9; 32]);
@@ -42,8 +42,11 @@ async fn calls_without_correctly_signed_claims_are_refused() {
 
     let signed_before = ada.signed();
     cluster.clock(0).advance(Duration::from_secs(120));
-    let refused =
-        ada.rooms().get_room(request_with_signed_claims(get_lab_room_request(), &signed_before)).await.unwrap_err();
+    let refused = ada
+        .rooms()
+        .get_room(request_with_signed_claims(request_for_room_named_lab(), &signed_before))
+        .await
+        .unwrap_err();
     assert_eq!(reason(&refused), ErrorReason::TokenExpired);
     assert!(ada.get_room("lab").await.is_ok());
 }

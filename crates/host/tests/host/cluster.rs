@@ -181,7 +181,10 @@ impl Cluster {
     /// Waits until this host's copy of the cluster table shows every shard as active.
     pub async fn active(&self, host: usize) -> Arc<ClusterTable> {
         let table = self.running[host].as_ref().expect("a running host").host.table();
-        wait_for_table_where(table, |table| table.shards.iter().all(|shard| shard.state == ShardState::Active)).await
+        wait_for_matching_cluster_table(table, |table| {
+            table.shards.iter().all(|shard| shard.state == ShardState::Active)
+        })
+        .await
     }
 
     /// Kills a host like a power failure: unsynced writes are lost.
@@ -267,7 +270,7 @@ impl Cluster {
     }
 
     /// Waits for a leader in a term above `term`, and returns its host and term.
-    pub async fn next_leader(&self, room: &str, term: u64) -> (usize, u64) {
+    pub async fn wait_for_next_leader(&self, room: &str, term: u64) -> (usize, u64) {
         let hint = self.wait_for_leader_in_later_term(room, term).await;
         (self.host_index_by_address(&hint.address), hint.term)
     }
@@ -328,7 +331,7 @@ impl Cluster {
     /// Returns a test client that calls one host directly, as a gateway would. The client acts for `participant` and
     /// has all permissions.
     pub async fn caller(&self, host: usize, participant: &str) -> Caller {
-        let table = wait_for_table_where(self.table(), |_| true).await;
+        let table = wait_for_matching_cluster_table(self.table(), |_| true).await;
         let secret = table.secret.bytes().try_into().expect("32 bytes");
         let seed = &self.seeds[host];
         Caller::connect(&seed.address, secret, self.claims(participant), seed.clock.clone())
@@ -351,7 +354,10 @@ pub async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     timeout(PATIENCE, looks).await.unwrap_or_else(|_| panic!("never happened: {what}"));
 }
 
-async fn wait_for_table_where(mut table: TableWatch, holds: impl Fn(&ClusterTable) -> bool) -> Arc<ClusterTable> {
+async fn wait_for_matching_cluster_table(
+    mut table: TableWatch,
+    holds: impl Fn(&ClusterTable) -> bool,
+) -> Arc<ClusterTable> {
     let found = table.wait_for(|table| table.as_deref().is_some_and(&holds));
     let found = timeout(PATIENCE, found).await.expect("the table never came to this");
     found.expect("the table is watched").clone().expect("just seen")

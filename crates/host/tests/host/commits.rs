@@ -40,7 +40,7 @@ impl Caller {
 /// Asserts that a commit failed for the `expected` reason, and that the error's metadata names `field`. The metadata
 /// `index` must be the number in the brackets of `field`, such as 2 for `writes[2]`. Returns the error's metadata.
 #[track_caller]
-fn assert_failed_at(
+fn assert_commit_failed_at_field(
     result: Result<v1::CommitResponse, Status>,
     expected: ErrorReason,
     field: &str,

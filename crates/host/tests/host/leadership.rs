@@ -33,7 +33,7 @@ async fn retry_after_a_leader_change_gets_the_original_result() {
     assert_eq!(ids(&taken), [(1, 1)]);
 
     cluster.kill(leader).await;
-    cluster.next_leader("lab", term).await;
+    cluster.wait_for_next_leader("lab", term).await;
     let (ada, mut again) = resume_on_current_leader(&cluster, &session, 11).await;
     assert!(again.welcome.resumed);
     for sequence in 1..=10 {
@@ -70,7 +70,7 @@ async fn frames_resent_after_a_leader_crash_are_applied_exactly_once() {
         session.sent(sequence).await;
     }
     cluster.kill(leader).await;
-    cluster.next_leader("lab", term).await;
+    cluster.wait_for_next_leader("lab", term).await;
     let (ada, mut again) = resume_on_current_leader(&cluster, &session, frames).await;
     for sequence in 1..=frames {
         again.ask(sequence, send(JOBS, &sequence.to_string()));
@@ -94,7 +94,7 @@ async fn draining_a_host_moves_leadership_within_a_second_and_redirects_its_stre
 
     let began = Instant::now();
     cluster.drain(leader).await;
-    let (next, _) = cluster.next_leader("lab", term).await;
+    let (next, _) = cluster.wait_for_next_leader("lab", term).await;
     assert!(began.elapsed() < Duration::from_secs(1), "draining took {:?}", began.elapsed());
     assert_ne!(next, leader);
     assert_eq!(session.end().await, ErrorReason::NotLeader);
@@ -114,7 +114,7 @@ async fn restarted_leader_rejoins_as_a_follower_and_catches_up() {
     session.ask(1, send(JOBS, "before"));
     session.sent(1).await;
     cluster.kill(first).await;
-    let (second, second_term) = cluster.next_leader("lab", term).await;
+    let (second, second_term) = cluster.wait_for_next_leader("lab", term).await;
     let (_, mut again) = resume_on_current_leader(&cluster, &session, 1).await;
     again.ask(2, send(JOBS, "meanwhile"));
     again.sent(2).await;
@@ -132,7 +132,7 @@ async fn restarted_leader_rejoins_as_a_follower_and_catches_up() {
     let (present, present_term) = cluster.leader("lab").await;
     assert!(present_term >= second_term);
     cluster.kill(present).await;
-    cluster.next_leader("lab", present_term).await;
+    cluster.wait_for_next_leader("lab", present_term).await;
     let (ada, _stream) = resume_on_current_leader(&cluster, &last, 3).await;
     let taken = ada.receive(receive_request(JOBS, Duration::ZERO, Duration::from_secs(30))).await.unwrap();
     assert_eq!(ids(&taken), [(1, 1)]);

@@ -97,20 +97,20 @@ impl Caller {
         Ok(self.messaging().post_message(self.request(request)).await?.into_inner())
     }
 
-    async fn listen(&self, participant_uid: &str) -> Result<EphemeralStream, Status> {
+    async fn listen(&self, participant_uid: &str) -> Result<EphemeralMessageStream, Status> {
         let request = v1::ReceiveEphemeralRequest { parent: LAB.into(), participant_uid: participant_uid.into() };
         let stream = self.messaging().receive_ephemeral(self.request(request)).await?.into_inner();
-        let mut ear = EphemeralStream { stream };
+        let mut ear = EphemeralMessageStream { stream };
         assert!(matches!(ear.element().await, Received::Live(_)));
         Ok(ear)
     }
 }
 
-struct EphemeralStream {
+struct EphemeralMessageStream {
     stream: Streaming<v1::ReceiveEphemeralResponse>,
 }
 
-impl EphemeralStream {
+impl EphemeralMessageStream {
     async fn element(&mut self) -> Received {
         let next = timeout(PATIENCE, self.stream.message()).await.expect("nothing is heard");
         next.expect("the stream goes on").expect("the stream goes on").body.expect("an element")
@@ -166,7 +166,7 @@ async fn ephemeral_message_reaches_the_named_or_all_participants_but_never_its_s
 }
 
 #[tokio::test]
-async fn open_ephemeral_stream_receives_messages_for_its_participant_and_keeps_it_present() {
+async fn participant_stays_present_and_gets_its_messages_while_its_ephemeral_stream_is_open() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (host, _, ada) = cluster.with_room("lab", "ada").await;
     let bob = ada.claiming(cluster.claims("bob"));

@@ -266,7 +266,7 @@ async fn participant_without_a_session_stays_present_while_its_lease_is_renewed(
 }
 
 #[tokio::test]
-async fn invalid_attach_request_names_the_field() {
+async fn error_for_an_invalid_attach_request_names_the_invalid_field() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let attributes = BTreeMap::from([("bio".to_owned(), "x".repeat(4_096))]);
@@ -291,7 +291,7 @@ async fn new_leader_has_no_participants_until_sessions_reattach() {
     session.ask(1, attach(""));
     session.attached(1).await;
     cluster.kill(leader).await;
-    cluster.next_leader("lab", term).await;
+    cluster.wait_for_next_leader("lab", term).await;
 
     let resumed =
         cluster.retry_on_current_leader("lab", "ada", async |ada| ada.resume("lab", session.token(), 1).await).await;

@@ -15,7 +15,7 @@ async fn cut_power(cluster: &mut Cluster) {
     let (_, term) = cluster.leader("lab").await;
     cluster.kill(0).await;
     cluster.start_host(0).await;
-    cluster.next_leader("lab", term).await;
+    cluster.wait_for_next_leader("lab", term).await;
     cluster.active(0).await;
 }
 

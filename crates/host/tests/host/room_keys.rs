@@ -12,12 +12,12 @@ use futures::future::join_all;
 
 use crate::calls::{Caller, reason};
 use crate::cluster::Cluster;
-use crate::state::{assert_refused, with_lab};
+use crate::state::{assert_refused, start_host_with_lab_room};
 
 const LAB: &str = "rooms/lab";
 
-async fn start_cluster_with_keys_caller() -> (Cluster, Caller) {
-    let (cluster, admin) = with_lab().await;
+async fn start_cluster_and_key_admin() -> (Cluster, Caller) {
+    let (cluster, admin) = start_host_with_lab_room().await;
     let ada = admin.claiming(cluster.claims_with_scopes("ada", &["admin", "keys"]));
     (cluster, ada)
 }
@@ -49,7 +49,7 @@ fn verified_key_id(cluster: &Cluster, key: &str) -> RoomKeyId {
 
 #[tokio::test]
 async fn room_keys_can_be_created_idempotently_listed_in_pages_and_revoked() {
-    let (cluster, ada) = start_cluster_with_keys_caller().await;
+    let (cluster, ada) = start_cluster_and_key_admin().await;
     let once = v1::CreateRoomKeyRequest { request_id: "once".into(), ..new_key() };
     let plain = ada.call(once.clone()).await.unwrap();
     assert_eq!((&*plain.name, &plain.key[..3], plain.key.len()), ("rooms/lab/keys/1", "rk_", 3 + 64));
@@ -87,8 +87,8 @@ async fn room_keys_can_be_created_idempotently_listed_in_pages_and_revoked() {
 }
 
 #[tokio::test]
-async fn exactly_one_of_eight_concurrent_redeemers_gets_the_key_and_can_retry() {
-    let (cluster, ada) = start_cluster_with_keys_caller().await;
+async fn one_of_eight_concurrent_calls_redeems_the_invite_and_its_retry_gets_the_same_key() {
+    let (cluster, ada) = start_cluster_and_key_admin().await;
     let invite = ada.call(new_invite()).await.unwrap();
     let bob = ada.claiming(cluster.claims_with_scopes("bob", &[]));
     let results = join_all((0..8).map(|index| bob.call(redeem(&invite.key, &index.to_string())))).await;
@@ -108,8 +108,8 @@ async fn exactly_one_of_eight_concurrent_redeemers_gets_the_key_and_can_retry() 
 }
 
 #[tokio::test]
-async fn only_an_unexpired_invite_of_this_room_is_redeemed() {
-    let (cluster, ada) = start_cluster_with_keys_caller().await;
+async fn redeeming_an_expired_altered_or_other_rooms_invite_fails() {
+    let (cluster, ada) = start_cluster_and_key_admin().await;
     let settings = v1::Invite { ttl: Some(duration_of_ms(60_000)), ..Default::default() };
     let invite = ada.call(v1::CreateRoomKeyRequest { invite: Some(settings), ..new_key() }).await.unwrap().key;
     let id = verified_key_id(&cluster, &invite);
@@ -126,8 +126,8 @@ async fn only_an_unexpired_invite_of_this_room_is_redeemed() {
 }
 
 #[tokio::test]
-async fn admin_without_the_keys_scope_cannot_manage_keys_or_replay_a_create_request() {
-    let (cluster, ada) = start_cluster_with_keys_caller().await;
+async fn admin_without_the_scope_for_room_keys_can_neither_manage_them_nor_replay_a_creation() {
+    let (cluster, ada) = start_cluster_and_key_admin().await;
     let once = v1::CreateRoomKeyRequest { request_id: "once".into(), ..new_key() };
     let name = ada.call(once.clone()).await.unwrap().name;
     let admin = ada.claiming(cluster.claims("ada"));
@@ -143,7 +143,7 @@ async fn invalid_field_is_refused_with_an_error_that_names_the_field() {
     fn settings(request: &mut v1::CreateRoomKeyRequest) -> &mut v1::Invite {
         request.invite.get_or_insert_default()
     }
-    let (_cluster, ada) = start_cluster_with_keys_caller().await;
+    let (_cluster, ada) = start_cluster_and_key_admin().await;
     let rows: [(Change, ErrorReason, &str); 14] = [
         (|request| request.participant.clear(), NameInvalid, "participant"),
         (|request| request.role = "boss".into(), FieldInvalid, "role"),

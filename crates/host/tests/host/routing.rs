@@ -39,7 +39,7 @@ async fn call_to_a_follower_is_refused_with_the_leaders_address() {
 }
 
 #[tokio::test]
-async fn host_without_the_cluster_table_fails_with_no_leader() {
+async fn calls_to_a_host_that_has_no_cluster_table_fail_with_the_reason_no_leader() {
     let mut cluster = Cluster::configure_without_starting(THREE_HOSTS);
     cluster.start_host(0).await;
     let (address, claims) = (cluster.address(0), cluster.claims("ada"));

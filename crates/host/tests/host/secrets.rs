@@ -8,10 +8,10 @@ use conclave_types::limits::MAX_SECRET_BYTES;
 use crate::calls::{Caller, reason};
 use crate::cluster::Cluster;
 use crate::state::watcher::Watcher;
-use crate::state::{assert_refused, with_lab, write};
+use crate::state::{assert_refused, start_host_with_lab_room, write};
 
 async fn cluster_and_secrets_caller() -> (Cluster, Caller) {
-    let (cluster, admin) = with_lab().await;
+    let (cluster, admin) = start_host_with_lab_room().await;
     let ada = admin.claiming(cluster.claims_with_scopes("ada", &["admin", "secrets"]));
     (cluster, ada)
 }
@@ -77,7 +77,7 @@ async fn value_of_a_secret_is_in_no_log_entry_record_or_event() {
 }
 
 #[tokio::test]
-async fn scope_is_checked_for_each_name_whether_or_not_the_secret_exists() {
+async fn access_to_a_secret_is_checked_by_name_whether_or_not_the_secret_exists() {
     let (cluster, ada) = cluster_and_secrets_caller().await;
     for name in ["hidden", "readable", "writable"] {
         ada.call(put(name, "")).await.unwrap();

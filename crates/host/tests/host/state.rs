@@ -28,7 +28,7 @@ use crate::cluster::{Cluster, ClusterConfig, ONE_HOST, eventually};
 const LAB: &str = "rooms/lab";
 
 /// Starts one host, waits until it reaches the latest feature level, and creates the room [`LAB`].
-pub async fn with_lab() -> (Cluster, Caller) {
+pub async fn start_host_with_lab_room() -> (Cluster, Caller) {
     start_cluster_with_lab_room(ONE_HOST).await
 }
 
@@ -48,7 +48,7 @@ async fn wait_for_latest_feature_level(cluster: &Cluster, host: usize) {
 }
 
 /// Returns a caller whose only permission is `state` for these keys. A trailing `*` makes a key a prefix.
-pub async fn caller_limited_to(cluster: &Cluster, writable: &[&str], read_only: &[&str]) -> Caller {
+pub async fn caller_limited_to_state_keys(cluster: &Cluster, writable: &[&str], read_only: &[&str]) -> Caller {
     let writable = writable.iter().map(|key| GrantedPath { pattern: (*key).into(), read_only: false });
     let read_only = read_only.iter().map(|key| GrantedPath { pattern: (*key).into(), read_only: true });
     let rights = Rights { state: PathRights::Paths(writable.chain(read_only).collect()), ..Rights::default() };
@@ -56,13 +56,13 @@ pub async fn caller_limited_to(cluster: &Cluster, writable: &[&str], read_only: 
 }
 
 /// The request of a unary method of `StateService`.
-trait StateRequest: Framed {
+trait UnaryStateRequest: Framed {
     async fn send(self, caller: &Caller) -> Result<Self::Response, Status>;
 }
 
 macro_rules! state_requests {
     ($($method:ident($request:ident);)*) => {$(
-        impl StateRequest for v1::$request {
+        impl UnaryStateRequest for v1::$request {
             async fn send(self, caller: &Caller) -> Result<Self::Response, Status> {
                 Ok(caller.state().$method(caller.request(self)).await?.into_inner())
             }
@@ -95,7 +95,11 @@ pub async fn write(caller: &Caller, key: &str, value: impl Into<Bytes>) -> u64 {
 }
 
 /// Puts the same value under each key in turn, and returns the revisions.
-async fn write_each(caller: &Caller, keys: impl IntoIterator<Item: AsRef<str>>, value: impl Into<Bytes>) -> Vec<u64> {
+async fn write_value_to_each_key(
+    caller: &Caller,
+    keys: impl IntoIterator<Item: AsRef<str>>,
+    value: impl Into<Bytes>,
+) -> Vec<u64> {
     let (value, mut revisions) = (value.into(), Vec::new());
     for key in keys {
         revisions.push(write(caller, key.as_ref(), value.clone()).await);
@@ -133,7 +137,7 @@ fn revisions_of(events: &[v1::Event]) -> Vec<u64> {
 }
 
 #[track_caller]
-fn change_of(event: &v1::Event) -> &v1::EntryChange {
+fn expect_entry_change_in_event(event: &v1::Event) -> &v1::EntryChange {
     match &event.kind {
         Some(v1::event::Kind::EntryChange(change)) => change,
         other => panic!("expected a change of an entry, got {other:?}"),
@@ -141,5 +145,5 @@ fn change_of(event: &v1::Event) -> &v1::EntryChange {
 }
 
 fn kinds_and_keys_of(events: &[v1::Event]) -> Vec<(v1::entry_change::Kind, &str)> {
-    events.iter().map(change_of).map(|change| (change.kind(), change.key.as_str())).collect()
+    events.iter().map(expect_entry_change_in_event).map(|change| (change.kind(), change.key.as_str())).collect()
 }

@@ -67,7 +67,7 @@ async fn leases_stay_valid_across_leader_changes_with_a_skewed_host() {
     let mut leader = first;
     for _ in 0..4 {
         cluster.drain(leader).await;
-        (leader, term) = cluster.next_leader("lab", term).await;
+        (leader, term) = cluster.wait_for_next_leader("lab", term).await;
         let (_, _, ada) = cluster.with_room("lab", "ada").await;
         let (off, _) = stamped(&cluster, &ada).await;
         assert!(off <= TOLERANCE_MS, "host {leader} led in term {term}, {skewed} is ahead: off by {off} ms");

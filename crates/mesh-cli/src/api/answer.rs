@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn management_error_keeps_status_code_and_message() {
+    fn management_api_error_response_is_parsed_into_its_status_error_code_and_message() {
         let body = r#"{"error": "invite_used", "message": "ask for another"}"#;
         let refusal = refused(parse_management_api_response(&response(410, "application/json", body)));
         assert_eq!((refusal.status, refusal.to_string().as_str()), (410, "ask for another (invite_used)"));
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn tool_errors_and_protocol_errors_are_refusals() {
+    fn tool_errors_and_json_rpc_errors_are_parsed_as_refusals() {
         let refusal = |reply: &str| refused(parse_tool_response(&response(200, "application/json", reply)));
         let tool_error = |code: &str| {
             let text = serde_json::json!({"ok": false, "error": code}).to_string();

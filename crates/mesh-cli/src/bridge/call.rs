@@ -68,7 +68,7 @@ impl<'a> Call<'a> {
         }
         let mut response = match outcome {
             Ok(response) => {
-                announce_tools(self.gateway, self.output).await;
+                notify_if_tool_list_changed(self.gateway, self.output).await;
                 response
             }
             Err(failure) => {
@@ -83,7 +83,7 @@ impl<'a> Call<'a> {
         if self.request.method() == "initialize" {
             let version = response["result"]["protocolVersion"].as_str().map(str::to_owned);
             self.gateway.negotiated_version.replace(version);
-            // Declare the MCP capability `listChanged` in the `initialize` response. It allows `announce_tools` to
+            // Declare the MCP capability `listChanged` in the `initialize` response. It allows `notify_if_tool_list_changed` to
             // notify the editor later that the list of tools has changed.
             if let Some(Value::Object(tools)) = response.pointer_mut("/result/capabilities/tools") {
                 tools.insert("listChanged".to_owned(), true.into());
@@ -95,7 +95,7 @@ impl<'a> Call<'a> {
     async fn repeat_until_answered(&mut self) -> Result<Value, Failure> {
         // Set no deadline for finding the key. Reading the keychain has its own time limit, which is long enough for
         // the user to answer a password dialog while the editor starts.
-        let api = self.gateway.find_api().await.map_err(|error| Failure::login_failure(&error))?;
+        let api = self.gateway.get_or_create_api_client().await.map_err(|error| Failure::login_failure(&error))?;
         let hold = self.gateway.hold;
         let end = if self.request.is_tool_call() {
             self.start + hold
@@ -109,7 +109,7 @@ impl<'a> Call<'a> {
             let outcome = timeout_at(end + GRACE, self.attempt(&api, &request, &call_id)).await;
             let outcome = outcome.unwrap_or_else(|_| Err(Failure::unavailable("no answer arrived in time")));
             let is_transient = match &outcome {
-                Ok(response) => asks_for_repetition(response, self.remaining_wait()),
+                Ok(response) => should_repeat_call(response, self.remaining_wait()),
                 Err(failure) => failure.is_transient(),
             };
             let now = Instant::now();
@@ -135,7 +135,9 @@ impl<'a> Call<'a> {
 
     /// Returns the time until this `wait` tool call times out, or `None` for any other request.
     fn remaining_wait(&self) -> Option<Duration> {
-        self.request.is_wait().then(|| self.request.wait_time(self.gateway.hold).saturating_sub(self.start.elapsed()))
+        self.request
+            .is_call_of_wait_tool()
+            .then(|| self.request.wait_time(self.gateway.hold).saturating_sub(self.start.elapsed()))
     }
 
     async fn attempt(&mut self, api: &Api, request: &Request, call_id: &str) -> Result<Value, Failure> {
@@ -145,7 +147,7 @@ impl<'a> Call<'a> {
         let is_stream =
             response.headers().get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"text/event-stream"));
         if status.is_success() && is_stream {
-            return self.follow_events(response.into_body()).await;
+            return self.forward_progress_until_response(response.into_body()).await;
         }
         let body: Value = serde_json::from_slice(&read_body(response.into_body()).await?).unwrap_or_default();
         // The gateway sends MCP protocol errors with the statuses 400 and 404. Pass these errors on, because the editor
@@ -156,7 +158,7 @@ impl<'a> Call<'a> {
 
     /// Reads the gateway's server-sent events until the response arrives, and returns it. Forwards progress
     /// notifications to the editor meanwhile.
-    async fn follow_events(&mut self, mut body: Incoming) -> Result<Value, Failure> {
+    async fn forward_progress_until_response(&mut self, mut body: Incoming) -> Result<Value, Failure> {
         let mut parser = EventParser::default();
         while let Some(chunk) = next_chunk(&mut body).await? {
             self.last_heard = Instant::now();
@@ -177,7 +179,7 @@ impl<'a> Call<'a> {
 
 /// Tells the editor to list the tools again, if it has only seen the placeholder tool that the bridge offers while the
 /// gateway is unusable. Call this once the gateway has answered.
-pub(super) async fn announce_tools(gateway: &Gateway, output: &Output) {
+pub(super) async fn notify_if_tool_list_changed(gateway: &Gateway, output: &Output) {
     // Notify the editor only if it made the `initialize` handshake. The newest MCP version has no handshake, and allows
     // notifications only during a request.
     let had_handshake = gateway.negotiated_version.borrow().is_some();
@@ -215,7 +217,7 @@ fn check_answer_size(bytes: usize) -> Result<(), Failure> {
 
 /// True if the bridge should repeat the call. That is the case if the tool failed with `unavailable`. It is also the
 /// case if a `wait` call returned early without messages, as it does when the gateway shuts down.
-fn asks_for_repetition(response: &Value, remaining_wait: Option<Duration>) -> bool {
+fn should_repeat_call(response: &Value, remaining_wait: Option<Duration>) -> bool {
     // Parse the answer from the result's text, which is always present. `structuredContent` is missing if the tool
     // failed.
     let text = response["result"]["content"][0]["text"].as_str().unwrap_or_default();
@@ -275,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn call_is_repeated_only_if_unavailable_or_if_a_wait_timed_out_early_without_messages() {
+    fn call_is_retried_only_after_an_unavailable_error_or_an_early_wait_timeout_without_messages() {
         let timed_out = json!({"ok": true, "messages": [], "timed_out": true});
         let cases = [
             (json!({"ok": false, "error": "unavailable"}), None, true),
@@ -287,11 +289,7 @@ mod tests {
         ];
         for (answer, remaining_seconds, expected) in cases {
             let response = json!({"result": {"content": [{"type": "text", "text": answer.to_string()}]}});
-            assert_eq!(
-                asks_for_repetition(&response, remaining_seconds.map(Duration::from_secs)),
-                expected,
-                "{answer}"
-            );
+            assert_eq!(should_repeat_call(&response, remaining_seconds.map(Duration::from_secs)), expected, "{answer}");
         }
     }
 }

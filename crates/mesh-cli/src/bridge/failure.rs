@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn only_overload_and_proxy_statuses_are_transient() {
+    fn only_http_statuses_for_overload_and_proxy_failures_are_transient() {
         let is_transient =
             |status: &u16| Failure::from_status(StatusCode::from_u16(*status).unwrap(), &Value::Null).is_transient();
         assert_eq!((200..600).filter(is_transient).collect::<Vec<u16>>(), [429, 502, 503, 504]);
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn bridge_answers_a_failed_handshake_itself_in_the_mcp_version_that_the_editor_asked_for() {
+    fn bridge_answers_initialize_in_the_editors_mcp_version_if_the_gateway_refuses_the_key() {
         for (asked, answered) in [("2024-11-05", "2024-11-05"), ("1999-01-01", "2025-11-25")] {
             let response = revoked().fallback_response(&request("initialize", json!({"protocolVersion": asked})));
             assert_eq!(response["result"]["protocolVersion"], answered);

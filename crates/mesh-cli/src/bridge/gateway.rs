@@ -16,7 +16,7 @@ use super::failure::Failure;
 use super::request::Request;
 use super::stdio::start_thread;
 use crate::api::{Api, random_id};
-use crate::headers::{client_name, host_name};
+use crate::headers::{client_header_value, host_name};
 use crate::login;
 use crate::slot::Slot;
 
@@ -86,7 +86,7 @@ impl Gateway {
 
     /// Returns an API client that authenticates with the user's key. If no client is cached yet, looks up the key and
     /// creates one.
-    pub(super) async fn find_api(&self) -> Result<Api> {
+    pub(super) async fn get_or_create_api_client(&self) -> Result<Api> {
         let _reading = self.reading_key.lock().await;
         if let Some(api) = self.cached_api() {
             return Ok(api);
@@ -181,7 +181,7 @@ impl Gateway {
             .append_pair("agent", &self.slot.agent)
             .append_pair("hold", &self.hold.as_secs().to_string())
             .finish();
-        let client = client_name(&self.editor.borrow(), &self.host);
+        let client = client_header_value(&self.editor.borrow(), &self.host);
         let mut request = api
             .request(method, &format!("/mcp?{query}"))
             .header("content-type", "application/json")

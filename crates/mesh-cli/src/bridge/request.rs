@@ -73,7 +73,7 @@ impl Request {
         self.method() == "tools/call"
     }
 
-    pub(super) fn is_wait(&self) -> bool {
+    pub(super) fn is_call_of_wait_tool(&self) -> bool {
         self.is_tool_call() && self.params()["name"] == "meshcode_wait"
     }
 
@@ -162,7 +162,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn messages_are_told_apart_by_method_and_id() {
+    fn json_rpc_messages_are_classified_by_their_method_and_id() {
         let cancellation = json!({"method": "notifications/cancelled", "params": {"requestId": "a"}});
         let cases = [
             (cancellation, Incoming::Cancellation { id: json!("a") }),
@@ -178,7 +178,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn stateless_request_repeats_version_method_and_name_in_headers() {
+    fn stateless_request_has_headers_for_its_mcp_version_its_method_and_its_tool_name() {
         let headers = stateless("tools/call", json!({"name": "meshcode_send"})).mcp_headers(Some("2025-06-18"));
         let expected =
             [("mcp-protocol-version", "2026-07-28"), ("mcp-method", "tools/call"), ("mcp-name", "meshcode_send")];
@@ -193,14 +193,14 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn text_that_does_not_fit_a_header_is_encoded() {
+    fn text_with_characters_not_allowed_in_a_header_is_base64_encoded() {
         assert_eq!(encode_header_value("a b"), "a b");
         assert_eq!(encode_header_value("é"), "=?base64?w6k=?=");
         assert_eq!(encode_header_value("a\n"), "=?base64?YQo=?=");
     }
 
     #[test]
-    fn wait_time_is_the_seconds_argument_capped_at_the_hold_time() {
+    fn wait_time_is_the_seconds_argument_capped_at_the_configured_maximum() {
         let time = |arguments: Value| {
             request("tools/call", json!({"arguments": arguments})).wait_time(Duration::from_secs(50)).as_secs()
         };
@@ -208,7 +208,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn shortening_a_wait_leaves_other_arguments_and_malformed_arguments_unchanged() {
+    fn shortening_a_wait_sets_only_seconds_and_leaves_malformed_arguments_unchanged() {
         let shortened = |params: Value| {
             request("tools/call", params).with_wait_time(Duration::from_millis(2900)).params()["arguments"].clone()
         };

@@ -43,8 +43,10 @@ pub(super) fn find(machine: &Machine, journal: &Journal) -> Vec<OldEntry> {
             let Ok(Value::Object(entries)) = entry::read_server_entries(machine, editor, &folder) else { continue };
             let file = editor.file(machine, &folder);
             for (name, content) in entries {
-                if is_old(&name, &content) && !found.iter().any(|other| other.file == file && other.name == name) {
-                    let folder = (!editor.is_machine_wide()).then(|| folder.clone());
+                if belongs_to_withdrawn_package(&name, &content)
+                    && !found.iter().any(|other| other.file == file && other.name == name)
+                {
+                    let folder = (!editor.has_machine_wide_config_file()).then(|| folder.clone());
                     found.push(OldEntry { name, file: file.clone(), editor, folder, content });
                 }
             }
@@ -53,7 +55,7 @@ pub(super) fn find(machine: &Machine, journal: &Journal) -> Vec<OldEntry> {
     found
 }
 
-fn is_old(name: &str, entry: &Value) -> bool {
+fn belongs_to_withdrawn_package(name: &str, entry: &Value) -> bool {
     let arguments = entry["args"].as_array().into_iter().flatten();
     let words: Vec<&str> = arguments.chain([&entry["command"]]).filter_map(Value::as_str).collect();
     // Only the command counts as a match if it is a path that ends in the old package's name. An argument with such a
@@ -125,16 +127,25 @@ mod tests {
     use crate::setup::tests::{Home, write};
 
     #[test]
-    fn only_entries_named_after_meshcode_or_running_it_count_as_old() {
-        assert!(is_old("meshcode-shop-backend", &json!({})));
-        assert!(is_old("team", &json!({"command": "python3", "args": ["-m", "meshcode.server"]})));
-        assert!(is_old("team", &json!({"command": "/usr/bin/meshcode"})));
-        assert!(!is_old("files", &json!({"command": "npx", "args": ["files", "/home/ann/meshcode"]})));
-        assert!(!is_old("mesh", &json!({"command": "conclave-mesh", "args": ["serve", "meshcode/a", "--hold", "50"]})));
+    fn server_entry_is_old_only_if_its_name_or_command_refers_to_meshcode() {
+        assert!(belongs_to_withdrawn_package("meshcode-shop-backend", &json!({})));
+        assert!(belongs_to_withdrawn_package(
+            "team",
+            &json!({"command": "python3", "args": ["-m", "meshcode.server"]})
+        ));
+        assert!(belongs_to_withdrawn_package("team", &json!({"command": "/usr/bin/meshcode"})));
+        assert!(!belongs_to_withdrawn_package(
+            "files",
+            &json!({"command": "npx", "args": ["files", "/home/ann/meshcode"]})
+        ));
+        assert!(!belongs_to_withdrawn_package(
+            "mesh",
+            &json!({"command": "conclave-mesh", "args": ["serve", "meshcode/a", "--hold", "50"]})
+        ));
     }
 
     #[test]
-    fn setup_replaces_an_old_entry_for_the_same_agent_and_remove_restores_it() {
+    fn setup_replaces_an_agents_old_meshcode_entry_and_undoing_the_setup_restores_it() {
         let mut home = Home::new();
         home.machine.current_folder = home.project.clone();
         let request = home.request("claude-code");

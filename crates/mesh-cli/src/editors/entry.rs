@@ -40,7 +40,8 @@ const APPROVED_TOOLS: [&str; 19] = [
 pub(crate) fn edits(machine: &Machine, program: &Program, request: &Request) -> Result<Vec<FileEdits>> {
     let Request { editor, options, folder, .. } = request;
     let name = editor.entry_name(&request.slot);
-    let mut entry = if options.http { http_entry(program, request)? } else { stdio_entry(machine, program, request)? };
+    let mut entry =
+        if options.http { http_mcp_server_entry(program, request)? } else { stdio_entry(machine, program, request)? };
     if let Some(limit) = &editor.limit {
         entry[limit.key] = json!(limit.value);
     }
@@ -92,7 +93,7 @@ pub(crate) fn hold_seconds(editor: &Editor, entry: &Value) -> Option<u64> {
 }
 
 /// Quotes and joins words into a shell command. Editors run such commands as hooks, or to obtain HTTP headers.
-pub(crate) fn shell_words(words: &[&str]) -> String {
+pub(crate) fn quote_and_join_shell_words(words: &[&str]) -> String {
     let is_plain = |character: char| character.is_ascii_alphanumeric() || "/._-:".contains(character);
     let quote = |word: &&str| match *word {
         word if !word.is_empty() && word.chars().all(is_plain) => word.to_owned(),
@@ -124,7 +125,7 @@ fn stdio_entry(machine: &Machine, program: &Program, request: &Request) -> Resul
     Ok(entry)
 }
 
-fn http_entry(program: &Program, request: &Request) -> Result<Value> {
+fn http_mcp_server_entry(program: &Program, request: &Request) -> Result<Value> {
     let Request { editor, slot, address, .. } = request;
     let http = editor.http.as_ref().with_context(|| format!("{} speaks only stdio; leave out --http", editor.title))?;
     let mut entry = match http.credential {
@@ -148,7 +149,7 @@ fn shell_command(program: &Program, arguments: &[&str]) -> Result<String> {
     let mut words = vec![path_text(&program.path)?];
     words.extend(program.first_arguments.iter().map(String::as_str));
     words.extend_from_slice(arguments);
-    Ok(shell_words(&words))
+    Ok(quote_and_join_shell_words(&words))
 }
 
 fn path_text(path: &Path) -> Result<&str> {

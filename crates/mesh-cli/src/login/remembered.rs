@@ -35,7 +35,7 @@ impl Remembered {
     /// Applies `change` to the user's saved settings, and replaces their file atomically.
     pub fn update(change: impl FnOnce(&mut Remembered)) -> Result<()> {
         let folder = folder().context("there is no folder for the configuration; set HOME or XDG_CONFIG_HOME")?;
-        Remembered::update_file_in_folder(&folder, change)
+        Remembered::update_remembered_logins_file(&folder, change)
     }
 
     /// Returns the gateway address to connect to. `slot` names an agent in a meshwork. If the user has accepted an
@@ -82,7 +82,7 @@ impl Remembered {
         }
     }
 
-    fn update_file_in_folder(folder: &Path, change: impl FnOnce(&mut Remembered)) -> Result<()> {
+    fn update_remembered_logins_file(folder: &Path, change: impl FnOnce(&mut Remembered)) -> Result<()> {
         let cannot_write = || format!("cannot write in {}; set XDG_CONFIG_HOME to a writable folder", folder.display());
         fs::create_dir_all(folder).with_context(cannot_write)?;
         // Without the lock, one of two commands that run at once would lose its change.
@@ -136,14 +136,16 @@ mod tests {
         let folder = home.path().join("conclave");
         let slots = ["shop/a", "shop/b"].map(|slot| slot.parse::<Slot>().unwrap());
         for slot in &slots {
-            Remembered::update_file_in_folder(&folder, |remembered| remembered.add("https://friend", Some(slot)))
-                .unwrap();
+            Remembered::update_remembered_logins_file(&folder, |remembered| {
+                remembered.add("https://friend", Some(slot))
+            })
+            .unwrap();
         }
         assert_eq!(Remembered::read_from_folder(&folder).unwrap().guest_slots(None), slots);
 
         fs::write(folder.join("mesh.json"), "{").unwrap();
         assert!(
-            Remembered::update_file_in_folder(&folder, |_| {})
+            Remembered::update_remembered_logins_file(&folder, |_| {})
                 .unwrap_err()
                 .to_string()
                 .contains("mesh.json is damaged")

@@ -79,7 +79,7 @@ impl Edit {
 
     /// Returns true if the parsed configuration file (`document`) contains the result of this edit. An MCP server entry
     /// still counts if the user has adjusted it, but not if the user has replaced it with another server.
-    fn result_is_recognized_in_document(&self, document: &Value) -> bool {
+    fn is_still_present_in_document(&self, document: &Value) -> bool {
         match (&self.action, self.target(document)) {
             (Action::Set(Value::Object(written)), Some(found)) => {
                 IDENTIFYING_KEYS.iter().any(|key| written.get(*key).is_some_and(|value| found.get(key) == Some(value)))
@@ -126,7 +126,7 @@ impl Format {
     /// Reverts `edit` in the file content `text`, which the user may have changed since the edit. `original` is the
     /// file content before the edit, and provides the value to restore.
     pub(super) fn undo(self, text: &str, edit: &Edit, original: &str) -> Result<String> {
-        if !edit.result_is_recognized_in_document(&self.read(text)?) || edit.is_applied(&self.read(original)?) {
+        if !edit.is_still_present_in_document(&self.read(text)?) || edit.is_applied(&self.read(original)?) {
             return Ok(text.to_owned());
         }
         let before = plain(text);

@@ -19,13 +19,13 @@ pub(crate) fn read(path: &Path) -> Result<Option<String>> {
     let is_utf16 = matches!(bytes[..], [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, _, ..] | [_, 0, ..]);
     ensure!(!is_utf16, "line 1: the file is saved as UTF-16 and must be saved as UTF-8");
     String::from_utf8(bytes).map(Some).map_err(|error| {
-        let line = line_at(error.as_bytes(), error.utf8_error().valid_up_to());
+        let line = line_number_at_offset(error.as_bytes(), error.utf8_error().valid_up_to());
         anyhow!("line {line}: the text is not UTF-8 and must be saved as UTF-8")
     })
 }
 
 /// Returns the number of the line that contains the byte at `offset`, counted from 1.
-pub(super) fn line_at(text: &[u8], offset: usize) -> usize {
+pub(super) fn line_number_at_offset(text: &[u8], offset: usize) -> usize {
     text.iter().take(offset).filter(|byte| **byte == b'\n').count() + 1
 }
 

@@ -27,11 +27,11 @@ pub(crate) struct WorkspaceRecord {
     pub meshwork: String,
     pub agent: String,
     /// The editors that are set up; the one that was used last is at the end.
-    pub editors: Vec<EditorRecord>,
+    pub editors: Vec<EditorSetupRecord>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct EditorRecord {
+pub(crate) struct EditorSetupRecord {
     pub name: String,
     pub address: String,
     pub options: Options,
@@ -87,17 +87,17 @@ impl WorkspaceRecord {
         Slot::new(&self.meshwork, &self.agent)
     }
 
-    pub(crate) fn is_for(&self, slot: &Slot) -> bool {
+    pub(crate) fn is_for_agent(&self, slot: &Slot) -> bool {
         self.meshwork == slot.mesh && self.agent == slot.agent
     }
 
-    pub(crate) fn editor(&self, name: &str) -> Option<&EditorRecord> {
+    pub(crate) fn editor(&self, name: &str) -> Option<&EditorSetupRecord> {
         self.editors.iter().find(|editor| editor.name == name)
     }
 }
 
 impl FileRecord {
-    pub fn edit_list(&self) -> Vec<Edit> {
+    pub fn edits_without_owners(&self) -> Vec<Edit> {
         self.edits.iter().map(|(_, edit)| edit.clone()).collect()
     }
 

@@ -28,14 +28,14 @@ pub(super) fn read(text: &str) -> Result<Value> {
 
 pub(super) fn set(text: &str, path: &[String], value: &Value) -> Result<String> {
     let root = parse(text)?;
-    find_or_add(&root, path, CstInputValue::Null)?.set_value(input(value));
+    find_or_add_property(&root, path, CstInputValue::Null)?.set_value(input(value));
     Ok(root.to_string())
 }
 
 pub(super) fn append(text: &str, path: &[String], element: &Value) -> Result<String> {
     let root = parse(text)?;
-    let property = find_or_add(&root, path, CstInputValue::Array(Vec::new()))?;
-    let list = property.array_value().ok_or_else(|| wrong_type(&property, "a list"))?;
+    let property = find_or_add_property(&root, path, CstInputValue::Array(Vec::new()))?;
+    let list = property.array_value().ok_or_else(|| wrong_type_error(&property, "a list"))?;
     list.append(input(element));
     if list.elements().len() == 1 {
         list.ensure_multiline();
@@ -58,7 +58,7 @@ pub(super) fn restore(text: &str, path: &[String], original: &str) -> Result<Str
     if let Some(value) = find(&original, path).and_then(|property| property.value()) {
         // Insert a placeholder string, and replace its raw text with the source text of the old value. Raw text is
         // printed unchanged, so the old value keeps its comments and its order of keys.
-        let property = find_or_add(&root, path, CstInputValue::Null)?;
+        let property = find_or_add_property(&root, path, CstInputValue::Null)?;
         property.set_value(CstInputValue::String(String::new()));
         let placeholder = property.value().and_then(|node| node.as_string_lit());
         placeholder.context("the old entry cannot be put back")?.set_raw_value(value.to_string());
@@ -107,24 +107,24 @@ fn find(root: &CstRootNode, path: &[String]) -> Option<CstObjectProp> {
     child(&parent, name)
 }
 
-fn find_or_add(root: &CstRootNode, path: &[String], initial: CstInputValue) -> Result<CstObjectProp> {
+fn find_or_add_property(root: &CstRootNode, path: &[String], initial: CstInputValue) -> Result<CstObjectProp> {
     let (name, parents) = path.split_last().context("the change names no key")?;
-    let mut object = root
-        .object_value_or_create()
-        .with_context(|| format!("line {}: the file must hold an object", root.value().map_or(1, line_of)))?;
+    let mut object = root.object_value_or_create().with_context(|| {
+        format!("line {}: the file must hold an object", root.value().map_or(1, line_number_of_node))
+    })?;
     for key in parents {
         let property = child(&object, key).unwrap_or_else(|| object.append(key, CstInputValue::Object(Vec::new())));
-        object = property.object_value().ok_or_else(|| wrong_type(&property, "an object"))?;
+        object = property.object_value().ok_or_else(|| wrong_type_error(&property, "an object"))?;
     }
     Ok(child(&object, name).unwrap_or_else(|| object.append(name, initial)))
 }
 
-fn wrong_type(property: &CstObjectProp, expected: &str) -> anyhow::Error {
+fn wrong_type_error(property: &CstObjectProp, expected: &str) -> anyhow::Error {
     let name = property.decoded_name().unwrap_or_default();
-    anyhow!("line {}: `{name}` must be {expected}", line_of(property.clone().into()))
+    anyhow!("line {}: `{name}` must be {expected}", line_number_of_node(property.clone().into()))
 }
 
-fn line_of(node: CstNode) -> usize {
+fn line_number_of_node(node: CstNode) -> usize {
     let ancestors = node.ancestors().map(CstNode::from);
     let earlier = ancestors.chain([node.clone()]).flat_map(|node| node.previous_siblings().collect::<Vec<_>>());
     earlier.map(|node| node.to_string().matches('\n').count()).sum::<usize>() + 1

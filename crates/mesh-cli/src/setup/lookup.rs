@@ -21,14 +21,14 @@ pub(crate) async fn meshworks(api: &Api) -> Result<Meshworks> {
 }
 
 /// Returns the path of an agent in the management API.
-pub(crate) fn agent_path(slot: &Slot) -> String {
+pub(crate) fn agent_url_path(slot: &Slot) -> String {
     format!("/meshworks/{}/agents/{}", slot.mesh, slot.agent)
 }
 
 /// Returns the gateway's description of an agent. If the agent or its meshwork (team of agents) does not exist, the
 /// error lists the ones that do.
 pub(crate) async fn agent(api: &Api, slot: &Slot, program: &Program) -> Result<Value> {
-    let error = match api.get(&agent_path(slot)).await {
+    let error = match api.get(&agent_url_path(slot)).await {
         Err(error) if error.downcast_ref::<Refusal>().is_some_and(|refusal| refusal.status == 404) => error,
         answer => return answer,
     };

@@ -6,7 +6,7 @@ use std::path::Path;
 use anyhow::{Result, bail, ensure};
 use serde_json::json;
 
-use super::journal::{EditorRecord, Owner, Part, WorkspaceRecord};
+use super::journal::{EditorSetupRecord, Owner, Part, WorkspaceRecord};
 use super::{Edit, FileEdits, Format, Plan, Request};
 use crate::Program;
 use crate::editors::{Editor, entry};
@@ -27,7 +27,7 @@ pub(crate) fn install(machine: &Machine, program: &Program, request: &Request) -
         editors: Vec::new(),
     });
     let occupant = match Workspace::read(folder)? {
-        Some(workspace) if record.is_for(slot) => workspace.slot,
+        Some(workspace) if record.is_for_agent(slot) => workspace.slot,
         _ => record.slot()?,
     };
     if occupant != *slot {
@@ -45,13 +45,13 @@ pub(crate) fn install(machine: &Machine, program: &Program, request: &Request) -
         plan.replace(&owner(folder, Part::Instructions), INSTRUCTION_FILES.map(file).into())?;
     }
     record.editors.retain(|other| other.name != editor.name);
-    record.editors.push(EditorRecord {
+    record.editors.push(EditorSetupRecord {
         name: editor.name.to_owned(),
         address: request.address.clone(),
         options: request.options,
         program: program.path.clone(),
     });
-    put_record(&mut plan, record)?;
+    record_last_used_workspace(&mut plan, record)?;
     Ok(plan)
 }
 
@@ -79,7 +79,7 @@ pub(crate) fn mark_editor_as_last_used(machine: &Machine, folder: &Path, editor:
     let mut plan = Plan::new(machine)?;
     if let Some(mut record) = take_workspace_record(&mut plan, folder) {
         record.editors.sort_by_key(|other| other.name == editor.name);
-        put_record(&mut plan, record)?;
+        record_last_used_workspace(&mut plan, record)?;
     }
     Ok(plan)
 }
@@ -104,7 +104,7 @@ pub(super) fn uninstall(machine: &Machine, folder: &Path, editor: Option<&Editor
     for owner in owners {
         plan.replace(&owner, Vec::new())?;
     }
-    put_record(&mut plan, record)?;
+    record_last_used_workspace(&mut plan, record)?;
     Ok(plan)
 }
 
@@ -119,7 +119,7 @@ fn take_workspace_record(plan: &mut Plan, folder: &Path) -> Option<WorkspaceReco
 
 /// Records a workspace as the last one used, and adds the write of its `.conclave-mesh.json` to the plan. Does nothing
 /// if no editor is set up in the workspace.
-fn put_record(plan: &mut Plan, record: WorkspaceRecord) -> Result<()> {
+fn record_last_used_workspace(plan: &mut Plan, record: WorkspaceRecord) -> Result<()> {
     let Some(last) = record.editors.last() else { return Ok(()) };
     let fields =
         [("meshwork", &record.meshwork), ("agent", &record.agent), ("address", &last.address), ("editor", &last.name)];

@@ -79,7 +79,7 @@ impl Plan {
             by_path.entry(files::resolve(&file.path)?).or_insert((file.format, Vec::new())).1.extend(file.edits);
         }
         for (path, (format, edits)) in by_path {
-            self.replace_owner_edits_in_file(&path, format, owner, &edits)
+            self.replace_file_edits_of_owner(&path, format, owner, &edits)
                 .map_err(|error| files::unusable(&path, &error))?;
         }
         Ok(())
@@ -95,25 +95,25 @@ impl Plan {
             let header = (name(&change.before), name(&change.after));
             lines.unified_diff().context_radius(CONTEXT_LINES).header(&header.0, &header.1).to_string()
         };
-        self.changes_of(Step::File).map(diff).collect()
+        self.file_changes_of_step(Step::File).map(diff).collect()
     }
 
     /// Returns the paths of the backup copies that the plan creates.
-    pub(super) fn new_copies(&self) -> impl Iterator<Item = &PathBuf> {
-        self.changes_of(Step::CreateCopy).map(|(path, _)| path)
+    pub(super) fn new_backup_paths(&self) -> impl Iterator<Item = &PathBuf> {
+        self.file_changes_of_step(Step::CreateCopy).map(|(path, _)| path)
     }
 
     /// Returns true if each file change of the plan either creates a file in `folder`, or updates the
     /// `.conclave-mesh.json` there.
-    pub(super) fn only_adds_to(&self, folder: &Path) -> bool {
-        self.changes_of(Step::File).all(|(path, change)| {
+    pub(super) fn only_adds_files_to_folder(&self, folder: &Path) -> bool {
+        self.file_changes_of_step(Step::File).all(|(path, change)| {
             path.starts_with(folder) && (change.before.is_none() || path.ends_with(workspace::FILE_NAME))
         })
     }
 
     /// Writes all files. After a failure, the files that were written already get their old content back.
     pub(super) fn commit(mut self) -> Result<()> {
-        self.stage_journal()?;
+        self.plan_journal_write()?;
         let mut changes: Vec<_> = self.changes.iter().filter(|(_, change)| change.before != change.after).collect();
         changes.sort_by_key(|(_, change)| change.step);
         let result = changes.iter().enumerate().try_for_each(|(index, (path, change))| {
@@ -133,11 +133,11 @@ impl Plan {
         result
     }
 
-    fn changes_of(&self, step: Step) -> impl Iterator<Item = (&PathBuf, &Change)> {
+    fn file_changes_of_step(&self, step: Step) -> impl Iterator<Item = (&PathBuf, &Change)> {
         self.changes.iter().filter(move |(_, change)| change.step == step && change.before != change.after)
     }
 
-    fn replace_owner_edits_in_file(
+    fn replace_file_edits_of_owner(
         &mut self,
         path: &Path,
         format: Format,
@@ -158,10 +158,10 @@ impl Plan {
         if matches!(original, Original::Absent) {
             record.copy = None;
         }
-        let old_edits = record.edit_list();
+        let old_edits = record.edits_without_owners();
         record.replace(owner, wanted);
         let after = if original.with(format, &old_edits).is_ok_and(|text| text == current) {
-            original.with(format, &record.edit_list())?
+            original.with(format, &record.edits_without_owners())?
         } else {
             edit_in_place(&record, current.clone(), &original, &old_edits, wanted)?
         };
@@ -204,7 +204,7 @@ impl Plan {
         Ok(())
     }
 
-    fn stage_journal(&mut self) -> Result<()> {
+    fn plan_journal_write(&mut self) -> Result<()> {
         let path = self.journal_path.clone();
         if self.journal.workspaces.is_empty() && self.journal.files.is_empty() {
             return self.stage(&path, None, None, Step::Journal);
@@ -248,7 +248,7 @@ fn edit_in_place(
     wanted: &[Edit],
 ) -> Result<Option<String>> {
     let Some(mut text) = current else { return apply_all(record.format, None, wanted) };
-    let remaining = record.edit_list();
+    let remaining = record.edits_without_owners();
     for edit in old_edits.iter().filter(|edit| !remaining.contains(edit)) {
         text = match remaining.iter().rfind(|other| other.has_same_target(edit)) {
             Some(successor) => record.format.apply(&text, successor)?,

@@ -36,12 +36,12 @@ impl Home {
         fs::create_dir(&project).unwrap();
         let program = Program { path: PathBuf::new(), first_arguments: vec!["mesh".to_owned()] };
         let mut home = Home { machine, program, project, _folder: folder };
-        home.program.path = home.add_program("Ann's tools/conclave");
+        home.program.path = home.create_empty_executable("Ann's tools/conclave");
         home
     }
 
     /// Creates an empty executable file below the home folder.
-    pub(crate) fn add_program(&self, path: &str) -> PathBuf {
+    pub(crate) fn create_empty_executable(&self, path: &str) -> PathBuf {
         let path = self.machine.home.join(path);
         write(&path, "");
         #[cfg(unix)]

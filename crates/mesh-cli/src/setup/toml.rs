@@ -5,7 +5,7 @@ use serde_json::{Map, Value};
 use toml_edit::{Document, DocumentMut, Item, Key, Table};
 
 use super::edit::fields_in_output_order;
-use super::files::line_at;
+use super::files::line_number_at_offset;
 
 pub(super) fn read(text: &str) -> Result<Value> {
     Ok(to_json(parse(text)?.as_item()))
@@ -33,7 +33,7 @@ pub(super) fn restore(text: &str, table: &str, name: &str, original: &str) -> Re
 fn parse(text: &str) -> Result<Document<&str>> {
     Document::parse(text).map_err(|error| {
         let offset = error.span().map_or(0, |span| span.start);
-        anyhow!("line {}: {}", line_at(text.as_bytes(), offset), error.message())
+        anyhow!("line {}: {}", line_number_at_offset(text.as_bytes(), offset), error.message())
     })
 }
 
@@ -47,9 +47,9 @@ fn put(text: &str, table: &str, name: &str, mut entry: Item) -> Result<String> {
     else {
         return Ok(append(text, table, name, entry));
     };
-    let entries = entries
-        .as_table_like_mut()
-        .with_context(|| format!("line {}: `{table}` must be a table", line_at(text.as_bytes(), offset)))?;
+    let entries = entries.as_table_like_mut().with_context(|| {
+        format!("line {}: `{table}` must be a table", line_number_at_offset(text.as_bytes(), offset))
+    })?;
     match (entries.get_mut(name), &mut entry) {
         (Some(Item::Table(old)), Item::Table(new)) if !old.is_dotted() => {
             for_each_table(new, &mut |table| table.set_position(old.position()));

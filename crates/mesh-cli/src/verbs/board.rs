@@ -24,7 +24,7 @@ pub(crate) struct BoardArgs {
 
 pub(crate) async fn run(args: BoardArgs, address: Option<&str>) -> Result<()> {
     let ListArgs { mesh, format } = args.list;
-    let guest_slot = login::guest_slots_at(address)?.into_iter().rfind(|slot| slot.mesh == mesh);
+    let guest_slot = login::guest_agents_at_gateway(address)?.into_iter().rfind(|slot| slot.mesh == mesh);
     let api = Api::new(&login::find(address, guest_slot.as_ref())?)?;
     let path = format!("/meshworks/{mesh}/board");
     let board = unknown_names::explain(api.get(&path).await, &api, &mesh, &[]).await?;
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn board_without_tasks_and_links_shows_the_agents() {
+    fn board_shows_the_agents_even_if_it_has_no_tasks_and_no_links() {
         let agent = json!({"name": "lead", "status": "idle", "role": "plans", "doing": "a\nb"});
         let expected = "Meshwork shop\n\n\
                         NAME  STATUS  CLIENT  SEEN  ROLE   DOING\n\

@@ -4,15 +4,15 @@ use anyhow::{Context, Result, anyhow, ensure};
 use clap::{Args, value_parser};
 use serde_json::{Value, json};
 
-use super::{ListArgs, Output, OutputArgs, account_api, elements, parse_id, print, unknown_names};
+use super::{ListArgs, Output, OutputArgs, client_with_account_key, elements, parse_id, print, unknown_names};
 use crate::api::Refusal;
 use crate::command;
-use crate::slot::{parse_agent, parse_mesh};
+use crate::slot::{parse_agent, parse_meshwork_name};
 
 #[derive(Args)]
 pub(crate) struct InviteArgs {
     /// Name of the meshwork (team of agents)
-    #[arg(value_parser = parse_mesh)]
+    #[arg(value_parser = parse_meshwork_name)]
     mesh: String,
     /// Name of the agent that the guest will run
     #[arg(value_parser = parse_agent)]
@@ -37,7 +37,7 @@ pub(crate) struct RevokeArgs {
 }
 
 pub(crate) async fn create(args: InviteArgs, address: Option<&str>) -> Result<()> {
-    let api = account_api(address)?;
+    let api = client_with_account_key(address)?;
     let mut body = json!({"agent": args.agent, "days": args.days});
     if let Some(role) = &args.role {
         body["role"] = json!(role);
@@ -54,7 +54,7 @@ pub(crate) async fn create(args: InviteArgs, address: Option<&str>) -> Result<()
 }
 
 pub(crate) async fn list(args: ListArgs, address: Option<&str>) -> Result<()> {
-    let api = account_api(address)?;
+    let api = client_with_account_key(address)?;
     let answer = api.get(&format!("/meshworks/{}/invites", args.mesh)).await;
     let answer = unknown_names::explain(answer, &api, &args.mesh, &[]).await?;
     let if_empty = format!("{0} has no invites; `{1} invite {0} AGENT` creates one.", args.mesh, command());
@@ -67,7 +67,7 @@ pub(crate) async fn revoke(args: RevokeArgs, address: Option<&str>) -> Result<()
     // message would print the invite.
     ensure!(!args.id.contains("mc_inv_"), "this is the invite itself; `{} invites MESH` shows its id", command());
     let id = parse_id(&args.id)?;
-    match account_api(address)?.delete(&format!("/invites/{id}")).await {
+    match client_with_account_key(address)?.delete(&format!("/invites/{id}")).await {
         Ok(answer) => print::line(&format!("The invite {id} is {}.", print::cell(&answer["state"]))),
         Err(error) if error.downcast_ref::<Refusal>().is_some_and(|refusal| refusal.error == "invite_used") => {
             let mesh = id.rsplit_once('.').map_or("MESH", |(mesh, _number)| mesh);

@@ -62,7 +62,7 @@ impl Join {
         if let Err(error) = unfinished.delete() {
             print::note(&format!("warning: cannot remove the keychain's entry \"{unfinished}\": {error:#}"));
         }
-        print::line(&format!("{} The key is in the keychain.\n{}", self.welcome(&slot), next_step(&slot)))
+        print::line(&format!("{} The key is in the keychain.\n{}", self.welcome(&slot), start_editor_hint(&slot)))
     }
 
     /// Prints only the key on standard output, so that a shell can put it in a variable.
@@ -76,7 +76,7 @@ impl Join {
             "{} The key is shown only this once.\nSet {KEY_VARIABLE} to the key and {ADDRESS_VARIABLE} to {}.\n{}",
             self.welcome(&slot),
             self.address,
-            next_step(&slot)
+            start_editor_hint(&slot)
         ));
         Ok(())
     }
@@ -110,6 +110,6 @@ impl Join {
     }
 }
 
-fn next_step(slot: &Slot) -> String {
+fn start_editor_hint(slot: &Slot) -> String {
     format!("Start the agent's editor with: {} run {} --mesh {}", command(), slot.agent, slot.mesh)
 }

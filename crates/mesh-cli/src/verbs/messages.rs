@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::{Output, OutputArgs, POLL_INTERVAL, elements, get_when_available, print, unknown_names};
 use crate::api::{Api, random_id};
 use crate::login;
-use crate::slot::{Slot, parse_agent, parse_mesh};
+use crate::slot::{Slot, parse_agent, parse_meshwork_name};
 
 /// Maximum number of messages that the gateway returns in one response.
 const PAGE: u8 = 100;
@@ -16,7 +16,7 @@ const PAGE: u8 = 100;
 #[derive(Args)]
 pub(crate) struct SendArgs {
     /// Name of the meshwork (team of agents)
-    #[arg(value_parser = parse_mesh)]
+    #[arg(value_parser = parse_meshwork_name)]
     mesh: String,
     /// Sender and recipient; the recipient is an agent, MESH/AGENT for an agent of another meshwork that is linked to
     /// this one, or * for all agents
@@ -32,7 +32,7 @@ pub(crate) struct SendArgs {
 #[derive(Args)]
 pub(crate) struct ReadArgs {
     /// Name of the meshwork (team of agents)
-    #[arg(value_parser = parse_mesh)]
+    #[arg(value_parser = parse_meshwork_name)]
     mesh: String,
     /// Name of the agent
     #[arg(value_parser = parse_agent)]
@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn route_needs_an_agent_and_a_recipient() {
+    fn route_argument_parses_only_with_one_sending_agent_and_one_recipient() {
         for to in ["backend", "*", "blog/writer"] {
             assert_eq!(
                 parse_sender_and_recipient(&format!("lead:{to}")).unwrap(),

@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn escaped_json_has_the_same_value() {
+    fn json_with_escaped_control_characters_parses_to_the_original_value() {
         let value = json!({"text": CONTROLS});
         assert_eq!(serde_json::from_str::<Value>(&escape_controls(&value.to_string())).unwrap(), value);
     }

@@ -3,12 +3,12 @@
 use anyhow::Result;
 use serde_json::{Value, json};
 
-use super::{Output, OutputArgs, account_api, elements, print};
+use super::{Output, OutputArgs, client_with_account_key, elements, print};
 use crate::{command, login};
 
 pub(crate) async fn run(args: OutputArgs, address: Option<&str>) -> Result<()> {
-    let guest_slots = login::guest_slots_at(address)?;
-    let mut meshworks = match account_api(address) {
+    let guest_slots = login::guest_agents_at_gateway(address)?;
+    let mut meshworks = match client_with_account_key(address) {
         Ok(api) => elements(&api.get("/meshworks").await?["meshworks"]).to_vec(),
         Err(error) if guest_slots.is_empty() => return Err(error),
         Err(_) => Vec::new(),

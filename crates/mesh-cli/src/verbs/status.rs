@@ -13,7 +13,7 @@ use crate::login;
 const CONCURRENT_BOARDS: usize = 8;
 
 pub(crate) async fn run(args: OutputArgs, address: Option<&str>) -> Result<()> {
-    let login = match (login::find(address, None), login::guest_slots_at(address)?.last()) {
+    let login = match (login::find(address, None), login::guest_agents_at_gateway(address)?.last()) {
         (Err(_), Some(slot)) => login::find(address, Some(slot))?,
         (of_account, _) => of_account?,
     };

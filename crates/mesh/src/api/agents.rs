@@ -66,7 +66,11 @@ pub(super) async fn free(caller: Arc<Caller>, meshwork: &str, agent: &str) -> Re
             end_lease(agent, lease, transaction);
             // Record the old editor window as dismissed, which bars it from acting as the agent for a while. Otherwise
             // that window would take the agent's lease again before the user has started another editor.
-            transaction.put_with_ttl(&key::dismissed(agent), &lease.value.window, actor.caller.shared.window_ttl());
+            transaction.put_with_ttl(
+                &key::dismissed(agent),
+                &lease.value.window,
+                actor.caller.shared.editor_lease_duration(),
+            );
         }
         Ok(fields(json!({"agent": agent, "taken_from": lease.map(describe_window)})))
     });

@@ -51,7 +51,7 @@ pub(super) async fn open(caller: Arc<Caller>, name: &str, request: &Parts) -> Re
     let too_many = format!("a meshwork has at most {MAX_EVENT_STREAMS} event streams at one gateway; close one");
     let feed =
         meshwork.mirror.feeds.clone().try_acquire_owned().map_err(|_| Error::new(Code::LimitReached, too_many))?;
-    let _permits = [feed, shared.admit_wait()?];
+    let _permits = [feed, shared.acquire_wait_permit()?];
     let topics = vec![Topic::Messages.into(), Topic::State.into()];
     let watch = WatchRoomRequest { name: meshwork.room.path(), after_revision, topics };
     let stream = match shared.client(&shared.token(&caller.project)?)?.watch_room(watch).await {
@@ -85,7 +85,7 @@ impl Feed {
                     }
                 }
                 update = self.stream.next() => {
-                    let agent = self.caller.own_agent(&self.meshwork).ok()?;
+                    let agent = self.caller.agent_assigned_to_guest(&self.meshwork).ok()?;
                     let text = format(update?.ok()?, agent.as_deref())?;
                     if !text.is_empty() {
                         return Some(text);
@@ -140,7 +140,7 @@ fn convert(event: &Event, guest: Option<&str>) -> Vec<(&'static str, Value)> {
         }
         Some(Kind::Message(message)) => {
             let body: Value = serde_json::from_slice(&message.body).unwrap_or_default();
-            let is_visible = guest.is_none_or(|agent| is_for_guest(&message.r#type, &body, agent));
+            let is_visible = guest.is_none_or(|agent| is_visible_to_guest(&message.r#type, &body, agent));
             let data = json!({"revision": event.revision, "time": event.time.map(format_time), "type": message.r#type, "body": body});
             Vec::from_iter(is_visible.then_some(("log", data)))
         }
@@ -150,7 +150,7 @@ fn convert(event: &Event, guest: Option<&str>) -> Vec<(&'static str, Value)> {
 
 /// True if a guest that runs `agent` may see the event. Guests see the reports and messages of their team (meshwork). A
 /// message between this team and another team is visible only if `agent` is its recipient.
-fn is_for_guest(kind: &str, body: &Value, agent: &str) -> bool {
+fn is_visible_to_guest(kind: &str, body: &Value, agent: &str) -> bool {
     let ends = [&body["from"], &body["to"][0]].map(|end| end.as_str().unwrap_or_default());
     kind == "mesh.report" || (kind == "mesh.message" && (ends[1] == agent || !ends.iter().any(|end| end.contains('/'))))
 }
@@ -161,7 +161,7 @@ mod tests {
 
     use super::*;
 
-    fn owner_and_guest_event_counts(kind: Kind) -> [usize; 2] {
+    fn count_owner_and_guest_events(kind: Kind) -> [usize; 2] {
         let event = Event { kind: Some(kind), ..Event::default() };
         [None, Some("guest")].map(|reader| convert(&event, reader).len())
     }
@@ -170,20 +170,20 @@ mod tests {
     fn guests_see_no_notes_prompts_members_or_links() {
         let change = |key: &str| Kind::EntryChange(EntryChange { key: key.into(), ..EntryChange::default() });
         for key in ["memory/ann/k", "prompts/ann", "board/members/1", "invites/1", "board/links/other"] {
-            assert_eq!(owner_and_guest_event_counts(change(key)), [1, 0], "{key}");
+            assert_eq!(count_owner_and_guest_events(change(key)), [1, 0], "{key}");
         }
-        assert_eq!(owner_and_guest_event_counts(change("board/agents/ann")), [1, 1]);
-        assert_eq!(owner_and_guest_event_counts(change("receipts/ann/last")), [0, 0]);
+        assert_eq!(count_owner_and_guest_events(change("board/agents/ann")), [1, 1]);
+        assert_eq!(count_owner_and_guest_events(change("receipts/ann/last")), [0, 0]);
     }
 
     #[test]
-    fn guests_see_messages_over_links_only_if_they_are_the_recipient() {
+    fn guest_sees_a_message_between_two_teams_only_if_the_guest_is_its_recipient() {
         for (from, to, seen) in
             [("ann", "bob", 1), ("ann", "other/cy", 0), ("other/cy", "ann", 0), ("other/cy", "guest", 1)]
         {
             let body = json!({"from": from, "to": [to]}).to_string().into();
             let message = Message { r#type: "mesh.message".into(), body, ..Message::default() };
-            assert_eq!(owner_and_guest_event_counts(Kind::Message(message)), [1, seen], "{from} to {to}");
+            assert_eq!(count_owner_and_guest_events(Kind::Message(message)), [1, seen], "{from} to {to}");
         }
     }
 }

@@ -171,13 +171,13 @@ pub(super) async fn join(shared: &Arc<Shared>, mut body: Fields, base_url: &str)
 pub(super) async fn find(shared: &Arc<Shared>, text: &str) -> Result<(Room, u32, Invite)> {
     let caller = identify(shared, text).await.map_err(refusal)?;
     if caller.credential() != CredentialKind::Invite {
-        return Err(not_an_invite());
+        return Err(unknown_invite_error());
     }
     let (room, number) = (
         Room::new(shared, &last_path_segment(&caller.project), &last_path_segment(&caller.room)),
         parse_room_key_number(&caller.source)?,
     );
-    match room.get::<Invite>(&key::invite(number)).await?.ok_or_else(not_an_invite)?.value {
+    match room.get::<Invite>(&key::invite(number)).await?.ok_or_else(unknown_invite_error)?.value {
         Invite { state: InviteState::Revoked, .. } => Err(gone()),
         invite => Ok((room, number, invite)),
     }
@@ -191,7 +191,7 @@ pub(super) fn gone() -> Error {
     Error::new(Code::InviteGone, "this invite was used, has expired or was revoked; ask for a new one")
 }
 
-fn not_an_invite() -> Error {
+fn unknown_invite_error() -> Error {
     Error::new(Code::NotFound, "this is not an invite of this cluster; check that you copied all of it")
 }
 
@@ -199,7 +199,7 @@ fn refusal(error: ClientError) -> Error {
     use ErrorReason::*;
     match (error.reason, error.code) {
         (Some(TokenRevoked | TokenExpired | InviteUsed | KeyNotFound), _) => gone(),
-        (Some(TokenInvalid | TokenMissing), _) | (None, tonic::Code::InvalidArgument) => not_an_invite(),
+        (Some(TokenInvalid | TokenMissing), _) | (None, tonic::Code::InvalidArgument) => unknown_invite_error(),
         _ => error.into(),
     }
 }

@@ -19,7 +19,7 @@ const CONCURRENT_LISTINGS: usize = 16;
 pub(super) async fn me(caller: &Caller) -> Result<Answer> {
     let meshwork = caller.only.as_ref().filter(|_| caller.is_guest());
     let agent = match meshwork {
-        Some(name) => caller.own_agent(&caller.open(name).await?)?,
+        Some(name) => caller.agent_assigned_to_guest(&caller.open(name).await?)?,
         None => None,
     };
     Ok(fields(json!({

@@ -69,7 +69,7 @@ impl Inbox {
     /// True if an agent's `wait` call should return with this page of messages. Messages that the agent's editor has
     /// already received twice do not make the call return. Otherwise an AI model that never confirms its messages would
     /// call `wait` in a tight loop.
-    pub fn should_page_end_wait(&self, page: &Page) -> bool {
+    pub fn should_messages_end_wait_call(&self, page: &Page) -> bool {
         page.last_id().is_some_and(|id| id > self.given_twice)
     }
 
@@ -101,17 +101,17 @@ impl Board {
     /// editor has already received all of it twice, returns a page of newer messages instead. Without this exception,
     /// an AI model that never confirms messages would never see the newer ones.
     pub fn unconfirmed(&self, agent: &str, inbox: &Inbox) -> Page {
-        let oldest = Page::of(self.letters_for_agent(agent, inbox.confirmed), WAIT_MESSAGES);
-        if !oldest.more || inbox.should_page_end_wait(&oldest) {
+        let oldest = Page::of(self.envelopes_addressed_to_agent(agent, inbox.confirmed), WAIT_MESSAGES);
+        if !oldest.more || inbox.should_messages_end_wait_call(&oldest) {
             return oldest;
         }
-        let newer = Page::of(self.letters_for_agent(agent, inbox.given_twice), WAIT_MESSAGES);
+        let newer = Page::of(self.envelopes_addressed_to_agent(agent, inbox.given_twice), WAIT_MESSAGES);
         if newer.letters.is_empty() { oldest } else { Page { skips: true, ..newer } }
     }
 
     /// Returns the number of the agent's messages that have not been delivered to it yet.
     pub fn unread(&self, agent: &str) -> usize {
-        self.letters_for_agent(agent, self.given(agent)).count()
+        self.envelopes_addressed_to_agent(agent, self.given(agent)).count()
     }
 
     /// Returns the messages from or to the agent that are still stored, oldest first.
@@ -123,7 +123,7 @@ impl Board {
         self.letters.get(&id)
     }
 
-    fn letters_for_agent<'a>(&'a self, agent: &'a str, after: u64) -> impl Iterator<Item = &'a Letter> {
+    fn envelopes_addressed_to_agent<'a>(&'a self, agent: &'a str, after: u64) -> impl Iterator<Item = &'a Letter> {
         let letters = self.letters.range((Excluded(after), Unbounded)).map(|(_, letter)| letter);
         letters.filter(move |letter| self.is_for(letter, agent))
     }
@@ -142,7 +142,7 @@ impl Board {
 
     /// Returns the two agents that are furthest behind in confirming broadcast messages. Each agent comes with a
     /// message id. The agent has confirmed all broadcasts up to that id, or did not exist yet when they were sent.
-    fn slowest_readers(&self) -> Vec<(u64, &str)> {
+    fn two_slowest_broadcast_readers(&self) -> Vec<(u64, &str)> {
         let agents = self.agents.iter();
         let mut readers: Vec<_> =
             agents.map(|(name, agent)| (self.confirmed(name).max(agent.create_revision), name.as_str())).collect();
@@ -153,7 +153,7 @@ impl Board {
         readers
     }
 
-    fn is_confirmed_by_all(&self, letter: &Letter, slowest_readers: &[(u64, &str)]) -> bool {
+    fn is_confirmed_by_all_recipients(&self, letter: &Letter, slowest_readers: &[(u64, &str)]) -> bool {
         match letter.envelope.to.as_str() {
             EVERYBODY => slowest_readers.iter().all(|(id, agent)| *id >= letter.id || *agent == letter.envelope.from),
             agent => !self.agents.contains_key(agent) || self.confirmed(agent) >= letter.id,
@@ -167,10 +167,11 @@ impl Board {
             let message = format!("{holder} has {limit} messages that were not confirmed; {remedy}");
             Err(Error::new(Code::InboxFull, message).with("limit", limit))
         };
-        let unconfirmed =
-            |agent| self.letters_for_agent(agent, self.confirmed(agent)).filter(|l| l.envelope.to == to).count();
+        let unconfirmed = |agent| {
+            self.envelopes_addressed_to_agent(agent, self.confirmed(agent)).filter(|l| l.envelope.to == to).count()
+        };
         if to == EVERYBODY {
-            let mut slowest = self.slowest_readers().into_iter().map(|(_, agent)| agent);
+            let mut slowest = self.two_slowest_broadcast_readers().into_iter().map(|(_, agent)| agent);
             if let Some(agent) = slowest.find(|agent| unconfirmed(agent) >= MAX_UNCONFIRMED_BROADCASTS) {
                 return full(agent, MAX_UNCONFIRMED_BROADCASTS, "send to the other agents by name");
             }
@@ -186,13 +187,15 @@ impl Board {
     /// Returns the old messages that may be deleted, because all their recipients have confirmed receiving them. The
     /// commit that stores the next message deletes them.
     pub(super) fn forgettable(&self) -> Vec<&Letter> {
-        let slowest_readers = self.slowest_readers();
+        let slowest_readers = self.two_slowest_broadcast_readers();
         let old = self.letters.values().take((self.letters.len() + 1).saturating_sub(KEPT_MESSAGES));
-        old.filter(|letter| self.is_confirmed_by_all(letter, &slowest_readers)).take(DELETIONS_PER_MESSAGE).collect()
+        old.filter(|letter| self.is_confirmed_by_all_recipients(letter, &slowest_readers))
+            .take(DELETIONS_PER_MESSAGE)
+            .collect()
     }
 
     /// Returns the id of the message whose routing record (its envelope) is stored under `name`.
-    pub fn message_id_by_envelope_name(&self, name: &str) -> Option<u64> {
+    pub fn message_id_by_record_name(&self, name: &str) -> Option<u64> {
         self.letter_ids.get(name).copied()
     }
 
@@ -203,7 +206,7 @@ impl Board {
         let (from, to) = (message.from.clone(), message.to[0].clone());
         let bytes = body.len();
         transaction.post("mesh.message", body);
-        transaction.put_with_offset_from_post(&key::envelope(&name), |offset| Envelope {
+        transaction.put_record_referencing_posted_message(&key::envelope(&name), |offset| Envelope {
             from,
             to,
             bytes,

@@ -69,22 +69,22 @@ fn changes_wake_only_the_agents_that_they_concern() {
 }
 
 #[test]
-fn message_delivered_twice_to_an_editor_no_longer_wakes_that_editors_wait_call() {
+fn unconfirmed_message_stops_ending_an_editors_wait_calls_after_two_deliveries_to_it() {
     let mut scene = Scene::with_agents(&["ann", "bob"]);
     let id = scene.send("ann", "bob", 1);
     let mut inbox = scene.board.inbox("bob", "w");
     let page = scene.board.unconfirmed("bob", &inbox);
     for _ in 0..2 {
-        assert!(inbox.should_page_end_wait(&page));
+        assert!(inbox.should_messages_end_wait_call(&page));
         inbox.give(id);
     }
-    assert!(!inbox.should_page_end_wait(&page));
+    assert!(!inbox.should_messages_end_wait_call(&page));
     scene.put("board/inboxes/bob", json!(inbox));
-    assert!(scene.board.inbox("bob", "another window").should_page_end_wait(&page));
+    assert!(scene.board.inbox("bob", "another window").should_messages_end_wait_call(&page));
 }
 
 #[test]
-fn inbox_confirms_no_further_than_the_last_message_given_to_the_agent() {
+fn agent_cannot_confirm_messages_beyond_the_last_one_it_was_given() {
     let mut inbox = Inbox::default();
     inbox.give(5);
     inbox.confirm(9);
@@ -93,7 +93,7 @@ fn inbox_confirms_no_further_than_the_last_message_given_to_the_agent() {
 }
 
 #[test]
-fn page_ends_at_its_size_limit_but_is_never_empty() {
+fn page_of_inbox_messages_stops_at_its_size_limit_but_holds_at_least_one_message() {
     let mut scene = Scene::with_agents(&["ann", "bob"]);
     let ids = [60 << 10, 30 << 10, 10 << 10, 10 << 10].map(|bytes| scene.send("ann", "bob", bytes));
     assert_eq!(scene.unconfirmed("bob"), ids[..1]);
@@ -102,7 +102,7 @@ fn page_ends_at_its_size_limit_but_is_never_empty() {
 }
 
 #[test]
-fn old_messages_are_forgotten_only_once_confirmed() {
+fn old_messages_may_be_deleted_only_after_their_recipients_confirmed_them() {
     let mut scene = Scene::with_agents(&["ann", "bob", "cy"]);
     scene.send("ann", "cy", 1);
     let broadcast = scene.send("ann", "*", 1);
@@ -125,7 +125,7 @@ fn full_inbox_refuses_messages_for_that_agent_only() {
 }
 
 #[test]
-fn agent_that_never_confirms_blocks_further_broadcasts_but_not_messages_to_a_named_agent() {
+fn agent_with_too_many_unconfirmed_messages_blocks_broadcasts_but_not_direct_messages() {
     let mut scene = Scene::with_agents(&["ann", "bob", "absent"]);
     let ids: Vec<_> = (0..MAX_UNCONFIRMED_BROADCASTS).map(|_| scene.send("ann", "*", 1)).collect();
     scene.confirm("bob", scene.revision);
@@ -143,7 +143,7 @@ fn agent_that_never_confirms_its_messages_still_gets_new_ones() {
     let mut inbox = scene.board.inbox("bob", "w");
     let pages = [(); 5].map(|()| {
         let page = scene.board.unconfirmed("bob", &inbox);
-        let seen = (page.last_id().unwrap(), page.skips, inbox.should_page_end_wait(&page));
+        let seen = (page.last_id().unwrap(), page.skips, inbox.should_messages_end_wait_call(&page));
         inbox.give(seen.0);
         seen
     });
@@ -152,7 +152,7 @@ fn agent_that_never_confirms_its_messages_still_gets_new_ones() {
 }
 
 #[test]
-fn claim_that_ended_stays_ended_when_its_holder_claims_again() {
+fn task_whose_claim_ended_is_not_claimed_again_when_its_former_holder_makes_a_new_claim() {
     let mut scene = Scene::with_agents(&["ann"]);
     let claimed = |attempt: u32| -> Assignment {
         let task = json!({"state": "claimed", "priority": 0, "holder": "ann", "claim": "one", "attempt": attempt});

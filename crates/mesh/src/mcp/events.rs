@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn dropping_the_response_drops_the_call() {
+    async fn dropping_the_http_response_drops_the_future_of_the_running_call() {
         let witness = Arc::new(json!(null));
         let held = witness.clone();
         let response = std::future::pending::<()>().map(move |()| Value::clone(&held)).boxed();

@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn window_comes_from_its_header_else_from_the_session_id() {
+    fn editor_window_id_comes_from_the_window_header_or_else_from_the_session_id() {
         let issued = SessionId::new(None);
         let header = issued.to_header().unwrap();
         let session = (SESSION_ID, header.to_str().unwrap());
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn mesh_agent_and_hold_parameters_are_read_from_the_url_query() {
+    fn query_parameters_named_mesh_agent_and_hold_are_read_from_the_url() {
         let opening = open("/mcp?mesh=m&agent=a&hold=3600", &[], None).unwrap();
         assert_eq!((opening.mesh.as_deref(), opening.agent.as_deref()), (Some("m"), Some("a")));
         assert_eq!(opening.hold, Duration::from_secs(3600));
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn hold_time_or_window_name_or_call_id_outside_its_limits_is_refused() {
+    fn out_of_range_hold_parameter_editor_window_name_or_call_id_is_refused() {
         for uri in ["/mcp?hold=0", "/mcp?hold=3601", "/mcp?hold=-1", "/mcp?hold=soon"] {
             assert!(open(uri, &[], None).is_err(), "{uri}");
         }

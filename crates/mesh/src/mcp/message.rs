@@ -43,7 +43,7 @@ impl Message {
         };
         match fields.remove("id") {
             None => Ok(Message::Notification(Invocation { method, params })),
-            Some(id) if is_id(&id) => Ok(Message::Request(id, Invocation { method, params })),
+            Some(id) if is_valid_request_id(&id) => Ok(Message::Request(id, Invocation { method, params })),
             Some(_) => {
                 Err(Fault::invalid_request(format!("id must be a number or a string of at most {MAX_ID_BYTES} bytes")))
             }
@@ -74,13 +74,13 @@ pub(super) fn parse_json(body: &[u8]) -> Result<Value, Fault> {
 }
 
 /// Returns true if the value is usable as a request id or a progress token.
-pub(super) fn is_id(value: &Value) -> bool {
+pub(super) fn is_valid_request_id(value: &Value) -> bool {
     (value.is_number() || value.is_string()) && value.to_string().len() <= MAX_ID_BYTES
 }
 
 /// Returns the id for an error response to this message: its own id if that is usable, else null.
 pub(super) fn id_for_error_response(message: &Value) -> Value {
-    message.get("id").filter(|id| is_id(id)).cloned().unwrap_or_default()
+    message.get("id").filter(|id| is_valid_request_id(id)).cloned().unwrap_or_default()
 }
 
 /// A JSON-RPC error, and the HTTP status of the response that carries it.
@@ -105,7 +105,7 @@ impl Fault {
         Fault { status: StatusCode::OK, ..Fault::new(-32602, "unknown tool; use a name from tools/list") }
     }
 
-    pub(super) fn missing_meta(key: &str) -> Fault {
+    pub(super) fn missing_meta_field_error(key: &str) -> Fault {
         Fault::new(-32602, format!("params._meta must have a valid field {key}"))
     }
 
@@ -113,11 +113,11 @@ impl Fault {
         Fault { data: Some(error.to_json().into()), ..Fault::new(-32603, error.message.clone()) }
     }
 
-    pub(super) fn header_mismatch(header: &str) -> Fault {
+    pub(super) fn header_mismatch_error(header: &str) -> Fault {
         Fault::new(-32020, format!("the header {header} must be sent once and say the same as the body"))
     }
 
-    pub(super) fn unknown_version(requested: &str, supported: &[&str]) -> Fault {
+    pub(super) fn unsupported_version_error(requested: &str, supported: &[&str]) -> Fault {
         let data = Some(json!({"requested": requested, "supported": supported}));
         Fault { data, ..Fault::new(-32022, format!("unsupported protocol version; use {}", supported.join(", "))) }
     }
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_message_is_an_invalid_request_with_its_id_if_usable() {
+    fn malformed_message_gets_an_invalid_request_error_that_echoes_a_valid_id() {
         for (message, id) in [
             (json!(5), Value::Null),
             (json!({"id": 1, "method": "ping"}), json!(1)),
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn client_name_comes_from_initialize_or_meta() {
+    fn client_name_is_read_from_the_initialize_params_or_from_the_meta_field() {
         let client = json!({"name": "editor"});
         for params in [json!({"clientInfo": client}), json!({"_meta": {"io.modelcontextprotocol/clientInfo": client}})]
         {

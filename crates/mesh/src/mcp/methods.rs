@@ -36,7 +36,7 @@ pub(super) async fn dispatch(session: &Session, context: Context, message: Messa
     let (id, request) = match message {
         Message::Request(id, request) => (id, request),
         Message::Notification(Invocation { method, params }) if method == "notifications/cancelled" => {
-            if let Some(id) = params.get("requestId").filter(|id| message::is_id(id)) {
+            if let Some(id) = params.get("requestId").filter(|id| message::is_valid_request_id(id)) {
                 session.cancel(&id.to_string()).await?;
             }
             return Ok(Answer::Accepted);
@@ -84,7 +84,7 @@ fn call_tool(session: &Session, context: Context, id: Value, mut request: Invoca
         Err(error) => return Answer::Ready(StatusCode::OK, response(protocol, id, tool_result(Err(error)))),
     };
     let is_wait = tool.short_name() == "wait";
-    let token = request.meta("progressToken").filter(|token| message::is_id(token));
+    let token = request.meta("progressToken").filter(|token| message::is_valid_request_id(token));
     let progress = token.map(|token| Progress { token: token.clone(), reports_at_once: is_wait });
     let ids = CallIds { request: id.to_string(), call: context.call_id };
     let call = session.clone().call(tool.short_name(), arguments, ids);

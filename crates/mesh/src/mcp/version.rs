@@ -37,7 +37,7 @@ pub(super) fn negotiate(requested: Option<&str>) -> &'static str {
 pub(super) fn protocol_from_header(headers: &HeaderMap) -> Result<Protocol, Fault> {
     match single(headers, VERSION_HEADER)? {
         Some(PER_REQUEST_VERSION) => Ok(Protocol::PerRequest),
-        Some(version) if !VERSIONS.contains(&version) => Err(Fault::unknown_version(version, &VERSIONS)),
+        Some(version) if !VERSIONS.contains(&version) => Err(Fault::unsupported_version_error(version, &VERSIONS)),
         _ => Ok(Protocol::Handshake),
     }
 }
@@ -56,13 +56,13 @@ pub(super) fn check(headers: &HeaderMap, message: &Message) -> Result<Protocol, 
     // the body, even in the cases in which the header is optional.
     let required = protocol == Protocol::PerRequest && matches!(message, Message::Request(..));
     if single(headers, METHOD_HEADER)?.map_or(required, |sent| sent != invocation.method) {
-        return Err(Fault::header_mismatch(METHOD_HEADER));
+        return Err(Fault::header_mismatch_error(METHOD_HEADER));
     }
     if invocation.method == "tools/call"
         && let Some(name) = invocation.params.get("name").and_then(Value::as_str)
         && single(headers, NAME_HEADER)?.map_or(required, |sent| !encodes(sent, name))
     {
-        return Err(Fault::header_mismatch(NAME_HEADER));
+        return Err(Fault::header_mismatch_error(NAME_HEADER));
     }
     Ok(protocol)
 }
@@ -71,15 +71,15 @@ fn protocol_version_of_request(headers: &HeaderMap, request: &Invocation) -> Res
     let in_header = single(headers, VERSION_HEADER)?;
     let in_body = request.meta(VERSION_KEY).and_then(Value::as_str);
     if in_body.is_some() && in_body != in_header {
-        return Err(Fault::header_mismatch(VERSION_HEADER));
+        return Err(Fault::header_mismatch_error(VERSION_HEADER));
     }
     let protocol = protocol_from_header(headers)?;
     let needs_meta = protocol == Protocol::PerRequest || (in_header.is_none() && request.method == "server/discover");
     if needs_meta && in_body.is_none() {
-        return Err(Fault::missing_meta(VERSION_KEY));
+        return Err(Fault::missing_meta_field_error(VERSION_KEY));
     }
     if needs_meta && !request.meta(CAPABILITIES_KEY).is_some_and(Value::is_object) {
-        return Err(Fault::missing_meta(CAPABILITIES_KEY));
+        return Err(Fault::missing_meta_field_error(CAPABILITIES_KEY));
     }
     Ok(protocol)
 }
@@ -90,7 +90,7 @@ fn single<'a>(headers: &'a HeaderMap, name: &str) -> Result<Option<&'a str>, Fau
     match (values.next().map(|value| value.to_str()), values.next()) {
         (None, _) => Ok(None),
         (Some(Ok(value)), None) => Ok(Some(value)),
-        _ => Err(Fault::header_mismatch(name)),
+        _ => Err(Fault::header_mismatch_error(name)),
     }
 }
 
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn older_mcp_versions_need_no_headers_but_sent_headers_must_match_the_body() {
+    fn older_mcp_versions_need_no_headers_but_any_header_that_is_sent_must_match_the_body() {
         assert_eq!(outcome(&[], "ping", &json!({})), Ok(Protocol::Handshake));
         assert_eq!(outcome(&[(VERSION_HEADER, "2025-06-18")], "ping", &json!({})), Ok(Protocol::Handshake));
         assert_eq!(outcome(&[CALL], "ping", &json!({})), Err(-32020));
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn request_of_the_newest_mcp_version_with_incomplete_meta_fails_with_invalid_params() {
+    fn request_in_the_newest_mcp_version_is_invalid_params_if_its_meta_field_is_incomplete() {
         assert_eq!(outcome(&[NEWEST, CALL], "tools/call", &json!({})), Err(-32602));
         let without_capabilities = json!({"_meta": {VERSION_KEY: PER_REQUEST_VERSION}});
         assert_eq!(outcome(&[NEWEST, CALL], "tools/call", &without_capabilities), Err(-32602));
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn notification_in_the_newest_mcp_version_needs_neither_meta_nor_method_header() {
+    fn newest_mcp_version_accepts_a_notification_without_meta_field_and_method_header() {
         let message = Message::parse(json!({"jsonrpc": "2.0", "method": "notifications/cancelled"})).unwrap();
         assert_eq!(check(&request("/mcp", &[NEWEST]).headers, &message).unwrap(), Protocol::PerRequest);
     }

@@ -34,7 +34,7 @@ impl Arguments {
         self.0.get(name).filter(|value| value.is_number()).map(|value| value.as_u64().unwrap_or(0))
     }
 
-    pub fn is_true(&self, name: &str) -> bool {
+    pub fn is_argument_true(&self, name: &str) -> bool {
         self.0.get(name) == Some(&Value::Bool(true))
     }
 

@@ -8,7 +8,7 @@ use super::{Answer, Arguments, fields, status};
 use crate::actor::Actor;
 use crate::board::Board;
 use crate::caller::Caller;
-use crate::error::{Code, Error, Result, check_count};
+use crate::error::{Code, Error, Result, check_below_limit};
 use crate::limits::{MAX_AGENTS, MAX_LINKS, MAX_PROMPT_BYTES, MAX_ROLE_BYTES};
 use crate::meshwork::Meshwork;
 use crate::names::random_id;
@@ -71,7 +71,7 @@ pub(crate) fn add_agent_if_missing(
     if board.agents.contains_key(name) {
         return Ok(false);
     }
-    check_count("agents", board.agents.len(), MAX_AGENTS, "create another meshwork and link the two")?;
+    check_below_limit("agents", board.agents.len(), MAX_AGENTS, "create another meshwork and link the two")?;
     // `set_counter` makes the commit fail if the counter has changed since it was read, so only one of two concurrent
     // additions commits. Otherwise both could pass the check above and together exceed the limit.
     board.set_counter("agents", board.agents.len() as u64 + 1, transaction);
@@ -103,7 +103,7 @@ async fn edit_agent(meshwork: &Meshwork, arguments: &Arguments) -> Result<Answer
             if let Some(prompt) = prompt {
                 transaction.put(&key::prompt(name), &prompt);
             }
-            meshwork.read(|board| notify_of_edit(board, name, &mut transaction));
+            meshwork.read(|board| notify_agent_it_was_edited(board, name, &mut transaction));
         }
         Ok((transaction, fields(json!({"agent": name, "role": role, "launch_prompt": prompt}))))
     };
@@ -112,7 +112,7 @@ async fn edit_agent(meshwork: &Meshwork, arguments: &Arguments) -> Result<Answer
 
 /// Adds a message to `transaction` that tells the agent that its role or launch prompt has changed. Does nothing if the
 /// agent's inbox is full.
-fn notify_of_edit(board: &Board, agent: &str, transaction: &mut Transaction) {
+fn notify_agent_it_was_edited(board: &Board, agent: &str, transaction: &mut Transaction) {
     if board.check_inbox_has_space(agent).is_ok() {
         let text = "Your role or launch prompt has changed. Read them with meshcode_whoami.".to_owned();
         let (from, to) = (OWNER.to_owned(), [agent.to_owned()]);
@@ -144,7 +144,7 @@ async fn store_outgoing_link(from: &Meshwork, to: &Meshwork) -> Result<()> {
         match board.links.get(to.name()) {
             Some(link) if link.value == id => return Ok(()),
             Some(_) => {}
-            None => check_count("links", board.links.len(), MAX_LINKS, "use another meshwork")?,
+            None => check_below_limit("links", board.links.len(), MAX_LINKS, "use another meshwork")?,
         }
         transaction.put(&key::link(to.name()), &id);
         Ok(())

@@ -4,9 +4,9 @@
 use conclave_proto::v1::{Entry, PutEntryRequest};
 use serde_json::json;
 
-use super::{Answer, Arguments, cut_to_fit, fields};
+use super::{Answer, Arguments, fields, truncate_to_answer_size_limit};
 use crate::actor::Actor;
-use crate::error::{Code, Error, Result, check_count};
+use crate::error::{Code, Error, Result, check_below_limit};
 use crate::limits::{MAX_PAD_BYTES, MAX_PAD_ENTRIES};
 use crate::records::key;
 use crate::room::format_time;
@@ -22,7 +22,7 @@ pub(super) async fn get(actor: &Actor, arguments: &Arguments) -> Result<Answer> 
         let entries = room.list(&key::pad(""), true, MAX_PAD_ENTRIES).await?;
         let describe = |entry: &Entry| json!({"key": entry.key, "version": entry.version, "time": time(entry)});
         let mut keys: Vec<_> = entries.iter().map(describe).collect();
-        cut_to_fit(&mut keys);
+        truncate_to_answer_size_limit(&mut keys);
         let more = Some(entries.len() - keys.len()).filter(|more| *more > 0);
         return Ok(fields(json!({"keys": keys, "more": more})));
     }
@@ -49,7 +49,7 @@ pub(super) async fn set(actor: &Actor, arguments: &Arguments, transaction: &mut 
     if version == 0 {
         actor.meshwork.read(|board| {
             let count = board.counter(COUNTER);
-            check_count("scratchpad entries", count as usize, MAX_PAD_ENTRIES, "reuse a key")
+            check_below_limit("scratchpad entries", count as usize, MAX_PAD_ENTRIES, "reuse a key")
                 .map(|()| board.set_counter(COUNTER, count + 1, transaction))
         })?;
     }

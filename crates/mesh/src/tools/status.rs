@@ -5,8 +5,8 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use serde_json::{Value, json};
 
-use super::{Answer, cut_to_fit, fields};
-use crate::actor::{Actor, describe, grant_lease};
+use super::{Answer, fields, truncate_to_answer_size_limit};
+use crate::actor::{Actor, add_agent_lease_writes, describe};
 use crate::board::Board;
 use crate::error::{Code, Error, Result};
 use crate::limits::MAX_LIST_BYTES;
@@ -26,7 +26,7 @@ pub(super) async fn whoami(actor: &Actor) -> Result<Answer> {
     let Actor { meshwork, agent, caller, .. } = actor;
     let prompt = meshwork.room.get::<String>(&key::prompt(agent)).await?;
     meshwork.read(|board| {
-        let elsewhere = actor.lease_of_other_window(board).map(describe);
+        let elsewhere = actor.live_record_of_other_window(board).map(describe);
         Ok(fields(json!({
             "live": actor.check(board).is_ok(),
             "account": caller.kind(),
@@ -43,9 +43,9 @@ pub(super) fn take_over(actor: &Actor, transaction: &mut Transaction) -> Result<
     let window = actor.window.as_ref().ok_or_else(|| Error::new(Code::NoSlot, "only a window can take over"))?;
     actor.meshwork.read(|board| {
         actor.require_membership(board, transaction)?;
-        grant_lease(&actor.caller.shared, board, &actor.agent, window, transaction);
+        add_agent_lease_writes(&actor.caller.shared, board, &actor.agent, window, transaction);
         transaction.delete(&key::dismissed(&actor.agent));
-        Ok(fields(json!({"taken_from": actor.lease_of_other_window(board).map(describe)})))
+        Ok(fields(json!({"taken_from": actor.live_record_of_other_window(board).map(describe)})))
     })
 }
 
@@ -61,7 +61,7 @@ pub(crate) async fn status(meshwork: &Meshwork, you: Option<&str>, is_guest: boo
         (agents, links)
     });
     let count = agents.len();
-    cut_to_fit(&mut agents);
+    truncate_to_answer_size_limit(&mut agents);
     let more = Some(count - agents.len()).filter(|more| *more > 0);
     let states = try_join_all(links.iter().map(|target| link_state(meshwork, target))).await?;
     let link = |(target, state)| json!({"meshwork": target, "state": state});

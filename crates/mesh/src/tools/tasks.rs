@@ -14,21 +14,21 @@ use serde_json::json;
 use super::{Answer, Arguments, fields};
 use crate::actor::Actor;
 use crate::board::MAX_ATTEMPTS;
-use crate::error::{Code, Error, Result, check_count, check_length};
+use crate::error::{Code, Error, Result, check_below_limit, check_length};
 use crate::limits::{MAX_DETAIL_BYTES, MAX_OPEN_TASKS, MAX_REPORT_BYTES};
 use crate::names::random_id;
 use crate::records::{Assignment, Message, MessageKind, Task, TaskState, key};
 use crate::room::{format_time, now, revision_of};
 use crate::transaction::{Transaction, to_json};
 pub(crate) use list::list;
-use store::{COUNTER, load_for_update, save, show};
+use store::{COUNTER, load_task_for_update, save, show};
 
 pub(super) async fn add(actor: &Actor, arguments: &Arguments, transaction: &mut Transaction) -> Result<Answer> {
     let (title, detail) = (arguments.required("title")?, arguments.bounded("detail", MAX_DETAIL_BYTES)?);
     let assignee = arguments.text("assignee").filter(|name| !name.is_empty());
     store::close_tasks_out_of_attempts(&actor.meshwork).await?;
     actor.meshwork.read(|board| {
-        check_count("open tasks", board.assignments.len(), MAX_OPEN_TASKS, "finish some first")?;
+        check_below_limit("open tasks", board.assignments.len(), MAX_OPEN_TASKS, "finish some first")?;
         let number = board.counter(COUNTER) + 1;
         board.set_counter(COUNTER, number, transaction);
         let task = Task {
@@ -57,7 +57,7 @@ pub(super) async fn add(actor: &Actor, arguments: &Arguments, transaction: &mut 
             board.store(&message, None, transaction);
         }
         save(board, &task, transaction);
-        store::delete_oldest_task_if_closed(board, number, transaction);
+        store::delete_old_task_if_closed(board, number, transaction);
         Ok(fields(json!({"task": show(board, &task, TaskState::Open), "duplicate": false})))
     })
 }
@@ -68,7 +68,7 @@ pub(super) async fn claim(actor: &Actor, arguments: &Arguments, transaction: &mu
         state == TaskState::Open && task.assignee.as_ref().is_none_or(|assignee| assignee == agent)
     };
     let (mut task, state) = match arguments.text("task") {
-        Some(id) => load_for_update(meshwork, id, transaction).await?,
+        Some(id) => load_task_for_update(meshwork, id, transaction).await?,
         None => {
             let most_urgent = meshwork.read(|board| {
                 let id = *board.tasks_by_urgency(may_take).first()?;
@@ -78,7 +78,7 @@ pub(super) async fn claim(actor: &Actor, arguments: &Arguments, transaction: &mu
             let Some(id) = most_urgent else { return Ok(Answer::new()) };
             // If the task is no longer open, the `transaction.require` above makes the commit fail, and the retry picks
             // another task.
-            (load_for_update(meshwork, &id, transaction).await?.0, TaskState::Open)
+            (load_task_for_update(meshwork, &id, transaction).await?.0, TaskState::Open)
         }
     };
     meshwork.read(|board| {
@@ -118,7 +118,7 @@ pub(super) async fn report(actor: &Actor, arguments: &Arguments, transaction: &m
     check_length(Code::MessageTooLong, "report", report, MAX_REPORT_BYTES)?;
     let mut shown = None;
     if let Some(id) = id {
-        let (mut task, state) = load_for_update(meshwork, id, transaction).await?;
+        let (mut task, state) = load_task_for_update(meshwork, id, transaction).await?;
         let next = match arguments.text("state") {
             Some("working") => TaskState::Claimed,
             Some("released") if task.assignment.attempt < MAX_ATTEMPTS => TaskState::Open,

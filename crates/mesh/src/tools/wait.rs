@@ -58,7 +58,7 @@ pub(crate) async fn wait(
     if (1..after).contains(&actor.meshwork.mirror.revision()) {
         return Err(Error::invalid("after", "is higher than any message's id; pass the `after` of the last answer"));
     }
-    let _permit = actor.caller.shared.admit_wait()?;
+    let _permit = actor.caller.shared.acquire_wait_permit()?;
     let key_lasts = actor.caller.expires.and_then(|end| SystemTime::try_from(end).ok());
     let key_lasts = key_lasts.map(|end| end.duration_since(SystemTime::now()).unwrap_or_default());
     let duration = duration.min(key_lasts.unwrap_or(duration));
@@ -70,8 +70,8 @@ pub(crate) async fn wait(
         Some(answer) => answer,
         None => match waiting.block(deadline).await? {
             Woken::ToAnswer => Box::pin(waiting.finish()).await?,
-            Woken::Superseded => waiting.empty_answer(true),
-            Woken::Interrupted => return Ok(waiting.empty_answer(false)),
+            Woken::Superseded => waiting.answer_without_messages(true),
+            Woken::Interrupted => return Ok(waiting.answer_without_messages(false)),
         },
     };
     waiting.is_recorded = false;
@@ -85,7 +85,7 @@ impl Waiting {
         Waiting { actor: actor.clone(), record, is_recorded: true }
     }
 
-    fn is_newest_wait_of_agent(&self, board: &Board) -> bool {
+    fn is_agents_newest_wait_call(&self, board: &Board) -> bool {
         board.waits.get(&self.actor.agent).is_some_and(|wait| wait.value.id == self.record.id)
     }
 
@@ -107,7 +107,7 @@ impl Waiting {
     async fn finish(&self) -> Result<Answer> {
         self.actor.caller.check_key().await?;
         let (answer, _) = self.actor.meshwork.change(|| self.plan(0, Duration::ZERO, true)).await?;
-        Ok(answer.unwrap_or_else(|| self.empty_answer(true)))
+        Ok(answer.unwrap_or_else(|| self.answer_without_messages(true)))
     }
 
     /// Builds the commit that an agent's `wait` call makes before it blocks, or after it has blocked (`has_blocked`).
@@ -118,7 +118,7 @@ impl Waiting {
         let mut transaction = Transaction::default();
         let planned = meshwork.read(|board| {
             self.actor.check(board)?;
-            if has_blocked && !self.is_newest_wait_of_agent(board) {
+            if has_blocked && !self.is_agents_newest_wait_call(board) {
                 return Ok(None);
             }
             self.actor.guard(board, &mut transaction)?;
@@ -126,7 +126,7 @@ impl Waiting {
             let mut inbox = board.inbox(agent, self.actor.window_id());
             inbox.confirm(after);
             let (page, given) = (board.unconfirmed(agent, &inbox), inbox.given);
-            let is_woken = inbox.should_page_end_wait(&page);
+            let is_woken = inbox.should_messages_end_wait_call(&page);
             let answers = is_woken || duration.is_zero();
             if answers {
                 inbox.give(page.last_id().unwrap_or(0));
@@ -178,16 +178,18 @@ impl Waiting {
     fn look(&self, board: &Board) -> Result<Option<Woken>> {
         self.actor.check(board)?;
         let inbox = board.inbox(&self.actor.agent, self.actor.window_id());
-        Ok(if self.actor.own_lease(board).is_none() {
+        Ok(if self.actor.lease_held_by_this_editor(board).is_none() {
             Some(Woken::Interrupted)
-        } else if !self.is_newest_wait_of_agent(board) {
+        } else if !self.is_agents_newest_wait_call(board) {
             Some(Woken::Superseded)
         } else {
-            inbox.should_page_end_wait(&board.unconfirmed(&self.actor.agent, &inbox)).then_some(Woken::ToAnswer)
+            inbox
+                .should_messages_end_wait_call(&board.unconfirmed(&self.actor.agent, &inbox))
+                .then_some(Woken::ToAnswer)
         })
     }
 
-    fn empty_answer(&self, superseded: bool) -> Answer {
+    fn answer_without_messages(&self, superseded: bool) -> Answer {
         let after = self.actor.meshwork.read(|board| board.inbox(&self.actor.agent, "").confirmed);
         let flag = superseded.then_some(true);
         fields(json!({"messages": [], "after": after, "timed_out": !superseded, "superseded": flag}))

@@ -62,7 +62,7 @@ async fn buffered_bytes_are_written_before_a_large_write_and_before_shutdown() {
 }
 
 #[tokio::test]
-async fn connection_with_one_write_at_a_time_is_rarely_delayed() {
+async fn writes_that_come_one_at_a_time_are_rarely_buffered() {
     let (mut connection, mut delayed) = (http2_connection().await, 0);
     for sent in 1..=1_000 {
         send(&mut connection, b"a").await;
@@ -103,7 +103,7 @@ async fn buffered_writes_reach_a_slow_peer_while_the_writing_task_only_waits_to_
 }
 
 #[tokio::test(start_paused = true)]
-async fn task_that_only_waits_to_read_also_flushes_a_connection_that_buffers_like_tls() {
+async fn bytes_in_a_tls_like_buffer_are_flushed_even_if_the_task_only_waits_to_read() {
     let (near, mut far) = duplex(16);
     let waiting = tokio::spawn(async move {
         let mut connection = Coalescing::new(tokio::io::BufWriter::new(near));

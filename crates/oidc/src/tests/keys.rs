@@ -23,7 +23,7 @@ async fn concurrent_and_later_verifications_share_one_fetch_of_the_providers_key
 }
 
 #[tokio::test]
-async fn unknown_key_ids_cause_one_fetch_per_second_which_finds_a_new_key() {
+async fn unknown_key_ids_refetch_keys_at_most_once_per_second_and_a_new_key_is_accepted() {
     let provider = TestProvider::start().await;
     let start = Instant::now();
     assert_eq!(provider.refusal(&provider.token(json!({}))).await, None);
@@ -53,7 +53,7 @@ async fn removed_key_stops_working_after_the_background_refresh() {
 }
 
 #[tokio::test]
-async fn cached_keys_work_for_an_hour_of_provider_outage_and_are_refetched_when_it_ends() {
+async fn cached_keys_work_for_an_hour_of_provider_outage_and_are_refetched_after_the_outage() {
     let provider = TestProvider::start().await;
     let token = provider.token(json!({}));
     assert_eq!(provider.refusal(&token).await, None);
@@ -70,17 +70,17 @@ async fn cached_keys_work_for_an_hour_of_provider_outage_and_are_refetched_when_
 }
 
 #[tokio::test]
-async fn issuer_with_trailing_slash_is_discovered() {
+async fn discovery_succeeds_for_an_issuer_url_with_a_trailing_slash() {
     let mut provider = TestProvider::start().await;
     provider.settings.issuer.push('/');
-    provider.publish_issuer(&provider.settings.issuer);
+    provider.publish_discovery_document(&provider.settings.issuer);
     assert_eq!(provider.refusal(&provider.token(json!({}))).await, None);
 }
 
 #[tokio::test]
 async fn discovery_document_of_another_issuer_is_refused_unless_jwks_uri_is_set() {
     let mut provider = TestProvider::start().await;
-    provider.publish_issuer(&provider.url("/other"));
+    provider.publish_discovery_document(&provider.url("/other"));
     assert_eq!(provider.refusal(&provider.token(json!({}))).await, Some(ProviderUnavailable));
     provider.settings.jwks_uri = provider.url(KEYS);
     assert_eq!(provider.refusal(&provider.token(json!({}))).await, None);
@@ -104,7 +104,7 @@ async fn redirect_or_oversized_or_malformed_key_set_makes_the_provider_unavailab
 }
 
 #[tokio::test]
-async fn silent_provider_is_unavailable_after_the_timeout() {
+async fn provider_that_does_not_answer_is_reported_as_unavailable_after_the_timeout() {
     let provider = TestProvider::start().await;
     provider.responses.lock().remove(KEYS);
     let mut key_requests = provider.key_requests.clone();

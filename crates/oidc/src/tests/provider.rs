@@ -95,7 +95,7 @@ impl TestProvider {
         let _server = AbortOnDropHandle::new(tokio::spawn(serve(listener, responses.clone(), counter)));
         let key = SigningKey::new("first");
         let provider = TestProvider { settings, key, key_requests, responses, verifier: Verifier::new(), _server };
-        provider.publish_issuer(&provider.settings.issuer);
+        provider.publish_discovery_document(&provider.settings.issuer);
         provider.publish_keys(&[provider.key.public()]);
         provider
     }
@@ -104,7 +104,7 @@ impl TestProvider {
         format!("{}{path}", self.settings.issuer.trim_end_matches('/'))
     }
 
-    pub fn publish_issuer(&self, issuer: &str) {
+    pub fn publish_discovery_document(&self, issuer: &str) {
         self.respond(DISCOVERY, "200 OK", &json!({"issuer": issuer, "jwks_uri": self.url(KEYS)}));
     }
 

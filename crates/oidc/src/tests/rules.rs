@@ -44,7 +44,7 @@ async fn first_matching_rule_decides_room_role_and_rights() {
 }
 
 #[tokio::test]
-async fn condition_matches_texts_lists_scope_words_and_nested_claims() {
+async fn claim_condition_matches_a_string_a_list_element_a_word_of_the_scope_or_a_nested_claim() {
     let mut provider = TestProvider::start().await;
     let rows = [
         ("groups", "a", json!({"groups": ["b", "a"]}), None),

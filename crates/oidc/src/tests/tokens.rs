@@ -7,7 +7,7 @@ use super::provider::{NOW_SECONDS, SigningKey, TestProvider, merged};
 use crate::{MAX_TOKEN_BYTES, issuer_and_audiences};
 
 #[tokio::test]
-async fn token_needs_the_exact_issuer_the_audience_and_valid_times() {
+async fn token_is_accepted_only_if_its_issuer_audience_and_times_are_valid() {
     let provider = TestProvider::start().await;
     let rows = [
         (json!({}), None),
@@ -32,7 +32,7 @@ async fn token_needs_the_exact_issuer_the_audience_and_valid_times() {
 }
 
 #[tokio::test]
-async fn header_needs_the_algorithm_of_the_key_and_no_critical_extension() {
+async fn token_is_refused_if_its_header_has_the_wrong_algorithm_or_a_critical_extension() {
     let provider = TestProvider::start().await;
     let rows = [
         (json!({"alg": "ES256"}), None),
@@ -60,7 +60,7 @@ async fn forged_token_is_invalid_even_if_it_has_also_expired() {
 }
 
 #[tokio::test]
-async fn unusable_provider_keys_verify_no_token_and_the_usable_key_still_works() {
+async fn unusable_keys_of_a_provider_are_ignored_and_its_usable_key_still_verifies_tokens() {
     let provider = TestProvider::start().await;
     let public = |changes| merged(provider.key.public(), changes);
     provider.publish_keys(&[
@@ -82,7 +82,7 @@ async fn unusable_provider_keys_verify_no_token_and_the_usable_key_still_works()
 }
 
 #[test]
-fn issuer_and_audiences_are_read_without_keys() {
+fn token_issuer_and_audiences_can_be_read_without_the_signing_keys() {
     let read = |claims| issuer_and_audiences(&SigningKey::new("any").sign(&claims));
     assert_eq!(read(json!({"iss": "i", "aud": "a"})), Some(("i".into(), vec!["a".into()])));
     assert_eq!(read(json!({"iss": "i", "aud": ["a", "b"]})), Some(("i".into(), vec!["a".into(), "b".into()])));

@@ -14,7 +14,7 @@ fn cluster(counts: &[usize], load: u64) -> LeaderInput {
     let leaders = nodes().zip(counts).flat_map(|(node, count)| std::iter::repeat_n(node, *count));
     let led = |(shard, leader)| {
         let candidates = nodes().filter(|node| *node != leader).collect();
-        LedShard { shard: ShardId(shard), leader, candidates, load }
+        ShardWithLeader { shard: ShardId(shard), leader, candidates, load }
     };
     LeaderInput { shards: (0..).zip(leaders).map(led).collect(), leaving: BTreeSet::new() }
 }
@@ -115,7 +115,7 @@ fn any_cluster() -> impl Strategy<Value = LeaderInput> {
             let leader = uuid(numbers[0] % nodes);
             let replicas: BTreeSet<_> = numbers.iter().map(|number| uuid(number % nodes)).collect();
             let candidates = replicas.into_iter().filter(|node| *node != leader).collect();
-            LedShard { shard: ShardId(shard), leader, candidates, load }
+            ShardWithLeader { shard: ShardId(shard), leader, candidates, load }
         };
         LeaderInput { shards: (0..).zip(shards).map(led).collect(), leaving: leaving.into_iter().map(uuid).collect() }
     })
@@ -123,7 +123,7 @@ fn any_cluster() -> impl Strategy<Value = LeaderInput> {
 
 proptest! {
     #[test]
-    fn leader_transfers_terminate_and_move_leaders_off_leaving_nodes_where_possible(mut input in any_cluster(), limit in 1..20_usize) {
+    fn leader_balancing_terminates_and_a_leaving_node_leads_only_if_all_candidates_are_leaving(mut input in any_cluster(), limit in 1..20_usize) {
         settle(&mut input, limit);
         for led in input.shards.iter().filter(|led| input.leaving.contains(&led.leader)) {
             prop_assert!(led.candidates.iter().all(|node| input.leaving.contains(node)));

@@ -41,7 +41,7 @@ impl Balancer<'_> {
         let mut candidates = None;
         let mut has_planned = false;
         while let Some((shard, from, to)) = self.next_move(&mut candidates) {
-            if !self.layout.has_moved(shard) {
+            if !self.layout.has_planned_move(shard) {
                 self.fewest[from] -= 1;
                 self.most[to] += 1;
             }
@@ -84,7 +84,7 @@ impl Balancer<'_> {
         let holders = layout.holders(shard);
         // The caller may execute a shard's first planned move before the moves that were planned earlier for other
         // shards. Such a first move must therefore improve the balance with or without those other moves.
-        let is_safe = layout.has_moved(shard) || self.improves((from, self.fewest[from]), (to, self.most[to]));
+        let is_safe = layout.has_planned_move(shard) || self.improves((from, self.fewest[from]), (to, self.most[to]));
         is_safe
             && holders.contains(&from)
             && !holders.contains(&to)
@@ -133,7 +133,7 @@ impl Candidates {
                 held.filter(|shard| keeps_zone_spread(layout, *shard, from, receiver.zone)).collect()
             });
             let missing = allowed.iter().filter(|shard| !layout.holders(**shard).contains(&to));
-            missing.map(|shard| Reverse((receiver.ring_distance(*shard), *shard))).collect()
+            missing.map(|shard| Reverse((receiver.hash_ring_distance_to_shard(*shard), *shard))).collect()
         })
     }
 }

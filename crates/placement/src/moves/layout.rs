@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use conclave_types::{NodeUuid, ShardId};
 
-use super::{MoveInput, PlannedMove};
+use super::{MovePlannerInput, PlannedMove};
 use crate::plan::{NodeState, PlanNode};
-use crate::ring::NodePoints;
+use crate::ring::RingPointsOfNode;
 
 pub(super) struct Layout {
     /// The nodes of the planner's input, sorted by uuid. They are followed by the nodes that hold a replica but are
@@ -33,7 +33,7 @@ pub(super) struct Node {
     pub(super) initial_replicas: u64,
     /// The node's points on the hash ring. Computed on first use, because planning for a balanced cluster does not need
     /// them.
-    points: OnceCell<NodePoints>,
+    points: OnceCell<RingPointsOfNode>,
 }
 
 /// A move of one shard, with nodes given by their indexes.
@@ -56,8 +56,8 @@ impl Node {
         fullness(replicas, self.weight.into())
     }
 
-    pub(super) fn ring_distance(&self, shard: ShardId) -> u64 {
-        self.points.get_or_init(|| NodePoints::new(self.uuid, self.weight)).distance(shard)
+    pub(super) fn hash_ring_distance_to_shard(&self, shard: ShardId) -> u64 {
+        self.points.get_or_init(|| RingPointsOfNode::new(self.uuid, self.weight)).distance(shard)
     }
 }
 
@@ -68,7 +68,7 @@ pub(super) fn fullness(replicas: u64, weight: u64) -> u64 {
 }
 
 impl Layout {
-    pub(super) fn new(input: &MoveInput) -> Layout {
+    pub(super) fn new(input: &MovePlannerInput) -> Layout {
         // Key the node map by integers, which are much faster to compare than the uuids' byte arrays. Speed matters,
         // because the map is searched once for every replica.
         let key = |uuid: NodeUuid| u128::from_be_bytes(uuid.0);
@@ -136,7 +136,7 @@ impl Layout {
         holders.count() < self.up_nodes_in_zone[zone]
     }
 
-    pub(super) fn has_moved(&self, shard: ShardId) -> bool {
+    pub(super) fn has_planned_move(&self, shard: ShardId) -> bool {
         self.has_moved[usize::from(shard.0)]
     }
 

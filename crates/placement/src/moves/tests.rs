@@ -17,15 +17,15 @@ fn up(number: u8, zone: &str) -> PlanNode {
 
 /// Builds a cluster with one node for each entry of `zones`. Each entry of `shards` lists the nodes that hold a replica
 /// of that shard.
-fn cluster(zones: &[&str], shards: &[&[u8]]) -> MoveInput {
+fn cluster(zones: &[&str], shards: &[&[u8]]) -> MovePlannerInput {
     let nodes = (0..).zip(zones).map(|(number, zone)| up(number, zone)).collect();
     let shards = shards.iter().map(|holders| holders.iter().copied().map(uuid).collect()).collect();
-    MoveInput { nodes, replication: 3, shards }
+    MovePlannerInput { nodes, replication: 3, shards }
 }
 
 /// Builds a newly founded cluster: places the replicas with [`plan`], and then carries out the moves that the move
 /// planner proposes.
-fn founded(zones: &[&str], shard_count: u16) -> MoveInput {
+fn founded(zones: &[&str], shard_count: u16) -> MovePlannerInput {
     let mut input = cluster(zones, &[]);
     let plan = plan(&PlanInput { nodes: input.nodes.clone(), shard_count, replication: 3, current: Vec::new() });
     input.shards = plan.expect("nodes are up").shards.into_iter().map(|shard| shard.replicas).collect();
@@ -34,7 +34,7 @@ fn founded(zones: &[&str], shard_count: u16) -> MoveInput {
 }
 
 /// Executes a move, and checks that it is allowed.
-fn execute(input: &mut MoveInput, planned: &PlannedMove) {
+fn execute(input: &mut MovePlannerInput, planned: &PlannedMove) {
     let state = |uuid| input.nodes.iter().find(|node| node.node == uuid).map(|node| node.state);
     let holders = &mut input.shards[usize::from(planned.shard.0)];
     if let Some(to) = planned.to {
@@ -47,28 +47,28 @@ fn execute(input: &mut MoveInput, planned: &PlannedMove) {
     }
 }
 
-fn execute_plan(input: &mut MoveInput) -> Vec<PlannedMove> {
+fn execute_plan(input: &mut MovePlannerInput) -> Vec<PlannedMove> {
     let moves = plan_moves(input);
     moves.iter().for_each(|planned| execute(input, planned));
     moves
 }
 
-fn first_move_of_each_shard(input: &MoveInput) -> Vec<PlannedMove> {
+fn first_move_of_each_shard(input: &MovePlannerInput) -> Vec<PlannedMove> {
     let mut seen = BTreeSet::new();
     plan_moves(input).into_iter().filter(|planned| seen.insert(planned.shard)).collect()
 }
 
-fn held_by(input: &MoveInput, node: NodeUuid) -> usize {
+fn replica_count_of_node(input: &MovePlannerInput, node: NodeUuid) -> usize {
     input.shards.iter().filter(|holders| holders.contains(&node)).count()
 }
 
-fn counts(input: &MoveInput) -> Vec<usize> {
-    input.nodes.iter().map(|node| held_by(input, node.node)).collect()
+fn counts(input: &MovePlannerInput) -> Vec<usize> {
+    input.nodes.iter().map(|node| replica_count_of_node(input, node.node)).collect()
 }
 
 /// Plans the moves, and returns each move as a pair of source node and destination node. A node is given by the first
 /// byte of its UUID.
-fn steps(input: &MoveInput) -> Vec<(Option<u8>, Option<u8>)> {
+fn steps(input: &MovePlannerInput) -> Vec<(Option<u8>, Option<u8>)> {
     let number = |node: NodeUuid| node.0[0];
     plan_moves(input).iter().map(|planned| (planned.from.map(number), planned.to.map(number))).collect()
 }
@@ -90,11 +90,11 @@ fn node_added_to_ten_nodes_gets_an_equal_share_of_the_replicas() {
     let mut input = founded(&[""; 10], 128);
     input.nodes.push(up(10, ""));
     assert_eq!(execute_plan(&mut input).len(), 34);
-    assert_eq!(held_by(&input, uuid(10)), 34);
+    assert_eq!(replica_count_of_node(&input, uuid(10)), 34);
 }
 
 #[test]
-fn founded_cluster_has_nothing_to_move() {
+fn newly_created_cluster_needs_no_replica_moves() {
     for zones in [&[""; 7][..], &["a", "b", "c", "a"], &["a", "b", "a", "b", "a"], &["a", "b", "c", "d", "a", "a"]] {
         assert_eq!(plan_moves(&founded(zones, 64)), [], "{zones:?}");
     }
@@ -110,7 +110,7 @@ fn node_of_double_weight_gets_twice_the_replicas() {
     let mut input = founded(&[""; 7], 16);
     input.nodes[0].weight = 2;
     execute_plan(&mut input);
-    assert!((10..=12).contains(&held_by(&input, uuid(0))), "{:?}", counts(&input));
+    assert!((10..=12).contains(&replica_count_of_node(&input, uuid(0))), "{:?}", counts(&input));
 }
 
 #[test]
@@ -122,7 +122,7 @@ fn replicas_are_not_moved_to_spread_zones_while_a_node_that_is_not_leaving_has_n
 }
 
 #[test]
-fn leaving_nodes_replica_moves_if_possible_is_dropped_if_surplus_and_otherwise_stays() {
+fn replica_on_a_leaving_node_moves_if_possible_is_dropped_if_surplus_and_otherwise_stays() {
     let with_node_0_leaving = |zones: &[&str], holders: &[u8]| {
         let mut input = cluster(zones, &[holders]);
         input.nodes[0].state = NodeState::Leaving;
@@ -135,7 +135,7 @@ fn leaving_nodes_replica_moves_if_possible_is_dropped_if_surplus_and_otherwise_s
 }
 
 #[test]
-fn lone_shard_is_not_moved_to_new_nodes_and_gets_added_replicas_in_hash_ring_order() {
+fn only_shard_stays_on_its_nodes_and_higher_replication_adds_replicas_in_hash_ring_order() {
     let mut input = cluster(&[""; 6], &[&[0, 1, 2]]);
     assert_eq!(steps(&input), []);
     input.replication = 5;
@@ -151,7 +151,7 @@ fn moves_are_sorted_by_urgency() {
 }
 
 #[test]
-fn first_moves_go_to_different_nodes_even_if_one_node_is_much_emptier() {
+fn first_moves_alternate_between_two_new_nodes_even_if_one_is_much_emptier() {
     let mut input = founded(&[""; 3], 128);
     input.nodes.push(up(3, ""));
     plan_moves(&input)[..30].iter().for_each(|planned| execute(&mut input, planned));

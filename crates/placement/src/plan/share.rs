@@ -40,7 +40,7 @@ mod tests {
     }
 
     #[test]
-    fn excess_share_of_a_heavy_node_goes_to_the_other_nodes() {
+    fn replicas_that_a_high_weight_node_cannot_hold_go_to_the_other_nodes() {
         // There are 300 replicas of 100 shards. A node holds at most one replica per shard, so the node of weight 10 is
         // capped at 100. The other three nodes share 200 replicas. Each may exceed its fair share by 15%, so it may
         // hold 200 / 3 * 1.15, rounded up to 77.

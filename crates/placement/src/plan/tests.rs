@@ -94,7 +94,7 @@ proptest! {
     }
 
     #[test]
-    fn replanning_an_executed_plan_changes_nothing(input in cluster()) {
+    fn planning_again_after_a_plan_is_executed_gives_the_same_plan(input in cluster()) {
         let first = planned(&input);
         let again = planned(&PlanInput { current: first.resulting_placement(), ..input });
         prop_assert_eq!(again, first);
@@ -129,7 +129,7 @@ proptest! {
 
     /// When a node is lost, at most 25% more replicas move than that node held.
     #[test]
-    fn losing_a_node_moves_at_most_a_quarter_more_replicas_than_it_held(count in 4..12_u8) {
+    fn number_of_replicas_moved_after_a_node_is_lost_is_at_most_125_percent_of_those_it_held(count in 4..12_u8) {
         let nodes: Vec<_> = (0..count).map(|number| up(number, "")).collect();
         let before = planned(&input(nodes.clone(), 128));
         let lost = loads(&before)[&uuid(0)];
@@ -151,7 +151,7 @@ fn with_three_zones_each_shard_has_one_replica_per_zone() {
 }
 
 #[test]
-fn node_load_limit_is_kept_even_if_replicas_must_share_a_zone() {
+fn plan_puts_replicas_in_the_same_zone_rather_than_exceed_a_nodes_load_limit() {
     // Node 0 is alone in its zone. To spread every shard over both zones, node 0 would need a replica of every shard.
     // That many replicas would exceed the load limit of node 0.
     let nodes = (0..10_u8).map(|number| up(number, if number == 0 { "small" } else { "large" })).collect();

@@ -36,7 +36,7 @@ pub fn resubscribe(frame: &[u8], after_revision: u64) -> Result<Vec<u8>, Malform
     if after_revision == 0 {
         return Ok(again);
     }
-    replace_subscribe_body_in_frame(&again, &with_after_revision(subscribe, after_revision))
+    replace_subscribe_body_in_frame(&again, &override_after_revision(subscribe, after_revision))
 }
 
 /// Field numbers of `Credit.events` and `Subscribe.credit`.
@@ -97,7 +97,7 @@ fn replace_subscribe_body_in_frame(frame: &[u8], subscribe: &[u8]) -> Result<Vec
 }
 
 /// Returns the request with its `after_revision` overridden; 0 keeps the request's own value.
-pub fn with_after_revision(request: &[u8], after_revision: u64) -> Bytes {
+pub fn override_after_revision(request: &[u8], after_revision: u64) -> Bytes {
     if after_revision == 0 {
         return Bytes::copy_from_slice(request);
     }

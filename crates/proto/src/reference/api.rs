@@ -29,7 +29,7 @@ pub fn page(package: &Package) -> String {
     }
     page += "\n## Messages and enums\n\nSorted by name. Numbers are protobuf field numbers or enum values.\n";
     for (name, declared) in &package.types {
-        page += &render_type(name, declared);
+        page += &render_message_or_enum(name, declared);
     }
     page
 }
@@ -60,7 +60,7 @@ fn rules(call: &Call) -> String {
     format!("{}: {}.", link("MethodRules"), rules.join(", "))
 }
 
-fn render_type(name: &str, declared: &Declared) -> String {
+fn render_message_or_enum(name: &str, declared: &Declared) -> String {
     let mut text = format!("\n### {name}\n\n{}\n", declared.comment);
     match &declared.shape {
         Shape::Message(fields) if fields.is_empty() => {}

@@ -32,7 +32,7 @@ A lost connection carries no such hint, so let a policy retry writes only if the
 ";
 
 /// The parts of an error reason's comment.
-struct ReasonComment {
+struct ErrorReasonCommentParts {
     meaning: String,
     code: String,
     metadata: String,
@@ -42,7 +42,7 @@ struct ReasonComment {
 pub fn page(reasons: &[(ErrorReason, String)]) -> String {
     let mut page = INTRODUCTION.to_owned() + &head(["reason", "code", "meaning", "retry", "remedy", "metadata"]);
     for (reason, comment) in reasons.iter().filter(|(reason, _)| *reason != ErrorReason::Unspecified) {
-        let parts = ReasonComment::read(comment)
+        let parts = ErrorReasonCommentParts::read(comment)
             .unwrap_or_else(|| panic!("the comment of {reason:?} names no code: {comment}"));
         let name = reason.as_str_name().trim_start_matches("ERROR_REASON_");
         let advice = if parts.advice.is_empty() { remedy(*reason) } else { parts.advice.as_str() };
@@ -54,10 +54,10 @@ pub fn page(reasons: &[(ErrorReason, String)]) -> String {
     page
 }
 
-impl ReasonComment {
+impl ErrorReasonCommentParts {
     /// Parses the proto comment of an `ErrorReason` value. Returns `None` if no sentence begins with a gRPC status
     /// code.
-    fn read(comment: &str) -> Option<ReasonComment> {
+    fn read(comment: &str) -> Option<ErrorReasonCommentParts> {
         let text = comment.split_whitespace().collect::<Vec<_>>().join(" ");
         let sentences: Vec<&str> = text.trim_end_matches('.').split(". ").collect();
         let at = sentences.iter().position(|sentence| begins_with_grpc_status_code(sentence))?;
@@ -66,7 +66,7 @@ impl ReasonComment {
             [] => String::new(),
             some => some.join(". ") + ".",
         };
-        Some(ReasonComment {
+        Some(ErrorReasonCommentParts {
             meaning: whole(&sentences[..at]),
             code: code.to_owned(),
             metadata: metadata.to_owned(),
@@ -161,7 +161,7 @@ fn remedy(reason: ErrorReason) -> &'static str {
 #[test]
 fn reason_comment_parses_into_meaning_code_metadata_and_advice() {
     let parts = |comment: &str| {
-        let parts = ReasonComment::read(comment).expect("a code");
+        let parts = ErrorReasonCommentParts::read(comment).expect("a code");
         [parts.meaning, parts.code, parts.metadata, parts.advice]
     };
     assert_eq!(
@@ -169,13 +169,13 @@ fn reason_comment_parses_into_meaning_code_metadata_and_advice() {
         ["It is beyond. Really.", "OUT_OF_RANGE", "after, revision", "Begin again. Without it."]
     );
     assert_eq!(parts("A bug. INTERNAL."), ["A bug.", "INTERNAL", "", ""]);
-    assert!(ReasonComment::read("It has no code.").is_none());
+    assert!(ErrorReasonCommentParts::read("It has no code.").is_none());
 }
 
 #[test]
-fn each_error_reason_has_its_advice_in_only_one_place() {
+fn advice_for_an_error_reason_is_in_its_proto_comment_or_in_code_but_not_both() {
     for (reason, comment) in crate::descriptor::error_reasons_with_comments() {
-        let advised = ReasonComment::read(&comment).is_some_and(|parts| !parts.advice.is_empty());
+        let advised = ErrorReasonCommentParts::read(&comment).is_some_and(|parts| !parts.advice.is_empty());
         assert!(!advised || remedy(reason).is_empty(), "{reason:?} has two remedies");
     }
 }

@@ -57,7 +57,7 @@ impl Limit {
         Limit { beyond: happens.to_owned(), ..self }
     }
 
-    fn reported_in(self, reported_in: &'static str) -> Limit {
+    fn with_reporting_api_field(self, reported_in: &'static str) -> Limit {
         Limit { reported_in, ..self }
     }
 }
@@ -97,23 +97,23 @@ fn sessions() -> Vec<Limit> {
     vec![
         limit("one frame", "MAX_FRAME_BYTES", to(bytes(MAX_FRAME_BYTES as u64)))
             .by("gateway, host")
-            .reported_in("Welcome.limits.max_frame_bytes"),
+            .with_reporting_api_field("Welcome.limits.max_frame_bytes"),
         limit(
             "durable frames whose replies are not acknowledged",
             "MAX_UNACKNOWLEDGED_FRAMES",
             to(count(MAX_UNACKNOWLEDGED_FRAMES as u64)),
         )
         .refused(ErrorReason::WindowExceeded)
-        .reported_in("Welcome.limits.max_unacknowledged_frames"),
+        .with_reporting_api_field("Welcome.limits.max_unacknowledged_frames"),
         limit("unacknowledged frame bytes", "MAX_UNACKNOWLEDGED_BYTES", to(bytes(MAX_UNACKNOWLEDGED_BYTES as u64)))
             .refused(ErrorReason::WindowExceeded)
-            .reported_in("Welcome.limits.max_unacknowledged_bytes"),
+            .with_reporting_api_field("Welcome.limits.max_unacknowledged_bytes"),
         limit("how long a session is kept after its last durable frame", "SESSION_EXPIRY_MS", time(SESSION_EXPIRY_MS))
             .refused(ErrorReason::SessionExpired)
-            .reported_in("Welcome.limits.session_expiry"),
+            .with_reporting_api_field("Welcome.limits.session_expiry"),
         limit("subscriptions at once", "MAX_SUBSCRIPTIONS", to(count(MAX_SUBSCRIPTIONS as u64)))
             .refused(ErrorReason::SubscriptionLimit)
-            .reported_in("Welcome.limits.max_subscriptions"),
+            .with_reporting_api_field("Welcome.limits.max_subscriptions"),
     ]
 }
 
@@ -121,7 +121,7 @@ fn calls() -> Vec<Limit> {
     vec![
         limit("one unary request", "MAX_UNARY_BYTES", to(bytes(MAX_UNARY_BYTES as u64)))
             .by("gateway, host")
-            .reported_in("Welcome.limits.max_request_bytes"),
+            .with_reporting_api_field("Welcome.limits.max_request_bytes"),
         limit("a `request_id`", "MAX_REQUEST_ID_BYTES", to(bytes(MAX_REQUEST_ID_BYTES as u64))),
         limit("how long a request's result is stored", "REQUEST_ID_EXPIRY_MS", time(REQUEST_ID_EXPIRY_MS))
             .then("the same id counts as a new request"),
@@ -147,7 +147,7 @@ fn rooms() -> Vec<Limit> {
         )
         .default(count(DEFAULT_MAX_MESSAGES))
         .then("the oldest are deleted")
-        .reported_in("Room.message_retention.max_messages"),
+        .with_reporting_api_field("Room.message_retention.max_messages"),
         limit(
             "bytes of the room's log",
             "DEFAULT_MAX_LOG_BYTES MAX_LOG_BYTES_RANGE",
@@ -155,11 +155,11 @@ fn rooms() -> Vec<Limit> {
         )
         .default(bytes(DEFAULT_MAX_LOG_BYTES))
         .then("the oldest are deleted")
-        .reported_in("Room.message_retention.max_bytes"),
+        .with_reporting_api_field("Room.message_retention.max_bytes"),
         limit("age of a message in the room's log", "LOG_AGE_RANGE_MS", range(LOG_AGE_RANGE_MS, time))
             .default("no limit".to_owned())
             .then("the oldest are deleted")
-            .reported_in("Room.message_retention.max_age"),
+            .with_reporting_api_field("Room.message_retention.max_age"),
         limit(
             "document name changes kept for resuming watchers",
             "MAX_DOCUMENT_CHANGES",
@@ -178,32 +178,32 @@ fn queues() -> Vec<Limit> {
         limit("items of a queue", "DEFAULT_MAX_ITEMS MAX_MAX_ITEMS", to(count(MAX_MAX_ITEMS)))
             .default(count(DEFAULT_MAX_ITEMS))
             .refused(ErrorReason::QueueFull)
-            .reported_in("Queue.settings.max_items"),
+            .with_reporting_api_field("Queue.settings.max_items"),
         limit("bytes of a queue", "MAX_QUEUE_BYTES", to(bytes(MAX_QUEUE_BYTES)))
             .default("no limit".to_owned())
             .refused(ErrorReason::QueueFull)
-            .reported_in("Queue.settings.max_bytes"),
+            .with_reporting_api_field("Queue.settings.max_bytes"),
         setting(limit("lease of a delivery", "DEFAULT_LEASE_MS LEASE_RANGE_MS", range(LEASE_RANGE_MS, time)))
             .default(time(DEFAULT_LEASE_MS))
-            .reported_in("Queue.settings.lease"),
+            .with_reporting_api_field("Queue.settings.lease"),
         limit("deliveries in flight", "DEFAULT_MAX_IN_FLIGHT MAX_IN_FLIGHT_RANGE", range(in_flight, count))
             .default(count(DEFAULT_MAX_IN_FLIGHT.into()))
             .then("receivers wait")
-            .reported_in("Queue.settings.max_in_flight"),
+            .with_reporting_api_field("Queue.settings.max_in_flight"),
         limit("deliveries of an item", "DEFAULT_MAX_ATTEMPTS MAX_MAX_ATTEMPTS", to(count(MAX_MAX_ATTEMPTS.into())))
             .default(count(DEFAULT_MAX_ATTEMPTS.into()))
             .then("the item is dead-lettered")
-            .reported_in("Queue.settings.max_attempts"),
+            .with_reporting_api_field("Queue.settings.max_attempts"),
         setting(limit("longest backoff", "DEFAULT_MAX_BACKOFF_MS MAX_BACKOFF_MS", to(time(MAX_BACKOFF_MS))))
             .default(time(DEFAULT_MAX_BACKOFF_MS))
-            .reported_in("Queue.settings.max_backoff"),
+            .with_reporting_api_field("Queue.settings.max_backoff"),
         setting(limit(
             "how long a `message_id` is remembered",
             "DEFAULT_DEDUPLICATION_WINDOW_MS MAX_DEDUPLICATION_WINDOW_MS",
             to(time(MAX_DEDUPLICATION_WINDOW_MS)),
         ))
         .default(time(DEFAULT_DEDUPLICATION_WINDOW_MS))
-        .reported_in("Queue.settings.deduplication_window"),
+        .with_reporting_api_field("Queue.settings.deduplication_window"),
         setting(limit("wait of one receive", "MAX_RECEIVE_WAIT_MS", to(time(MAX_RECEIVE_WAIT_MS))))
             .default("none".to_owned()),
         setting(limit("items that one call purges", "MAX_PURGE_ITEMS", to(count(MAX_PURGE_ITEMS.into()))))
@@ -216,9 +216,9 @@ fn queues() -> Vec<Limit> {
 fn items() -> Vec<Limit> {
     vec![
         limit("an item's body", "MAX_ITEM_BYTES", to(bytes(MAX_ITEM_BYTES as u64)))
-            .reported_in("Welcome.limits.max_item_bytes"),
+            .with_reporting_api_field("Welcome.limits.max_item_bytes"),
         limit("items or deliveries of one request", "MAX_BATCH_ITEMS", to(count(MAX_BATCH_ITEMS as u64)))
-            .reported_in("Welcome.limits.max_batch_items"),
+            .with_reporting_api_field("Welcome.limits.max_batch_items"),
         limit("priority", "MAX_PRIORITY", to(count(MAX_PRIORITY.into())))
             .default("0".to_owned())
             .refused(ErrorReason::FieldInvalid),
@@ -234,7 +234,7 @@ fn items() -> Vec<Limit> {
 fn documents() -> Vec<Limit> {
     vec![
         limit("one update, and one patch", "MAX_UPDATE_BYTES", to(bytes(MAX_UPDATE_BYTES as u64)))
-            .reported_in("Welcome.limits.max_update_bytes"),
+            .with_reporting_api_field("Welcome.limits.max_update_bytes"),
         limit("one write by a Yjs editor", "UPDATE_PART_BYTES", to(bytes(UPDATE_PART_BYTES as u64)))
             .by("gateway")
             .then("it is split into several updates, unless it is a single value"),
@@ -246,7 +246,7 @@ fn documents() -> Vec<Limit> {
             .then("an editor with such a copy recreates the document"),
         limit("a document", "MAX_DOCUMENT_BYTES", to(bytes(MAX_DOCUMENT_BYTES)))
             .refused(ErrorReason::DocumentTooLarge)
-            .reported_in("Welcome.limits.max_document_bytes"),
+            .with_reporting_api_field("Welcome.limits.max_document_bytes"),
         limit("a document's JSON in one response or page", "MAX_JSON_BYTES", to(bytes(MAX_JSON_BYTES as u64))),
         limit("documents of a room", "MAX_DOCUMENTS_PER_ROOM", to(count(MAX_DOCUMENTS_PER_ROOM.into())))
             .refused(ErrorReason::DocumentLimit),
@@ -266,7 +266,7 @@ fn documents() -> Vec<Limit> {
 fn message_and_participant_limits() -> Vec<Limit> {
     vec![
         limit("a message's body", "MAX_MESSAGE_BYTES", to(bytes(MAX_MESSAGE_BYTES as u64)))
-            .reported_in("Welcome.limits.max_message_bytes"),
+            .with_reporting_api_field("Welcome.limits.max_message_bytes"),
         limit("a message's type", "MAX_MESSAGE_TYPE_BYTES", to(bytes(MAX_MESSAGE_TYPE_BYTES as u64))),
         limit("named recipients of an ephemeral message", "MAX_RECEIVERS", to(count(MAX_RECEIVERS as u64))),
         limit("participants in a room", "MAX_PARTICIPANTS", to(count(MAX_PARTICIPANTS as u64)))
@@ -280,7 +280,7 @@ fn message_and_participant_limits() -> Vec<Limit> {
         )
         .default(time(DEFAULT_PRESENCE_LEASE_MS))
         .refused(ErrorReason::FieldInvalid)
-        .reported_in("AttachParticipantResponse.lease"),
+        .with_reporting_api_field("AttachParticipantResponse.lease"),
     ]
 }
 
@@ -288,14 +288,14 @@ fn state() -> Vec<Limit> {
     let oldest_are_deleted = "the oldest are deleted";
     vec![
         limit("an entry's value", "MAX_ENTRY_BYTES", to(bytes(MAX_ENTRY_BYTES as u64)))
-            .reported_in("Welcome.limits.max_entry_bytes"),
+            .with_reporting_api_field("Welcome.limits.max_entry_bytes"),
         limit("an entry's time to live", "ENTRY_TTL_RANGE_MS", range(ENTRY_TTL_RANGE_MS, time))
             .default("none".to_owned())
             .refused(ErrorReason::FieldInvalid),
         limit("entries of a room", "DEFAULT_MAX_ENTRIES MAX_ENTRIES_RANGE", range(MAX_ENTRIES_RANGE, count))
             .default(count(DEFAULT_MAX_ENTRIES))
             .refused(ErrorReason::StateFull)
-            .reported_in("DescribeStateResponse.limits.max_entries"),
+            .with_reporting_api_field("DescribeStateResponse.limits.max_entries"),
         limit(
             "bytes of a room's entries",
             "DEFAULT_MAX_STATE_BYTES STATE_BYTES_RANGE",
@@ -303,15 +303,15 @@ fn state() -> Vec<Limit> {
         )
         .default(bytes(DEFAULT_MAX_STATE_BYTES))
         .refused(ErrorReason::StateFull)
-        .reported_in("DescribeStateResponse.limits.max_bytes"),
+        .with_reporting_api_field("DescribeStateResponse.limits.max_bytes"),
         limit("kept changes of entries", "DEFAULT_MAX_CHANGES MAX_CHANGES_RANGE", range(MAX_CHANGES_RANGE, count))
             .default(count(DEFAULT_MAX_CHANGES))
             .then(oldest_are_deleted)
-            .reported_in("DescribeStateResponse.limits.max_changes"),
+            .with_reporting_api_field("DescribeStateResponse.limits.max_changes"),
         limit("bytes of the kept changes", "DEFAULT_MAX_CHANGE_BYTES", range(STATE_BYTES_RANGE, bytes))
             .default(bytes(DEFAULT_MAX_CHANGE_BYTES))
             .then(oldest_are_deleted)
-            .reported_in("DescribeStateResponse.limits.max_change_bytes"),
+            .with_reporting_api_field("DescribeStateResponse.limits.max_change_bytes"),
     ]
 }
 
@@ -441,7 +441,7 @@ mod tests {
     }
 
     #[test]
-    fn api_fields_on_the_limits_page_exist_and_include_every_field_of_the_limits_message() {
+    fn limits_page_names_only_existing_api_fields_and_covers_the_whole_limits_message() {
         let package = Package::public();
         let groups = groups();
         let reported_in: BTreeSet<&str> =

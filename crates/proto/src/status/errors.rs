@@ -113,7 +113,7 @@ impl ApiError {
     }
 
     /// Error for a client whose local copy belongs to a deleted or renamed document at this path.
-    pub fn copy_of_deleted_document(path: &str) -> Self {
+    pub fn client_has_deleted_document(path: &str) -> Self {
         let message = format!(
             "the document {path} was deleted or renamed, and what you have is a copy of it; open it without that copy to \
              begin a new one"
@@ -125,7 +125,7 @@ impl ApiError {
         ApiError::new(ErrorReason::DocumentExists, "a document of this path exists")
     }
 
-    pub fn document_limit() -> Self {
+    pub fn too_many_documents() -> Self {
         ApiError::new(ErrorReason::DocumentLimit, "the room holds as many documents as it may")
     }
 
@@ -159,12 +159,12 @@ impl ApiError {
             .with("participant", participant)
     }
 
-    pub fn participant_name_held(participant: &str) -> Self {
+    pub fn participant_name_in_use(participant: &str) -> Self {
         ApiError::new(ErrorReason::ParticipantNameHeld, format!("another attaching holds the name {participant}"))
             .with("participant", participant)
     }
 
-    pub fn participant_limit() -> Self {
+    pub fn participant_limit_reached() -> Self {
         let message = format!("as many participants are attached as the room takes: {MAX_PARTICIPANTS}");
         ApiError::new(ErrorReason::ParticipantLimit, message).with("limit", MAX_PARTICIPANTS)
     }

@@ -100,7 +100,7 @@ async fn snapshot_of_two_entries_and_one_local_write() -> (SnapshotMeta, Snapsho
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
-async fn apply_and_local_writes_never_interleave() {
+async fn applying_log_entries_never_interleaves_with_a_local_write() {
     const EACH: u64 = 2_000;
     let Replica { engine, lane, mut applier, .. } = replica();
     let local = |lane: Arc<StateWriteLock>| async move {
@@ -140,7 +140,7 @@ async fn unreplicated_write_waits_for_a_snapshot_installation_and_reads_the_new_
 }
 
 #[tokio::test]
-async fn snapshot_includes_the_unreplicated_writes_of_its_sender() {
+async fn snapshot_includes_writes_that_its_sender_made_outside_the_raft_log() {
     let (meta, state) = snapshot_of_two_entries_and_one_local_write().await;
     let engine: Arc<dyn Engine> = Arc::new(MemoryEngine::new());
     state.staged(&engine, GROUP, &meta).and_then(|staging| staging.install()).expect("memory");
@@ -194,15 +194,15 @@ async fn unreplicated_write_outside_its_reserved_key_range_is_refused() {
     for fill in foreign {
         let mut writes = WriteBatch::new();
         fill(&mut writes);
-        assert!(writes.operations().all(|write| !lane.changes_only_local_keys(&write)), "{writes:?}");
+        assert!(writes.operations().all(|write| !lane.changes_only_unreplicated_keys(&write)), "{writes:?}");
     }
     let mut writes = WriteBatch::new();
     writes.delete_range(Family::State, range(&[0, 5, LOCAL_CLASS], &[0, 5, LOCAL_CLASS + 1, 0]));
-    assert!(writes.operations().all(|write| !lane.changes_only_local_keys(&write)));
+    assert!(writes.operations().all(|write| !lane.changes_only_unreplicated_keys(&write)));
     let mut writes = WriteBatch::new();
     writes.delete_range(Family::State, range(&[0, 5, LOCAL_CLASS], &[0, 5, LOCAL_CLASS + 1]));
     writes.put(Family::State, [0, 5, LOCAL_CLASS, 255, 255], b"");
-    assert!(writes.operations().all(|write| lane.changes_only_local_keys(&write)));
+    assert!(writes.operations().all(|write| lane.changes_only_unreplicated_keys(&write)));
 }
 
 #[tokio::test]
@@ -210,7 +210,7 @@ async fn engine_error_in_an_unreplicated_write_stops_the_log_writer() {
     let faults = Arc::<DiskFaults>::default();
     let engine = FaultyEngine { engine: Arc::new(MemoryEngine::new()), faults: faults.clone() };
     let Replica { lane, applier: _applier, mut writer, syncer: _syncer, .. } = open_replica_on_engine(Arc::new(engine));
-    faults.limit_remaining_batches(0);
+    faults.fill_disk_after_batches(0);
     let failed = lane.write_local(|view, writes| count(view, writes, 1)).await;
     assert!(matches!(failed, Err(LocalWriteError::Write(_))));
     assert!(matches!(writer.step().await, Step::Fatal(EngineError::Io(_))));

@@ -16,14 +16,14 @@ use tokio::sync::Notify;
 use crate::types::Raft;
 
 #[derive(Default)]
-pub(crate) struct CallGate {
+pub(crate) struct OpenraftCallGate {
     /// Locked for reading during each poll of a call, so that no poll is still running when `close` returns.
     is_closed: RwLock<bool>,
     closed: Notify,
 }
 
-impl CallGate {
-    /// Runs `call`, or fails with [`Fatal::Stopped`] as soon as this `CallGate` is closed. A call that fails this way
+impl OpenraftCallGate {
+    /// Runs `call`, or fails with [`Fatal::Stopped`] as soon as this `OpenraftCallGate` is closed. A call that fails this way
     /// may still have taken effect.
     ///
     /// `call` must not block and must not use this gate, because the gate holds its lock while it polls `call`.
@@ -66,8 +66,8 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn closing_wakes_and_fails_a_call_that_never_ends() {
-        let gate = std::sync::Arc::new(CallGate::default());
+    async fn closing_the_gate_fails_a_call_that_is_still_pending() {
+        let gate = std::sync::Arc::new(OpenraftCallGate::default());
         let shared = gate.clone();
         let call = tokio::spawn(async move { shared.run(pending::<Result<(), Fatal<Raft>>>()).await });
         tokio::task::yield_now().await;

@@ -16,7 +16,7 @@ use openraft::raft::TransferLeaderRequest;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
-use super::{CallGate, LastLeaderContact, OpenraftHandle};
+use super::{LastLeaderContact, OpenraftCallGate, OpenraftHandle};
 use crate::PeerAddress;
 use crate::node::Shared;
 use crate::types::Vote;
@@ -35,7 +35,7 @@ pub(crate) struct Failover {
     pub(crate) group: GroupId,
     pub(crate) replica: ReplicaId,
     pub(crate) raft: OpenraftHandle,
-    pub(crate) gate: Arc<CallGate>,
+    pub(crate) gate: Arc<OpenraftCallGate>,
     pub(crate) node: Arc<Shared>,
     pub(crate) heard: Arc<LastLeaderContact>,
     pub(crate) waiver: Mutex<Option<LeaseWaiver>>,
@@ -64,7 +64,7 @@ impl Failover {
                 changed = server.changed() => if changed.is_err() {
                     return pending().await;
                 },
-                () = self.wait_until_gone(address) => self.replace_leader(metrics.vote).await,
+                () = self.wait_until_gone(address) => self.waive_lease_and_start_election(metrics.vote).await,
             }
         }
     }
@@ -80,7 +80,7 @@ impl Failover {
     /// True if this replica stopped honouring (waived) the lease of the leader identified by `vote`, but still receives
     /// calls from that leader. openraft never renews a waived lease, so it would grant other replicas' pre-votes
     /// although the leader is alive. The caller must refuse those pre-votes itself.
-    pub(crate) fn is_waived_leader_alive(&self, vote: Vote) -> bool {
+    pub(crate) fn is_presumed_dead_leader_alive(&self, vote: Vote) -> bool {
         let Some(waiver) = self.waiver.lock().filter(|waiver| waiver.vote == vote) else { return false };
         let options = &self.node.options;
         // This replica stopped honouring the leader's lease at `waiver.at`. A dead leader's last calls may still finish
@@ -99,7 +99,7 @@ impl Failover {
 
     /// Ignores the remaining lease of the leader that `vote` identifies, so that an election can start early. Then asks
     /// for pre-votes until an election starts.
-    async fn replace_leader(&self, vote: Vote) {
+    async fn waive_lease_and_start_election(&self, vote: Vote) {
         let leader = vote.leader_id.node_id;
         tracing::debug!(group = self.group.0, leader, "the leader's process has ended; waiving its lease");
         *self.waiver.lock() = Some(LeaseWaiver { vote, at: Instant::now(), has_granted_pre_vote: false });
@@ -132,6 +132,6 @@ impl Failover {
     fn is_election_needed(&self, vote: Vote) -> bool {
         let has_granted_pre_vote = self.waiver.lock().is_some_and(|waiver| waiver.has_granted_pre_vote);
         let is_same_vote = self.raft.server_metrics().borrow_watched().vote == vote;
-        is_same_vote && !has_granted_pre_vote && !self.is_waived_leader_alive(vote)
+        is_same_vote && !has_granted_pre_vote && !self.is_presumed_dead_leader_alive(vote)
     }
 }

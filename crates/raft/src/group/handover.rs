@@ -23,7 +23,7 @@ impl Group {
     /// that request is lost, the group has no leader until the next election.
     pub async fn transfer_leader(&self) -> Result<ReplicaId, LeadershipTransferError> {
         let voters = self.0.metrics().membership_config.voter_ids().map(ReplicaId).collect();
-        self.0.hand_over(&voters, Instant::now() + self.0.node.options.transfer_timeout).await
+        self.0.transfer_leadership_when_caught_up(&voters, Instant::now() + self.0.node.options.transfer_timeout).await
     }
 
     /// Transfers leadership like [`Self::transfer_leader`], to one of `targets`.
@@ -44,13 +44,13 @@ impl Group {
         if replica.find_leadership_transfer_target(&replica.metrics(), targets, options.caught_up_entries).is_none() {
             return Err(LeadershipTransferError::NoTarget);
         }
-        replica.hand_over(targets, Instant::now() + options.election_timeout_max).await
+        replica.transfer_leadership_when_caught_up(targets, Instant::now() + options.election_timeout_max).await
     }
 }
 
 impl Replica {
     /// Holds back proposals until one of `targets` has the whole log, and then makes that target the leader.
-    async fn hand_over(
+    async fn transfer_leadership_when_caught_up(
         &self,
         targets: &BTreeSet<ReplicaId>,
         caught_up_by: Instant,

@@ -15,7 +15,7 @@ use super::ReadBarrierError;
 type Confirmation = BoxFuture<'static, Result<(), ReadBarrierError>>;
 
 #[derive(Default)]
-pub(crate) struct SharedBarrier {
+pub(crate) struct SharedReadBarrier {
     newest: Mutex<Option<Round>>,
 }
 
@@ -26,7 +26,7 @@ struct Round {
     confirmation: WeakShared<Confirmation>,
 }
 
-impl SharedBarrier {
+impl SharedReadBarrier {
     /// Waits for a confirmation of leadership that starts after this call. Shares a confirmation that is scheduled but
     /// has not started yet. If there is none, calls `confirm` to create one.
     pub fn wait<F>(&self, confirm: impl FnOnce() -> F) -> Shared<Confirmation>
@@ -68,7 +68,7 @@ mod tests {
 
     /// Starts a read and returns its future. If the read scheduled a new leadership confirmation, also returns the
     /// sender with which the test completes that confirmation.
-    fn read(barrier: &SharedBarrier) -> (Shared<Confirmation>, Option<Answer>) {
+    fn read(barrier: &SharedReadBarrier) -> (Shared<Confirmation>, Option<Answer>) {
         let mut answer = None;
         let read = barrier.wait(|| {
             let (sender, receiver) = oneshot::channel();
@@ -81,7 +81,7 @@ mod tests {
 
     #[test]
     fn reads_that_arrive_during_a_confirmation_share_the_next_one() {
-        let barrier = SharedBarrier::default();
+        let barrier = SharedReadBarrier::default();
         let ((first, first_answer), (second, second_answer)) = (read(&barrier), read(&barrier));
         let (third, third_answer) = read(&barrier);
         assert!(third_answer.is_none());
@@ -94,8 +94,8 @@ mod tests {
     }
 
     #[test]
-    fn waiting_reads_fail_at_once_when_the_running_confirmation_finds_no_quorum() {
-        let barrier = SharedBarrier::default();
+    fn waiting_reads_fail_at_once_if_the_leadership_check_in_progress_finds_no_quorum() {
+        let barrier = SharedReadBarrier::default();
         let ((first, answer), (second, _unused)) = (read(&barrier), read(&barrier));
         answer.unwrap().send(Err(ReadBarrierError::NoQuorum)).unwrap();
         assert_eq!(second.now_or_never(), Some(Err(ReadBarrierError::NoQuorum)));
@@ -107,7 +107,7 @@ mod tests {
 
     #[test]
     fn leadership_confirmation_is_cancelled_when_the_last_waiting_read_is_dropped() {
-        let barrier = SharedBarrier::default();
+        let barrier = SharedReadBarrier::default();
         let (only, answer) = read(&barrier);
         drop(only);
         assert!(answer.unwrap().is_closed());

@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn third_snapshot_is_refused_until_another_transfer_has_been_idle() {
+    async fn third_concurrent_snapshot_is_refused_until_one_of_the_other_two_times_out() {
         let (engine, mut incoming) = (engine(), Incoming::default());
         let mut begin = |group| {
             let empty = ReceivedSnapshotPart { sequence: 0, checksum: 0, pairs: Bytes::new(), end: None };

@@ -139,7 +139,7 @@ async fn failed_disk_sync_stops_the_log_syncer_and_no_proposal_is_acknowledged()
     let mut waiting = tokio::spawn(async move { propose(&group, "lost").await });
     let (end, mut syncer) = tokio::time::timeout(TIMEOUT, syncing).await.expect("it ends").expect("no panic");
     assert!(matches!(end, Step::Fatal(EngineError::Io(_))), "{end:?}");
-    faults.restore_syncs();
+    faults.stop_failing_syncs();
     assert!(matches!(syncer.step().await, Step::Fatal(_)), "no sync is tried again");
     let answered = tokio::time::timeout(Duration::from_millis(200), &mut waiting).await;
     assert!(

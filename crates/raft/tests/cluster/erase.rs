@@ -7,7 +7,7 @@ use conclave_types::{GroupId, ReplicaId};
 use crate::harness::{Cluster, GROUP, Ledger, peer, propose};
 
 /// Returns the numbers of keys that a group has in the log and in the state.
-fn stored_keys(engine: &MemoryEngine, group: GroupId) -> [usize; 2] {
+fn count_log_and_state_keys(engine: &MemoryEngine, group: GroupId) -> [usize; 2] {
     let range = KeyRange { from: group.0.to_be_bytes().to_vec(), to: (group.0 + 1).to_be_bytes().to_vec() };
     [Family::Log, Family::State].map(|family| engine.scan(family, range.clone()).count())
 }
@@ -26,9 +26,9 @@ async fn erased_group_stays_empty_after_a_power_cut_and_its_neighbours_keep_thei
     node.erase(GROUP).await.expect("the group is closed");
 
     let engine = cluster.cut_power(1).await;
-    assert_eq!(stored_keys(&engine, GROUP), [0, 0]);
+    assert_eq!(count_log_and_state_keys(&engine, GROUP), [0, 0]);
     for neighbour in [groups[0], groups[2]] {
-        assert!(stored_keys(&engine, neighbour).iter().all(|keys| *keys > 0));
+        assert!(count_log_and_state_keys(&engine, neighbour).iter().all(|keys| *keys > 0));
     }
 }
 

@@ -35,7 +35,7 @@ fn drop_appends_to(cluster: &Cluster, replica: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn groups_of_a_killed_leader_elect_new_leaders_before_its_lease_ends() {
+async fn groups_led_by_a_killed_host_elect_new_leaders_before_the_leader_lease_ends() {
     let groups: Vec<_> = (1..=8).map(GroupId).collect();
     let mut cluster = Cluster::start_with_groups(3, groups.clone(), long_lease_options()).await;
     for group in &groups {
@@ -51,8 +51,8 @@ async fn groups_of_a_killed_leader_elect_new_leaders_before_its_lease_ends() {
 
     cluster.kill(1).await;
     let killed = Instant::now();
-    cluster.network.report_gone(2, 1);
-    cluster.network.report_gone(3, 1);
+    cluster.network.report_host_process_ended(2, 1);
+    cluster.network.report_host_process_ended(3, 1);
     for group in &groups {
         cluster.wait_for_leader_of(*group).await;
     }
@@ -70,20 +70,20 @@ async fn follower_with_the_longer_log_wins_fast_failover_even_if_the_other_campa
     cluster.kill(leader).await;
     cluster.network.intercept(None);
     let killed = Instant::now();
-    followers.iter().for_each(|follower| cluster.network.report_gone(*follower, leader));
+    followers.iter().for_each(|follower| cluster.network.report_host_process_ended(*follower, leader));
     assert_eq!(cluster.leader().await.0, ahead);
     assert!(killed.elapsed() < LEASE * 3 / 4, "took {:?}", killed.elapsed());
     cluster.applied(behind, index).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn killed_leader_is_replaced_after_its_lease_if_only_one_follower_detects_the_kill() {
+async fn killed_leader_is_replaced_after_its_lease_expires_if_only_one_follower_detects_the_kill() {
     let mut cluster = Cluster::start(3, RaftOptions::default()).await;
     let (leader, followers) = wait_for_leader_and_followers(&cluster).await;
     cluster.kill(leader).await;
     // Tell only one follower that the leader's process has ended. The other follower waits for the leader's lease to
     // expire, just as a follower that runs Conclave 0.1.0 always does.
-    cluster.network.report_gone(followers[0], leader);
+    cluster.network.report_host_process_ended(followers[0], leader);
     cluster.propose("afterwards").await;
     assert!(followers.contains(&cluster.leader().await.0));
 }
@@ -94,7 +94,7 @@ async fn follower_that_wrongly_thinks_the_leader_died_never_deposes_it() {
     let (leader, followers) = wait_for_leader_and_followers(&cluster).await;
     let before = cluster.leader().await;
     let asked = cluster.network.calls(PRE_VOTE);
-    cluster.network.report_gone(followers[0], leader);
+    cluster.network.report_host_process_ended(followers[0], leader);
     cluster.until("the misled follower asks both peers", || cluster.network.calls(PRE_VOTE) >= asked + 2).await;
     cluster.until("it gives up and watches again", || cluster.network.watchers(followers[0], leader) > 0).await;
 
@@ -113,7 +113,7 @@ async fn leader_that_is_wrongly_reported_gone_and_replaced_can_neither_read_nor_
     let cluster = Cluster::start(3, long_lease_options()).await;
     let (deposed, followers) = wait_for_leader_and_followers(&cluster).await;
     cluster.network.silence(deposed);
-    followers.iter().for_each(|follower| cluster.network.report_gone(*follower, deposed));
+    followers.iter().for_each(|follower| cluster.network.report_host_process_ended(*follower, deposed));
     let (successor, _) = cluster.wait_for_leader_among(&followers).await;
     let index = propose(&cluster.group(successor), "new").await.expect("a majority");
 

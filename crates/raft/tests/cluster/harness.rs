@@ -99,7 +99,7 @@ impl Network {
 
     /// Tells the host with the id `watcher` that the process of the host with the id `watched` has ended. The report
     /// may be false.
-    pub fn report_gone(&self, watcher: u64, watched: u64) {
+    pub fn report_host_process_ended(&self, watcher: u64, watched: u64) {
         self.watches.lock()[&(address(watcher), address(watched))].send_replace(());
     }
 
@@ -283,7 +283,7 @@ impl Cluster {
             self.until("the follower watches", || self.network.watchers(follower, leader) > 0).await;
         }
         for follower in self.running() {
-            self.network.report_gone(follower, leader);
+            self.network.report_host_process_ended(follower, leader);
         }
     }
 

@@ -42,7 +42,7 @@ async fn leadership_transfer_is_faster_than_an_election() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn new_leader_does_not_search_the_log_of_a_follower_that_has_all_entries() {
+async fn new_leader_does_not_probe_old_log_indexes_of_an_up_to_date_follower() {
     const APPEND: u32 = 1;
     let cluster = Cluster::start(3, RaftOptions::default()).await;
     let mut last = 0;
@@ -101,7 +101,7 @@ async fn leadership_transfer_succeeds_during_concurrent_proposals() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn transfer_to_chosen_targets_picks_only_a_target_that_is_a_nearly_caught_up_voter() {
+async fn transfer_to_a_list_of_targets_picks_only_a_voter_that_is_nearly_caught_up() {
     let mut cluster = Cluster::start(3, RaftOptions { caught_up_entries: 2, ..RaftOptions::default() }).await;
     let (leader, _) = cluster.leader().await;
     let followers: Vec<u64> = cluster.running().into_iter().filter(|replica| *replica != leader).collect();

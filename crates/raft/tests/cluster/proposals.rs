@@ -97,7 +97,7 @@ async fn proposals_are_applied_in_submission_order_even_if_awaited_in_reverse() 
 /// the same term. A caller that had not yet learned of a rejection could then get its next proposal applied, although
 /// the previous one was dropped. So `begin` must report the rejection before the caller begins another proposal.
 #[tokio::test(flavor = "multi_thread")]
-async fn beginning_a_proposal_succeeds_only_if_the_leader_appended_it() {
+async fn proposal_is_not_rejected_after_its_begin_call_succeeded() {
     // The test keeps starting proposals until the leader's lease expires. `core_queue`, the limit on requests queued
     // for openraft, must be large enough to hold all of them.
     let cluster = Cluster::start(3, RaftOptions { core_queue: 4_096, ..options_for_stable_leader() }).await;

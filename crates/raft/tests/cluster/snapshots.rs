@@ -30,7 +30,7 @@ async fn propose_entries(cluster: &Cluster, count: usize) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn log_is_purged_at_the_entry_limit() {
+async fn log_is_purged_when_it_exceeds_the_maximum_number_of_entries() {
     let cluster = Cluster::start(3, options_for_stable_leader()).await;
     let last = propose_entries(&cluster, 1_000).await;
     for replica in cluster.running() {
@@ -111,7 +111,7 @@ async fn purge_keeps_the_entries_that_a_stopped_follower_lacks() {
 /// The test restarts the replica often, and appends less than the log size limit between two restarts. The log exceeds
 /// the limit only if the replica also counts the entries from before a restart.
 #[tokio::test(flavor = "multi_thread")]
-async fn log_is_purged_at_the_byte_limit_across_restarts() {
+async fn entries_from_before_a_restart_count_towards_the_byte_limit_that_triggers_a_purge() {
     let options = RaftOptions {
         compact_after_entries: u64::MAX,
         keep_log_entries: 1_000_000,

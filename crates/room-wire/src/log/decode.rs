@@ -103,7 +103,7 @@ impl Decoder<'_> {
             12 => delete_room(body),
             13 => self.attach_session(body),
             14 => self.send_items(body),
-            15 => self.lease_items(body),
+            15 => self.decode_lease_items(body),
             16 => self.ack_deliveries(body),
             17 => advance(body),
             19 => self.push_update(body),
@@ -165,7 +165,7 @@ impl Decoder<'_> {
             match field? {
                 (1, value) => room.slot = value.uint()?,
                 (2, value) => room.number = value.uint()?,
-                (3, value) => session = Some(session_id(value)?),
+                (3, value) => session = Some(decode_session_id(value)?),
                 (4, value) => owner = value.text()?,
                 (5, value) => presented = value.uint()?,
                 (6, value) => issued = value.uint()?,
@@ -220,7 +220,7 @@ impl Decoder<'_> {
         }
     }
 
-    fn lease_items(&mut self, body: &[u8]) -> Decoded<Operation> {
+    fn decode_lease_items(&mut self, body: &[u8]) -> Decoded<Operation> {
         let (mut room, mut queue, mut create, mut again) = (RoomUidFields::default(), "", false, false);
         let (mut max_items, mut lease_ms, mut consumer) = (0, 0, "");
         let (mut receiver, mut take, mut window) = (Receiver::Unnamed, false, 0);
@@ -233,8 +233,8 @@ impl Decoder<'_> {
                 (5, value) => max_items = decode_u32_field(value)?,
                 (6, value) => lease_ms = value.uint()?,
                 (7, value) => consumer = value.text()?,
-                (8, value) => receiver = session_receiver(value.bytes()?)?,
-                (9, value) => receiver = self.decode_request_receiver(value.bytes()?)?,
+                (8, value) => receiver = decode_session_receiver(value.bytes()?)?,
+                (9, value) => receiver = self.decode_unary_call_receiver(value.bytes()?)?,
                 (10, value) => again = value.flag()?,
                 (11, value) => take = value.flag()?,
                 (12, value) => window = decode_u32_field(value)?,
@@ -256,7 +256,7 @@ impl Decoder<'_> {
         }))
     }
 
-    fn decode_request_receiver(&mut self, body: &[u8]) -> Decoded<Receiver> {
+    fn decode_unary_call_receiver(&mut self, body: &[u8]) -> Decoded<Receiver> {
         let (mut participant, mut request_id) = ("", Bytes::new());
         for field in Fields::of(body) {
             match field? {
@@ -289,23 +289,23 @@ impl Decoder<'_> {
     }
 
     fn participant(&mut self, text: &str) -> Decoded<ParticipantName> {
-        parse_name_or_reuse_last(&mut self.participant, text, ParticipantName::as_str)
+        parse_name_or_reuse_previous(&mut self.participant, text, ParticipantName::as_str)
     }
 
     fn project(&mut self, text: &str) -> Decoded<ProjectId> {
-        parse_name_or_reuse_last(&mut self.project, text, ProjectId::as_str)
+        parse_name_or_reuse_previous(&mut self.project, text, ProjectId::as_str)
     }
 
     fn queue(&mut self, text: &str) -> Decoded<QueueName> {
-        parse_name_or_reuse_last(&mut self.queue, text, QueueName::as_str)
+        parse_name_or_reuse_previous(&mut self.queue, text, QueueName::as_str)
     }
 
     fn document(&mut self, text: &str) -> Decoded<DocumentPath> {
-        parse_name_or_reuse_last(&mut self.document, text, DocumentPath::as_str)
+        parse_name_or_reuse_previous(&mut self.document, text, DocumentPath::as_str)
     }
 }
 
-fn parse_name_or_reuse_last<N>(last: &mut Option<N>, text: &str, as_str: impl Fn(&N) -> &str) -> Decoded<N>
+fn parse_name_or_reuse_previous<N>(last: &mut Option<N>, text: &str, as_str: impl Fn(&N) -> &str) -> Decoded<N>
 where
     N: Clone + FromStr<Err = NameError>,
 {
@@ -341,11 +341,11 @@ fn delete_room(body: &[u8]) -> Decoded<Operation> {
     Ok(Operation::DeleteRoom(DeleteRoom { room: room.uid()?, expected_etag }))
 }
 
-fn session_receiver(body: &[u8]) -> Decoded<Receiver> {
+fn decode_session_receiver(body: &[u8]) -> Decoded<Receiver> {
     let (mut session, mut sequence) = (None, 0);
     for field in Fields::of(body) {
         match field? {
-            (1, value) => session = Some(session_id(value)?),
+            (1, value) => session = Some(decode_session_id(value)?),
             (2, value) => sequence = value.uint()?,
             (number, _) => return Err(unknown("SessionReceiver", number)),
         }
@@ -413,7 +413,7 @@ impl RoomUidFields {
     }
 }
 
-fn session_id(value: Value<'_>) -> Decoded<SessionId> {
+fn decode_session_id(value: Value<'_>) -> Decoded<SessionId> {
     let bytes = value.bytes()?.try_into().map_err(|_| Malformed("a session id has not 16 bytes"))?;
     Ok(SessionId(bytes))
 }

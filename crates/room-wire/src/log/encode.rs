@@ -24,10 +24,10 @@ pub(super) fn batch(out: &mut Vec<u8>, stamp: Stamp, commands: &[Command]) {
     let mut before = PreviousCommands::default();
     for command in commands {
         nested(out, 3, estimate_encoded_command_bytes(command), |out| {
-            if !before.try_encode_short_origin(out, &command.origin) {
+            if !before.try_encode_origin_as_delta(out, &command.origin) {
                 origin(out, &command.origin);
             }
-            if !before.try_encode_short_operation(out, &command.operation) {
+            if !before.try_encode_in_short_form(out, &command.operation) {
                 operation(out, &command.operation);
             }
         });

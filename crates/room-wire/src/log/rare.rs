@@ -12,7 +12,7 @@ use conclave_proto::internal::v1 as wire;
 use conclave_proto::wire::{Fields, Malformed};
 use conclave_room::operation::{
     AddToEntry, CancelItems, CreateDocument, CreateRoomKey, CreateVersion, DeleteDocument, DeleteEntry, DeleteQueue,
-    DeleteSecret, DeleteVersion, MoveItems, PurgeItems, PutEntry, PutSecret, RecordStreamEvent, RedeemInvite,
+    DeleteSecret, DeleteVersion, MoveItems, PurgeItems, PutEntry, PutSecret, RecordStreamEventCommand, RedeemInvite,
     RenameDocument, RevokeRoomKey, UpdateStateLimits,
 };
 use conclave_room::{ConsumerStreamEvent, Operation};
@@ -66,7 +66,7 @@ rare_operations! {
     31 => CreateVersion,
     32 => DeleteVersion,
     33 => DeleteQueue,
-    35 => RecordStreamEvent,
+    35 => RecordStreamEventCommand,
     36 => PutEntry,
     37 => AddToEntry,
     38 => DeleteEntry,
@@ -260,7 +260,7 @@ impl Rare for DeleteQueue {
     }
 }
 
-impl Rare for RecordStreamEvent {
+impl Rare for RecordStreamEventCommand {
     type Message = wire::RecordStreamEventOperation;
 
     fn to_message(&self) -> Self::Message {
@@ -286,7 +286,7 @@ impl Rare for RecordStreamEvent {
             3 => ConsumerStreamEvent::Disconnected,
             _ => return Err(Malformed("unknown stream event").into()),
         };
-        Ok(RecordStreamEvent {
+        Ok(RecordStreamEventCommand {
             room: room_uid(message.slot, message.room)?,
             queue: message.queue.parse()?,
             consumer: message.consumer,

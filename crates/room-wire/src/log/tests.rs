@@ -7,7 +7,8 @@ mod strategies;
 use conclave_proto::internal::v1 as wire;
 use conclave_room::operation::{
     AddToEntry, CreateDocument, CreateVersion, DeleteDocument, DeleteEntry, DeleteQueue, DeleteVersion, NackDeliveries,
-    PostMessage, PushUpdate, PutEntry, RecordStreamEvent, RenameDocument, SendItems, UpdateRoom, UpdateStateLimits,
+    PostMessage, PushUpdate, PutEntry, RecordStreamEventCommand, RenameDocument, SendItems, UpdateRoom,
+    UpdateStateLimits,
 };
 use conclave_room::{
     Advance, ConsumerStreamEvent, EntryCondition, EntryWrite, MessageRetention, Operation, Origin, SessionFrame,
@@ -266,7 +267,7 @@ fn encoding_of_creating_and_deleting_a_document_version_is_stable() {
 }
 
 #[test]
-fn encoding_of_deleting_a_queue_and_of_releasing_a_delivery_is_stable() {
+fn delete_queue_command_and_nack_command_with_release_have_stable_encodings() {
     let room = RoomUid { slot: Slot(7), number: RoomNumber(300) };
     let queue = || "jobs".parse().expect("a valid name");
     let operations = [
@@ -291,7 +292,7 @@ fn encoding_of_deleting_a_queue_and_of_releasing_a_delivery_is_stable() {
 fn encoding_of_consumer_start_resume_and_disconnect_events_is_stable() {
     let room = RoomUid { slot: Slot(7), number: RoomNumber(300) };
     let note = |event| {
-        Operation::RecordStreamEvent(RecordStreamEvent {
+        Operation::RecordStreamEventCommand(RecordStreamEventCommand {
             room,
             queue: "jobs".parse().expect("a valid name"),
             consumer: "w".to_owned(),

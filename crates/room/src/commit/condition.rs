@@ -2,7 +2,7 @@
 
 use conclave_types::{DeliveryId, DocumentPath, EntryKey, KeyPrefix, QueueName, Revision, RoomUid};
 
-use crate::entry::condition::check_prefix_unchanged_since;
+use crate::entry::condition::check_no_change_under_prefix;
 use crate::queue::Queue;
 use crate::queue::ack::check_deliveries;
 use crate::state::{State, load};
@@ -45,7 +45,7 @@ impl CommitCondition {
                 let revision = entry.map(|entry| entry.revision).unwrap_or_default();
                 require(revision == *required, Refusal::EntryDiffers { revision })
             }
-            CommitCondition::Unchanged { prefix, since } => check_prefix_unchanged_since(state, room, prefix, *since),
+            CommitCondition::Unchanged { prefix, since } => check_no_change_under_prefix(state, room, prefix, *since),
             CommitCondition::Delivery { queue, delivery } => {
                 let queue = Queue::find(state, room, queue)?;
                 Ok(require_current_deliveries(&check_deliveries(state, &queue, &[*delivery])?.results)?)

@@ -30,7 +30,7 @@ pub(crate) struct CommitSpanRecord {
 
 /// Summary of the records in which a room stores the first and last revision of each commit.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct SpanSummary {
+pub(crate) struct StoredCommitsSummary {
     pub count: u64,
     /// Last revision of the newest commit whose record was deleted, or 0 if none was.
     pub trimmed_to: Revision,
@@ -40,7 +40,7 @@ pub(crate) struct SpanSummary {
 /// deletes the oldest `TRIM_STEP` records.
 pub(super) fn record(state: &mut State<'_>, room: RoomUid, span: CommitSpan, limit: u64) -> Result<(), TableError> {
     let summary_key = state.keys.commit_summary_key(room);
-    let mut summary: SpanSummary = load(&state.overlay, &summary_key)?.unwrap_or_default();
+    let mut summary: StoredCommitsSummary = load(&state.overlay, &summary_key)?.unwrap_or_default();
     state.overlay.put(state.keys.commit(room, span.last), CommitSpanRecord { first: span.first }.encode());
     summary.count += 1;
     if summary.count >= limit + TRIM_STEP {
@@ -48,7 +48,7 @@ pub(super) fn record(state: &mut State<'_>, room: RoomUid, span: CommitSpan, lim
             .take(TRIM_STEP as usize);
         for span in oldest.collect::<Result<Vec<_>, _>>()? {
             state.overlay.delete(state.keys.commit(room, span.last));
-            summary = SpanSummary { count: summary.count - 1, trimmed_to: span.last };
+            summary = StoredCommitsSummary { count: summary.count - 1, trimmed_to: span.last };
         }
     }
     state.overlay.put(summary_key, summary.encode());
@@ -81,7 +81,7 @@ impl Record for CommitSpanRecord {
     }
 }
 
-impl Record for SpanSummary {
+impl Record for StoredCommitsSummary {
     const NAME: &'static str = "summary of commits";
 
     fn write(&self, writer: &mut Writer) {
@@ -90,7 +90,7 @@ impl Record for SpanSummary {
     }
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
-        Ok(SpanSummary { count: reader.varint()?, trimmed_to: reader.revision()? })
+        Ok(StoredCommitsSummary { count: reader.varint()?, trimmed_to: reader.revision()? })
     }
 }
 
@@ -105,16 +105,16 @@ mod tests {
     #[test]
     fn records_of_commits_have_stable_bytes() {
         let (record, summary) =
-            (CommitSpanRecord { first: Revision(7) }, SpanSummary { count: 2, trimmed_to: Revision(5) });
+            (CommitSpanRecord { first: Revision(7) }, StoredCommitsSummary { count: 2, trimmed_to: Revision(5) });
         assert_eq!((&record.encode()[..], &summary.encode()[..]), (&[1, 7][..], &[1, 2, 5][..]));
         assert_eq!(
-            (CommitSpanRecord::decode(record.encode()), SpanSummary::decode(summary.encode())),
+            (CommitSpanRecord::decode(record.encode()), StoredCommitsSummary::decode(summary.encode())),
             (Ok(record), Ok(summary))
         );
     }
 
     #[test]
-    fn room_over_its_commit_record_limit_keeps_only_the_newest_records() {
+    fn only_the_newest_commit_revision_ranges_are_kept_when_a_room_exceeds_the_limit() {
         let (tables, room, limit) = (MemoryTables::default(), RoomUid { slot: Slot(1), number: RoomNumber(1) }, 10);
         let mut state = State::new(GroupId(1), &tables, Warm::default()).unwrap();
         let span = |number: u64| CommitSpan { first: Revision(3 * number), last: Revision(3 * number + 1) };

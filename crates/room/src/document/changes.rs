@@ -125,7 +125,7 @@ fn delete_oldest_path_change(
     room: RoomUid,
     changes: &mut PathChangeSummary,
 ) -> Result<(), TableError> {
-    let range = state.keys.path_change_key_range_after(room, changes.trimmed_to);
+    let range = state.keys.later_path_changes_key_range(room, changes.trimmed_to);
     let oldest = state.overlay.scan(&range.start, &range.end).next().transpose()?;
     let (oldest, _) = oldest.ok_or_else(|| damaged(PathChangeSummary::NAME, "fewer are stored than it counts"))?;
     changes.count -= 1;

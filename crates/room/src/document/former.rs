@@ -25,7 +25,7 @@ use conclave_types::{DocumentNumber, DocumentPath, FeatureLevel, RoomUid, Timest
 use crate::advance::Budget;
 use crate::codec::{Reader, Record, Writer, damaged};
 use crate::keys::{Due, Keys};
-use crate::room::RoomLabels;
+use crate::room::RoomNameAndLabels;
 use crate::state::{State, load};
 use crate::{TableError, TableReads, Tables};
 
@@ -48,12 +48,12 @@ const MAX_PER_PATH: usize = 64;
 pub(crate) const MAX_PER_ROOM: u64 = MAX_DOCUMENTS_PER_ROOM as u64;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct FormerDocument {
+pub(crate) struct RemovedDocumentClientIds {
     /// Yjs client ids in ascending order.
     pub clients: Vec<YjsClient>,
 }
 
-impl Record for FormerDocument {
+impl Record for RemovedDocumentClientIds {
     const NAME: &'static str = "former document";
 
     /// Writes each client id as the difference from the previous id.
@@ -71,7 +71,7 @@ impl Record for FormerDocument {
             last = last.checked_add(reader.varint()?).ok_or_else(|| reader.damaged("client"))?;
             Ok(YjsClient(last))
         });
-        Ok(FormerDocument { clients: clients.collect::<Result<_, TableError>>()? })
+        Ok(RemovedDocumentClientIds { clients: clients.collect::<Result<_, TableError>>()? })
     }
 }
 
@@ -151,7 +151,7 @@ pub(crate) fn clients(
     room: RoomUid,
     document: DocumentNumber,
 ) -> Result<Vec<YjsClient>, TableError> {
-    state.document_clients(room, document, FIRST_IDENTIFYING_CLIENT, MAX_CLIENTS)
+    state.document_yjs_client_ids(room, document, FIRST_IDENTIFYING_CLIENT, MAX_CLIENTS)
 }
 
 /// Stores the Yjs client ids of a deleted or renamed document. Unlike [`remember`], takes the ids as an argument.
@@ -165,12 +165,12 @@ pub(crate) fn store_yjs_client_ids_of_removed_document(
     if clients.is_empty() {
         return Ok(());
     }
-    let labels: Option<RoomLabels> = load(&state.overlay, &state.keys.room_labels_key(room))?;
+    let labels: Option<RoomNameAndLabels> = load(&state.overlay, &state.keys.room_labels_key(room))?;
     // The labels record holds the project and room name, which are needed below. The record is missing if the cleanup
     // of this deleted room began at an older feature level, at which the labels are removed before the documents. In
     // that case, record nothing.
-    let Some(RoomLabels { project, name, .. }) = labels else { return Ok(()) };
-    let (names, time) = (Keys::room_name_key_prefix(room.slot, &project, &name), state.clock());
+    let Some(RoomNameAndLabels { project, name, .. }) = labels else { return Ok(()) };
+    let (names, time) = (Keys::removed_documents_key_prefix(room.slot, &project, &name), state.clock());
     let known: Option<Departures> = load(&state.overlay, &state.keys.departures(&names))?;
     let mut departures = known.unwrap_or_else(|| {
         let due = time.plus_ms(FORMER_DOCUMENT_MS);
@@ -178,14 +178,15 @@ pub(crate) fn store_yjs_client_ids_of_removed_document(
         Departures { count: 0, last: 0, from: 1, due }
     });
     forget_oldest_removed_document_if_path_at_limit(state, &names, path, &mut departures)?;
-    forget_oldest_removed_document_if_room_at_limit(state, &names, &mut departures)?;
+    forget_oldest_removal_at_limit(state, &names, &mut departures)?;
 
     departures.last += 1;
     departures.count += 1;
     let departure = Departure { time, path: path.clone() };
-    state
-        .overlay
-        .put(state.keys.former_document_key(&names, path, departures.last), FormerDocument { clients }.encode());
+    state.overlay.put(
+        state.keys.removed_document_client_ids_key(&names, path, departures.last),
+        RemovedDocumentClientIds { clients }.encode(),
+    );
     state.overlay.put(state.keys.departure(&names, departures.last), departure.encode());
     state.overlay.put(state.keys.departures(&names), departures.encode());
     Ok(())
@@ -199,7 +200,7 @@ fn forget_oldest_removed_document_if_path_at_limit(
     path: &DocumentPath,
     departures: &mut Departures,
 ) -> Result<(), TableError> {
-    let range = state.keys.former_documents_key_range(names, path, departures.from);
+    let range = state.keys.removed_documents_key_range(names, path, departures.from);
     let known: Vec<_> =
         state.overlay.scan(&range.start, &range.end).take(MAX_PER_PATH).collect::<Result<_, TableError>>()?;
     if let Some((oldest, _)) = known.first().filter(|_| known.len() >= MAX_PER_PATH) {
@@ -209,7 +210,7 @@ fn forget_oldest_removed_document_if_path_at_limit(
 }
 
 /// Forgets the oldest deleted or renamed document of a room if the per-room limit is reached.
-fn forget_oldest_removed_document_if_room_at_limit(
+fn forget_oldest_removal_at_limit(
     state: &mut State<'_>,
     names: &[u8],
     departures: &mut Departures,
@@ -217,7 +218,7 @@ fn forget_oldest_removed_document_if_room_at_limit(
     if departures.count < MAX_PER_ROOM {
         return Ok(());
     }
-    let range = state.keys.document_removal_key_range_from(names, departures.from);
+    let range = state.keys.document_removal_key_range(names, departures.from);
     let oldest = state.overlay.scan(&range.start, &range.end).next().transpose()?;
     let (key, value) = oldest.ok_or_else(|| damaged(Departures::NAME, "there are fewer than it says"))?;
     departures.from = Keys::parse_trailing_number(&key)?;
@@ -226,7 +227,7 @@ fn forget_oldest_removed_document_if_room_at_limit(
 }
 
 fn forget(state: &mut State<'_>, names: &[u8], number: u64, path: &DocumentPath, departures: &mut Departures) {
-    state.overlay.delete(state.keys.former_document_key(names, path, number));
+    state.overlay.delete(state.keys.removed_document_client_ids_key(names, path, number));
     state.overlay.delete(state.keys.departure(names, number));
     departures.count = departures.count.saturating_sub(1);
     if departures.from == number {
@@ -248,7 +249,7 @@ pub(crate) fn expire_removed_document_records(
         _ => return Err(damaged(Departures::NAME, "missing, or due at another time")),
     };
     state.unschedule(deadline, &Due::Former(names.clone()));
-    let range = state.keys.document_removal_key_range_from(&names, departures.from);
+    let range = state.keys.document_removal_key_range(&names, departures.from);
     let oldest: Vec<_> =
         state.overlay.scan(&range.start, &range.end).take(budget.left() + 1).collect::<Result<_, TableError>>()?;
     for (key, value) in oldest {
@@ -276,9 +277,9 @@ mod tests {
 
     #[test]
     fn record_encoding_is_stable() {
-        let former = FormerDocument { clients: vec![YjsClient(3), YjsClient(303), YjsClient(304)] };
+        let former = RemovedDocumentClientIds { clients: vec![YjsClient(3), YjsClient(303), YjsClient(304)] };
         assert_eq!(&former.encode()[..], [1, 3, 3, 0xac, 2, 1]);
-        assert_eq!(FormerDocument::decode(former.encode()), Ok(former));
+        assert_eq!(RemovedDocumentClientIds::decode(former.encode()), Ok(former));
         let departure = Departure { time: Timestamp(300), path: "a/b".parse().unwrap() };
         assert_eq!(&departure.encode()[..], b"\x01\xac\x02\x03a/b");
         assert_eq!(Departure::decode(departure.encode()), Ok(departure));

@@ -47,7 +47,7 @@ enum StoredChangeKind {
     /// Holds the encoded entry.
     WrittenInline(Bytes),
     /// The entry was too large to store inline. The encoded entry has `bytes` bytes and is stored under
-    /// [`Keys::key_of_large_changed_entry`].
+    /// [`Keys::large_entry_of_change_key`].
     WrittenSeparately {
         bytes: u64,
     },
@@ -77,10 +77,8 @@ impl ChangeRecord {
     ) -> Result<EntryChange, TableError> {
         let entry = match &self.kind {
             StoredChangeKind::WrittenInline(entry) => Entry::decode(entry.clone())?,
-            StoredChangeKind::WrittenSeparately { .. } => {
-                load(reads, &keys.key_of_large_changed_entry(room, revision))?
-                    .ok_or_else(|| damaged(Entry::NAME, "missing for a change"))?
-            }
+            StoredChangeKind::WrittenSeparately { .. } => load(reads, &keys.large_entry_of_change_key(room, revision))?
+                .ok_or_else(|| damaged(Entry::NAME, "missing for a change"))?,
             StoredChangeKind::Deleted => return Ok(EntryChange::Deleted),
             StoredChangeKind::Expired => return Ok(EntryChange::Expired),
         };
@@ -102,7 +100,7 @@ pub(super) fn record(
             entry if entry.len() <= MAX_INLINE_BYTES => StoredChangeKind::WrittenInline(entry),
             entry => {
                 let bytes = entry.len() as u64;
-                state.overlay.put(state.keys.key_of_large_changed_entry(room, revision), entry);
+                state.overlay.put(state.keys.large_entry_of_change_key(room, revision), entry);
                 StoredChangeKind::WrittenSeparately { bytes }
             }
         },
@@ -149,7 +147,7 @@ pub(super) fn trim(state: &mut State<'_>, header: &mut StateHeader, room: RoomUi
         header.trimmed_to = revision;
         to_delete.push(state.keys.entry_change(room, revision));
         if let StoredChangeKind::WrittenSeparately { .. } = record.kind {
-            to_delete.push(state.keys.key_of_large_changed_entry(room, revision));
+            to_delete.push(state.keys.large_entry_of_change_key(room, revision));
         }
         if header.changes <= max_changes && header.change_bytes <= max_bytes {
             break;
@@ -226,7 +224,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_kind_of_change_has_stable_bytes() {
+    fn encoding_of_each_kind_of_change_is_stable() {
         let kinds: [(_, &[u8]); 4] = [
             (StoredChangeKind::WrittenInline(Bytes::from_static(b"xy")), b"\x01xy"),
             (StoredChangeKind::WrittenSeparately { bytes: 600 }, b"\x02\xd8\x04"),

@@ -37,14 +37,14 @@ impl EntryCondition {
             EntryCondition::Present => revision.is_some(),
             EntryCondition::Revision(expected) => revision == Some(*expected),
             EntryCondition::Unchanged { prefix, since } => {
-                return check_prefix_unchanged_since(state, room, prefix, *since);
+                return check_no_change_under_prefix(state, room, prefix, *since);
             }
         };
         if holds { Ok(()) } else { Err(Refusal::EntryDiffers { revision: revision.unwrap_or_default() }.into()) }
     }
 }
 
-pub(crate) fn check_prefix_unchanged_since(
+pub(crate) fn check_no_change_under_prefix(
     state: &mut State<'_>,
     room: RoomUid,
     prefix: &KeyPrefix,

@@ -53,7 +53,7 @@ pub(crate) fn remove_expired_entries(
     // Read one key more than the `STEP_ENTRIES` entries that one step may expire. The extra key shows when the timer
     // must fire next. Stop early at the first key that has not expired.
     let mut expiring = Vec::new();
-    for indexed in scan_expiry_index_from(&state.overlay, &state.keys, room, timer.earliest).take(STEP_ENTRIES + 1) {
+    for indexed in scan_entry_expiries(&state.overlay, &state.keys, room, timer.earliest).take(STEP_ENTRIES + 1) {
         let (expire_time, key) = indexed?;
         expiring.push((expire_time, key));
         if expire_time > clock {
@@ -69,7 +69,7 @@ pub(crate) fn remove_expired_entries(
         }
         let entry: Entry = load(&state.overlay, &state.keys.entry(room, &key))?
             .ok_or_else(|| damaged(Entry::NAME, "missing for a key of the expiry index"))?;
-        budget.charge_one_item(entry.value.len());
+        budget.charge_item_to_budget(entry.value.len());
         let changes_before = state.state_header(room)?.changes;
         remove(state, room, &key, &entry, EntryChange::Expired)?;
         // Each removal adds a record to the room's history of changes. If the history is then over its limit, its
@@ -95,7 +95,7 @@ pub(crate) fn may_have_expired_under(
     clock: Timestamp,
 ) -> Result<bool, TableError> {
     let Some(timer) = header.timer.filter(|timer| timer.earliest <= clock) else { return Ok(false) };
-    for (compared, indexed) in scan_expiry_index_from(reads, keys, room, timer.earliest).enumerate() {
+    for (compared, indexed) in scan_entry_expiries(reads, keys, room, timer.earliest).enumerate() {
         let (expire_time, key) = indexed?;
         if expire_time > clock {
             break;
@@ -108,14 +108,14 @@ pub(crate) fn may_have_expired_under(
 }
 
 /// Iterates over the room's expiry index from the time `earliest` on.
-fn scan_expiry_index_from<'a>(
+fn scan_entry_expiries<'a>(
     reads: &'a (impl TableReads + ?Sized),
     keys: &'a Keys,
     room: RoomUid,
     earliest: Timestamp,
 ) -> impl Iterator<Item = Result<(Timestamp, EntryKey), TableError>> + 'a {
-    let range = keys.entry_expiry_key_range(room, earliest);
-    reads.scan(&range.start, &range.end).map(|pair| keys.parse_entry_expiry(&pair?.0))
+    let range = keys.later_entry_expiries_key_range(room, earliest);
+    reads.scan(&range.start, &range.end).map(|pair| keys.parse_entry_expiry_key(&pair?.0))
 }
 
 fn set_timer(state: &mut State<'_>, header: &mut StateHeader, room: RoomUid, timer: Option<ExpiryTimer>) {

@@ -82,7 +82,7 @@ impl EntryWrite {
         let before = state.state_header(room)?;
         let mut header = before;
         if let Some(previous) = previous {
-            remove_from_totals_and_index(state, &mut header, room, key, previous)?;
+            remove_from_totals_and_expiries(state, &mut header, room, key, previous)?;
         }
         header.entries += 1;
         header.bytes += entry.size_bytes(key);
@@ -111,14 +111,14 @@ pub(super) fn remove(
     change: EntryChange,
 ) -> Result<Revision, TableError> {
     let (revision, mut header) = (state.next_revision(room)?, state.state_header(room)?);
-    remove_from_totals_and_index(state, &mut header, room, key, entry)?;
+    remove_from_totals_and_expiries(state, &mut header, room, key, entry)?;
     state.overlay.delete(state.keys.entry(room, key));
     changes::record(state, &mut header, room, revision, key, change)?;
     state.set_state_header(room, header);
     Ok(revision)
 }
 
-fn remove_from_totals_and_index(
+fn remove_from_totals_and_expiries(
     state: &mut State<'_>,
     header: &mut StateHeader,
     room: RoomUid,

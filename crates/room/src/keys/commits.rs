@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use conclave_types::{Revision, RoomUid};
 
-use super::{Keys, Tag, key_after};
+use super::{Keys, Tag, smallest_greater_key};
 
 impl Keys {
     pub fn commit_summary_key(&self, room: RoomUid) -> Vec<u8> {
@@ -17,6 +17,6 @@ impl Keys {
 
     /// Returns the key range of the commits whose last revision is above `after`.
     pub fn key_range_of_later_commits(&self, room: RoomUid, after: Revision) -> Range<Vec<u8>> {
-        key_after(self.commit(room, after))..self.room_key_range_with_tag(room, Tag::Commit).end
+        smallest_greater_key(self.commit(room, after))..self.room_key_range_with_tag(room, Tag::Commit).end
     }
 }

@@ -4,14 +4,14 @@ use std::ops::Range;
 
 use conclave_types::{DocumentNumber, DocumentPath, ProjectId, Revision, RoomName, RoomUid, Slot, YjsClient};
 
-use super::{CLASS_DEPARTURE, CLASS_FORMER, Keys, Tag, escape, key_after, parse_trailing_name, take};
+use super::{CLASS_DEPARTURE, CLASS_FORMER, Keys, Tag, escape, parse_trailing_name, smallest_greater_key, take};
 use crate::TableError;
 use crate::codec::damaged;
 
 impl Keys {
     /// Returns the key prefix for the records of a room's deleted or renamed documents. A room that is deleted and
     /// recreated under the same name gets the same prefix.
-    pub fn room_name_key_prefix(slot: Slot, project: &ProjectId, room: &RoomName) -> Vec<u8> {
+    pub fn removed_documents_key_prefix(slot: Slot, project: &ProjectId, room: &RoomName) -> Vec<u8> {
         let mut names = Vec::with_capacity(6 + project.as_bytes().len() + room.as_bytes().len());
         names.extend_from_slice(&slot.0.to_be_bytes());
         escape(project.as_bytes(), &mut names);
@@ -21,7 +21,7 @@ impl Keys {
 
     /// Returns the key that holds the Yjs client ids of a deleted or renamed document whose path was `path`. `names` is
     /// the key prefix made of the project and room names.
-    pub fn former_document_key(&self, names: &[u8], path: &DocumentPath, number: u64) -> Vec<u8> {
+    pub fn removed_document_client_ids_key(&self, names: &[u8], path: &DocumentPath, number: u64) -> Vec<u8> {
         let mut key = self.class(CLASS_FORMER, names.len() + path.as_bytes().len() + 10);
         key.extend_from_slice(names);
         escape(path.as_bytes(), &mut key);
@@ -31,8 +31,9 @@ impl Keys {
 
     /// Returns the key range for documents that used to be at `path`. The range has a numbered record for each document
     /// that was deleted there or renamed to another path. It starts at record number `from`.
-    pub fn former_documents_key_range(&self, names: &[u8], path: &DocumentPath, from: u64) -> Range<Vec<u8>> {
-        self.former_document_key(names, path, from)..key_after(self.former_document_key(names, path, u64::MAX))
+    pub fn removed_documents_key_range(&self, names: &[u8], path: &DocumentPath, from: u64) -> Range<Vec<u8>> {
+        self.removed_document_client_ids_key(names, path, from)
+            ..smallest_greater_key(self.removed_document_client_ids_key(names, path, u64::MAX))
     }
 
     /// Returns the key of the record that counts a room's deleted or renamed documents. `names` holds the project's
@@ -50,11 +51,11 @@ impl Keys {
     }
 
     /// Returns the key range of a room's records of document deletions and renames, starting at record number `from`.
-    pub fn document_removal_key_range_from(&self, names: &[u8], from: u64) -> Range<Vec<u8>> {
-        self.departure(names, from)..key_after(self.departure(names, u64::MAX))
+    pub fn document_removal_key_range(&self, names: &[u8], from: u64) -> Range<Vec<u8>> {
+        self.departure(names, from)..smallest_greater_key(self.departure(names, u64::MAX))
     }
 
-    pub fn document_directory_key(&self, room: RoomUid, path: &DocumentPath) -> Vec<u8> {
+    pub fn document_path_index_key(&self, room: RoomUid, path: &DocumentPath) -> Vec<u8> {
         let mut key = self.room(room, Tag::DocumentDirectory, path.as_bytes().len() + 2);
         escape(path.as_bytes(), &mut key);
         key
@@ -75,17 +76,17 @@ impl Keys {
         key
     }
 
-    pub fn document_header(&self, room: RoomUid, document: DocumentNumber) -> Vec<u8> {
+    pub fn document_header_key(&self, room: RoomUid, document: DocumentNumber) -> Vec<u8> {
         self.document(room, Tag::DocumentMetadata, document, 0)
     }
 
-    pub fn document_headers(&self, room: RoomUid) -> Range<Vec<u8>> {
+    pub fn document_header_key_range(&self, room: RoomUid) -> Range<Vec<u8>> {
         self.room_key_range_with_tag(room, Tag::DocumentMetadata)
     }
 
-    /// Parses the document number from a key of [`Self::document_headers`].
+    /// Parses the document number from a key of [`Self::document_header_key_range`].
     pub fn parse_document_number(&self, key: &[u8]) -> Result<DocumentNumber, TableError> {
-        let (_, mut rest) = self.parse_room_data(key)?;
+        let (_, mut rest) = self.split_room_data_key(key)?;
         let number = take(&mut rest).filter(|_| rest.is_empty()).ok_or_else(|| damaged("document", "key"))?;
         Ok(DocumentNumber(u32::from_be_bytes(number)))
     }
@@ -117,7 +118,7 @@ impl Keys {
 
     pub fn document_versions(&self, room: RoomUid, document: DocumentNumber) -> Range<Vec<u8>> {
         self.document(room, Tag::DocumentVersion, document, 0)
-            ..key_after(self.document_version(room, document, Revision(u64::MAX)))
+            ..smallest_greater_key(self.document_version(room, document, Revision(u64::MAX)))
     }
 
     pub fn deleted_document_marker_key(&self, room: RoomUid, document: DocumentNumber) -> Vec<u8> {
@@ -133,8 +134,9 @@ impl Keys {
     }
 
     /// Returns the key range of the document path changes with revisions above `after`.
-    pub fn path_change_key_range_after(&self, room: RoomUid, after: Revision) -> Range<Vec<u8>> {
-        key_after(self.document_change(room, after))..self.room_key_range_with_tag(room, Tag::DocumentChange).end
+    pub fn later_path_changes_key_range(&self, room: RoomUid, after: Revision) -> Range<Vec<u8>> {
+        smallest_greater_key(self.document_change(room, after))
+            ..self.room_key_range_with_tag(room, Tag::DocumentChange).end
     }
 
     pub(super) fn key_with_revision(&self, room: RoomUid, tag: Tag, revision: Revision) -> Vec<u8> {

@@ -88,7 +88,7 @@ impl Keys {
             Due::Request(_) => (DUE_REQUEST, NO_ROOM),
             Due::Former(_) => (DUE_FORMER, NO_ROOM),
         };
-        let mut key = self.first_timer_key_at(deadline);
+        let mut key = self.lowest_timer_key_for_deadline(deadline);
         key.extend_from_slice(&room.slot.0.to_be_bytes());
         key.extend_from_slice(&room.number.0.to_be_bytes());
         key.push(kind);
@@ -103,7 +103,7 @@ impl Keys {
     }
 
     /// Returns the lowest possible key of a timer with the given deadline.
-    pub fn first_timer_key_at(&self, deadline: Timestamp) -> Vec<u8> {
+    pub fn lowest_timer_key_for_deadline(&self, deadline: Timestamp) -> Vec<u8> {
         let mut key = self.class(CLASS_DUE, 40);
         key.extend_from_slice(&deadline.0.to_be_bytes());
         key

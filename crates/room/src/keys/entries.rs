@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use conclave_types::{EntryKey, KeySelector, Revision, RoomUid, Timestamp};
 
-use super::{Keys, Tag, key_after, take};
+use super::{Keys, Tag, smallest_greater_key, take};
 use crate::TableError;
 use crate::codec::damaged;
 
@@ -30,7 +30,7 @@ impl Keys {
     /// greater than `after`.
     pub fn entries(&self, room: RoomUid, selector: &KeySelector, after: Option<&EntryKey>) -> Range<Vec<u8>> {
         let (first, end) = match selector {
-            KeySelector::Key(key) => (self.entry(room, key), key_after(self.entry(room, key))),
+            KeySelector::Key(key) => (self.entry(room, key), smallest_greater_key(self.entry(room, key))),
             KeySelector::Prefix(prefix) => {
                 let first = self.entry_key_with_raw_suffix(room, prefix.as_bytes());
                 // UTF-8 never contains the byte 0xff, so every key with the prefix sorts before the prefix followed by
@@ -39,12 +39,12 @@ impl Keys {
                 (first, end)
             }
         };
-        let resumed = after.map(|after| key_after(self.entry(room, after))).unwrap_or_default();
+        let resumed = after.map(|after| smallest_greater_key(self.entry(room, after))).unwrap_or_default();
         first.max(resumed).min(end.clone())..end
     }
 
     pub fn parse_entry_key_from_storage_key(&self, key: &[u8]) -> Result<EntryKey, TableError> {
-        entry_key_from_utf8(self.parse_room_data(key)?.1)
+        entry_key_from_utf8(self.split_room_data_key(key)?.1)
     }
 
     pub fn entry_expiry_index_key(&self, room: RoomUid, time: Timestamp, key: &EntryKey) -> Vec<u8> {
@@ -55,14 +55,14 @@ impl Keys {
     }
 
     /// Returns the range of the expiry index for the entries that expire at `time` or later.
-    pub fn entry_expiry_key_range(&self, room: RoomUid, time: Timestamp) -> Range<Vec<u8>> {
+    pub fn later_entry_expiries_key_range(&self, room: RoomUid, time: Timestamp) -> Range<Vec<u8>> {
         let mut range = self.room_key_range_with_tag(room, Tag::EntryExpiry);
         range.start.extend_from_slice(&time.0.to_be_bytes());
         range
     }
 
-    pub fn parse_entry_expiry(&self, key: &[u8]) -> Result<(Timestamp, EntryKey), TableError> {
-        let (_, mut rest) = self.parse_room_data(key)?;
+    pub fn parse_entry_expiry_key(&self, key: &[u8]) -> Result<(Timestamp, EntryKey), TableError> {
+        let (_, mut rest) = self.split_room_data_key(key)?;
         let time = take(&mut rest).ok_or_else(|| damaged("expiry index of entries", "key"))?;
         Ok((Timestamp(u64::from_be_bytes(time)), entry_key_from_utf8(rest)?))
     }
@@ -73,12 +73,12 @@ impl Keys {
 
     /// Returns the key range of the room's recorded entry changes with revisions above `after`.
     pub fn entry_changes_key_range(&self, room: RoomUid, after: Revision) -> Range<Vec<u8>> {
-        key_after(self.entry_change(room, after))..self.room_key_range_with_tag(room, Tag::EntryChange).end
+        smallest_greater_key(self.entry_change(room, after))..self.room_key_range_with_tag(room, Tag::EntryChange).end
     }
 
     /// Returns the storage key for the key-value entry that was written at `revision`. The change history uses this key
     /// if the entry is too large to fit inside the change record.
-    pub fn key_of_large_changed_entry(&self, room: RoomUid, revision: Revision) -> Vec<u8> {
+    pub fn large_entry_of_change_key(&self, room: RoomUid, revision: Revision) -> Vec<u8> {
         self.key_with_revision(room, Tag::ChangedEntry, revision)
     }
 }

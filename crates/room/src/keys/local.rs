@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use conclave_types::{DocumentNumber, Revision, RoomNumber, RoomUid, Slot};
 
-use super::{CLASS_LOCAL, Keys, key_after, take};
+use super::{CLASS_LOCAL, Keys, smallest_greater_key, take};
 use crate::TableError;
 use crate::codec::damaged;
 
@@ -29,7 +29,7 @@ impl Keys {
     }
 
     /// Returns the exclusive upper bound of a document's replica-local keys.
-    pub fn local_document_end_key(&self, room: RoomUid, document: DocumentNumber) -> Vec<u8> {
+    pub fn end_of_local_document_keys(&self, room: RoomUid, document: DocumentNumber) -> Vec<u8> {
         self.local(room, document, 0xff)
     }
 
@@ -66,8 +66,14 @@ impl Keys {
     }
 
     /// Returns the key range of a document's updates with revisions above `after`.
-    pub fn updates_after(&self, room: RoomUid, document: DocumentNumber, after: Revision) -> Range<Vec<u8>> {
-        key_after(self.update(room, document, after))..self.local(room, document, LocalKeyKind::ArchiveChunk as u8)
+    pub fn key_range_of_later_updates(
+        &self,
+        room: RoomUid,
+        document: DocumentNumber,
+        after: Revision,
+    ) -> Range<Vec<u8>> {
+        smallest_greater_key(self.update(room, document, after))
+            ..self.local(room, document, LocalKeyKind::ArchiveChunk as u8)
     }
 
     /// Returns the key of one chunk of a version archive, which holds the data of old document versions. `upto` is the
@@ -83,22 +89,22 @@ impl Keys {
     /// `upto` is the revision of the document compaction that wrote the archive.
     pub fn past(&self, room: RoomUid, document: DocumentNumber, upto: Revision) -> Range<Vec<u8>> {
         self.archive_chunk_key(room, document, upto, 0)
-            ..key_after(self.archive_chunk_key(room, document, upto, u32::MAX))
+            ..smallest_greater_key(self.archive_chunk_key(room, document, upto, u32::MAX))
     }
 
     /// Returns the key range of a document's archives above `revision`, oldest first. An archive holds the data of old
     /// document versions. Its key contains the revision up to which the document was compacted.
-    pub fn archive_range_after_revision(
+    pub fn archive_key_range_after_revision(
         &self,
         room: RoomUid,
         document: DocumentNumber,
         revision: Revision,
     ) -> Range<Vec<u8>> {
-        key_after(self.archive_chunk_key(room, document, revision, u32::MAX))
-            ..self.local_document_end_key(room, document)
+        smallest_greater_key(self.archive_chunk_key(room, document, revision, u32::MAX))
+            ..self.end_of_local_document_keys(room, document)
     }
 
-    /// Parses the revision from an archive key, as found in the range that [`Self::archive_range_after_revision`] returns.
+    /// Parses the revision from an archive key, as found in the range that [`Self::archive_key_range_after_revision`] returns.
     pub fn parse_archive_revision(key: &[u8]) -> Result<Revision, TableError> {
         let last = key.last_chunk::<12>().and_then(|last| last.first_chunk::<8>());
         let upto = last.ok_or_else(|| damaged("past of a document", "key"))?;

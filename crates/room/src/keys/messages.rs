@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use conclave_types::{Revision, RoomUid};
 
-use super::{Keys, Tag, key_after};
+use super::{Keys, Tag, smallest_greater_key};
 
 impl Keys {
     pub fn message_log(&self, room: RoomUid) -> Vec<u8> {
@@ -16,7 +16,7 @@ impl Keys {
     }
 
     /// Returns the key range of the messages with revisions above `after`.
-    pub fn messages_after(&self, room: RoomUid, after: Revision) -> Range<Vec<u8>> {
-        key_after(self.message(room, after))..self.room_key_range_with_tag(room, Tag::Message).end
+    pub fn message_key_range_after_revision(&self, room: RoomUid, after: Revision) -> Range<Vec<u8>> {
+        smallest_greater_key(self.message(room, after))..self.room_key_range_with_tag(room, Tag::Message).end
     }
 }

@@ -31,7 +31,7 @@ impl Keys {
     }
 
     /// Parses the queue name from a key of [`Self::queue_directory_key_range`].
-    pub fn parse_queue_name(&self, key: &[u8]) -> Result<QueueName, TableError> {
+    pub fn queue_name_from_key(&self, key: &[u8]) -> Result<QueueName, TableError> {
         parse_trailing_name(self, key)?.ok_or_else(|| damaged("queue directory", "key"))
     }
 
@@ -102,7 +102,7 @@ impl Keys {
     }
 
     /// Returns the key range of the delayed items that become ready at `due` or later.
-    pub fn delayed_key_range_from(&self, room: RoomUid, queue: QueueNumber, due: Timestamp) -> Range<Vec<u8>> {
+    pub fn later_delayed_items_key_range(&self, room: RoomUid, queue: QueueNumber, due: Timestamp) -> Range<Vec<u8>> {
         self.delayed(room, queue, due, 0)..self.delayed_items_key_range(room, queue).end
     }
 
@@ -115,7 +115,7 @@ impl Keys {
     }
 
     /// Returns the key range of the items that expire at `expires` or later.
-    pub fn item_expiry_key_range_from(&self, room: RoomUid, queue: QueueNumber, expires: Timestamp) -> Range<Vec<u8>> {
+    pub fn expiry_keys_from_time(&self, room: RoomUid, queue: QueueNumber, expires: Timestamp) -> Range<Vec<u8>> {
         self.expiry(room, queue, expires, 0)..self.queue_key_range_with_tag(room, Tag::Expiry, queue).end
     }
 
@@ -147,7 +147,7 @@ impl Keys {
     }
 
     /// Returns the key range of the message ids that expire at `at` or later.
-    pub fn message_id_expiry_key_range(&self, room: RoomUid, queue: QueueNumber, at: Timestamp) -> Range<Vec<u8>> {
+    pub fn message_id_expiries_key_range(&self, room: RoomUid, queue: QueueNumber, at: Timestamp) -> Range<Vec<u8>> {
         let mut from = self.queue(room, Tag::ForgetMessage, queue, 8);
         from.extend_from_slice(&at.0.to_be_bytes());
         from..self.queue_key_range_with_tag(room, Tag::ForgetMessage, queue).end
@@ -156,7 +156,7 @@ impl Keys {
     /// Parses the expiry time and message id from a key built by [`Self::message_id_expiry_key`].
     pub fn parse_message_id_expiry_key(&self, key: &[u8]) -> Result<(Timestamp, Vec<u8>), TableError> {
         let broken = || damaged("messages to forget", "key");
-        let (_, mut rest) = self.parse_room_data(key)?;
+        let (_, mut rest) = self.split_room_data_key(key)?;
         let [_, _, _, _] = take::<4>(&mut rest).ok_or_else(broken)?;
         let at = Timestamp(u64::from_be_bytes(take(&mut rest).ok_or_else(broken)?));
         let message = unescape(&mut rest).filter(|_| rest.is_empty()).ok_or_else(broken)?;
@@ -192,9 +192,9 @@ impl Keys {
     }
 
     /// Parses the consumer name from a key of [`Self::consumers`].
-    pub fn parse_consumer(&self, key: &[u8]) -> Result<String, TableError> {
+    pub fn parse_consumer_name_from_key(&self, key: &[u8]) -> Result<String, TableError> {
         let broken = || damaged(crate::queue::consumer::ConsumerRecord::NAME, "key");
-        let (_, mut rest) = self.parse_room_data(key)?;
+        let (_, mut rest) = self.split_room_data_key(key)?;
         let [_, _, _, _] = take::<4>(&mut rest).ok_or_else(broken)?;
         let name = unescape(&mut rest).filter(|_| rest.is_empty()).ok_or_else(broken)?;
         String::from_utf8(name).map_err(|_| broken())

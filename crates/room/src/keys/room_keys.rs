@@ -4,12 +4,12 @@ use std::ops::Range;
 
 use conclave_types::{RoomKeyNumber, RoomUid};
 
-use super::{Keys, Tag, key_after};
+use super::{Keys, Tag, smallest_greater_key};
 use crate::TableError;
 use crate::codec::damaged;
 
 impl Keys {
-    pub fn room_key_counts_record_key(&self, room: RoomUid) -> Vec<u8> {
+    pub fn key_of_room_key_counts(&self, room: RoomUid) -> Vec<u8> {
         self.room(room, Tag::RoomKeyCounts, 0)
     }
 
@@ -18,8 +18,8 @@ impl Keys {
     }
 
     /// Returns the range of storage keys that holds the room's credentials (room keys) with numbers above `after`.
-    pub fn room_keys_after(&self, room: RoomUid, after: RoomKeyNumber) -> Range<Vec<u8>> {
-        key_after(self.room_key(room, after))..self.room_key_range_with_tag(room, Tag::RoomKey).end
+    pub fn key_range_of_later_room_keys(&self, room: RoomUid, after: RoomKeyNumber) -> Range<Vec<u8>> {
+        smallest_greater_key(self.room_key(room, after))..self.room_key_range_with_tag(room, Tag::RoomKey).end
     }
 
     pub fn room_key_scopes_storage_key(&self, room: RoomUid, number: RoomKeyNumber) -> Vec<u8> {
@@ -27,7 +27,7 @@ impl Keys {
     }
 
     pub fn parse_room_key_number(&self, key: &[u8]) -> Result<RoomKeyNumber, TableError> {
-        let number = self.parse_room_data(key)?.1.try_into().map_err(|_| damaged("room key", "key"))?;
+        let number = self.split_room_data_key(key)?.1.try_into().map_err(|_| damaged("room key", "key"))?;
         Ok(RoomKeyNumber(u32::from_be_bytes(number)))
     }
 }

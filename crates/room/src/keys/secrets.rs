@@ -26,6 +26,6 @@ impl Keys {
     }
 
     pub fn parse_secret_name(&self, key: &[u8]) -> Result<EntryKey, TableError> {
-        name(self.parse_room_data(key)?.1.to_vec()).ok_or_else(|| damaged("secret", "key"))
+        name(self.split_room_data_key(key)?.1.to_vec()).ok_or_else(|| damaged("secret", "key"))
     }
 }

@@ -51,11 +51,11 @@ proptest! {
         if a.0 != b.0 {
             prop_assert_eq!(key(&a).cmp(&key(&b)), a.0.cmp(&b.0));
         }
-        prop_assert!(KEYS.first_timer_key_at(Timestamp(0)) <= key(&a) && key(&a) < KEYS.timer_index_end_key());
+        prop_assert!(KEYS.lowest_timer_key_for_deadline(Timestamp(0)) <= key(&a) && key(&a) < KEYS.timer_index_end_key());
     }
 
     #[test]
-    fn items_sort_by_number_inside_their_range(room in uid(), queue: u32, a: u64, b: u64) {
+    fn keys_of_a_queues_items_sort_by_item_number_and_lie_in_the_queues_key_range(room in uid(), queue: u32, a: u64, b: u64) {
         let queue = QueueNumber(queue);
         type Make = fn(RoomUid, QueueNumber, u64) -> Vec<u8>;
         let kinds: [Make; 6] = [
@@ -91,8 +91,8 @@ proptest! {
         let queue = QueueNumber(queue);
         type Make = fn(RoomUid, QueueNumber, Timestamp, u64) -> (Vec<u8>, Range<Vec<u8>>);
         let kinds: [Make; 2] = [
-            |room, queue, at, item| (KEYS.delayed(room, queue, at, item), KEYS.delayed_key_range_from(room, queue, at)),
-            |room, queue, at, item| (KEYS.expiry(room, queue, at, item), KEYS.item_expiry_key_range_from(room, queue, at)),
+            |room, queue, at, item| (KEYS.delayed(room, queue, at, item), KEYS.later_delayed_items_key_range(room, queue, at)),
+            |room, queue, at, item| (KEYS.expiry(room, queue, at, item), KEYS.expiry_keys_from_time(room, queue, at)),
         ];
         for make in kinds {
             let ((left, from), (right, _)) =
@@ -110,12 +110,12 @@ proptest! {
         let (queue, other) = (QueueNumber(queue), QueueNumber(other));
         let forget = KEYS.message_id_expiry_key(room, other, Timestamp(later), &text);
         prop_assert_eq!(KEYS.parse_message_id_expiry_key(&forget).unwrap(), (Timestamp(later), text.clone()));
-        let range = KEYS.message_id_expiry_key_range(room, queue, Timestamp(at));
+        let range = KEYS.message_id_expiries_key_range(room, queue, Timestamp(at));
         prop_assert_eq!(range.contains(&forget), queue == other && later >= at);
 
         let consumer = KEYS.consumer(room, other, &name);
         prop_assert_eq!(KEYS.consumers(room, queue).contains(&consumer), queue == other);
-        prop_assert_eq!(KEYS.parse_consumer(&consumer).unwrap(), name);
+        prop_assert_eq!(KEYS.parse_consumer_name_from_key(&consumer).unwrap(), name);
         let grouped = KEYS.grouped(room, other, &text, item);
         prop_assert_eq!(KEYS.grouped_items_key_range(room, queue).contains(&grouped), queue == other);
     }
@@ -131,15 +131,15 @@ proptest! {
     #[test]
     fn room_key_range_contains_only_keys_of_that_room(room in uid(), other in uid(), queue: u32, item: u64, id: [u8; 16]) {
         let (session, queue) = (SessionId(id), QueueNumber(queue));
-        let range = KEYS.room_data(room);
+        let range = KEYS.room_data_key_range(room);
         let name: QueueName = "jobs".parse().unwrap();
         let (document, client, revision) = (DocumentNumber(queue.0), YjsClient(item), Revision(item));
         let path: DocumentPath = "a/b".parse().unwrap();
         let entry: EntryKey = "a/b".parse().unwrap();
         let keys = |room| [
             KEYS.state_header(room), KEYS.entry(room, &entry), KEYS.entry_expiry_index_key(room, Timestamp(item), &entry),
-            KEYS.entry_change(room, revision), KEYS.key_of_large_changed_entry(room, revision),
-            KEYS.document_directory_key(room, &path), KEYS.document_header(room, document),
+            KEYS.entry_change(room, revision), KEYS.large_entry_of_change_key(room, revision),
+            KEYS.document_path_index_key(room, &path), KEYS.document_header_key(room, document),
             KEYS.document_clock(room, document, client), KEYS.document_change(room, revision),
             KEYS.document_changes(room), KEYS.deleted_document_marker_key(room, document), KEYS.message_log(room),
             KEYS.document_version(room, document, revision),
@@ -159,23 +159,23 @@ proptest! {
         for key in keys(other) {
             prop_assert_eq!(range.contains(&key), room == other);
         }
-        prop_assert_eq!(KEYS.parse_queue_name(&KEYS.queue_directory_key(room, &name)).unwrap(), name.clone());
-        prop_assert_eq!(KEYS.parse_document_path(&KEYS.document_directory_key(room, &path)).unwrap(), path.clone());
-        let header = KEYS.document_header(room, document);
-        prop_assert!(KEYS.document_headers(room).contains(&header));
+        prop_assert_eq!(KEYS.queue_name_from_key(&KEYS.queue_directory_key(room, &name)).unwrap(), name.clone());
+        prop_assert_eq!(KEYS.parse_document_path(&KEYS.document_path_index_key(room, &path)).unwrap(), path.clone());
+        let header = KEYS.document_header_key(room, document);
+        prop_assert!(KEYS.document_header_key_range(room).contains(&header));
         prop_assert_eq!(KEYS.parse_document_number(&header).unwrap(), document);
     }
 
     #[test]
-    fn commit_message_change_and_update_keys_sort_by_revision(room in uid(), number: u32, a: u64, b: u64) {
+    fn keys_of_commits_messages_changes_and_updates_sort_by_revision(room in uid(), number: u32, a: u64, b: u64) {
         let document = DocumentNumber(number);
         type Make = fn(RoomUid, DocumentNumber, Revision) -> (Vec<u8>, Range<Vec<u8>>);
         let kinds: [Make; 5] = [
             |room, _, at| (KEYS.commit(room, at), KEYS.key_range_of_later_commits(room, at)),
             |room, _, at| (KEYS.entry_change(room, at), KEYS.entry_changes_key_range(room, at)),
-            |room, _, at| (KEYS.message(room, at), KEYS.messages_after(room, at)),
-            |room, _, at| (KEYS.document_change(room, at), KEYS.path_change_key_range_after(room, at)),
-            |room, document, at| (KEYS.update(room, document, at), KEYS.updates_after(room, document, at)),
+            |room, _, at| (KEYS.message(room, at), KEYS.message_key_range_after_revision(room, at)),
+            |room, _, at| (KEYS.document_change(room, at), KEYS.later_path_changes_key_range(room, at)),
+            |room, document, at| (KEYS.update(room, document, at), KEYS.key_range_of_later_updates(room, document, at)),
         ];
         for make in kinds {
             let ((left, after), (right, _)) = (make(room, document, Revision(a)), make(room, document, Revision(b)));
@@ -201,7 +201,7 @@ proptest! {
             let is_expected = selector.matches(&key) && after.as_ref() < Some(&key);
             prop_assert_eq!(range.contains(&KEYS.entry(room, &key)), is_expected);
             prop_assert!(KEYS.state_header(room) < range.start && range.start <= range.end);
-            prop_assert!(range.end <= KEYS.entry_expiry_key_range(room, Timestamp(0)).start);
+            prop_assert!(range.end <= KEYS.later_entry_expiries_key_range(room, Timestamp(0)).start);
         }
     }
 
@@ -214,15 +214,15 @@ proptest! {
         for other_time in [time, other_time] {
             let right = KEYS.entry_expiry_index_key(room, other_time, &b);
             prop_assert_eq!(left.cmp(&right), (time, &a).cmp(&(other_time, &b)));
-            prop_assert_eq!(KEYS.entry_expiry_key_range(room, time).contains(&right), other_time >= time);
+            prop_assert_eq!(KEYS.later_entry_expiries_key_range(room, time).contains(&right), other_time >= time);
         }
-        prop_assert_eq!(KEYS.parse_entry_expiry(&left), Ok((time, a)));
+        prop_assert_eq!(KEYS.parse_entry_expiry_key(&left), Ok((time, a)));
     }
 
     #[test]
     fn local_key_range_contains_only_keys_of_that_document(room in uid(), number: u32, other: u32, index: u32, at: u64) {
         let (document, other) = (DocumentNumber(number), DocumentNumber(other));
-        let range = KEYS.local_document_key_prefix(room, document)..KEYS.local_document_end_key(room, document);
+        let range = KEYS.local_document_key_prefix(room, document)..KEYS.end_of_local_document_keys(room, document);
         let keys = |document| [
             KEYS.local_header(room, document), KEYS.compacted_document_chunk_key(room, document, index),
             KEYS.update(room, document, Revision(at)), KEYS.archive_chunk_key(room, document, Revision(at), index),
@@ -230,13 +230,13 @@ proptest! {
         for key in keys(other) {
             prop_assert_eq!(range.contains(&key), document == other);
             prop_assert!(KEYS.all_replica_local_keys().contains(&key));
-            prop_assert!(!KEYS.room_data(room).contains(&key));
+            prop_assert!(!KEYS.room_data_key_range(room).contains(&key));
             prop_assert_eq!(KEYS.parse_replica_local_key(&key).unwrap(), (room, other));
         }
         let [header, chunk, update, past] = keys(document);
         let chunks = KEYS.compacted_document_chunk_key_range(room, document, 0);
         prop_assert!(chunks.contains(&chunk) && !chunks.contains(&header) && !chunks.contains(&update));
-        prop_assert!(!KEYS.updates_after(room, document, Revision(0)).contains(&past));
+        prop_assert!(!KEYS.key_range_of_later_updates(room, document, Revision(0)).contains(&past));
         let versions = KEYS.document_versions(room, document);
         prop_assert_eq!(versions.contains(&KEYS.document_version(room, other, Revision(at))), document == other);
         prop_assert_eq!(KEYS.compacted_document_chunk_key_range(room, document, 1).contains(&chunk), index > 0);
@@ -247,13 +247,13 @@ proptest! {
     }
 
     #[test]
-    fn key_ranges_of_removed_documents_cover_only_their_room_and_path(rooms: [bool; 2], paths: [bool; 2], a: u64, b: u64) {
+    fn key_range_for_removed_documents_excludes_keys_of_other_rooms_and_paths(rooms: [bool; 2], paths: [bool; 2], a: u64, b: u64) {
         let name = |is_longer: bool| if is_longer { "aa" } else { "a" };
-        let names = |is_longer| Keys::room_name_key_prefix(Slot(1), &"p".parse().unwrap(), &name(is_longer).parse().unwrap());
-        let range = KEYS.former_documents_key_range(&names(rooms[0]), &name(paths[0]).parse().unwrap(), a);
-        let former = KEYS.former_document_key(&names(rooms[1]), &name(paths[1]).parse().unwrap(), b);
+        let names = |is_longer| Keys::removed_documents_key_prefix(Slot(1), &"p".parse().unwrap(), &name(is_longer).parse().unwrap());
+        let range = KEYS.removed_documents_key_range(&names(rooms[0]), &name(paths[0]).parse().unwrap(), a);
+        let former = KEYS.removed_document_client_ids_key(&names(rooms[1]), &name(paths[1]).parse().unwrap(), b);
         prop_assert_eq!(range.contains(&former), rooms[0] == rooms[1] && paths[0] == paths[1] && b >= a);
-        let range = KEYS.document_removal_key_range_from(&names(rooms[0]), a);
+        let range = KEYS.document_removal_key_range(&names(rooms[0]), a);
         let departure = KEYS.departure(&names(rooms[1]), b);
         prop_assert_eq!(range.contains(&departure), rooms[0] == rooms[1] && b >= a);
         prop_assert!(!range.contains(&KEYS.departures(&names(rooms[1]))));
@@ -261,12 +261,12 @@ proptest! {
     }
 
     #[test]
-    fn version_archive_key_is_in_the_scan_range_of_every_earlier_revision(room in uid(), number: u32, a: u64, b: u64, index: u32) {
+    fn scan_range_after_a_revision_contains_exactly_the_archive_keys_of_later_versions(room in uid(), number: u32, a: u64, b: u64, index: u32) {
         let (document, a, b) = (DocumentNumber(number), Revision(a), Revision(b));
         let chunk = KEYS.archive_chunk_key(room, document, a, index);
         prop_assert_eq!(Keys::parse_archive_revision(&chunk).unwrap(), a);
         prop_assert_eq!(KEYS.past(room, document, b).contains(&chunk), a == b);
-        prop_assert_eq!(KEYS.archive_range_after_revision(room, document, b).contains(&chunk), a > b);
+        prop_assert_eq!(KEYS.archive_key_range_after_revision(room, document, b).contains(&chunk), a > b);
         prop_assert_eq!(chunk.cmp(&KEYS.archive_chunk_key(room, document, b, index)), a.cmp(&b));
     }
 
@@ -274,10 +274,10 @@ proptest! {
     fn parsing_arbitrary_keys_never_panics(key: Vec<u8>) {
         for class in 1..7 {
             let key = [&[0, 3, class][..], &key].concat();
-            let _ = (KEYS.parse_timer_key(&key), KEYS.parse_room_directory_key(&key), KEYS.parse_room_data(&key));
+            let _ = (KEYS.parse_timer_key(&key), KEYS.parse_room_directory_key(&key), KEYS.split_room_data_key(&key));
             let _ = (KEYS.parse_replica_local_key(&key), KEYS.parse_document_path(&key), KEYS.parse_document_number(&key));
-            let _ = (KEYS.parse_message_id_expiry_key(&key), KEYS.parse_consumer(&key), Keys::parse_time_and_item(&key));
-            let _ = (KEYS.parse_entry_key_from_storage_key(&key), KEYS.parse_entry_expiry(&key));
+            let _ = (KEYS.parse_message_id_expiry_key(&key), KEYS.parse_consumer_name_from_key(&key), Keys::parse_time_and_item(&key));
+            let _ = (KEYS.parse_entry_key_from_storage_key(&key), KEYS.parse_entry_expiry_key(&key));
         }
         let _ = (KEYS.parse_timer_key(&key), KEYS.parse_replica_local_key(&key), Keys::parse_yjs_client_id_from_clock_key(&key), Keys::parse_trailing_revision(&key));
     }
@@ -303,8 +303,8 @@ fn key_encoding_is_stable() {
         [0, 3, 3, 0, 0, 0, 0, 0, 0, 0, 8, 1, 2, 0, 0, 0, 0, 0, 0, 0, 7, 1, 0, 0, 0, 5]
     );
     assert_eq!(KEYS.request(b"x"), [0, 3, 5, b'x']);
-    let names = Keys::room_name_key_prefix(room.slot, &"p".parse().unwrap(), &"r".parse().unwrap());
-    let former = KEYS.former_document_key(&names, &"d".parse().unwrap(), 6);
+    let names = Keys::removed_documents_key_prefix(room.slot, &"p".parse().unwrap(), &"r".parse().unwrap());
+    let former = KEYS.removed_document_client_ids_key(&names, &"d".parse().unwrap(), 6);
     assert_eq!(former, b"\x00\x03\x07\x01\x02p\x00\x00r\x00\x00d\x00\x00\x00\x00\x00\x00\x00\x00\x00\x06");
     assert_eq!(KEYS.departures(&names), b"\x00\x03\x08\x01\x02p\x00\x00r\x00\x00");
     assert_eq!(KEYS.departure(&names, 6), [&KEYS.departures(&names)[..], &[0, 0, 0, 0, 0, 0, 0, 6]].concat());
@@ -331,12 +331,12 @@ fn key_encoding_is_stable() {
     let document = DocumentNumber(5);
     let of_room = |rest: &[u8]| [&[0, 3, 2, 1, 2, 0, 0, 0, 0, 0, 0, 0, 7][..], rest].concat();
     let path = "a/b".parse().unwrap();
-    assert_eq!(KEYS.document_header(room, document), of_room(&[0x20, 0, 0, 0, 5]));
+    assert_eq!(KEYS.document_header_key(room, document), of_room(&[0x20, 0, 0, 0, 5]));
     let clock = KEYS.document_clock(room, document, YjsClient(6));
     assert_eq!(clock, of_room(&[0x23, 0, 0, 0, 5, 0, 0, 0, 0, 0, 0, 0, 6]));
     let version = KEYS.document_version(room, document, Revision(6));
     assert_eq!(version, of_room(&[0x21, 0, 0, 0, 5, 0, 0, 0, 0, 0, 0, 0, 6]));
-    assert_eq!(KEYS.document_directory_key(room, &path), of_room(b"\x25a/b\x00\x00"));
+    assert_eq!(KEYS.document_path_index_key(room, &path), of_room(b"\x25a/b\x00\x00"));
     assert_eq!(KEYS.document_change(room, Revision(6)), of_room(&[0x26, 0, 0, 0, 0, 0, 0, 0, 6]));
     assert_eq!(KEYS.document_changes(room), of_room(&[0x27]));
     assert_eq!(KEYS.deleted_document_marker_key(room, document), of_room(&[0x28, 0, 0, 0, 5]));
@@ -368,7 +368,7 @@ fn encoding_of_state_keys_is_stable() {
         of_room(b"\x52\x00\x00\x00\x00\x00\x00\x00\x08a/b")
     );
     assert_eq!(KEYS.entry_change(room, Revision(6)), of_room(&[0x53, 0, 0, 0, 0, 0, 0, 0, 6]));
-    assert_eq!(KEYS.key_of_large_changed_entry(room, Revision(6)), of_room(&[0x54, 0, 0, 0, 0, 0, 0, 0, 6]));
+    assert_eq!(KEYS.large_entry_of_change_key(room, Revision(6)), of_room(&[0x54, 0, 0, 0, 0, 0, 0, 0, 6]));
     assert_eq!(
         KEYS.due(Timestamp(8), &Due::Entries(room)),
         [0, 3, 3, 0, 0, 0, 0, 0, 0, 0, 8, 1, 2, 0, 0, 0, 0, 0, 0, 0, 7, 12]
@@ -391,7 +391,7 @@ fn layout_of_the_keys_for_secrets_and_room_keys_is_stable() {
         (KEYS.secret_count_key(room), b"\x70"),
         (KEYS.secret_description_key(room, &name), b"\x71a/b"),
         (KEYS.secret_value_key(room, &name), b"\x72a/b"),
-        (KEYS.room_key_counts_record_key(room), b"\x80"),
+        (KEYS.key_of_room_key_counts(room), b"\x80"),
         (KEYS.room_key(room, number), b"\x81\0\0\x01\x02"),
         (KEYS.room_key_scopes_storage_key(room, number), b"\x82\0\0\x01\x02"),
     ];

@@ -80,7 +80,7 @@ pub(super) fn keep(
         return Ok(Writes::new());
     };
     let mut past = VersionArchive { base: compacted_document(reads, keys.group(), room, number)?, updates: Vec::new() };
-    let range = keys.updates_after(room, number, from);
+    let range = keys.key_range_of_later_updates(room, number, from);
     for pair in reads.scan(&range.start, &range.end) {
         let (key, value) = pair?;
         let revision = Keys::parse_trailing_revision(&key)?;
@@ -104,7 +104,7 @@ pub(crate) fn past(
     number: DocumentNumber,
     version: Revision,
 ) -> Result<VersionArchive, TableError> {
-    let beyond = keys.archive_range_after_revision(room, number, version);
+    let beyond = keys.archive_key_range_after_revision(room, number, version);
     let first = reads.scan(&beyond.start, &beyond.end).next().transpose()?;
     let (first, _) = first.ok_or_else(|| damaged(VersionArchive::NAME, "missing for a version"))?;
     let range = keys.past(room, number, Keys::parse_archive_revision(&first)?);
@@ -127,7 +127,7 @@ pub(super) fn sweep(
 ) -> Result<bool, TableError> {
     let mut before = Revision(0);
     loop {
-        let beyond = keys.archive_range_after_revision(room, number, before);
+        let beyond = keys.archive_key_range_after_revision(room, number, before);
         let Some((first, _)) = reads.scan(&beyond.start, &beyond.end).next().transpose()? else { return Ok(true) };
         let upto = Keys::parse_archive_revision(&first)?;
         let (from, to) = (keys.document_version(room, number, before), keys.document_version(room, number, upto));

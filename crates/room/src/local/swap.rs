@@ -33,7 +33,9 @@ pub fn store_compacted_document(
     upto: Revision,
 ) -> Result<Option<Writes>, TableError> {
     let keys = Keys::new(group);
-    let Some(document) = load::<DocumentMetadata>(reads, &keys.document_header(room, number))? else { return Ok(None) };
+    let Some(document) = load::<DocumentMetadata>(reads, &keys.document_header_key(room, number))? else {
+        return Ok(None);
+    };
     let present: Option<DocumentCompactionState> = load(reads, &keys.local_header(room, number))?;
     let replaced = present.map_or(Revision(0), |header| header.base_revision);
     if present.as_ref() != expected || upto > document.revision || upto < replaced {
@@ -50,12 +52,12 @@ pub fn store_compacted_document(
     for (index, chunk) in (0..).zip(base.chunks(CHUNK_BYTES)) {
         writes.insert(keys.compacted_document_chunk_key(room, number, index), Some(Bytes::copy_from_slice(chunk)));
     }
-    let stored = keys.updates_after(room, number, Revision(0));
-    let end = keys.updates_after(room, number, replaced).start;
+    let stored = keys.key_range_of_later_updates(room, number, Revision(0));
+    let end = keys.key_range_of_later_updates(room, number, replaced).start;
     for pair in reads.scan(&stored.start, &end) {
         writes.insert(pair?.0.into(), None);
     }
-    let (updates, bytes) = count_updates_after(reads, &keys, room, number, upto, &document)?;
+    let (updates, bytes) = measure_updates_after_revision(reads, &keys, room, number, upto, &document)?;
     let header = DocumentCompactionState {
         base_revision: upto,
         kept_from: replaced,
@@ -72,7 +74,7 @@ pub fn store_compacted_document(
 }
 
 /// Returns the number and total size of a document's stored updates after the revision `after`.
-fn count_updates_after(
+fn measure_updates_after_revision(
     reads: &dyn TableReads,
     keys: &Keys,
     room: RoomUid,
@@ -83,7 +85,7 @@ fn count_updates_after(
     if after == document.revision {
         return Ok((0, 0));
     }
-    let range = keys.updates_after(room, number, after);
+    let range = keys.key_range_of_later_updates(room, number, after);
     let (mut updates, mut bytes) = (0, 0);
     for pair in reads.scan(&range.start, &range.end) {
         updates += 1;

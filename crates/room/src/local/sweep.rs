@@ -13,7 +13,7 @@ use crate::{TableError, TableReads, Writes, read};
 
 /// Position at which the scan for unneeded document data (the sweep) continues in its next step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SweepCursor {
+pub struct LocalDataCleanupCursor {
     room: RoomUid,
     document: DocumentNumber,
 }
@@ -24,9 +24,9 @@ pub struct SweepCursor {
 pub fn sweep(
     reads: &dyn TableReads,
     group: GroupId,
-    after: Option<SweepCursor>,
+    after: Option<LocalDataCleanupCursor>,
     limit: usize,
-) -> Result<(Writes, Option<SweepCursor>), TableError> {
+) -> Result<(Writes, Option<LocalDataCleanupCursor>), TableError> {
     let keys = Keys::new(group);
     let (all, limit) = (keys.all_replica_local_keys(), limit.max(1));
     let mut from = after.map_or(all.start, |cursor| keys.local_document_key_prefix(cursor.room, cursor.document));
@@ -35,20 +35,20 @@ pub fn sweep(
         let Some((key, _)) = reads.scan(&from, &all.end).next().transpose()? else { return Ok((writes, None)) };
         let (room, document) = keys.parse_replica_local_key(&key)?;
         if looked_at >= limit || writes.len() >= limit {
-            return Ok((writes, Some(SweepCursor { room, document })));
+            return Ok((writes, Some(LocalDataCleanupCursor { room, document })));
         }
         looked_at += 1;
-        let end = keys.local_document_end_key(room, document);
+        let end = keys.end_of_local_document_keys(room, document);
         if is_document_or_room_deleted(reads, group, room, document)? {
             for pair in reads.scan(&key, &end) {
                 let (key, _) = pair?;
                 if writes.len() >= limit {
-                    return Ok((writes, Some(SweepCursor { room, document })));
+                    return Ok((writes, Some(LocalDataCleanupCursor { room, document })));
                 }
                 writes.push((key.into(), None));
             }
         } else if !past::sweep(reads, &keys, room, document, limit, &mut writes)? {
-            return Ok((writes, Some(SweepCursor { room, document })));
+            return Ok((writes, Some(LocalDataCleanupCursor { room, document })));
         }
         from = end;
     }
@@ -60,6 +60,6 @@ fn is_document_or_room_deleted(
     room: RoomUid,
     document: DocumentNumber,
 ) -> Result<bool, TableError> {
-    let header = reads.get(&Keys::new(group).document_header(room, document))?;
+    let header = reads.get(&Keys::new(group).document_header_key(room, document))?;
     Ok(header.is_none() || read::revision(reads, group, room)?.is_none())
 }

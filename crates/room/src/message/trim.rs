@@ -48,7 +48,7 @@ fn next_messages_to_trim(
     log: &mut MessageLogSummary,
     most: usize,
 ) -> Result<Vec<Vec<u8>>, TableError> {
-    let (range, clock) = (state.keys.messages_after(room, log.trimmed_to), state.clock());
+    let (range, clock) = (state.keys.message_key_range_after_revision(room, log.trimmed_to), state.clock());
     let (mut to_delete, mut bytes) = (Vec::new(), 0);
     for pair in state.overlay.scan(&range.start, &range.end) {
         let (key, value) = pair?;

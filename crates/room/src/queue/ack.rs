@@ -177,11 +177,11 @@ fn check_delivery(state: &mut State<'_>, queue: &Queue, delivery: DeliveryId) ->
         let holds = issued == attempt && !is_over;
         return Ok(if holds { DeliveryStatus::Current(held) } else { against(issued, DeliveryResult::Stale) });
     }
-    if let Some(acked) = state.acked_attempt(queue.room, queue.number, item)? {
+    if let Some(acked) = state.attempt_number_of_ack(queue.room, queue.number, item)? {
         let result = if acked == attempt { DeliveryResult::AlreadyDone } else { DeliveryResult::Stale };
         return Ok(against(acked, result));
     }
-    if let Some(history) = queue.history_of_waiting_item(state, item)? {
+    if let Some(history) = queue.delivery_history_of_waiting_item(state, item)? {
         return Ok(against(history.attempts, DeliveryResult::Stale));
     }
     // The item is no longer in the queue. Either the record of its acknowledgement has expired, or the item was removed
@@ -208,7 +208,7 @@ fn held(state: &mut State<'_>, queue: &Queue, item: u64) -> Result<Option<Held>,
 impl Queue {
     /// Returns the delivery history of an item that waits for its next delivery in this queue, or `None` if there is no
     /// such item.
-    fn history_of_waiting_item(
+    fn delivery_history_of_waiting_item(
         &self,
         state: &mut State<'_>,
         number: u64,

@@ -49,7 +49,7 @@ impl AckedBlock {
     /// Returns the number of the delivery attempt on which `item` was acknowledged, or `None` if it was not. `item`
     /// must be in the range of item numbers that this record covers.
     pub fn acked_attempt_of_item(&self, item: u64) -> Option<u32> {
-        let place = offset_in_block(item);
+        let place = offset_in_acked_items_block(item);
         let run = self.runs[..self.runs.partition_point(|run| run.first <= place)].last()?;
         (place < run.end()).then_some(run.attempt)
     }
@@ -61,7 +61,7 @@ impl AckedBlock {
         if self.acked_attempt_of_item(item).is_some() {
             return;
         }
-        let first = offset_in_block(item);
+        let first = offset_in_acked_items_block(item);
         let at = self.runs.partition_point(|run| run.first < first);
         let joins_before = at > 0 && self.runs[at - 1].end() == first && self.runs[at - 1].attempt == attempt;
         let joins_after = self.runs.get(at).is_some_and(|run| run.first == first + 1 && run.attempt == attempt);
@@ -79,7 +79,7 @@ impl AckedBlock {
         }
     }
 
-    pub fn record_expiry_time(&self) -> Timestamp {
+    pub fn expiry_time_of_record(&self) -> Timestamp {
         self.time.plus_ms(ACK_RETENTION_MS)
     }
 
@@ -92,7 +92,7 @@ impl AckedBlock {
     }
 }
 
-fn offset_in_block(item: u64) -> u8 {
+fn offset_in_acked_items_block(item: u64) -> u8 {
     (item % BLOCK_ITEMS) as u8
 }
 
@@ -135,7 +135,7 @@ impl Queue {
             let number = ack_block_number_of_item(acked[0].0);
             let mut block = state.acked(self.room, self.number, number)?.unwrap_or_default();
             acked.iter().for_each(|(item, attempt)| block.add(*item, *attempt, clock));
-            let forget_at = block.record_expiry_time();
+            let forget_at = block.expiry_time_of_record();
             state.set_acked_block(self.room, self.number, number, Some(block));
             if self.header.timer(QueueTimer::Acked).is_some() {
                 self.header.acked_from = self.header.acked_from.min(number);
@@ -158,7 +158,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn acked_block_returns_the_items_and_attempts_added(
+        fn acked_block_returns_each_added_item_with_its_attempt_number(
             block in 0..3u64,
             added in prop::collection::vec((0..BLOCK_ITEMS, 1..3u32, any::<u32>()), 0..200),
         ) {
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn acked_block_encoding_is_compact_and_stable() {
+    fn encoding_of_a_block_of_ack_records_is_compact_and_stable() {
         let mut acked = AckedBlock::default();
         (0..BLOCK_ITEMS).for_each(|item| acked.add(item, if item == 3 { 300 } else { 1 }, Timestamp(4)));
         assert_eq!(&acked.encode()[..], [2, 4, 0, 3, 1, 3, 1, 0xac, 2, 4, 124, 1]);

@@ -98,7 +98,7 @@ impl Queue {
     /// Reads a consumer's record, like [`Self::consumer`]. A record written at feature level 1 lacks the ranges of the
     /// item numbers that the consumer has leased. If the cluster is now at feature level 2 or higher, this function
     /// adds the missing ranges before it returns the record.
-    fn consumer_with_lease_ranges(
+    fn read_consumer_with_lease_ranges(
         &self,
         state: &mut State<'_>,
         consumer: &str,
@@ -131,8 +131,8 @@ impl Queue {
     }
 
     /// Returns the leases of a consumer, by item.
-    pub fn leases_of(&self, state: &mut State<'_>, consumer: &str) -> Result<Vec<(u64, Held)>, TableError> {
-        let Some(record) = self.consumer_with_lease_ranges(state, consumer)? else { return Ok(Vec::new()) };
+    pub fn leases_of_consumer(&self, state: &mut State<'_>, consumer: &str) -> Result<Vec<(u64, Held)>, TableError> {
+        let Some(record) = self.read_consumer_with_lease_ranges(state, consumer)? else { return Ok(Vec::new()) };
         let mut leases = Vec::new();
         for items in record.ranges(&self.header) {
             // Several items can share one record (a pack), which is keyed by the number of its first item. The range
@@ -147,14 +147,14 @@ impl Queue {
     /// Adds newly leased items to their consumer's record. The caller has already stored the leases. `suspect` is set
     /// if a unary receive call has just leased an item that is suspected of crashing a consumer. It holds that item's
     /// number.
-    pub fn add_consumer_leases(
+    pub fn add_leases_to_consumer_record(
         &mut self,
         state: &mut State<'_>,
         consumer: &str,
         items: &[u64],
         suspect: Option<u64>,
     ) -> Result<(), TableError> {
-        let mut record = self.consumer_with_lease_ranges(state, consumer)?.unwrap_or_default();
+        let mut record = self.read_consumer_with_lease_ranges(state, consumer)?.unwrap_or_default();
         record.leased += items.len() as u64;
         record.last_lease = state.clock();
         if state.level >= FeatureLevel(2) {
@@ -194,7 +194,7 @@ impl Queue {
 
 #[cfg(test)]
 mod tests {
-    use super::super::lost_lease::LeaseDeadline;
+    use super::super::lost_lease::LeaseDeadlineAndDuration;
     use super::*;
 
     #[test]
@@ -204,7 +204,7 @@ mod tests {
         assert_eq!(ConsumerRecord::decode(record.encode()), Ok(record.clone()));
         record.items.add(7);
         assert_eq!(&record.encode()[..], [1, 5, 6, 0, 0, 7, 1]);
-        record.losses.add(LeaseDeadline { deadline: Timestamp(9), lease_ms: 8 });
+        record.losses.add(LeaseDeadlineAndDuration { deadline: Timestamp(9), lease_ms: 8 });
         record.suspect = Some(7);
         assert_eq!(&record.encode()[..], [1, 5, 6, 1, 9, 8, 7, 7, 1]);
         assert_eq!(ConsumerRecord::decode(record.encode()), Ok(record));

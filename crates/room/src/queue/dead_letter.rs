@@ -56,8 +56,12 @@ impl Queue {
 
     /// Returns the dead-letter queue for this item, and creates that queue if needed. Returns `None` if the item is
     /// already a dead letter, or if this queue is its own dead-letter queue.
-    pub fn dead_letter_queue_for(&self, state: &mut State<'_>, item: &Item) -> Result<Option<Queue>, TableError> {
-        let name = dead_letter_name(&self.header)?;
+    pub fn find_or_create_dead_letter_queue(
+        &self,
+        state: &mut State<'_>,
+        item: &Item,
+    ) -> Result<Option<Queue>, TableError> {
+        let name = dead_letter_queue_name(&self.header)?;
         if item.dead.is_some() || name == self.header.name {
             return Ok(None);
         }
@@ -75,7 +79,7 @@ impl Queue {
 }
 
 /// Returns the name of a queue's dead-letter queue.
-pub(crate) fn dead_letter_name(header: &QueueHeader) -> Result<QueueName, TableError> {
+pub(crate) fn dead_letter_queue_name(header: &QueueHeader) -> Result<QueueName, TableError> {
     match &header.settings.dead_letter_queue {
         Some(name) => Ok(name.clone()),
         None => default_dead_letter_name(&header.name),

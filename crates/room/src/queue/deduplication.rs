@@ -55,8 +55,8 @@ impl Queue {
         let keys = state.keys;
         for (send_time, items) in items {
             let forget_at = send_time.plus_ms(self.header.settings.deduplication_window_ms);
-            let from = keys.message_id_expiry_key_range(self.room, self.number, forget_at).start;
-            let to = keys.message_id_expiry_key_range(self.room, self.number, forget_at.plus_ms(1)).start;
+            let from = keys.message_id_expiries_key_range(self.room, self.number, forget_at).start;
+            let to = keys.message_id_expiries_key_range(self.room, self.number, forget_at.plus_ms(1)).start;
             let pairs: Vec<_> = state.overlay.scan(&from, &to).collect::<Result<_, _>>()?;
             for (key, _) in pairs {
                 let (_, message) = keys.parse_message_id_expiry_key(&key)?;
@@ -80,7 +80,7 @@ impl Queue {
     ) -> Result<(), TableError> {
         let (keys, range) = (
             state.keys,
-            state.keys.message_id_expiry_key_range(self.room, self.number, index_scan_start_time(deadline)),
+            state.keys.message_id_expiries_key_range(self.room, self.number, index_scan_start_time(deadline)),
         );
         let mut over =
             expired_index_entries(state, &range, |key| Ok(keys.parse_message_id_expiry_key(key)?.0), budget)?;

@@ -38,7 +38,7 @@ impl Apply for DeleteQueue {
         if queue.header.items() > 0 {
             return Err(Refusal::QueueNotEmpty.into());
         }
-        let is_heir_counted = count_dead_letter_queue_towards_limit(state, room, name)?;
+        let is_heir_counted = count_orphaned_dead_letter_queue(state, room, name)?;
         let mut header = state.room(room)?.ok_or_else(|| damaged("room header", "missing"))?;
         let was_counted = queue.header.standing == QueueStatus::Counted;
         let live_queues = (header.live_queues + u32::from(is_heir_counted)).checked_sub(was_counted.into());
@@ -65,7 +65,7 @@ impl Apply for DeleteQueue {
 /// towards the room's limit on the number of queues. Otherwise a client could bypass the limit by creating and deleting
 /// queues, each leaving a dead-letter queue behind. Returns true if such a dead-letter queue exists and did not count
 /// before.
-fn count_dead_letter_queue_towards_limit(
+fn count_orphaned_dead_letter_queue(
     state: &mut State<'_>,
     room: RoomUid,
     name: &QueueName,
@@ -82,7 +82,7 @@ fn count_dead_letter_queue_towards_limit(
     let begins_to_count = letters.header.standing == QueueStatus::DeadLetterQueue;
     if begins_to_count {
         letters.header.standing = QueueStatus::Counted;
-        letters.store_without_revision(state);
+        letters.store_without_increasing_revision(state);
     }
     Ok(begins_to_count)
 }

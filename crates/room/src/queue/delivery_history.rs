@@ -174,7 +174,7 @@ impl DeliveryHistory {
     }
 
     /// Writes all fields except `attempts`.
-    pub(super) fn write_history_without_attempts(&self, writer: &mut Writer) {
+    pub(super) fn write_fields_except_attempts(&self, writer: &mut Writer) {
         self.failures.iter().for_each(|failure| failure.write(writer));
         if self.released > 0 {
             writer.varint(RELEASED.into());
@@ -182,7 +182,7 @@ impl DeliveryHistory {
         }
     }
 
-    pub(super) fn read_history_without_attempts(
+    pub(super) fn read_failures_and_released_count(
         attempts: u32,
         reader: &mut Reader,
     ) -> Result<DeliveryHistory, TableError> {
@@ -202,12 +202,12 @@ impl Record for DeliveryHistory {
 
     fn write(&self, writer: &mut Writer) {
         writer.varint(self.attempts.into());
-        self.write_history_without_attempts(writer);
+        self.write_fields_except_attempts(writer);
     }
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
         let attempts = reader.u32()?;
-        DeliveryHistory::read_history_without_attempts(attempts, reader)
+        DeliveryHistory::read_failures_and_released_count(attempts, reader)
     }
 }
 

@@ -108,7 +108,7 @@ pub(crate) fn fire(
             false
         }
     };
-    if queue.is_deleted_without_timers()
+    if queue.is_deleted_and_timers_done()
         && let Some(mut header) = state.room(room)?
     {
         let left = header.deleted_queues.checked_sub(1);
@@ -117,7 +117,7 @@ pub(crate) fn fire(
     }
     match is_seen {
         true => queue.store_at_revision(state, revision)?,
-        false => queue.store_without_revision(state),
+        false => queue.store_without_increasing_revision(state),
     }
     Ok(is_seen)
 }
@@ -171,7 +171,7 @@ impl Queue {
         for ((item, deadline, held), is_close_to_later) in all.into_iter().zip(are_close) {
             let next_scan = match deadline < clock {
                 true if budget.left() > 0 => {
-                    budget.charge_one_item(held.bytes());
+                    budget.charge_item_to_budget(held.bytes());
                     leases.over.push(ExpiredLease { item, deadline, held, is_close_to_later });
                     continue;
                 }
@@ -233,7 +233,7 @@ impl Queue {
         deadline: Timestamp,
         budget: &mut Budget,
     ) -> Result<bool, TableError> {
-        let range = state.keys.delayed_key_range_from(self.room, self.number, index_scan_start_time(deadline));
+        let range = state.keys.later_delayed_items_key_range(self.room, self.number, index_scan_start_time(deadline));
         let mut over = expired_index_entries(state, &range, |key| Ok(Keys::parse_time_and_item(key)?.0), budget)?;
         let mut is_seen = false;
         while let Some((key, value)) = over.take(budget) {
@@ -243,11 +243,11 @@ impl Queue {
             self.header.decrease_delayed_count()?;
             let was_isolated = self.remove_crash_suspect(number);
             let item = self.item(state, number)?;
-            budget.charge_one_item(item.item.len());
+            budget.charge_item_to_budget(item.item.len());
             if history.is_suspect() && !was_isolated {
                 self.add_crash_suspect(state, number, item.priority, &history)?;
             } else {
-                self.make_ready(state, number, item.priority, &history)?;
+                self.mark_item_ready(state, number, item.priority, &history)?;
             }
             is_seen = true;
         }
@@ -265,13 +265,13 @@ impl Queue {
         deadline: Timestamp,
         budget: &mut Budget,
     ) -> Result<bool, TableError> {
-        let range = state.keys.item_expiry_key_range_from(self.room, self.number, index_scan_start_time(deadline));
+        let range = state.keys.expiry_keys_from_time(self.room, self.number, index_scan_start_time(deadline));
         let mut over = expired_index_entries(state, &range, |key| Ok(Keys::parse_time_and_item(key)?.0), budget)?;
         let mut expired = 0;
         while let Some((key, _)) = over.take(budget) {
             let number = Keys::parse_trailing_number(&key)?;
             let item = self.item(state, number)?;
-            budget.charge_one_item(item.item.len());
+            budget.charge_item_to_budget(item.item.len());
             match self.leave(state, number, &item)? {
                 // The item is leased, so it stays in the queue. Delete only its key in the expiry index. If the
                 // delivery fails, the queue checks the item's expiry time again.
@@ -297,7 +297,7 @@ impl Queue {
         let (mut forgotten, mut next) = (Vec::new(), None);
         for pair in state.overlay.scan(&range.start, &range.end) {
             let (key, value) = pair?;
-            let forget_at = AckedBlock::decode(value)?.record_expiry_time();
+            let forget_at = AckedBlock::decode(value)?.expiry_time_of_record();
             let is_old = forget_at <= clock;
             if !is_old || forgotten.len() >= budget.left() {
                 let look_at = if is_old { clock } else { forget_at.max(clock.plus_ms(SPACING_MS)) };

@@ -7,7 +7,7 @@ use conclave_types::{DeliveryId, QueueName, RoomUid};
 
 use super::ack::{CheckedDeliveries, Held, check_deliveries};
 use super::lost_lease::stored_lease_ms;
-use super::pack::PackLease;
+use super::pack::ItemBatchLease;
 use super::{InFlightRecord, Queue};
 use crate::Outcome;
 use crate::keys::QueueTimer;
@@ -53,7 +53,7 @@ impl Apply for ExtendLeases {
                     state.set_in_flight_record(room, queue.number, item, Some(Arc::new(extended)));
                 }
                 Held::Packed(packed) => {
-                    queue.change_lease_of_packed_item(state, &packed, |lease| PackLease {
+                    queue.change_lease_of_packed_item(state, &packed, |lease| ItemBatchLease {
                         deadline,
                         lease_ms,
                         ..lease
@@ -61,7 +61,7 @@ impl Apply for ExtendLeases {
                 }
             }
         }
-        queue.store_without_revision(state);
+        queue.store_without_increasing_revision(state);
         let revision = state.revision(room)?;
         Ok(Outcome::Settled { results, revision })
     }

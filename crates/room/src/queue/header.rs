@@ -132,7 +132,7 @@ impl Meter {
     }
 
     /// Returns the numbers of items that were sent, delivered and acked in the last complete time window of `METER_MS`.
-    pub fn counts_of_last_complete_window(mut self, clock: Timestamp) -> Flow {
+    pub fn counts_of_previous_time_window(mut self, clock: Timestamp) -> Flow {
         self.at(clock);
         self.last
     }
@@ -374,8 +374,8 @@ mod tests {
     fn rate_meter_returns_counts_of_the_last_complete_time_window() {
         let mut meter = Meter::default();
         meter.at(Timestamp(METER_MS)).sent = 7;
-        assert_eq!(meter.counts_of_last_complete_window(Timestamp(METER_MS + 1)).sent, 0);
-        assert_eq!(meter.counts_of_last_complete_window(Timestamp(2 * METER_MS)).sent, 7);
-        assert_eq!(meter.counts_of_last_complete_window(Timestamp(3 * METER_MS)).sent, 0);
+        assert_eq!(meter.counts_of_previous_time_window(Timestamp(METER_MS + 1)).sent, 0);
+        assert_eq!(meter.counts_of_previous_time_window(Timestamp(2 * METER_MS)).sent, 7);
+        assert_eq!(meter.counts_of_previous_time_window(Timestamp(3 * METER_MS)).sent, 0);
     }
 }

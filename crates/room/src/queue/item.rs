@@ -158,14 +158,14 @@ impl Record for InFlightRecord {
         write_receiver_and_lease_fields(&self.receiver, self.loss_mark, self.lease_ms, writer);
         writer.u8(self.has_options.into());
         writer.varint(self.bytes);
-        self.history.write_history_without_attempts(writer);
+        self.history.write_fields_except_attempts(writer);
     }
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
         let (deadline, attempts, consumer) = (reader.time()?, reader.u32()?, reader.text()?);
         let (receiver, loss_mark, lease_ms) = read_receiver_and_lease_fields(reader)?;
         let (has_options, bytes) = (reader.flag()?, reader.varint()?);
-        let history = DeliveryHistory::read_history_without_attempts(attempts, reader)?;
+        let history = DeliveryHistory::read_failures_and_released_count(attempts, reader)?;
         Ok(InFlightRecord { deadline, lease_ms, consumer, receiver, loss_mark, has_options, bytes, history })
     }
 }

@@ -19,7 +19,7 @@ use conclave_types::limits::MAX_BATCH_ITEMS;
 use conclave_types::{DeliveryId, FeatureLevel, QueueName, RoomUid, Timestamp};
 
 use super::lost_lease::stored_lease_ms;
-use super::pack::{FIRST_ATTEMPT, PackItemSet, PackLease};
+use super::pack::{FIRST_ATTEMPT, ItemBatchLease, PackItemSet};
 use super::packed::{ItemReader, lowest_possible_pack_start, packs_that_may_have_leases};
 use super::place::ReadyItem;
 use super::{DeliveryHistory, DisconnectMark, InFlightRecord, Item, Queue, QueueState};
@@ -117,15 +117,15 @@ impl LeaseItems {
             return Ok(0);
         }
         let record = queue.consumer(state, &self.consumer)?;
-        let may_receive = record.is_none_or(|record| record.may_receive_suspect(self.is_stream()));
+        let may_receive = record.is_none_or(|record| record.may_receive_suspect(self.is_for_streaming_consumer()));
         Ok(if may_receive { suspects } else { 0 })
     }
 
     fn max_lease_bytes(&self, level: FeatureLevel) -> usize {
-        if self.is_stream() || level < FeatureLevel(2) { MAX_LEASE_BYTES } else { MAX_CALL_BYTES }
+        if self.is_for_streaming_consumer() || level < FeatureLevel(2) { MAX_LEASE_BYTES } else { MAX_CALL_BYTES }
     }
 
-    fn is_stream(&self) -> bool {
+    fn is_for_streaming_consumer(&self) -> bool {
         self.window > 0
     }
 
@@ -178,8 +178,9 @@ impl LeaseItems {
             _ => queue.take_next_crash_suspect(state)?,
         };
         let isolation_ms = suspect.as_ref().map_or(0, |(ready_item, _)| ready_item.history.isolation_ms());
-        let suspect_of_call = suspect.as_ref().map(|(ready_item, _)| ready_item.number).filter(|_| !self.is_stream());
-        let lease = PackLease {
+        let suspect_of_call =
+            suspect.as_ref().map(|(ready_item, _)| ready_item.number).filter(|_| !self.is_for_streaming_consumer());
+        let lease = ItemBatchLease {
             places: PackItemSet::default(),
             deadline,
             lease_ms: stored_lease_ms(state.level, lease_ms),
@@ -223,7 +224,7 @@ impl LeaseItems {
             queue.header.totals.acked += taken;
             queue.header.meter.at(clock).acked += taken;
         } else if taken > 0 {
-            queue.add_consumer_leases(state, &self.consumer, &items, suspect_of_call)?;
+            queue.add_leases_to_consumer_record(state, &self.consumer, &items, suspect_of_call)?;
             queue.watch(state, QueueTimer::Leases, deadline.plus_ms(1));
         }
         queue.store_at_revision(state, revision)?;
@@ -231,7 +232,7 @@ impl LeaseItems {
     }
 
     /// Builds the record of an item's lease, for an item that does not share its stored record with other items.
-    fn in_flight(&self, lease: &PackLease, record: &Item, history: DeliveryHistory) -> InFlightRecord {
+    fn in_flight(&self, lease: &ItemBatchLease, record: &Item, history: DeliveryHistory) -> InFlightRecord {
         InFlightRecord {
             deadline: lease.deadline,
             lease_ms: lease.lease_ms,
@@ -270,7 +271,7 @@ fn choose(
     state: &mut State<'_>,
     queue: &mut Queue,
     most: DeliveryBatchLimits,
-    lease: Option<&PackLease>,
+    lease: Option<&ItemBatchLease>,
 ) -> Result<Vec<Chosen>, TableError> {
     let (mut chosen, mut bytes, mut expired, mut reader) =
         (Vec::with_capacity(most.items), 0, 0, ItemReader::default());

@@ -43,27 +43,27 @@ pub(crate) struct ExpiredLease {
 
 /// The deadline of a lease, and its duration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct LeaseDeadline {
+pub(crate) struct LeaseDeadlineAndDuration {
     pub deadline: Timestamp,
     /// Duration of the lease. 0 if the lease was granted at feature level 1, where lease durations are not stored.
     pub lease_ms: u64,
 }
 
-impl LeaseDeadline {
-    fn ms_between_deadlines(&self, other: &LeaseDeadline) -> u64 {
+impl LeaseDeadlineAndDuration {
+    fn ms_between_deadlines(&self, other: &LeaseDeadlineAndDuration) -> u64 {
         other.deadline.since_ms(self.deadline).max(self.deadline.since_ms(other.deadline))
     }
 
     /// True if the two deadlines differ by at most half of the shorter lease duration. Always false if either lease was
     /// taken while the cluster was at feature level 1. That level does not group expired leases into crashes, but
     /// counts each one as a failed attempt.
-    fn may_be_from_same_crash(&self, other: &LeaseDeadline) -> bool {
+    fn may_be_from_same_crash(&self, other: &LeaseDeadlineAndDuration) -> bool {
         let shorter_ms = self.lease_ms.min(other.lease_ms);
         shorter_ms > 0 && self.ms_between_deadlines(other) <= shorter_ms / 2
     }
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
-        Ok(LeaseDeadline { deadline: reader.time()?, lease_ms: reader.varint()? })
+        Ok(LeaseDeadlineAndDuration { deadline: reader.time()?, lease_ms: reader.varint()? })
     }
 }
 
@@ -71,7 +71,7 @@ impl LeaseDeadline {
 /// this list. If two deadlines lie close together, the queue assumes that both leases were lost in one crash of the
 /// consumer. The list is sorted by strictly decreasing duration.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct RecentLeaseDeadlines(Vec<LeaseDeadline>);
+pub(crate) struct RecentLeaseDeadlines(Vec<LeaseDeadlineAndDuration>);
 
 impl RecentLeaseDeadlines {
     pub fn is_empty(&self) -> bool {
@@ -81,7 +81,7 @@ impl RecentLeaseDeadlines {
     /// Adds an expired lease to the list. Returns true if its deadline is so close to that of a listed lease that one
     /// consumer crash probably ended both. The caller must add leases in the order of their deadlines, ascending or
     /// descending.
-    pub fn add(&mut self, end: LeaseDeadline) -> bool {
+    pub fn add(&mut self, end: LeaseDeadlineAndDuration) -> bool {
         let is_close = self.0.iter().any(|other| other.may_be_from_same_crash(&end));
         // Remove the earlier leases that `end` makes redundant. Leases are added in deadline order, so every future
         // deadline is closer to `end` than to an earlier lease. An earlier lease stays useful only if its duration is
@@ -101,7 +101,7 @@ impl RecentLeaseDeadlines {
     }
 
     pub fn read(reader: &mut Reader) -> Result<Self, TableError> {
-        let ends = (0..reader.u8()?).map(|_| LeaseDeadline::read(reader)).collect::<Result<_, _>>()?;
+        let ends = (0..reader.u8()?).map(|_| LeaseDeadlineAndDuration::read(reader)).collect::<Result<_, _>>()?;
         Ok(RecentLeaseDeadlines(ends))
     }
 }
@@ -112,7 +112,7 @@ pub(crate) fn flag_leases_sharing_a_crash(leases: &[(u64, Timestamp, Held)]) -> 
     let mut later: BTreeMap<&str, RecentLeaseDeadlines> = BTreeMap::new();
     let mut are_close = Vec::with_capacity(leases.len());
     for (_, deadline, held) in leases.iter().rev() {
-        let end = LeaseDeadline { deadline: *deadline, lease_ms: held.lease_ms() };
+        let end = LeaseDeadlineAndDuration { deadline: *deadline, lease_ms: held.lease_ms() };
         are_close.push(later.entry(held.consumer()).or_default().add(end));
     }
     are_close.reverse();
@@ -133,7 +133,7 @@ impl Queue {
         }
         let consumer = lease.held.consumer();
         let mut record = self.consumer(state, consumer)?.unwrap_or_default();
-        let end = LeaseDeadline { deadline: lease.deadline, lease_ms: lease.held.lease_ms() };
+        let end = LeaseDeadlineAndDuration { deadline: lease.deadline, lease_ms: lease.held.lease_ms() };
         let is_close_to_earlier = record.losses.add(end);
         let is_shared = is_close_to_earlier || lease.is_close_to_later;
         let kind = match lease.held.disconnect_mark() {
@@ -156,14 +156,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn pruning_the_lease_list_does_not_change_which_leases_count_as_one_crash(
+        fn pruning_recent_lease_deadlines_does_not_change_which_expiries_are_attributed_to_one_crash(
             leases in prop::collection::vec((0..40u64, prop::sample::select(vec![0u64, 5, 30, 60, 200, 900])), 1..40),
             is_ascending in any::<bool>(),
         ) {
-            let (mut ends, mut all, mut time) = (RecentLeaseDeadlines::default(), Vec::<LeaseDeadline>::new(), 10_000u64);
+            let (mut ends, mut all, mut time) = (RecentLeaseDeadlines::default(), Vec::<LeaseDeadlineAndDuration>::new(), 10_000u64);
             for (step, lease_ms) in leases {
                 time = if is_ascending { time + step } else { time - step };
-                let end = LeaseDeadline { deadline: Timestamp(time), lease_ms };
+                let end = LeaseDeadlineAndDuration { deadline: Timestamp(time), lease_ms };
                 prop_assert_eq!(ends.add(end), all.iter().any(|other| other.may_be_from_same_crash(&end)));
                 all.push(end);
             }
@@ -174,9 +174,9 @@ mod tests {
     fn list_of_lease_deadlines_stays_within_its_limit() {
         let mut ends = RecentLeaseDeadlines::default();
         for shorter in 0..100 {
-            ends.add(LeaseDeadline { deadline: Timestamp(shorter), lease_ms: 1_000 - shorter });
+            ends.add(LeaseDeadlineAndDuration { deadline: Timestamp(shorter), lease_ms: 1_000 - shorter });
         }
         assert_eq!(ends.0.len(), MAX_LEASE_ENDS);
-        assert_eq!(ends.0.last(), Some(&LeaseDeadline { deadline: Timestamp(99), lease_ms: 901 }));
+        assert_eq!(ends.0.last(), Some(&LeaseDeadlineAndDuration { deadline: Timestamp(99), lease_ms: 901 }));
     }
 }

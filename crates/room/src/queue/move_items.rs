@@ -126,7 +126,7 @@ fn redrive_dead_letters(state: &mut State<'_>, source: &mut Queue, most: usize) 
             break;
         }
         let item = reader.read_ready_item(state, source, &ready_item)?;
-        looks.charge_one_item(item.item.len());
+        looks.charge_item_to_budget(item.item.len());
         let origin = item.dead.as_ref().map(|dead| dead.queue.clone());
         let Some(origin) = origin.filter(|origin| *origin != source.header.name) else { continue };
         let size = item.item.len();

@@ -105,7 +105,7 @@ impl Queue {
                 state.endings.expiries += 1;
                 return self.remove(state, number, &item);
             }
-            if may_dead_letter && let Some(dead_letters) = self.dead_letter_queue_for(state, &item)? {
+            if may_dead_letter && let Some(dead_letters) = self.find_or_create_dead_letter_queue(state, &item)? {
                 let reason = match kind {
                     FailureKind::Rejected => DeadLetterReason::Rejected,
                     FailureKind::LeaseEnded
@@ -161,7 +161,7 @@ impl Queue {
     ) -> Result<(), TableError> {
         match wait_ms {
             0 if history.is_suspect() => self.add_crash_suspect(state, number, priority, history),
-            0 => self.make_ready(state, number, priority, history),
+            0 => self.mark_item_ready(state, number, priority, history),
             wait => self.delay(state, number, Timestamp(state.clock().0.saturating_add(wait)), history),
         }
     }

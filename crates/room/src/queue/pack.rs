@@ -123,13 +123,13 @@ pub(crate) struct Pack {
     /// Items that wait for their first delivery.
     pub fresh: PackItemSet,
     /// Leases on items of the pack. Each lease has at least one item, and no item is in two leases.
-    pub leases: Vec<PackLease>,
+    pub leases: Vec<ItemBatchLease>,
 }
 
 /// Lease that one receive call holds on some items of a pack (a batch of items in one record). The lease always belongs
 /// to the items' first delivery.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct PackLease {
+pub(crate) struct ItemBatchLease {
     pub places: PackItemSet,
     /// The last time at which an acknowledgement is accepted.
     pub deadline: Timestamp,
@@ -141,7 +141,7 @@ pub(crate) struct PackLease {
     pub loss_mark: DisconnectMark,
 }
 
-impl PackLease {
+impl ItemBatchLease {
     pub fn is_over(&self, clock: Timestamp) -> bool {
         self.deadline < clock
     }
@@ -207,8 +207,8 @@ impl Pack {
 
     /// Adds a lease to this pack (a record shared by several items). If an existing lease differs from the new one only
     /// in its items, adds the new items to the existing lease instead.
-    pub fn lease(&mut self, lease: PackLease) {
-        let same = |other: &&mut PackLease| {
+    pub fn lease(&mut self, lease: ItemBatchLease) {
+        let same = |other: &&mut ItemBatchLease| {
             other.deadline == lease.deadline
                 && other.lease_ms == lease.lease_ms
                 && other.consumer == lease.consumer
@@ -264,7 +264,7 @@ impl Record for Pack {
             seen = seen.with(places);
             let (deadline, consumer) = (reader.time()?, reader.text()?.into());
             let (receiver, loss_mark, lease_ms) = read_receiver_and_lease_fields(reader)?;
-            leases.push(PackLease { places, deadline, lease_ms, consumer, receiver, loss_mark });
+            leases.push(ItemBatchLease { places, deadline, lease_ms, consumer, receiver, loss_mark });
         }
         if !PackItemSet::first(items as u32).is_superset_of(seen) {
             return Err(reader.damaged("a place behind the last"));
@@ -308,7 +308,7 @@ impl Record for Bodies {
         write_sender_and_send_time(&self.sender, self.send_time, writer);
         let mut before = Revision(0);
         for (revision, item) in &self.items {
-            write_item_revision_and_body(before, *revision, item, writer);
+            write_revision_delta_and_body(before, *revision, item, writer);
             before = *revision;
         }
     }
@@ -330,7 +330,7 @@ fn write_sender_and_send_time(sender: &ParticipantName, send_time: Timestamp, wr
     writer.time(send_time);
 }
 
-fn write_item_revision_and_body(before: Revision, revision: Revision, item: &[u8], writer: &mut Writer) {
+fn write_revision_delta_and_body(before: Revision, revision: Revision, item: &[u8], writer: &mut Writer) {
     writer.varint(revision.0 - before.0);
     writer.bytes(item);
 }
@@ -369,7 +369,7 @@ impl PackBuilder {
     }
 
     pub fn add(&mut self, revision: Revision, item: &[u8]) {
-        write_item_revision_and_body(self.revision, revision, item, &mut self.bodies);
+        write_revision_delta_and_body(self.revision, revision, item, &mut self.bodies);
         self.revision = revision;
         self.sizes.push(item.len() as u32);
     }
@@ -407,7 +407,7 @@ mod tests {
         assert_eq!(&pack.encode()[..], [1, 3, 2, 3, 1, 5, 1, 0, 3]);
         pack.fresh = places(&[2]);
         let (receiver, loss_mark) = (Receiver::Unnamed, DisconnectMark::Unmarked);
-        pack.lease(PackLease {
+        pack.lease(ItemBatchLease {
             places: places(&[0]),
             deadline: Timestamp(9),
             lease_ms: 0,
@@ -424,7 +424,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn index_bitmap_behaves_like_a_set_and_round_trips(ones in prop::collection::btree_set(0..128u32, 0..128), count in 0..=128u32) {
+        fn pack_item_set_behaves_like_an_ordered_set_and_round_trips(ones in prop::collection::btree_set(0..128u32, 0..128), count in 0..=128u32) {
             let set = places(&ones.iter().copied().collect::<Vec<_>>());
             prop_assert_eq!(set.iter().collect::<Vec<_>>(), ones.iter().copied().collect::<Vec<_>>());
             prop_assert_eq!(set.count() as usize, ones.len());

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use conclave_types::{ParticipantName, Revision, RoomUid};
 
-use super::pack::{Bodies, MAX_PACK_ITEMS, Pack, PackBuilder, PackItemSet, PackLease};
-use super::place::{PositionInPack, ReadyItem};
+use super::pack::{Bodies, ItemBatchLease, MAX_PACK_ITEMS, Pack, PackBuilder, PackItemSet};
+use super::place::{PositionInSharedRecord, ReadyItem};
 use super::{DeliveryHistory, InFlightRecord, Item, Queue, QueueHeader};
 use crate::codec::{Record, damaged};
 use crate::keys::{Keys, QueueNumber};
@@ -28,7 +28,7 @@ impl Packed {
         self.pack.fresh.has(self.place)
     }
 
-    pub fn lease(&self) -> Option<&PackLease> {
+    pub fn lease(&self) -> Option<&ItemBatchLease> {
         self.pack.index_of_lease_holding_item(self.place).map(|lease| &self.pack.leases[lease])
     }
 }
@@ -78,7 +78,7 @@ impl Queue {
         {
             let (first, pack) = found?;
             for place in pack.fresh.iter() {
-                let in_pack = PositionInPack { first, place, bytes: pack.sizes[place as usize] };
+                let in_pack = PositionInSharedRecord { first, place, bytes: pack.sizes[place as usize] };
                 bytes += in_pack.bytes as usize;
                 let number = first + u64::from(place);
                 candidates.push(ReadyItem {
@@ -100,11 +100,11 @@ impl Queue {
     pub fn lease_or_delete_packed_items(
         &mut self,
         state: &mut State<'_>,
-        items: impl Iterator<Item = PositionInPack>,
-        lease: Option<&PackLease>,
+        items: impl Iterator<Item = PositionInSharedRecord>,
+        lease: Option<&ItemBatchLease>,
     ) -> Result<(), TableError> {
         let mut packs: Vec<(u64, PackItemSet)> = Vec::new();
-        for PositionInPack { first, place, .. } in items {
+        for PositionInSharedRecord { first, place, .. } in items {
             match packs.last_mut().filter(|(last, _)| *last == first) {
                 Some((_, places)) => *places = places.with(PackItemSet::one(place)),
                 None => packs.push((first, PackItemSet::one(place))),
@@ -126,7 +126,7 @@ impl Queue {
         state: &mut State<'_>,
         first: u64,
         places: PackItemSet,
-        lease: Option<&PackLease>,
+        lease: Option<&ItemBatchLease>,
     ) -> Result<u64, TableError> {
         let mut pack = self.load_pack_starting_at(state, first)?;
         if !pack.fresh.is_superset_of(places) {
@@ -136,7 +136,7 @@ impl Queue {
         self.header.decrease_undelivered_count(places.count().into())?;
         let next = if pack.fresh.is_empty() { first + u64::from(pack.items()) } else { first };
         match lease {
-            Some(lease) => pack.lease(PackLease { places, ..lease.clone() }),
+            Some(lease) => pack.lease(ItemBatchLease { places, ..lease.clone() }),
             None => self.header.subtract_item_bytes(pack.total_size_of_items(places))?,
         }
         self.store_pack(state, first, pack);
@@ -171,13 +171,13 @@ impl Queue {
         &mut self,
         state: &mut State<'_>,
         packed: &Packed,
-        change: impl FnOnce(PackLease) -> PackLease,
+        change: impl FnOnce(ItemBatchLease) -> ItemBatchLease,
     ) -> Result<(), TableError> {
         let (mut pack, places) = (self.load_pack_starting_at(state, packed.first)?, PackItemSet::one(packed.place));
         let lease = pack
             .index_of_lease_holding_item(packed.place)
             .ok_or_else(|| damaged(Pack::NAME, "an item is under no lease"))?;
-        let changed = change(PackLease { places, ..pack.leases[lease].clone() });
+        let changed = change(ItemBatchLease { places, ..pack.leases[lease].clone() });
         pack.release(lease, places);
         pack.lease(changed);
         self.store_pack(state, packed.first, pack);
@@ -216,10 +216,10 @@ impl Queue {
         self.write_item_to_own_record(state, &packed)?;
         self.lease_or_delete_items_of_pack(state, packed.first, PackItemSet::one(packed.place), None)?;
         self.header.bytes += u64::from(packed.pack.sizes[packed.place as usize]);
-        // `make_ready` sets the `wakes` flag, which wakes waiting consumers. Restore the flag's old value, because the
+        // `mark_item_ready` sets the `wakes` flag, which wakes waiting consumers. Restore the flag's old value, because the
         // item was already ready.
         let wakes = self.wakes;
-        self.make_ready(state, number, 0, &DeliveryHistory::default())?;
+        self.mark_item_ready(state, number, 0, &DeliveryHistory::default())?;
         self.wakes = wakes;
         Ok(())
     }
@@ -265,7 +265,7 @@ impl ItemReader {
         ready_item: &ReadyItem,
     ) -> Result<Item, TableError> {
         match ready_item.pack {
-            Some(PositionInPack { first, place, .. }) => self.packed(state, queue, first, place),
+            Some(PositionInSharedRecord { first, place, .. }) => self.packed(state, queue, first, place),
             None => queue.item(state, ready_item.number),
         }
     }

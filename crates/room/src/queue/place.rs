@@ -25,12 +25,12 @@ pub(crate) struct ReadyItem {
     pub history: DeliveryHistory,
     /// Position of the item in the record that it shares with other items (its pack), or `None` if it has its own
     /// record. Only never-delivered items share a record.
-    pub pack: Option<PositionInPack>,
+    pub pack: Option<PositionInSharedRecord>,
 }
 
 /// Position and size of an item in the record that the item shares with other items (its pack).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct PositionInPack {
+pub(crate) struct PositionInSharedRecord {
     /// Number of the pack's first item, which identifies the pack.
     pub first: u64,
     pub place: u32,
@@ -77,11 +77,11 @@ impl Queue {
         }
         match due {
             Some(due) => self.delay(state, number, due, &DeliveryHistory::default()),
-            None => self.make_ready(state, number, item.priority, &DeliveryHistory::default()),
+            None => self.mark_item_ready(state, number, item.priority, &DeliveryHistory::default()),
         }
     }
 
-    pub fn make_ready(
+    pub fn mark_item_ready(
         &mut self,
         state: &mut State<'_>,
         number: u64,
@@ -153,12 +153,12 @@ impl Queue {
             state.overlay.delete(state.keys.expiry(self.room, self.number, expires, number));
         }
         match &item.group {
-            Some(group) => self.make_next_group_item_ready(state, number, group),
+            Some(group) => self.release_next_item_of_group(state, number, group),
             None => Ok(()),
         }
     }
 
-    fn make_next_group_item_ready(
+    fn release_next_item_of_group(
         &mut self,
         state: &mut State<'_>,
         number: u64,
@@ -182,7 +182,7 @@ impl Queue {
         self.header.decrease_grouped_count()?;
         state.overlay.put(key, ItemGroup { head }.encode());
         let priority = self.item(state, head)?.priority;
-        self.make_ready(state, head, priority, &DeliveryHistory::default())
+        self.mark_item_ready(state, head, priority, &DeliveryHistory::default())
     }
 
     /// Reads the record of an item. A missing record is reported as damage to the store.
@@ -249,7 +249,7 @@ impl Queue {
                 Some(_) => budget.spend(1),
                 None => {
                     let item = self.item(state, ready_item.number)?;
-                    budget.charge_one_item(item.item.len());
+                    budget.charge_item_to_budget(item.item.len());
                     self.remove_from_ready_index(state, ready_item)?;
                     self.remove(state, ready_item.number, &item)?;
                 }

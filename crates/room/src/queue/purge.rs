@@ -37,7 +37,7 @@ impl Apply for PurgeItems {
                 break;
             }
             let item = queue.item(state, number)?;
-            budget.charge_one_item(item.item.len());
+            budget.charge_item_to_budget(item.item.len());
             if let Left::Waiting(_) = queue.leave(state, number, &item)? {
                 queue.remove(state, number, &item)?;
                 purged += 1;

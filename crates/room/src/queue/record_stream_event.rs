@@ -9,7 +9,7 @@ use conclave_types::{ParticipantName, QueueName, RoomUid};
 
 use super::ack::Held;
 use super::nack::FailedDelivery;
-use super::pack::PackLease;
+use super::pack::ItemBatchLease;
 use super::{DisconnectMark, FailureKind, InFlightRecord, Queue};
 use crate::advance::Budget;
 use crate::command::ConsumerStreamEvent;
@@ -23,7 +23,7 @@ const MAX_ENDED_LEASES: usize = 128;
 /// Command that records that a consumer's stream started, resumed or disconnected. Hosts propose it only if the
 /// cluster's feature level is 2 or higher.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RecordStreamEvent {
+pub struct RecordStreamEventCommand {
     pub room: RoomUid,
     pub queue: QueueName,
     pub consumer: String,
@@ -31,14 +31,14 @@ pub struct RecordStreamEvent {
     pub event: ConsumerStreamEvent,
 }
 
-impl Apply for RecordStreamEvent {
+impl Apply for RecordStreamEventCommand {
     fn target(&self) -> Target<'_> {
         Target::Child(self.room, self.queue.as_bytes())
     }
 
     fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
         let queue = Queue::find(state, self.room, &self.queue)?;
-        let mut held = queue.leases_of(state, &self.consumer)?;
+        let mut held = queue.leases_of_consumer(state, &self.consumer)?;
         held.retain(|(_, held)| held.belongs_to(&self.participant, &self.consumer));
         if held.is_empty() {
             return Ok(Outcome::Advanced { more: false });
@@ -73,11 +73,11 @@ fn set_disconnect_state_of_leases(
                 state.set_in_flight_record(queue.room, queue.number, item, Some(marked.into()));
             }
             Held::Packed(packed) => {
-                queue.change_lease_of_packed_item(state, &packed, |lease| PackLease { loss_mark, ..lease })?;
+                queue.change_lease_of_packed_item(state, &packed, |lease| ItemBatchLease { loss_mark, ..lease })?;
             }
         }
     }
-    queue.store_without_revision(state);
+    queue.store_without_increasing_revision(state);
     Ok(Outcome::Advanced { more: false })
 }
 
@@ -100,7 +100,7 @@ fn fail_leases_of_disconnected_client(
     while budget.left() > 0
         && let Some((item, held, kind)) = marked.next()
     {
-        budget.charge_one_item(held.bytes());
+        budget.charge_item_to_budget(held.bytes());
         let in_flight = queue.end_lease(state, item, held)?;
         let failed = FailedDelivery { kind, reason: String::new(), delay_ms: None };
         queue.handle_failed_delivery(state, item, in_flight, failed, revision)?;

@@ -7,7 +7,7 @@ use conclave_types::{ParticipantName, QueueName, Revision, RoomUid, Timestamp};
 
 use super::{Item, Overflow, Queue, QueueState};
 use crate::advance::Budget;
-use crate::command::{ItemOptions, NotBefore};
+use crate::command::{EarliestDelivery, ItemOptions};
 use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Outcome, Refusal, TableError};
@@ -61,7 +61,7 @@ impl SendItems {
         queue.header.totals.duplicates += duplicates.len() as u64;
         if !duplicates.is_empty() && duplicates.len() == items.len() {
             let revision = state.revision(room)?;
-            queue.store_without_revision(state);
+            queue.store_without_increasing_revision(state);
             return Ok(Outcome::Sent { first_item: first_of_before, revision, duplicates });
         }
         let is_new = |index: &u32| duplicates.binary_search(index).is_err();
@@ -148,7 +148,7 @@ impl Queue {
     }
 
     /// Appends an item without options to the queue.
-    pub fn append_without_options(
+    pub fn append_item_with_default_options(
         &mut self,
         state: &mut State<'_>,
         sender: &ParticipantName,
@@ -185,15 +185,16 @@ impl Queue {
         if let Some(message) = options.message_id {
             self.remember(state, &message, number)?;
         }
-        let asks_nothing = options.priority == 0 && options.group.is_none() && options.not_before == NotBefore::Now;
+        let asks_nothing =
+            options.priority == 0 && options.group.is_none() && options.not_before == EarliestDelivery::Now;
         if asks_nothing && lives_ms.is_none() {
             self.pack(state, sender, revision, &item);
             return Ok(());
         }
         let not_before = match options.not_before {
-            NotBefore::Now => None,
-            NotBefore::After(ms) => Some(clock.plus_ms(ms)),
-            NotBefore::At(time) => Some(time),
+            EarliestDelivery::Now => None,
+            EarliestDelivery::After(ms) => Some(clock.plus_ms(ms)),
+            EarliestDelivery::At(time) => Some(time),
         };
         // The time to live starts when the item becomes deliverable. Otherwise an item whose delay is longer than its
         // time to live would expire before it could be delivered.

@@ -141,7 +141,7 @@ impl QueueSettings {
             retention_ms: reader.varint()?.checked_sub(1),
             max_in_flight: reader.u32()?,
             max_in_flight_per_consumer: reader.u32()?,
-            dead_letter_queue: reader.optional_queue_name()?,
+            dead_letter_queue: reader.read_optional_queue_name()?,
         })
     }
 }

@@ -50,7 +50,7 @@ impl Queue {
         history: &DeliveryHistory,
     ) -> Result<(), TableError> {
         if self.header.suspects.len() >= MAX_SUSPECTS {
-            return self.make_ready(state, number, priority, history);
+            return self.mark_item_ready(state, number, priority, history);
         }
         let suspect = Suspect { priority, item: number };
         let index = self.header.suspects.partition_point(|other| other.order() < suspect.order());
@@ -103,7 +103,7 @@ impl Queue {
             return Ok(false);
         };
         let item = self.item(state, number)?;
-        budget.charge_one_item(item.item.len());
+        budget.charge_item_to_budget(item.item.len());
         self.leave(state, number, &item)?;
         self.remove(state, number, &item)?;
         Ok(true)

@@ -2,7 +2,7 @@
 
 use conclave_types::{GroupId, Revision, RoomUid};
 
-use crate::commit::spans::{self, SpanSummary};
+use crate::commit::spans::{self, StoredCommitsSummary};
 use crate::keys::Keys;
 use crate::state::load;
 use crate::{CommitSpan, TableError, TableReads};
@@ -16,7 +16,7 @@ pub fn first_commit_ending_at_or_after(
     revision: Revision,
 ) -> Result<Option<CommitSpan>, TableError> {
     let keys = Keys::new(group);
-    let Some(summary) = load::<SpanSummary>(reads, &keys.commit_summary_key(room))? else { return Ok(None) };
+    let Some(summary) = load::<StoredCommitsSummary>(reads, &keys.commit_summary_key(room))? else { return Ok(None) };
     // The commit records up to `trimmed_to` have been deleted. Start the scan after them, to avoid reading their
     // RocksDB tombstones.
     let after = Revision(revision.0.saturating_sub(1)).max(summary.trimmed_to);

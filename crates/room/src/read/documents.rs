@@ -10,11 +10,11 @@ use conclave_types::{
 use super::named;
 use crate::codec::{Record, damaged};
 use crate::document::changes::{ChangeRecord, PathChange, PathChangeSummary};
-use crate::document::former::{FIRST_IDENTIFYING_CLIENT, FormerDocument};
+use crate::document::former::{FIRST_IDENTIFYING_CLIENT, RemovedDocumentClientIds};
 use crate::document::{DocumentMetadata, YjsClientClock};
 use crate::keys::Keys;
 use crate::local::{DocumentCompactionState, UpdateRecord};
-use crate::room::RoomLabels;
+use crate::room::RoomNameAndLabels;
 use crate::state::load;
 use crate::{ChangeKind, Pairs, TableError, TableReads};
 
@@ -69,9 +69,9 @@ pub fn document(
     path: &DocumentPath,
 ) -> Result<Option<DocumentView>, TableError> {
     let keys = Keys::new(group);
-    let number: Option<DocumentNumber> = load(reads, &keys.document_directory_key(room, path))?;
+    let number: Option<DocumentNumber> = load(reads, &keys.document_path_index_key(room, path))?;
     let Some(number) = number else { return Ok(None) };
-    let header = named(reads, &keys, room, &keys.document_header(room, number))?;
+    let header = named(reads, &keys, room, &keys.document_header_key(room, number))?;
     Ok(header.map(|header| DocumentView::of(number, header)))
 }
 
@@ -82,7 +82,7 @@ pub fn document_by_number(
     room: RoomUid,
     number: DocumentNumber,
 ) -> Result<Option<DocumentView>, TableError> {
-    let header: Option<DocumentMetadata> = load(reads, &Keys::new(group).document_header(room, number))?;
+    let header: Option<DocumentMetadata> = load(reads, &Keys::new(group).document_header_key(room, number))?;
     Ok(header.map(|header| DocumentView::of(number, header)))
 }
 
@@ -96,7 +96,7 @@ pub fn list_documents(
 ) -> Result<Vec<DocumentView>, TableError> {
     let keys = Keys::new(group);
     let all = keys.document_directory_key_range(room);
-    let from = after.as_ref().map_or(all.start, |path| keys.document_directory_key(room, path));
+    let from = after.as_ref().map_or(all.start, |path| keys.document_path_index_key(room, path));
     let mut documents = Vec::new();
     for pair in reads.scan(&from, &all.end) {
         if documents.len() >= limit {
@@ -105,7 +105,7 @@ pub fn list_documents(
         let (key, value) = pair?;
         if after.as_ref() != Some(&keys.parse_document_path(&key)?) {
             let number = DocumentNumber::decode(value)?;
-            let header = named(reads, &keys, room, &keys.document_header(room, number))?;
+            let header = named(reads, &keys, room, &keys.document_header_key(room, number))?;
             documents.extend(header.map(|header| DocumentView::of(number, header)));
         }
     }
@@ -114,14 +114,14 @@ pub fn list_documents(
 
 /// Returns the documents that were created, updated or renamed after a revision, ordered by their last change. Scans
 /// all documents of the room.
-pub fn documents_changed_after(
+pub fn documents_changed_after_revision(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
     room: RoomUid,
     after: Revision,
 ) -> Result<Vec<DocumentView>, TableError> {
     let keys = Keys::new(group);
-    let headers = keys.document_headers(room);
+    let headers = keys.document_header_key_range(room);
     let mut changed = Vec::new();
     for pair in reads.scan(&headers.start, &headers.end) {
         let (key, value) = pair?;
@@ -174,7 +174,7 @@ pub fn is_copy_of_former_document(
 ) -> Result<bool, TableError> {
     let keys = Keys::new(group);
     let clients = || copy.range(FIRST_IDENTIFYING_CLIENT..).map(|(client, _)| *client);
-    if let Some(number) = load(reads, &keys.document_directory_key(room, path))? {
+    if let Some(number) = load(reads, &keys.document_path_index_key(room, path))? {
         for client in clients() {
             if document_clock(reads, group, room, number, client)? > 0 {
                 return Ok(false);
@@ -182,7 +182,7 @@ pub fn is_copy_of_former_document(
         }
     }
     for pair in records_of_documents_formerly_at_path(reads, &keys, room, path)? {
-        let former = FormerDocument::decode(pair?.1)?;
+        let former = RemovedDocumentClientIds::decode(pair?.1)?;
         if clients().any(|client| former.clients.binary_search(&client).is_ok()) {
             return Ok(true);
         }
@@ -213,8 +213,8 @@ pub fn watched_document_was_replaced(
         return Ok(false);
     }
     let Some(present) = present.filter(|present| present.create_revision <= up_to) else { return Ok(true) };
-    let remembered_from = up_to.max(newest_dropped_document_change(reads, group, room)?);
-    let range = keys.path_change_key_range_after(room, remembered_from);
+    let remembered_from = up_to.max(newest_trimmed_document_change_revision(reads, group, room)?);
+    let range = keys.later_path_changes_key_range(room, remembered_from);
     for pair in reads.scan(&range.start, &range.end) {
         let ChangeRecord { document, change, .. } = ChangeRecord::decode(pair?.1)?;
         // Find the first creation, rename or deletion at this path after revision `up_to`. If that change brought a
@@ -238,11 +238,11 @@ fn records_of_documents_formerly_at_path<'a>(
     room: RoomUid,
     path: &DocumentPath,
 ) -> Result<Pairs<'a>, TableError> {
-    let Some(labels): Option<RoomLabels> = load(reads, &keys.room_labels_key(room))? else {
+    let Some(labels): Option<RoomNameAndLabels> = load(reads, &keys.room_labels_key(room))? else {
         return Ok(Box::new(std::iter::empty()));
     };
-    let names = Keys::room_name_key_prefix(room.slot, &labels.project, &labels.name);
-    let range = keys.former_documents_key_range(&names, path, 0);
+    let names = Keys::removed_documents_key_prefix(room.slot, &labels.project, &labels.name);
+    let range = keys.removed_documents_key_range(&names, path, 0);
     Ok(reads.scan(&range.start, &range.end))
 }
 
@@ -258,7 +258,7 @@ pub fn document_updates(
     limit: usize,
     max_bytes: usize,
 ) -> Result<Vec<StoredUpdate>, TableError> {
-    let range = Keys::new(group).updates_after(room, number, after);
+    let range = Keys::new(group).key_range_of_later_updates(room, number, after);
     let (mut updates, mut read) = (Vec::new(), 0usize);
     for pair in reads.scan(&range.start, &range.end).take(limit.max(1)) {
         let (key, value) = pair?;
@@ -311,7 +311,7 @@ pub fn compacted_document(
 }
 
 /// Returns up to `limit` document creations, renames and deletions after a revision, oldest first. Changes up to the
-/// revision that [`newest_dropped_document_change`] returns are no longer stored.
+/// revision that [`newest_trimmed_document_change_revision`] returns are no longer stored.
 pub fn document_changes(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -319,8 +319,8 @@ pub fn document_changes(
     after: Revision,
     limit: usize,
 ) -> Result<Vec<StoredDocumentChange>, TableError> {
-    let after = after.max(newest_dropped_document_change(reads, group, room)?);
-    let range = Keys::new(group).path_change_key_range_after(room, after);
+    let after = after.max(newest_trimmed_document_change_revision(reads, group, room)?);
+    let range = Keys::new(group).later_path_changes_key_range(room, after);
     let changes = reads.scan(&range.start, &range.end).take(limit).map(|pair| {
         let (key, value) = pair?;
         let ChangeRecord { time, participant, session, document, change } = ChangeRecord::decode(value)?;
@@ -332,7 +332,7 @@ pub fn document_changes(
 
 /// Returns the revision of the newest document creation, rename or deletion that the room has dropped from its limited
 /// history. Returns 0 if the room has dropped none.
-pub fn newest_dropped_document_change(
+pub fn newest_trimmed_document_change_revision(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
     room: RoomUid,

@@ -47,7 +47,7 @@ pub fn messages(
     // Start the scan after the old messages that the room's retention limits have removed, to avoid reading their
     // RocksDB tombstones.
     let after = after.max(log(reads, &keys, room)?.trimmed_to);
-    let range = keys.messages_after(room, after);
+    let range = keys.message_key_range_after_revision(room, after);
     let (mut messages, mut bytes) = (Vec::new(), 0usize);
     for pair in reads.scan(&range.start, &range.end).take(limit.max(1)) {
         let (key, value) = pair?;

@@ -7,7 +7,7 @@ use super::named;
 use crate::codec::Record;
 use crate::keys::{Keys, QueueNumber};
 use crate::queue::consumer::ConsumerRecord;
-use crate::queue::dead_letter::dead_letter_name;
+use crate::queue::dead_letter::dead_letter_queue_name;
 use crate::queue::header::METER_MS;
 use crate::queue::{Item, QueueHeader, QueueStatus};
 use crate::state::load;
@@ -119,9 +119,9 @@ pub fn queue_stats(
     }
     let fresh = oldest_undelivered_item_without_options(reads, &keys, (room, number), &header)?;
     oldest = oldest.into_iter().chain(fresh.map(|item| item.send_time)).min();
-    let flow = header.meter.counts_of_last_complete_window(clock);
+    let flow = header.meter.counts_of_previous_time_window(clock);
     let rate = |count: u64| count as f64 * 1_000.0 / METER_MS as f64;
-    let dead_letter_queue = dead_letter_name(&header)?;
+    let dead_letter_queue = dead_letter_queue_name(&header)?;
     let dead_letters = queue(reads, group, room, &dead_letter_queue)?;
     Ok(Some(QueueStats {
         oldest,
@@ -188,7 +188,7 @@ pub fn consumers(
         .map(|pair| {
             let (key, value) = pair?;
             let ConsumerRecord { leased, last_lease, .. } = ConsumerRecord::decode(value)?;
-            Ok(ConsumerView { name: keys.parse_consumer(&key)?, leased, last_lease })
+            Ok(ConsumerView { name: keys.parse_consumer_name_from_key(&key)?, leased, last_lease })
         })
         .collect()
 }
@@ -210,7 +210,7 @@ pub fn list_queues(
             break;
         }
         let (key, value) = pair?;
-        if after.as_ref() != Some(&keys.parse_queue_name(&key)?) {
+        if after.as_ref() != Some(&keys.queue_name_from_key(&key)?) {
             let header = keys.queue_header(room, QueueNumber::decode(value)?);
             queues.extend(named(reads, &keys, room, &header)?.map(QueueView::of));
         }

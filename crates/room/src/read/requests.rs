@@ -14,7 +14,7 @@ pub fn stored_outcome_of_push(
     room: RoomUid,
     path: &DocumentPath,
 ) -> Result<Option<Outcome>, TableError> {
-    request::load_stored_push_outcome(
+    request::load_outcome_of_document_push(
         reads,
         &Keys::new(group),
         &Keys::request_id(project, participant, request_id),

@@ -7,7 +7,7 @@ use conclave_types::{GroupId, ProjectId, Revision, RoomName, RoomNumber, RoomUid
 use crate::codec::{Record, damaged};
 use crate::keys::Keys;
 use crate::message::MessageLogSummary;
-use crate::room::{RoomHeader, RoomLabels, RoomState};
+use crate::room::{RoomHeader, RoomNameAndLabels, RoomState};
 use crate::state::load;
 use crate::{MessageRetention, TableError, TableReads};
 
@@ -48,10 +48,10 @@ pub fn room(
 ) -> Result<Option<RoomRecord>, TableError> {
     let keys = Keys::new(group);
     let Some(header) = load::<RoomHeader>(reads, &keys.room_header_key(uid))? else { return Ok(None) };
-    let Some(labels) = load::<RoomLabels>(reads, &keys.room_labels_key(uid))? else {
+    let Some(labels) = load::<RoomNameAndLabels>(reads, &keys.room_labels_key(uid))? else {
         return match header.state {
             RoomState::Deleting => Ok(None),
-            RoomState::Active => Err(damaged(RoomLabels::NAME, "missing for a room that exists")),
+            RoomState::Active => Err(damaged(RoomNameAndLabels::NAME, "missing for a room that exists")),
         };
     };
     let log: MessageLogSummary = load(reads, &keys.message_log(uid))?.unwrap_or_default();

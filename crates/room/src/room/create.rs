@@ -3,7 +3,7 @@
 
 use conclave_types::{ProjectId, Revision, RoomName, RoomNumber, RoomUid, Slot};
 
-use super::{Labels, RoomHeader, RoomLabels, RoomState, label_bytes};
+use super::{Labels, RoomHeader, RoomNameAndLabels, RoomState, label_bytes};
 use crate::codec::Record;
 use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
@@ -34,7 +34,7 @@ impl Apply for CreateRoom {
         if state.overlay.get(&entry)?.is_some() {
             return Err(Refusal::RoomExists.into());
         }
-        let room = RoomUid { slot, number: RoomNumber(state.next_room_number()) };
+        let room = RoomUid { slot, number: RoomNumber(state.allocate_room_number()) };
         let (revision, now) = (Revision(1), state.clock());
         let header = RoomHeader {
             state: RoomState::Active,
@@ -49,7 +49,7 @@ impl Apply for CreateRoom {
             documents: 0,
             live_documents: 0,
         };
-        let labels = RoomLabels { project, name, metadata, annotations };
+        let labels = RoomNameAndLabels { project, name, metadata, annotations };
         state.overlay.put(entry, room.number.encode());
         state.overlay.put(state.keys.room_labels_key(room), labels.encode());
         state.set_room(room, Some(header));

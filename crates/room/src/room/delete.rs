@@ -3,7 +3,7 @@
 
 use conclave_types::RoomUid;
 
-use super::{RoomLabels, RoomState};
+use super::{RoomNameAndLabels, RoomState};
 use crate::codec::{Record, damaged};
 use crate::keys::Due;
 use crate::state::{State, load};
@@ -28,8 +28,8 @@ impl Apply for DeleteRoom {
         if expected_etag.is_some_and(|etag| etag != header.etag) {
             return Err(Refusal::EtagMismatch.into());
         }
-        let labels: RoomLabels = load(&state.overlay, &state.keys.room_labels_key(room))?
-            .ok_or_else(|| damaged(RoomLabels::NAME, "missing for a room that exists"))?;
+        let labels: RoomNameAndLabels = load(&state.overlay, &state.keys.room_labels_key(room))?
+            .ok_or_else(|| damaged(RoomNameAndLabels::NAME, "missing for a room that exists"))?;
         state.overlay.delete(state.keys.directory(room.slot, &labels.project, &labels.name));
         state.schedule(state.clock(), &Due::Purge(room));
 

@@ -14,7 +14,7 @@ use crate::codec::Record;
 use crate::document::delete::DeletedDocumentMarker;
 use crate::document::{DocumentMetadata, former};
 use crate::entry::StateHeader;
-use crate::keys::{Due, Keys, QueueNumber, QueueTimer, Tag, key_after};
+use crate::keys::{Due, Keys, QueueNumber, QueueTimer, Tag, smallest_greater_key};
 use crate::message::MessageLogSummary;
 use crate::queue::{Backlog, QueueHeader};
 use crate::session::SessionRecord;
@@ -83,14 +83,14 @@ struct PurgedDocument {
 type KeyToDelete = (Vec<u8>, Vec<(Timestamp, Due)>);
 
 fn next_purge_step(state: &State<'_>, room: RoomUid, most: usize) -> Result<Step, TableError> {
-    let range = state.keys.room_data(room);
+    let range = state.keys.room_data_key_range(room);
     // At feature level 1, some replicas may still run release 0.1.0, and all replicas must delete the same keys in each
     // purge step. So at that level, behave like 0.1.0: keep no record of the deleted documents, and do not limit the
     // number of documents per step.
     let remembers_documents = state.level >= FeatureLevel(2);
     // Keep the room's labels record until the last document is removed. The shard records each removed document as
     // deleted, under a key that contains the project and the room name. The labels record supplies those two values.
-    let from = if remembers_documents { key_after(state.keys.room_labels_key(room)) } else { range.start };
+    let from = if remembers_documents { smallest_greater_key(state.keys.room_labels_key(room)) } else { range.start };
     let (mut step, mut bytes, mut clients_read) = (Step::default(), 0, 0);
     for pair in state.overlay.scan(&from, &range.end) {
         let has_read_enough = step.documents.len() >= STEP_DOCUMENTS || clients_read >= STEP_CLIENTS;
@@ -99,7 +99,7 @@ fn next_purge_step(state: &State<'_>, room: RoomUid, most: usize) -> Result<Step
         }
         let (key, value) = pair?;
         bytes += value.len();
-        let tag = state.keys.parse_room_data(&key)?.0;
+        let tag = state.keys.split_room_data_key(&key)?.0;
         if tag == Tag::QueueHeader as u8 {
             let header = QueueHeader::decode(value.clone())?;
             step.backlog = step.backlog.after(Backlog::NONE, Backlog::of(&header));
@@ -124,7 +124,7 @@ fn timers_referenced_by_record(
     key: &[u8],
     value: bytes::Bytes,
 ) -> Result<Vec<(Timestamp, Due)>, TableError> {
-    let (tag, rest) = keys.parse_room_data(key)?;
+    let (tag, rest) = keys.split_room_data_key(key)?;
     if tag == Tag::Session as u8 {
         let record = SessionRecord::decode(value)?;
         let id = rest.try_into().map_err(|_| crate::codec::damaged(SessionRecord::NAME, "key"))?;

@@ -2,7 +2,7 @@
 
 use conclave_types::RoomUid;
 
-use super::{Labels, RoomLabels, label_bytes};
+use super::{Labels, RoomNameAndLabels, label_bytes};
 use crate::codec::{Record, damaged};
 use crate::message;
 use crate::state::{State, load};
@@ -37,8 +37,8 @@ impl Apply for UpdateRoom {
             return Err(Refusal::EtagMismatch.into());
         }
         let key = state.keys.room_labels_key(room);
-        let mut labels: RoomLabels =
-            load(&state.overlay, &key)?.ok_or_else(|| damaged(RoomLabels::NAME, "missing for a room that exists"))?;
+        let mut labels: RoomNameAndLabels = load(&state.overlay, &key)?
+            .ok_or_else(|| damaged(RoomNameAndLabels::NAME, "missing for a room that exists"))?;
         labels.metadata = metadata.unwrap_or(labels.metadata);
         labels.annotations = annotations.unwrap_or(labels.annotations);
         state.overlay.put(key, labels.encode());

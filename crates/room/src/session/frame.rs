@@ -56,7 +56,7 @@ fn apply_new_frame(state: &mut State<'_>, frame: SessionFrame, operation: Operat
         None => SessionRecord::begin(state, room, session, frame.owner.clone(), frame.attachment),
     };
     record.advance(state, &frame);
-    state.session_outcomes_in_current_entry(room, session).push(frame.sequence, &outcome)?;
+    state.session_outcomes_in_log_entry(room, session).push(frame.sequence, &outcome)?;
     state.set_session(room, session, Some(record));
     Ok(outcome)
 }

@@ -26,13 +26,13 @@ pub(crate) struct StoredOutcomeRange {
 /// The outcomes are encoded into one shared buffer, to avoid many small allocations. Most log entries have hundreds of
 /// outcomes of a few bytes each.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct CurrentEntryOutcomes {
+pub(crate) struct SessionOutcomesInLogEntry {
     encoded: Writer,
     /// Byte range in `encoded` of the outcome for each sequence number.
     outcomes: Vec<(Sequence, Range<usize>)>,
 }
 
-impl CurrentEntryOutcomes {
+impl SessionOutcomesInLogEntry {
     /// Appends the outcome of the frame numbered `sequence`. That number must be higher than all sequence numbers added
     /// before.
     pub fn push(&mut self, sequence: Sequence, outcome: &Outcome) -> Result<(), TableError> {
@@ -60,7 +60,7 @@ impl CurrentEntryOutcomes {
     }
 }
 
-impl Record for CurrentEntryOutcomes {
+impl Record for SessionOutcomesInLogEntry {
     const NAME: &'static str = "stored outcomes";
 
     fn write(&self, writer: &mut Writer) {
@@ -68,7 +68,7 @@ impl Record for CurrentEntryOutcomes {
     }
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
-        let (mut open, mut before) = (CurrentEntryOutcomes::default(), 0u64);
+        let (mut open, mut before) = (SessionOutcomesInLogEntry::default(), 0u64);
         while !reader.is_at_end() {
             let step = reader.varint()?;
             before = before.checked_add(step).ok_or_else(|| reader.damaged("sequence"))?;
@@ -94,12 +94,12 @@ pub(crate) fn find(
     record: &SessionRecord,
     sequence: Sequence,
 ) -> Result<Option<Outcome>, TableError> {
-    let mut kept = state.session_outcomes_in_current_entry(room, session).find(sequence);
+    let mut kept = state.session_outcomes_in_log_entry(room, session).find(sequence);
     let range = record.kept.iter().find(|range| (range.first..=range.last).contains(&sequence));
     if let (None, Some(range)) = (&kept, range) {
-        let stored: Option<CurrentEntryOutcomes> =
+        let stored: Option<SessionOutcomesInLogEntry> =
             load(&state.overlay, &state.keys.stored_outcomes_key(room, session, range.first.0))?;
-        kept = stored.ok_or_else(|| damaged(CurrentEntryOutcomes::NAME, "missing"))?.find(sequence);
+        kept = stored.ok_or_else(|| damaged(SessionOutcomesInLogEntry::NAME, "missing"))?.find(sequence);
     }
     kept.map(stored_outcome::decode).transpose()
 }
@@ -115,33 +115,33 @@ mod tests {
     #[test]
     fn session_outcomes_encoding_is_stable() {
         let unknown = Outcome::Refused(Refusal::DeliveryUnknown { index: 4 });
-        let mut open = CurrentEntryOutcomes::default();
+        let mut open = SessionOutcomesInLogEntry::default();
         let sent = Outcome::Sent { first_item: 3, revision: Revision(8), duplicates: vec![] };
         open.push(Sequence(7), &sent).unwrap();
         open.push(Sequence(9), &unknown).unwrap();
         assert_eq!(&open.encode()[..], [1, 7, 3, 4, 3, 8, 2, 3, 6, 6, 4]);
-        assert_eq!(CurrentEntryOutcomes::decode(open.encode()), Ok(open));
+        assert_eq!(SessionOutcomesInLogEntry::decode(open.encode()), Ok(open));
     }
 
     #[test]
-    fn long_commit_outcome_and_adjacent_outcomes_are_found_and_survive_encoding() {
+    fn outcomes_are_found_and_round_trip_when_one_of_them_is_a_long_commit_outcome() {
         let posted = |revision| Outcome::Posted { revision: Revision(revision) };
         let results = (2..=101).map(posted).collect();
         let long = Outcome::Committed(Committed { first_revision: Revision(2), revision: Revision(101), results });
         let outcomes = [(Sequence(1), posted(1)), (Sequence(2), long), (Sequence(3), posted(102))];
-        let mut open = CurrentEntryOutcomes::default();
+        let mut open = SessionOutcomesInLogEntry::default();
         outcomes.iter().for_each(|(sequence, outcome)| open.push(*sequence, outcome).unwrap());
         assert!(open.find(Sequence(2)).unwrap().len() > 127);
         for (sequence, outcome) in outcomes {
             assert_eq!(open.find(sequence).map(stored_outcome::decode), Some(Ok(outcome)));
         }
-        assert_eq!(CurrentEntryOutcomes::decode(open.encode()), Ok(open));
+        assert_eq!(SessionOutcomesInLogEntry::decode(open.encode()), Ok(open));
     }
 
     proptest! {
         #[test]
         fn decoding_arbitrary_bytes_never_panics(bytes: Vec<u8>) {
-            let _ = CurrentEntryOutcomes::decode(bytes.into());
+            let _ = SessionOutcomesInLogEntry::decode(bytes.into());
         }
     }
 }

@@ -9,7 +9,7 @@
 use bytes::Bytes;
 use conclave_types::{ParticipantName, QueueName, Sequence};
 
-use super::{CurrentEntryOutcomes, SessionRecord};
+use super::{SessionOutcomesInLogEntry, SessionRecord};
 use crate::operation::{MergedSends, SendItems};
 use crate::queue::{Queue, QueueState};
 use crate::room::RoomHeader;
@@ -24,7 +24,7 @@ pub(crate) struct Sends {
     queue: Queue,
     /// Outcomes of all of the session's commands in the current log entry, including the commands before this series of
     /// sends.
-    outcomes: CurrentEntryOutcomes,
+    outcomes: SessionOutcomesInLogEntry,
 }
 
 /// One or more sends from a session to a queue in the session's own room. None of the items has options such as a
@@ -78,12 +78,13 @@ impl Sends {
         if is_closed || record.owner != frame.owner || frame.attachment < record.attachment {
             return Ok(None);
         }
-        let mut sends = Sends { frame: frame.clone(), room, record, queue, outcomes: CurrentEntryOutcomes::default() };
+        let mut sends =
+            Sends { frame: frame.clone(), room, record, queue, outcomes: SessionOutcomesInLogEntry::default() };
         if !sends.fits(command) || !(is_run || next.is_some_and(|next| sends.fits(next))) {
             return Ok(None);
         }
-        state.begin_without_savepoint();
-        sends.outcomes = std::mem::take(state.session_outcomes_in_current_entry(frame.room, frame.session));
+        state.begin_change_without_savepoint();
+        sends.outcomes = std::mem::take(state.session_outcomes_in_log_entry(frame.room, frame.session));
         Ok(Some(sends))
     }
 
@@ -123,7 +124,7 @@ impl Sends {
             self.room.revision = revision;
             let first_item = self.queue.header.last_item + 1;
             for item in sent {
-                self.queue.append_without_options(state, sender, revision, item)?;
+                self.queue.append_item_with_default_options(state, sender, revision, item)?;
             }
             let outcome = Outcome::Sent { first_item, revision, duplicates: Vec::new() };
             last = Sequence(frame.sequence.0 + step);
@@ -139,7 +140,7 @@ impl Sends {
         let Sends { frame, room, record, queue, outcomes, .. } = self;
         let revision = room.revision;
         state.set_room(frame.room, Some(room));
-        *state.session_outcomes_in_current_entry(frame.room, frame.session) = outcomes;
+        *state.session_outcomes_in_log_entry(frame.room, frame.session) = outcomes;
         state.set_session(frame.room, frame.session, Some(record));
         state.set_actor(Actor { participant: Some(frame.owner), session: Some(frame.session) });
         queue.store_at_revision(state, revision)?;

@@ -64,7 +64,7 @@ impl Effects {
         self.changed_by_command.push((room, queue));
     }
 
-    pub fn add_commit(&mut self, room: RoomUid, span: CommitSpan) {
+    pub fn record_commit_revision_range(&mut self, room: RoomUid, span: CommitSpan) {
         self.commits.insert((room, span.last), span.first);
     }
 

@@ -166,18 +166,23 @@ impl State<'_> {
 
     /// Returns the record of recent acks for one block of 128 consecutive item numbers.
     pub fn acked(&mut self, room: RoomUid, queue: QueueNumber, block: u64) -> Result<Option<AckedBlock>, TableError> {
-        Ok(self.find_acked_block(room, queue, block)?.cloned())
+        Ok(self.load_block_of_acked_items(room, queue, block)?.cloned())
     }
 
     /// Returns the number of the delivery attempt in which an item was acked. Returns `None` if the item was not acked
     /// or the record of the ack has expired.
-    pub fn acked_attempt(&mut self, room: RoomUid, queue: QueueNumber, item: u64) -> Result<Option<u32>, TableError> {
+    pub fn attempt_number_of_ack(
+        &mut self,
+        room: RoomUid,
+        queue: QueueNumber,
+        item: u64,
+    ) -> Result<Option<u32>, TableError> {
         Ok(self
-            .find_acked_block(room, queue, ack_block_number_of_item(item))?
+            .load_block_of_acked_items(room, queue, ack_block_number_of_item(item))?
             .and_then(|block| block.acked_attempt_of_item(item)))
     }
 
-    fn find_acked_block(
+    fn load_block_of_acked_items(
         &mut self,
         room: RoomUid,
         queue: QueueNumber,
@@ -210,7 +215,7 @@ impl State<'_> {
     ) -> Result<Option<DocumentNumber>, TableError> {
         let State { keys, overlay, records, .. } = self;
         let key = (room, path.clone());
-        let number = records.document_numbers.get(&key, || load(overlay, &keys.document_directory_key(room, path)))?;
+        let number = records.document_numbers.get(&key, || load(overlay, &keys.document_path_index_key(room, path)))?;
         Ok(number.copied())
     }
 
@@ -222,7 +227,7 @@ impl State<'_> {
     pub fn document(&mut self, room: RoomUid, document: DocumentNumber) -> Result<DocumentMetadata, TableError> {
         let State { keys, overlay, records, .. } = self;
         let header =
-            records.documents.get(&(room, document), || load(overlay, &keys.document_header(room, document)))?;
+            records.documents.get(&(room, document), || load(overlay, &keys.document_header_key(room, document)))?;
         header.cloned().ok_or_else(|| damaged("document header", "missing"))
     }
 
@@ -249,7 +254,7 @@ impl State<'_> {
 
     /// Returns up to `most` Yjs client ids of a document in ascending order, starting at `first`. Reads at most `most`
     /// ids from storage.
-    pub fn document_clients(
+    pub fn document_yjs_client_ids(
         &self,
         room: RoomUid,
         document: DocumentNumber,

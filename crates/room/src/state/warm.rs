@@ -43,8 +43,8 @@ impl Warm {
     /// Builds the cache of decoded records that is kept from one batch of log entries to the next. `records` must have
     /// no unwritten changes.
     pub(super) fn of(shard: ShardHeader, mut records: Records) -> Self {
-        records.in_flight.evict_missing_records();
-        records.packs.evict_missing_records();
+        records.in_flight.evict_entries_for_absent_records();
+        records.packs.evict_entries_for_absent_records();
         if records.in_flight.len() > MAX_IN_FLIGHT {
             records.in_flight.clear();
         }

@@ -5,7 +5,7 @@
 
 use conclave_types::Revision;
 
-use super::read_single_write;
+use super::read_non_commit_outcome;
 use crate::codec::{Reader, Writer, damaged};
 use crate::{Committed, Outcome, TableError};
 
@@ -22,7 +22,7 @@ pub(super) fn read(reader: &mut Reader) -> Result<Committed, TableError> {
     let mut committed =
         Committed { first_revision: reader.revision()?, revision: reader.revision()?, results: Vec::new() };
     while !reader.is_at_end() {
-        let result = read_single_write(reader.u8()?, reader)?;
+        let result = read_non_commit_outcome(reader.u8()?, reader)?;
         committed.results.push(toggle_absolute_and_relative_revision(result, committed.revision)?);
     }
     Ok(committed)

@@ -63,7 +63,10 @@ fn outcome() -> impl Strategy<Value = Outcome> {
         ),
         refusal().prop_map(Outcome::Refused),
         (
-            prop_oneof![any::<u32>().prop_map(CommitPart::Condition), any::<u32>().prop_map(CommitPart::Write)],
+            prop_oneof![
+                any::<u32>().prop_map(ConditionOrWriteIndex::Condition),
+                any::<u32>().prop_map(ConditionOrWriteIndex::Write)
+            ],
             refusal()
         )
             .prop_map(|(part, refusal)| Outcome::CommitRefused { part, refusal }),

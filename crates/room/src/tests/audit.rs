@@ -15,7 +15,7 @@ use super::harness::GROUP;
 use crate::codec::Record;
 use crate::document::changes::{ChangeRecord, PathChangeSummary};
 use crate::document::delete::DeletedDocumentMarker;
-use crate::document::former::{Departure, Departures, FormerDocument, MAX_PER_ROOM};
+use crate::document::former::{Departure, Departures, MAX_PER_ROOM, RemovedDocumentClientIds};
 use crate::document::version::VersionRecord;
 use crate::document::{DocumentMetadata, YjsClientClock};
 use crate::keys::{Due, Keys, QueueNumber, QueueTimer, Tag};
@@ -23,18 +23,18 @@ use crate::memory::MemoryTables;
 use crate::message::{MessageLogSummary, MessageRecord};
 use crate::queue::{Backlog, QueueStatus};
 use crate::room::{RoomHeader, RoomState};
-use crate::session::{CurrentEntryOutcomes, SessionRecord, StoredOutcomeRange};
+use crate::session::{SessionOutcomesInLogEntry, SessionRecord, StoredOutcomeRange};
 use crate::state::ShardHeader;
 
-use commits::CommitTables;
-use entries::EntryTables;
-use queues::QueueTables;
+use commits::StoredCommitRecords;
+use entries::StoredKeyValueRecords;
+use queues::QueueRecords;
 
 type QueueId = (RoomUid, QueueNumber);
 
 #[derive(Default)]
 struct Seen {
-    queues: BTreeMap<QueueId, QueueTables>,
+    queues: BTreeMap<QueueId, QueueRecords>,
     queue_names: BTreeMap<(RoomUid, QueueName), QueueNumber>,
     sessions: BTreeMap<(RoomUid, SessionId), SessionRecord>,
     kept: BTreeMap<(RoomUid, SessionId), Vec<StoredOutcomeRange>>,
@@ -50,8 +50,8 @@ struct Seen {
     changed: BTreeMap<RoomUid, Vec<(Revision, ChangeRecord)>>,
     logs: BTreeMap<RoomUid, MessageLogSummary>,
     messages: BTreeMap<RoomUid, Vec<(Revision, MessageRecord)>>,
-    entries: BTreeMap<RoomUid, EntryTables>,
-    commits: BTreeMap<RoomUid, CommitTables>,
+    entries: BTreeMap<RoomUid, StoredKeyValueRecords>,
+    commits: BTreeMap<RoomUid, StoredCommitRecords>,
     requests: usize,
     /// Keys of the records of deleted or renamed documents.
     former: BTreeSet<Vec<u8>>,
@@ -159,7 +159,9 @@ fn audit_deleted_and_renamed_documents(seen: &Seen, keys: &Keys, clock: Timestam
         assert!(departed.values().is_sorted_by_key(|departure| departure.time));
         let first = departed.values().next().unwrap().time.plus_ms(FORMER_DOCUMENT_MS);
         assert!(due <= first.max(clock), "the oldest is remembered for too long");
-        former.extend(departed.iter().map(|(number, left)| keys.former_document_key(names, &left.path, *number)));
+        former.extend(
+            departed.iter().map(|(number, left)| keys.removed_document_client_ids_key(names, &left.path, *number)),
+        );
     }
     assert_eq!(former, seen.former);
 }
@@ -167,7 +169,7 @@ fn audit_deleted_and_renamed_documents(seen: &Seen, keys: &Keys, clock: Timestam
 /// Checks that each of the room's queues, unless it is deleted, has exactly one name, and that the room allocated the
 /// queue's number.
 fn audit_queues(seen: &Seen, room: RoomUid, header: &RoomHeader) {
-    let of_room = |((of, number), tables): (&QueueId, &QueueTables)| {
+    let of_room = |((of, number), tables): (&QueueId, &QueueRecords)| {
         let queue = tables.header.as_ref().filter(|queue| *of == room && queue.standing != QueueStatus::Deleted)?;
         Some((queue.name.clone(), *number))
     };
@@ -253,7 +255,7 @@ fn look(tables: &MemoryTables, keys: &Keys) -> Seen {
             4 | 6 => {}
             5 => seen.requests += 1,
             7 => {
-                FormerDocument::decode(value).unwrap();
+                RemovedDocumentClientIds::decode(value).unwrap();
                 seen.former.insert(key);
             }
             8 => collect_removed_document_record(&mut seen, &key[3..], value),
@@ -268,7 +270,7 @@ fn collect_room_record(seen: &mut Seen, keys: &Keys, key: &[u8], value: bytes::B
         slot: Slot(u16::from_be_bytes(key[3..5].try_into().unwrap())),
         number: RoomNumber(u64::from_be_bytes(key[5..13].try_into().unwrap())),
     };
-    let (tag, rest) = keys.parse_room_data(key).unwrap();
+    let (tag, rest) = keys.split_room_data_key(key).unwrap();
     seen.rooms.insert(room);
     if tag == Tag::Header as u8 {
         let header = RoomHeader::decode(value).unwrap();
@@ -285,14 +287,14 @@ fn collect_room_record(seen: &mut Seen, keys: &Keys, key: &[u8], value: bytes::B
         let revision = Keys::parse_trailing_revision(key).unwrap();
         seen.messages.entry(room).or_default().push((revision, MessageRecord::decode(value).unwrap()));
     } else if tag == Tag::QueueDirectory as u8 {
-        let name = keys.parse_queue_name(key).unwrap();
+        let name = keys.queue_name_from_key(key).unwrap();
         seen.queue_names.insert((room, name), QueueNumber::decode(value).unwrap());
     } else if tag == Tag::Session as u8 {
         let id = SessionId(rest.try_into().unwrap());
         seen.sessions.insert((room, id), SessionRecord::decode(value).unwrap());
     } else if tag == Tag::StoredOutcomes as u8 {
         let id = SessionId(rest[..16].try_into().unwrap());
-        let outcomes = CurrentEntryOutcomes::decode(value).unwrap();
+        let outcomes = SessionOutcomesInLogEntry::decode(value).unwrap();
         assert_eq!(rest[16..], outcomes.first().0.to_be_bytes());
         seen.kept.entry((room, id)).or_default().push(outcomes.range());
     } else if (0x50..0x60).contains(&tag) {
@@ -323,7 +325,7 @@ fn collect_removed_document_record(seen: &mut Seen, rest: &[u8], value: bytes::B
 }
 
 fn collect_document_record(seen: &mut Seen, keys: &Keys, room: RoomUid, key: &[u8], value: bytes::Bytes) {
-    let (tag, rest) = keys.parse_room_data(key).unwrap();
+    let (tag, rest) = keys.split_room_data_key(key).unwrap();
     let number = || DocumentNumber(u32::from_be_bytes(rest[..4].try_into().unwrap()));
     if tag == Tag::DocumentMetadata as u8 {
         seen.documents.insert((room, number()), DocumentMetadata::decode(value).unwrap());

@@ -118,7 +118,7 @@ fn refused_command_emits_no_effects() {
 }
 
 #[test]
-fn resent_frame_emits_no_effects() {
+fn resent_frame_produces_no_change_events_or_other_effects() {
     let mut shard = Shard::with_room();
     shard.run(frame(1, 0, post("x")));
     assert_eq!(shard.entry(vec![frame(1, 0, post("x"))]).effects, []);
@@ -152,7 +152,7 @@ fn queues_changed_after_a_given_revision_are_listed() {
 }
 
 #[test]
-fn changing_and_purging_a_room_in_one_log_entry_succeeds() {
+fn changing_deleting_and_cleaning_up_a_room_in_one_log_entry_succeeds() {
     let mut shard = Shard::with_room();
     let applied = shard.entry(vec![
         send(&["a"]).into(),

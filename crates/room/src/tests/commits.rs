@@ -21,7 +21,7 @@ fn preparation() -> [Operation; 10] {
         put_entry("count", "1"),
         put_entry("text", "not a number"),
         put_entry("old", "1"),
-        expiring_after(100, put_entry("expired", "1")),
+        with_ttl_ms(100, put_entry("expired", "1")),
         push("notes", &[(1, 0, 2)]),
         send(&["a", "b", "c"]),
         send_with_same_options(&["d", "e"], || priority(9)),
@@ -52,12 +52,12 @@ fn prepared_room() -> Shard {
 fn writes_and_outcomes() -> Vec<(Operation, Outcome)> {
     let with_timers = || ItemOptions { ttl_ms: Some(500), ..message("id") };
     vec![
-        (put_entry("count", "5"), entry_put(12)),
-        (add_to_entry("count", 2), entry_added(13, 7)),
+        (put_entry("count", "5"), outcome_of_entry_put(12)),
+        (add_to_entry("count", 2), entry_added_outcome(13, 7)),
         // The next put first removes the expired entry, and that removal uses revision 14.
-        (put_entry("expired", "new"), entry_put(15)),
-        (delete_entry("old"), entry_deleted(16)),
-        (expiring_after(50, put_entry("large", [7; 1_000])), entry_put(17)),
+        (put_entry("expired", "new"), outcome_of_entry_put(15)),
+        (delete_entry("old"), entry_deleted_outcome(16)),
+        (with_ttl_ms(50, put_entry("large", [7; 1_000])), outcome_of_entry_put(17)),
         (send(&["f", "g"]), sent(6, 18)),
         (on("created", send_with_same_options(&["h"], with_timers)), sent(1, 19)),
         (ack(&[(1, 1), (4, 1)]), settled(2, 20)),
@@ -75,7 +75,7 @@ fn writes_of_every_kind() -> Vec<Operation> {
 }
 
 /// Returns the outcome of a commit of [`writes_of_every_kind`] to [`prepared_room`].
-fn outcome_of_all_write_kinds() -> Outcome {
+fn expected_outcome_of_mixed_commit() -> Outcome {
     committed(PREPARED + 1, 25, writes_and_outcomes().into_iter().map(|(_, outcome)| outcome))
 }
 

@@ -110,7 +110,7 @@ fn duplicate_update_changes_nothing() {
 }
 
 #[test]
-fn repeated_delete_only_update_is_stored_each_time() {
+fn update_that_only_deletes_is_stored_again_each_time_it_is_pushed() {
     let mut shard = Shard::with_room();
     shard.run(push("d", &[(7, 0, 3)]));
     for revision in [3, 4] {
@@ -127,7 +127,7 @@ fn repeated_delete_only_update_is_stored_each_time() {
 }
 
 #[test]
-fn update_can_depend_on_an_earlier_update_in_the_same_entry() {
+fn update_can_depend_on_an_earlier_update_in_the_same_log_entry() {
     let mut shard = Shard::with_room();
     let pushes = [push("d", &[(7, 0, 1)]), push("d", &[(7, 1, 2)]), push("d", &[(7, 1, 2)]), push("d", &[(7, 3, 4)])];
     let applied = shard.entry(pushes.map(Into::into).to_vec());
@@ -166,7 +166,7 @@ fn renamed_document_keeps_its_number_and_updates() {
 }
 
 #[test]
-fn renaming_and_renaming_back_in_one_entry_leaves_one_path() {
+fn renaming_and_renaming_back_in_one_log_entry_leaves_only_the_original_path() {
     let mut shard = Shard::with_room();
     shard.run(create_document("a"));
     shard.entry(vec![rename_document("a", "b").into(), rename_document("b", "a").into()]);
@@ -257,7 +257,7 @@ fn creating_a_document_over_the_room_limit_is_refused() {
 
     // The room keeps a limited history of document creations, renames and deletions. This test made two changes more
     // than the limit, so the room dropped the two oldest changes.
-    let trimmed_to = read::newest_dropped_document_change(&shard.tables, GROUP, ROOM).unwrap();
+    let trimmed_to = read::newest_trimmed_document_change_revision(&shard.tables, GROUP, ROOM).unwrap();
     assert_eq!(trimmed_to, Revision(3));
     let kept = read::document_changes(&shard.tables, GROUP, ROOM, Revision(0), usize::MAX).unwrap();
     assert_eq!((kept.len() as u64, kept[0].revision), (MAX_DOCUMENT_CHANGES, Revision(4)));
@@ -289,7 +289,7 @@ fn document_creations_renames_and_deletions_are_stored_with_their_author() {
     let after = |after| read::document_changes(&shard.tables, GROUP, ROOM, Revision(after), 1).unwrap();
     assert_eq!(after(3)[0].revision, Revision(4));
     assert_eq!((after(5), after(u64::MAX)), (vec![], vec![]));
-    assert_eq!(read::newest_dropped_document_change(&shard.tables, GROUP, ROOM), Ok(Revision(0)));
+    assert_eq!(read::newest_trimmed_document_change_revision(&shard.tables, GROUP, ROOM), Ok(Revision(0)));
 }
 
 #[test]
@@ -300,7 +300,7 @@ fn documents_changed_after_a_revision_are_listed_in_order_of_change() {
     }
     shard.run(push("a", &[(1, 1, 2)]));
     let changed = |after| {
-        let documents = read::documents_changed_after(&shard.tables, GROUP, ROOM, Revision(after)).unwrap();
+        let documents = read::documents_changed_after_revision(&shard.tables, GROUP, ROOM, Revision(after)).unwrap();
         documents.into_iter().map(|view| (view.path.to_string(), view.revision.0)).collect::<Vec<_>>()
     };
     let named = |documents: &[(&str, u64)]| documents.iter().map(|(p, r)| ((*p).to_owned(), *r)).collect::<Vec<_>>();
@@ -310,7 +310,7 @@ fn documents_changed_after_a_revision_are_listed_in_order_of_change() {
 }
 
 #[test]
-fn retried_push_gets_the_first_outcome() {
+fn retried_update_push_gets_the_outcome_of_its_first_attempt() {
     let mut shard = Shard::with_room();
     let first = shard.run(frame(1, 0, push("d", &[(7, 0, 3)])));
     shard.run(push("d", &[(7, 3, 4)]));

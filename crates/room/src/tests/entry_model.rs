@@ -36,7 +36,7 @@ fn unconditional_write() -> impl Strategy<Value = Operation> {
     let delta = prop_oneof![6 => -9..99i64, 1 => Just(i64::MAX), 1 => Just(i64::MIN)];
     let add = (select(KEYS), delta).prop_map(|(key, delta)| add_to_entry(key, delta));
     let put_or_add = (prop_oneof![2 => put, 1 => add], option::of(1..8u64)).prop_map(|(write, ttl)| match ttl {
-        Some(ttl) => expiring_after(ttl * 100, write),
+        Some(ttl) => with_ttl_ms(ttl * 100, write),
         None => write,
     });
     let write = prop_oneof![4 => put_or_add, 1 => select(KEYS).prop_map(delete_entry)];
@@ -46,7 +46,7 @@ fn unconditional_write() -> impl Strategy<Value = Operation> {
     })
 }
 
-fn limit_update() -> impl Strategy<Value = Operation> {
+fn arbitrary_limits_update() -> impl Strategy<Value = Operation> {
     (option::of(1..7u64), option::of(1..2_000u64), option::of(1..12u64), option::of(1..3_000u64)).prop_map(
         |(max_entries, max_bytes, max_changes, max_change_bytes)| {
             UpdateStateLimits { room: ROOM, max_entries, max_bytes, max_changes, max_change_bytes }.into()
@@ -65,8 +65,8 @@ pub(super) fn state_operation() -> impl Strategy<Value = Operation> {
     ];
     prop_oneof![
         6 => unconditional_write(),
-        3 => (condition, unconditional_write()).prop_map(|(condition, write)| only_if(condition, write)),
-        1 => limit_update(),
+        3 => (condition, unconditional_write()).prop_map(|(condition, write)| with_entry_condition(condition, write)),
+        1 => arbitrary_limits_update(),
     ]
 }
 
@@ -103,11 +103,11 @@ fn run_step(shard: &mut Shard, model: &mut Model, step: Step) {
         Step::WriteIfLastRevision(mut write) => {
             let stored = model.entries.get(&common_entry_write_fields(&mut write).key);
             let revision = stored.map_or(model.revision, |entry| entry.revision);
-            run_on_shard_and_model(shard, model, only_if(EntryCondition::Revision(revision), write));
+            run_on_shard_and_model(shard, model, with_entry_condition(EntryCondition::Revision(revision), write));
         }
         Step::WriteIfUnchanged { write, prefix, revisions } => {
             let condition = prefix_unchanged_condition(prefix, model.revision.0.saturating_sub(revisions));
-            run_on_shard_and_model(shard, model, only_if(condition, write));
+            run_on_shard_and_model(shard, model, with_entry_condition(condition, write));
         }
         Step::Wait(ms) => {
             shard.advance_clock_with_empty_entry(ms);
@@ -143,7 +143,7 @@ fn assert_same_entries(shard: &Shard, model: &Model, prefix: &str) {
     assert_eq!(listed, selected.filter_map(|key| Some((key.clone(), model.get(key)?))).collect::<Vec<_>>());
 }
 
-fn assert_same_changes(shard: &Shard, model: &Model, prefix: &str) {
+fn assert_change_history_matches_model(shard: &Shard, model: &Model, prefix: &str) {
     let header = shard.state_header();
     assert_eq!((shard.revision(), header.trimmed_to), (model.revision.0, model.last_trimmed_revision()));
     assert_eq!(header.limits, model.limits);
@@ -168,7 +168,7 @@ proptest! {
             run_step(&mut shard, &mut model, step);
             audit(&shard.tables);
             assert_same_entries(&shard, &model, prefix);
-            assert_same_changes(&shard, &model, prefix);
+            assert_change_history_matches_model(&shard, &model, prefix);
         }
         prop_assert_eq!(shard.next_due(), None);
     }

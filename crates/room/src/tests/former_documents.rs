@@ -45,7 +45,7 @@ fn copy_of_a_deleted_document_is_detected_until_its_record_expires() {
 }
 
 #[test]
-fn copy_of_a_renamed_document_is_detected_at_the_old_path() {
+fn client_copy_of_a_renamed_document_is_recognized_as_stale_at_the_old_path() {
     let mut shard = Shard::with_room();
     shard.run(push("a", &[(7_000, 0, 3)]));
     shard.run(rename_document("a", "b"));
@@ -58,7 +58,7 @@ fn copy_of_a_renamed_document_is_detected_at_the_old_path() {
 }
 
 #[test]
-fn watcher_resuming_from_an_old_revision_learns_that_the_document_was_replaced() {
+fn document_counts_as_replaced_if_it_left_its_path_after_the_watchers_revision() {
     let mut shard = Shard::with_room();
     let followed_former = |shard: &Shard, up_to| {
         read::watched_document_was_replaced(&shard.tables, GROUP, ROOM, &path("a"), Revision(up_to)).unwrap()
@@ -105,7 +105,7 @@ fn yjs_client_ids_below_1000_do_not_identify_a_copy_of_a_deleted_document() {
 }
 
 #[test]
-fn copy_from_a_deleted_room_is_detected_in_a_new_room_of_the_same_name() {
+fn document_copy_from_a_deleted_room_is_recognised_in_a_new_room_of_the_same_name() {
     let mut shard = Shard::with_room();
     for document in 0..100 {
         shard.run(push(&format!("d/{document}"), &[(1_000 + document, 0, 1)]));
@@ -137,7 +137,7 @@ fn feature_level_1_stores_no_record_of_a_deleted_document() {
 }
 
 #[test]
-fn room_purge_at_feature_level_1_does_not_limit_the_documents_per_step() {
+fn at_feature_level_1_one_step_of_purging_a_room_deletes_any_number_of_documents() {
     let mut shard = Shard::with_room();
     shard.level = FeatureLevel::FIRST;
     for document in 0..100 {
@@ -153,7 +153,7 @@ fn count_removed_document_records(shard: &Shard) -> usize {
 }
 
 #[test]
-fn room_purge_handles_one_document_per_step_if_each_has_many_yjs_clients() {
+fn purge_of_a_deleted_room_takes_one_step_per_document_if_each_has_many_yjs_clients() {
     let mut shard = Shard::with_room();
     let many: Vec<_> = (1_000..6_000).map(|client| (client, 0, 1)).collect();
     for document in ["a", "b", "c"] {
@@ -202,7 +202,7 @@ fn shard_with_deleted_documents(count: u64) -> Shard {
 }
 
 #[test]
-fn room_remembers_a_limited_number_of_deleted_documents_in_total() {
+fn room_remembers_only_the_newest_10_000_deleted_documents() {
     let mut shard = shard_with_deleted_documents(10_500);
     assert_eq!(count_removed_document_records(&shard), 10_000);
     assert!(

@@ -67,7 +67,7 @@ impl Shard {
     }
 
     /// Returns the number of key-value pairs that a function reads.
-    pub fn count_reads_of(&self, function: impl FnOnce(&dyn TableReads)) -> usize {
+    pub fn count_pairs_read(&self, function: impl FnOnce(&dyn TableReads)) -> usize {
         let tables = CountingTables { tables: &self.tables, read: Cell::new(0) };
         function(&tables);
         tables.read.get()
@@ -75,7 +75,7 @@ impl Shard {
 
     /// Returns the number of key-value pairs that a command reads. The command's writes are discarded.
     pub fn count_reads_of_command(&self, command: impl Into<Command>) -> usize {
-        self.count_reads_of(|tables| {
+        self.count_pairs_read(|tables| {
             let mut batch = Batch::new(GROUP, tables, Warm::default()).unwrap();
             batch.apply(Stamp { level: self.level, ..stamp(self.now) }, vec![command.into()]).unwrap();
         })

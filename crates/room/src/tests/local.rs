@@ -36,10 +36,10 @@ fn kept(shard: &Shard) -> Vec<u64> {
 /// in the meantime. Returns true if the shard accepted the result.
 fn swap(shard: &mut Shard, base: &[u8], upto: u64) -> bool {
     let expected = header(shard);
-    store_compaction_expecting_state(shard, expected.as_ref(), base, upto)
+    store_compaction_if_state_matches(shard, expected.as_ref(), base, upto)
 }
 
-fn store_compaction_expecting_state(
+fn store_compaction_if_state_matches(
     shard: &mut Shard,
     expected: Option<&DocumentCompactionState>,
     base: &[u8],
@@ -101,10 +101,10 @@ fn compaction_result_based_on_stale_state_is_refused() {
     assert!(!swap(&mut shard, b"x", 5), "beyond the document");
     assert!(swap(&mut shard, b"first", 3));
     let first = header(&shard);
-    assert!(!store_compaction_expecting_state(&mut shard, None, b"x", 4), "another base came first");
+    assert!(!store_compaction_if_state_matches(&mut shard, None, b"x", 4), "another base came first");
     assert!(!swap(&mut shard, b"x", 2), "older than the present one");
     assert!(swap(&mut shard, b"second", 4));
-    assert!(!store_compaction_expecting_state(&mut shard, first.as_ref(), b"x", 4));
+    assert!(!store_compaction_if_state_matches(&mut shard, first.as_ref(), b"x", 4));
     assert_eq!(base(&shard).unwrap(), "second");
     shard.run(delete_document("d"));
     assert!(!swap(&mut shard, b"x", 4), "the document is gone");
@@ -142,7 +142,7 @@ fn count_replica_local_keys(shard: &Shard) -> usize {
 }
 
 #[test]
-fn replica_cleanup_removes_the_data_of_deleted_documents_only() {
+fn replica_cleanup_removes_data_of_deleted_documents_and_keeps_that_of_existing_ones() {
     for limit in [0, 1, 3, 100] {
         let mut shard = shard_with_updates(5);
         swap(&mut shard, &[0; 70_000], 6);
@@ -174,7 +174,7 @@ fn replica_cleanup_removes_the_documents_of_a_purged_room() {
 }
 
 #[test]
-fn replica_cleanup_removes_the_documents_of_a_room_that_is_being_deleted() {
+fn local_cleanup_removes_the_document_data_of_a_room_that_is_being_deleted() {
     let mut shard = shard_with_updates(5);
     swap(&mut shard, b"base", 3);
     shard.run(delete_room());

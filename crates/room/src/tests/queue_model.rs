@@ -18,7 +18,7 @@ use crate::operation::LeaseItems;
 use crate::queue::{AckedBlock, QueueHeader, ack_block_number_of_item};
 use crate::read::{self, ItemStatus, ItemView};
 use crate::{
-    ConsumerStreamEvent, Effect, ItemOptions, NotBefore, Operation, Outcome, Overflow, QueueState, Receiver,
+    ConsumerStreamEvent, EarliestDelivery, Effect, ItemOptions, Operation, Outcome, Overflow, QueueState, Receiver,
     SettingsPatch, TableReads,
 };
 
@@ -76,9 +76,9 @@ enum Scenario {
 
 fn options(scenario: Scenario) -> impl Strategy<Value = ItemOptions> {
     let not_before = prop_oneof![
-        6 => Just(NotBefore::Now),
-        1 => (0..400u64).prop_map(NotBefore::After),
-        1 => (0..2_000u64).prop_map(|ms| NotBefore::At(conclave_types::Timestamp(START + ms))),
+        6 => Just(EarliestDelivery::Now),
+        1 => (0..400u64).prop_map(EarliestDelivery::After),
+        1 => (0..2_000u64).prop_map(|ms| EarliestDelivery::At(conclave_types::Timestamp(START + ms))),
     ];
     let priority = prop_oneof![2 => Just(0u8), 1 => Just(4), 1 => Just(9)];
     let ttl_ms = prop::option::weighted(0.2, 1..600u64);
@@ -91,7 +91,7 @@ fn options(scenario: Scenario) -> impl Strategy<Value = ItemOptions> {
         ItemOptions {
             priority,
             // Never delay an item that belongs to a group. The delay would block all later items of the group.
-            not_before: if group.is_some() { NotBefore::Now } else { not_before },
+            not_before: if group.is_some() { EarliestDelivery::Now } else { not_before },
             ttl_ms,
             group,
             message_id,
@@ -420,7 +420,7 @@ impl ShardAndModel {
                 let block = tables.get(&keys.acked(ROOM, number, ack_block_number_of_item(item))).unwrap();
                 block.is_some_and(|block| AckedBlock::decode(block).unwrap().acked_attempt_of_item(item).is_some())
             };
-            self.plain.drop_acks_expired_in_shard(&name, is_remembered);
+            self.plain.forget_acks_that_shard_forgot(&name, is_remembered);
             let header = tables.get(&keys.queue_header(ROOM, number)).unwrap().unwrap();
             let suspects = QueueHeader::decode(header).unwrap().suspects;
             let suspects: Vec<u64> = suspects.into_iter().map(|suspect| suspect.item).collect();

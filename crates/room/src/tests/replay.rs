@@ -28,7 +28,7 @@ use crate::queue::QueueHeader;
 use crate::queue::pack::{Bodies, Pack};
 use crate::session::SessionRecord;
 use crate::{
-    Batch, Command, ConsumerStreamEvent, ItemOptions, MessageRetention, NotBefore, Operation, Origin, Outcome,
+    Batch, Command, ConsumerStreamEvent, EarliestDelivery, ItemOptions, MessageRetention, Operation, Origin, Outcome,
     Overflow, QueueState, Receiver, SettingsPatch, Warm, read,
 };
 
@@ -43,19 +43,19 @@ fn command() -> impl Strategy<Value = Command> {
             retention: None,
             expected_etag,
         })),
-        6 => (room(), 1..4usize).prop_map(|(room, count)| operation_in_room(send(&vec!["body"; count]), room)),
+        6 => (room(), 1..4usize).prop_map(|(room, count)| with_room_replaced(send(&vec!["body"; count]), room)),
         4 => (room(), 1..4u32, 1..2_000u64, 1..3u64, any::<bool>()).prop_map(|(room, most, lease_ms, sequence, again)| {
             let receiver = Receiver::Session { session: SESSION, sequence: Sequence(sequence) };
-            operation_in_room(lease_command_for_receiver(most, receiver, again, lease_ms), room)
+            with_room_replaced(lease_command_for_receiver(most, receiver, again, lease_ms), room)
         }),
         4 => (room(), prop::collection::vec((1..8u64, 1..3u32), 1..4))
-            .prop_map(|(room, deliveries)| operation_in_room(ack(&deliveries), room)),
+            .prop_map(|(room, deliveries)| with_room_replaced(ack(&deliveries), room)),
         1 => (1..3u64, any::<bool>()).prop_map(|(presented, unacknowledged)| attach(presented, START, unacknowledged)),
         // Give `Advance` a work limit that it never reaches. Purging a deleted room counts each deleted key as work,
         // and the room has one key of stored outcomes per log entry. With a lower limit, the point at which the purge
         // stops would thus depend on how the test grouped the commands into log entries.
         2 => Just(advance(10_000)),
-        12 => in_random_room(queue_operation()),
+        12 => in_random_room(queue_operation_strategy()),
         8 => in_random_room(document_operation()),
         8 => in_random_room(state_operation()),
         4 => in_random_room((0..9usize).prop_map(|bytes| post(&"m".repeat(bytes)))),
@@ -72,12 +72,12 @@ fn command() -> impl Strategy<Value = Command> {
     })
 }
 
-fn queue_operation() -> impl Strategy<Value = Operation> {
+fn queue_operation_strategy() -> impl Strategy<Value = Operation> {
     let of = || prop::collection::vec((1..8u64, 1..3u32), 1..4);
     let options = (0..3u8, 0..3u8, prop::option::of(1..2_000u64), 0..3u8, 0..3u8).prop_map(
         |(priority, delay, ttl_ms, group, message)| ItemOptions {
             priority: priority * 4,
-            not_before: if delay == 0 { NotBefore::After(500) } else { NotBefore::Now },
+            not_before: if delay == 0 { EarliestDelivery::After(500) } else { EarliestDelivery::Now },
             ttl_ms,
             group: [Some("g".into()), None, None][usize::from(group)].clone(),
             message_id: [Some("m".into()), None, None][usize::from(message)].clone(),
@@ -145,7 +145,7 @@ fn sends() -> impl Strategy<Value = Vec<Step>> {
         2 => patch.prop_map(configure),
         1 => Just(configure(SettingsPatch { retention_ms: Some(Some(500)), ..SettingsPatch::default() })),
         2 => Just(configure(SettingsPatch { max_items: Some(1_000), max_bytes: Some(0), ..SettingsPatch::default() })),
-        1 => bodies().prop_map(|send| operation_in_room(send, RoomUid { slot: SLOT, number: RoomNumber(2) })),
+        1 => bodies().prop_map(|send| with_room_replaced(send, RoomUid { slot: SLOT, number: RoomNumber(2) })),
         1 => Just(Operation::DeleteRoom(DeleteRoom { room: ROOM, expected_etag: None })),
     ];
     let frame = (0..8u8, 0..12u8, 0..12u64, 0..6u64, any::<bool>(), operation);
@@ -175,7 +175,7 @@ fn sends() -> impl Strategy<Value = Vec<Step>> {
 
 /// Generates operations on the key-value state of one room. Mixes in short waits, and commands that each process only a
 /// few due timers.
-fn state_steps() -> impl Strategy<Value = Vec<Step>> {
+fn key_value_step_strategy() -> impl Strategy<Value = Vec<Step>> {
     let operation = prop_oneof![6 => state_operation(), 1 => (1..4u32).prop_map(advance)];
     let wait = prop_oneof![3 => Just(0), 1 => 1..500u64];
     prop::collection::vec((operation, wait, any::<bool>(), any::<bool>()), 1..60).prop_map(|steps| {
@@ -210,7 +210,7 @@ fn document_operation() -> impl Strategy<Value = Operation> {
 }
 
 fn in_random_room(operation: impl Strategy<Value = Operation>) -> impl Strategy<Value = Operation> {
-    (operation, room()).prop_map(|(operation, room)| operation_in_room(operation, room))
+    (operation, room()).prop_map(|(operation, room)| with_room_replaced(operation, room))
 }
 
 /// Unreplicated maintenance work that a replica performs between two batches of log entries.
@@ -265,7 +265,7 @@ fn room() -> impl Strategy<Value = RoomUid> {
     (1..4u64).prop_map(|number| RoomUid { slot: SLOT, number: RoomNumber(number) })
 }
 
-fn operation_in_room(mut operation: Operation, room: RoomUid) -> Operation {
+fn with_room_replaced(mut operation: Operation, room: RoomUid) -> Operation {
     set_room(&mut operation, room);
     operation
 }
@@ -348,7 +348,7 @@ fn run(
 
 fn comparable(tables: &MemoryTables) -> BTreeMap<Vec<u8>, Bytes> {
     let keys = Keys::new(GROUP);
-    let tag = |key: &[u8]| keys.parse_room_data(key).map_or(0, |(tag, _)| tag);
+    let tag = |key: &[u8]| keys.split_room_data_key(key).map_or(0, |(tag, _)| tag);
     let mut dump = tables.dump();
     dump.retain(|key, _| tag(key) != Tag::StoredOutcomes as u8 && !keys.all_replica_local_keys().contains(key));
     for (key, value) in &mut dump {
@@ -378,7 +378,7 @@ fn bodies_key_of_pack(pack: &[u8]) -> Vec<u8> {
 fn unpacked(keys: &Keys, dump: BTreeMap<Vec<u8>, Bytes>) -> BTreeMap<Vec<u8>, Bytes> {
     let mut apart = BTreeMap::new();
     for (key, value) in &dump {
-        let is_of = |tag: Tag| keys.parse_room_data(key).is_ok_and(|(of, _)| of == tag as u8);
+        let is_of = |tag: Tag| keys.split_room_data_key(key).is_ok_and(|(of, _)| of == tag as u8);
         if is_of(Tag::Bodies) {
             continue;
         }
@@ -436,12 +436,12 @@ proptest! {
     }
 
     #[test]
-    fn key_value_state_is_the_same_however_commands_are_split_into_log_entries(steps in state_steps()) {
+    fn key_value_state_is_the_same_however_commands_are_split_into_log_entries(steps in key_value_step_strategy()) {
         assert_same_state_for_any_split(&steps)?;
     }
 
     #[test]
-    fn state_is_the_same_however_commits_are_split_into_entries_and_batches(steps in commit_steps()) {
+    fn state_is_the_same_however_commits_are_grouped_into_log_entries_and_apply_batches(steps in commit_steps()) {
         assert_same_state_for_any_split(&steps)?;
     }
 
@@ -459,7 +459,7 @@ proptest! {
     }
 
     #[test]
-    fn a_refused_command_leaves_no_writes(steps in prop::collection::vec(step(), 1..40)) {
+    fn refused_command_from_the_host_changes_no_stored_data(steps in prop::collection::vec(step(), 1..40)) {
         let mut shard = Shard::new();
         for (command, wait, ..) in steps {
             shard.wait(wait);

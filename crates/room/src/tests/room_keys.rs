@@ -23,7 +23,7 @@ fn create_key_command(participant: &str, prefix: &str) -> CreateRoomKey {
     }
 }
 
-fn invite_for(participant: &str) -> CreateRoomKey {
+fn create_invite_command(participant: &str) -> CreateRoomKey {
     let invite = Some(InviteSettings { prefix: "inv_".into(), ttl_ms: INVITE_TTL_MS });
     CreateRoomKey { invite, ..create_key_command(participant, "rk_") }
 }
@@ -71,9 +71,9 @@ fn revoked_key_number_is_not_reused_and_key_commands_emit_no_effects() {
 }
 
 #[test]
-fn invite_can_be_redeemed_only_once_and_its_keys_lifetime_starts_at_redemption() {
+fn invite_can_be_redeemed_only_once_and_the_lifetime_of_its_key_starts_at_redemption() {
     let mut shard = Shard::with_room();
-    let invite = CreateRoomKey { ttl_ms: Some(MINUTE), ..invite_for("bob") };
+    let invite = CreateRoomKey { ttl_ms: Some(MINUTE), ..create_invite_command("bob") };
     assert_eq!(shard.run(Operation::from(invite)), issued(2, 1, true));
     shard.wait(INVITE_TTL_MS - 1);
     let applied = shard.entry(vec![redeem(1).into(), redeem(1).into()]);
@@ -88,11 +88,11 @@ fn invite_can_be_redeemed_only_once_and_its_keys_lifetime_starts_at_redemption()
 #[test]
 fn expired_revoked_or_absent_invite_is_not_found() {
     let mut shard = Shard::with_room();
-    let expired = create(&mut shard, invite_for("bob"));
-    let redeemed_and_expired = create(&mut shard, invite_for("bob"));
+    let expired = create(&mut shard, create_invite_command("bob"));
+    let redeemed_and_expired = create(&mut shard, create_invite_command("bob"));
     shard.run(redeem(redeemed_and_expired));
     shard.wait(INVITE_TTL_MS);
-    let revoked = create(&mut shard, invite_for("bob"));
+    let revoked = create(&mut shard, create_invite_command("bob"));
     shard.run(revoke(revoked));
     let never_invited = create(&mut shard, create_key_command("bob", "rk_"));
     for number in [expired, redeemed_and_expired, revoked, never_invited, 99] {
@@ -105,21 +105,21 @@ fn expired_revoked_or_absent_invite_is_not_found() {
 fn reusing_a_request_id_for_another_participant_or_invite_is_refused() {
     let mut shard = Shard::with_room();
     let reused = Outcome::Refused(Refusal::RequestIdReused);
-    assert_eq!(shard.run(request("create", invite_for("bob").into())), issued(2, 1, true));
+    assert_eq!(shard.run(request("create", create_invite_command("bob").into())), issued(2, 1, true));
     assert_eq!(shard.run(request("create", create_key_command("bob", "other_").into())), issued(2, 1, true));
-    assert_eq!(shard.run(request("create", invite_for("eve").into())), reused);
+    assert_eq!(shard.run(request("create", create_invite_command("eve").into())), reused);
     assert_eq!(shard.run(request("redeem", redeem(1))), issued(3, 1, false));
     assert_eq!(shard.run(request("redeem", redeem(1))), issued(3, 1, false));
-    let other = create(&mut shard, invite_for("bob"));
+    let other = create(&mut shard, create_invite_command("bob"));
     assert_eq!(shard.run(request("redeem", redeem(other))), reused);
 }
 
 #[test]
-fn replace_deletes_only_the_participants_keys_and_invites_with_the_same_prefix() {
+fn replace_flag_deletes_only_keys_and_invites_with_the_same_participant_and_prefix() {
     let mut shard = Shard::with_room();
     for key in [
         create_key_command("bob", "rk_"),
-        invite_for("bob"),
+        create_invite_command("bob"),
         create_key_command("bob", "view_"),
         create_key_command("eve", "rk_"),
     ] {
@@ -130,11 +130,11 @@ fn replace_deletes_only_the_participants_keys_and_invites_with_the_same_prefix()
 }
 
 #[test]
-fn full_room_accepts_a_key_only_in_place_of_a_replaced_revoked_or_expired_one() {
+fn room_at_its_key_limit_accepts_a_new_key_only_if_one_is_replaced_revoked_or_expired() {
     let mut shard = Shard::with_room();
     let expiring_key =
         create(&mut shard, CreateRoomKey { ttl_ms: Some(INVITE_TTL_MS), ..create_key_command("bob", "rk_") });
-    let expiring_invite = create(&mut shard, invite_for("bob"));
+    let expiring_invite = create(&mut shard, create_invite_command("bob"));
     shard.entry(
         (2..MAX_ROOM_KEYS).map(|index| Operation::from(create_key_command(&index.to_string(), "rk_")).into()).collect(),
     );
@@ -155,7 +155,7 @@ fn full_room_accepts_a_key_only_in_place_of_a_replaced_revoked_or_expired_one() 
 }
 
 #[test]
-fn expired_key_stays_stored_but_unlisted_while_the_room_has_space() {
+fn expired_key_is_not_listed_but_stays_stored_while_the_room_is_below_its_key_limit() {
     let mut shard = Shard::with_room();
     let expired = create(&mut shard, CreateRoomKey { ttl_ms: Some(1), ..create_key_command("bob", "rk_") });
     shard.wait(1);
@@ -169,7 +169,7 @@ fn room_that_has_used_up_its_key_numbers_refuses_new_keys() {
     let mut shard = Shard::with_room();
     // Write a counter record which says that 2^31 - 2 keys were created for the room, and that none of them still
     // exists. Only one key number is then left.
-    shard.tables.put(Keys::new(GROUP).room_key_counts_record_key(ROOM), vec![1, 0xfe, 0xff, 0xff, 0xff, 0x07, 0]);
+    shard.tables.put(Keys::new(GROUP).key_of_room_key_counts(ROOM), vec![1, 0xfe, 0xff, 0xff, 0xff, 0x07, 0]);
     assert_eq!(create(&mut shard, create_key_command("bob", "rk_")), RoomKeyNumber::MAX.0);
     assert_eq!(shard.run(Operation::from(create_key_command("bob", "rk_"))), Outcome::Refused(Refusal::RoomKeyLimit));
 }
@@ -177,7 +177,7 @@ fn room_that_has_used_up_its_key_numbers_refuses_new_keys() {
 #[test]
 fn deleted_room_refuses_writes_and_loses_its_keys() {
     let mut shard = Shard::with_room();
-    create(&mut shard, invite_for("bob"));
+    create(&mut shard, create_invite_command("bob"));
     shard.run(delete_room());
     for operation in [create_key_command("bob", "rk_").into(), redeem(1), revoke(1)] {
         assert_eq!(shard.run(operation), Outcome::Refused(Refusal::RoomNotFound));

@@ -5,7 +5,7 @@ use super::harness::*;
 use crate::operation::{
     AckDeliveries, CancelItems, ConfigureQueue, CreateDocument, CreateRoom, CreateVersion, DeleteDocument, DeleteQueue,
     DeleteRoom, DeleteVersion, ExtendLeases, LeaseItems, MergedSends, MoveItems, NackDeliveries, PostMessage,
-    PurgeItems, PushUpdate, RecordStreamEvent, RenameDocument, SendItems, UpdateRoom, UpdateStateLimits,
+    PurgeItems, PushUpdate, RecordStreamEventCommand, RenameDocument, SendItems, UpdateRoom, UpdateStateLimits,
 };
 use crate::{Effect, Operation, Outcome, Receiver, Refusal, RoomState, read};
 
@@ -192,7 +192,7 @@ pub(super) fn set_room(operation: &mut Operation, uid: RoomUid) {
         | Operation::AckDeliveries(AckDeliveries { room, .. })
         | Operation::NackDeliveries(NackDeliveries { room, .. })
         | Operation::ExtendLeases(ExtendLeases { room, .. })
-        | Operation::RecordStreamEvent(RecordStreamEvent { room, .. })
+        | Operation::RecordStreamEventCommand(RecordStreamEventCommand { room, .. })
         | Operation::ConfigureQueue(ConfigureQueue { room, .. })
         | Operation::DeleteQueue(DeleteQueue { room, .. })
         | Operation::CancelItems(CancelItems { room, .. })

@@ -22,7 +22,7 @@ fn stored(shard: &Shard, name: &str) -> Option<(SecretDescription, EncryptedSecr
     read::secret(&shard.tables, GROUP, ROOM, &name.parse().unwrap()).unwrap()
 }
 
-fn secret_put_outcome(revision: u64) -> Outcome {
+fn outcome_of_put_secret(revision: u64) -> Outcome {
     Outcome::SecretPut { revision: Revision(revision) }
 }
 
@@ -31,7 +31,7 @@ fn secret_deleted_outcome(revision: u64, existed: bool) -> Outcome {
 }
 
 #[test]
-fn each_write_takes_a_new_version_and_emits_no_effect() {
+fn each_write_of_a_secret_gets_a_new_version_and_emits_no_event() {
     let mut shard = Shard::with_room();
     let operations =
         [put_secret("a", "1", None), delete_secret("a", None), delete_secret("a", None), put_secret("a", "2", None)];
@@ -39,10 +39,10 @@ fn each_write_takes_a_new_version_and_emits_no_effect() {
     assert_eq!(
         applied.outcomes,
         [
-            secret_put_outcome(2),
+            outcome_of_put_secret(2),
             secret_deleted_outcome(3, true),
             secret_deleted_outcome(3, false),
-            secret_put_outcome(4)
+            outcome_of_put_secret(4)
         ]
     );
     assert_eq!(applied.effects, []);
@@ -59,9 +59,9 @@ fn write_expecting_a_wrong_version_is_refused_and_reports_the_current_version() 
         (put_secret("a", "1", Some(1)), differs(0)),
         (delete_secret("a", Some(1)), differs(0)),
         (delete_secret("a", Some(0)), secret_deleted_outcome(1, false)),
-        (put_secret("a", "1", Some(0)), secret_put_outcome(2)),
+        (put_secret("a", "1", Some(0)), outcome_of_put_secret(2)),
         (put_secret("a", "2", Some(0)), differs(2)),
-        (put_secret("a", "2", Some(2)), secret_put_outcome(3)),
+        (put_secret("a", "2", Some(2)), outcome_of_put_secret(3)),
         (delete_secret("a", Some(2)), differs(3)),
         (delete_secret("a", Some(3)), secret_deleted_outcome(4, true)),
     ] {
@@ -72,14 +72,14 @@ fn write_expecting_a_wrong_version_is_refused_and_reports_the_current_version() 
 #[test]
 fn retried_put_of_a_secret_returns_the_first_outcome_even_if_the_ciphertext_differs() {
     let mut shard = Shard::with_room();
-    assert_eq!(shard.run(request("id", put_secret("a", "first nonce", Some(0)))), secret_put_outcome(2));
-    assert_eq!(shard.run(request("id", put_secret("a", "second nonce", Some(0)))), secret_put_outcome(2));
+    assert_eq!(shard.run(request("id", put_secret("a", "first nonce", Some(0)))), outcome_of_put_secret(2));
+    assert_eq!(shard.run(request("id", put_secret("a", "second nonce", Some(0)))), outcome_of_put_secret(2));
     assert_eq!(stored(&shard, "a").unwrap().1, EncryptedSecret("first nonce".into()));
     assert_eq!(shard.run(request("id", put_secret("b", "1", None))), Outcome::Refused(Refusal::RequestIdReused));
 }
 
 #[test]
-fn deleted_secret_leaves_its_value_in_no_record() {
+fn deleting_a_secret_removes_its_value_from_all_records() {
     let mut shard = Shard::with_room();
     let copies = |shard: &Shard| {
         shard.tables.dump().values().filter(|value| value.windows(7).any(|part| part == b"hunter2")).count()
@@ -91,14 +91,14 @@ fn deleted_secret_leaves_its_value_in_no_record() {
 }
 
 #[test]
-fn room_at_its_secret_limit_refuses_only_new_secrets_and_listing_reads_no_values() {
+fn full_room_refuses_new_secrets_but_allows_updates_and_listing_secrets_reads_no_values() {
     let mut shard = Shard::with_room();
     shard.entry((0..MAX_SECRETS).rev().map(|index| put_secret(&format!("{index:04}"), "1", None).into()).collect());
     assert_eq!(shard.run(put_secret("new", "1", None)), Outcome::Refused(Refusal::SecretLimit));
     assert!(matches!(shard.run(put_secret("0007", "2", None)), Outcome::SecretPut { .. }));
     shard.run(delete_secret("0007", None));
     assert!(matches!(shard.run(put_secret("new", "1", None)), Outcome::SecretPut { .. }));
-    let records_read = shard.count_reads_of(|tables| {
+    let records_read = shard.count_pairs_read(|tables| {
         let listed = read::secrets(tables, GROUP, ROOM).unwrap();
         assert!(listed.len() == MAX_SECRETS && listed.is_sorted_by_key(|(name, _)| name.clone()));
     });

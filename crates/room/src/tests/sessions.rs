@@ -29,7 +29,7 @@ fn resent_frame_gets_its_stored_outcome() {
 }
 
 #[test]
-fn late_frame_whose_sequence_number_was_skipped_is_refused() {
+fn frame_that_arrives_after_a_frame_with_a_higher_sequence_number_is_refused() {
     let mut shard = Shard::with_room();
     shard.run(frame(5, 0, send(&["a"])));
     assert_eq!(shard.run(frame(4, 0, send(&["b"]))), NOT_APPLIED);
@@ -53,7 +53,7 @@ fn stored_outcomes_are_deleted_once_the_client_acknowledges_them() {
 }
 
 #[test]
-fn frame_that_acknowledges_its_own_sequence_number_keeps_its_stored_outcome() {
+fn outcome_of_a_frame_stays_stored_even_if_the_frame_acknowledges_its_own_reply() {
     let mut shard = Shard::with_room();
     let first = shard.run(frame(1, 0, send(&["a"])));
     let ahead = shard.run(frame(2, 99, send(&["b"])));
@@ -102,7 +102,7 @@ fn resume_token_still_works_if_the_welcome_reply_was_lost() {
 }
 
 #[test]
-fn a_session_belongs_to_one_participant_and_one_room() {
+fn session_used_by_another_participant_or_in_another_room_is_refused() {
     let mut shard = Shard::with_room();
     shard.run(create_room("other"));
     shard.run(frame(1, 0, send(&["a"])));
@@ -122,7 +122,7 @@ fn a_session_belongs_to_one_participant_and_one_room() {
 }
 
 #[test]
-fn resuming_a_session_without_a_stored_record_blocks_frames_of_its_old_stream() {
+fn resume_blocks_frames_from_the_old_stream_even_if_the_session_had_no_stored_record() {
     let mut shard = Shard::with_room();
     shard.wait(MINUTE);
     assert_eq!(shard.run(attach(1, START, true)), attached(2));
@@ -177,7 +177,7 @@ fn session_can_be_resumed_for_ten_minutes_after_its_resume_token_was_issued() {
 }
 
 #[test]
-fn sequence_number_of_a_frame_that_leases_items_can_be_reused_for_a_send() {
+fn send_frame_may_reuse_the_sequence_number_of_an_earlier_lease_frame() {
     let mut shard = Shard::with_room();
     shard.run(frame(1, 0, lease(1)));
     assert!(matches!(shard.run(frame(1, 0, send(&["a"]))), Outcome::Sent { first_item: 1, .. }));
@@ -196,7 +196,7 @@ fn different_sessions_can_use_the_same_sequence_number() {
 }
 
 #[test]
-fn room_deleted_through_a_session_in_that_room_leaves_no_keys() {
+fn room_deleted_by_one_of_its_own_sessions_leaves_no_keys_in_storage() {
     let mut shard = Shard::with_room();
     let applied = shard.entry(vec![frame(1, 0, send(&["a"])), frame(2, 0, delete_room()), advance(512).into()]);
     assert_eq!(applied.outcomes[1], Outcome::RoomDeleted { revision: Revision(3) });

@@ -98,7 +98,7 @@ fn first_disconnect_after_an_upgrade_builds_the_lease_index_for_all_consumers() 
 #[test]
 fn listing_the_deliveries_of_one_consumer_reads_few_records_of_other_consumers() {
     let shard = shard_with_many_consumers(FeatureLevel::LATEST);
-    let read = shard.count_reads_of(|tables| {
+    let read = shard.count_pairs_read(|tables| {
         let by = "ann".parse().unwrap();
         let held = read::held(tables, GROUP, ROOM, &queue(), &by, "1000", 0, (9, usize::MAX)).unwrap();
         assert_eq!(ids(&held), [(1_000, 1)]);

@@ -68,7 +68,7 @@ fn remove_unneeded_local_document_data(shard: &mut Shard, limit: usize) {
 }
 
 fn count_chunks_kept_for_old_versions(shard: &Shard) -> usize {
-    let range = crate::keys::Keys::new(GROUP).archive_range_after_revision(ROOM, DOCUMENT, Revision(0));
+    let range = crate::keys::Keys::new(GROUP).archive_key_range_after_revision(ROOM, DOCUMENT, Revision(0));
     shard.tables.scan(&range.start, &range.end).count()
 }
 

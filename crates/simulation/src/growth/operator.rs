@@ -92,7 +92,8 @@ impl Operator {
         self.wait_until(founder, "is drained", holds_nothing).await;
         machine.expect_removal();
         self.set_state(founder, node, NodeState::Gone).await;
-        self.wait_until(founder, "has noticed its removal", |_| (!machine.is_in_service()).then_some(())).await;
+        self.wait_until(founder, "has noticed its removal", |_| (!machine.has_started_and_not_retired()).then_some(()))
+            .await;
     }
 
     /// Proposes a node's new state until the cluster accepts it. A refusal may be temporary.

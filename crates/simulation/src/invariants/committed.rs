@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use conclave_raft::{GroupStatus, stored_entries};
+use conclave_raft::{GroupStatus, read_raw_log_entries};
 use conclave_storage::{Engine, EngineError};
 use conclave_types::ReplicaId;
 use xxhash_rust::xxh3::xxh3_64;
@@ -33,7 +33,7 @@ impl Committed {
         if from > applied {
             return Ok(Vec::new());
         }
-        let entries = stored_entries(engine, replica.group, from..applied + 1)?;
+        let entries = read_raw_log_entries(engine, replica.group, from..applied + 1)?;
         let found = entries.iter().filter_map(|(index, bytes)| self.compare(machine, group, *index, bytes)).collect();
         if let Some((last, _)) = entries.last() {
             self.compared.insert((group, replica.replica), last + 1);

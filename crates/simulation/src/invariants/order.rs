@@ -22,7 +22,7 @@ mod tests {
     use crate::invariants::tests::replica;
 
     #[test]
-    fn purged_or_applied_index_out_of_order_is_a_violation() {
+    fn purged_index_above_applied_or_applied_index_above_last_is_a_violation() {
         let mut replica = replica(1);
         (replica.purged, replica.applied, replica.last) = (Some(3), Some(5), Some(9));
         assert_eq!(check(&Observation { machine: "host-0", incarnation: 1, replica: &replica }), None);

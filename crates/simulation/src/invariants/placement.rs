@@ -9,7 +9,7 @@ use conclave_raft::GroupStatus;
 use conclave_storage::{Engine, Family};
 use conclave_types::{GroupId, NodeUuid, ReplicaId};
 
-use super::holds_keys_of;
+use super::has_keys_of_group;
 use crate::machine::{Machine, addresses_in_service, newest_table};
 
 /// Describes each way in which the cluster differs from its expected final state, such as a running move or a missing
@@ -17,7 +17,7 @@ use crate::machine::{Machine, addresses_in_service, newest_table};
 pub fn differences(machines: &[Arc<Machine>]) -> Vec<String> {
     let Some(table) = newest_table(machines) else { return vec!["no host knows the cluster table".to_owned()] };
     let mut found = Vec::new();
-    let present: BTreeSet<String> = table.present_nodes().map(|node| node.address.clone()).collect();
+    let present: BTreeSet<String> = table.nodes_not_removed().map(|node| node.address.clone()).collect();
     let in_service: BTreeSet<String> = addresses_in_service(machines).into_iter().collect();
     if present != in_service {
         found.push(format!("the table lists the hosts {present:?} instead of {in_service:?}"));
@@ -28,7 +28,7 @@ pub fn differences(machines: &[Arc<Machine>]) -> Vec<String> {
         if listed.replicas.len() != table.replication {
             found.push(format!("group {}: the table lists {} replicas", group.0, listed.replicas.len()));
         }
-        for machine in machines.iter().filter(|machine| machine.is_in_service()) {
+        for machine in machines.iter().filter(|machine| machine.has_started_and_not_retired()) {
             let difference = listed.compare(
                 machine.node_uuid_in_table(&table),
                 machine.replica_status(group),
@@ -61,7 +61,7 @@ impl Listed {
         }
         let Some(status) = open else {
             let left =
-                [Family::Log, Family::State].into_iter().find(|family| holds_keys_of(engine, *family, self.group));
+                [Family::Log, Family::State].into_iter().find(|family| has_keys_of_group(engine, *family, self.group));
             return left.map(|family| format!("the {} of an old replica is not erased", family.name()));
         };
         let listed: BTreeSet<ReplicaId> = self.replicas.iter().map(|(_, id)| *id).collect();

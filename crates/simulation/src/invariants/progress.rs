@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn new_replica_of_a_group_may_start_behind_the_erased_one() {
+    fn replica_that_replaces_an_erased_one_may_start_with_less_progress_than_the_erased_one_had() {
         let mut progress = Progress::default();
         assert!(check(&mut progress, "host-0", 1, &replica(4)).is_empty());
         assert!(check(&mut progress, "host-0", 1, &GroupStatus { replica: ReplicaId(9), ..replica(0) }).is_empty());

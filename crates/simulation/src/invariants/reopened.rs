@@ -9,7 +9,7 @@ use conclave_raft::Leadership;
 use conclave_storage::{Engine, Family};
 use conclave_types::{GroupId, ReplicaId};
 
-use super::{Observation, holds_keys_of};
+use super::{Observation, has_keys_of_group};
 
 #[derive(Default)]
 pub struct Reopened {
@@ -27,7 +27,7 @@ impl Reopened {
         let has_forgotten = replica.last.is_none()
             && replica.leadership != Leadership::Stopped
             && self.acknowledged.contains(&(replica.group, replica.replica))
-            && !holds_keys_of(engine, Family::Log, replica.group);
+            && !has_keys_of_group(engine, Family::Log, replica.group);
         has_forgotten.then(|| {
             let (machine, group, id) = (observation.machine, replica.group.0, replica.replica.0);
             format!("{machine}, group {group}: replica {id} has acknowledged entries, and now runs with an empty log")

@@ -14,7 +14,7 @@ const SHORTEST_DOWNTIME: Duration = Duration::from_millis(10);
 impl Nemesis {
     /// Crashes `host` and restarts it soon. Returns false if the host is out of service or has another fault.
     pub fn crash_host_briefly(&mut self, sim: &mut Sim<'_>, host: usize, faults: &Faults) -> bool {
-        if !self.machines[host].is_in_service() || self.has_active_fault(host) {
+        if !self.machines[host].has_started_and_not_retired() || self.has_active_fault(host) {
             return false;
         }
         self.crash_host(sim, host);

@@ -22,7 +22,7 @@ impl World {
     /// Checks the replicas and the workload's history. `healed` is the time at which the last fault ended, on the clock
     /// that the history uses.
     pub(super) fn check(&mut self, plan: &Plan, history: History, healed: u64) -> Result<Finding> {
-        let mut found = if plan.grows() { self.wait_for_listed_replica_placement()? } else { Vec::new() };
+        let mut found = if plan.grows() { self.wait_until_replicas_match_table()? } else { Vec::new() };
         found.extend(self.invariants.compare_logs(&self.machines)?);
         found.extend(self.compare_replica_states()?);
         found.extend(stalled(&history, healed));
@@ -31,7 +31,7 @@ impl World {
 
     /// Waits until the hosts hold exactly the replicas that the cluster table lists, or until a timeout. Returns the
     /// differences that remain after a timeout.
-    fn wait_for_listed_replica_placement(&mut self) -> Result<Vec<String>> {
+    fn wait_until_replicas_match_table(&mut self) -> Result<Vec<String>> {
         self.until(PLACEMENT_TIMEOUT, |world| placement::differences(&world.machines).is_empty().then_some(()))?;
         let differences = placement::differences(&self.machines).into_iter();
         Ok(differences.map(|what| format!("{PLACEMENT_TIMEOUT:?} after the end: {what}")).collect())
@@ -91,7 +91,7 @@ impl World {
     fn check_general_workload_run(&mut self, plan: &Plan, history: History, mut found: Vec<String>) -> Finding {
         // A run passes only if it had a minimum number of operations and faults. A normal run has far more, so the
         // minimums fail only a run that barely made progress.
-        let demand = Demand::new(plan.harm.as_secs() / 4).require_total_faults(plan.harm.as_secs() / 10);
+        let demand = Demand::new(plan.harm.as_secs() / 4).require_minimum_fault_count(plan.harm.as_secs() / 10);
         let verdict = verify_history(&history, &demand);
         let missing = match &verdict {
             Verdict::Ok(_) => Vec::new(),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::options::Options;
 use conclave_workload::checks::Tally;
-use conclave_workload::history::RareCall;
+use conclave_workload::history::InfrequentCall;
 
 use crate::growth;
 use crate::nemesis::Kind;
@@ -16,13 +16,13 @@ use crate::outcome::{Expired, Finding, Outcome};
 /// that the checker counts for key-value state and for commits. A smaller batch may miss some by chance.
 const SEEDS_FOR_ALL_KINDS: usize = 40;
 /// Operations that must occur at least once in a sweep (a run of many seeds), in addition to those in
-/// `RareCall::KINDS`. They need not occur with every seed.
+/// `InfrequentCall::KINDS`. They need not occur with every seed.
 const OPERATIONS: [&str; 6] =
     ["get queue", "list queues", "list documents", "add to entry", "delete entry", "list entries"];
 
 /// Returns the names of the operations that must each succeed at least once in the runs of all seeds together.
 fn operations() -> impl Iterator<Item = &'static str> {
-    OPERATIONS.into_iter().chain(RareCall::KINDS)
+    OPERATIONS.into_iter().chain(InfrequentCall::KINDS)
 }
 
 pub struct Summary {
@@ -115,7 +115,7 @@ impl Summary {
         if self.seeds >= SEEDS_FOR_ALL_KINDS {
             let kinds = Kind::ALL.iter().filter(|kind| !self.faults.contains_key(kind.name()));
             missing.extend(kinds.map(|kind| format!("no fault of kind {:?}", kind.name())));
-            for event in Tally::state_and_commit_events() {
+            for event in Tally::state_and_commit_event_names() {
                 if self.state_events.get(event).copied().unwrap_or_default() == 0 {
                     missing.push(format!("no {event}"));
                 }
@@ -191,7 +191,7 @@ mod tests {
     fn outcome(seed: u64, finding: Finding) -> Outcome {
         let plan = Plan::new(seed, Duration::from_secs(60), None);
         let operations = operations().map(|kind| (kind.to_owned(), [1, 0, 0])).collect();
-        let state_events = Tally::state_and_commit_events().map(|event| (event.to_owned(), 1)).collect();
+        let state_events = Tally::state_and_commit_event_names().map(|event| (event.to_owned(), 1)).collect();
         Outcome { finding, operations, state_events, ..Outcome::new(&plan) }
     }
 
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn lease_expiry_summary_sums_the_runs_and_passes_without_every_operation_kind() {
+    fn summary_of_lease_expiry_runs_adds_them_up_and_does_not_require_every_operation_kind() {
         let options = Options { expiries: Some(10), ..options() };
         let run = |leases, soonest_ms| Outcome {
             expired: Some(Expired { leases, counted: leases, soonest_ms, ..Expired::default() }),
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn growth_sweep_of_40_seeds_fails_if_no_crash_hit_some_step_of_a_replica_move() {
+    fn growth_test_with_40_seeds_fails_unless_every_step_of_a_replica_move_had_a_crash() {
         let options = Options { grow: true, ..options() };
         let events = growth::required_events().filter(|event| *event != "crashes while voting");
         let growth_events = events.map(|event| (event.to_owned(), 1)).collect();

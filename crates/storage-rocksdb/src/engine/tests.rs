@@ -192,7 +192,7 @@ fn size_of_first_full_wal_segment(segment_size_bytes: u64, min_segment_age: Dura
 }
 
 #[test]
-fn segment_below_the_minimum_age_grows_to_five_times_the_size_limit() {
+fn wal_segment_younger_than_the_minimum_age_may_grow_to_five_times_the_size_limit() {
     const LENGTH: u64 = 16 << 10;
     assert_eq!(size_of_first_full_wal_segment(LENGTH, Duration::ZERO) / LENGTH, 1);
     assert_eq!(size_of_first_full_wal_segment(LENGTH, Duration::MAX) / LENGTH, 5);

@@ -8,9 +8,9 @@ fn begin(folder: &Path) -> Wal {
 }
 
 fn add(wal: &Wal, batch: &[u8]) {
-    let mut tail = wal.lock_tail();
+    let mut tail = wal.lock_end_of_wal();
     wal.add(&mut tail, batch);
-    wal.unlock_and_write_if_large(tail).unwrap();
+    wal.unlock_and_write_large_buffer(tail).unwrap();
 }
 
 /// Returns a small fake write batch. The batches have only three different lengths, to resemble a real host, where many
@@ -24,7 +24,7 @@ fn batch(number: u64) -> Vec<u8> {
 /// Returns the batches that recovery replays after the WAL record numbered `flushed`. The WAL overwrites the first
 /// eight bytes of each batch. This helper resets them to zero, so that tests can compare the batches with the original
 /// ones.
-fn batches_replayed_after_record(folder: &Path, flushed: u64) -> Result<Vec<Vec<u8>>, EngineError> {
+fn read_batches_after_record(folder: &Path, flushed: u64) -> Result<Vec<Vec<u8>>, EngineError> {
     let mut batches = Vec::new();
     let end = WalFiles::read(folder)?.replay(flushed, |number, batch| {
         assert_eq!(number, flushed.max(number - 1) + 1);
@@ -38,7 +38,7 @@ fn batches_replayed_after_record(folder: &Path, flushed: u64) -> Result<Vec<Vec<
 }
 
 fn replayed(folder: &Path) -> Result<Vec<Vec<u8>>, EngineError> {
-    batches_replayed_after_record(folder, 0)
+    read_batches_after_record(folder, 0)
 }
 
 #[test]
@@ -51,11 +51,7 @@ fn replay_returns_the_records_of_the_last_two_segments_in_order() {
         let first = segment.saturating_sub(1) * 10;
         let expected: Vec<_> = (first + 1..=segment * 10 + 10).map(batch).collect();
         assert_eq!(replayed(folder.path()).unwrap(), expected, "segment {segment}");
-        assert_eq!(
-            batches_replayed_after_record(folder.path(), first + 5).unwrap(),
-            expected[5..],
-            "segment {segment}"
-        );
+        assert_eq!(read_batches_after_record(folder.path(), first + 5).unwrap(), expected[5..], "segment {segment}");
         assert!(wal.try_start_next_segment());
     }
     assert_eq!(wal.sync().unwrap(), 70);
@@ -63,7 +59,7 @@ fn replay_returns_the_records_of_the_last_two_segments_in_order() {
 }
 
 #[test]
-fn records_that_are_not_synced_move_to_the_next_segment() {
+fn unsynced_records_are_written_to_the_next_segment_after_a_segment_switch() {
     let folder = tempfile::tempdir().unwrap();
     let wal = begin(folder.path());
     add(&wal, &batch(1));
@@ -74,7 +70,7 @@ fn records_that_are_not_synced_move_to_the_next_segment() {
     add(&wal, &batch(6));
     wal.sync().unwrap();
     assert_eq!(replayed(folder.path()).unwrap(), (1..=6).map(batch).collect::<Vec<_>>());
-    assert_eq!(batches_replayed_after_record(folder.path(), 1).unwrap(), (2..=6).map(batch).collect::<Vec<_>>());
+    assert_eq!(read_batches_after_record(folder.path(), 1).unwrap(), (2..=6).map(batch).collect::<Vec<_>>());
 }
 
 #[test]
@@ -84,7 +80,7 @@ fn wal_starts_no_new_segment_while_the_current_one_is_empty_or_unsynced() {
     assert!(!wal.try_start_next_segment());
     let large = vec![0; MAX_WAITING_BYTES + 1];
     add(&wal, &large);
-    assert!(wal.lock_tail().waiting.is_empty(), "much that waits is written without a sync");
+    assert!(wal.lock_end_of_wal().waiting.is_empty(), "much that waits is written without a sync");
     assert!(!wal.try_start_next_segment());
     wal.sync().unwrap();
     assert!(wal.try_start_next_segment());

@@ -63,15 +63,15 @@ fn collector(variables: &mut Variables<'_>, signal: &str) -> Option<Collector> {
     if disabled || !variables.parsed(&format!("OTEL_{signal}_EXPORTER"), exporters_include_otlp).unwrap_or(true) {
         return None;
     }
-    let insecure = variables.parse_first_valid(&names("INSECURE"), boolean).unwrap_or(false);
+    let insecure = variables.parse_first_valid_variable(&names("INSECURE"), boolean).unwrap_or(false);
     // If the endpoint for this signal (traces or metrics) is invalid, export nothing. Falling back to the general
     // endpoint would send the data where the operator did not want it.
     let address = variables.parsed(&endpoint, |text| address(text, insecure))?;
-    variables.parse_first_valid(&names("PROTOCOL"), protocol);
+    variables.parse_first_valid_variable(&names("PROTOCOL"), protocol);
     Some(Collector {
         address,
         headers: headers(variables, &names("HEADERS")),
-        timeout: variables.parse_first_valid(&names("TIMEOUT"), duration).unwrap_or(EXPORT_TIMEOUT),
+        timeout: variables.parse_first_valid_variable(&names("TIMEOUT"), duration).unwrap_or(EXPORT_TIMEOUT),
     })
 }
 

@@ -45,7 +45,11 @@ impl<'a> Variables<'a> {
     }
 
     /// Parses the environment variables `names` in order, and returns the first valid value.
-    pub fn parse_first_valid<T>(&mut self, names: &[String], parse: impl Fn(&str) -> Result<T, Rule>) -> Option<T> {
+    pub fn parse_first_valid_variable<T>(
+        &mut self,
+        names: &[String],
+        parse: impl Fn(&str) -> Result<T, Rule>,
+    ) -> Option<T> {
         names.iter().find_map(|name| self.parsed(name, &parse))
     }
 

@@ -48,7 +48,7 @@ fn documented_metrics_reference_matches_the_registry() {
 }
 
 #[test]
-fn registry_labels_match_the_documented_list() {
+fn metric_label_names_match_the_documented_list() {
     let mut names: Vec<&str> = Vec::new();
     for metric in SECTIONS.iter().flat_map(|section| section.metrics) {
         assert!(!metric.meaning.contains('|'), "{} would break its row", metric.name);

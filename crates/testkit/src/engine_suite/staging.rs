@@ -59,7 +59,7 @@ fn present(view: &dyn EngineView) -> Vec<(Bytes, Bytes)> {
 
 /// Writes the data that exists before the range is replaced. One key lies on each side of the range. Further keys lie
 /// inside the range: before, between and after the keys that will replace them.
-fn write_old_keys(engine: &dyn Engine) {
+fn write_keys_before_range_replacement(engine: &dyn Engine) {
     write(engine, |batch| {
         batch.put(Family::State, BEFORE, b"neighbour");
         batch.put(Family::State, AFTER, b"neighbour");
@@ -80,7 +80,7 @@ fn assert_keys_outside_range_unchanged(engine: &dyn Engine) {
 pub fn installing_staged_keys_replaces_only_their_range(open: &impl OpenStore) {
     let engine = open();
     for (generation, size) in (1..).zip(SIZES.into_iter().chain(SIZES)) {
-        write_old_keys(&*engine);
+        write_keys_before_range_replacement(&*engine);
         let before = engine.clone().snapshot();
         let old = present(&*before);
         let staging = staged(&engine, generation, size);
@@ -101,7 +101,7 @@ pub fn replacing_a_range_with_no_keys_clears_it(open: &impl OpenStore) {
     let engine = open();
     for size in SIZES {
         staged(&engine, 1, size).install().unwrap();
-        write_old_keys(&*engine);
+        write_keys_before_range_replacement(&*engine);
         engine.clone().stage(Family::State, replaced()).unwrap().install().unwrap();
         assert!(present(&*engine).is_empty());
         assert_keys_outside_range_unchanged(&*engine);
@@ -111,7 +111,7 @@ pub fn replacing_a_range_with_no_keys_clears_it(open: &impl OpenStore) {
 pub fn a_replaced_range_survives_reopening(open: &impl OpenStore) {
     for (generation, size) in (1..).zip(SIZES.into_iter().chain(SIZES)) {
         let engine = open();
-        write_old_keys(&*engine);
+        write_keys_before_range_replacement(&*engine);
         staged(&engine, generation, size).install().unwrap();
         drop(engine);
         let engine = open();
@@ -122,7 +122,7 @@ pub fn a_replaced_range_survives_reopening(open: &impl OpenStore) {
 
 pub fn an_abandoned_range_replacement_changes_nothing(open: &impl OpenStore) {
     let engine = open();
-    write_old_keys(&*engine);
+    write_keys_before_range_replacement(&*engine);
     let old = present(&*engine);
     for size in SIZES {
         drop(staged(&engine, 1, size));

@@ -4,7 +4,7 @@ use super::*;
 use crate::credentials::{Files, Requirements, Trust};
 use crate::reload::Watcher;
 
-fn load_host(files: &NodeFiles, advertised: &str) -> Result<(), (FileKind, FileProblem)> {
+fn load_host(files: &NodeTlsFiles, advertised: &str) -> Result<(), (FileKind, FileProblem)> {
     match NodeTls::for_host(files, NodeTlsMode::Require, advertised) {
         Ok(_) => Ok(()),
         Err(TlsError::File { kind, problem, .. }) => Err((kind, problem)),
@@ -37,7 +37,7 @@ fn unusable_certificate_or_key_is_refused_with_the_file_and_the_cause() {
 }
 
 #[test]
-fn chain_with_windows_line_ends_is_valid_for_its_dns_and_ip_names() {
+fn certificate_chain_with_crlf_line_endings_loads_for_each_of_its_dns_names_and_ips() {
     let ca = TestCa::new("ours");
     let issued = ca.authority.issue(&["host-0.hosts", "10.0.0.1", "::1"]).unwrap();
     let certificate_pem = (issued.certificate_pem + ca.authority.certificate_pem().as_str()).replace('\n', "\r\n");
@@ -48,9 +48,9 @@ fn chain_with_windows_line_ends_is_valid_for_its_dns_and_ip_names() {
 }
 
 #[test]
-fn changed_files_load_once_stable_and_a_mismatched_cert_and_key_warn_only_once() {
+fn changed_files_are_loaded_when_they_stop_changing_and_an_invalid_change_causes_one_warning() {
     let ca = TestCa::new("ours");
-    let NodeFiles { cert, key, .. } = ca.issue("host");
+    let NodeTlsFiles { cert, key, .. } = ca.issue("host");
     let cert_and_key = Some((cert.clone(), key.clone()));
     let files = Files { trust: Trust::None, cert_and_key, requirements: Requirements::Server };
     let mut watcher = Watcher::new(files.clone(), files.read().unwrap());

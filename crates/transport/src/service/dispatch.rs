@@ -15,7 +15,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{Instant, timeout_at};
 use tokio_util::task::TaskTracker;
 
-use crate::frames::{answer_frame, call_from_frame};
+use crate::frames::{build_answer_frame, call_from_frame};
 use crate::link::LinkContext;
 
 /// Dispatches the calls of one stream.
@@ -68,7 +68,7 @@ impl Dispatcher {
         let refused = match self.admit(frame) {
             Ok(incoming) => match self.lane {
                 Lane::Control => self.run_concurrently(incoming),
-                Lane::Data | Lane::Snapshot => self.run_in_group_order(incoming),
+                Lane::Data | Lane::Snapshot => self.queue_call_per_raft_group(incoming),
             },
             Err(refusal) => Err(refusal),
         };
@@ -101,7 +101,7 @@ impl Dispatcher {
         Ok(())
     }
 
-    fn run_in_group_order(&self, incoming: Incoming) -> Result<(), PeerError> {
+    fn queue_call_per_raft_group(&self, incoming: Incoming) -> Result<(), PeerError> {
         let group = incoming.call.group;
         let mut groups = self.groups.lock();
         if let Some(waiting) = groups.get_mut(&group) {
@@ -162,6 +162,6 @@ impl Worker {
 
     async fn answer(&self, request_id: u64, answer: Result<bytes::Bytes, PeerError>) {
         // Sending fails only if the stream has ended in the meantime.
-        let _ = self.answers.send(answer_frame(request_id, answer)).await;
+        let _ = self.answers.send(build_answer_frame(request_id, answer)).await;
     }
 }

@@ -26,7 +26,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn missing_message_is_a_violation_unless_its_outcome_was_unknown() {
+    fn missing_message_is_a_violation_unless_the_outcome_of_its_post_was_unknown() {
         let builder = || HistoryBuilder::begin().then(post(1, 1), done(5)).then(post(1, 2), unknown());
         assert!(messages(&builder().log(&[(5, value(1, 1))]).end(), 0).is_empty());
         assert!(messages(&builder().log(&[(5, value(1, 1)), (7, value(1, 2))]).end(), 0).is_empty());

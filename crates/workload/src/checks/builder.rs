@@ -72,7 +72,7 @@ impl HistoryBuilder {
     }
 
     /// Appends an operation made in `session`. The operation starts after all earlier operations have ended.
-    pub fn then_in_session(self, session: u32, call: Call, outcome: Outcome) -> HistoryBuilder {
+    pub fn append_session_operation(self, session: u32, call: Call, outcome: Outcome) -> HistoryBuilder {
         let invoked = self.clock + 1_000;
         self.during(invoked, invoked + 1_000, Some(session), call, outcome)
     }

@@ -103,7 +103,7 @@ struct Times(Vec<(u64, u64)>);
 
 impl Times {
     fn of(history: &History, room: usize) -> Times {
-        let made = history.of_room(room).filter(|operation| operation.certainly_created_revision());
+        let made = history.of_room(room).filter(|operation| operation.has_certainly_created_a_revision());
         let mut times: Vec<(u64, u64)> =
             made.map(|operation| (operation.revision().unwrap_or_default(), operation.invoked)).collect();
         times.sort_unstable();

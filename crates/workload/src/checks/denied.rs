@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn error_that_a_correct_cluster_never_returns_to_the_workload_is_a_violation() {
+    fn error_that_the_workload_should_never_get_is_a_violation() {
         let limited = HistoryBuilder::begin().then(post(1, 1), refused("OVERLOADED"));
         assert!(check(&limited.end(), 0).is_empty());
         let ack = Call::Ack { queue: 0, deliveries: vec![delivery(1, 1)] };

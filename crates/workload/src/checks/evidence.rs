@@ -73,14 +73,14 @@ impl Demand {
         self
     }
 
-    pub fn require_total_faults(mut self, at_least: u64) -> Demand {
+    pub fn require_minimum_fault_count(mut self, at_least: u64) -> Demand {
         self.faults_in_all = at_least;
         self
     }
 
     /// Returns a message for each kind of operation that was acknowledged less often than required. Can be called while
     /// the run is in progress.
-    pub fn missing_operations(&self, tally: &Tally) -> Vec<String> {
+    pub fn describe_operation_count_shortfalls(&self, tally: &Tally) -> Vec<String> {
         let usual = Demand::KINDS.map(|kind| (kind, self.operations));
         let rare = Demand::RARE.map(|kind| (kind, self.operations.div_ceil(20)));
         let mut missing = Vec::new();
@@ -95,7 +95,7 @@ impl Demand {
 
     /// Describes each kind of operation, event or fault that occurred too rarely for the test run to pass.
     pub fn missing(&self, history: &History, tally: &Tally) -> Vec<String> {
-        let mut missing = self.missing_operations(tally);
+        let mut missing = self.describe_operation_count_shortfalls(tally);
         let rare = self.operations.div_ceil(20);
         let events =
             Demand::OBSERVED_EVENTS.into_iter().chain(Demand::OBSERVED_STATE_EVENTS).chain([counts::WATCHED_BATCH]);
@@ -142,7 +142,7 @@ impl Tally {
     pub const COMMIT_EVENTS: [&str; 7] = counts::EVENTS;
 
     /// Returns the names of the [`Tally::STATE_EVENTS`] and the [`Tally::COMMIT_EVENTS`].
-    pub fn state_and_commit_events() -> impl Iterator<Item = &'static str> {
+    pub fn state_and_commit_event_names() -> impl Iterator<Item = &'static str> {
         Tally::STATE_EVENTS.into_iter().chain(Tally::COMMIT_EVENTS)
     }
 
@@ -259,7 +259,7 @@ mod tests {
     use super::super::builder::{HistoryBuilder, delivery, done, post, unknown, value};
     use super::super::{Verdict, verify_history};
     use super::*;
-    use crate::history::{EntryChange, Fault, ItemOptions, Watch, WatchSpan};
+    use crate::history::{EntryChange, Fault, ItemOptions, SnapshotWithLaterChanges, Watch};
 
     #[test]
     fn run_without_operations_is_reported_as_too_little_activity() {
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn run_without_dead_letters_duplicates_or_stream_deliveries_has_too_little_activity() {
+    fn run_fails_the_activity_check_if_it_lacks_dead_letters_duplicates_or_stream_deliveries() {
         let missing = |history: &History| Demand::new(1).missing(history, &Tally::of(history));
         let sights = |history: &History, what: &str| missing(history).iter().any(|lacks| lacks.starts_with(what));
         let bare = HistoryBuilder::begin().end();
@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn run_without_key_value_operations_lacks_the_evidence_to_pass() {
+    fn run_without_key_value_operations_fails_the_check_for_enough_activity() {
         let history = HistoryBuilder::begin().end();
         let missing = Demand::new(1).missing(&history, &Tally::of(&history));
         for what in ["put entry", "get entry", WATCHED_CHANGE, EXPIRED_ENTRY] {
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn run_without_commits_is_not_enough_evidence() {
+    fn run_without_commits_is_reported_as_having_tested_too_little() {
         let history = HistoryBuilder::begin().end();
         let missing = Demand::new(1).missing(&history, &Tally::of(&history));
         for what in [counts::COMMIT, counts::WATCHED_BATCH] {
@@ -305,7 +305,11 @@ mod tests {
     fn expiry_that_two_watchers_received_is_counted_once() {
         let expiry = EntryChange { revision: 3, time_ms: 0, key: "lock".to_owned(), kind: ChangeKind::Expired };
         let watch = |gap_after| Watch {
-            spans: vec![WatchSpan { gap_after, changes: vec![expiry.clone()], ..WatchSpan::default() }],
+            spans: vec![SnapshotWithLaterChanges {
+                gap_after,
+                changes: vec![expiry.clone()],
+                ..SnapshotWithLaterChanges::default()
+            }],
             ..Watch::default()
         };
         let tally = Tally::of(&History { watches: vec![watch(None), watch(Some(1))], ..HistoryBuilder::begin().end() });

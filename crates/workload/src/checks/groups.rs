@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn next_group_item_after_ack_or_dead_letter_is_valid() {
+    fn delivering_a_groups_next_item_is_valid_once_the_previous_is_acked_or_dead_lettered() {
         let acked = second(begun().ack(delivery(1, 1), AckResult::Acked, 4), 5);
         assert_eq!(check(&acked.end(), 0), Vec::<String>::new());
         let dead = second(begun(), 5).dead(value(1, 1), delivery(1, 2), DeadLetterReason::TooManyAttempts, 4);
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn group_item_with_unknown_send_outcome_must_not_be_delivered_after_a_later_item() {
+    fn delivering_a_groups_items_out_of_order_is_a_violation_even_if_a_send_outcome_is_unknown() {
         let builder = || {
             HistoryBuilder::begin()
                 .then(single_item_send_call(GROUPED, value(1, 1)), unknown())

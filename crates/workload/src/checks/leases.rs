@@ -40,12 +40,9 @@ struct Lease<'a> {
 
 pub fn check(history: &History, room: usize) -> Vec<String> {
     let complaints = items(history, room).into_iter().flat_map(|((_, number), item)| {
-        let found = [
-            item.overlaps(),
-            item.find_calls_accepted_after_redelivery(),
-            item.find_calls_refused_as_stale_before_lease_expiry(),
-        ]
-        .concat();
+        let found =
+            [item.overlaps(), item.find_calls_accepted_after_redelivery(), item.find_premature_stale_refusals()]
+                .concat();
         found.into_iter().map(move |what| format!("item {number}: {what}"))
     });
     complaints.collect()
@@ -169,7 +166,7 @@ impl<'a> Item<'a> {
 
     /// Finds acks, nacks and extensions that the server refused as `Stale` although the delivery's lease had not
     /// expired.
-    fn find_calls_refused_as_stale_before_lease_expiry(&self) -> Vec<String> {
+    fn find_premature_stale_refusals(&self) -> Vec<String> {
         let mut found = Vec::new();
         for settlement in self.settlements.iter().filter(|settlement| settlement.result == Some(AckResult::Stale)) {
             let attempt = settlement.delivery.attempt;
@@ -290,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn lease_may_end_when_its_consumer_opens_another_stream() {
+    fn early_redelivery_is_valid_if_the_consumer_has_opened_another_stream() {
         let sent = HistoryBuilder::begin().send(1, 1, 1, 1);
         let mut history = again(with_stream_delivery(sent, 1, Some(2)), 2, 4).end();
         assert_eq!(check(&history, 0).len(), 1);

@@ -14,7 +14,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
     let mut found = messages(history, room);
     found.extend(repetitions(history, room));
     found.extend(items(history, room));
-    found.extend(find_missed_deduplications(history, room));
+    found.extend(find_duplicate_sends_not_deduplicated(history, room));
     found.extend(typed(history, room));
     found
 }
@@ -63,7 +63,7 @@ fn items(history: &History, room: usize) -> Vec<String> {
 
 /// Finds sends that were not deduplicated although an earlier send with the same message id was acknowledged. The
 /// workload repeats a message id only shortly after its first use, well within the queue's deduplication window.
-fn find_missed_deduplications(history: &History, room: usize) -> Vec<String> {
+fn find_duplicate_sends_not_deduplicated(history: &History, room: usize) -> Vec<String> {
     let mut first: BTreeMap<Value, &Operation> = BTreeMap::new();
     let mut found = Vec::new();
     for operation in history.of_room(room) {

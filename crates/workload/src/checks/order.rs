@@ -33,7 +33,7 @@ pub fn check_real_time_order(history: &History, room: usize) -> Vec<String> {
         // A retried post is exempt from this check, because its reply repeats the revision of the first attempt, which
         // may be old.
         let is_repetition = matches!(operation.call, Call::Post { again: true, .. });
-        let agrees = if operation.certainly_created_revision() { revision > floor } else { revision >= floor };
+        let agrees = if operation.has_certainly_created_a_revision() { revision > floor } else { revision >= floor };
         if !agrees && !is_repetition {
             found.push(format!("{} although {} was answered before", told(operation), told(answer)));
         }
@@ -52,7 +52,7 @@ pub fn unique(history: &History, room: usize) -> Vec<String> {
         }
     };
     let mut posted = Vec::new();
-    for operation in history.of_room(room).filter(|operation| operation.certainly_created_revision()) {
+    for operation in history.of_room(room).filter(|operation| operation.has_certainly_created_a_revision()) {
         posted.extend_from_slice(operation.values());
         note(operation.revision().unwrap_or_default(), told(operation));
     }
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn two_changes_do_not_share_a_revision() {
+    fn two_changes_with_the_same_revision_are_a_violation() {
         let good =
             HistoryBuilder::begin().during(1, 9, None, post(1, 1), done(5)).during(2, 8, None, post(2, 1), done(6));
         assert!(unique(&good.log(&[(5, value(1, 1)), (6, value(2, 1))]).end(), 0).is_empty());

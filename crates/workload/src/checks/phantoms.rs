@@ -100,7 +100,7 @@ mod tests {
     use crate::history::{DeadLetterReason, ItemOptions};
 
     #[test]
-    fn data_from_acknowledged_or_unknown_writes_is_valid() {
+    fn data_is_valid_if_its_write_was_acknowledged_or_has_an_unknown_outcome() {
         let builder = HistoryBuilder::begin()
             .then(post(1, 1), done(1))
             .then(post(1, 2), unknown())

@@ -53,7 +53,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
         found
             .extend(item.complaints(is_empty.contains(queue)).into_iter().map(|what| format!("item {number}: {what}")));
     }
-    found.extend(find_duplicates_without_original(history, room, &items, &repeated, &is_empty));
+    found.extend(find_wrongly_deduplicated_items(history, room, &items, &repeated, &is_empty));
     found
 }
 
@@ -88,7 +88,7 @@ fn record_sent_items<'a>(
 
 /// Finds items that deduplication lost. The server dropped such an item as a duplicate, but the history shows no
 /// original item with the same value.
-fn find_duplicates_without_original(
+fn find_wrongly_deduplicated_items(
     history: &History,
     room: usize,
     items: &BTreeMap<(u16, u64), Item<'_>>,

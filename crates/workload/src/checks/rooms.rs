@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::history::{History, RareCall, RareOperation, RareOutcome};
+use crate::history::{History, InfrequentCall, InfrequentOperationRecord, RareOutcome};
 use crate::wgl::{self, Model, Order, Timed};
 
 /// Model of a room: its label, or `None` if the room does not exist.
@@ -12,20 +12,20 @@ use crate::wgl::{self, Model, Order, Timed};
 struct Room(Option<u32>);
 
 impl Model for Room {
-    type Operation = (RareCall, RareOutcome);
+    type Operation = (InfrequentCall, RareOutcome);
 
     fn step(&self, (call, told): &Self::Operation) -> Option<Room> {
         let Room(label) = *self;
         // Compute the room's label after the call, and the reply that a correct cluster gives.
         let (after, truth) = match (*call, label) {
-            (RareCall::CreateRoom { label, .. }, None) => (Some(label), RareOutcome::Done),
-            (RareCall::CreateRoom { .. }, Some(_)) => (label, RareOutcome::Present),
-            (RareCall::GetRoom { .. }, Some(present)) => (label, RareOutcome::Label(present)),
-            (RareCall::DeleteRoom { .. }, Some(_)) => (None, RareOutcome::Done),
-            (RareCall::UpdateRoom { expected: Some(expected), .. }, Some(present)) if expected != present => {
+            (InfrequentCall::CreateRoom { label, .. }, None) => (Some(label), RareOutcome::Done),
+            (InfrequentCall::CreateRoom { .. }, Some(_)) => (label, RareOutcome::Present),
+            (InfrequentCall::GetRoom { .. }, Some(present)) => (label, RareOutcome::Label(present)),
+            (InfrequentCall::DeleteRoom { .. }, Some(_)) => (None, RareOutcome::Done),
+            (InfrequentCall::UpdateRoom { expected: Some(expected), .. }, Some(present)) if expected != present => {
                 (label, RareOutcome::Mismatch)
             }
-            (RareCall::UpdateRoom { label, .. }, Some(_)) => (Some(label), RareOutcome::Done),
+            (InfrequentCall::UpdateRoom { label, .. }, Some(_)) => (Some(label), RareOutcome::Done),
             (_, None) => (None, RareOutcome::Absent),
             (_, Some(_)) => return None,
         };
@@ -39,7 +39,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
     if room != 0 {
         return Vec::new();
     }
-    let mut rooms: BTreeMap<u16, Vec<Timed<(RareCall, RareOutcome)>>> = BTreeMap::new();
+    let mut rooms: BTreeMap<u16, Vec<Timed<(InfrequentCall, RareOutcome)>>> = BTreeMap::new();
     for rare_call in &history.rare_operations {
         let Some(room) = room_accessed_by(rare_call) else { continue };
         let timed = Timed {
@@ -65,15 +65,15 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
 
 /// Returns the room that the operation reads or changes. Returns `None` for an operation that was rejected for a reason
 /// unrelated to the room's state.
-fn room_accessed_by(rare_call: &RareOperation) -> Option<u16> {
+fn room_accessed_by(rare_call: &InfrequentOperationRecord) -> Option<u16> {
     if matches!(rare_call.told, RareOutcome::Refused(_)) {
         return None;
     }
     match rare_call.call {
-        RareCall::CreateRoom { room, .. }
-        | RareCall::GetRoom { room }
-        | RareCall::UpdateRoom { room, .. }
-        | RareCall::DeleteRoom { room } => Some(room),
+        InfrequentCall::CreateRoom { room, .. }
+        | InfrequentCall::GetRoom { room }
+        | InfrequentCall::UpdateRoom { room, .. }
+        | InfrequentCall::DeleteRoom { room } => Some(room),
         _ => None,
     }
 }
@@ -82,12 +82,12 @@ fn room_accessed_by(rare_call: &RareOperation) -> Option<u16> {
 mod tests {
     use super::*;
 
-    fn told(builder: &[(RareCall, RareOutcome)]) -> Vec<String> {
+    fn told(builder: &[(InfrequentCall, RareOutcome)]) -> Vec<String> {
         let mut history = History::new(0, vec!["room".to_owned()]);
         for (at, (call, told)) in builder.iter().enumerate() {
             let invoked = at as u64 * 10;
             let answered = (!matches!(told, RareOutcome::Unknown(_))).then_some(invoked + 5);
-            history.rare_operations.push(RareOperation {
+            history.rare_operations.push(InfrequentOperationRecord {
                 actor: 0,
                 invoked,
                 answered,
@@ -98,15 +98,15 @@ mod tests {
         check(&history, 0)
     }
 
-    const GET: RareCall = RareCall::GetRoom { room: 1 };
-    const DELETE: RareCall = RareCall::DeleteRoom { room: 1 };
+    const GET: InfrequentCall = InfrequentCall::GetRoom { room: 1 };
+    const DELETE: InfrequentCall = InfrequentCall::DeleteRoom { room: 1 };
 
-    fn create(label: u32) -> RareCall {
-        RareCall::CreateRoom { room: 1, label }
+    fn create(label: u32) -> InfrequentCall {
+        InfrequentCall::CreateRoom { room: 1, label }
     }
 
-    fn update(label: u32, expected: u32) -> RareCall {
-        RareCall::UpdateRoom { room: 1, label, expected: Some(expected) }
+    fn update(label: u32, expected: u32) -> InfrequentCall {
+        InfrequentCall::UpdateRoom { room: 1, label, expected: Some(expected) }
     }
 
     #[test]

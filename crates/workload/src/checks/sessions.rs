@@ -26,7 +26,8 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
             continue;
         };
         if let Some((before, earlier)) = newest.get(&session) {
-            let agrees = if operation.certainly_created_revision() { revision > *before } else { revision >= *before };
+            let agrees =
+                if operation.has_certainly_created_a_revision() { revision > *before } else { revision >= *before };
             if !agrees {
                 found.push(format!("session {session}: {} behind {}", told(operation), told(earlier)));
                 continue;
@@ -55,17 +56,16 @@ mod tests {
         assert_eq!(check(&burst(7, 6).end(), 0).len(), 1);
         let settled = |revision| {
             let results = Outcome::Ok { revision, answer: Answer::Acked { results: vec![AckResult::Acked] } };
-            let nack = HistoryBuilder::begin().then_in_session(1, post(1, 1), done(6)).then_in_session(
-                1,
-                nack(delivery(1, 1), None),
-                results,
-            );
+            let nack = HistoryBuilder::begin()
+                .append_session_operation(1, post(1, 1), done(6))
+                .append_session_operation(1, nack(delivery(1, 1), None), results);
             nack.end()
         };
         assert!(check(&settled(7), 0).is_empty());
         assert_eq!(check(&settled(6), 0).len(), 1);
-        let unanswered =
-            HistoryBuilder::begin().then_in_session(1, post(1, 1), unknown()).then_in_session(1, post(1, 2), done(3));
+        let unanswered = HistoryBuilder::begin()
+            .append_session_operation(1, post(1, 1), unknown())
+            .append_session_operation(1, post(1, 2), done(3));
         assert!(check(&unanswered.end(), 0).is_empty());
     }
 }

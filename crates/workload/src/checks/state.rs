@@ -21,6 +21,6 @@ pub mod writes;
 use std::fmt::Display;
 
 /// Formats an entry or a change for a violation message. Returns the word "nothing" for `None`.
-fn format_or_say_nothing(found: Option<impl Display>) -> String {
+fn format_optional_value(found: Option<impl Display>) -> String {
     found.map_or_else(|| "nothing".to_owned(), |found| found.to_string())
 }

@@ -13,7 +13,7 @@ pub struct CommitHistory {
     pub commits: Vec<Commit>,
     pub deliveries: Vec<WorkerDelivery>,
     pub listings: Vec<Listing>,
-    pub watches: Vec<CommitWatch>,
+    pub watches: Vec<CommitWatcherRecord>,
     /// `None` until the room has been read back at the end of the run.
     pub ending: Option<FinalCommitRoomState>,
 }
@@ -87,13 +87,13 @@ pub struct Listing {
 
 /// The messages and the state changes that one watcher received, across all its streams.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CommitWatch {
+pub struct CommitWatcherRecord {
     pub watcher: u32,
     pub method: WatchMethod,
     /// Revision of the snapshot with which the watcher started. 0 for WatchRoom, which has no snapshot and starts at
     /// the room's first event.
     pub after_revision: u64,
-    pub batches: Vec<WatchedBatch>,
+    pub batches: Vec<ReceivedEventBatch>,
     /// The watcher's cursor: it should have received every event up to this revision.
     pub complete_to: u64,
     /// Number of times that the watcher opened a new stream to resume after `complete_to`. Automatic reconnects by the
@@ -113,7 +113,7 @@ pub enum WatchMethod {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WatchedBatch {
+pub struct ReceivedEventBatch {
     /// The revision from which the watcher can resume after this batch.
     pub cursor: u64,
     /// Time of the batch's events on the room's clock, one for each event.
@@ -147,7 +147,7 @@ pub struct FinalCommitRoomState {
     pub items_acked: u64,
     /// All events of the room. They were read at the very end, so they include every revision that appears elsewhere in
     /// the history.
-    pub all_events: CommitWatch,
+    pub all_events: CommitWatcherRecord,
 }
 
 impl Commit {
@@ -180,7 +180,7 @@ impl Commit {
     }
 }
 
-impl CommitWatch {
+impl CommitWatcherRecord {
     pub fn events(&self) -> impl Iterator<Item = &CommitEvent> {
         self.batches.iter().flat_map(|batch| &batch.events)
     }

@@ -7,18 +7,18 @@
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RareOperation {
+pub struct InfrequentOperationRecord {
     pub actor: u32,
     pub invoked: u64,
     /// Time of the reply; `None` if there was none.
     pub answered: Option<u64>,
-    pub call: RareCall,
+    pub call: InfrequentCall,
     pub told: RareOutcome,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum RareCall {
+pub enum InfrequentCall {
     /// Creates a room and stores `label` in its metadata. Every write uses a new label, so a read shows which write it
     /// saw.
     CreateRoom {
@@ -68,7 +68,7 @@ pub enum RareOutcome {
     Unknown(String),
 }
 
-impl RareCall {
+impl InfrequentCall {
     /// Names of all kinds of call, as used in summaries.
     pub const KINDS: [&str; 15] = [
         "create room",
@@ -90,21 +90,21 @@ impl RareCall {
 
     pub fn kind(&self) -> &'static str {
         match self {
-            RareCall::CreateRoom { .. } => "create room",
-            RareCall::GetRoom { .. } => "get another room",
-            RareCall::UpdateRoom { .. } => "update room",
-            RareCall::DeleteRoom { .. } => "delete room",
-            RareCall::ListRooms => "list rooms",
-            RareCall::RenameDocument => "rename document",
-            RareCall::DeleteDocument => "delete document",
-            RareCall::SendAwareness => "send awareness",
-            RareCall::AttachParticipant => "attach participant",
-            RareCall::DetachParticipant => "detach participant",
-            RareCall::ListParticipants => "list participants",
-            RareCall::SendEphemeral => "send ephemeral",
-            RareCall::ReceiveEphemeral => "receive ephemeral",
-            RareCall::WatchParticipants => "watch participants",
-            RareCall::WatchRoom => "watch room",
+            InfrequentCall::CreateRoom { .. } => "create room",
+            InfrequentCall::GetRoom { .. } => "get another room",
+            InfrequentCall::UpdateRoom { .. } => "update room",
+            InfrequentCall::DeleteRoom { .. } => "delete room",
+            InfrequentCall::ListRooms => "list rooms",
+            InfrequentCall::RenameDocument => "rename document",
+            InfrequentCall::DeleteDocument => "delete document",
+            InfrequentCall::SendAwareness => "send awareness",
+            InfrequentCall::AttachParticipant => "attach participant",
+            InfrequentCall::DetachParticipant => "detach participant",
+            InfrequentCall::ListParticipants => "list participants",
+            InfrequentCall::SendEphemeral => "send ephemeral",
+            InfrequentCall::ReceiveEphemeral => "receive ephemeral",
+            InfrequentCall::WatchParticipants => "watch participants",
+            InfrequentCall::WatchRoom => "watch room",
         }
     }
 }

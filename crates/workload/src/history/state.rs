@@ -54,7 +54,7 @@ pub enum ChangeKind {
 /// The changes of a room's key-value state that the room still stores at the end of a test run: all changes after
 /// `after_revision`, oldest first.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KeptChanges {
+pub struct RetainedEntryChanges {
     pub after_revision: u64,
     pub changes: Vec<EntryChange>,
 }
@@ -64,14 +64,14 @@ pub struct KeptChanges {
 pub struct Watch {
     pub watcher: u32,
     pub room: usize,
-    pub spans: Vec<WatchSpan>,
+    pub spans: Vec<SnapshotWithLaterChanges>,
     /// Descriptions of events that the protocol does not allow, and of attempts to resume that the server rejected.
     pub protocol_errors: Vec<String>,
 }
 
 /// One snapshot that a watcher received, and the changes that followed before its next snapshot.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WatchSpan {
+pub struct SnapshotWithLaterChanges {
     pub prefix: String,
     /// Set if, before the snapshot, the server reported a gap (changes that it no longer retains). The gap starts after
     /// this revision.

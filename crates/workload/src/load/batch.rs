@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn some_sends_have_large_items_of_every_size_and_stay_below_one_mib() {
+    fn some_sends_have_large_items_of_each_test_size_and_no_send_reaches_one_mib() {
         let batches = chosen(50);
         assert_eq!(batches, chosen(50));
         let large: Vec<&Batch> = batches.iter().filter(|batch| batch.total_bytes_of_large_items() > 0).collect();

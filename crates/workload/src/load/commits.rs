@@ -54,9 +54,9 @@ pub fn start_actors(workload: &mut Workload) {
         Actor { name: ROOM_NAME.to_owned(), pace: pace(actor.pace.period() * SLOWDOWN), ..actor }
     };
     tasks.spawn(prepare_room(actor()));
-    tasks.spawn(transfers::transfer_by_calls(actor()));
+    tasks.spawn(transfers::make_transfers_with_unary_calls(actor()));
     tasks.spawn(transfers::transfer_in_session(actor()));
-    tasks.spawn(transfers::list_during_transfers(actor()));
+    tasks.spawn(transfers::list_accounts_during_transfers(actor()));
     tasks.spawn(workers::work(actor()));
     tasks.spawn(workers::work(actor()));
     tasks.spawn(watchers::watch(actor(), WatchMethod::WatchRoom));
@@ -72,7 +72,7 @@ pub fn start_actors(workload: &mut Workload) {
 pub async fn read_back(actor: &Actor) -> Result<()> {
     let snapshot = eventually("the entries that commits wrote", || watchers::read_all_entries(actor)).await?;
     let ending = eventually("the events of commits", || read_final_queue_and_events(actor)).await?;
-    actor.recorder.update_commits(|history| {
+    actor.recorder.with_commit_history(|history| {
         history.listings.push(snapshot);
         history.ending = Some(ending);
     });
@@ -107,15 +107,15 @@ async fn prepare_room(mut actor: Actor) {
 
 /// Waits until the actor's timer allows its next action. Returns false if the run has stopped or has made
 /// [`MAX_COMMITS`] commits.
-async fn next_turn(actor: &mut Actor) -> bool {
+async fn wait_for_next_action(actor: &mut Actor) -> bool {
     actor.turn().await && is_below_commit_limit(actor)
 }
 
 fn is_below_commit_limit(actor: &Actor) -> bool {
-    actor.recorder.update_commits(|history| history.commits.len() < MAX_COMMITS)
+    actor.recorder.with_commit_history(|history| history.commits.len() < MAX_COMMITS)
 }
 
 /// Parses the body of a message or an item, which is the number of the commit that wrote it.
-fn commit_number_in(body: &[u8]) -> Option<usize> {
+fn parse_commit_number(body: &[u8]) -> Option<usize> {
     str::from_utf8(body).ok()?.parse().ok()
 }

@@ -41,7 +41,7 @@ pub async fn edit(mut actor: Actor) {
             if actor.dice.roll(100) < CATCHING_UP {
                 hand.catch_up(&actor).await;
             }
-            let known = hand.insert_and_push_token(&mut actor, &attached).await;
+            let known = hand.insert_text_and_push_update(&mut actor, &attached).await;
             if !known {
                 hand.restart_with_new_client_id(&actor);
                 break;
@@ -66,7 +66,7 @@ impl DocumentEditor {
 
     /// Inserts a unique piece of text, such as `[w3-17]`, into the local document and pushes the update. Returns true
     /// if the push was acknowledged.
-    async fn insert_and_push_token(&mut self, actor: &mut Actor, attached: &Attached) -> bool {
+    async fn insert_text_and_push_update(&mut self, actor: &mut Actor, attached: &Attached) -> bool {
         self.serial += 1;
         let value = Value { writer: self.writer, serial: self.serial };
         let Some(update) = self.edit(actor, value) else { return false };

@@ -90,13 +90,13 @@ impl ExpiryCounter {
         self.leases.load(Ordering::Relaxed)
     }
 
-    fn reached_wanted_expiries(&self) -> bool {
+    fn have_enough_leases_expired(&self) -> bool {
         self.leases() >= self.wanted
     }
 
     /// Waits until as many leases have expired as the run requires. Only one task may wait at a time.
     pub async fn enough(&self) {
-        while !self.reached_wanted_expiries() {
+        while !self.have_enough_leases_expired() {
             self.enough.notified().await;
         }
     }
@@ -201,9 +201,9 @@ async fn fill(mut actor: Actor, items: u32) {
 /// Receives ready items through a session and never acks them.
 async fn take(mut actor: Actor, ended: Arc<ExpiryCounter>) {
     let mut receives = 0;
-    while !ended.reached_wanted_expiries() {
+    while !ended.have_enough_leases_expired() {
         let Some(attached) = actor.attach().await else { return };
-        while !ended.reached_wanted_expiries() && actor.turn().await {
+        while !ended.have_enough_leases_expired() && actor.turn().await {
             receives += 1;
             let (request, call) = receive(&actor, receives, RECEIVE_ITEMS);
             let send = || attached.session.receive_items(request);
@@ -225,7 +225,7 @@ async fn receive_and_ack_late(mut actor: Actor, ended: Arc<ExpiryCounter>) {
             // history.
             let _ = ack(&actor, None, DEFAULT_QUEUE, deliveries).await;
         }
-        if ended.reached_wanted_expiries() {
+        if ended.have_enough_leases_expired() {
             continue;
         }
         receives += 1;
@@ -267,8 +267,8 @@ mod tests {
         for (room, item, attempt) in [(0, 1, 1), (0, 1, 3), (0, 1, 2), (1, 1, 2), (0, 2, 1)] {
             ended.note(room, Delivery { item, attempt });
         }
-        assert_eq!((ended.leases(), ended.reached_wanted_expiries()), (3, false));
+        assert_eq!((ended.leases(), ended.have_enough_leases_expired()), (3, false));
         ended.note(0, Delivery { item: 2, attempt: 2 });
-        assert!(ended.reached_wanted_expiries());
+        assert!(ended.have_enough_leases_expired());
     }
 }

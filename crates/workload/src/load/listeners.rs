@@ -48,7 +48,7 @@ pub async fn follow_message_log_in_session(mut actor: Actor) -> Transcript {
     let mut transcript = Transcript::new(&actor);
     while let Some(attached) = actor.attach().await {
         let (resource, after_revision) =
-            (format!("{}/messages", actor.name), transcript.count_resume_and_get_last_revision());
+            (format!("{}/messages", actor.name), transcript.record_resume_and_return_cursor());
         let subscribe = Subscribe { resource, after_revision, ..Default::default() };
         match attached.session.subscribe(subscribe).await {
             Ok(mut subscription) => listen(&mut actor, &mut subscription, &mut transcript).await,
@@ -84,16 +84,14 @@ impl Transcript {
 
     /// Returns the revision after which the next stream starts. If that revision is not 0, also increments the count of
     /// resumed streams.
-    fn count_resume_and_get_last_revision(&mut self) -> u64 {
+    fn record_resume_and_return_cursor(&mut self) -> u64 {
         self.resumes += u32::from(self.complete_to > 0);
         self.complete_to
     }
 
     async fn open(&mut self, client: &Client, room: &str) -> Result<EventStream<FollowMessagesRequest>, ClientError> {
-        let request = FollowMessagesRequest {
-            parent: room.to_owned(),
-            after_revision: self.count_resume_and_get_last_revision(),
-        };
+        let request =
+            FollowMessagesRequest { parent: room.to_owned(), after_revision: self.record_resume_and_return_cursor() };
         match client.follow_messages(request).await {
             Ok(stream) => Ok(stream.reconnecting(RECONNECT_FOR)),
             Err(error) => {

@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use super::actor::{ANSWER_WITHIN, Actor};
 use super::reply::classify_client_error;
-use crate::history::{Outcome, RareCall, RareOutcome};
+use crate::history::{InfrequentCall, Outcome, RareOutcome};
 use crate::news::ROOT;
 
 /// Number of rooms that are repeatedly created and deleted.
@@ -63,7 +63,7 @@ pub async fn run(mut actor: Actor, base: String) {
             7 => delete(&actor, room, name).await,
             8 => {
                 let request = ListRoomsRequest::default();
-                actor.run_and_record_rare_call(RareCall::ListRooms, actor.client.list_rooms(request)).await;
+                actor.run_and_record_rare_call(InfrequentCall::ListRooms, actor.client.list_rooms(request)).await;
             }
             9 => documents(&actor, &base, serial).await,
             10 => people(&actor, &base).await,
@@ -75,7 +75,7 @@ pub async fn run(mut actor: Actor, base: String) {
 async fn create(actor: &Actor, room: u16, name: String, label: u32) {
     let metadata = labelled(label);
     let request = CreateRoomRequest { name, metadata, request_id: format!("create-{label}"), ..Default::default() };
-    let call = RareCall::CreateRoom { room, label };
+    let call = InfrequentCall::CreateRoom { room, label };
     actor.told(call, actor.client.create_room(request), |_| RareOutcome::Done).await;
 }
 
@@ -89,13 +89,13 @@ async fn get(actor: &Actor, room: u16, name: String) -> Option<Seen> {
         Some(seen) => RareOutcome::Label(seen.label),
         None => RareOutcome::Refused("a room without a label".to_owned()),
     };
-    let call = RareCall::GetRoom { room };
+    let call = InfrequentCall::GetRoom { room };
     let answer = actor.told(call, actor.client.get_room(request), |answer| told(seen(&answer.room))).await;
     answer.and_then(|answer| seen(&answer.room))
 }
 
 async fn update(actor: &Actor, room: u16, name: String, label: u32, condition: Option<Seen>) {
-    let call = RareCall::UpdateRoom { room, label, expected: condition.as_ref().map(|seen| seen.label) };
+    let call = InfrequentCall::UpdateRoom { room, label, expected: condition.as_ref().map(|seen| seen.label) };
     let etag = condition.map(|seen| seen.etag).unwrap_or_default();
     let metadata = labelled(label);
     let request =
@@ -105,7 +105,7 @@ async fn update(actor: &Actor, room: u16, name: String, label: u32, condition: O
 
 async fn delete(actor: &Actor, room: u16, name: String) {
     let request = DeleteRoomRequest { name, ..Default::default() };
-    actor.told(RareCall::DeleteRoom { room }, actor.client.delete_room(request), |_| RareOutcome::Done).await;
+    actor.told(InfrequentCall::DeleteRoom { room }, actor.client.delete_room(request), |_| RareOutcome::Done).await;
 }
 
 fn labelled(label: u32) -> BTreeMap<String, String> {
@@ -123,27 +123,30 @@ async fn documents(actor: &Actor, base: &str, serial: u32) {
         return;
     }
     let awareness = SendAwarenessRequest { name: name(""), payload: "here".into() };
-    actor.run_and_record_rare_call(RareCall::SendAwareness, actor.client.send_awareness(awareness)).await;
+    actor.run_and_record_rare_call(InfrequentCall::SendAwareness, actor.client.send_awareness(awareness)).await;
     let rename = RenameDocumentRequest { name: name(""), new_name: name("-renamed"), ..Default::default() };
-    actor.run_and_record_rare_call(RareCall::RenameDocument, actor.client.rename_document(rename)).await;
+    actor.run_and_record_rare_call(InfrequentCall::RenameDocument, actor.client.rename_document(rename)).await;
     let delete = DeleteDocumentRequest { name: name("-renamed"), ..Default::default() };
-    actor.run_and_record_rare_call(RareCall::DeleteDocument, actor.client.delete_document(delete)).await;
+    actor.run_and_record_rare_call(InfrequentCall::DeleteDocument, actor.client.delete_document(delete)).await;
 }
 
 /// Attaches a participant, lists the participants, sends an ephemeral message, and detaches.
 async fn people(actor: &Actor, base: &str) {
     let parent = format!("rooms/{base}");
     let attach = AttachParticipantRequest { parent: parent.clone(), replace: true, ..Default::default() };
-    let attached =
-        actor.run_and_record_rare_call(RareCall::AttachParticipant, actor.client.attach_participant(attach)).await;
+    let attached = actor
+        .run_and_record_rare_call(InfrequentCall::AttachParticipant, actor.client.attach_participant(attach))
+        .await;
     let list = ListParticipantsRequest { parent: parent.clone(), ..Default::default() };
-    actor.run_and_record_rare_call(RareCall::ListParticipants, actor.client.list_participants(list)).await;
+    actor.run_and_record_rare_call(InfrequentCall::ListParticipants, actor.client.list_participants(list)).await;
     let message = Some(NewMessage { r#type: "errand".into(), body: "passing by".into(), ..Default::default() });
     let say = SendEphemeralRequest { parent: parent.clone(), message, ..Default::default() };
-    actor.run_and_record_rare_call(RareCall::SendEphemeral, actor.client.send_ephemeral(say)).await;
+    actor.run_and_record_rare_call(InfrequentCall::SendEphemeral, actor.client.send_ephemeral(say)).await;
     if let Some(participant) = attached.and_then(|attached| attached.participant) {
         let detach = DetachParticipantRequest { name: participant.name, uid: participant.uid };
-        actor.run_and_record_rare_call(RareCall::DetachParticipant, actor.client.detach_participant(detach)).await;
+        actor
+            .run_and_record_rare_call(InfrequentCall::DetachParticipant, actor.client.detach_participant(detach))
+            .await;
     }
 }
 
@@ -153,14 +156,14 @@ async fn listen(actor: &Actor, base: &str) {
     let name = format!("rooms/{base}");
     let receive = ReceiveEphemeralRequest { parent: name.clone(), ..Default::default() };
     let stream =
-        actor.run_and_record_rare_call(RareCall::ReceiveEphemeral, actor.client.receive_ephemeral(receive)).await;
+        actor.run_and_record_rare_call(InfrequentCall::ReceiveEphemeral, actor.client.receive_ephemeral(receive)).await;
     hear(stream).await;
     let watch = WatchParticipantsRequest { parent: name.clone() };
     let stream =
-        actor.run_and_record_rare_call(RareCall::WatchParticipants, actor.client.watch_participants(watch)).await;
+        actor.run_and_record_rare_call(InfrequentCall::WatchParticipants, actor.client.watch_participants(watch)).await;
     hear(stream).await;
     let watch = WatchRoomRequest { name, ..Default::default() };
-    let stream = actor.run_and_record_rare_call(RareCall::WatchRoom, actor.client.watch_room(watch)).await;
+    let stream = actor.run_and_record_rare_call(InfrequentCall::WatchRoom, actor.client.watch_room(watch)).await;
     hear(stream).await;
 }
 
@@ -181,7 +184,7 @@ impl Actor {
     /// Runs and records an operation whose response content is not checked.
     async fn run_and_record_rare_call<T>(
         &self,
-        call: RareCall,
+        call: InfrequentCall,
         asked: impl Future<Output = Result<T, ClientError>>,
     ) -> Option<T> {
         self.told(call, asked, |_| RareOutcome::Done).await
@@ -191,7 +194,7 @@ impl Actor {
     /// outcome.
     async fn told<T>(
         &self,
-        call: RareCall,
+        call: InfrequentCall,
         asked: impl Future<Output = Result<T, ClientError>>,
         says: impl FnOnce(&T) -> RareOutcome,
     ) -> Option<T> {
@@ -202,7 +205,7 @@ impl Actor {
             Ok(Ok(answer)) => says(answer),
             Ok(Err(error)) => refusal(error),
         };
-        self.recorder.record_rare_outcome(open, told);
+        self.recorder.record_rare_operation_outcome(open, told);
         answer.ok().and_then(Result::ok)
     }
 }

@@ -13,8 +13,8 @@ use conclave_types::Clock;
 use super::MAX_OPERATIONS;
 use crate::checks::Tally;
 use crate::history::{
-    Call, CommitHistory, Consumption, Fault, History, Operation, Outcome, QueueRules, RareCall, RareOperation,
-    RareOutcome, StreamDelivery, Watch,
+    Call, CommitHistory, Consumption, Fault, History, InfrequentCall, InfrequentOperationRecord, Operation, Outcome,
+    QueueRules, RareOutcome, StreamDelivery, Watch,
 };
 
 pub struct Recorder {
@@ -123,28 +123,28 @@ impl Recorder {
     }
 
     /// Changes a watcher's record. `update` runs while the history is locked, so it must not call the recorder.
-    pub fn update_watch(&self, watching: &Watching, update: impl FnOnce(&mut Watch)) {
+    pub fn update_watcher_record(&self, watching: &Watching, update: impl FnOnce(&mut Watch)) {
         update(&mut self.lock().watches[watching.0]);
     }
 
     /// Reads or changes the record of commits. `update` runs while the history is locked, so it must not call the
     /// recorder.
-    pub fn update_commits<T>(&self, update: impl FnOnce(&mut CommitHistory) -> T) -> T {
+    pub fn with_commit_history<T>(&self, update: impl FnOnce(&mut CommitHistory) -> T) -> T {
         update(&mut self.lock().commits)
     }
 
     /// Records the invocation of one of the less frequent operations.
-    pub fn record_rare_operation_start(&self, actor: u32, call: RareCall) -> Open {
+    pub fn record_rare_operation_start(&self, actor: u32, call: InfrequentCall) -> Open {
         let told = RareOutcome::Unknown("no answer until the end".to_owned());
         let mut history = self.lock();
         let invoked = self.now();
-        history.rare_operations.push(RareOperation { actor, invoked, answered: None, call, told });
+        history.rare_operations.push(InfrequentOperationRecord { actor, invoked, answered: None, call, told });
         Open(history.rare_operations.len() - 1)
     }
 
     /// Records the outcome of an operation that the workload runs only occasionally, such as creating or deleting a
     /// room.
-    pub fn record_rare_outcome(&self, open: Open, told: RareOutcome) {
+    pub fn record_rare_operation_outcome(&self, open: Open, told: RareOutcome) {
         let mut history = self.lock();
         let now = self.now();
         let rare_call = &mut history.rare_operations[open.0];

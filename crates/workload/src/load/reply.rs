@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn failed_condition_and_not_yet_available_errors_map_to_outcomes_without_effect() {
+    fn errors_condition_failed_and_not_yet_available_are_recorded_as_calls_that_had_no_effect() {
         let failed = outcome(ApiError::new(ErrorReason::ConditionFailed, "").with("revision", 7_u64));
         assert_eq!(failed, Outcome::ConditionFailed { entry_revision: 7 });
         let early = outcome(ApiError::new(ErrorReason::NotYetAvailable, ""));

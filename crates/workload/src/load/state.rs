@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::actor::{ANSWER_WITHIN, Actor, pace};
 use super::reply::CallResult;
-use crate::history::{Answer, EntryAction, EntryWrite, KeptChanges};
+use crate::history::{Answer, EntryAction, EntryWrite, RetainedEntryChanges};
 use crate::patience::eventually;
 use requests::Route;
 
@@ -69,7 +69,7 @@ pub async fn access_state_through_sessions(actor: Actor) {
 /// Takes a lock, which is a state entry with a time to live. Then repeatedly renews and reads the lock at about the
 /// time when it expires. In every second room, the actor first shortens the room's history of changes, so that watchers
 /// miss changes and get a `Gap`.
-pub async fn renew_lock_at_expiry(mut actor: Actor) {
+pub async fn keep_renewing_lock_near_expiry(mut actor: Actor) {
     wait_until_state_is_served(&mut actor).await;
     if !actor.room.is_multiple_of(2) {
         lower_change_history_limit(&mut actor).await;
@@ -109,7 +109,7 @@ pub async fn renew_lock_at_expiry(mut actor: Actor) {
 
 /// Lists all key-value entries, and records that listing in the test's history. Then reads and returns the room's
 /// stored changes to entries. Used at the end of a run, after all other key-value operations.
-pub async fn read_back(actor: &Actor) -> Result<KeptChanges> {
+pub async fn read_back(actor: &Actor) -> Result<RetainedEntryChanges> {
     eventually("the entries", || async {
         let listed = requests::list(actor, Route::Call, "").await;
         anyhow::ensure!(matches!(listed, CallResult::Done(_)), "the listing failed: {listed:?}");
@@ -119,10 +119,10 @@ pub async fn read_back(actor: &Actor) -> Result<KeptChanges> {
     eventually("the changes of entries", || kept_changes(actor)).await
 }
 
-async fn kept_changes(actor: &Actor) -> Result<KeptChanges> {
+async fn kept_changes(actor: &Actor) -> Result<RetainedEntryChanges> {
     let mut request = ListEntryChangesRequest { parent: actor.name.clone(), page_size: 1_000, ..Default::default() };
     let mut page = actor.client.list_entry_changes(request.clone()).await?;
-    let mut kept = KeptChanges { after_revision: page.kept_after_revision, changes: Vec::new() };
+    let mut kept = RetainedEntryChanges { after_revision: page.kept_after_revision, changes: Vec::new() };
     loop {
         for event in &page.events {
             kept.changes.push(records::change(event).with_context(|| format!("not a change: {event:?}"))?);

@@ -62,7 +62,7 @@ pub fn wait_until_fully_replicated(cluster: &Cluster, hosts: usize) -> Result<()
 /// Creates the rooms that [`check_messages_and_post_another`] uses.
 pub fn create_rooms(cluster: &Cluster) -> Result<()> {
     cluster.run("kubectl --namespace rooms rollout status deployment/conclave-gateway")?;
-    for_each_room(cluster, "conclave rooms create $room")?;
+    run_command_in_each_room(cluster, "conclave rooms create $room")?;
     store_write_count_annotation(cluster, 0)
 }
 
@@ -73,7 +73,8 @@ pub fn check_messages_and_post_another(cluster: &Cluster) -> Result<()> {
     let writes: u64 = recorded.parse().context("the step `install` has not run in this cluster")?;
     // `eventually` retries only if the command fails. If the command succeeds but its output lacks a message, the check
     // fails at once.
-    let messages = eventually(|| for_each_room(cluster, "conclave room messaging follow $room --until-live"))?;
+    let messages =
+        eventually(|| run_command_in_each_room(cluster, "conclave room messaging follow $room --until-live"))?;
     for room in 1..=ROOMS {
         for write in 0..writes {
             let text = format!("write-{write}-to-room-{room}-end");
@@ -81,7 +82,7 @@ pub fn check_messages_and_post_another(cluster: &Cluster) -> Result<()> {
         }
     }
     let post = format!("conclave room messaging post $room --text write-{writes}-to-$room-end");
-    eventually(|| for_each_room(cluster, &post))?;
+    eventually(|| run_command_in_each_room(cluster, &post))?;
     println!("  checked: {} earlier messages are there, and {ROOMS} rooms accept writes", writes * ROOMS);
     store_write_count_annotation(cluster, writes + 1)
 }
@@ -93,7 +94,7 @@ fn store_write_count_annotation(cluster: &Cluster, writes: u64) -> Result<()> {
 }
 
 /// Runs a shell command in a gateway's pod, once for each test room. The command gets the room's name in `$room`.
-fn for_each_room(cluster: &Cluster, command: &str) -> Result<String> {
+fn run_command_in_each_room(cluster: &Cluster, command: &str) -> Result<String> {
     cluster.output(&format!(
         "timeout 60 kubectl --namespace rooms exec deployment/conclave-gateway -- sh -euc '
             CONCLAVE_TOKEN=$(conclave token create --name kube)

@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn marker_without_a_following_code_block_or_with_a_duplicate_name_is_refused() {
+    fn kube_comment_is_refused_if_no_code_block_follows_it_or_its_name_is_a_duplicate() {
         assert!(Page::parse("<!-- kube: a -->\ntext").is_err());
         assert!(Page::parse(&"<!-- kube: a -->\n```sh\n```\n".repeat(2)).is_err());
     }

@@ -39,11 +39,11 @@ pub static STEPS: [Step; 16] = [
     Step { name: "scale-up", action: scale_up, hosts: Some(5) },
     Step { name: "zones", action: spread_over_zones, hosts: Some(5) },
     Step { name: "scale-down", action: scale_down, hosts: Some(3) },
-    Step { name: "scale-rollback", action: roll_back_host_count, hosts: Some(3) },
+    Step { name: "scale-rollback", action: roll_back_helm_release_twice, hosts: Some(3) },
     Step { name: "kubectl-scale", action: scale_with_kubectl, hosts: Some(3) },
     Step { name: "scale-refused", action: expect_unsafe_scaling_is_refused, hosts: Some(3) },
-    Step { name: "lose-node", action: lose_node, hosts: Some(3) },
-    Step { name: "lose-volume", action: lose_volume, hosts: Some(3) },
+    Step { name: "lose-node", action: check_recovery_from_node_loss, hosts: Some(3) },
+    Step { name: "lose-volume", action: check_recovery_from_lost_volume, hosts: Some(3) },
     Step { name: "reinstall", action: |trial| trial.run_documented_code_block("reinstall"), hosts: Some(4) },
     Step { name: "remove", action: remove, hosts: None },
 ];
@@ -77,7 +77,7 @@ impl Trial<'_> {
     /// replaced with real ones.
     fn run_documented_code_block(&self, name: &str) -> Result<()> {
         let commands = self.page.block(name)?.replace("registry.example/", "localhost/");
-        let commands = commands.replace("worker-3", &self.last_node()?);
+        let commands = commands.replace("worker-3", &self.last_kubernetes_node_name()?);
         for line in commands.lines() {
             println!("$ {line}");
         }
@@ -92,12 +92,12 @@ impl Trial<'_> {
         Ok(self.cluster.output(&get)?.lines().map(str::to_owned).collect())
     }
 
-    fn last_node(&self) -> Result<String> {
+    fn last_kubernetes_node_name(&self) -> Result<String> {
         self.list("nodes", "{.metadata.name}")?.pop().context("the cluster has no nodes")
     }
 
     /// Waits until the pods of the three hosts, in order, and the Deployment of the gateways have these image tags.
-    fn expect_tags(&self, hosts: [&str; 3], gateways: &str) -> Result<()> {
+    fn wait_for_image_tags(&self, hosts: [&str; 3], gateways: &str) -> Result<()> {
         let expected: Vec<String> =
             hosts.into_iter().chain([gateways]).map(|tag| format!("localhost/conclave:{tag}")).collect();
         eventually(|| {
@@ -109,7 +109,7 @@ impl Trial<'_> {
     }
 
     /// Runs `change`, and fails if it restarts a gateway or one of the first three hosts.
-    fn without_restarts(&self, change: impl FnOnce() -> Result<()>) -> Result<()> {
+    fn check_change_restarts_no_pod(&self, change: impl FnOnce() -> Result<()>) -> Result<()> {
         let selector = "pods --selector 'app.kubernetes.io/component in (host,gateway),\
             apps.kubernetes.io/pod-index notin (3,4)'";
         let paths = "{.metadata.name} {.status.containerStatuses[0].containerID}";
@@ -144,26 +144,26 @@ fn install(trial: &Trial) -> Result<()> {
 
 fn upgrade_one_host(trial: &Trial) -> Result<()> {
     trial.run_documented_code_block("upgrade-one-host")?;
-    trial.expect_tags([OLD_TAG, OLD_TAG, NEW_TAG], OLD_TAG)
+    trial.wait_for_image_tags([OLD_TAG, OLD_TAG, NEW_TAG], OLD_TAG)
 }
 
 fn roll_back(trial: &Trial) -> Result<()> {
     trial.run_documented_code_block("rollback")?;
-    trial.expect_tags([OLD_TAG; 3], OLD_TAG)
+    trial.wait_for_image_tags([OLD_TAG; 3], OLD_TAG)
 }
 
 fn upgrade(trial: &Trial) -> Result<()> {
     upgrade_one_host(trial)?;
     trial.run_documented_code_block("finish-upgrade")?;
-    trial.expect_tags([NEW_TAG; 3], NEW_TAG)
+    trial.wait_for_image_tags([NEW_TAG; 3], NEW_TAG)
 }
 
 fn scale_up(trial: &Trial) -> Result<()> {
-    trial.without_restarts(|| trial.run_documented_code_block("add-hosts"))
+    trial.check_change_restarts_no_pod(|| trial.run_documented_code_block("add-hosts"))
 }
 
 fn scale_down(trial: &Trial) -> Result<()> {
-    trial.without_restarts(|| trial.run_documented_code_block("remove-hosts"))
+    trial.check_change_restarts_no_pod(|| trial.run_documented_code_block("remove-hosts"))
 }
 
 /// Gives each host's pod the zone label of its Kubernetes node, which Kubernetes 1.35 does by itself. Then checks the
@@ -199,8 +199,8 @@ fn spread_over_zones(trial: &Trial) -> Result<()> {
 
 /// Runs `helm rollback` twice: first to five hosts, where the re-added hosts reuse their old volumes, and then to three
 /// hosts again.
-fn roll_back_host_count(trial: &Trial) -> Result<()> {
-    trial.without_restarts(|| {
+fn roll_back_helm_release_twice(trial: &Trial) -> Result<()> {
+    trial.check_change_restarts_no_pod(|| {
         trial.cluster.run("helm rollback conclave --namespace rooms")?;
         health::wait_until_fully_replicated(trial.cluster, 5)?;
         health::check_messages_and_post_another(trial.cluster)?;
@@ -243,8 +243,8 @@ fn expect_unsafe_scaling_is_refused(trial: &Trial) -> Result<()> {
     eventually(|| expect_refusal(&scale, "must be drained"))
 }
 
-fn lose_node(trial: &Trial) -> Result<()> {
-    let node = trial.last_node()?;
+fn check_recovery_from_node_loss(trial: &Trial) -> Result<()> {
+    let node = trial.last_kubernetes_node_name()?;
     let nodes = trial.list(HOST_PODS, "{.spec.nodeName}")?;
     ensure!(nodes.iter().filter(|name| **name == node).count() == 1, "{node} must run one host, but not in {nodes:?}");
     trial.cluster.stop_node(&node)?;
@@ -261,7 +261,7 @@ fn lose_node(trial: &Trial) -> Result<()> {
     trial.run_documented_code_block("node-returns")
 }
 
-fn lose_volume(trial: &Trial) -> Result<()> {
+fn check_recovery_from_lost_volume(trial: &Trial) -> Result<()> {
     let store = || -> Result<u64> {
         let hosts = health::status(trial.cluster, "")?;
         let host = hosts.iter().find(|host| host["host"] == "conclave-host-1.conclave-hosts:7100");

@@ -31,10 +31,10 @@ const HOUSE_WORDS: [(&[&str], &str); 17] = [
 
 /// Returns two lines of statistics: one on doc comments that open with a question word, and one on project jargon.
 pub fn hints(sources: &[Source]) -> [String; 2] {
-    [describe_question_word_share(sources), jargon_summary_line(sources)]
+    [report_question_word_percentage(sources), jargon_summary_line(sources)]
 }
 
-fn describe_question_word_share(sources: &[Source]) -> String {
+fn report_question_word_percentage(sources: &[Source]) -> String {
     let comments: Vec<_> = sources.iter().flat_map(Source::passages).filter(|found| found.is_doc_comment).collect();
     let first_words = comments.iter().filter_map(|comment| comment.text.split([' ', ',', ':']).next());
     let questions = first_words.filter(|word| QUESTION_WORDS.contains(word)).count();
@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn prose_statistics_count_comments_opening_with_question_words_and_uses_of_jargon() {
+    fn statistics_count_jargon_words_and_comments_that_open_with_a_question_word() {
         let text = "/// What overlaps.\nfn give_back() {}\n/// Asks.\nstruct LapIndex;\n// How it is given back.";
         assert_eq!(
             hints(&[Source { path: "a.rs".to_owned(), text: text.to_owned() }]),

@@ -51,7 +51,7 @@ pub fn run(cargo: &Cargo, filters: &[String], deadline: Instant) -> Result<Steps
         ("leases that end", &["--expiries", EXPIRIES]),
         ("a cluster that grows", &["--grow", "--twice", "--seeds", GROWTH_SEEDS]),
     ] {
-        let mut sweep = Command::new(cargo.simulation_binary("conclave-sweep"));
+        let mut sweep = Command::new(cargo.simulation_binary_path("conclave-sweep"));
         sweep.args(arguments);
         steps.counted(name, sweep, NO_LIMIT)?;
     }

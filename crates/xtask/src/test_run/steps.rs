@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_in_concurrent_steps_fails_the_whole_run() {
+    fn a_crash_in_a_step_that_ran_concurrently_fails_the_whole_test_run() {
         let deadline = Instant::now() + AMPLE;
         let (mut run, mut other) = (Steps::new("", deadline), Steps::new("other: ", deadline));
         run.counted("first", shell("echo 'test result: ok. 3 passed; 0 failed'"), AMPLE).unwrap();

@@ -86,7 +86,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn reduced_state_is_a_json_object_within_the_size_limit(
+        fn shrunken_awareness_state_is_a_json_object_within_the_size_limit(
             fields in proptest::collection::btree_map("[a-z\"é]{0,8}", "[a-z\"\\\\é]{0,40}", 0..20),
             max in 2_usize..400,
         ) {

@@ -92,7 +92,7 @@ fn pieces(update: Bytes) -> Vec<Bytes> {
 }
 
 impl Kept {
-    pub fn already_contain_sync_step_2(&self, answer: &[u8]) -> bool {
+    pub fn contain_all_of_step_2(&self, answer: &[u8]) -> bool {
         // If the editor's sync step 2 is malformed, treat it as having new content. The validation that follows then
         // reports the error.
         is_redundant_update(self.updates.iter().map(Bytes::as_ref), answer).unwrap_or(false)

@@ -33,13 +33,13 @@ impl Refusal {
 
     /// Records that the editor has deleted some content. If the room rejected an earlier update as too large, the
     /// deleted content may have been the cause, so a retry may now succeed.
-    pub fn note_retry_may_succeed(&mut self) {
+    pub fn mark_as_worth_retrying(&mut self) {
         self.may_be_over = true;
     }
 
     /// Records that the updates were rejected only because some hosts still run an older version. They can be saved
     /// once all hosts are upgraded.
-    pub fn retry_after_cluster_upgrade(&mut self) {
+    pub fn mark_as_retryable_after_upgrade(&mut self) {
         self.ends_with_an_upgrade = true;
     }
 

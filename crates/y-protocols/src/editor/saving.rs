@@ -36,7 +36,7 @@ impl Editor {
         let told = if is_answer { self.news.answered() } else { None };
         let nothing_new = match told {
             _ if update[..] == EMPTY_UPDATE => true,
-            Some(told) => told.already_contain_sync_step_2(&update),
+            Some(told) => told.contain_all_of_step_2(&update),
             // Without copies of the updates that it sent to the editor, the gateway cannot check whether the deletions
             // in a sync step 2 are new. If the editor is read-only and its step 2 has only deletions, assume that the
             // room already has them.
@@ -54,7 +54,7 @@ impl Editor {
         let update = if is_answer { collect(&update) } else { update };
         let known = is_answer.then_some(&self.room);
         match accept(&update, known, self.max_update_bytes) {
-            Ok(accepted) if self.omits_value_only_until_upgrade(&accepted) => self.hold(messages, out),
+            Ok(accepted) if self.has_value_awaiting_host_upgrade(&accepted) => self.hold(messages, out),
             Ok(accepted) => self.push_validated_update_parts(accepted, origin, out),
             Err(error) => self.refuse(&error.to_string(), messages, out),
         }
@@ -62,7 +62,7 @@ impl Editor {
 
     /// True if a value was left out of `accepted` only because some host still runs an older version with a lower size
     /// limit. The value stays unsaved in the editor until all hosts are upgraded.
-    fn omits_value_only_until_upgrade(&self, accepted: &Accepted) -> bool {
+    fn has_value_awaiting_host_upgrade(&self, accepted: &Accepted) -> bool {
         let is_for_later = |part: &LeftOut| match part.reason {
             UpdateError::TooLarge { bytes, .. } => bytes <= MAX_UPDATE_BYTES,
             _ => false,
@@ -169,7 +169,7 @@ impl Editor {
         // ask the editor to resend the rejected updates. Deletions in a sync step 2 do not trigger this retry, because
         // every step 2 repeats all old deletions.
         if deletes && !origin.is_answer {
-            self.refused.iter_mut().for_each(Refusal::note_retry_may_succeed);
+            self.refused.iter_mut().for_each(Refusal::mark_as_worth_retrying);
             self.ask_editor_to_resend_rejected_updates(out);
         }
     }
@@ -194,7 +194,7 @@ impl Editor {
     /// editor to resend the update.
     fn hold(&mut self, messages: u64, out: &mut Outputs) {
         self.refuse(UPGRADED, messages, out);
-        self.refused.iter_mut().for_each(Refusal::retry_after_cluster_upgrade);
+        self.refused.iter_mut().for_each(Refusal::mark_as_retryable_after_upgrade);
     }
 
     fn report_rejected_update(&mut self, reason: &str, messages: u64, out: &mut Outputs) {

@@ -111,7 +111,7 @@ fn update(update: &'static [u8], part: u32, more: bool) -> Kind {
 }
 
 #[test]
-fn initial_sync_sends_missing_updates_then_step_2_then_step_1() {
+fn initial_sync_sends_missing_updates_then_sync_step_2_then_sync_step_1() {
     let mut harness = opened(Dialect::YWebsocket, false);
     assert!(matches!(&harness.frames()[..], [(0, Request::Hello(hello))] if hello.room == "rooms/r"));
     harness.hear(Message::SyncStep1(&[1, 7, 9]));
@@ -125,7 +125,7 @@ fn initial_sync_sends_missing_updates_then_step_2_then_step_1() {
 }
 
 #[test]
-fn updates_sent_before_sync_step_2_are_not_pushed_separately() {
+fn editor_updates_that_precede_sync_step_2_are_saved_only_as_part_of_sync_step_2() {
     let mut harness = opened(hocuspocus(), false);
     harness.hear(Message::SyncStep1(&[0])).live();
     harness.frames();
@@ -161,7 +161,7 @@ fn update_with_missing_dependencies_triggers_a_new_sync() {
 }
 
 #[test]
-fn editor_is_closed_after_too_many_failed_syncs() {
+fn editors_connection_is_closed_after_too_many_failed_syncs() {
     let mut harness = opened(Dialect::YWebsocket, false);
     harness.synced();
     for _ in 0..=MAX_SYNC_REQUESTS {
@@ -173,7 +173,7 @@ fn editor_is_closed_after_too_many_failed_syncs() {
 }
 
 #[test]
-fn updates_that_arrive_together_are_merged_in_both_directions() {
+fn updates_arriving_together_are_merged_both_from_the_editor_and_from_the_room() {
     let mut harness = opened(hocuspocus(), false);
     harness.synced().hear(Message::Update(&FIRST)).hear(Message::Update(&SECOND));
     let frames = harness.frames();
@@ -329,7 +329,7 @@ fn large_document_is_sent_to_the_editor_in_small_messages() {
 }
 
 #[test]
-fn editor_input_pauses_until_the_full_buffer_of_updates_is_pushed() {
+fn editor_input_pauses_when_the_update_buffer_is_full_and_resumes_after_a_push() {
     let mut harness = opened(Dialect::YWebsocket, false);
     harness.synced();
     let half = pasted(MAX_GATHERED_BYTES / 2);

@@ -22,8 +22,8 @@ use super::queues::nack;
 use super::state::{add, delete, put};
 use super::{Call, ack, call, send};
 use crate::expected::{
-    Expected, invalid, invalid_name_error, invalid_yjs_update, missing_dependencies_error, refused,
-    request_names_other_room_error, too_large,
+    Expected, invalid, invalid_name_error, invalid_yjs_update, missing_dependencies_error, other_room_error, refused,
+    too_large,
 };
 use crate::place::{OTHER_ROOM, QUEUE, ROOM};
 use crate::updates;
@@ -89,13 +89,33 @@ fn conditions() -> Vec<CommitMistake> {
     empty.conditions.push(CommitCondition::default());
     vec![
         ("an empty condition", empty, invalid("conditions[1].kind").with("index", 1)),
-        bad_condition("a delivery of an item that was never sent", delivery(JOBS, 99), "delivery.id", |_| unknown()),
-        bad_condition("a delivery of an item that was never received", delivery(JOBS, 1), "delivery.id", |_| unknown()),
-        bad_condition("a delivery of an unknown queue", delivery("queues/nothing", 1), "delivery", |_| no_queue),
-        bad_condition("a delivery without an id", without_id, "delivery.id", invalid),
-        bad_condition("a prefix unchanged since a future revision", future, "unchanged.since_revision", invalid),
-        bad_condition("an empty etag", Condition::Etag(String::new()), "etag", invalid),
-        bad_condition("a malformed etag", Condition::Etag("yesterday".into()), "etag", invalid),
+        commit_with_invalid_condition(
+            "a delivery of an item that was never sent",
+            delivery(JOBS, 99),
+            "delivery.id",
+            |_| unknown(),
+        ),
+        commit_with_invalid_condition(
+            "a delivery of an item that was never received",
+            delivery(JOBS, 1),
+            "delivery.id",
+            |_| unknown(),
+        ),
+        commit_with_invalid_condition(
+            "a delivery of an unknown queue",
+            delivery("queues/nothing", 1),
+            "delivery",
+            |_| no_queue,
+        ),
+        commit_with_invalid_condition("a delivery without an id", without_id, "delivery.id", invalid),
+        commit_with_invalid_condition(
+            "a prefix unchanged since a future revision",
+            future,
+            "unchanged.since_revision",
+            invalid,
+        ),
+        commit_with_invalid_condition("an empty etag", Condition::Etag(String::new()), "etag", invalid),
+        commit_with_invalid_condition("a malformed etag", Condition::Etag("yesterday".into()), "etag", invalid),
     ]
 }
 
@@ -105,10 +125,20 @@ fn names() -> Vec<CommitMistake> {
     let update = Write::PushUpdate(push("documents/", updates::letter(9)));
     let to_queue = Write::PostMessage(post(JOBS, message("bad")));
     vec![
-        bad_condition("a condition on a key without `state/`", entry("phase"), "entry.name", bad_name),
-        bad_condition("a condition on a prefix with a newline", prefix, "unchanged.prefix", bad_name),
-        bad_condition("a condition on a delivery without a queue", delivery("", 1), "delivery.parent", bad_name),
-        bad_condition("a condition on a queue as a document", document(JOBS), "document.name", bad_name),
+        commit_with_invalid_condition("a condition on a key without `state/`", entry("phase"), "entry.name", bad_name),
+        commit_with_invalid_condition("a condition on a prefix with a newline", prefix, "unchanged.prefix", bad_name),
+        commit_with_invalid_condition(
+            "a condition on a delivery without a queue",
+            delivery("", 1),
+            "delivery.parent",
+            bad_name,
+        ),
+        commit_with_invalid_condition(
+            "a condition on a queue as a document",
+            document(JOBS),
+            "document.name",
+            bad_name,
+        ),
         bad_write("a put without a name", put_entry_write(""), "put_entry.name", bad_name),
         bad_write("a put to a key with a newline", put_entry_write("state/a\nb"), "put_entry.name", bad_name),
         bad_write("a put to a document", put_entry_write(NOTES), "put_entry.name", bad_name),
@@ -125,14 +155,24 @@ fn names() -> Vec<CommitMistake> {
 }
 
 fn commits_naming_another_room() -> Vec<CommitMistake> {
-    let other = |_: &str| request_names_other_room_error();
+    let other = |_: &str| other_room_error();
     let [key, jobs, notes] = ["state/key", JOBS, NOTES].map(|name| format!("{OTHER_ROOM}/{name}"));
     let posted = Write::PostMessage(post(OTHER_ROOM, message("bad")));
     let update = Write::PushUpdate(push(&notes, updates::letter(9)));
     vec![
-        bad_condition("a condition on an entry of another room", entry(&key), "entry.name", other),
-        bad_condition("a condition on a delivery of another room", delivery(&jobs, 1), "delivery.parent", other),
-        bad_condition("a condition on a document of another room", document(&notes), "document.name", other),
+        commit_with_invalid_condition("a condition on an entry of another room", entry(&key), "entry.name", other),
+        commit_with_invalid_condition(
+            "a condition on a delivery of another room",
+            delivery(&jobs, 1),
+            "delivery.parent",
+            other,
+        ),
+        commit_with_invalid_condition(
+            "a condition on a document of another room",
+            document(&notes),
+            "document.name",
+            other,
+        ),
         bad_write("a put in another room", put_entry_write(&key), "put_entry.name", other),
         bad_write("a send to another room", Write::SendItems(send(&jobs, 1)), "send_items.parent", other),
         bad_write("a post to another room", posted, "post_message.parent", other),
@@ -198,7 +238,7 @@ pub fn commit(
 
 /// Builds a commit whose second condition is invalid. The callback `error` builds the expected error from the field's
 /// full path, which is `conditions[1].` followed by `field`.
-fn bad_condition(
+fn commit_with_invalid_condition(
     name: &'static str,
     condition: Condition,
     field: &str,

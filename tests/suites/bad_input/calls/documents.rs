@@ -13,7 +13,7 @@ use tonic::Code;
 use super::{Call, call};
 use crate::expected::{
     ahead, document_not_found_error, invalid, invalid_name_error, invalid_yjs_update, missing_dependencies_error,
-    refused, request_names_other_room_error, request_too_large, too_large,
+    other_room_error, refused, request_too_large, too_large,
 };
 use crate::place::{DOCUMENT, OTHER_ROOM, ROOM};
 use crate::updates;
@@ -163,7 +163,7 @@ pub fn missing() -> Vec<Call> {
             document_not_found_error(),
         ),
         call("a renaming onto another document", RENAME, rename(DOCUMENT, "rooms/here/documents/other"), exists()),
-        call("a renaming into another room", RENAME, rename(DOCUMENT, there), request_names_other_room_error()),
+        call("a renaming into another room", RENAME, rename(DOCUMENT, there), other_room_error()),
         call("a push in an unknown room", PUSH, push(nowhere, letter()), no_room()),
         call("a document of an unknown room to open", OPEN, open(nowhere), no_room()),
         call("a document of an unknown room to describe", DESCRIBE, describe(nowhere), no_room()),
@@ -174,14 +174,14 @@ pub fn missing() -> Vec<Call> {
         call(
             "a document that only another room has",
             DESCRIBE,
-            describe(&document_path_in_room(OTHER_ROOM)),
+            describe(&document_name_in_other_room(OTHER_ROOM)),
             document_not_found_error(),
         ),
     ]
 }
 
 /// The path of [`DOCUMENT`] in another room.
-fn document_path_in_room(room: &str) -> String {
+fn document_name_in_other_room(room: &str) -> String {
     DOCUMENT.replacen(ROOM, room, 1)
 }
 

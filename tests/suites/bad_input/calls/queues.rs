@@ -37,7 +37,7 @@ pub fn table() -> Vec<Call> {
         bytes(name, method, vec![request], expected)
     };
     let mut all: Vec<Call> = mistakes().into_iter().map(call_of).collect();
-    all.extend(invalid_calls_not_tested_as_session_frames());
+    all.extend(invalid_calls_without_frame_variants());
     all
 }
 
@@ -335,7 +335,7 @@ fn invalid_queue_management_requests() -> Vec<Mistake> {
     ]
 }
 
-fn invalid_calls_not_tested_as_session_frames() -> Vec<Call> {
+fn invalid_calls_without_frame_variants() -> Vec<Call> {
     let (method, elsewhere) = unary(move_items(QUEUE, THERE));
     let consuming = |name, request, expected| call(name, CONSUME, request, expected);
     let mut all = vec![

@@ -29,7 +29,7 @@ pub fn tokens(place: &Fixture) -> Vec<Call> {
         get("another scheme", As::Authorization("Basic YWRtaW46YWRtaW4=".into()), wrong),
         get("a token that is none", bearer(Ok("let-me-in".into())), wrong),
         get("a forged token", bearer(place.forged_token()), wrong),
-        get("a token of an unknown key", bearer(place.token_of_unknown_key()), wrong),
+        get("a token of an unknown key", bearer(place.token_signed_with_unknown_key()), wrong),
         get("an unsigned token", bearer(place.unsigned_token()), wrong),
         get("a token of another project", bearer(place.token_of_other_project()), wrong),
         get("an expired token", bearer(place.expired_token()), Reason::TokenExpired),

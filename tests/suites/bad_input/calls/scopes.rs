@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use conclave_auth::{
-    AccessibleRooms, CallRights, GrantedPath, MessagingRights, PathRights, QueueRights, Queues, Rights, RoomRights,
+    AccessibleRooms, GrantedPath, MessagingRights, PathRights, QueueRights, Queues, Rights, RoomRights, ToolCallRights,
 };
 use conclave_proto::v1::{OpenDocumentRequest, PushUpdateRequest, Topic};
 
@@ -37,7 +37,7 @@ pub fn everything() -> Rights {
         sync: PathRights::All,
         state: PathRights::All,
         files: PathRights::All,
-        calls: CallRights { call: PathRights::All, serve: true },
+        calls: ToolCallRights { call: PathRights::All, serve: true },
         secrets: PathRights::All,
         keys: true,
         mesh: true,
@@ -208,7 +208,7 @@ pub fn strangers(place: &Fixture) -> Vec<Call> {
         call("detach with a token of another room", DETACH, detach, this_room()),
         call("list who is in another room", LIST_PARTICIPANTS, participants::list(ROOM), this_room()),
         call("watch who is in another room", WATCH_PARTICIPANTS, participants::watch(ROOM), this_room()),
-        state::call_from_mistake(state::mistake(
+        state::unary_call_for_invalid_request(state::mistake(
             "put with a token of another room",
             state::put(ROOM, "key", ""),
             this_room(),

@@ -40,8 +40,10 @@ pub fn table() -> Vec<Call> {
         mistake("list the entries of an unknown room", list("rooms/nowhere", ""), no_room()),
         mistake("a put with a request id of 65 bytes", long_id, too_large("request_id", 64, 65)),
     ];
-    let mut all: Vec<Call> = mistakes().into_iter().chain(only_as_calls).map(call_from_mistake).collect();
-    all.extend(watch_mistakes().into_iter().map(|(name, watch, expected)| call(name, WATCH_ENTRIES, watch, expected)));
+    let mut all: Vec<Call> = mistakes().into_iter().chain(only_as_calls).map(unary_call_for_invalid_request).collect();
+    all.extend(
+        invalid_watch_requests().into_iter().map(|(name, watch, expected)| call(name, WATCH_ENTRIES, watch, expected)),
+    );
     all.push(call("watch the entries of an unknown room", WATCH_ENTRIES, watch("rooms/nowhere", "", ""), no_room()));
     all
 }
@@ -50,7 +52,7 @@ pub fn mistakes() -> Vec<Mistake> {
     [keys(), contents(), invalid_ttl_cases(), conditions(), reads(), limits()].concat()
 }
 
-pub fn watch_mistakes() -> Vec<WatchMistake> {
+pub fn invalid_watch_requests() -> Vec<WatchMistake> {
     let after = |after_revision| WatchEntriesRequest { after_revision, ..watch(ROOM, "", "") };
     let long = "k".repeat(MAX_KEY_BYTES + 1);
     vec![
@@ -236,7 +238,7 @@ pub fn mistake(name: &'static str, request: impl Framed, expected: Expected) -> 
     (name, request.into_body(), expected)
 }
 
-pub fn call_from_mistake((name, body, expected): Mistake) -> Call {
+pub fn unary_call_for_invalid_request((name, body, expected): Mistake) -> Call {
     let (method, request) = unary(body);
     bytes(name, method, vec![request], expected)
 }

@@ -7,8 +7,8 @@ use conclave_proto::v1::{DescribeStateRequest, GetEntryRequest, PutEntryRequest,
 use super::queues::Mistake;
 use super::scopes::{everything, without};
 use super::state::{
-    WATCH_ENTRIES, WatchMistake, add, call_from_mistake, delete, get, history, list, mistake, put, unchanged,
-    update_limits, watch,
+    WATCH_ENTRIES, WatchMistake, add, delete, get, history, list, mistake, put, unary_call_for_invalid_request,
+    unchanged, update_limits, watch,
 };
 use super::{As, Call, call};
 use crate::expected::{Expected, needs};
@@ -19,8 +19,10 @@ pub fn table(place: &Fixture) -> Vec<Call> {
         let token = place.token("guest", AccessibleRooms::All, rights).expect("a token is made");
         As::Authorization(format!("Bearer {token}"))
     };
-    let calls = denied_requests().into_iter().map(|(rights, mistake)| call_from_mistake(mistake).by(bearer(rights)));
-    let watches = denied_watches()
+    let calls = denied_requests()
+        .into_iter()
+        .map(|(rights, mistake)| unary_call_for_invalid_request(mistake).by(bearer(rights)));
+    let watches = watch_requests_lacking_permission()
         .into_iter()
         .map(|(rights, (name, watch, expected))| call(name, WATCH_ENTRIES, watch, expected).by(bearer(rights)));
     calls.chain(watches).collect()
@@ -75,7 +77,7 @@ pub fn denied_requests() -> Vec<(Rights, Mistake)> {
 }
 
 /// Returns watch requests, each paired with permissions under which the request must be denied.
-pub fn denied_watches() -> Vec<(Rights, WatchMistake)> {
+pub fn watch_requests_lacking_permission() -> Vec<(Rights, WatchMistake)> {
     let outside_scope = [
         ("watch a prefix outside the scope", watch(ROOM, "secrets/", ""), missing_read_scope_error("prefix")),
         ("watch all keys with a scope for some", watch(ROOM, "", ""), missing_read_scope_error("prefix")),

@@ -19,7 +19,7 @@ use crate::calls::participants::{self, invalid_attach_requests};
 use crate::calls::scopes::{rights_for_a_few_paths, without};
 use crate::expected::{
     ahead, document_not_found_error, invalid, invalid_name_error, invalid_yjs_update, missing_dependencies_error,
-    needs, nobody, refused, request_names_other_room_error, request_too_large, too_large,
+    needs, nobody, other_room_error, refused, request_too_large, too_large,
 };
 use crate::place::{DOCUMENT, Fixture, OTHER_ROOM, ROOM};
 use crate::updates;
@@ -187,10 +187,10 @@ pub fn subscriptions(place: &Fixture) -> Vec<Case> {
 }
 
 pub fn frames_naming_another_room(place: &Fixture) -> Vec<Case> {
-    let other = |name, body| answers(place, name, frame(1, body), request_names_other_room_error());
+    let other = |name, body| answers(place, name, frame(1, body), other_room_error());
     let subscribe = |name, resource: &str| {
         let subscribe = Subscribe { resource: resource.into(), ..Default::default() };
-        answers(place, name, subscribe_frame(1, subscribe), request_names_other_room_error())
+        answers(place, name, subscribe_frame(1, subscribe), other_room_error())
     };
     let participant = format!("{OTHER_ROOM}/participants/admin");
     let attach = AttachParticipantRequest { parent: OTHER_ROOM.into(), ..Default::default() };

@@ -9,7 +9,7 @@ use super::live::subscribe_frame;
 use super::{Case, answers, ends, frame};
 use crate::calls::queues::{NOTHING, gated, mistakes, move_items, nack, out_of_range_durations};
 use crate::calls::scopes::without;
-use crate::expected::{invalid, invalid_name_error, needs, refused, request_names_other_room_error};
+use crate::expected::{invalid, invalid_name_error, needs, other_room_error, refused};
 use crate::place::{Fixture, QUEUE};
 
 const THERE: &str = "rooms/elsewhere/queues/jobs";
@@ -22,14 +22,9 @@ pub fn requests(place: &Fixture) -> Vec<Case> {
         mistakes.map(|(name, body, expected)| answers(place, name, frame(1, body), expected)).collect();
     let nacked = || Body::NackDeliveries(nack(THERE, &[(1, 1)]));
     all.extend([
-        answers(place, "a move to another room", frame(1, move_items(QUEUE, THERE)), request_names_other_room_error()),
-        answers(
-            place,
-            "a move out of another room",
-            frame(1, move_items(THERE, QUEUE)),
-            request_names_other_room_error(),
-        ),
-        answers(place, "nack in another room", frame(1, nacked()), request_names_other_room_error()),
+        answers(place, "a move to another room", frame(1, move_items(QUEUE, THERE)), other_room_error()),
+        answers(place, "a move out of another room", frame(1, move_items(THERE, QUEUE)), other_room_error()),
+        answers(place, "nack in another room", frame(1, nacked()), other_room_error()),
         ends(place, "nack without a sequence", vec![frame(0, nacked())], invalid("sequence")),
     ]);
     all
@@ -45,7 +40,7 @@ pub fn subscriptions(place: &Fixture) -> Vec<Case> {
         case("a subscription to a missing queue", missing, no_queue),
         case("a subscription to a queue without a name", to("rooms/here/queues/"), invalid_name_error("queue")),
         case("a subscription to a part of a queue", to("rooms/here/queues/jobs/items"), invalid_name_error("queue")),
-        case("a subscription to another room's queue", to(THERE), request_names_other_room_error()),
+        case("a subscription to another room's queue", to(THERE), other_room_error()),
         case("a window of 1,001", Subscribe { window: 1_001, ..to(QUEUE) }, invalid("window")),
         case("the widest window", Subscribe { window: u32::MAX, ..to(QUEUE) }, invalid("window")),
         case(

@@ -6,19 +6,19 @@ use conclave_proto::v1::{Subscribe, WatchEntriesRequest};
 use super::live::subscribe_frame;
 use super::{Case, answers, ends, frame};
 use crate::calls::queues::Mistake;
-use crate::calls::state::{WatchMistake, list, mistake, mistakes, put, watch, watch_mistakes};
-use crate::calls::state_scopes::{denied_requests, denied_watches};
-use crate::expected::{invalid, invalid_name_error, request_names_other_room_error};
+use crate::calls::state::{WatchMistake, invalid_watch_requests, list, mistake, mistakes, put, watch};
+use crate::calls::state_scopes::{denied_requests, watch_requests_lacking_permission};
+use crate::expected::{invalid, invalid_name_error, other_room_error};
 use crate::place::{Fixture, OTHER_ROOM, ROOM};
 
 /// Returns the invalid requests as frames. They must get the same errors as the unary calls.
 pub fn requests(place: &Fixture) -> Vec<Case> {
     let only_as_frames = [
-        mistake("put in another room", put(OTHER_ROOM, "key", ""), request_names_other_room_error()),
-        mistake("list the entries of another room", list(OTHER_ROOM, ""), request_names_other_room_error()),
+        mistake("put in another room", put(OTHER_ROOM, "key", ""), other_room_error()),
+        mistake("list the entries of another room", list(OTHER_ROOM, ""), other_room_error()),
     ];
     let mut all: Vec<Case> =
-        mistakes().into_iter().chain(only_as_frames).map(|row| mistake_as_frame_case(place, row)).collect();
+        mistakes().into_iter().chain(only_as_frames).map(|row| invalid_request_as_frame_case(place, row)).collect();
     let unnumbered = frame(0, put(ROOM, "key", "").into_body());
     all.push(ends(place, "put without a sequence", vec![unnumbered], invalid("sequence")));
     all
@@ -27,9 +27,9 @@ pub fn requests(place: &Fixture) -> Vec<Case> {
 /// Returns the invalid `WatchEntries` requests, each converted to a session's `Subscribe` frame. Each frame must get
 /// the same error as the streaming call.
 pub fn subscriptions(place: &Fixture) -> Vec<Case> {
-    let other_room = ("watch the entries of another room", watch(OTHER_ROOM, "", ""), request_names_other_room_error());
-    let watches = watch_mistakes().into_iter().chain([other_room]);
-    let mut all: Vec<Case> = watches.map(|row| as_subscription(place, row)).collect();
+    let other_room = ("watch the entries of another room", watch(OTHER_ROOM, "", ""), other_room_error());
+    let watches = invalid_watch_requests().into_iter().chain([other_room]);
+    let mut all: Vec<Case> = watches.map(|row| invalid_watch_as_subscription_case(place, row)).collect();
     let entry = subscribe_frame(1, Subscribe { resource: format!("{ROOM}/state/key"), ..Default::default() });
     all.push(answers(place, "a subscription to the name of an entry", entry, invalid_name_error("resource")));
     all
@@ -39,16 +39,18 @@ pub fn subscriptions(place: &Fixture) -> Vec<Case> {
 pub fn scopes(place: &Fixture) -> Vec<Case> {
     let guest = |rights| place.with("guest", rights).expect("a token is made");
     let requests =
-        denied_requests().into_iter().map(|(rights, row)| mistake_as_frame_case(place, row).by(guest(rights)));
-    let watches = denied_watches().into_iter().map(|(rights, row)| as_subscription(place, row).by(guest(rights)));
+        denied_requests().into_iter().map(|(rights, row)| invalid_request_as_frame_case(place, row).by(guest(rights)));
+    let watches = watch_requests_lacking_permission()
+        .into_iter()
+        .map(|(rights, row)| invalid_watch_as_subscription_case(place, row).by(guest(rights)));
     requests.chain(watches).collect()
 }
 
-fn mistake_as_frame_case(place: &Fixture, (name, body, expected): Mistake) -> Case {
+fn invalid_request_as_frame_case(place: &Fixture, (name, body, expected): Mistake) -> Case {
     answers(place, name, frame(1, body), expected)
 }
 
-fn as_subscription(place: &Fixture, (name, watch, expected): WatchMistake) -> Case {
+fn invalid_watch_as_subscription_case(place: &Fixture, (name, watch, expected): WatchMistake) -> Case {
     let WatchEntriesRequest { parent, after_revision, prefix, key, progress } = watch;
     let resource = format!("{parent}/state");
     let subscribe = Subscribe { resource, after_revision, prefix, key, progress, ..Default::default() };

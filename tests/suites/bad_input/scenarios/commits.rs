@@ -10,7 +10,7 @@ use super::Scenario;
 use super::state::{check_refused, session_in_new_room};
 use crate::calls::commits::{COMMIT, COMMIT_ROOM, JOBS, commit, mistakes, put_entry_write, valid_write};
 use crate::calls::{receive, send};
-use crate::expected::{invalid, request_names_other_room_error};
+use crate::expected::{invalid, other_room_error};
 use crate::place::{Fixture, OTHER_ROOM, make_room};
 
 pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
@@ -87,7 +87,7 @@ async fn frame_for_another_room_is_refused(place: &Fixture) -> Result<()> {
     let session = session_in_new_room(place, room).await?;
     let before = (revision_of(place, room).await?, revision_of(place, OTHER_ROOM).await?);
     let error = session.commit(commit(OTHER_ROOM, [], [valid_write()])).await.err().context("the frame was served")?;
-    request_names_other_room_error().check(&error)?;
+    other_room_error().check(&error)?;
     session.close().await;
     check_revision_is_still(place, room, before.0).await?;
     check_revision_is_still(place, OTHER_ROOM, before.1).await

@@ -178,7 +178,7 @@ async fn open_session_and_subscribe(client: &RawClient) -> Result<(RawSession, R
     what.iter().for_each(|(number, what)| session.subscribe(*number, *number, to(what)));
     let mut heard = Received::new();
     for _ in what {
-        while !matches!(heard.record_frame_events(session.next().await?)?, Some(Reply::Subscribed(_))) {}
+        while !matches!(heard.record_events_or_return_reply(session.next().await?)?, Some(Reply::Subscribed(_))) {}
     }
     Ok((session, heard))
 }
@@ -293,7 +293,7 @@ impl Received {
             && self.has_complete_text(wanted)
             && self.all_ephemeral_received_or_reported_dropped(wanted))
         {
-            match self.record_frame_events(session.next().await?)? {
+            match self.record_events_or_return_reply(session.next().await?)? {
                 None => {}
                 Some(Reply::GetRoom(_)) => replied = true,
                 Some(other) => bail!("{other:?}"),
@@ -304,7 +304,7 @@ impl Received {
 
     /// If the frame carries subscription events, records them and returns `None`. For any other frame, returns the
     /// frame's body.
-    fn record_frame_events(&mut self, frame: Option<ServerFrame>) -> Result<Option<Reply>> {
+    fn record_events_or_return_reply(&mut self, frame: Option<ServerFrame>) -> Result<Option<Reply>> {
         let frame = frame.context("the stream ended")?;
         let kind = match frame.body.context("a frame of nothing")? {
             Reply::EventBatch(batch) => UpdateKind::Events(batch),

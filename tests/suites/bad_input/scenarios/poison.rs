@@ -22,7 +22,10 @@ pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
     vec![
         ("poison among good items", Box::pin(failing_items_are_dead_lettered_and_others_delivered(place))),
         ("a queue that is full", Box::pin(send_over_the_queue_limit_is_refused(place))),
-        ("more leases than a consumer's window", Box::pin(consumer_without_acks_is_limited_to_its_window(place))),
+        (
+            "more leases than a consumer's window",
+            Box::pin(consumer_that_never_acks_gets_no_more_than_its_limit_of_open_deliveries(place)),
+        ),
     ]
 }
 
@@ -104,7 +107,7 @@ async fn send_over_the_queue_limit_is_refused(place: &Fixture) -> Result<()> {
 
 /// A consumer that never acks or nacks gets no more deliveries than its `window` (its limit of open deliveries),
 /// however much flow-control credit it grants.
-async fn consumer_without_acks_is_limited_to_its_window(place: &Fixture) -> Result<()> {
+async fn consumer_that_never_acks_gets_no_more_than_its_limit_of_open_deliveries(place: &Fixture) -> Result<()> {
     let queue = "rooms/here/queues/hoarded";
     let items = vec![item("work"); 50];
     place.client.send_items(SendItemsRequest { parent: queue.into(), items, ..Default::default() }).await?;

@@ -17,12 +17,15 @@ const ENVELOPE_BYTES: usize = 64;
 
 pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
     vec![
-        ("more documents than a room may hold", Box::pin(document_over_the_count_limit_is_refused(place))),
+        (
+            "more documents than a room may hold",
+            Box::pin(new_document_is_refused_when_the_room_is_at_its_document_limit(place)),
+        ),
         ("a document over 32 MiB", Box::pin(update_over_the_document_size_limit_is_refused(place))),
     ]
 }
 
-async fn document_over_the_count_limit_is_refused(place: &Fixture) -> Result<()> {
+async fn new_document_is_refused_when_the_room_is_at_its_document_limit(place: &Fixture) -> Result<()> {
     let room = "rooms/library";
     make_room(&place.client, room).await?;
     let name = |number: u32| format!("{room}/documents/books/{number}");

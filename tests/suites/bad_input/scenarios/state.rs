@@ -24,9 +24,9 @@ pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
     vec![
         ("adding to a value that is not an integer", Box::pin(add_to_a_non_integer_is_refused(place))),
         ("a sum beyond 64 bits", Box::pin(add_that_would_overflow_is_refused(place))),
-        ("a revision that is no longer kept", Box::pin(old_revision_is_refused_except_for_a_watch(place))),
+        ("a revision that is no longer kept", Box::pin(too_old_revision_is_refused_but_a_watch_gets_a_gap(place))),
         ("more entries than a room may hold", Box::pin(put_beyond_the_entry_limit_is_refused(place))),
-        ("unusual but valid keys", Box::pin(unusual_keys_stay_unchanged_and_distinct(place))),
+        ("unusual but valid keys", Box::pin(check_unusual_keys_are_stored_unchanged_and_do_not_collide(place))),
         ("values and times to live at their limits", Box::pin(values_and_ttl_at_their_limits_are_accepted(place))),
     ]
 }
@@ -95,7 +95,7 @@ async fn add_that_would_overflow_is_refused(place: &Fixture) -> Result<()> {
     Ok(())
 }
 
-async fn old_revision_is_refused_except_for_a_watch(place: &Fixture) -> Result<()> {
+async fn too_old_revision_is_refused_but_a_watch_gets_a_gap(place: &Fixture) -> Result<()> {
     let room = "rooms/short-history";
     let session = session_in_new_room(place, room).await?;
     session.update_state_limits(update_limits(room, StateLimits { max_changes: 1, ..Default::default() })).await?;
@@ -132,7 +132,7 @@ async fn put_beyond_the_entry_limit_is_refused(place: &Fixture) -> Result<()> {
     Ok(())
 }
 
-async fn unusual_keys_stay_unchanged_and_distinct(place: &Fixture) -> Result<()> {
+async fn check_unusual_keys_are_stored_unchanged_and_do_not_collide(place: &Fixture) -> Result<()> {
     let room = "rooms/unusual-keys";
     let session = session_in_new_room(place, room).await?;
     let (longest, longest_beyond_ascii) = ("k".repeat(MAX_KEY_BYTES), "ä".repeat(MAX_KEY_BYTES / 2));

@@ -31,7 +31,7 @@ pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
         ("8,000 updates whose parents are missing", Box::pin(updates_with_missing_dependencies_are_refused(place))),
         ("a run of 2^31 - 1 elements in seven bytes", Box::pin(huge_garbage_collected_range_is_accepted(place))),
         ("an update that was known", Box::pin(duplicate_update_is_ignored_and_partial_overlap_refused(place))),
-        ("an element inside a letter", Box::pin(element_with_a_character_as_parent_is_accepted(place))),
+        ("an element inside a letter", Box::pin(element_whose_parent_is_a_character_is_accepted(place))),
     ];
     for seed in SEEDS {
         all.push(("updates that were tampered with", Box::pin(tampered(place, seed))));
@@ -52,7 +52,7 @@ async fn updates_with_missing_dependencies_are_refused(place: &Fixture) -> Resul
         missing_dependencies_error().check(&answer.err().context("an update without its parent was taken")?)?;
     }
     session.close().await;
-    let (described, _) = check_readable(place, document).await?;
+    let (described, _) = check_document_is_still_readable(place, document).await?;
     ensure!(described.update_count == 1, "{} updates are kept", described.update_count);
     Ok(())
 }
@@ -63,7 +63,7 @@ async fn huge_garbage_collected_range_is_accepted(place: &Fixture) -> Result<()>
     let document = "rooms/here/documents/run";
     place.client.push_update(push(document, updates::longest_garbage_collected_range())).await?;
     place.client.push_update(push(document, updates::letter(2))).await?;
-    let (_, clocks) = check_readable(place, document).await?;
+    let (_, clocks) = check_document_is_still_readable(place, document).await?;
     ensure!(clocks == Clocks::from([(YjsClient(1), 0x7fff_ffff), (YjsClient(2), 1)]), "{clocks:?}");
     Ok(())
 }
@@ -71,7 +71,7 @@ async fn huge_garbage_collected_range_is_accepted(place: &Fixture) -> Result<()>
 /// Pushes an element whose parent is a text character instead of a container. The server accepts the update, because it
 /// validates the update alone and does not look up the parent. When the server loads the document, it garbage-collects
 /// the element, as Yjs does.
-async fn element_with_a_character_as_parent_is_accepted(place: &Fixture) -> Result<()> {
+async fn element_whose_parent_is_a_character_is_accepted(place: &Fixture) -> Result<()> {
     let document = "rooms/here/documents/inside";
     let (letter, inside) = (updates::letter(1), updates::element_with_a_character_as_parent(2, 1));
     for update in [&letter, &inside] {
@@ -82,7 +82,7 @@ async fn element_with_a_character_as_parent_is_accepted(place: &Fixture) -> Resu
         replica.apply(update)?;
     }
     ensure!(replica.clocks().len() == 2, "a reader knows of {:?}", replica.clocks());
-    check_readable(place, document).await.map(drop)
+    check_document_is_still_readable(place, document).await.map(drop)
 }
 
 /// Pushing an update that the document already contains changes nothing. The server refuses an update that contains
@@ -99,7 +99,7 @@ async fn duplicate_update_is_ignored_and_partial_overlap_refused(place: &Fixture
     let overlapping = place.client.push_update(push(document, both)).await.err().context("a half known update")?;
     missing_dependencies_error().check(&overlapping)?;
     place.client.push_update(push(document, second)).await?;
-    let (described, _) = check_readable(place, document).await?;
+    let (described, _) = check_document_is_still_readable(place, document).await?;
     ensure!(described.update_count == 2, "{} updates are kept", described.update_count);
     Ok(())
 }
@@ -123,7 +123,7 @@ async fn tampered(place: &Fixture, seed: u64) -> Result<()> {
     for reason in [None, Some(Reason::UpdateInvalid), Some(Reason::NeedSync)] {
         ensure!(answers.contains_key(&reason), "seed {seed}: nothing was answered with {reason:?}: {answers:?}");
     }
-    check_readable(place, &document).await.with_context(|| format!("seed {seed}: {answers:?}"))?;
+    check_document_is_still_readable(place, &document).await.with_context(|| format!("seed {seed}: {answers:?}"))?;
     Ok(())
 }
 
@@ -202,7 +202,7 @@ async fn push_all(
 
 /// Checks that `DescribeDocument` and `OpenDocument` still work on the document. A reader that applies the streamed
 /// updates must end up with the same state vector as the host.
-async fn check_readable(place: &Fixture, name: &str) -> Result<(Document, Clocks)> {
+async fn check_document_is_still_readable(place: &Fixture, name: &str) -> Result<(Document, Clocks)> {
     let describe = DescribeDocumentRequest { name: name.into(), ..Default::default() };
     let described = place.client.describe_document(describe).await.context("describe the document")?;
     let json: Value = serde_json::from_str(&described.json)?;

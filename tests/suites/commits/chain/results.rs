@@ -17,7 +17,7 @@ pub async fn list_queues(client: &Client) -> Result<Vec<Queue>> {
 
 /// Checks that all queues are empty, and that the input queue of each stage had exactly `items` items sent and
 /// acknowledged. Returns the number of redeliveries.
-pub async fn require_empty_queues(client: &Client, items: u64) -> Result<u64> {
+pub async fn check_queues_and_count_redeliveries(client: &Client, items: u64) -> Result<u64> {
     let queues = list_queues(client).await?;
     for queue in &queues {
         ensure!(queue.size == 0, "a queue still holds items: {queue:?}");
@@ -35,7 +35,7 @@ pub async fn require_empty_queues(client: &Client, items: u64) -> Result<u64> {
 /// Requires that the room's key-value state holds exactly one result entry for each pair of worker stage and item, and
 /// no other entry. Each result must have the value 1, which shows that the stage processed the item exactly once.
 /// Returns the number of results.
-pub async fn require_each_result_once(client: &Client, items: u64) -> Result<u64> {
+pub async fn check_each_result_written_once(client: &Client, items: u64) -> Result<u64> {
     let keys_of = |stage| (0..items).map(move |item| result_key(stage, &format!("{item:08}")));
     let mut expected = (1..=STAGES).flat_map(keys_of);
     let mut request = ListEntriesRequest { parent: ROOM.to_owned(), page_size: MAX_PAGE_SIZE, ..Default::default() };

@@ -99,7 +99,7 @@ impl Workers {
 
     /// Kills one worker of each pipeline stage with SIGKILL, and starts it again. Each call picks the next worker of
     /// the stage.
-    pub fn kill_and_restart_one_per_stage(&mut self) -> Result<()> {
+    pub fn restart_one_worker_per_stage(&mut self) -> Result<()> {
         self.kills += 1;
         for (stage, processes) in self.processes.chunks_mut(FORMS.len()).enumerate() {
             let process = &mut processes[(stage + self.kills) % FORMS.len()];

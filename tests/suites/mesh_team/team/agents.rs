@@ -109,7 +109,7 @@ impl Agents {
         &self.journal
     }
 
-    pub fn begin_round(&mut self) {
+    pub fn mark_round_start_in_journal(&mut self) {
         self.round_start = self.journal.len();
     }
 
@@ -120,7 +120,7 @@ impl Agents {
 
     /// Waits until an agent reports that it is about to suspend itself with SIGSTOP. Returns that agent and the task
     /// that it holds.
-    pub async fn wait_for_suspension(&mut self) -> Result<(&'static str, String)> {
+    pub async fn wait_for_suspended_agent(&mut self) -> Result<(&'static str, String)> {
         let suspension = |entry: &Entry| match &entry.event {
             Event::Suspending { task } => Some((entry.agent, task.clone())),
             _ => None,
@@ -139,7 +139,7 @@ impl Agents {
 
     /// Waits until an agent announces a call of the tool `wanted` for one of `tasks`. Returns the index of the gateway
     /// that the call goes to.
-    pub async fn wait_for_call(&mut self, wanted: &str, tasks: &[String]) -> Result<usize> {
+    pub async fn wait_for_announced_tool_call(&mut self, wanted: &str, tasks: &[String]) -> Result<usize> {
         let gateway = |entry: &Entry| match &entry.event {
             Event::Calling { tool, task, gateway } if tool == wanted && tasks.contains(task) => Some(*gateway),
             _ => None,
@@ -148,12 +148,12 @@ impl Agents {
     }
 
     /// Returns the first entry in the agents' journal that satisfies `matches` and was added since the last
-    /// `begin_round` call. Waits for such an entry if there is none yet.
+    /// `mark_round_start_in_journal` call. Waits for such an entry if there is none yet.
     pub async fn wait_for(&mut self, what: &str, matches: impl Fn(&Entry) -> bool) -> Result<Entry> {
         self.find_or_wait(what, |entry| matches(entry).then(|| entry.clone())).await
     }
 
-    /// Waits until every agent has reported an event that satisfies `matches`. Only events since the last `begin_round`
+    /// Waits until every agent has reported an event that satisfies `matches`. Only events since the last `mark_round_start_in_journal`
     /// call count.
     pub async fn wait_for_each(&mut self, what: &str, matches: impl Fn(&Event) -> bool) -> Result<()> {
         for agent in AGENTS {
@@ -190,13 +190,13 @@ impl Agents {
                 bail!("waited in vain for {what}");
             };
             let entry = entry?;
-            let has_crashed = entry.event == Event::Exited && !self.has_received_stop(entry.agent);
+            let has_crashed = entry.event == Event::Exited && !self.has_received_stop_message(entry.agent);
             ensure!(!has_crashed, "{} exited while the test waited for {what}; see standard error", entry.agent);
             self.journal.push(entry);
         }
     }
 
-    fn has_received_stop(&self, agent: &str) -> bool {
+    fn has_received_stop_message(&self, agent: &str) -> bool {
         let last = self.journal.iter().rfind(|entry| entry.agent == agent).map(|entry| &entry.event);
         matches!(last, Some(Event::Received { text, .. }) if text == "stop")
     }

@@ -29,7 +29,7 @@ pub fn each_task_was_done_once(journal: &[Entry], tasks: &[Value]) -> Result<()>
 
 /// Checks that `board`, an answer of the tool `status`, shows none of the agents' reports that the server refused with
 /// `claim_lost`.
-pub fn no_refused_report_is_on_the_board(journal: &[Entry], board: &Value) -> Result<()> {
+pub fn check_status_omits_refused_reports(journal: &[Entry], board: &Value) -> Result<()> {
     let agents = board["agents"].as_array().map(Vec::as_slice).unwrap_or_default();
     ensure!(!agents.is_empty(), "the board lists no agents: {board}");
     for entry in journal {

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout};
 
-use super::figures::ClientFigures;
+use super::figures::ClientStatistics;
 use super::{CLIENTS, GATEWAYS, WRITE_EVERY, room_id};
 
 const PROGRAM: &str = include_str!("editors.mjs");
@@ -48,7 +48,7 @@ impl Editors {
         Ok(Editors { input, output, _process: process })
     }
 
-    pub async fn figures(&mut self) -> Result<Vec<ClientFigures>> {
+    pub async fn figures(&mut self) -> Result<Vec<ClientStatistics>> {
         self.send_command("figures").await
     }
 
@@ -56,7 +56,7 @@ impl Editors {
         self.send_command("stop").await.map(drop)
     }
 
-    async fn send_command(&mut self, command: &str) -> Result<Vec<ClientFigures>> {
+    async fn send_command(&mut self, command: &str) -> Result<Vec<ClientStatistics>> {
         self.input.write_all(format!("{command}\n").as_bytes()).await?;
         let line = self.output.next_line().await?.context("the editors' process has ended")?;
         serde_json::from_str(&line).with_context(|| line)

@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 /// Counts and times of one session or editor since its start.
 #[derive(Debug, Clone, Default, Deserialize)]
-pub struct ClientFigures {
+pub struct ClientStatistics {
     /// "session", or the name of the editor's Yjs provider.
     pub kind: String,
     /// Number of writes that the client has begun.
@@ -23,12 +23,12 @@ pub struct ClientFigures {
 }
 
 /// Returns a Markdown table with one row for each kind of client.
-pub fn table(figures: &[ClientFigures]) -> String {
-    let mut kinds: BTreeMap<&str, Vec<&ClientFigures>> = BTreeMap::new();
+pub fn table(figures: &[ClientStatistics]) -> String {
+    let mut kinds: BTreeMap<&str, Vec<&ClientStatistics>> = BTreeMap::new();
     for client in figures {
         kinds.entry(&client.kind).or_default().push(client);
     }
-    let row = |(kind, clients): (&str, Vec<&ClientFigures>)| {
+    let row = |(kind, clients): (&str, Vec<&ClientStatistics>)| {
         let acknowledged: u64 = clients.iter().map(|client| client.acknowledged).sum();
         let failures: usize = clients.iter().map(|client| client.failures.len()).sum();
         let reconnects = clients.iter().map(|client| client.reconnects).max().unwrap_or_default();

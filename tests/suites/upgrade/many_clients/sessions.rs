@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior};
 
-use super::figures::ClientFigures;
+use super::figures::ClientStatistics;
 use super::{CLIENTS, WRITE_EVERY, room_id};
 
 /// Number of gRPC connections that the sessions share. With one connection for each session, the test's process would
@@ -30,7 +30,7 @@ pub struct Sessions {
 struct Writer {
     session: Session,
     queue: String,
-    figures: Mutex<ClientFigures>,
+    figures: Mutex<ClientStatistics>,
     should_stop: AtomicBool,
 }
 
@@ -43,7 +43,7 @@ impl Sessions {
         let opening = rooms.iter().zip(clients.iter().cycle()).map(|(room, client)| Session::open(client, room));
         let mut sessions = Sessions { writers: Vec::new(), tasks: JoinSet::new() };
         for (number, session) in try_join_all(opening).await?.into_iter().enumerate() {
-            let figures = Mutex::new(ClientFigures { kind: "session".to_owned(), ..Default::default() });
+            let figures = Mutex::new(ClientStatistics { kind: "session".to_owned(), ..Default::default() });
             let writer = Arc::new(Writer { session, queue: queue(number), figures, should_stop: false.into() });
             // Spread the first writes over one interval, so that the sessions do not write in bursts.
             let first_write = Instant::now() + WRITE_EVERY * number as u32 / CLIENTS as u32;
@@ -53,8 +53,8 @@ impl Sessions {
         Ok(sessions)
     }
 
-    pub fn figures(&self) -> Vec<ClientFigures> {
-        let with_reconnects = |writer: &Arc<Writer>| ClientFigures {
+    pub fn figures(&self) -> Vec<ClientStatistics> {
+        let with_reconnects = |writer: &Arc<Writer>| ClientStatistics {
             reconnects: writer.session.resumes(),
             ..writer.figures.lock().clone()
         };

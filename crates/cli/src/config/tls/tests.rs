@@ -23,7 +23,7 @@ fn gateway(variables: &str) -> Result<GatewayConfig, String> {
 }
 
 #[test]
-fn incomplete_tls_options_name_the_missing_option() {
+fn error_for_incomplete_tls_options_names_the_missing_option() {
     for (variables, missing) in [
         ("CLUSTER_NODE_TLS_CERT=n.pem", "cluster.node_tls_key"),
         ("CLUSTER_NODE_TLS_CERT=n.pem CLUSTER_NODE_TLS_KEY=n.key", "cluster.node_tls_ca"),
@@ -39,7 +39,7 @@ fn incomplete_tls_options_name_the_missing_option() {
 }
 
 #[test]
-fn host_outside_loopback_needs_insecure_unless_it_requires_tls() {
+fn host_on_a_non_loopback_address_must_either_require_tls_or_set_the_insecure_option() {
     let open = format!("HOST_LISTEN=10.0.0.1:7100 HOST_PROBE_LISTEN=0.0.0.0:7101 {NODE_TLS}");
     assert_eq!(host(&open).unwrap().node_tls.unwrap().mode, NodeTlsMode::Require);
     for mode in ["accept", "prefer"] {
@@ -76,6 +76,7 @@ fn unusable_file_is_reported_with_option_path_and_cause() {
     std::fs::write(&cert, authority.issue(&["localhost"]).unwrap().certificate_pem).unwrap();
     std::fs::write(&key, authority.issue(&["localhost"]).unwrap().key_pem).unwrap();
     let expected = format!("gateway.tls_key (--tls-key): the key file {} does not match", key.display());
-    let error = GatewayTlsConfig { cert, key, client_ca: None, plain_text: PlainText::Refuse }.load().unwrap_err();
+    let error =
+        GatewayTlsConfig { cert, key, client_ca: None, plain_text: PlainTextPolicy::Refuse }.load().unwrap_err();
     assert!(error.to_string().starts_with(&expected), "{error}");
 }

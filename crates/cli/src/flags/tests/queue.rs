@@ -137,7 +137,7 @@ fn invalid_queue_arguments_are_rejected_with_a_message_that_states_the_rule() {
 }
 
 #[test]
-fn more_than_128_deliveries_or_items_are_rejected() {
+fn queue_commands_reject_more_than_128_delivery_or_item_ids() {
     for (verb, one) in [("ack", "1.1"), ("nack", "1.1"), ("extend", "1.1"), ("cancel", "1")] {
         let line = |count| format!("conclave room queue {verb} my-room jobs {}", vec![one; count].join(" "));
         assert!(parse(&line(128)).is_ok(), "{verb}");

@@ -25,7 +25,7 @@ fn every_state_subcommand_has_valid_examples_in_its_help() {
 }
 
 #[test]
-fn state_flags_that_no_help_example_covers_are_accepted() {
+fn state_flags_are_accepted_including_those_missing_from_the_help_examples() {
     for line in [
         "room state get my-room a --for-update --field create-revision",
         "room state put my-room a --json {} --if-present --previous --output json",

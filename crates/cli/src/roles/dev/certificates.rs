@@ -9,7 +9,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
-use conclave_tls::{Authority, NodeFiles, NodeTlsMode, PlainText};
+use conclave_tls::{Authority, NodeTlsFiles, NodeTlsMode, PlainTextPolicy};
 
 use crate::config::{GatewayTlsConfig, NodeTlsConfig};
 
@@ -42,18 +42,18 @@ impl Certificates {
 
     pub fn gateway(&self) -> GatewayTlsConfig {
         let [cert, key] = [GATEWAY_CERT, GATEWAY_KEY].map(|name| self.folder.join(name));
-        GatewayTlsConfig { cert, key, client_ca: None, plain_text: PlainText::Refuse }
+        GatewayTlsConfig { cert, key, client_ca: None, plain_text: PlainTextPolicy::Refuse }
     }
 
     /// Returns the TLS settings that all hosts, the gateway and the operator commands share.
     pub fn node(&self) -> NodeTlsConfig {
         let [cert, key, ca] = [NODE_CERT, NODE_KEY, CA].map(|name| self.folder.join(name));
-        NodeTlsConfig { files: NodeFiles { cert, key, ca }, mode: NodeTlsMode::Require }
+        NodeTlsConfig { files: NodeTlsFiles { cert, key, ca }, mode: NodeTlsMode::Require }
     }
 
     /// Returns the TLS environment variables that client and operator commands need, as a shell prefix: `NAME=value`
     /// pairs, each followed by a space.
-    pub fn shell_assignments(&self) -> String {
+    pub fn tls_variables_as_shell_assignments(&self) -> String {
         let variables = [
             ("CONCLAVE_TLS_CA", CA),
             ("CONCLAVE_CLUSTER_NODE_TLS_CERT", NODE_CERT),
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn path_is_quoted_only_if_the_shell_would_change_it() {
+    fn path_is_shell_quoted_only_if_it_contains_special_characters() {
         assert_eq!(quote_for_shell(Path::new("/data/tls/ca.pem")), "/data/tls/ca.pem");
         assert_eq!(quote_for_shell(Path::new("/Ann's data")), r"'/Ann'\''s data'");
     }

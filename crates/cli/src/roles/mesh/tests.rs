@@ -41,15 +41,15 @@ fn table(revision: u64, projects: &[&str]) -> Option<Arc<ClusterTable>> {
     }))
 }
 
-fn tokens_for(tables: TableWatch) -> (Arc<ProjectTokens>, Arc<ManualClock>) {
+fn project_tokens_and_clock(tables: TableWatch) -> (Arc<ProjectTokenCache>, Arc<ManualClock>) {
     let clock = Arc::new(ManualClock(AtomicU64::new(1_700_000_000_000)));
-    (ProjectTokens::new(tables, cluster_token(), clock.clone()), clock)
+    (ProjectTokenCache::new(tables, cluster_token(), clock.clone()), clock)
 }
 
 #[tokio::test]
 async fn mesh_token_has_all_permissions_in_a_known_project_and_is_not_issued_for_an_unknown_one() {
     let (tables, watched) = watch::channel(None);
-    let (tokens, clock) = tokens_for(watched);
+    let (tokens, clock) = project_tokens_and_clock(watched);
     assert_eq!(tokens.token("shop"), None, "no table has arrived");
     let table = table(1, &["shop"]);
     tables.send_replace(table.clone());
@@ -62,9 +62,9 @@ async fn mesh_token_has_all_permissions_in_a_known_project_and_is_not_issued_for
 }
 
 #[test]
-fn token_is_renewed_only_after_an_hour_or_a_change_of_access() {
+fn token_is_renewed_only_after_an_hour_or_when_projects_or_credentials_change() {
     let (tables, watched) = watch::channel(table(1, &["shop"]));
-    let (tokens, clock) = tokens_for(watched);
+    let (tokens, clock) = project_tokens_and_clock(watched);
     let first = tokens.token("shop").unwrap();
     clock.0.fetch_add(RENEW_AFTER_MS - 1, Ordering::SeqCst);
     tables.send_replace(table(2, &["shop"]));
@@ -78,9 +78,9 @@ fn token_is_renewed_only_after_an_hour_or_a_change_of_access() {
 }
 
 #[test]
-fn revocation_watchers_are_notified_only_if_the_table_changes_accepted_credentials() {
+fn revocation_watchers_are_notified_only_when_the_set_of_accepted_credentials_changes() {
     let (tables, watched) = watch::channel(table(1, &["shop"]));
-    let (tokens, _) = tokens_for(watched);
+    let (tokens, _) = project_tokens_and_clock(watched);
     let mut following = Box::pin(tokens.follow_table());
     assert_eq!(following.as_mut().now_or_never(), None);
     let revocations = tokens.revocations();

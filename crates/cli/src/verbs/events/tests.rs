@@ -106,8 +106,8 @@ fn state_snapshot_prints_as_one_json_object_or_as_one_table_row_per_entry() {
         columns("5", "-", "ann", "entry", "a  one  two"),
         columns("5", "-", "ann", "entry", "b  1 bytes"),
     ];
-    assert_eq!(event_lines(Output::Table, event.clone()).lines().collect::<Vec<_>>(), expected);
-    let printed: Value = serde_json::from_str(&event_lines(Output::Json, event)).expect("one JSON object");
+    assert_eq!(format_event_as_lines(Output::Table, event.clone()).lines().collect::<Vec<_>>(), expected);
+    let printed: Value = serde_json::from_str(&format_event_as_lines(Output::Json, event)).expect("one JSON object");
     assert_eq!((&printed["part"], &printed["more"]), (&json!(1), &json!(true)));
     assert_eq!(printed["entries"][1]["value"], "/w==");
 }

@@ -5,13 +5,13 @@ use conclave_cluster::{ClusterTable, Node, NodeState};
 use serde_json::{Value, json};
 
 use crate::flags::{OperatorFlags, Output};
-use crate::verbs::operator::{table, table_client};
+use crate::verbs::operator::{start_operator_client, table};
 use crate::verbs::print;
 
 const COLUMNS: [&str; 4] = ["host", "zone", "membership", "node"];
 
 pub async fn print_nodes(operator: &OperatorFlags, with_removed: bool, output: Output) -> Result<()> {
-    let client = table_client(operator)?;
+    let client = start_operator_client(operator)?;
     let table = table(&client).await?;
     client.shutdown().await;
     print::records(output, &COLUMNS, &rows(&table, with_removed))

@@ -18,7 +18,7 @@ impl NameError {
     pub fn unknown(table: &ClusterTable, name: &str) -> NameError {
         NameError::Unknown {
             name: name.to_owned(),
-            hosts: sorted_list(table.present_nodes().map(|node| node.address.clone())),
+            hosts: sorted_list(table.nodes_not_removed().map(|node| node.address.clone())),
         }
     }
 
@@ -44,7 +44,7 @@ pub fn matching<'a>(table: &'a ClusterTable, name: &str) -> Vec<&'a Node> {
         return vec![node];
     }
     let is_superseded = |node: &Node| {
-        node.state == NodeState::Gone && table.present_nodes().any(|present| present.address == node.address)
+        node.state == NodeState::Gone && table.nodes_not_removed().any(|present| present.address == node.address)
     };
     table.nodes.values().filter(|node| name_matches_address(name, &node.address) && !is_superseded(node)).collect()
 }

@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::*;
 
-/// Returns the id of the node at `position` in a [`table_of`], counted from 1.
+/// Returns the id of the node at `position` in a [`cluster_table_with_hosts`], counted from 1.
 pub(crate) fn id(position: u8) -> NodeUuid {
     NodeUuid([position; 16])
 }
@@ -16,7 +16,7 @@ pub(crate) fn replica_on_node(position: u8) -> Replica {
 }
 
 /// Returns a table of these hosts. The first three hold the metadata group and the only shard.
-pub(crate) fn table_of(addresses: &[&str]) -> ClusterTable {
+pub(crate) fn cluster_table_with_hosts(addresses: &[&str]) -> ClusterTable {
     let node = |(position, address): (u8, &&str)| {
         let address = (*address).to_owned();
         (id(position), Node { node: id(position), address, zone: String::new(), state: NodeState::Up, store: 1 })
@@ -43,7 +43,7 @@ fn set_state(table: &mut ClusterTable, position: u8, state: NodeState) {
     table.nodes.get_mut(&id(position)).unwrap().state = state;
 }
 
-fn nodes_at<'a>(table: &'a ClusterTable, positions: &[u8]) -> Vec<&'a Node> {
+fn nodes_by_position<'a>(table: &'a ClusterTable, positions: &[u8]) -> Vec<&'a Node> {
     positions.iter().map(|position| &table.nodes[&id(*position)]).collect()
 }
 
@@ -55,8 +55,9 @@ fn selected(table: &ClusterTable, action: Action, names: &[&str], if_known: bool
 }
 
 #[test]
-fn address_host_name_first_dns_label_and_id_all_select_the_same_node_without_duplicates() {
-    let table = table_of(&["host-1.rooms.svc:7100", "host-10.rooms.svc:7100", "10.0.0.3:7100", "[::1]:7100"]);
+fn node_is_selected_once_whether_named_by_address_host_name_first_dns_label_or_id() {
+    let table =
+        cluster_table_with_hosts(&["host-1.rooms.svc:7100", "host-10.rooms.svc:7100", "10.0.0.3:7100", "[::1]:7100"]);
     let first_id = id(1).to_string();
     let names = ["host-1.rooms.svc:7100", "host-1.rooms.svc", "host-1", "HOST-1", &first_id];
     assert_eq!(selected(&table, Action::Drain, &names, false), Ok(vec![1]));
@@ -67,8 +68,8 @@ fn address_host_name_first_dns_label_and_id_all_select_the_same_node_without_dup
 }
 
 #[test]
-fn unknown_host_name_gives_an_error_listing_the_hosts_unless_the_if_known_flag_is_set() {
-    let table = table_of(&["c:1", "a:1", "b:1"]);
+fn unknown_host_is_an_error_that_lists_the_known_hosts_unless_a_flag_says_to_skip_it() {
+    let table = cluster_table_with_hosts(&["c:1", "a:1", "b:1"]);
     let expected = "the cluster has no host \"d\": name one of a:1, b:1, c:1";
     assert_eq!(selected(&table, Action::Remove, &["a", "d"], false), Err(expected.to_owned()));
     assert_eq!(selected(&table, Action::Remove, &["a", "d"], true), Ok(vec![2]));
@@ -76,14 +77,14 @@ fn unknown_host_name_gives_an_error_listing_the_hosts_unless_the_if_known_flag_i
 
 #[test]
 fn ambiguous_name_fails_and_lists_the_matching_hosts_even_with_the_if_known_flag() {
-    let error = selected(&table_of(&["a:1", "a:2", "b:1"]), Action::Remove, &["a"], true).unwrap_err();
+    let error = selected(&cluster_table_with_hosts(&["a:1", "a:2", "b:1"]), Action::Remove, &["a"], true).unwrap_err();
     assert!(error.starts_with("\"a\" is ambiguous"), "{error}");
     assert!(error.ends_with(&format!("a:1 (node {}), a:2 (node {})", id(1), id(2))), "{error}");
 }
 
 #[test]
 fn reused_address_selects_the_node_that_is_not_removed() {
-    let mut table = table_of(&["a:1", "b:1", "c:1", "d:1", "d:1"]);
+    let mut table = cluster_table_with_hosts(&["a:1", "b:1", "c:1", "d:1", "d:1"]);
     set_state(&mut table, 4, NodeState::Gone);
     assert_eq!(selected(&table, Action::Remove, &["d"], false), Ok(vec![5]));
     assert_eq!(selected(&table, Action::Resume, &[&id(4).to_string()], false), Ok(vec![4]));
@@ -94,9 +95,10 @@ fn reused_address_selects_the_node_that_is_not_removed() {
 }
 
 #[test]
-fn drain_is_refused_if_all_named_and_draining_hosts_together_leave_too_few() {
-    let mut table = table_of(&["a:1", "b:1", "c:1", "d:1", "e:1"]);
-    let check = |table: &ClusterTable, positions: &[u8]| check_enough_hosts_remain(table, &nodes_at(table, positions));
+fn drain_is_refused_if_too_few_hosts_would_remain_counting_hosts_already_draining_as_gone() {
+    let mut table = cluster_table_with_hosts(&["a:1", "b:1", "c:1", "d:1", "e:1"]);
+    let check =
+        |table: &ClusterTable, positions: &[u8]| check_enough_hosts_remain(table, &nodes_by_position(table, positions));
     assert!(check(&table, &[1, 2]).is_ok());
     let error = check(&table, &[1, 2, 3]).unwrap_err().to_string();
     assert!(error.starts_with("too few hosts: 2 would remain, and each shard needs 3"), "{error}");
@@ -107,37 +109,38 @@ fn drain_is_refused_if_all_named_and_draining_hosts_together_leave_too_few() {
 }
 
 #[test]
-fn cluster_below_feature_level_2_is_told_to_upgrade() {
-    let table = table_of(&["a:1", "b:1", "c:1"]);
-    assert!(check_feature_level(&table).is_ok());
-    let error = check_feature_level(&ClusterTable { feature_level: FeatureLevel::FIRST, ..table }).unwrap_err();
+fn node_command_fails_with_advice_to_upgrade_if_the_cluster_is_below_feature_level_2() {
+    let table = cluster_table_with_hosts(&["a:1", "b:1", "c:1"]);
+    assert!(check_node_commands_are_supported(&table).is_ok());
+    let error =
+        check_node_commands_are_supported(&ClusterTable { feature_level: FeatureLevel::FIRST, ..table }).unwrap_err();
     assert!(error.to_string().starts_with("all hosts must be upgraded first"), "{error}");
 }
 
 #[test]
-fn wait_ends_when_all_nodes_are_empty_and_fails_when_one_is_resumed() {
-    let mut table = table_of(&["a:1", "b:1", "c:1", "d:1", "e:1"]);
+fn wait_for_drain_ends_when_all_its_nodes_are_empty_and_fails_if_one_stops_draining() {
+    let mut table = cluster_table_with_hosts(&["a:1", "b:1", "c:1", "d:1", "e:1"]);
     set_state(&mut table, 3, NodeState::Draining);
     set_state(&mut table, 4, NodeState::Draining);
-    assert!(wait::are_empty(&table, &nodes_at(&table, &[4])).unwrap());
-    assert!(!wait::are_empty(&table, &nodes_at(&table, &[3, 4])).unwrap());
-    let error = wait::are_empty(&table, &nodes_at(&table, &[4, 5])).unwrap_err();
+    assert!(wait::nodes_hold_no_replicas(&table, &nodes_by_position(&table, &[4])).unwrap());
+    assert!(!wait::nodes_hold_no_replicas(&table, &nodes_by_position(&table, &[3, 4])).unwrap());
+    let error = wait::nodes_hold_no_replicas(&table, &nodes_by_position(&table, &[4, 5])).unwrap_err();
     assert!(error.to_string().starts_with("e:1 is no longer draining"), "{error}");
 }
 
 #[test]
 fn progress_line_shows_replicas_moves_and_the_reason_for_a_pause() {
-    let table = table_of(&["a:1", "b:1", "c:1", "d:1"]);
+    let table = cluster_table_with_hosts(&["a:1", "b:1", "c:1", "d:1"]);
     let progress = Progress { running: Vec::new(), waiting: Vec::new(), paused: Some("a host is away".to_owned()) };
     assert_eq!(
-        wait::progress_line(&table, &nodes_at(&table, &[3, 4]), &progress),
+        wait::progress_line(&table, &nodes_by_position(&table, &[3, 4]), &progress),
         "replicas left: 2 on c:1, 0 on d:1; moves running: 0; moves are paused: a host is away"
     );
 }
 
 #[test]
 fn list_is_sorted_by_address_and_shows_removed_hosts_only_on_request() {
-    let mut table = table_of(&["c:1", "b:1", "a:1", "d:1"]);
+    let mut table = cluster_table_with_hosts(&["c:1", "b:1", "a:1", "d:1"]);
     table.nodes.get_mut(&id(3)).unwrap().zone = "north".to_owned();
     table.moves.lost.extend([id(1), id(2)]);
     set_state(&mut table, 2, NodeState::Draining);

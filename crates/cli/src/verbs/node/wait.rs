@@ -21,17 +21,21 @@ pub async fn wait_until_nodes_are_empty(
     // Print the progress reports concurrently with the wait, so that they cannot delay it. A report takes seconds if a
     // host does not answer.
     tokio::select! {
-        done = watch_table(client, nodes, draining_since) => done,
-        failed = keep_reporting(client, nodes) => failed,
+        done = wait_until_table_shows_drained(client, nodes, draining_since) => done,
+        failed = print_progress_forever(client, nodes) => failed,
     }
 }
 
-async fn watch_table(client: &OperatorClient, nodes: &[&Node], draining_since: TableRevision) -> Result<()> {
+async fn wait_until_table_shows_drained(
+    client: &OperatorClient,
+    nodes: &[&Node],
+    draining_since: TableRevision,
+) -> Result<()> {
     let mut tables = client.table();
     loop {
         let table = tables.borrow_and_update().clone();
         if let Some(table) = table.filter(|table| table.revision >= draining_since)
-            && are_empty(&table, nodes)?
+            && nodes_hold_no_replicas(&table, nodes)?
         {
             return Ok(());
         }
@@ -41,7 +45,7 @@ async fn watch_table(client: &OperatorClient, nodes: &[&Node], draining_since: T
 
 /// True if none of `nodes` holds a replica. Fails if another command has cancelled the draining of one of them, because
 /// that node would never become empty.
-pub(super) fn are_empty(table: &ClusterTable, nodes: &[&Node]) -> Result<bool> {
+pub(super) fn nodes_hold_no_replicas(table: &ClusterTable, nodes: &[&Node]) -> Result<bool> {
     let mut entries = nodes.iter().filter_map(|node| table.node(node.node));
     if let Some(resumed) = entries.find(|node| matches!(node.state, NodeState::Joining | NodeState::Up)) {
         bail!("{} is no longer draining: another command has resumed it", resumed.address);
@@ -50,7 +54,7 @@ pub(super) fn are_empty(table: &ClusterTable, nodes: &[&Node]) -> Result<bool> {
 }
 
 /// Prints a line whenever the progress has changed. Returns only with an error.
-async fn keep_reporting(client: &OperatorClient, nodes: &[&Node]) -> Result<()> {
+async fn print_progress_forever(client: &OperatorClient, nodes: &[&Node]) -> Result<()> {
     let hosts = client.meta_client();
     let mut printed = String::new();
     loop {

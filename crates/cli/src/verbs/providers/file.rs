@@ -81,14 +81,14 @@ mod tests {
     const TOML: &str = "issuer = 'i'\naudience = 'a'\n[[rules]]\nconditions = [{ claim = 'c', value = 'v' }]\n";
 
     #[test]
-    fn toml_and_printed_json_give_the_same_provider_also_after_a_byte_order_mark() {
+    fn toml_and_json_files_with_a_byte_order_mark_parse_to_the_same_provider() {
         let provider = parse(format!("\u{feff}{TOML}").as_bytes()).unwrap();
         assert_eq!(provider.rules[0].conditions, [v1::ClaimCondition { claim: "c".into(), value: "v".into() }]);
         assert_eq!(parse(format!("\u{feff}\n{}", to_json(&provider)).as_bytes()).unwrap(), provider);
     }
 
     #[test]
-    fn unknown_or_repeated_field_is_refused_by_name() {
+    fn error_for_an_unknown_or_repeated_field_names_the_field() {
         for (text, expected) in [
             (TOML.replace("conditions", "condition"), "unknown field `condition`"),
             (TOML.replace("value", "equals"), "unknown field `equals`"),

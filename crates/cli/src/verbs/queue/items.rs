@@ -83,7 +83,7 @@ pub fn item(output: Output, item: &v1::QueueItem) -> Result<String> {
 }
 
 /// Returns the column headings that `queue tail --ack` prints.
-pub fn tail_headings_with_ack() -> String {
+pub fn column_headings_for_tail_ack() -> String {
     format_tail_row("DELIVERY", "SEND TIME", "SENDER", "BODY")
 }
 
@@ -99,12 +99,12 @@ pub fn format_tail_delivery(output: Output, delivery: &v1::Delivery) -> String {
 }
 
 /// Returns the column headings that `queue tail` prints when run without `--ack`.
-pub fn tail_headings_without_ack() -> String {
+pub fn tail_command_headings_without_ack() -> String {
     format_tail_row("ITEM", "SEND TIME", "SENDER", "BODY")
 }
 
 /// Formats one item as the line that `queue tail` prints when run without `--ack`.
-pub fn format_tail_item(output: Output, item: &v1::QueueItem) -> String {
+pub fn format_item_for_tail_command(output: Output, item: &v1::QueueItem) -> String {
     match output {
         Output::Json => queue_item_to_json(item).to_string(),
         Output::Table => {

@@ -8,16 +8,16 @@ use conclave_types::limits::MAX_PAGE_SIZE;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::{describe, items, name};
-use crate::flags::{Output, PeekArgs, PeekedState, QueueArgs, StatsArgs};
+use crate::flags::{ItemStateToPeek, Output, PeekArgs, QueueArgs, StatsArgs};
 use crate::roles::shutdown_signal;
 use crate::verbs::{print, rooms};
 
 pub async fn peek(client: &Client, output: Output, peek: &PeekArgs) -> Result<()> {
     let state = match peek.state {
-        PeekedState::Ready => v1::ItemState::Ready,
-        PeekedState::Leased => v1::ItemState::Leased,
-        PeekedState::Delayed => v1::ItemState::Delayed,
-        PeekedState::Grouped => v1::ItemState::Grouped,
+        ItemStateToPeek::Ready => v1::ItemState::Ready,
+        ItemStateToPeek::Leased => v1::ItemState::Leased,
+        ItemStateToPeek::Delayed => v1::ItemState::Delayed,
+        ItemStateToPeek::Grouped => v1::ItemState::Grouped,
     };
     let mut seen = Vec::new();
     let mut page_token = String::new();

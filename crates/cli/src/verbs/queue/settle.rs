@@ -12,12 +12,12 @@ use conclave_types::limits::MAX_BATCH_ITEMS;
 use serde_json::{Value, json};
 
 use super::name;
-use crate::flags::{DeliveriesArgs, NackArgs, Output, QueueArgs};
+use crate::flags::{DeliveryIdArgs, NackArgs, Output, QueueArgs};
 use crate::verbs::print;
 
 const COLUMNS: [&str; 2] = ["delivery", "result"];
 
-pub async fn ack(client: &Client, output: Output, acked: &DeliveriesArgs) -> Result<()> {
+pub async fn ack(client: &Client, output: Output, acked: &DeliveryIdArgs) -> Result<()> {
     let (parent, deliveries) = (name(&acked.target), ids(&acked.deliveries));
     let request = v1::AckDeliveriesRequest { parent, deliveries, ..Default::default() };
     let results = client.ack_deliveries(request).await?.results;
@@ -39,7 +39,7 @@ pub async fn nack(client: &Client, output: Output, nack: NackArgs) -> Result<()>
     print::records(output, &COLUMNS, &settled(&given.deliveries, &results, done))
 }
 
-pub async fn extend(client: &Client, output: Output, extended: &DeliveriesArgs, lease: Option<Duration>) -> Result<()> {
+pub async fn extend(client: &Client, output: Output, extended: &DeliveryIdArgs, lease: Option<Duration>) -> Result<()> {
     let (parent, deliveries) = (name(&extended.target), ids(&extended.deliveries));
     let lease = lease.map(TryInto::try_into).transpose()?;
     let request = v1::ExtendLeasesRequest { parent, deliveries, lease, ..Default::default() };

@@ -81,7 +81,7 @@ async fn follow(
     mut ack: impl AsyncFnMut(&[v1::Delivery]) -> Result<()>,
 ) -> Result<()> {
     if output == Output::Table {
-        print::line(&items::tail_headings_with_ack())?;
+        print::line(&items::column_headings_for_tail_ack())?;
     }
     let mut left = max;
     while left > 0 {

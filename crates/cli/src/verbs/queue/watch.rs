@@ -50,13 +50,13 @@ async fn follow(
     mut look: impl AsyncFnMut(String) -> Result<Option<v1::ListItemsResponse>>,
 ) -> Result<()> {
     if output == Output::Table {
-        print::line(&items::tail_headings_without_ack())?;
+        print::line(&items::tail_command_headings_without_ack())?;
     }
     let (mut place, mut left) = (PollState::default(), max.unwrap_or(u64::MAX));
     while left > 0 {
         let Some(page) = look(place.page_token.clone()).await? else { break };
         for item in place.new_items(page).into_iter().take(usize::try_from(left).unwrap_or(usize::MAX)) {
-            print::line(&items::format_tail_item(output, &item))?;
+            print::line(&items::format_item_for_tail_command(output, &item))?;
             left -= 1;
         }
     }

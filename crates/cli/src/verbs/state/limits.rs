@@ -11,7 +11,7 @@ use crate::verbs::{print, rooms};
 pub async fn run(client: &Client, output: Output, given: &StateLimitsArgs) -> Result<()> {
     let parent = rooms::name(&given.room);
     let describe = v1::DescribeStateRequest { parent: parent.clone(), ..Default::default() };
-    let described = match limits_to_change(given) {
+    let described = match limits_for_update_request(given) {
         None => client.describe_state(describe).await?,
         Some(limits) => {
             let update = v1::UpdateStateLimitsRequest { parent, limits: Some(limits), ..Default::default() };
@@ -26,7 +26,7 @@ pub async fn run(client: &Client, output: Output, given: &StateLimitsArgs) -> Re
 
 /// Returns the limits to send in an update request, or `None` if no limit flag was given. An omitted flag becomes 0,
 /// which tells the server to keep the current limit.
-fn limits_to_change(given: &StateLimitsArgs) -> Option<v1::StateLimits> {
+fn limits_for_update_request(given: &StateLimitsArgs) -> Option<v1::StateLimits> {
     let limits = v1::StateLimits {
         max_entries: given.max_entries.unwrap_or_default(),
         max_bytes: given.max_bytes.unwrap_or_default(),
@@ -49,8 +49,8 @@ mod tests {
             max_changes: None,
             max_change_bytes: None,
         };
-        assert_eq!(limits_to_change(&without_flags), None);
-        let limits = limits_to_change(&StateLimitsArgs { max_changes: Some(5), ..without_flags });
+        assert_eq!(limits_for_update_request(&without_flags), None);
+        let limits = limits_for_update_request(&StateLimitsArgs { max_changes: Some(5), ..without_flags });
         assert_eq!(limits, Some(v1::StateLimits { max_changes: 5, ..Default::default() }));
     }
 }

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::{entry_resource_name, format};
 use crate::flags::{
-    AddOutputField, AddToEntryArgs, DeleteEntryArgs, EntryWriteArgs, Output, PutEntryArgs, ValueSourceArgs,
+    AddToEntryArgs, AddToEntryOutputField, DeleteEntryArgs, EntryWriteArgs, Output, PutEntryArgs, ValueSourceArgs,
     WriteOutputField,
 };
 use crate::verbs::{payload, print};
@@ -36,8 +36,8 @@ pub async fn add(client: &Client, output: Output, add: &AddToEntryArgs) -> Resul
     };
     let v1::AddToEntryResponse { revision, previous, sum } = client.add_to_entry(request).await?;
     match add.field {
-        Some(AddOutputField::Sum) => print::line(&sum.to_string()),
-        Some(AddOutputField::Revision) => print::line(&revision.to_string()),
+        Some(AddToEntryOutputField::Sum) => print::line(&sum.to_string()),
+        Some(AddToEntryOutputField::Revision) => print::line(&revision.to_string()),
         None => {
             let key = add.target.key.as_str();
             let fields = vec![("key", json!(key)), ("revision", json!(revision)), ("sum", json!(sum))];
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn put_sends_the_value_unchanged_from_argument_text_json_or_file() {
+    fn put_sends_the_value_unchanged_whether_given_as_an_argument_as_text_as_json_or_in_a_file() {
         assert_eq!(request(&[""]).value, "");
         assert_eq!(request(&["-5"]).value, "-5");
         assert_eq!(request(&["--text=--a"]).value, "--a");
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn each_if_flag_sets_the_matching_write_condition() {
+    fn each_conditional_flag_sets_the_matching_write_condition() {
         let kind = |arguments: &[&str]| request(arguments).condition.and_then(|condition| condition.kind);
         assert_eq!(kind(&["a"]), None);
         assert_eq!(kind(&["a", "--if-revision", "0"]), Some(Kind::Revision(0)));

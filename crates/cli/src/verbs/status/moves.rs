@@ -38,15 +38,15 @@ fn rows(table: &ClusterTable, progress: &Progress) -> Vec<Vec<Value>> {
 
 #[cfg(test)]
 mod tests {
-    use conclave_cluster::balance::{MoveProgress, MoveStep, WaitingMove};
+    use conclave_cluster::balance::{MoveProgress, MoveStep, PendingReplicaMove};
     use conclave_types::ShardId;
 
     use super::*;
-    use crate::verbs::node::tests::{id, table_of};
+    use crate::verbs::node::tests::{cluster_table_with_hosts, id};
 
     #[test]
     fn rows_show_running_moves_first_and_then_waiting_or_paused_moves() {
-        let table = table_of(&["a:1", "b:1", "c:1", "d:1"]);
+        let table = cluster_table_with_hosts(&["a:1", "b:1", "c:1", "d:1"]);
         let running = MoveProgress {
             group: ShardId(0).group(),
             from: Some(id(1)),
@@ -54,7 +54,7 @@ mod tests {
             step: MoveStep::CatchingUp,
             entries_behind: Some(7),
         };
-        let waiting = WaitingMove { group: GroupId::META, from: None, to: Some(id(4)) };
+        let waiting = PendingReplicaMove { group: GroupId::META, from: None, to: Some(id(4)) };
         let mut progress = Progress { running: vec![running], waiting: vec![waiting], paused: None };
         let expected = json!([[0, "a:1", "d:1", "catching up", 7], ["metadata", null, "d:1", "waiting", null]]);
         assert_eq!(json!(rows(&table, &progress)), expected);

@@ -28,8 +28,8 @@ impl Budget {
             Out::YArray(array) if view::array_has_no_text_or_xml(array, txn) => {
                 array.iter(txn).try_for_each(|element| self.deduct_size_of_formats_and_embeds(&element, txn))
             }
-            Out::YText(text) => self.deduct_size_of_text_formats_and_embeds(text, txn),
-            Out::YXmlText(text) => self.deduct_size_of_text_formats_and_embeds(text.as_ref(), txn),
+            Out::YText(text) => self.deduct_text_formats_and_embeds(text, txn),
+            Out::YXmlText(text) => self.deduct_text_formats_and_embeds(text.as_ref(), txn),
             Out::YXmlElement(element) => {
                 element.children(txn).try_for_each(|node| self.deduct_size_of_formats_and_embeds(&out(node), txn))
             }
@@ -40,7 +40,7 @@ impl Budget {
         }
     }
 
-    fn deduct_size_of_text_formats_and_embeds(&mut self, text: &TextRef, txn: &impl ReadTxn) -> Option<()> {
+    fn deduct_text_formats_and_embeds(&mut self, text: &TextRef, txn: &impl ReadTxn) -> Option<()> {
         let mut strings = 0;
         for piece in text.diff(txn, YChange::identity) {
             // Copying the text stores the formatting attributes again for each uniformly formatted range, so deduct

@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn inexact_numbers_are_reported_with_their_operation_index() {
+    fn number_that_f64_cannot_store_is_reported_with_the_index_of_its_patch_operation() {
         let found = |number: &str| {
             find_number_that_f64_cannot_store(&format!(r#"[{{"a":["9007199254740993\\\"",1]}},{{"b":{number}}}]"#))
                 .is_some()

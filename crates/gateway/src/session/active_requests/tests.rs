@@ -159,7 +159,7 @@ fn repeated_flow_control_credits_are_summed_without_using_more_memory() {
 }
 
 #[test]
-fn request_with_sequence_number_zero_is_resent_on_failover_without_needing_a_reply() {
+fn request_without_a_sequence_number_gets_no_reply_but_is_resent_on_failover() {
     let mut active_requests = active_requests();
     send(&mut active_requests, 0, 1, subscribe("one", 4));
     send(&mut active_requests, 0, 0, attach("guest"));
@@ -181,14 +181,14 @@ fn ending_a_request_returns_its_bytes_to_the_memory_budget() {
     assert!((1..100).contains(&kept), "{kept}: the newest of each");
     active_requests.subscription_ended(1);
     active_requests.subscription_ended(1);
-    active_requests.participant_ended();
+    active_requests.forget_attached_participant();
     assert!((1..kept).contains(&budget.used_bytes()));
     drop(active_requests);
     assert_eq!(budget.used_bytes(), 0);
 }
 
 #[test]
-fn failover_sends_one_error_for_each_request_that_was_too_large_to_keep() {
+fn failover_sends_one_error_for_each_request_too_large_to_be_stored_for_resending() {
     let budget = ResendMemoryBudget::new(60);
     let mut active_requests = ActiveRequests::new(budget.clone());
     begin(&mut active_requests, 1, 1, subscribe("one", 0));

@@ -3,7 +3,7 @@
 use base64::prelude::{BASE64_STANDARD, Engine};
 use conclave_proto::v1;
 use conclave_proto::v1::{ErrorReason, commit_condition, commit_write};
-use conclave_room::{CommitCondition, CommitPart, Refusal};
+use conclave_room::{CommitCondition, ConditionOrWriteIndex, Refusal};
 use conclave_room_wire::refusal::refused;
 use conclave_types::{EntryKey, Revision};
 
@@ -19,7 +19,7 @@ const MAX_REPORTED_VALUE_BYTES: usize = 1 << 10;
 
 /// The path of a condition or write in the request, such as `writes[2].put_entry`.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct CommitPartPath {
+pub(super) struct ConditionOrWritePath {
     list: &'static str,
     pub index: usize,
     /// Name of the `oneof` field that is set in the condition or write, such as `put_entry`; `None` if no known field
@@ -27,8 +27,8 @@ pub(super) struct CommitPartPath {
     kind: Option<&'static str>,
 }
 
-impl CommitPartPath {
-    pub fn of_condition(index: usize, condition: &v1::CommitCondition) -> CommitPartPath {
+impl ConditionOrWritePath {
+    pub fn of_condition(index: usize, condition: &v1::CommitCondition) -> ConditionOrWritePath {
         let kind = condition.kind.as_ref().map(|kind| match kind {
             commit_condition::Kind::Entry(_) => "entry",
             commit_condition::Kind::Unchanged(_) => "unchanged",
@@ -36,10 +36,10 @@ impl CommitPartPath {
             commit_condition::Kind::Document(_) => "document",
             commit_condition::Kind::Etag(_) => "etag",
         });
-        CommitPartPath { list: "conditions", index, kind }
+        ConditionOrWritePath { list: "conditions", index, kind }
     }
 
-    pub fn of_write(index: usize, write: &v1::CommitWrite) -> CommitPartPath {
+    pub fn of_write(index: usize, write: &v1::CommitWrite) -> ConditionOrWritePath {
         let kind = write.kind.as_ref().map(|kind| match kind {
             commit_write::Kind::PutEntry(_) => "put_entry",
             commit_write::Kind::AddToEntry(_) => "add_to_entry",
@@ -50,7 +50,7 @@ impl CommitPartPath {
             commit_write::Kind::PostMessage(_) => "post_message",
             commit_write::Kind::PushUpdate(_) => "push_update",
         });
-        CommitPartPath { list: "writes", index, kind }
+        ConditionOrWritePath { list: "writes", index, kind }
     }
 
     /// Makes an error name the condition or write that caused it. Prefixes this path to the error's message and to its
@@ -76,28 +76,30 @@ impl CommitPartPath {
 /// state entry that it refers to, if any.
 #[derive(Default)]
 pub(super) struct Parts {
-    conditions: Vec<(CommitPartPath, Option<EntryKey>)>,
-    writes: Vec<(CommitPartPath, Option<EntryKey>)>,
+    conditions: Vec<(ConditionOrWritePath, Option<EntryKey>)>,
+    writes: Vec<(ConditionOrWritePath, Option<EntryKey>)>,
 }
 
 impl Parts {
-    pub fn add_condition(&mut self, name: CommitPartPath, condition: &CommitCondition) {
+    pub fn add_condition(&mut self, name: ConditionOrWritePath, condition: &CommitCondition) {
         let key = if let CommitCondition::Entry { key, .. } = condition { Some(key.clone()) } else { None };
         self.conditions.push((name, key));
     }
 
-    pub fn add_write(&mut self, name: CommitPartPath, key: Option<EntryKey>) {
+    pub fn add_write(&mut self, name: ConditionOrWritePath, key: Option<EntryKey>) {
         self.writes.push((name, key));
     }
 
-    pub fn error_for_refusal(&self, ctx: &Context, part: CommitPart, refusal: Refusal) -> Fault {
+    pub fn error_for_refusal(&self, ctx: &Context, part: ConditionOrWriteIndex, refusal: Refusal) -> Fault {
         let (found, fault) = match part {
-            CommitPart::Condition(index) => (self.conditions.get(index as usize), condition_error(ctx, refusal)),
-            CommitPart::Write(index) => (self.writes.get(index as usize), fault_for_refused_write(refusal)),
+            ConditionOrWriteIndex::Condition(index) => {
+                (self.conditions.get(index as usize), condition_error(ctx, refusal))
+            }
+            ConditionOrWriteIndex::Write(index) => (self.writes.get(index as usize), fault_for_refused_write(refusal)),
         };
         let Some((name, key)) = found else { return fault };
         let value = match (refusal, key) {
-            (Refusal::EntryDiffers { revision }, Some(key)) => small_value_at_revision(ctx, key, revision),
+            (Refusal::EntryDiffers { revision }, Some(key)) => value_to_include_in_error(ctx, key, revision),
             _ => None,
         };
         name.locate(value.into_iter().fold(fault, |fault, value| fault.with("value", value)))
@@ -142,7 +144,7 @@ fn fault_for_refused_write(refusal: Refusal) -> Fault {
 }
 
 /// Returns an entry's value in base64, if the value is small and the entry still has `revision`.
-fn small_value_at_revision(ctx: &Context, key: &EntryKey, revision: Revision) -> Option<String> {
+fn value_to_include_in_error(ctx: &Context, key: &EntryKey, revision: Revision) -> Option<String> {
     let tables = ctx.shard.snapshot_tables();
     let entry = reads::view(ctx.room_on_leader(), &tables).ok()?.entry(key).ok()??;
     let is_reported = entry.revision == revision && entry.value.len() <= MAX_REPORTED_VALUE_BYTES;

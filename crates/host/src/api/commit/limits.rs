@@ -27,7 +27,13 @@ pub(super) fn check(request: &v1::CommitRequest) -> Result<(), Fault> {
         writes.iter().map(Message::encoded_len),
     )?;
     check_total_within_limit("writes", "records", MAX_COMMIT_RECORDS, conditions.len(), writes.iter().map(records))?;
-    check_total_within_limit("writes", "nacked deliveries", MAX_COMMIT_NACKS, 0, writes.iter().map(nacked_deliveries))
+    check_total_within_limit(
+        "writes",
+        "nacked deliveries",
+        MAX_COMMIT_NACKS,
+        0,
+        writes.iter().map(count_nacked_deliveries),
+    )
 }
 
 /// Checks that `start` plus the sum of `amounts` is at most `limit`. `amounts` has one number for each element of the
@@ -62,6 +68,6 @@ fn records(write: &v1::CommitWrite) -> usize {
     count.min(MAX_BATCH_ITEMS)
 }
 
-fn nacked_deliveries(write: &v1::CommitWrite) -> usize {
+fn count_nacked_deliveries(write: &v1::CommitWrite) -> usize {
     if matches!(write.kind, Some(Kind::NackDeliveries(_))) { records(write) } else { 0 }
 }

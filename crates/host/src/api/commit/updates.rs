@@ -10,19 +10,19 @@
 use conclave_room::operation::Commit;
 use conclave_room::{Command, Origin, Outcome, Stamp, read};
 
-use super::errors::CommitPartPath;
+use super::errors::ConditionOrWritePath;
 use crate::api::context::Context;
 use crate::documents::{InFlightUpdate, Outlook, PushRequest};
 use crate::faults::Fault;
 use crate::shard::broken;
 
 /// Checks each document update of a commit, and inserts the update into the list of writes in `commit`. The update's
-/// `CommitPartPath` gives its index in that list.
+/// `ConditionOrWritePath` gives its index in that list.
 pub(super) async fn admit(
     ctx: &Context,
     request_id: &str,
     commit: &mut Commit,
-    updates: Vec<(CommitPartPath, PushRequest)>,
+    updates: Vec<(ConditionOrWritePath, PushRequest)>,
 ) -> Result<Vec<InFlightUpdate>, Fault> {
     let mut in_flight = Vec::with_capacity(updates.len());
     if updates.is_empty() {
@@ -38,7 +38,7 @@ pub(super) async fn admit(
             // that check, so that the retry gets the original response.
             update.create = update.create.or(Some(true));
         }
-        let admitted = ctx.leading.documents.admit_in_commit(&ctx.shard, update, outlook).await;
+        let admitted = ctx.leading.documents.admit_update_of_commit(&ctx.shard, update, outlook).await;
         let (operation, update) = admitted.map_err(|fault| name.locate(fault))?;
         commit.writes.insert(name.index, operation);
         in_flight.push(update);

@@ -49,7 +49,7 @@ pub(super) async fn admit(ctx: &Context, asked: v1::CommitWrite) -> Result<Admit
         Kind::NackDeliveries(request) => operation(ctx, request, "parent").await,
         Kind::PostMessage(request) => operation(ctx, request, "parent").await,
         Kind::PushUpdate(request) => {
-            let path = authorized_target(ctx, &request, "name")?;
+            let path = resolve_and_authorize_write(ctx, &request, "name")?;
             let (create, update, author) = (request.create, request.update, ctx.claims.participant.clone());
             Ok(AdmittedWrite::Update(PushRequest { room: ctx.room, path, create, author, update }))
         }
@@ -59,14 +59,14 @@ pub(super) async fn admit(ctx: &Context, asked: v1::CommitWrite) -> Result<Admit
 /// Builds the operation for one write of a commit. It is the same operation that `request` would produce as a
 /// standalone call.
 async fn operation<R: Handler>(ctx: &Context, request: R, name_field: &str) -> Result<AdmittedWrite, Fault> {
-    let target = authorized_target(ctx, &request, name_field)?;
+    let target = resolve_and_authorize_write(ctx, &request, name_field)?;
     match request.admit(ctx, target).await? {
         Admitted::Write(operation, _) => Ok(AdmittedWrite::Operation(Box::new(operation))),
         _ => Err(Fault::internal("a write of a commit that is not one operation")),
     }
 }
 
-fn authorized_target<R: Handler>(ctx: &Context, request: &R, name_field: &str) -> Result<R::Target, Fault> {
+fn resolve_and_authorize_write<R: Handler>(ctx: &Context, request: &R, name_field: &str) -> Result<R::Target, Fault> {
     if !request.request_id().is_empty() {
         return Err(Fault::field_invalid("request_id", "must not be set in a write: set it on the commit"));
     }

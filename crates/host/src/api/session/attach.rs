@@ -77,7 +77,7 @@ async fn resume(
         unacknowledged: unanswered,
     });
     let origin = Origin::Call { participant: token.participant.clone() };
-    match leading.proposer.propose_waiting_for_capacity(Command { origin, operation }).await? {
+    match leading.proposer.propose_when_queue_has_space(Command { origin, operation }).await? {
         Outcome::Attached { attachment } => Ok((token.session, attachment, true)),
         Outcome::SessionUnknown => Ok((secrets.new_replacement_session_id(token.session)?, AttachmentNumber(1), false)),
         Outcome::Refused(Refusal::SessionForeign) => Err(Fault::resume_token_invalid()),

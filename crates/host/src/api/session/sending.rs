@@ -42,7 +42,7 @@ impl Session {
             return Ok(());
         }
         loop {
-            while let Some((number, next)) = self.subscriptions.next_element_before_reply(revision) {
+            while let Some((number, next)) = self.subscriptions.next_event_due_before_reply(revision) {
                 let place = self.place().await?;
                 self.send_event(number, next, place).await?;
             }
@@ -56,14 +56,14 @@ impl Session {
                     let place = self.place().await?;
                     self.send_event(number, next, place).await?;
                 }
-                None => self.wait_for_feeds().await?,
+                None => self.wait_for_subscription_activity().await?,
             }
         }
     }
 
     /// Waits until a subscription may have new events. Also returns when the reopening of a subscription after a
     /// failover has succeeded or failed.
-    async fn wait_for_feeds(&mut self) -> Result<(), End> {
+    async fn wait_for_subscription_activity(&mut self) -> Result<(), End> {
         let (reopening, wake, outbound) = (&mut self.reopening, &self.subscriptions.wake, &self.outbound);
         let fed = async {
             tokio::select! {

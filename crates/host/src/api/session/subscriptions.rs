@@ -18,7 +18,7 @@ use conclave_proto::v1::server_frame::Body;
 use conclave_types::limits::MAX_SUBSCRIPTIONS;
 use tokio::sync::Notify;
 
-use crate::events::feed::{DocumentMemoryPermits, Element, ElementBody, Feed};
+use crate::events::feed::{Element, ElementBody, Feed, InMemoryDocumentPermits};
 use crate::faults::Fault;
 use crate::queues::consume::Deliveries;
 
@@ -31,7 +31,7 @@ pub struct Subscriptions {
     by_number: BTreeMap<u64, Subscription>,
     /// Notified when a subscription may have something to send, such as a batch of events.
     pub wake: Arc<Notify>,
-    pub turns: DocumentMemoryPermits,
+    pub turns: InMemoryDocumentPermits,
     /// True if any subscription may have something to send: events, or a `Gap` or `Live` notice.
     pending: bool,
     /// Number of the subscription served last, for round-robin order.
@@ -162,7 +162,7 @@ impl Subscriptions {
     /// Returns the next thing that a subscription must send before the client gets a reply with revision `upto`: a
     /// batch of events, or a notice such as `Gap`. Only a subscription that has caught up or was resumed can delay a
     /// reply in this way.
-    pub fn next_element_before_reply(&mut self, upto: u64) -> Option<Next> {
+    pub fn next_event_due_before_reply(&mut self, upto: u64) -> Option<Next> {
         self.poll_matching_subscriptions(|subscription| subscription.must_send_events_before_reply(upto))
     }
 

@@ -75,7 +75,7 @@ fn updates_to_a_new_document_are_accepted_only_if_their_clocks_start_at_zero() {
 }
 
 #[test]
-fn failed_proposal_disables_the_clock_check_until_pending_updates_finish() {
+fn after_a_failed_proposal_clock_gaps_are_not_checked_until_all_pending_updates_finish() {
     let (tables, mut admitted) = (Tables::holding(&[]), Admitted::default());
     assert_eq!(check_update(&mut admitted, &adds(1, 0, 1), &tables), Verdict::Propose);
     assert_eq!(check_update(&mut admitted, &adds(1, 1, 2), &tables), Verdict::Propose);
@@ -105,7 +105,7 @@ fn reloading_the_state_vector_picks_up_updates_committed_by_an_earlier_leader() 
 }
 
 #[test]
-fn replacing_the_document_disables_the_clock_check_until_pending_updates_finish() {
+fn replacing_a_document_suspends_the_yjs_clock_check_until_proposed_updates_finish() {
     let (tables, mut admitted) = (Tables::holding(&[(1, 9)]), Admitted::default());
     assert_eq!(check_update(&mut admitted, &adds(1, 9, 10), &tables), Verdict::Propose);
     tables.document.set(Some(DocumentNumber(2)));
@@ -120,7 +120,7 @@ fn replacing_the_document_disables_the_clock_check_until_pending_updates_finish(
 }
 
 #[test]
-fn size_limit_includes_in_flight_updates_and_excludes_compacted_bytes() {
+fn document_size_limit_counts_in_flight_updates_but_not_bytes_that_compaction_freed() {
     let (tables, mut admitted) = (Tables::holding(&[]), Admitted::default());
     tables.bytes.set(MAX_DOCUMENT_BYTES - 20);
     assert_eq!(check_update(&mut admitted, &adds(1, 0, 1), &tables), Verdict::Propose);

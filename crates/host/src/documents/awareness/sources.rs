@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_latest_awareness_of_a_source_is_kept() {
+    fn only_the_latest_awareness_of_each_sender_is_kept() {
         let mut sources = Sources::default();
         sources.show(START, source(1), None, 1, 10);
         sources.show(START, source(2), None, 1, 20);
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn source_limit_evicts_the_least_recently_updated_source() {
+    fn document_at_its_limit_of_awareness_senders_evicts_the_least_recently_updated() {
         let mut sources = Sources::default();
         for number in 0..MAX_SOURCES_PER_DOCUMENT as u64 {
             assert!(sources.show(START.plus_ms(number), source(number), None, 1, 0).is_empty());
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn growing_payload_evicts_other_sources_at_the_byte_limit() {
+    fn larger_awareness_payload_evicts_other_senders_when_the_byte_limit_is_exceeded() {
         let mut sources = Sources::default();
         for number in 0..3 {
             assert!(sources.show(START.plus_ms(number), source(number), None, 1, 0).is_empty());

@@ -94,7 +94,7 @@ fn empty_payload_or_clean_session_end_removes_awareness() {
 }
 
 #[test]
-fn removal_of_old_awareness_is_published_before_the_same_sessions_new_awareness() {
+fn session_that_leaves_and_sends_awareness_again_publishes_the_removal_first() {
     let mut viewed = awareness_with_viewer(Listener::Anonymous);
     let ada = awareness_source_id_of_session(ADA);
     viewed.show(Some(ADA), "1");

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use conclave_raft::LocalWriteError;
-use conclave_room::local::{self, SweepCursor};
+use conclave_room::local::{self, LocalDataCleanupCursor};
 use conclave_storage::{EngineError, Family};
 
 use crate::shard::Shard;
@@ -16,7 +16,7 @@ const STEP: usize = 64;
 /// Scans all documents of the shard once, and removes the data that this replica still stores for deleted documents. If
 /// the scan is cancelled, the next scan does the remaining work.
 pub async fn sweep(shard: &Arc<Shard>) -> Result<(), LocalWriteError> {
-    let mut after: Option<SweepCursor> = None;
+    let mut after: Option<LocalDataCleanupCursor> = None;
     loop {
         after = match step(shard, after).await {
             Ok(Some(next)) => Some(next),
@@ -27,7 +27,10 @@ pub async fn sweep(shard: &Arc<Shard>) -> Result<(), LocalWriteError> {
     }
 }
 
-async fn step(shard: &Arc<Shard>, after: Option<SweepCursor>) -> Result<Option<SweepCursor>, LocalWriteError> {
+async fn step(
+    shard: &Arc<Shard>,
+    after: Option<LocalDataCleanupCursor>,
+) -> Result<Option<LocalDataCleanupCursor>, LocalWriteError> {
     let group = shard.group_id();
     let written = shard.group().write_local(|view, writes| {
         let (gone, next) =

@@ -51,7 +51,7 @@ impl Item {
 
     /// True if this item reports a gap in the events, or holds a document's compacted state. Both stand in for changes
     /// that are no longer stored individually.
-    fn is_gap_or_compacted_state(&self) -> bool {
+    fn stands_for_trimmed_changes(&self) -> bool {
         matches!(self, Item::Gap(..) | Item::Update(Update { state: true, .. }))
     }
 
@@ -92,7 +92,7 @@ impl Backlog {
     /// If the newest buffered event belongs to a commit, lets the buffer accept the remaining events of that commit
     /// too.
     pub fn accept_rest_of_commit(&mut self, commits: &mut CommitLookup<'_>) -> Result<(), Fault> {
-        if let Some((newest, _)) = self.items.back().filter(|(newest, _)| !newest.is_gap_or_compacted_state()) {
+        if let Some((newest, _)) = self.items.back().filter(|(newest, _)| !newest.stands_for_trimmed_changes()) {
             self.accepts_upto = commits.commit_revision(newest.revision())?;
         }
         Ok(())
@@ -100,8 +100,8 @@ impl Backlog {
 
     /// Records for each buffered event the multi-write commit that produced it, if any. Call this after filling the
     /// buffer.
-    pub fn find_commits(&mut self, commits: &mut CommitLookup<'_>) -> Result<(), Fault> {
-        for (item, commit_revision) in self.items.iter_mut().filter(|(item, _)| !item.is_gap_or_compacted_state()) {
+    pub fn look_up_commit_revisions(&mut self, commits: &mut CommitLookup<'_>) -> Result<(), Fault> {
+        for (item, commit_revision) in self.items.iter_mut().filter(|(item, _)| !item.stands_for_trimmed_changes()) {
             *commit_revision = commits.commit_revision(item.revision())?;
         }
         Ok(())
@@ -113,7 +113,7 @@ impl Backlog {
 
     /// True if the buffer cannot take the event at revision `next` yet, because it already holds enough events for one
     /// batch.
-    pub fn is_too_full_for_event(&self, next: Revision) -> bool {
+    pub fn must_defer_event(&self, next: Revision) -> bool {
         next > self.accepts_upto && (self.bytes >= ELEMENT_BYTES || self.items.len() >= ELEMENT_EVENTS)
     }
 

@@ -25,9 +25,9 @@ use tokio::sync::{Notify, oneshot};
 
 use super::backlog::{Backlog, Next};
 use super::element::{Cursor, ELEMENT_BYTES, Element, ElementBody};
-use super::place::FeedContext;
-use super::turns::{DocumentMemoryPermits, DocumentPermit};
-use crate::documents::{self, ContentKnownToClient, MissingUpdate, MissingUpdates};
+use super::place::SubscriptionContext;
+use super::turns::{DocumentPermit, InMemoryDocumentPermits};
+use crate::documents::{self, ContentKnownToClient, MissingUpdates, UpdateMissingFromReader};
 use crate::events::commits::CommitLookup;
 use crate::events::hub::{Channel, ListenerHandle, PublishedEvent, Taken};
 use crate::events::update::Update;
@@ -37,11 +37,11 @@ use crate::shard::broken;
 const NO_REVISION: Revision = Revision(0);
 
 pub struct DocumentFeed {
-    at: FeedContext,
+    at: SubscriptionContext,
     number: DocumentNumber,
     listening: ListenerHandle,
     wake: Arc<Notify>,
-    turns: DocumentMemoryPermits,
+    turns: InMemoryDocumentPermits,
     /// The document's path at the last read from storage.
     path: DocumentPath,
     /// The state vector or revision with which the subscriber said what it already has. Used only until the initial
@@ -79,13 +79,13 @@ impl DocumentFeed {
     /// Opens a subscription to the document at `path`, and creates the document if `create` is set. Subscribes to the
     /// document's live events before reading its content from storage, so that no event is missed in between.
     pub async fn open(
-        at: FeedContext,
+        at: SubscriptionContext,
         path: DocumentPath,
         vector: Clocks,
         create: bool,
         after: Revision,
         wake: Arc<Notify>,
-        turns: DocumentMemoryPermits,
+        turns: InMemoryDocumentPermits,
     ) -> Result<Self, Fault> {
         refuse_copy_of_deleted_or_renamed_document(&at, &path, &vector, after).await?;
         let create = create && at.claims.may_edit_document(&path);
@@ -199,8 +199,8 @@ impl DocumentFeed {
         let by_vector = !self.joined_once && matches!(self.first, ContentKnownToClient::Vector(_));
         let is_resumable = !by_vector && updates.iter().all(|update| !update.state);
         let mut backlog = Backlog::default();
-        for MissingUpdate { revision, time, participant, session, update, state } in updates {
-            if by_vector || state || !self.at.is_subscribers_session(session) {
+        for UpdateMissingFromReader { revision, time, participant, session, update, state } in updates {
+            if by_vector || state || !self.at.is_session_of_subscriber(session) {
                 backlog.push_update(Update {
                     revision,
                     time,
@@ -211,7 +211,11 @@ impl DocumentFeed {
                 });
             }
         }
-        backlog.find_commits(&mut CommitLookup::new(&self.at.shard, &self.at.shard.snapshot_tables(), self.at.room))?;
+        backlog.look_up_commit_revisions(&mut CommitLookup::new(
+            &self.at.shard,
+            &self.at.shard.snapshot_tables(),
+            self.at.room,
+        ))?;
         Ok(Phase::Sending(Sending { backlog, revision, vector, is_resumable, _turn: turn }))
     }
 
@@ -227,7 +231,7 @@ impl DocumentFeed {
                 self.cursor = Cursor::at(sending.revision);
                 self.joined_once = true;
                 let shown = self.at.leading.awareness.snapshot(self.at.room, self.number);
-                let shown = shown.into_iter().filter(|event| !self.at.is_subscribers_session(event.origin)).collect();
+                let shown = shown.into_iter().filter(|event| !self.at.is_session_of_subscriber(event.origin)).collect();
                 (Phase::Awareness { shown, vector: sending.vector }, sending.revision)
             }
         };
@@ -298,7 +302,7 @@ impl DocumentFeed {
 /// - A client that resumes its subscription would merge the updates of a new document into its copy of the old
 ///   document.
 async fn refuse_copy_of_deleted_or_renamed_document(
-    at: &FeedContext,
+    at: &SubscriptionContext,
     path: &DocumentPath,
     vector: &Clocks,
     after: Revision,
@@ -310,7 +314,7 @@ async fn refuse_copy_of_deleted_or_renamed_document(
     // state. A wrong refusal would make the editor discard its copy of the document.
     at.shard.read_barrier().await?;
     if has_copy_of_deleted_or_renamed_document(at, path, vector, after)? {
-        Err(Fault::copy_of_deleted_document(path.as_str()))
+        Err(Fault::client_has_deleted_document(path.as_str()))
     } else {
         Ok(())
     }
@@ -319,7 +323,7 @@ async fn refuse_copy_of_deleted_or_renamed_document(
 /// True if the subscriber's copy belongs to an earlier document at this path, which has since been deleted or renamed.
 /// The subscriber's state vector or its revision `after` reveals such a copy.
 fn has_copy_of_deleted_or_renamed_document(
-    at: &FeedContext,
+    at: &SubscriptionContext,
     path: &DocumentPath,
     vector: &Clocks,
     after: Revision,

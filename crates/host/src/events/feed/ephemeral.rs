@@ -7,20 +7,20 @@ use conclave_types::Revision;
 use tokio::sync::Notify;
 
 use super::element::{Cursor, ELEMENT_BYTES, Element};
-use super::place::FeedContext;
+use super::place::SubscriptionContext;
 use crate::events::hub::{Channel, ListenerHandle, Taken};
 use crate::faults::Fault;
 
 const NO_REVISION: Revision = Revision(0);
 
 pub struct EphemeralFeed {
-    at: FeedContext,
+    at: SubscriptionContext,
     listening: ListenerHandle,
     begun: bool,
 }
 
 impl EphemeralFeed {
-    pub fn open(at: FeedContext, wake: Arc<Notify>) -> Self {
+    pub fn open(at: SubscriptionContext, wake: Arc<Notify>) -> Self {
         let listening = at.join(Channel::Ephemeral, &wake);
         EphemeralFeed { at, listening, begun: false }
     }

@@ -11,7 +11,7 @@ use conclave_types::Revision;
 use tokio::sync::Notify;
 
 use super::element::{Cursor, ELEMENT_BYTES, ELEMENT_EVENTS, Element};
-use super::place::FeedContext;
+use super::place::SubscriptionContext;
 use crate::events::commits::CommitLookup;
 use crate::events::hub::{Channel, ListenerHandle, Taken};
 use crate::faults::Fault;
@@ -19,7 +19,7 @@ use crate::shard::broken;
 use crate::shard::tables::SnapshotTables;
 
 pub struct MessagesFeed {
-    at: FeedContext,
+    at: SubscriptionContext,
     listening: ListenerHandle,
     cursor: Cursor,
     caught_up: bool,
@@ -29,7 +29,7 @@ pub struct MessagesFeed {
 impl MessagesFeed {
     /// Opens the feed. The feed subscribes to live messages before it reads from storage, so that it misses no message
     /// posted in between.
-    pub fn open(at: FeedContext, after: Revision, wake: Arc<Notify>) -> Self {
+    pub fn open(at: SubscriptionContext, after: Revision, wake: Arc<Notify>) -> Self {
         let listening = at.join(Channel::Messages, &wake);
         MessagesFeed { at, listening, cursor: Cursor::at(after), caught_up: false, said_live: false }
     }
@@ -76,12 +76,12 @@ impl MessagesFeed {
             return Ok(Some(Element::gap(trimmed_to, after, trimmed_to)));
         }
         let mut commits = CommitLookup::new(&self.at.shard, &tables, room);
-        let (stored, read_to) = self.read_whole_commits(&tables, &mut commits, after)?;
+        let (stored, read_to) = self.read_messages_to_commit_boundary(&tables, &mut commits, after)?;
         self.caught_up = stored.is_empty();
         let sent = if stored.is_empty() { revision.max(after) } else { read_to };
         self.cursor = Cursor::at(sent);
         let mut batch = EventBatch::default();
-        for message in stored.iter().filter(|message| !self.at.is_subscribers_session(message.session)) {
+        for message in stored.iter().filter(|message| !self.at.is_session_of_subscriber(message.session)) {
             batch.push(&encoded(message).with_commit_revision(commits.commit_revision(message.revision)?.0));
         }
         match batch.is_empty() {
@@ -95,7 +95,7 @@ impl MessagesFeed {
 
     /// Reads one batch of the messages after `after`. If the batch ends in the middle of a commit, reads the rest of
     /// that commit's messages too. Also returns the revision up to which all messages were read.
-    fn read_whole_commits(
+    fn read_messages_to_commit_boundary(
         &self,
         tables: &SnapshotTables,
         commits: &mut CommitLookup<'_>,

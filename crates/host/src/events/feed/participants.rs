@@ -11,7 +11,7 @@ use prost::Message;
 use tokio::sync::Notify;
 
 use super::element::{Cursor, ELEMENT_BYTES, Element};
-use super::place::FeedContext;
+use super::place::SubscriptionContext;
 use crate::events::hub::{Channel, ListenerHandle, Taken};
 use crate::faults::Fault;
 
@@ -21,13 +21,13 @@ const NO_REVISION: Revision = Revision(0);
 const SNAPSHOT_BYTES: usize = 256 << 10;
 
 pub struct ParticipantsFeed {
-    at: FeedContext,
+    at: SubscriptionContext,
     presence: PresenceEvents,
     said_live: bool,
 }
 
 impl ParticipantsFeed {
-    pub fn open(at: FeedContext, wake: Arc<Notify>) -> Self {
+    pub fn open(at: SubscriptionContext, wake: Arc<Notify>) -> Self {
         let presence = PresenceEvents::open(&at, &wake);
         ParticipantsFeed { at, presence, said_live: false }
     }
@@ -58,7 +58,7 @@ pub struct PresenceEvents {
 }
 
 impl PresenceEvents {
-    pub fn open(at: &FeedContext, wake: &Arc<Notify>) -> Self {
+    pub fn open(at: &SubscriptionContext, wake: &Arc<Notify>) -> Self {
         PresenceEvents { listening: at.join(Channel::Participants, wake), missed: true, rest: Vec::new() }
     }
 
@@ -66,7 +66,7 @@ impl PresenceEvents {
         self.missed || !self.rest.is_empty() || self.listening.is_pending()
     }
 
-    pub fn next(&mut self, at: &FeedContext) -> Result<Option<EventBatch>, Fault> {
+    pub fn next(&mut self, at: &SubscriptionContext) -> Result<Option<EventBatch>, Fault> {
         if self.missed {
             self.missed = false;
             return Ok(Some(self.snapshot(at)));
@@ -88,7 +88,7 @@ impl PresenceEvents {
 
     /// Returns the list of the participants that are present now. Later events may repeat a change that the list
     /// already includes, which is harmless.
-    fn snapshot(&mut self, at: &FeedContext) -> EventBatch {
+    fn snapshot(&mut self, at: &SubscriptionContext) -> EventBatch {
         let mut participants = at.leading.presence.snapshot(at.room, at.listener);
         let mut bytes = 0;
         let fits = participants.iter().take_while(|participant| {

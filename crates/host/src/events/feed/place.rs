@@ -15,7 +15,7 @@ use crate::state::reads::RoomOnLeader;
 
 /// The shard and room that a subscription reads, and the subscriber that receives its events.
 #[derive(Clone)]
-pub struct FeedContext {
+pub struct SubscriptionContext {
     pub shard: Arc<Shard>,
     pub leading: Arc<LeaderState>,
     pub claims: Arc<Claims>,
@@ -24,7 +24,7 @@ pub struct FeedContext {
     pub listener: Listener,
 }
 
-impl FeedContext {
+impl SubscriptionContext {
     /// Checks that the room exists and has reached revision `after`. First confirms with a read barrier that this
     /// replica is still the leader, because a deposed leader may not know the newest revisions.
     pub(super) async fn check_room_has_reached_revision(&self, after: Revision) -> Result<(), Fault> {
@@ -56,7 +56,7 @@ impl FeedContext {
     }
 
     /// True if `session` is the subscriber's own session.
-    pub(super) fn is_subscribers_session(&self, session: Option<conclave_types::SessionId>) -> bool {
+    pub(super) fn is_session_of_subscriber(&self, session: Option<conclave_types::SessionId>) -> bool {
         session.is_some_and(|session| self.listener == Listener::Session(session))
     }
 

@@ -16,7 +16,7 @@ use tokio::sync::Notify;
 use super::backlog::{Backlog, Next};
 use super::element::{Cursor, ELEMENT_BYTES, Element, ElementBody};
 use super::participants::PresenceEvents;
-use super::place::FeedContext;
+use super::place::SubscriptionContext;
 use crate::events::hub::{Channel, EventSubject, ListenerHandle, PublishedEvent, Taken};
 use crate::faults::Fault;
 
@@ -24,7 +24,7 @@ use history::History;
 pub use topics::Topics;
 
 pub struct RoomFeed {
-    at: FeedContext,
+    at: SubscriptionContext,
     topics: Topics,
     listening: ListenerHandle,
     /// Source of the events about participants. `None` if the subscriber did not select that topic.
@@ -52,7 +52,7 @@ impl Phase {
 impl RoomFeed {
     /// Opens the stream of a room's events. Subscribes to live events before reading older ones from storage, so that
     /// no event published in between is missed.
-    pub fn open(at: FeedContext, topics: Topics, after: Revision, wake: Arc<Notify>) -> Self {
+    pub fn open(at: SubscriptionContext, topics: Topics, after: Revision, wake: Arc<Notify>) -> Self {
         let listening = at.join(Channel::Room, &wake);
         let presence = topics.participants.then(|| PresenceEvents::open(&at, &wake));
         let cursor = Cursor::at(after);
@@ -91,7 +91,7 @@ impl RoomFeed {
                 Taken::Ended => return Err(self.at.room_not_found()),
                 Taken::Behind { .. } => self.phase = Phase::behind(),
                 Taken::Some => {
-                    let batch = match self.index_of_first_rename_into_accessible_path(&taken) {
+                    let batch = match self.find_rename_into_accessible_path(&taken) {
                         // A document was renamed to a path that this subscriber may open. The subscriber must get the
                         // document's content before it gets the rename event. So send only the events that precede the
                         // rename. The rest is then read from storage.
@@ -111,7 +111,7 @@ impl RoomFeed {
 
     /// Finds the first rename that gives the subscriber access to a document: the subscriber may open the new path, but
     /// not the old one. Returns the index in `taken` of the first event that has the same revision as that rename.
-    fn index_of_first_rename_into_accessible_path(&self, taken: &[Arc<PublishedEvent>]) -> Option<usize> {
+    fn find_rename_into_accessible_path(&self, taken: &[Arc<PublishedEvent>]) -> Option<usize> {
         let may_open = |path| self.at.claims.may_open_document(path);
         let place = taken.iter().position(|event| match &event.about {
             EventSubject::Renamed { from, to } => {

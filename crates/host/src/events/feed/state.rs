@@ -27,7 +27,7 @@ use conclave_types::{KeySelector, Revision};
 use tokio::sync::Notify;
 
 use super::element::{ELEMENT_BYTES, ELEMENT_EVENTS, Element};
-use super::place::FeedContext;
+use super::place::SubscriptionContext;
 use crate::events::commits::CommitLookup;
 use crate::events::hub::{Audience, Channel, EventSubject, ListenerHandle, PublishedEvent, Taken};
 use crate::faults::Fault;
@@ -45,7 +45,7 @@ const MAX_CURSOR_LAG: u64 = 1_024;
 const MAX_BUFFERED_BYTES: usize = 16 << 20;
 
 pub struct StateFeed {
-    at: FeedContext,
+    at: SubscriptionContext,
     selector: KeySelector,
     listening: ListenerHandle,
     phase: Phase,
@@ -92,7 +92,7 @@ impl StateFeed {
     /// Opens the feed. The feed subscribes to live changes before it reads stored changes, so that it misses no change
     /// in between.
     pub fn open(
-        at: FeedContext,
+        at: SubscriptionContext,
         selector: KeySelector,
         wants_progress: bool,
         after: Revision,
@@ -148,7 +148,7 @@ impl StateFeed {
                         self.cursor = self.cursor.max(buffer.read_to);
                         self.phase = Phase::LiveChanges;
                     }
-                    self.element_unless_empty_batch(batch)
+                    self.wrap_batch_if_worth_sending(batch)
                 }
                 Phase::StoredChanges => self.read_next_stored_changes()?,
                 Phase::LiveChanges if !self.has_sent_live => {
@@ -159,13 +159,13 @@ impl StateFeed {
                     self.owes_progress = false;
                     Some(Element::events(self.cursor, EventBatch::of(&[progress(self.cursor)])))
                 }
-                Phase::LiveChanges => match self.read_hub(self.cursor)? {
+                Phase::LiveChanges => match self.read_buffered_changes(self.cursor)? {
                     Published::Nothing => return Ok(None),
                     Published::Changes(events, read_to) => {
                         self.cursor = read_to;
                         let mut batch = EventBatch::default();
                         events.iter().for_each(|event| batch.push(&event.event));
-                        self.element_unless_empty_batch(batch)
+                        self.wrap_batch_if_worth_sending(batch)
                     }
                     Published::Missed => {
                         self.phase = Phase::StoredChanges;
@@ -186,7 +186,7 @@ impl StateFeed {
     fn begin_snapshot(&mut self) -> Result<Option<Element>, Fault> {
         // Skip the events published so far, because the snapshot will include their changes. All later events are
         // buffered while the snapshot is sent, so the watcher misses none.
-        self.read_hub(Revision(u64::MAX))?;
+        self.read_buffered_changes(Revision(u64::MAX))?;
         let snapshot = Snapshot::begin(&self.at)?;
         let gap = Element::gap(self.cursor, self.cursor, snapshot.revision());
         self.phase = Phase::Snapshot(snapshot, Some(Buffer::default()));
@@ -202,17 +202,17 @@ impl StateFeed {
         }
         let limits = ReadLimits { count: ELEMENT_EVENTS, bytes: ELEMENT_BYTES };
         let mut commits = CommitLookup::new(&self.at.shard, &tables, self.at.room);
-        let (events, read_to) = commits.entry_changes(&view, &self.selector, self.cursor, limits)?;
+        let (events, read_to) = commits.read_entry_change_events(&view, &self.selector, self.cursor, limits)?;
         self.cursor = read_to;
         if read_to >= view.revision {
             self.phase = Phase::LiveChanges;
         }
-        Ok(self.element_unless_empty_batch(EventBatch::of(&events)))
+        Ok(self.wrap_batch_if_worth_sending(EventBatch::of(&events)))
     }
 
     fn buffer_changes_during_snapshot(&mut self) -> Result<(), Fault> {
         while let Phase::Snapshot(snapshot, Some(_)) = &self.phase {
-            let published = self.read_hub(snapshot.revision())?;
+            let published = self.read_buffered_changes(snapshot.revision())?;
             let Phase::Snapshot(_, kept) = &mut self.phase else { break };
             match (published, kept.as_mut()) {
                 (Published::Nothing, _) => break,
@@ -229,7 +229,7 @@ impl StateFeed {
 
     /// Reads the next changes of the watched keys from the in-memory event buffer. Skips changes up to revision
     /// `after`, because the watcher already has them.
-    fn read_hub(&mut self, after: Revision) -> Result<Published, Fault> {
+    fn read_buffered_changes(&mut self, after: Revision) -> Result<Published, Fault> {
         let (mut read_to, mut events) = (after, Vec::new());
         let is_wanted = |event: &PublishedEvent| {
             read_to = read_to.max(event.cursor());
@@ -256,7 +256,7 @@ impl StateFeed {
 
     /// Wraps the batch in a response for the watcher, or returns `None` if the batch is empty. An empty batch is still
     /// sent if the last revision reported to the watcher lags by `MAX_CURSOR_LAG` or more.
-    fn element_unless_empty_batch(&self, batch: EventBatch) -> Option<Element> {
+    fn wrap_batch_if_worth_sending(&self, batch: EventBatch) -> Option<Element> {
         let is_cursor_old = self.cursor.0 - self.reported_cursor.0 >= MAX_CURSOR_LAG;
         (is_cursor_old || !batch.is_empty()).then(|| Element::events(self.cursor, batch))
     }
@@ -264,7 +264,7 @@ impl StateFeed {
 
 /// Sends a `Progress` event to each of the room's state watchers that enabled progress events. Returns the room's
 /// current revision. Each `Progress` event carries this revision or a later one.
-pub async fn publish_progress_event(at: &FeedContext) -> Result<Revision, Fault> {
+pub async fn publish_progress_event(at: &SubscriptionContext) -> Result<Revision, Fault> {
     at.shard.read_barrier().await?;
     let revision = at.revision()?;
     // A change becomes readable in the store slightly before its event is published, so `revision` may include

@@ -10,18 +10,18 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 const MAX_CONCURRENT: usize = 2;
 
 #[derive(Debug, Clone)]
-pub struct DocumentMemoryPermits(Arc<Semaphore>);
+pub struct InMemoryDocumentPermits(Arc<Semaphore>);
 
 /// Permit to hold one whole document in memory; released on drop.
 pub type DocumentPermit = OwnedSemaphorePermit;
 
-impl Default for DocumentMemoryPermits {
+impl Default for InMemoryDocumentPermits {
     fn default() -> Self {
-        DocumentMemoryPermits(Arc::new(Semaphore::new(MAX_CONCURRENT)))
+        InMemoryDocumentPermits(Arc::new(Semaphore::new(MAX_CONCURRENT)))
     }
 }
 
-impl DocumentMemoryPermits {
+impl InMemoryDocumentPermits {
     pub fn has_free_permit(&self) -> bool {
         self.0.available_permits() > 0
     }

@@ -33,7 +33,7 @@ const MAX_WAITING_BYTES: usize = super::RING_BYTES / 8;
 pub enum Wake {
     AllNow,
     /// Wake the listeners gradually. The caller must split them into `steps` groups and wake one group every [`STEP`].
-    /// After the last group, it must call [`Pacer::round_ended`].
+    /// After the last group, it must call [`Pacer::finish_wake_up_round`].
     InRound {
         steps: u32,
     },
@@ -69,22 +69,22 @@ impl Pacer {
             self.bytes = 0;
             return Wake::AllNow;
         }
-        let steps = self.steps_of_next_round();
+        let steps = self.next_wakeup_round_step_count();
         let is_busy = self.since.is_some_and(|since| now < since + STEP * steps);
         self.begin(now, if is_busy && self.bytes < MAX_WAITING_BYTES { steps } else { 0 })
     }
 
     /// Records the end of a round (one pass that wakes each listener once). Returns how to wake the listeners for the
     /// events that were published during that round.
-    pub fn round_ended(&mut self, now: Instant) -> Wake {
+    pub fn finish_wake_up_round(&mut self, now: Instant) -> Wake {
         if self.bytes == 0 {
             self.is_in_round = false;
             return Wake::Nobody;
         }
-        self.begin(now, self.steps_of_next_round())
+        self.begin(now, self.next_wakeup_round_step_count())
     }
 
-    fn steps_of_next_round(&self) -> u32 {
+    fn next_wakeup_round_step_count(&self) -> u32 {
         TIME_PER_BATCH.saturating_mul(self.batches).min(MAX_ROUND).div_duration_f64(STEP) as u32
     }
 
@@ -122,27 +122,27 @@ mod tests {
     }
 
     #[test]
-    fn wake_up_round_lasts_longer_after_more_batches_up_to_the_maximum() {
+    fn the_more_batches_listeners_took_the_longer_their_next_wake_up_takes_up_to_a_maximum() {
         for (batches, steps) in [(10, 1), (50, 5), (10_000, MAX_STEPS)] {
             let (mut pacer, now) = pacer_after_waking_listeners(batches);
             assert_eq!(pacer.published(now, 100), Wake::InRound { steps });
-            assert_eq!(pacer.round_ended(now + STEP * steps), Wake::Nobody);
+            assert_eq!(pacer.finish_wake_up_round(now + STEP * steps), Wake::Nobody);
         }
     }
 
     #[test]
-    fn events_published_while_listeners_are_being_woken_are_sent_after_that_round() {
+    fn event_published_during_a_round_of_wake_ups_wakes_listeners_only_after_that_round() {
         for (batches, next) in [(50, Wake::InRound { steps: 5 }), (1, Wake::AllNow)] {
             let (mut pacer, now) = pacer_after_waking_listeners(10_000);
             assert_eq!(pacer.published(now, 100), Wake::InRound { steps: MAX_STEPS });
             assert_eq!(pacer.published(now, 100), Wake::Nobody);
             (0..batches).for_each(|_| pacer.count_delivered_batch());
-            assert_eq!(pacer.round_ended(now + MAX_ROUND), next);
+            assert_eq!(pacer.finish_wake_up_round(now + MAX_ROUND), next);
         }
     }
 
     #[test]
-    fn large_events_are_not_delayed() {
+    fn listeners_are_woken_at_once_when_the_waiting_events_reach_the_byte_limit() {
         let (mut pacer, now) = pacer_after_waking_listeners(10_000);
         assert_eq!(pacer.published(now, MAX_WAITING_BYTES), Wake::AllNow);
 

@@ -71,7 +71,7 @@ fn addressed_event_reaches_only_its_recipients() {
 }
 
 #[test]
-fn lagging_listener_is_notified_and_resumes_at_the_newest_event() {
+fn listener_that_missed_evicted_events_is_told_so_and_continues_with_the_next_new_event() {
     let hub = Hub::default();
     let mut slow = hub.join(ROOM, Channel::Messages, Listener::Anonymous, Arc::default());
     let count = RING_EVENTS as u64 + 10;
@@ -136,7 +136,7 @@ fn events_of_one_revision_are_not_split_by_the_byte_limit() {
 }
 
 #[test]
-fn events_of_one_commit_are_not_split_by_the_byte_limit_even_if_some_are_filtered_out() {
+fn byte_limit_never_splits_the_events_of_a_commit_even_if_some_are_filtered_out() {
     let hub = Hub::default();
     let join = || hub.join(ROOM, Channel::Messages, Listener::Anonymous, Arc::default());
     let (unfiltered, filtered) = (join(), join());
@@ -159,7 +159,7 @@ fn events_of_one_commit_are_not_split_by_the_byte_limit_even_if_some_are_filtere
 }
 
 #[test]
-fn deleting_a_document_ends_all_its_subscriptions_including_the_deleters_own() {
+fn deleting_a_document_ends_every_subscription_to_it_even_that_of_the_deleting_session() {
     let hub = Hub::default();
     let session = SessionId([1; 16]);
     let channel = Channel::Document(DocumentNumber(1));
@@ -196,7 +196,7 @@ async fn listener_is_woken_by_an_event_published_before_it_started_waiting() {
 
 /// Joins 1,000 listeners to the channel, publishes one event, and lets each listener read. The listeners' filters
 /// accept the event only if `wanted` is true.
-fn join_listeners_and_read_event(hub: &Hub, channel: Channel, wanted: bool) -> Vec<(ListenerHandle, Arc<Notify>)> {
+fn add_listeners_and_deliver_event(hub: &Hub, channel: Channel, wanted: bool) -> Vec<(ListenerHandle, Arc<Notify>)> {
     let join = |wake: Arc<Notify>| (hub.join(ROOM, channel, Listener::Anonymous, wake.clone()), wake);
     let mut crowd: Vec<_> = std::iter::repeat_with(Arc::default).take(1_000).map(join).collect();
     hub.publish(ROOM, channel, [event(1, None, Audience::All)]);
@@ -216,9 +216,9 @@ fn was_woken(wake: &Notify) -> bool {
 }
 
 #[tokio::test(start_paused = true)]
-async fn many_state_watchers_are_woken_in_groups_for_changes_that_follow_each_other_closely() {
+async fn changes_in_quick_succession_wake_a_large_number_of_state_watchers_group_by_group() {
     let (hub, begun) = (Hub::default(), Instant::now());
-    let mut crowd = join_listeners_and_read_event(&hub, Channel::State, true);
+    let mut crowd = add_listeners_and_deliver_event(&hub, Channel::State, true);
     for revision in [2, 3] {
         hub.publish(ROOM, Channel::State, [event(revision, None, Audience::All)]);
     }
@@ -231,9 +231,9 @@ async fn many_state_watchers_are_woken_in_groups_for_changes_that_follow_each_ot
 }
 
 #[tokio::test(start_paused = true)]
-async fn change_during_a_wake_up_round_also_reaches_already_woken_and_newly_joined_watchers() {
+async fn change_during_a_gradual_wake_up_also_reaches_already_woken_and_newly_joined_watchers() {
     let hub = Hub::default();
-    let mut crowd = join_listeners_and_read_event(&hub, Channel::State, true);
+    let mut crowd = add_listeners_and_deliver_event(&hub, Channel::State, true);
     hub.publish(ROOM, Channel::State, [event(2, None, Audience::All)]);
     wait_for_wake_up(&crowd[0].1).await;
     assert_eq!(revisions(&mut crowd[0].0).1, [2]);
@@ -250,7 +250,7 @@ async fn change_during_a_wake_up_round_also_reaches_already_woken_and_newly_join
 #[tokio::test(start_paused = true)]
 async fn listeners_of_a_busy_channel_are_woken_for_each_new_change() {
     let hub = Hub::default();
-    let mut crowd = join_listeners_and_read_event(&hub, Channel::State, true);
+    let mut crowd = add_listeners_and_deliver_event(&hub, Channel::State, true);
     for revision in 2..6 {
         hub.publish(ROOM, Channel::State, [event(revision, None, Audience::All)]);
         for (listening, wake) in &mut crowd {
@@ -261,10 +261,10 @@ async fn listeners_of_a_busy_channel_are_woken_for_each_new_change() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn wake_up_is_immediate_for_message_listeners_and_for_state_listeners_that_took_no_events() {
+async fn wake_up_is_not_delayed_for_messages_or_for_state_listeners_that_wanted_no_earlier_event() {
     for (channel, wanted) in [(Channel::Messages, true), (Channel::State, false)] {
         let hub = Hub::default();
-        let crowd = join_listeners_and_read_event(&hub, channel, wanted);
+        let crowd = add_listeners_and_deliver_event(&hub, channel, wanted);
         hub.publish(ROOM, channel, [event(2, None, Audience::All)]);
         assert!(crowd.iter().all(|(_, wake)| was_woken(wake)), "{channel:?}");
     }
@@ -273,7 +273,7 @@ async fn wake_up_is_immediate_for_message_listeners_and_for_state_listeners_that
 #[tokio::test(start_paused = true)]
 async fn deleting_the_room_wakes_watchers_whose_wake_up_is_delayed() {
     let hub = Hub::default();
-    let crowd = join_listeners_and_read_event(&hub, Channel::State, true);
+    let crowd = add_listeners_and_deliver_event(&hub, Channel::State, true);
     hub.publish(ROOM, Channel::State, [event(2, None, Audience::All)]);
     hub.end_room(ROOM);
     assert!(crowd.iter().all(|(_, wake)| was_woken(wake)));

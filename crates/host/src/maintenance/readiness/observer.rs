@@ -100,10 +100,10 @@ impl Observer {
                 |found: &Group| GroupStatus { committed: found.last_commit_index_from_leader(), ..found.status() };
             ((group, listed.replica), found.map(|found| replica_readiness_facts(&status(found), &heard)))
         };
-        let metadata = table.meta_replica_of(*node);
+        let metadata = table.metadata_replica_on_node(*node);
         let metadata = metadata.map(|listed| view(GroupId::META, listed, cluster.meta_group().as_ref()));
         let shards = table
-            .shards_of(*node)
+            .shards_on_node(*node)
             .map(|(id, _, listed)| view(id.group(), listed, open.get(&id).map(|shard| shard.group())));
         metadata.into_iter().chain(shards).collect()
     }
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn majority_is_reachable_if_this_host_and_recently_heard_hosts_are_over_half_the_voters() {
+    fn majority_is_reachable_if_this_host_plus_the_voters_it_recently_heard_from_exceed_half() {
         let cases: [(&[u64], &[u64], bool); 6] = [
             (&[1], &[], true),
             (&[1, 2], &[], false),

@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn host_count_of_a_membership_state_without_hosts_is_reported_as_zero() {
+    fn host_count_is_reported_as_zero_for_a_membership_state_that_no_host_is_in() {
         let samples = samples(&[node(0, NodeState::Up)], &Moves::default());
         assert!(samples.iter().any(|line| line == r#"conclave_hosts{membership="lost"} 0"#), "{samples:?}");
     }

@@ -139,7 +139,7 @@ fn attaching_under_a_name_in_use_is_refused() {
 }
 
 #[test]
-fn refused_attach_keeps_the_callers_existing_participant() {
+fn refused_attach_leaves_the_caller_attached_under_its_old_name() {
     let mut room = RoomPresence::default();
     room.attach(START, session_attach_request("ada#1", ADA), uid(1)).expect("attached");
     room.attach(START, session_attach_request("ada#2", BOB), uid(2)).expect("attached");
@@ -168,7 +168,7 @@ fn attach_with_replace_takes_over_a_name_held_by_the_same_identity() {
 }
 
 #[test]
-fn unary_attach_with_a_uid_renews_the_lease_or_creates_a_new_participant_after_expiry() {
+fn unary_attach_with_a_known_uid_renews_the_participant_or_replaces_it_if_it_has_expired() {
     let mut room = RoomPresence::default();
     room.attach(START, unary_attach_request("ada", None), uid(1)).expect("attached");
     let later = START.plus_ms(20_000);
@@ -180,7 +180,7 @@ fn unary_attach_with_a_uid_renews_the_lease_or_creates_a_new_participant_after_e
 }
 
 #[test]
-fn participant_uid_cannot_be_used_by_another_identity() {
+fn participant_uid_cannot_be_used_by_a_caller_with_another_participant_name() {
     let mut room = RoomPresence::default();
     room.attach(START, unary_attach_request("ada", None), uid(1)).expect("attached");
     assert_eq!(
@@ -192,7 +192,7 @@ fn participant_uid_cannot_be_used_by_another_identity() {
 }
 
 #[test]
-fn detach_is_refused_without_the_participants_own_session_or_uid() {
+fn detach_needs_the_session_or_the_uid_of_the_participant_to_detach() {
     let mut room = RoomPresence::default();
     let ada = name("ada");
     room.attach(START, session_attach_request("ada", ADA), uid(1)).expect("attached");
@@ -289,7 +289,7 @@ fn shown(room: &RoomPresence, listener: Option<SessionId>) -> Vec<(String, u8)> 
 }
 
 #[test]
-fn new_watcher_gets_the_last_published_participants() {
+fn snapshot_for_a_new_watcher_omits_presence_changes_that_are_not_published_yet() {
     let mut room = RoomPresence::default();
     room.attach(START, session_attach_request("ada", ADA), uid(1)).expect("attached");
     last_published(&mut room, START);
@@ -312,7 +312,7 @@ fn new_watcher_gets_the_last_published_participants() {
 }
 
 #[test]
-fn new_watcher_sees_its_own_sessions_unpublished_changes() {
+fn snapshot_for_a_new_watcher_includes_unpublished_changes_made_by_the_watchers_own_session() {
     let mut room = RoomPresence::default();
     room.attach(START, session_attach_request("ada", ADA), uid(1)).expect("attached");
     assert_eq!(shown(&room, Some(ADA)), [("ada".into(), 1)]);

@@ -16,7 +16,7 @@ const LOG: &[u8] = include_bytes!("released-0.1.0.entries");
 const GROUP: GroupId = GroupId(1);
 
 #[test]
-fn replaying_a_log_of_the_first_release_produces_that_releases_state() {
+fn replaying_a_log_from_the_first_release_gives_the_same_state_as_in_that_release() {
     let engine = Arc::new(MemoryEngine::new());
     let mut machine = ShardMachine::new(GROUP, engine.clone(), Arc::new(SharedShardState::default()));
     let (mut rest, mut index) = (LOG, 0);

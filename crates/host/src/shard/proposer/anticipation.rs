@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn lease_command_is_not_delayed_when_sends_are_rare_or_have_stopped() {
+    fn lease_command_does_not_wait_for_the_next_send_when_sends_are_rare_or_have_stopped() {
         assert_eq!(Anticipation::default().deadline_for_expected_send(Instant::now()), None);
         let (mut rare, now) = state_after_two_sends(50 * MS, 3 * MS);
         assert_eq!(rare.deadline_for_expected_send(now), None);
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn lease_commands_are_rarely_delayed_when_expected_sends_often_fail_to_arrive() {
+    fn lease_commands_rarely_wait_for_the_next_send_if_such_waits_often_time_out() {
         assert_eq!(waits(|_| false), 1_000);
         assert!(waits(|wait| wait % 10 == 0) > 850);
         assert!(waits(|wait| wait % 2 == 0) < 50);

@@ -7,10 +7,10 @@ use conclave_proto::v1::{self, ErrorReason};
 use conclave_types::limits::MAX_DOCUMENT_BYTES;
 
 use super::requests::{binary_update, commit, commit_if, entry_at, push, put};
-use super::{NOTES, assert_failed_at};
+use super::{NOTES, assert_commit_failed_at_field};
 use crate::calls::{Caller, Stream};
 use crate::documents::{TEXT, replica};
-use crate::state::{read, requests, with_lab};
+use crate::state::{read, requests, start_host_with_lab_room};
 
 /// Returns one update for each letter of "abc", all from the same Yjs client.
 fn three_keystrokes() -> [Bytes; 3] {
@@ -42,8 +42,8 @@ async fn assert_frames_succeed(session: &mut Stream, sequences: std::ops::RangeI
 }
 
 #[tokio::test]
-async fn commit_whose_condition_depends_on_a_pending_put_applies_its_document_update() {
-    let (_cluster, ada) = with_lab().await;
+async fn commit_applies_its_document_update_if_its_condition_needs_a_put_still_in_flight() {
+    let (_cluster, ada) = start_host_with_lab_room().await;
     let [first, second, third] = three_keystrokes();
     ada.push(NOTES, first).await.unwrap();
     let mut session = send_put_and_dependent_commit(&ada, [second]).await;
@@ -53,8 +53,8 @@ async fn commit_whose_condition_depends_on_a_pending_put_applies_its_document_up
 }
 
 #[tokio::test]
-async fn update_may_depend_on_a_pending_commit_whose_condition_depends_on_a_pending_put() {
-    let (_cluster, ada) = with_lab().await;
+async fn update_is_accepted_while_its_predecessor_is_in_an_unapplied_conditional_commit() {
+    let (_cluster, ada) = start_host_with_lab_room().await;
     let [first, second, third] = three_keystrokes();
     ada.push(NOTES, first).await.unwrap();
     let mut session = send_put_and_dependent_commit(&ada, [second]).await;
@@ -64,8 +64,8 @@ async fn update_may_depend_on_a_pending_commit_whose_condition_depends_on_a_pend
 }
 
 #[tokio::test]
-async fn update_may_follow_a_resent_commit_whose_first_attempt_never_arrived() {
-    let (_cluster, ada) = with_lab().await;
+async fn update_that_depends_on_a_lost_and_resent_commit_is_accepted() {
+    let (_cluster, ada) = start_host_with_lab_room().await;
     let [first, second, third] = three_keystrokes();
     let mut session = ada.begin("lab").await.unwrap();
     session.ask(1, push_frame(first));
@@ -79,8 +79,8 @@ async fn update_may_follow_a_resent_commit_whose_first_attempt_never_arrived() {
 }
 
 #[tokio::test]
-async fn refused_commit_does_not_cause_need_sync_for_an_editor_with_the_same_yjs_client() {
-    let (_cluster, ada) = with_lab().await;
+async fn editor_can_push_the_updates_of_its_refused_commit_again_without_resyncing() {
+    let (_cluster, ada) = start_host_with_lab_room().await;
     let [first, second, third] = three_keystrokes();
     let mut session = ada.begin("lab").await.unwrap();
     session.ask(1, push_frame(first));
@@ -97,10 +97,10 @@ async fn refused_commit_does_not_cause_need_sync_for_an_editor_with_the_same_yjs
 
 #[tokio::test]
 async fn update_with_a_missing_dependency_undoes_the_earlier_writes_of_its_commit() {
-    let (_cluster, ada) = with_lab().await;
+    let (_cluster, ada) = start_host_with_lab_room().await;
     let [first, second, third] = three_keystrokes();
     let writes = [put("state/result", "42"), push(NOTES, first.clone()), push(NOTES, third.clone())];
-    assert_failed_at(ada.commit(commit(writes)).await, ErrorReason::NeedSync, "writes[2].push_update");
+    assert_commit_failed_at_field(ada.commit(commit(writes)).await, ErrorReason::NeedSync, "writes[2].push_update");
     assert_eq!(read(&ada, "result").await, None);
 
     ada.commit(commit([first, second, third].map(|update| push(NOTES, update)))).await.unwrap();
@@ -111,7 +111,7 @@ async fn update_with_a_missing_dependency_undoes_the_earlier_writes_of_its_commi
 async fn commits_cannot_grow_a_document_beyond_its_size_limit() {
     const FREE_BYTES: usize = 300 << 10;
     const PUSHES: u64 = 16;
-    let (_cluster, ada) = with_lab().await;
+    let (_cluster, ada) = start_host_with_lab_room().await;
     let bytes_per_push = (MAX_DOCUMENT_BYTES - FREE_BYTES as u64) / PUSHES;
     for client in 1..=PUSHES {
         ada.push(NOTES, binary_update(client, bytes_per_push as usize)).await.unwrap();
@@ -121,9 +121,9 @@ async fn commits_cannot_grow_a_document_beyond_its_size_limit() {
     let pair = [101, 102].map(|client| binary_update(client, FREE_BYTES * 2 / 3));
 
     let result = ada.commit(commit([put("state/result", "42"), push(NOTES, too_large.clone())])).await;
-    assert_failed_at(result, ErrorReason::DocumentTooLarge, "writes[1].push_update");
+    assert_commit_failed_at_field(result, ErrorReason::DocumentTooLarge, "writes[1].push_update");
     let result = ada.commit(commit(pair.clone().map(|update| push(NOTES, update)))).await;
-    assert_failed_at(result, ErrorReason::DocumentTooLarge, "writes[1].push_update");
+    assert_commit_failed_at_field(result, ErrorReason::DocumentTooLarge, "writes[1].push_update");
     for updates in [vec![too_large], pair.to_vec()] {
         assert_eq!(resent_commit_error_reason(&ada, updates.clone()).await, ErrorReason::DocumentTooLarge);
         let mut session = send_put_and_dependent_commit(&ada, updates).await;

@@ -13,7 +13,7 @@ use super::requests::{commit, post, put};
 use crate::cluster::{Cluster, THREE_HOSTS};
 use crate::state::requests::{self, watch};
 use crate::state::watcher::Watcher;
-use crate::state::{start_cluster_with_lab_room, with_lab};
+use crate::state::{start_cluster_with_lab_room, start_host_with_lab_room};
 
 use history::{History, LARGE_BYTES, SHOWN, put_entry_hidden_from_watchers, put_entry_matching_feed_filter};
 use reader::{Batch, Feed, Reader};
@@ -31,8 +31,8 @@ async fn check_resuming_after_each_batch(cluster: &Cluster, history: &History, f
 
 /// Makes all commits first, then opens a reader for each of `feeds` and checks the event batches that it receives. Also
 /// checks that a reader can resume after each batch, on the same leader.
-async fn check_catching_up(feeds: &[Feed]) {
-    let (cluster, ada) = with_lab().await;
+async fn check_readers_that_start_late(feeds: &[Feed]) {
+    let (cluster, ada) = start_host_with_lab_room().await;
     let mut history = History::start_after_creating_document(&ada).await;
     history.make_oversized_commits(&ada).await;
     for &feed in feeds {
@@ -45,7 +45,7 @@ async fn check_catching_up(feeds: &[Feed]) {
 
 /// Checks the event batches that arrive on each kind of stream in `feeds`. The first check is made live, as the commits
 /// happen. The second is made after the streams resume on a new leader.
-async fn check_feeds_live_and_resumed(feeds: &[Feed]) {
+async fn check_live_and_resumed_subscribers(feeds: &[Feed]) {
     let (mut cluster, ada) = start_cluster_with_lab_room(THREE_HOSTS).await;
     let mut history = History::start_after_creating_document(&ada).await;
     let mut readers = Vec::new();
@@ -64,7 +64,7 @@ async fn check_feeds_live_and_resumed(feeds: &[Feed]) {
 
     let (leader, term) = cluster.leader("lab").await;
     cluster.kill(leader).await;
-    cluster.next_leader("lab", term).await;
+    cluster.wait_for_next_leader("lab", term).await;
     cluster.retry_on_current_leader("lab", "ada", async |ada| ada.get_room("lab").await).await.1.unwrap();
     for (feed, batches) in received {
         check_resuming_after_each_batch(&cluster, &history, feed, &batches).await;
@@ -73,37 +73,37 @@ async fn check_feeds_live_and_resumed(feeds: &[Feed]) {
 
 #[tokio::test]
 async fn room_watchers_that_catch_up_get_whole_commits_and_can_resume_after_any_batch() {
-    check_catching_up(&ROOM_FEEDS).await;
+    check_readers_that_start_late(&ROOM_FEEDS).await;
 }
 
 #[tokio::test]
 async fn entry_and_message_readers_that_catch_up_get_whole_commits_and_can_resume_after_any_batch() {
-    check_catching_up(&ENTRY_AND_MESSAGE_FEEDS).await;
+    check_readers_that_start_late(&ENTRY_AND_MESSAGE_FEEDS).await;
 }
 
 #[tokio::test]
 async fn document_reader_that_catches_up_gets_whole_commits_and_can_resume_after_any_batch() {
-    check_catching_up(&[Feed::OpenDocument]).await;
+    check_readers_that_start_late(&[Feed::OpenDocument]).await;
 }
 
 #[tokio::test]
-async fn live_room_watchers_get_whole_commits_and_can_resume_on_a_new_leader() {
-    check_feeds_live_and_resumed(&ROOM_FEEDS).await;
+async fn room_watchers_get_each_commit_in_one_batch_live_and_after_resuming_on_a_new_leader() {
+    check_live_and_resumed_subscribers(&ROOM_FEEDS).await;
 }
 
 #[tokio::test]
 async fn live_entry_and_message_readers_get_whole_commits_and_can_resume_on_a_new_leader() {
-    check_feeds_live_and_resumed(&ENTRY_AND_MESSAGE_FEEDS).await;
+    check_live_and_resumed_subscribers(&ENTRY_AND_MESSAGE_FEEDS).await;
 }
 
 #[tokio::test]
 async fn live_document_reader_gets_whole_commits_and_can_resume_on_a_new_leader() {
-    check_feeds_live_and_resumed(&[Feed::OpenDocument]).await;
+    check_live_and_resumed_subscribers(&[Feed::OpenDocument]).await;
 }
 
 #[tokio::test]
 async fn page_of_entry_changes_exceeds_the_page_size_rather_than_splitting_a_commit() {
-    let (_cluster, ada) = with_lab().await;
+    let (_cluster, ada) = start_host_with_lab_room().await;
     let mut history = History::start_after_creating_document(&ada).await;
     history.make_oversized_commits(&ada).await;
     for page_size in [1, 7, 100, 256] {
@@ -123,8 +123,8 @@ async fn page_of_entry_changes_exceeds_the_page_size_rather_than_splitting_a_com
 }
 
 #[tokio::test]
-async fn commits_made_during_a_snapshot_arrive_after_it_and_are_not_split_across_batches() {
-    let (cluster, ada) = with_lab().await;
+async fn commits_made_during_a_watchers_snapshot_arrive_after_it_and_each_in_one_batch() {
+    let (cluster, ada) = start_host_with_lab_room().await;
     // Together, these entries exceed all transport buffers. The host therefore cannot finish sending the snapshot while
     // the watcher is not reading.
     for number in 0..50 {
@@ -156,7 +156,7 @@ async fn commits_made_during_a_snapshot_arrive_after_it_and_are_not_split_across
 
 #[tokio::test]
 async fn session_gets_the_entry_changes_of_its_own_commit_in_one_batch_before_the_reply() {
-    let (_cluster, ada) = with_lab().await;
+    let (_cluster, ada) = start_host_with_lab_room().await;
     let mut session = ada.begin("lab").await.unwrap();
     let topics = vec![v1::Topic::State.into(), v1::Topic::Messages.into()];
     let subscribe = v1::Subscribe { resource: LAB.into(), topics, ..Default::default() };

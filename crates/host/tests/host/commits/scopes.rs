@@ -6,11 +6,11 @@ use conclave_proto::v1::{self, ErrorReason};
 use super::requests::{
     ack, add, commit, commit_if, delete, document_at, entry_at, etag, in_flight, nack, post, push, put, send, unchanged,
 };
-use super::{JOBS, NOTES, assert_failed_at};
+use super::{JOBS, NOTES, assert_commit_failed_at_field};
 use crate::calls::Caller;
 use crate::cluster::Cluster;
 use crate::documents::{TEXT, replica};
-use crate::state::with_lab;
+use crate::state::start_host_with_lab_room;
 
 /// All scopes that a commit can require. Each is spelled as a missing-scope error reports it in its metadata field
 /// `needs`.
@@ -27,7 +27,7 @@ const SCOPES: [&str; 8] = [
 
 /// Returns a caller that has these scopes. The caller may also write the entry `own`, because a commit needs at least
 /// one write.
-fn caller_with<'a>(cluster: &Cluster, ada: &Caller, scopes: impl IntoIterator<Item = &'a str>) -> Caller {
+fn caller_with_scopes<'a>(cluster: &Cluster, ada: &Caller, scopes: impl IntoIterator<Item = &'a str>) -> Caller {
     let granted = |pattern: &str, read_only| GrantedPath { pattern: pattern.into(), read_only };
     let (mut rights, mut keys, mut paths) = (Rights::default(), vec![granted("own", false)], Vec::new());
     for scope in scopes {
@@ -60,15 +60,15 @@ async fn check_commit_needs_scope(
     // name of that write scope starts with `scope`.
     let others = SCOPES.into_iter().filter(|other| !other.starts_with(scope));
     let before = ada.room_revision().await;
-    let denied = caller_with(cluster, ada, others).commit(request.clone()).await;
-    assert_eq!(assert_failed_at(denied, ErrorReason::ScopeMissing, field)["needs"], scope);
+    let denied = caller_with_scopes(cluster, ada, others).commit(request.clone()).await;
+    assert_eq!(assert_commit_failed_at_field(denied, ErrorReason::ScopeMissing, field)["needs"], scope);
     assert_eq!(ada.room_revision().await, before, "the commit was denied at {field}, but changed the room");
-    caller_with(cluster, ada, [scope]).commit(request).await.expect(field);
+    caller_with_scopes(cluster, ada, [scope]).commit(request).await.expect(field);
 }
 
 #[tokio::test]
 async fn each_kind_of_condition_needs_the_scope_to_read_its_resource() {
-    let (cluster, ada) = with_lab().await;
+    let (cluster, ada) = start_host_with_lab_room().await;
     let delivery = ada.send_and_receive_one_item().await;
     let room = ada.get_room("lab").await.unwrap();
     let rows = [
@@ -86,7 +86,7 @@ async fn each_kind_of_condition_needs_the_scope_to_read_its_resource() {
 
 #[tokio::test]
 async fn each_kind_of_write_in_a_commit_needs_the_same_scope_as_the_standalone_call() {
-    let (cluster, ada) = with_lab().await;
+    let (cluster, ada) = start_host_with_lab_room().await;
     let (done, failed) = (ada.send_and_receive_one_item().await, ada.send_and_receive_one_item().await);
     let rows = [
         (put("state/game/round", "1"), "state, not read-only", "put_entry.name"),

@@ -11,7 +11,7 @@ use super::{JOBS, LAB, LEASE, NOTES};
 use crate::calls::{AckResult, Caller, bodies, receive_request};
 use crate::documents::{TEXT, replica};
 use crate::state::watcher::Watcher;
-use crate::state::{read, send_frame, with_lab, write};
+use crate::state::{read, send_frame, start_host_with_lab_room, write};
 
 /// Runs a commit that has each kind of condition and each kind of write, and checks its results and effects. Each
 /// resource name in the commit starts with `prefix`.
@@ -72,20 +72,20 @@ async fn check_commit_of_every_kind(
 
 #[tokio::test]
 async fn unary_commit_with_full_resource_names_applies_every_kind_of_write() {
-    let (_cluster, ada) = with_lab().await;
+    let (_cluster, ada) = start_host_with_lab_room().await;
     check_commit_of_every_kind(&ada, &format!("{LAB}/"), async |request| ada.commit(request).await.unwrap()).await;
 }
 
 #[tokio::test]
-async fn frame_with_relative_names_applies_every_kind_of_write() {
-    let (_cluster, ada) = with_lab().await;
+async fn commit_in_a_session_frame_applies_every_kind_of_write_with_room_relative_names() {
+    let (_cluster, ada) = start_host_with_lab_room().await;
     let mut session = ada.begin("lab").await.unwrap();
     check_commit_of_every_kind(&ada, "", async |request| send_frame(&mut session, 1, request).await).await;
 }
 
 #[tokio::test]
 async fn writes_to_one_key_apply_in_order_under_its_relative_and_its_full_name() {
-    let (_cluster, ada) = with_lab().await;
+    let (_cluster, ada) = start_host_with_lab_room().await;
     let (relative, full) = ("state/count", "rooms/lab/state/count");
     let writes = [put(relative, "40"), add(full, 2), delete(relative), add(full, 5)];
     let response = ada.commit(commit(writes)).await.unwrap();
@@ -97,7 +97,7 @@ async fn writes_to_one_key_apply_in_order_under_its_relative_and_its_full_name()
 
 #[tokio::test]
 async fn commit_that_changes_nothing_takes_no_revision() {
-    let (_cluster, ada) = with_lab().await;
+    let (_cluster, ada) = start_host_with_lab_room().await;
     let revision = write(&ada, "phase", "lobby").await;
     let response = ada.commit(commit([delete("state/absent")])).await.unwrap();
     let results = vec![WriteResult { revision, deleted: Some(false), ..Default::default() }];

@@ -96,7 +96,7 @@ async fn after_compaction_readers_with_any_state_vector_get_the_same_text() {
     // Kill the leader. The new leader must serve the same text from its own compacted copy of the document.
     let (leader, term) = cluster.leader("lab").await;
     cluster.kill(leader).await;
-    cluster.next_leader("lab", term).await;
+    cluster.wait_for_next_leader("lab", term).await;
     let (ada, _) = cluster.retry_on_current_leader("lab", "ada", async |caller| caller.get_room("lab").await).await;
     assert_same_document_text(&ada.read_document(NOTES).await, &author, "by no vector, at the next leader");
     let mut early = replica(4);
@@ -107,7 +107,7 @@ async fn after_compaction_readers_with_any_state_vector_get_the_same_text() {
 }
 
 #[tokio::test]
-async fn reader_resuming_from_before_a_second_compaction_gets_the_full_document() {
+async fn reader_resuming_at_a_revision_that_compaction_has_dropped_gets_the_full_document() {
     let cluster = Cluster::start(THREE_HOSTS).await;
     let (held, ada, mut author) = compacted(&cluster).await;
     let first = [0, 1, 2].map(|host| held.header(host).unwrap().base_revision);

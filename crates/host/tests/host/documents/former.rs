@@ -48,7 +48,7 @@ fn share_a_yjs_client_id(one: &Replica, other: &Replica) -> bool {
 }
 
 #[tokio::test]
-async fn new_document_at_a_path_is_edited_with_a_new_yjs_client_id() {
+async fn leader_uses_a_new_yjs_client_id_for_a_new_document_at_a_reused_path() {
     let (_cluster, ada) = start_cluster_with_room_at_latest_feature_level().await;
     for (way, text) in [("deleted", "new"), ("renamed", "new"), ("replaced", "other new")] {
         let document = format!("rooms/lab/documents/{way}");
@@ -97,7 +97,7 @@ async fn document_in_a_recreated_room_is_edited_with_a_new_yjs_client_id() {
 }
 
 #[tokio::test]
-async fn a_copy_of_a_deleted_or_renamed_document_is_refused() {
+async fn opening_a_deleted_or_renamed_document_with_an_old_local_copy_is_refused() {
     let (_cluster, ada) = start_cluster_with_room_at_latest_feature_level().await;
     let mut old = replica(EDITOR);
     ada.push(NOTES, old.insert(TEXT, 0, "old").unwrap()).await.unwrap();

@@ -197,7 +197,7 @@ async fn document_versions_survive_the_loss_of_the_leader_that_created_them() {
         saved.push((ada.save(letter).await.unwrap(), author.text(TEXT)));
     }
     cluster.kill(leader).await;
-    let (leader, _) = cluster.next_leader("lab", term).await;
+    let (leader, _) = cluster.wait_for_next_leader("lab", term).await;
     let ada = cluster.caller(leader, "ada").await;
     for (version, text) in &saved {
         assert!(
@@ -231,7 +231,7 @@ async fn edited_document_gets_an_automatic_version() {
 }
 
 #[tokio::test]
-async fn invalid_version_request_names_the_field() {
+async fn error_for_an_invalid_document_version_request_names_the_invalid_field() {
     let (cluster, ada) = lab().await;
     assert_eq!(refusal(ada.save("").await), ErrorReason::DocumentNotFound);
     assert_eq!(refusal(ada.restore(Target::Version(1), "").await), ErrorReason::DocumentNotFound);

@@ -243,7 +243,7 @@ async fn refused_subscription_leaves_its_subscription_number_reusable() {
 }
 
 #[tokio::test]
-async fn subscription_catch_up_includes_the_sessions_earlier_writes() {
+async fn new_subscription_catches_up_at_least_to_the_earlier_writes_of_its_session() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let mut session = ada.begin("lab").await.unwrap();
@@ -279,7 +279,7 @@ async fn subscription_resumes_from_its_cursor_on_a_new_leader() {
     seen.extend(revisions(&reader.read_events_until_revision(1, posted[120]).await));
 
     cluster.kill(leader).await;
-    cluster.next_leader("lab", term).await;
+    cluster.wait_for_next_leader("lab", term).await;
     let token = reader.token().clone();
     let (_, resumed) =
         cluster.retry_on_current_leader("lab", "ada", async |ada| ada.resume("lab", &token, 1).await).await;

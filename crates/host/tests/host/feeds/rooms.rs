@@ -174,7 +174,7 @@ async fn act(mut stream: Stream, mut random: impl FnMut(u64) -> u64) -> Vec<u64>
 }
 
 #[tokio::test]
-async fn watcher_sees_a_private_document_in_full_only_after_it_is_renamed_to_a_permitted_path() {
+async fn document_renamed_into_a_path_that_a_watcher_may_read_reaches_it_with_its_whole_content() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let mut session = ada.begin("lab").await.unwrap();

@@ -15,7 +15,7 @@ use crate::cluster::eventually;
 const WORKER: &str = "worker";
 
 /// Creates a queue as [`start_cluster_with_queue_settings`] does, and waits until the cluster uses the latest feature level.
-async fn start_cluster_with_queue_max_attempts(max_attempts: u32) -> (Cluster, Caller) {
+async fn start_cluster_with_attempt_limit(max_attempts: u32) -> (Cluster, Caller) {
     let (cluster, ada) =
         start_cluster_with_queue_settings(v1::QueueSettings { max_attempts: Some(max_attempts), ..default_settings() })
             .await;
@@ -96,8 +96,8 @@ impl Caller {
 }
 
 #[tokio::test]
-async fn poison_item_is_dead_lettered_and_the_rest_processed_by_a_one_at_a_time_worker() {
-    let (_cluster, ada) = start_cluster_with_queue_max_attempts(3).await;
+async fn worker_taking_one_item_at_a_time_finishes_all_but_the_poison_item_which_is_dead_lettered() {
+    let (_cluster, ada) = start_cluster_with_attempt_limit(3).await;
     ada.send(batch(JOBS, ["one", "deadly", "two", "three"].map(item).to_vec())).await.unwrap();
     let (done, crashes) = ada.process_queue_until_empty(1).await;
     assert_eq!(done, ["one", "two", "three"]);
@@ -107,7 +107,7 @@ async fn poison_item_is_dead_lettered_and_the_rest_processed_by_a_one_at_a_time_
 
 #[tokio::test]
 async fn only_items_that_crash_the_worker_are_dead_lettered() {
-    let (_cluster, ada) = start_cluster_with_queue_max_attempts(1).await;
+    let (_cluster, ada) = start_cluster_with_attempt_limit(1).await;
     let all = ["1", "2", "deadly 3", "4", "5", "6", "7", "deadly 8", "9", "10"];
     ada.send(batch(JOBS, all.map(item).to_vec())).await.unwrap();
     let (mut done, crashes) = ada.process_queue_until_empty(10).await;
@@ -123,7 +123,7 @@ async fn only_items_that_crash_the_worker_are_dead_lettered() {
 
 #[tokio::test]
 async fn items_of_a_group_stay_in_order_across_worker_crashes() {
-    let (_cluster, ada) = start_cluster_with_queue_max_attempts(1).await;
+    let (_cluster, ada) = start_cluster_with_attempt_limit(1).await;
     let all = [("a", "deadly a"), ("a", "a2"), ("b", "b1"), ("b", "b2"), ("a", "a3"), ("b", "b3")];
     ada.send(batch(JOBS, all.map(|(group, body)| item_in_group(group, body)).to_vec())).await.unwrap();
     let (done, _) = ada.process_queue_until_empty(10).await;
@@ -136,8 +136,8 @@ async fn items_of_a_group_stay_in_order_across_worker_crashes() {
 }
 
 #[tokio::test]
-async fn crash_counts_as_a_failed_attempt_only_if_the_gateway_reports_it() {
-    let (_cluster, ada) = start_cluster_with_queue_max_attempts(1).await;
+async fn consumer_crash_counts_as_a_failed_attempt_only_if_the_gateway_reports_the_disconnect() {
+    let (_cluster, ada) = start_cluster_with_attempt_limit(1).await;
     ada.send(batch(JOBS, vec![item("deadly")])).await.unwrap();
     let mut first = ada.start_worker("first", 1).await;
     assert_eq!(ids(&first.take(1).await), [(1, 1)]);
@@ -152,7 +152,7 @@ async fn crash_counts_as_a_failed_attempt_only_if_the_gateway_reports_it() {
 
 #[tokio::test]
 async fn late_disconnect_report_of_an_older_stream_is_ignored() {
-    let (_cluster, ada) = start_cluster_with_queue_max_attempts(1).await;
+    let (_cluster, ada) = start_cluster_with_attempt_limit(1).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
     let mut first = ada.start_worker("first", 1).await;
     first.take(1).await;
@@ -164,14 +164,14 @@ async fn late_disconnect_report_of_an_older_stream_is_ignored() {
 
 #[tokio::test]
 async fn host_restart_does_not_count_as_a_failed_delivery_attempt() {
-    let (mut cluster, ada) = start_cluster_with_queue_max_attempts(1).await;
+    let (mut cluster, ada) = start_cluster_with_attempt_limit(1).await;
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
     let taken = ada.start_worker("1f", 3).await.take(3).await;
     for _ in 0..2 {
         let (_, term) = cluster.leader("lab").await;
         cluster.kill(0).await;
         cluster.start_host(0).await;
-        cluster.next_leader("lab", term).await;
+        cluster.wait_for_next_leader("lab", term).await;
         cluster.active(0).await;
         let ada = cluster.caller_at_leader("lab", "ada").await;
         assert_eq!(ids(&ada.start_worker("1f", 3).await.held), ids(&taken));
@@ -181,7 +181,7 @@ async fn host_restart_does_not_count_as_a_failed_delivery_attempt() {
 
 #[tokio::test]
 async fn consumer_keeps_deliveries_in_a_resumed_session_but_loses_them_in_a_new_session() {
-    let (_cluster, ada) = start_cluster_with_queue_max_attempts(2).await;
+    let (_cluster, ada) = start_cluster_with_attempt_limit(2).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
     let mut session = ada.begin("lab").await.unwrap();
     session.begin_consuming(1, 1, subscribe(WORKER, 2)).await;
@@ -204,8 +204,8 @@ async fn consumer_keeps_deliveries_in_a_resumed_session_but_loses_them_in_a_new_
 }
 
 #[tokio::test]
-async fn item_suspected_of_a_crash_goes_to_a_leasing_receive_not_an_at_most_once_receive() {
-    let (_cluster, ada) = start_cluster_with_queue_max_attempts(2).await;
+async fn item_suspected_of_crashing_a_consumer_is_leased_but_not_given_to_an_at_most_once_receive() {
+    let (_cluster, ada) = start_cluster_with_attempt_limit(2).await;
     ada.send(batch(JOBS, vec![item("work"); 2])).await.unwrap();
     let both = v1::ReceiveItemsRequest { max_items: 2, ..receive_request(JOBS, NO_WAIT, SHORT_LEASE) };
     assert_eq!(ada.receive(both).await.unwrap().len(), 2);
@@ -224,8 +224,8 @@ async fn item_suspected_of_a_crash_goes_to_a_leasing_receive_not_an_at_most_once
 }
 
 #[tokio::test]
-async fn crash_while_holding_several_items_from_unary_receives_is_not_a_failed_attempt() {
-    let (_cluster, ada) = start_cluster_with_queue_max_attempts(1).await;
+async fn crash_of_a_consumer_holding_items_of_several_unary_receives_counts_no_failed_attempt() {
+    let (_cluster, ada) = start_cluster_with_attempt_limit(1).await;
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
     // The host attributes expired leases to one crash if their deadlines are at most half a lease duration apart. Use a
     // long lease, so that the three deadlines are that close even if the receive calls are slow.
@@ -247,7 +247,7 @@ async fn crash_while_holding_several_items_from_unary_receives_is_not_a_failed_a
 
 #[tokio::test]
 async fn receive_with_the_restarted_flag_marks_the_consumers_earlier_deliveries_as_failed() {
-    let (_cluster, ada) = start_cluster_with_queue_max_attempts(1).await;
+    let (_cluster, ada) = start_cluster_with_attempt_limit(1).await;
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
     ada.receive_one_item_as_consumer(WORKER).await;
     ada.receive_one_item_as_consumer(WORKER).await;

@@ -102,7 +102,7 @@ async fn consumer_never_holds_more_unacked_deliveries_than_it_asked_for() {
 }
 
 #[tokio::test]
-async fn nack_or_lease_expiry_lets_a_full_consumer_receive_another_item() {
+async fn consumer_at_its_delivery_limit_gets_another_item_after_a_nack_or_lease_expiry() {
     let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 2])).await.unwrap();
     let lease = Some(SHORT_LEASE.try_into().unwrap());
@@ -232,7 +232,7 @@ async fn consumer_keeps_its_deliveries_across_a_leader_change() {
     let before = ada.queue(JOBS).await.unwrap();
 
     cluster.kill(leader).await;
-    cluster.next_leader("lab", term).await;
+    cluster.wait_for_next_leader("lab", term).await;
     let token = session.token().clone();
     let (ada, resumed) =
         cluster.retry_on_current_leader("lab", "ada", async |ada| ada.resume("lab", &token, 1).await).await;
@@ -399,7 +399,7 @@ async fn losing_leadership_ends_delivery_streams_with_not_leader() {
     idle.take(1).await;
     let mut full = ada.consume(consume("full", 1)).await.unwrap();
     cluster.drain(leader).await;
-    cluster.next_leader("lab", term).await;
+    cluster.wait_for_next_leader("lab", term).await;
     for consuming in [&mut idle, &mut full] {
         assert_eq!(crate::calls::reason(&consuming.element().await.unwrap_err()), ErrorReason::NotLeader);
     }
@@ -436,10 +436,10 @@ async fn invalid_or_unauthorized_consume_request_is_refused() {
     // A missing queue is created unless the request sets `create` to false.
     let made = v1::Subscribe { resource: OTHER.into(), ..subscribe("worker", 1) };
     assert!(session.begin_consuming(4, 1, made).await.is_empty());
-    let made = async { while is_other_queue_missing(&ada).await {} };
+    let made = async { while is_second_test_queue_missing(&ada).await {} };
     timeout(PATIENCE, made).await.expect("the queue is never made");
 }
 
-async fn is_other_queue_missing(ada: &Caller) -> bool {
+async fn is_second_test_queue_missing(ada: &Caller) -> bool {
     ada.queue(OTHER).await.is_err_and(|status| crate::calls::reason(&status) == ErrorReason::QueueNotFound)
 }

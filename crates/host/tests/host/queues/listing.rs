@@ -31,7 +31,7 @@ fn body(item: &v1::QueueItem) -> &str {
 /// `ListItems` must read from a storage snapshot. Without a snapshot, a concurrent ack could delete an item after the
 /// scan has found the item's key and before the scan has read the item's record.
 #[tokio::test]
-async fn items_are_listed_from_a_snapshot() {
+async fn list_items_reads_from_a_storage_snapshot() {
     let (cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     ada.send(batch(JOBS, vec![v1::NewItem { priority: 1, ..item("work") }])).await.unwrap();
     // Check that `ListItems` reads only from a snapshot: the engine's count of scans without a snapshot must not
@@ -106,7 +106,7 @@ async fn listed_item_includes_all_its_send_options() {
 }
 
 #[tokio::test]
-async fn get_item_matches_the_listing_in_calls_and_sessions_until_the_item_is_acked() {
+async fn get_item_by_call_or_session_returns_the_listed_item_and_fails_once_the_item_is_acked() {
     let (cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     let is_latest = || cluster.table_of(0).is_some_and(|table| table.feature_level == FeatureLevel::LATEST);
     eventually("the latest feature level", is_latest).await;

@@ -8,7 +8,7 @@ use tokio::net::TcpStream;
 use super::*;
 use crate::calls::{AckResult, refusal};
 use crate::commits::requests;
-use crate::state::with_lab;
+use crate::state::start_host_with_lab_room;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -30,7 +30,7 @@ fn figures(page: &str, name: &str) -> Vec<u64> {
 
 /// Polls the metrics until the gauges `receivers_waiting`, `receivers_full` and `delivery_streams` equal `gauges`.
 /// Returns the text of the matching metrics page.
-async fn wait_for_metrics_with_gauges(cluster: &Cluster, shard: usize, gauges: [u64; 3]) -> String {
+async fn wait_for_gauge_values(cluster: &Cluster, shard: usize, gauges: [u64; 3]) -> String {
     let looks = async {
         loop {
             let page = page(cluster).await;
@@ -71,7 +71,7 @@ async fn queue_metrics_count_sends_deliveries_acks_and_nacks() {
     assert_eq!(consuming.next().await.len(), 1);
     let waits = ada.clone();
     let waits = tokio::spawn(async move { waits.receive(receive_request(OTHER, LONG, LEASE)).await });
-    let page = wait_for_metrics_with_gauges(&cluster, shard, [1, 1, 1]).await;
+    let page = wait_for_gauge_values(&cluster, shard, [1, 1, 1]).await;
     let counters = ["sent", "delivered", "acked", "given_back", "rejected"].map(|what| {
         let figures = figures(&page, &format!("items_{what}_total"));
         assert_eq!(figures[1 - shard], 0, "nothing happens in the other shard");
@@ -86,13 +86,13 @@ async fn queue_metrics_count_sends_deliveries_acks_and_nacks() {
     drop(consuming);
     ada.send(batch(OTHER, vec![item("at last")])).await.unwrap();
     assert_eq!(waits.await.unwrap().unwrap().len(), 1);
-    let page = wait_for_metrics_with_gauges(&cluster, shard, [0, 0, 0]).await;
+    let page = wait_for_gauge_values(&cluster, shard, [0, 0, 0]).await;
     assert_eq!(["sent", "delivered"].map(|what| figures(&page, &format!("items_{what}_total"))[shard]), [6, 7]);
 }
 
 #[tokio::test]
 async fn queue_metrics_count_the_sends_acks_and_nacks_of_a_commit_unless_it_is_refused() {
-    let (cluster, ada) = with_lab().await;
+    let (cluster, ada) = start_host_with_lab_room().await;
     ada.send(batch(JOBS, vec![item("a"), item("b"), item("c")])).await.unwrap();
     let leased: Vec<_> = ada.receive(receive_request_with_max_items(JOBS, 3)).await.unwrap().iter().map(id).collect();
     let writes = [

@@ -120,7 +120,7 @@ async fn queue_request_retried_after_a_leader_change_gets_its_original_reply() {
     assert!(outcomes.iter().all(is_expected_success_reply), "{outcomes:?}");
     let before = sizes(&ada).await;
     cluster.kill(leader).await;
-    cluster.next_leader("lab", term).await;
+    cluster.wait_for_next_leader("lab", term).await;
     let (token, last) = (first.token().clone(), frames.len() as u64 + 1);
     let (ada, resumed) =
         cluster.retry_on_current_leader("lab", "ada", async |ada| ada.resume("lab", &token, last).await).await;

@@ -105,7 +105,7 @@ async fn burst_of_items_is_shared_among_waiting_consumers() {
 }
 
 #[tokio::test]
-async fn consumer_at_its_limit_gets_items_again_when_the_limit_is_raised() {
+async fn consumer_at_its_in_flight_limit_gets_more_items_when_the_limit_is_raised() {
     let most = |count| v1::QueueSettings { max_in_flight_per_consumer: Some(count), ..default_settings() };
     let (_cluster, ada) = start_cluster_with_queue_settings(most(1)).await;
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
@@ -118,7 +118,7 @@ async fn consumer_at_its_limit_gets_items_again_when_the_limit_is_raised() {
 }
 
 #[tokio::test]
-async fn unary_receives_under_a_consumer_name_count_toward_that_consumers_stream_limit() {
+async fn items_from_unary_receives_count_toward_the_limit_of_a_stream_with_the_same_consumer_name() {
     let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 8])).await.unwrap();
     let named =

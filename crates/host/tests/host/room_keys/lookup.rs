@@ -8,12 +8,12 @@ use conclave_proto::v1::{self, ErrorReason};
 use conclave_types::limits::{DEFAULT_INVITE_TTL_MS, MAX_ROOM_KEY_LOOKUPS, SLOTS};
 use tonic::Status;
 
-use super::{new_invite, new_key, redeem, revoke, start_cluster_with_keys_caller, verified_key_id};
+use super::{new_invite, new_key, redeem, revoke, start_cluster_and_key_admin, verified_key_id};
 use crate::calls::{Caller, reason};
 use crate::cluster::{Cluster, THREE_HOSTS};
 use crate::state::assert_refused;
 
-fn address_of(cluster: &Cluster, key: &str) -> RoomKeyAddress {
+fn address_of_room_key(cluster: &Cluster, key: &str) -> RoomKeyAddress {
     let id = verified_key_id(cluster, key);
     RoomKeyAddress { slot: id.room.slot.0.into(), room_number: id.room.number.0, key_number: id.number }
 }
@@ -28,12 +28,12 @@ async fn look_up(caller: &Caller, keys: &[RoomKeyAddress]) -> Result<Vec<RoomKey
 }
 
 #[tokio::test]
-async fn lookup_follows_keys_through_redemption_expiry_revocation_and_room_deletion() {
-    let (cluster, ada) = start_cluster_with_keys_caller().await;
+async fn room_key_lookup_reflects_redeemed_invites_expiry_revocation_and_room_deletion() {
+    let (cluster, ada) = start_cluster_and_key_admin().await;
     let gateway = ada.claiming(cluster.claims_with_scopes("gateway", &[]));
     let key = ada.call(v1::CreateRoomKeyRequest { ttl: Some(duration_of_ms(1_000)), ..new_key() }).await.unwrap();
     let invite = ada.call(new_invite()).await.unwrap();
-    let (expiring, invited) = (address_of(&cluster, &key.key), address_of(&cluster, &invite.key));
+    let (expiring, invited) = (address_of_room_key(&cluster, &key.key), address_of_room_key(&cluster, &invite.key));
     let of_no_room = RoomKeyAddress { room_number: 99, ..expiring };
     let wanted = [invited, of_no_room, expiring, RoomKeyAddress { key_number: 99, ..expiring }];
 
@@ -70,8 +70,8 @@ async fn lookup_follows_keys_through_redemption_expiry_revocation_and_room_delet
 }
 
 #[tokio::test]
-async fn lookup_without_valid_claims_or_with_bad_addresses_is_refused() {
-    let (_cluster, ada) = start_cluster_with_keys_caller().await;
+async fn room_key_lookup_is_refused_if_its_claims_or_its_list_of_keys_are_invalid() {
+    let (_cluster, ada) = start_cluster_and_key_admin().await;
     let with_other_secret = look_up(&ada.with_secret([0; 32]), &[key_address_in_slot(0)]).await;
     assert_eq!(reason(&with_other_secret.unwrap_err()), ErrorReason::TokenInvalid);
     for (keys, expected, field) in [

@@ -7,13 +7,16 @@ use futures::future::join_all;
 use tokio::time::timeout;
 
 use super::requests::{add, condition, delete, get_for_update, put_if, unchanged};
-use super::{StateRequest, assert_refused, read, set_max_stored_changes, with_lab, write, write_each};
+use super::{
+    UnaryStateRequest, assert_refused, read, set_max_stored_changes, start_host_with_lab_room, write,
+    write_value_to_each_key,
+};
 use crate::calls::{Caller, reason};
 use crate::cluster::PATIENCE;
 
 #[tokio::test]
 async fn put_whose_condition_fails_changes_nothing_and_reports_the_entrys_revision() {
-    let (_cluster, ada) = with_lab().await;
+    let (_cluster, ada) = start_host_with_lab_room().await;
     for needs_entry in [Absent(false), Revision(1)] {
         assert_refused(put_if("lock", "bob", needs_entry).send(&ada).await, ConditionFailed, "revision", 0);
     }
@@ -29,8 +32,8 @@ async fn put_whose_condition_fails_changes_nothing_and_reports_the_entrys_revisi
 }
 
 #[tokio::test]
-async fn add_and_delete_take_effect_only_if_their_condition_holds() {
-    let (_cluster, ada) = with_lab().await;
+async fn adding_to_or_deleting_an_entry_takes_effect_only_if_the_condition_holds() {
+    let (_cluster, ada) = start_host_with_lab_room().await;
     let add_at = |revision| v1::AddToEntryRequest { condition: condition(Revision(revision)), ..add("visits", 1) };
     let delete_at = |revision| v1::DeleteEntryRequest { condition: condition(Revision(revision)), ..delete("visits") };
     let written = write(&ada, "visits", "1").await;
@@ -44,13 +47,13 @@ async fn add_and_delete_take_effect_only_if_their_condition_holds() {
 
 #[tokio::test]
 async fn prefix_condition_ignores_other_keys_and_reports_the_first_change_under_the_prefix() {
-    let (_cluster, ada) = with_lab().await;
+    let (_cluster, ada) = start_host_with_lab_room().await;
     let summarize = async |since| put_if("summary", "done", unchanged("votes/", since)).send(&ada).await;
     let listed = write(&ada, "votes/ada", "yes").await;
-    write_each(&ada, ["votes", "votes0", "phase"], "other").await;
+    write_value_to_each_key(&ada, ["votes", "votes0", "phase"], "other").await;
     summarize(listed).await.unwrap();
 
-    let votes = write_each(&ada, ["votes/bob", "votes/eve"], "no").await;
+    let votes = write_value_to_each_key(&ada, ["votes/bob", "votes/eve"], "no").await;
     assert_refused(summarize(listed).await, ConditionFailed, "revision", votes[0]);
     summarize(votes[1]).await.unwrap();
 
@@ -59,10 +62,10 @@ async fn prefix_condition_ignores_other_keys_and_reports_the_first_change_under_
 }
 
 #[tokio::test]
-async fn prefix_condition_is_refused_as_too_old_only_if_it_needs_deleted_changes() {
-    let (_cluster, ada) = with_lab().await;
+async fn prefix_condition_fails_with_revision_too_old_only_if_the_changes_to_check_were_deleted() {
+    let (_cluster, ada) = start_host_with_lab_room().await;
     set_max_stored_changes(&ada, 2).await;
-    let revisions = write_each(&ada, ["other"; 5], "value").await;
+    let revisions = write_value_to_each_key(&ada, ["other"; 5], "value").await;
     let summarize = async |since| put_if("summary", "done", unchanged("votes/", since)).send(&ada).await;
     assert_refused(summarize(revisions[1]).await, RevisionTooOld, "kept_after_revision", revisions[2]);
     summarize(revisions[2]).await.unwrap();
@@ -72,7 +75,7 @@ async fn prefix_condition_is_refused_as_too_old_only_if_it_needs_deleted_changes
 async fn no_increment_is_lost_when_clients_concurrently_read_for_update_and_put_conditionally() {
     const CLIENTS: u64 = 8;
     const INCREMENTS: u64 = 10;
-    let (_cluster, ada) = with_lab().await;
+    let (_cluster, ada) = start_host_with_lab_room().await;
     write(&ada, "counter", "0").await;
     let client = async |_| {
         for _ in 0..INCREMENTS {
@@ -86,7 +89,7 @@ async fn no_increment_is_lost_when_clients_concurrently_read_for_update_and_put_
 
 #[tokio::test]
 async fn concurrent_adds_all_succeed_and_each_gets_a_different_sum() {
-    let (_cluster, ada) = with_lab().await;
+    let (_cluster, ada) = start_host_with_lab_room().await;
     let responses = join_all((0..50).map(|_| add("counter", 1).send(&ada))).await;
     let mut sums: Vec<i64> = responses.into_iter().map(|response| response.unwrap().sum).collect();
     sums.sort_unstable();

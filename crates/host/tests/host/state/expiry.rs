@@ -13,7 +13,8 @@ use conclave_proto::v1::{self, ErrorReason};
 use super::requests::{add, describe, get, list, put, put_if, unchanged, watch};
 use super::watcher::Watcher;
 use super::{
-    StateRequest, assert_refused, keys_of, kinds_and_keys_of, read, start_cluster_with_lab_room, with_lab, write,
+    UnaryStateRequest, assert_refused, keys_of, kinds_and_keys_of, read, start_cluster_with_lab_room,
+    start_host_with_lab_room, write,
 };
 use crate::calls::{Caller, refusal};
 use crate::cluster::{Cluster, THREE_HOSTS};
@@ -36,7 +37,7 @@ async fn write_lock_and_let_it_expire(cluster: &Cluster, ada: &Caller) -> u64 {
 
 #[tokio::test]
 async fn expired_entry_is_absent_for_get_list_and_snapshot() {
-    let (cluster, ada) = with_lab().await;
+    let (cluster, ada) = start_host_with_lab_room().await;
     write(&ada, "phase", "lobby").await;
     write_lock_and_let_it_expire(&cluster, &ada).await;
     assert_eq!(read(&ada, "lock").await, None);
@@ -51,7 +52,7 @@ async fn expired_entry_is_absent_for_get_list_and_snapshot() {
 
 #[tokio::test]
 async fn expired_entry_is_absent_for_conditions_and_add() {
-    let (cluster, ada) = with_lab().await;
+    let (cluster, ada) = start_host_with_lab_room().await;
     let held = write_lock_and_let_it_expire(&cluster, &ada).await;
     let renewal = put_if("lock", "renewed", Revision(held)).send(&ada).await;
     assert_refused(renewal, ErrorReason::ConditionFailed, "revision", 0);
@@ -67,7 +68,7 @@ async fn expired_entry_is_absent_for_conditions_and_add() {
 
 #[tokio::test]
 async fn watcher_sees_the_expiry_before_the_write_that_replaces_the_expired_entry() {
-    let (cluster, ada) = with_lab().await;
+    let (cluster, ada) = start_host_with_lab_room().await;
     let mut watcher = Watcher::open_live(&ada, watch("", 0)).await;
     write_lock_and_let_it_expire(&cluster, &ada).await;
     put_if("lock", "bob", Absent(true)).send(&ada).await.unwrap();
@@ -79,7 +80,7 @@ async fn watcher_sees_the_expiry_before_the_write_that_replaces_the_expired_entr
 
 #[tokio::test]
 async fn expired_entry_is_removed_and_reported_without_any_further_request() {
-    let (_cluster, ada) = with_lab().await;
+    let (_cluster, ada) = start_host_with_lab_room().await;
     let mut watcher = Watcher::open_live(&ada, watch("", 0)).await;
     write_with_ttl(&ada, "lock", 1).await;
     assert_eq!(kinds_and_keys_of(&watcher.events(2).await), [(Written, "lock"), (Expired, "lock")]);
@@ -88,8 +89,8 @@ async fn expired_entry_is_removed_and_reported_without_any_further_request() {
 }
 
 #[tokio::test]
-async fn add_keeps_the_expiry_time_and_put_replaces_it() {
-    let (cluster, ada) = with_lab().await;
+async fn adding_to_an_entry_keeps_its_expiry_time_but_a_put_replaces_the_expiry_time() {
+    let (cluster, ada) = start_host_with_lab_room().await;
     for key in ["added", "renewed", "made-permanent"] {
         write_with_ttl(&ada, key, TTL_MS).await;
     }
@@ -114,7 +115,7 @@ async fn entry_read_as_expired_stays_absent_under_a_new_leader_whose_clock_is_be
     assert_eq!(read(&ada, "lock").await, None);
 
     cluster.kill(leader).await;
-    cluster.next_leader("lab", term).await;
+    cluster.wait_for_next_leader("lab", term).await;
     let (ada, got) = cluster.retry_on_current_leader("lab", "ada", async |ada| get("lock").send(ada).await).await;
     assert_eq!(refusal(got), ErrorReason::EntryNotFound);
     let renewal = put_if("lock", "renewed", Revision(held)).send(&ada).await;

@@ -5,14 +5,16 @@ use conclave_proto::v1::StateLimits;
 use conclave_types::limits::MAX_ENTRY_BYTES;
 
 use super::requests::{add, delete, describe, history, put, update_limits};
-use super::{StateRequest, assert_refused, revisions_of, with_lab, write, write_each};
+use super::{
+    UnaryStateRequest, assert_refused, revisions_of, start_host_with_lab_room, write, write_value_to_each_key,
+};
 
 const MIB: u64 = 1 << 20;
 
 #[tokio::test]
-async fn room_over_a_lowered_entry_limit_keeps_and_replaces_its_entries_but_creates_none() {
-    let (_cluster, ada) = with_lab().await;
-    write_each(&ada, ["a", "b", "c"], "1").await;
+async fn room_over_a_lowered_entry_limit_allows_updates_of_entries_but_refuses_new_entries() {
+    let (_cluster, ada) = start_host_with_lab_room().await;
+    write_value_to_each_key(&ada, ["a", "b", "c"], "1").await;
     update_limits(StateLimits { max_entries: 2, ..Default::default() }).send(&ada).await.unwrap();
     assert_eq!(add("a", 1).send(&ada).await.unwrap().sum, 2);
     assert_refused(put("d", "1").send(&ada).await, StateFull, "field", "max_entries");
@@ -26,10 +28,10 @@ async fn room_over_a_lowered_entry_limit_keeps_and_replaces_its_entries_but_crea
 
 #[tokio::test]
 async fn state_fills_exactly_to_its_byte_limit_and_accepts_more_after_an_entry_shrinks() {
-    let (_cluster, ada) = with_lab().await;
+    let (_cluster, ada) = start_host_with_lab_room().await;
     update_limits(StateLimits { max_bytes: MIB, ..Default::default() }).send(&ada).await.unwrap();
     // Each key has one byte, so each entry counts as exactly `MAX_ENTRY_BYTES`.
-    write_each(&ada, ["a", "b", "c", "d"], vec![b'v'; MAX_ENTRY_BYTES - 1]).await;
+    write_value_to_each_key(&ada, ["a", "b", "c", "d"], vec![b'v'; MAX_ENTRY_BYTES - 1]).await;
     assert_eq!(describe().send(&ada).await.unwrap().size_bytes, MIB);
     assert_refused(put("e", "").send(&ada).await, StateFull, "field", "max_bytes");
     assert_refused(put("a", vec![b'v'; MAX_ENTRY_BYTES]).send(&ada).await, StateFull, "limit", MIB);
@@ -41,8 +43,8 @@ async fn state_fills_exactly_to_its_byte_limit_and_accepts_more_after_an_entry_s
 
 #[tokio::test]
 async fn lowering_the_byte_limit_of_changes_drops_the_oldest() {
-    let (_cluster, ada) = with_lab().await;
-    let revisions = write_each(&ada, ["image"; 6], vec![b'v'; 220 << 10]).await;
+    let (_cluster, ada) = start_host_with_lab_room().await;
+    let revisions = write_value_to_each_key(&ada, ["image"; 6], vec![b'v'; 220 << 10]).await;
     update_limits(StateLimits { max_change_bytes: MIB, ..Default::default() }).send(&ada).await.unwrap();
     let state = describe().send(&ada).await.unwrap();
     assert_eq!((state.change_count, state.kept_after_revision), (4, revisions[1]));

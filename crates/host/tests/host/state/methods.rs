@@ -9,8 +9,8 @@ use conclave_proto::v1::{self, ErrorReason};
 use super::requests::{add, delete, describe, get, history, list, put, request_progress, update_limits, watch};
 use super::watcher::Watcher;
 use super::{
-    StateRequest, assert_refused, keys_of, kinds_and_keys_of, read, send_frame, set_max_stored_changes,
-    wait_for_latest_feature_level, with_lab, write,
+    UnaryStateRequest, assert_refused, keys_of, kinds_and_keys_of, read, send_frame, set_max_stored_changes,
+    start_host_with_lab_room, wait_for_latest_feature_level, write,
 };
 use crate::calls::{Caller, Stream};
 
@@ -20,7 +20,7 @@ enum Transport {
 }
 
 impl Transport {
-    async fn send<R: StateRequest>(&mut self, request: R) -> R::Response {
+    async fn send<R: UnaryStateRequest>(&mut self, request: R) -> R::Response {
         match self {
             Transport::Calls(caller) => request.send(caller).await.unwrap(),
             Transport::Frames { session, last_sequence } => {
@@ -32,23 +32,23 @@ impl Transport {
 }
 
 #[tokio::test]
-async fn every_unary_method_works_as_a_call() {
-    let (_cluster, ada) = with_lab().await;
+async fn every_unary_state_method_works_outside_a_session() {
+    let (_cluster, ada) = start_host_with_lab_room().await;
     let mut transport = Transport::Calls(Box::new(ada));
-    let revision = check_writes(&mut transport).await;
-    check_reads_and_limits(&mut transport, revision).await;
+    let revision = write_entries_and_check_replies(&mut transport).await;
+    check_read_and_limit_methods(&mut transport, revision).await;
 }
 
 #[tokio::test]
 async fn every_unary_method_works_as_a_session_frame() {
-    let (_cluster, ada) = with_lab().await;
+    let (_cluster, ada) = start_host_with_lab_room().await;
     let mut transport = Transport::Frames { session: Box::new(ada.begin("lab").await.unwrap()), last_sequence: 0 };
-    let revision = check_writes(&mut transport).await;
-    check_reads_and_limits(&mut transport, revision).await;
+    let revision = write_entries_and_check_replies(&mut transport).await;
+    check_read_and_limit_methods(&mut transport, revision).await;
 }
 
 /// Makes five changes that leave only the entry `visits`. Returns the revision of the last change.
-async fn check_writes(transport: &mut Transport) -> u64 {
+async fn write_entries_and_check_replies(transport: &mut Transport) -> u64 {
     let headers = BTreeMap::from([("set-by".to_owned(), "admin".to_owned())]);
     let request = v1::PutEntryRequest { headers: headers.clone(), return_previous: true, ..put("phase", "lobby") };
     let created = transport.send(request).await;
@@ -75,7 +75,7 @@ async fn check_writes(transport: &mut Transport) -> u64 {
     deleted.revision
 }
 
-async fn check_reads_and_limits(transport: &mut Transport, revision: u64) {
+async fn check_read_and_limit_methods(transport: &mut Transport, revision: u64) {
     let page = transport.send(list("")).await;
     assert_eq!((keys_of(&page.entries), page.revision), (vec!["visits"], revision));
     assert_eq!(page.entries[0].value, "-2");
@@ -99,7 +99,7 @@ async fn check_reads_and_limits(transport: &mut Transport, revision: u64) {
 
 #[tokio::test]
 async fn entry_created_again_has_version_one_and_a_higher_revision() {
-    let (_cluster, ada) = with_lab().await;
+    let (_cluster, ada) = start_host_with_lab_room().await;
     write(&ada, "phase", "lobby").await;
     let deleted = delete("phase").send(&ada).await.unwrap().revision;
     assert_refused(get("phase").send(&ada).await, ErrorReason::EntryNotFound, "revision", deleted);
@@ -109,8 +109,8 @@ async fn entry_created_again_has_version_one_and_a_higher_revision() {
 }
 
 #[tokio::test]
-async fn entries_history_limits_and_request_ids_survive_a_power_failure() {
-    let (mut cluster, ada) = with_lab().await;
+async fn state_entries_with_their_history_and_limits_and_request_ids_survive_a_power_failure() {
+    let (mut cluster, ada) = start_host_with_lab_room().await;
     set_max_stored_changes(&ada, 3).await;
     write(&ada, "phase", "lobby").await;
     let lock = v1::PutEntryRequest { ttl: Some(duration_of_ms(3_600_000)), ..put("lock", vec![7; 4_096]) };
@@ -125,7 +125,7 @@ async fn entries_history_limits_and_request_ids_survive_a_power_failure() {
     let (_, term) = cluster.leader("lab").await;
     cluster.kill(0).await;
     cluster.start_host(0).await;
-    cluster.next_leader("lab", term).await;
+    cluster.wait_for_next_leader("lab", term).await;
     cluster.active(0).await;
     wait_for_latest_feature_level(&cluster, 0).await;
 

@@ -50,7 +50,7 @@ pub fn history(prefix: &str) -> v1::ListEntryChangesRequest {
     v1::ListEntryChangesRequest { parent: LAB.into(), prefix: prefix.into(), ..Default::default() }
 }
 
-pub fn history_of_key(key: &str) -> v1::ListEntryChangesRequest {
+pub fn key_history_request(key: &str) -> v1::ListEntryChangesRequest {
     v1::ListEntryChangesRequest { key: key.into(), ..history("") }
 }
 

@@ -5,7 +5,8 @@ use conclave_proto::v1::{self, Topic};
 
 use super::watcher::Watcher;
 use super::{
-    LAB, caller_limited_to, kinds_and_keys_of, revisions_of, set_max_stored_changes, with_lab, write, write_each,
+    LAB, caller_limited_to_state_keys, kinds_and_keys_of, revisions_of, set_max_stored_changes,
+    start_host_with_lab_room, write, write_value_to_each_key,
 };
 use crate::calls::Caller;
 
@@ -16,7 +17,7 @@ async fn post_message(ada: &Caller) -> u64 {
 }
 
 /// Alternates between writing an entry and posting a message, and returns the four revisions.
-async fn write_and_post_twice(ada: &Caller) -> [u64; 4] {
+async fn alternate_entry_writes_and_posts(ada: &Caller) -> [u64; 4] {
     [
         write(ada, "phase", "lobby").await,
         post_message(ada).await,
@@ -26,27 +27,27 @@ async fn write_and_post_twice(ada: &Caller) -> [u64; 4] {
 }
 
 #[tokio::test]
-async fn stored_and_live_changes_are_merged_with_messages_in_revision_order() {
-    let (_cluster, ada) = with_lab().await;
-    let stored = write_and_post_twice(&ada).await;
+async fn room_watch_sends_past_and_new_state_changes_together_with_messages_in_revision_order() {
+    let (_cluster, ada) = start_host_with_lab_room().await;
+    let stored = alternate_entry_writes_and_posts(&ada).await;
     let mut both = Watcher::watch_room_topics(&ada, &[Topic::State, Topic::Messages], 0).await;
     let mut only_messages = Watcher::watch_room_topics(&ada, &[Topic::Messages], 0).await;
     assert_eq!(revisions_of(&both.events(4).await), stored);
     assert_eq!(revisions_of(&only_messages.events(2).await), [stored[1], stored[3]]);
     assert_eq!([both.live().await, only_messages.live().await], [stored[3]; 2]);
 
-    let live = write_and_post_twice(&ada).await;
+    let live = alternate_entry_writes_and_posts(&ada).await;
     assert_eq!(revisions_of(&both.events(4).await), live);
     assert_eq!(revisions_of(&only_messages.events(2).await), [live[1], live[3]]);
 }
 
 #[tokio::test]
 async fn room_watcher_gets_only_the_changes_of_keys_that_its_token_allows() {
-    let (cluster, ada) = with_lab().await;
-    let bob = caller_limited_to(&cluster, &["phase"], &["config/*"]).await;
+    let (cluster, ada) = start_host_with_lab_room().await;
+    let bob = caller_limited_to_state_keys(&cluster, &["phase"], &["config/*"]).await;
     let keys = ["secret", "config/theme", "phase/next", "phase"];
     let allowed = [(Written, "config/theme"), (Written, "phase")];
-    write_each(&ada, keys, "stored").await;
+    write_value_to_each_key(&ada, keys, "stored").await;
     // A watch that names no topic gets all topics that the token allows.
     let mut watchers =
         [Watcher::watch_room_topics(&bob, &[Topic::State], 0).await, Watcher::watch_room_topics(&bob, &[], 0).await];
@@ -54,7 +55,7 @@ async fn room_watcher_gets_only_the_changes_of_keys_that_its_token_allows() {
         assert_eq!(kinds_and_keys_of(&watcher.events(2).await), allowed);
         watcher.live().await;
     }
-    write_each(&ada, keys, "live").await;
+    write_value_to_each_key(&ada, keys, "live").await;
     for watcher in &mut watchers {
         assert_eq!(kinds_and_keys_of(&watcher.events(2).await), allowed);
     }
@@ -62,9 +63,9 @@ async fn room_watcher_gets_only_the_changes_of_keys_that_its_token_allows() {
 
 #[tokio::test]
 async fn watch_from_a_trimmed_revision_gets_a_gap_and_then_the_changes_that_are_still_stored() {
-    let (_cluster, ada) = with_lab().await;
+    let (_cluster, ada) = start_host_with_lab_room().await;
     set_max_stored_changes(&ada, 2).await;
-    let revisions = write_each(&ada, ["phase"; 5], "value").await;
+    let revisions = write_value_to_each_key(&ada, ["phase"; 5], "value").await;
     let mut watcher = Watcher::watch_room_topics(&ada, &[Topic::State], revisions[0]).await;
     let gap = watcher.gap().await;
     assert_eq!((gap.from_revision, gap.to_revision), (revisions[0], revisions[2]));

@@ -5,11 +5,14 @@ use conclave_proto::v1::{self, ErrorReason};
 use tonic::Status;
 
 use super::requests::{
-    add, delete, describe, get, get_for_update, history, history_of_key, list, put, put_if, request_progress,
+    add, delete, describe, get, get_for_update, history, key_history_request, list, put, put_if, request_progress,
     unchanged, update_limits, watch, watch_key,
 };
 use super::watcher::Watcher;
-use super::{StateRequest, assert_refused, caller_limited_to, keys_of, send_frame, with_lab, write};
+use super::{
+    UnaryStateRequest, assert_refused, caller_limited_to_state_keys, keys_of, send_frame, start_host_with_lab_room,
+    write,
+};
 
 /// Asserts that a call failed because the token grants no access to the state keys that the request field `field`
 /// selects.
@@ -20,9 +23,9 @@ fn assert_denied<T>(result: Result<T, Status>, field: &str) {
 
 #[tokio::test]
 async fn read_only_prefix_allows_every_read_and_no_write() {
-    let (cluster, ada) = with_lab().await;
+    let (cluster, ada) = start_host_with_lab_room().await;
     let revision = write(&ada, "config/size", "1").await;
-    let bob = caller_limited_to(&cluster, &[], &["config/*"]).await;
+    let bob = caller_limited_to_state_keys(&cluster, &[], &["config/*"]).await;
     assert_denied(put("config/size", "2").send(&bob).await, "name");
     assert_denied(add("config/size", 1).send(&bob).await, "name");
     assert_denied(delete("config/size").send(&bob).await, "name");
@@ -40,9 +43,9 @@ async fn read_only_prefix_allows_every_read_and_no_write() {
 }
 
 #[tokio::test]
-async fn writable_prefix_allows_no_key_or_prefix_outside_it() {
-    let (cluster, _) = with_lab().await;
-    let bob = caller_limited_to(&cluster, &["locks/*"], &[]).await;
+async fn token_limited_to_a_key_prefix_is_denied_other_keys_and_wider_prefixes() {
+    let (cluster, _) = start_host_with_lab_room().await;
+    let bob = caller_limited_to_state_keys(&cluster, &["locks/*"], &[]).await;
     let revision = write(&bob, "locks/a", "bob").await;
     put_if("locks/b", "bob", unchanged("locks/", revision)).send(&bob).await.unwrap();
     assert_denied(put("locks", "bob").send(&bob).await, "name");
@@ -60,15 +63,15 @@ async fn writable_prefix_allows_no_key_or_prefix_outside_it() {
 
 #[tokio::test]
 async fn scope_for_one_exact_key_does_not_allow_using_that_key_as_a_prefix() {
-    let (cluster, _) = with_lab().await;
-    let bob = caller_limited_to(&cluster, &["phase"], &[]).await;
+    let (cluster, _) = start_host_with_lab_room().await;
+    let bob = caller_limited_to_state_keys(&cluster, &["phase"], &[]).await;
     let revision = write(&bob, "phase", "lobby").await;
-    assert_eq!(history_of_key("phase").send(&bob).await.unwrap().events.len(), 1);
+    assert_eq!(key_history_request("phase").send(&bob).await.unwrap().events.len(), 1);
     assert_eq!(Watcher::open_live(&bob, watch_key("phase", 0)).await.cursor, revision);
 
     assert_denied(put("phase/next", "play").send(&bob).await, "name");
     assert_denied(list("phase").send(&bob).await, "prefix");
     assert_denied(Watcher::open(&bob, watch("phase", 0)).await, "prefix");
     assert_denied(Watcher::open(&bob, watch_key("phase/next", 0)).await, "key");
-    assert_denied(history_of_key("phase/next").send(&bob).await, "key");
+    assert_denied(key_history_request("phase/next").send(&bob).await, "key");
 }

@@ -7,7 +7,8 @@ use conclave_proto::v1::watch_entries_response::Body;
 use super::requests::{delete, watch, watch_key};
 use super::watcher::Watcher;
 use super::{
-    StateRequest, keys_of, kinds_and_keys_of, revisions_of, set_max_stored_changes, with_lab, write, write_each,
+    UnaryStateRequest, keys_of, kinds_and_keys_of, revisions_of, set_max_stored_changes, start_host_with_lab_room,
+    write, write_value_to_each_key,
 };
 
 /// Number and size of the values to write. In total, the values are larger than the host's buffer of recent events and
@@ -16,9 +17,9 @@ const MANY: usize = 200;
 const VALUE_BYTES: usize = 64 << 10;
 
 #[tokio::test]
-async fn snapshot_of_a_watched_key_omits_keys_that_it_is_a_prefix_of() {
-    let (_cluster, ada) = with_lab().await;
-    let revisions = write_each(&ada, ["phase", "phase/next"], "value").await;
+async fn snapshot_of_one_watched_key_omits_longer_keys_that_start_with_it() {
+    let (_cluster, ada) = start_host_with_lab_room().await;
+    let revisions = write_value_to_each_key(&ada, ["phase", "phase/next"], "value").await;
     for (key, expected) in [("phase", vec!["phase"]), ("absent", vec![])] {
         let mut watcher = Watcher::open(&ada, watch_key(key, 0)).await.unwrap();
         let (revision, entries) = watcher.snapshot().await;
@@ -28,10 +29,10 @@ async fn snapshot_of_a_watched_key_omits_keys_that_it_is_a_prefix_of() {
 }
 
 #[tokio::test]
-async fn snapshot_of_many_parts_shows_one_revision_and_writes_made_meanwhile_follow_it() {
-    let (cluster, ada) = with_lab().await;
+async fn multi_part_snapshot_shows_one_revision_and_concurrent_writes_arrive_after_it() {
+    let (cluster, ada) = start_host_with_lab_room().await;
     let keys: Vec<String> = (0..MANY).map(|number| format!("files/{number:03}")).collect();
-    let revisions = write_each(&ada, &keys, vec![b'v'; VALUE_BYTES]).await;
+    let revisions = write_value_to_each_key(&ada, &keys, vec![b'v'; VALUE_BYTES]).await;
     let bob = cluster.caller_at_leader("lab", "bob").await;
     let mut watcher = Watcher::open(&bob, watch("files/", 0)).await.unwrap();
     let (revision, first) = watcher.snapshot_part().await;
@@ -52,16 +53,16 @@ async fn snapshot_of_many_parts_shows_one_revision_and_writes_made_meanwhile_fol
 }
 
 #[tokio::test]
-async fn watcher_becomes_live_although_the_room_drops_the_changes_made_during_its_snapshot() {
-    let (cluster, ada) = with_lab().await;
+async fn watcher_catches_up_although_the_room_trims_the_changes_made_during_its_snapshot() {
+    let (cluster, ada) = start_host_with_lab_room().await;
     set_max_stored_changes(&ada, 2).await;
-    write_each(&ada, (0..MANY).map(|number| format!("files/{number:03}")), vec![b'v'; VALUE_BYTES]).await;
+    write_value_to_each_key(&ada, (0..MANY).map(|number| format!("files/{number:03}")), vec![b'v'; VALUE_BYTES]).await;
     let bob = cluster.caller_at_leader("lab", "bob").await;
     let mut watcher = Watcher::open(&bob, watch("files/", 0)).await.unwrap();
     let (revision, first) = watcher.snapshot_part().await;
 
     let watched = write(&ada, "files/000", "replaced").await;
-    let others = write_each(&ada, ["other"; 5], "value").await;
+    let others = write_value_to_each_key(&ada, ["other"; 5], "value").await;
 
     watcher.read_rest_of_snapshot(revision, first).await;
     assert_eq!(revisions_of(&watcher.batch().await), [watched]);
@@ -69,11 +70,11 @@ async fn watcher_becomes_live_although_the_room_drops_the_changes_made_during_it
 }
 
 #[tokio::test]
-async fn watch_from_a_too_old_revision_gets_a_gap_and_a_snapshot_even_if_resumed_mid_snapshot() {
-    let (_cluster, ada) = with_lab().await;
+async fn watch_from_a_too_old_revision_gets_a_gap_and_a_full_snapshot_again_after_an_interruption() {
+    let (_cluster, ada) = start_host_with_lab_room().await;
     set_max_stored_changes(&ada, 2).await;
     let keys = ["a", "b", "c", "d", "e"];
-    let revisions = write_each(&ada, keys, vec![b'v'; VALUE_BYTES]).await;
+    let revisions = write_value_to_each_key(&ada, keys, vec![b'v'; VALUE_BYTES]).await;
     let mut interrupted = Watcher::open(&ada, watch("", revisions[1])).await.unwrap();
     interrupted.gap().await;
     assert!(interrupted.snapshot_part().await.1.more);
@@ -91,22 +92,22 @@ async fn watch_from_a_too_old_revision_gets_a_gap_and_a_snapshot_even_if_resumed
 
 #[tokio::test]
 async fn slow_watcher_gets_each_change_once_and_no_snapshot_if_the_changes_are_still_stored() {
-    let (cluster, ada) = with_lab().await;
+    let (cluster, ada) = start_host_with_lab_room().await;
     let bob = cluster.caller_at_leader("lab", "bob").await;
     let mut slow = Watcher::open_live(&bob, watch_key("image", 0)).await;
-    let revisions = write_each(&ada, ["image"; MANY], vec![b'v'; VALUE_BYTES]).await;
+    let revisions = write_value_to_each_key(&ada, ["image"; MANY], vec![b'v'; VALUE_BYTES]).await;
     assert_eq!(revisions_of(&slow.events(MANY).await), revisions);
     let live = write(&ada, "image", "small").await;
     assert_eq!(revisions_of(&slow.batch().await), [live]);
 }
 
 #[tokio::test]
-async fn slow_watcher_gets_a_gap_and_a_snapshot_once_its_next_change_is_no_longer_kept() {
-    let (cluster, ada) = with_lab().await;
+async fn slow_watcher_gets_a_gap_and_a_snapshot_if_unread_changes_were_dropped_from_history() {
+    let (cluster, ada) = start_host_with_lab_room().await;
     set_max_stored_changes(&ada, 2).await;
     let bob = cluster.caller_at_leader("lab", "bob").await;
     let mut slow = Watcher::open_live(&bob, watch_key("image", 0)).await;
-    let revisions = write_each(&ada, ["image"; MANY], vec![b'v'; VALUE_BYTES]).await;
+    let revisions = write_value_to_each_key(&ada, ["image"; MANY], vec![b'v'; VALUE_BYTES]).await;
 
     let mut received = Vec::new();
     let gap = loop {

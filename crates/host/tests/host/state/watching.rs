@@ -10,13 +10,15 @@ use futures::stream::{self, StreamExt};
 
 use super::requests::{add, delete, history, put, request_progress, watch};
 use super::watcher::Watcher;
-use super::{LAB, StateRequest, kinds_and_keys_of, revisions_of, with_lab, write, write_each};
+use super::{
+    LAB, UnaryStateRequest, kinds_and_keys_of, revisions_of, start_host_with_lab_room, write, write_value_to_each_key,
+};
 use crate::calls::{Stream, refusal};
 
 #[tokio::test]
 async fn watch_from_a_revision_gets_the_stored_and_then_the_live_changes_of_its_prefix() {
-    let (_cluster, ada) = with_lab().await;
-    let stored = write_each(&ada, ["tasks/a", "tasks/b", "phase"], "open").await;
+    let (_cluster, ada) = start_host_with_lab_room().await;
+    let stored = write_value_to_each_key(&ada, ["tasks/a", "tasks/b", "phase"], "open").await;
     let mut watcher = Watcher::open(&ada, watch("tasks/", stored[0])).await.unwrap();
     let mut events = watcher.events(1).await;
     assert_eq!(watcher.live().await, stored[2]);
@@ -31,11 +33,11 @@ async fn watch_from_a_revision_gets_the_stored_and_then_the_live_changes_of_its_
 }
 
 #[tokio::test]
-async fn cursor_of_a_quiet_prefix_advances_while_other_keys_change() {
+async fn watchers_cursor_advances_even_if_only_keys_outside_its_prefix_change() {
     // A watcher's cursor is the revision that it would resume from. Once the cursor is 1,024 revisions behind the room,
     // the host sends the watcher a newer one.
     const OTHER_WRITES: u64 = 1_024;
-    let (_cluster, ada) = with_lab().await;
+    let (_cluster, ada) = start_host_with_lab_room().await;
     let mut watcher = Watcher::open_live(&ada, watch("quiet/", 0)).await;
     let start = watcher.cursor;
     stream::iter(0..OTHER_WRITES).map(|_| write(&ada, "busy", "value")).buffer_unordered(64).count().await;
@@ -44,8 +46,8 @@ async fn cursor_of_a_quiet_prefix_advances_while_other_keys_change() {
 }
 
 #[tokio::test]
-async fn progress_reaches_only_the_watchers_that_asked_for_it() {
-    let (_cluster, ada) = with_lab().await;
+async fn progress_event_reaches_only_the_watchers_that_asked_for_progress_events() {
+    let (_cluster, ada) = start_host_with_lab_room().await;
     let mut asking = Watcher::open_live(&ada, v1::WatchEntriesRequest { progress: true, ..watch("quiet/", 0) }).await;
     let mut not_asking = Watcher::open_live(&ada, watch("quiet/", 0)).await;
     let revision = write(&ada, "busy", "value").await;
@@ -62,7 +64,7 @@ async fn progress_reaches_only_the_watchers_that_asked_for_it() {
 
 #[tokio::test]
 async fn watch_ends_when_its_room_is_deleted() {
-    let (_cluster, ada) = with_lab().await;
+    let (_cluster, ada) = start_host_with_lab_room().await;
     write(&ada, "phase", "lobby").await;
     let mut watcher = Watcher::open_live(&ada, watch("", 0)).await;
     ada.delete_room("lab").await.unwrap();
@@ -73,8 +75,8 @@ async fn watch_ends_when_its_room_is_deleted() {
 }
 
 #[tokio::test]
-async fn subscribed_session_gets_change_and_progress_events_before_the_replies_to_their_requests() {
-    let (_cluster, ada) = with_lab().await;
+async fn session_gets_a_change_or_progress_event_before_the_reply_to_the_request_that_caused_it() {
+    let (_cluster, ada) = start_host_with_lab_room().await;
     let mut session = ada.begin("lab").await.unwrap();
     let subscribe = v1::Subscribe {
         resource: format!("{LAB}/state"),

@@ -60,7 +60,7 @@ fn http_entries_contain_the_url_and_an_environment_variable_instead_of_the_key()
 
 #[cfg(unix)]
 #[test]
-fn shell_gets_the_right_words_from_helper_and_hook_if_the_path_has_spaces_and_quotes() {
+fn helper_and_hook_commands_quote_a_program_path_with_spaces_and_quotes() {
     let mut home = Home::new();
     home.program.path = "/opt/Ann's \"best\" $tools/conclave".into();
     let request = with_options(&home, "claude-code", Options { http: true, hook: true, approve: false });
@@ -123,7 +123,7 @@ fn only_the_agents_own_workspace_gets_instructions() {
 }
 
 #[test]
-fn workspace_of_another_agent_is_refused() {
+fn setup_refuses_a_folder_that_is_already_another_agents_workspace() {
     let home = Home::new();
     home.install(&home.request("cursor")).unwrap();
     let other = Request { folder: home.project.clone(), ..home.request_for_agent_workspace("codex", "tester") };
@@ -131,13 +131,13 @@ fn workspace_of_another_agent_is_refused() {
 }
 
 #[test]
-fn planning_writes_no_file_and_reports_whether_setup_would_only_add_to_the_workspace() {
+fn plan_writes_no_file_and_reports_whether_all_its_changes_are_additions_to_the_workspace() {
     let home = Home::new();
     super::write(&home.file(&home.request("cursor")), "{}");
     let before = home.snapshot();
     for (editor, only_adds) in [("codex", true), ("cursor", false), ("cline", false)] {
         let plan = parts::install(&home.machine, &home.program, &home.request(editor)).unwrap();
-        assert_eq!(plan.only_adds_to(&home.project), only_adds, "{editor}");
+        assert_eq!(plan.only_adds_files_to_folder(&home.project), only_adds, "{editor}");
     }
     assert_eq!(home.snapshot(), before);
 }

@@ -41,7 +41,7 @@ const TOML_SAMPLES: [(&str, &str); 10] = [
 
 /// Calls `check` for each editor and each sample text, with a home folder in which the editor's configuration file
 /// contains that text.
-fn for_each_sample(check: impl Fn(&Home, &Request, &str, &str)) {
+fn for_each_sample_config_file(check: impl Fn(&Home, &Request, &str, &str)) {
     for editor in &EDITORS {
         let (common, special) = match editor.format {
             Format::Toml => (TOML_COMMON, TOML_SAMPLES.as_slice()),
@@ -68,7 +68,7 @@ fn for_each_sample(check: impl Fn(&Home, &Request, &str, &str)) {
 
 /// Parses an editor's configuration file, and removes the server entry that `setup` writes. Also removes the list of
 /// servers if it is then empty.
-fn values_without_our_entry(request: &Request, text: &str) -> serde_json::Map<String, serde_json::Value> {
+fn config_without_mesh_entry(request: &Request, text: &str) -> serde_json::Map<String, serde_json::Value> {
     let mut document = request.editor.format.read(text).unwrap().as_object().cloned().unwrap_or_default();
     if let Some(servers) = document.get_mut(request.editor.servers_key).and_then(|value| value.as_object_mut()) {
         servers.remove(&request.editor.entry_name(&request.slot));
@@ -81,7 +81,7 @@ fn values_without_our_entry(request: &Request, text: &str) -> serde_json::Map<St
 
 #[test]
 fn setup_preserves_other_content_is_idempotent_and_remove_restores_the_exact_bytes() {
-    for_each_sample(|home, request, original, case| {
+    for_each_sample_config_file(|home, request, original, case| {
         let before = home.snapshot();
         let file = home.file(request);
         let diff = home.install(request).unwrap_or_else(|error| panic!("{case}: {error:#}"));
@@ -90,7 +90,7 @@ fn setup_preserves_other_content_is_idempotent_and_remove_restores_the_exact_byt
         let shows_foreign = diff.lines().any(|line| line.starts_with('-') && line.contains("foreign"));
         assert_eq!(shows_foreign, original.contains("foreign"), "{case}: {diff}");
         assert_eq!(home.entry(request).unwrap()["command"].as_str(), home.program.path.to_str(), "{case}");
-        assert_eq!(values_without_our_entry(request, &text), values_without_our_entry(request, original), "{case}");
+        assert_eq!(config_without_mesh_entry(request, &text), config_without_mesh_entry(request, original), "{case}");
         assert_eq!(text.matches("keep").count(), original.matches("keep").count(), "{case}: {text}");
         assert_eq!(text.starts_with('\u{feff}'), original.starts_with('\u{feff}'), "{case}");
         if case.ends_with("CRLF") {
@@ -107,8 +107,8 @@ fn setup_preserves_other_content_is_idempotent_and_remove_restores_the_exact_byt
 }
 
 #[test]
-fn remove_after_an_edit_by_the_user_takes_out_only_our_entry() {
-    for_each_sample(|home, request, original, case| {
+fn removal_keeps_the_users_later_edit_and_deletes_only_the_entry_that_setup_wrote() {
+    for_each_sample_config_file(|home, request, original, case| {
         let file = home.file(request);
         home.install(request).unwrap();
         let comment = if request.editor.format == Format::Toml { "# keep mine" } else { "// keep mine" };
@@ -119,7 +119,7 @@ fn remove_after_an_edit_by_the_user_takes_out_only_our_entry() {
         let text = read(&file);
         let old_entry = &request.editor.format.read(original).unwrap()[request.editor.servers_key];
         assert_eq!(home.entry(request).as_ref(), old_entry.get(request.editor.entry_name(&request.slot)), "{case}");
-        assert_eq!(values_without_our_entry(request, &text), values_without_our_entry(request, original), "{case}");
+        assert_eq!(config_without_mesh_entry(request, &text), config_without_mesh_entry(request, original), "{case}");
         assert_eq!(text.matches("keep").count(), original.matches("keep").count() + 1, "{case}: {text}");
         assert!(!file.with_added_extension("before-conclave").exists(), "{case}");
     });

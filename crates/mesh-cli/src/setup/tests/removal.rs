@@ -26,7 +26,7 @@ fn remove_deletes_the_files_and_folders_that_setup_created_for_all_editors() {
 }
 
 #[test]
-fn removing_one_of_two_editors_makes_the_other_the_workspaces_editor() {
+fn removing_one_of_two_editors_makes_the_other_the_default_editor_of_the_workspace() {
     let home = Home::new();
     let [cursor, codex] = ["cursor", "codex"].map(|editor| home.request(editor));
     home.install(&cursor).unwrap();
@@ -96,7 +96,7 @@ fn removal_keeps_the_users_additions_to_files_that_setup_created() {
 }
 
 #[test]
-fn adjusted_entry_is_removed_but_another_server_of_the_same_name_stays() {
+fn removal_deletes_a_user_edited_server_entry_but_keeps_another_server_of_the_same_name() {
     let home = Home::new();
     let request = home.request("cursor");
     let file = home.file(&request);
@@ -113,7 +113,7 @@ fn adjusted_entry_is_removed_but_another_server_of_the_same_name_stays() {
 }
 
 #[test]
-fn setup_keeps_an_existing_backup_file_and_remove_works_if_its_own_backup_is_lost() {
+fn setup_never_overwrites_an_older_backup_and_can_be_undone_without_its_own_backup() {
     let home = Home::new();
     let request = home.request("cursor");
     let file = home.file(&request);

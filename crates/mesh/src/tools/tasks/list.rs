@@ -9,7 +9,7 @@ use crate::meshwork::Meshwork;
 use crate::names::shorten;
 use crate::records::{Assignment, TaskState};
 use crate::room::Stored;
-use crate::tools::{Answer, Arguments, cut_to_fit, fields};
+use crate::tools::{Answer, Arguments, fields, truncate_to_answer_size_limit};
 
 const MAX_LISTED: usize = 50;
 /// Maximum number of closed tasks per final state (done or failed) that a listing reads, newest first.
@@ -30,7 +30,7 @@ pub(crate) async fn list(meshwork: &Meshwork, you: Option<&str>, arguments: &Arg
     };
     let wanted = |task: &Assignment, state: TaskState| {
         let is_mine = task.assignee.as_deref() == you || (state != Open && task.holder.as_deref() == you);
-        states.contains(&state) && (is_mine || !arguments.is_true("mine"))
+        states.contains(&state) && (is_mine || !arguments.is_argument_true("mine"))
     };
     close_tasks_out_of_attempts(meshwork).await?;
     let mut ids: Vec<String> =
@@ -59,7 +59,7 @@ pub(crate) async fn list(meshwork: &Meshwork, you: Option<&str>, arguments: &Arg
         listed.collect()
     });
     let count = tasks.len();
-    cut_to_fit(&mut tasks);
+    truncate_to_answer_size_limit(&mut tasks);
     let more = ids.len().saturating_sub(MAX_LISTED) + count - tasks.len();
     Ok(fields(json!({"tasks": tasks, "more": (more > 0).then_some(more)})))
 }

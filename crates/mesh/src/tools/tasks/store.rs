@@ -37,7 +37,7 @@ pub(super) async fn load(meshwork: &Meshwork, id: &str) -> Result<Option<Stored<
 
 /// Reads a task and its present state. Adds conditions to the transaction, so that it fails if either has changed by
 /// the time it commits.
-pub(super) async fn load_for_update(
+pub(super) async fn load_task_for_update(
     meshwork: &Meshwork,
     id: &str,
     transaction: &mut Transaction,
@@ -66,24 +66,24 @@ pub(super) fn save(board: &Board, task: &Task, transaction: &mut Transaction) {
     let number = id.trim_start_matches('t').parse().unwrap_or(0);
     let ttl = (number + KEPT_TASKS <= board.counter(COUNTER)).then_some(OLD_TASK_TTL);
     transaction.put_with_ttl(&key::task(id), task, ttl);
-    transaction.put_with_ttl(&closed_key(assignment.state, number), assignment, ttl);
+    transaction.put_with_ttl(&closed_task_index_key(assignment.state, number), assignment, ttl);
     transaction.delete(&key::assignment(id));
 }
 
 /// Makes space for the new task `number`: adds the deletion of task `number - KEPT_TASKS` to the transaction, if that
 /// old task is closed.
-pub(super) fn delete_oldest_task_if_closed(board: &Board, number: u64, transaction: &mut Transaction) {
+pub(super) fn delete_old_task_if_closed(board: &Board, number: u64, transaction: &mut Transaction) {
     let oldest = number.saturating_sub(KEPT_TASKS);
     if oldest > 0 && !board.assignments.contains_key(&format!("t{oldest}")) {
         transaction.delete(&key::task(format!("t{oldest}")));
-        transaction.delete(&closed_key(TaskState::Done, oldest));
-        transaction.delete(&closed_key(TaskState::Failed, oldest));
+        transaction.delete(&closed_task_index_key(TaskState::Done, oldest));
+        transaction.delete(&closed_task_index_key(TaskState::Failed, oldest));
     }
 }
 
 /// Returns the key that indexes a closed task. Keys can be listed only in ascending order, so the key contains
 /// `u64::MAX - number` to put the newest task first.
-fn closed_key(state: TaskState, number: u64) -> String {
+fn closed_task_index_key(state: TaskState, number: u64) -> String {
     format!("{}{}/t{number}", closed_task_key_prefix(state), u64::MAX - number)
 }
 
@@ -100,7 +100,7 @@ pub(super) async fn close_tasks_out_of_attempts(meshwork: &Meshwork) -> Result<(
     for id in &ids {
         let attempt = || async {
             let mut transaction = Transaction::default();
-            let (mut task, state) = load_for_update(meshwork, id, &mut transaction).await?;
+            let (mut task, state) = load_task_for_update(meshwork, id, &mut transaction).await?;
             if task.assignment.state != state && state == TaskState::Failed {
                 task.assignment.state = state;
                 meshwork.read(|board| save(board, &task, &mut transaction));
@@ -144,7 +144,7 @@ mod tests {
     fn adding_a_task_beyond_the_limit_deletes_the_oldest_task_only_if_it_is_closed() {
         let deletions = |board: &Board, number| {
             let mut transaction = Transaction::default();
-            delete_oldest_task_if_closed(board, number, &mut transaction);
+            delete_old_task_if_closed(board, number, &mut transaction);
             transaction.write_count()
         };
         let mut board = Board::default();
@@ -155,6 +155,6 @@ mod tests {
 
     #[test]
     fn closed_tasks_are_listed_newest_first() {
-        assert!(closed_key(TaskState::Done, 10) < closed_key(TaskState::Done, 9));
+        assert!(closed_task_index_key(TaskState::Done, 10) < closed_task_index_key(TaskState::Done, 9));
     }
 }

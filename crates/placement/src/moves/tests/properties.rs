@@ -6,7 +6,7 @@ use super::*;
 
 /// Generates clusters with an arbitrary placement of replicas. Some nodes hold no replica, and some replicas are on
 /// nodes that are missing from the cluster's list of nodes.
-fn any_cluster() -> impl Strategy<Value = MoveInput> {
+fn any_cluster() -> impl Strategy<Value = MovePlannerInput> {
     let state =
         prop_oneof![6 => Just(NodeState::Up), 1 => Just(NodeState::Draining), 1 => Just(NodeState::Leaving)].boxed();
     let nodes = prop::collection::vec((0..4_usize, 1..4_u16, state), 1..10);
@@ -24,20 +24,20 @@ fn any_cluster() -> impl Strategy<Value = MoveInput> {
                 distinct.into_iter().collect()
             };
             let shards = shards.into_iter().map(holders).collect();
-            MoveInput { nodes: (0..).zip(nodes).map(node).collect(), replication, shards }
+            MovePlannerInput { nodes: (0..).zip(nodes).map(node).collect(), replication, shards }
         },
     )
 }
 
-fn up_nodes(input: &MoveInput) -> impl Iterator<Item = &PlanNode> {
+fn up_nodes(input: &MovePlannerInput) -> impl Iterator<Item = &PlanNode> {
     input.nodes.iter().filter(|node| node.state == NodeState::Up)
 }
 
-fn staying<'a>(input: &'a MoveInput, holders: &[NodeUuid]) -> Vec<&'a PlanNode> {
+fn staying<'a>(input: &'a MovePlannerInput, holders: &[NodeUuid]) -> Vec<&'a PlanNode> {
     input.nodes.iter().filter(|node| node.state != NodeState::Leaving && holders.contains(&node.node)).collect()
 }
 
-fn count_replica_pairs_sharing_zone(input: &MoveInput, holders: &[NodeUuid]) -> usize {
+fn count_replica_pairs_sharing_zone(input: &MovePlannerInput, holders: &[NodeUuid]) -> usize {
     let nodes = staying(input, holders);
     (0..nodes.len()).map(|index| nodes[..index].iter().filter(|other| other.zone == nodes[index].zone).count()).sum()
 }
@@ -45,23 +45,23 @@ fn count_replica_pairs_sharing_zone(input: &MoveInput, holders: &[NodeUuid]) -> 
 /// Returns the four counts that the planner tries to lower: replicas on leaving nodes, missing or surplus replicas,
 /// pairs of a shard's replicas in one zone, and imbalance. The imbalance involves a division by each node's weight. It
 /// is multiplied by 6 to avoid rounding, because every weight in these tests divides 6.
-fn potential(input: &MoveInput) -> [usize; 4] {
+fn potential(input: &MovePlannerInput) -> [usize; 4] {
     let shards = || input.shards.iter();
     [
         shards().map(|holders| holders.len() - staying(input, holders).len()).sum(),
         shards().map(|holders| holders.len().abs_diff(input.replication)).sum(),
         shards().map(|holders| count_replica_pairs_sharing_zone(input, holders)).sum(),
-        up_nodes(input).map(|node| held_by(input, node.node).pow(2) * 6 / usize::from(node.weight)).sum(),
+        up_nodes(input).map(|node| replica_count_of_node(input, node.node).pow(2) * 6 / usize::from(node.weight)).sum(),
     ]
 }
 
-fn settle(input: &mut MoveInput) {
+fn settle(input: &mut MovePlannerInput) {
     assert!((0..10).any(|_| execute_plan(input).is_empty()), "the moves do not end");
 }
 
 /// Returns two counts for each shard that could move from `from` to `to`: the pairs of its replicas that share a zone
 /// before the move, and after the move.
-fn possible_moves(input: &MoveInput, from: NodeUuid, to: NodeUuid) -> impl Iterator<Item = (usize, usize)> {
+fn possible_moves(input: &MovePlannerInput, from: NodeUuid, to: NodeUuid) -> impl Iterator<Item = (usize, usize)> {
     let movable = input.shards.iter().filter(move |holders| holders.contains(&from) && !holders.contains(&to));
     movable.map(move |holders| {
         let after: Vec<_> = holders.iter().map(|node| if *node == from { to } else { *node }).collect();
@@ -99,7 +99,7 @@ proptest! {
     #[test]
     fn planning_terminates_and_any_remaining_imbalance_is_due_to_zone_constraints(mut input in any_cluster()) {
         settle(&mut input);
-        let size = |node: &PlanNode| (held_by(&input, node.node), usize::from(node.weight));
+        let size = |node: &PlanNode| (replica_count_of_node(&input, node.node), usize::from(node.weight));
         let replicas: usize = up_nodes(&input).map(|node| size(node).0).sum();
         let weight: usize = up_nodes(&input).map(|node| size(node).1).sum();
         for from in up_nodes(&input) {
@@ -116,7 +116,7 @@ proptest! {
     }
 
     #[test]
-    fn first_planned_move_of_any_shard_improves_the_placement_without_the_other_moves(input in any_cluster()) {
+    fn first_planned_move_of_each_shard_improves_the_placement_even_if_executed_alone(input in any_cluster()) {
         let before = potential(&input);
         // Check only the last six moves of the plan. Late moves are the most likely to depend on earlier moves, and so
         // to fail this test.
@@ -128,7 +128,7 @@ proptest! {
     }
 
     #[test]
-    fn any_subset_of_the_first_moves_of_the_shards_improves_the_placement(
+    fn placement_improves_even_if_only_some_shards_carry_out_their_first_planned_move(
         mut input in any_cluster(),
         masks in prop::collection::vec(any::<u32>(), 8),
         stuck in any::<u32>(),

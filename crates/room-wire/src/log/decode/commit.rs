@@ -24,14 +24,14 @@ impl Decoder<'_> {
                 (2, value) => room.number = value.uint()?,
                 (3, value) => digest = self.shared(value)?,
                 (4, value) => conditions.push(condition(value.bytes()?)?),
-                (5, value) => writes.push(self.write_of_commit(value.bytes()?)?),
+                (5, value) => writes.push(self.decode_write_inside_commit(value.bytes()?)?),
                 (number, _) => return Err(unknown("CommitOperation", number)),
             }
         }
         Ok(Commit { room: room.uid()?, digest, conditions, writes }.into())
     }
 
-    fn write_of_commit(&mut self, body: &[u8]) -> Decoded<Operation> {
+    fn decode_write_inside_commit(&mut self, body: &[u8]) -> Decoded<Operation> {
         let mut fields = Fields::of(body);
         let write = match (fields.next().transpose()?, fields.next()) {
             // Refuse a commit inside a commit before decoding it. Otherwise damaged bytes could nest commits deeply

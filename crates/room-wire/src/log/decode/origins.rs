@@ -5,7 +5,7 @@ use conclave_proto::wire::Fields;
 use conclave_room::{Origin, SessionFrame};
 use conclave_types::{AttachmentNumber, Sequence};
 
-use super::{Decoded, Decoder, RoomUidFields, session_id, unknown};
+use super::{Decoded, Decoder, RoomUidFields, decode_session_id, unknown};
 use crate::log::DecodeBatchError;
 
 impl Decoder<'_> {
@@ -54,7 +54,7 @@ impl Decoder<'_> {
             match field? {
                 (1, value) => room.slot = value.uint()?,
                 (2, value) => room.number = value.uint()?,
-                (3, value) => session = Some(session_id(value)?),
+                (3, value) => session = Some(decode_session_id(value)?),
                 (4, value) => attachment = value.uint()?,
                 (5, value) => owner = value.text()?,
                 (6, value) => sequence = value.uint()?,

@@ -2,7 +2,9 @@
 
 use conclave_proto::wire::{Fields, Malformed};
 use conclave_room::operation::{ConfigureQueue, ExtendLeases, NackDeliveries};
-use conclave_room::{Configure, ItemOptions, NotBefore, Operation, Overflow, QueueState, Receiver, SettingsPatch};
+use conclave_room::{
+    Configure, EarliestDelivery, ItemOptions, Operation, Overflow, QueueState, Receiver, SettingsPatch,
+};
 use conclave_types::Timestamp;
 
 use super::{Decoded, Decoder, RoomUidFields, acked, decode_u32_field, unknown};
@@ -18,8 +20,8 @@ impl Decoder<'_> {
                     let priority = u8::try_from(value.uint()?).ok().filter(|priority| *priority <= 9);
                     options.priority = priority.ok_or(Malformed("a priority is over 9"))?;
                 }
-                (3, value) => options.not_before = NotBefore::After(value.uint()?),
-                (4, value) => options.not_before = NotBefore::At(Timestamp(value.uint()?)),
+                (3, value) => options.not_before = EarliestDelivery::After(value.uint()?),
+                (4, value) => options.not_before = EarliestDelivery::At(Timestamp(value.uint()?)),
                 (5, value) => options.ttl_ms = Some(value.uint()?),
                 (6, value) => options.group = Some(self.shared(value)?),
                 (7, value) => options.message_id = Some(self.shared(value)?),

@@ -30,7 +30,7 @@ impl<'a> PreviousCommands<'a> {
     /// increases of `sequence` and `acknowledged` over the previous session frame in the log entry. Returns false and
     /// writes nothing if the short form is not possible, for example because the previous frame belongs to another
     /// session.
-    pub(super) fn try_encode_short_origin(&self, out: &mut Vec<u8>, origin: &Origin) -> bool {
+    pub(super) fn try_encode_origin_as_delta(&self, out: &mut Vec<u8>, origin: &Origin) -> bool {
         let (Some(before), Origin::Session(frame)) = (self.frame, origin) else { return false };
         let is_step = frame.session == before.session
             && frame.room == before.room
@@ -50,7 +50,7 @@ impl<'a> PreviousCommands<'a> {
     /// Writes a queue send or a document update in short form. The short form omits the room, the queue name or
     /// document path, and the author. It applies only if these fields equal those of the previous send or update in the
     /// log entry. Otherwise the function writes nothing and returns false.
-    pub(super) fn try_encode_short_operation(&self, out: &mut Vec<u8>, operation: &Operation) -> bool {
+    pub(super) fn try_encode_in_short_form(&self, out: &mut Vec<u8>, operation: &Operation) -> bool {
         match (operation, self.send, self.push) {
             (
                 Operation::SendItems(SendItems { room, queue, create, sender, items, options }),

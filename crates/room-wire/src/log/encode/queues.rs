@@ -1,7 +1,7 @@
 //! Encodes item options and the queue operations other than send, lease and acknowledge.
 
 use conclave_room::operation::{ConfigureQueue, ExtendLeases, NackDeliveries};
-use conclave_room::{Configure, ItemOptions, NotBefore, Operation, Overflow, QueueState, SettingsPatch};
+use conclave_room::{Configure, EarliestDelivery, ItemOptions, Operation, Overflow, QueueState, SettingsPatch};
 
 use super::{acked, bytes, element, encode_optional_uint, flag, nested, room, uint};
 
@@ -10,9 +10,9 @@ pub(super) fn item_options(out: &mut Vec<u8>, index: u32, options: &ItemOptions)
         uint(out, 1, u64::from(index));
         uint(out, 2, u64::from(options.priority));
         match options.not_before {
-            NotBefore::Now => {}
-            NotBefore::After(ms) => encode_optional_uint(out, 3, Some(ms)),
-            NotBefore::At(time) => encode_optional_uint(out, 4, Some(time.0)),
+            EarliestDelivery::Now => {}
+            EarliestDelivery::After(ms) => encode_optional_uint(out, 3, Some(ms)),
+            EarliestDelivery::At(time) => encode_optional_uint(out, 4, Some(time.0)),
         }
         encode_optional_uint(out, 5, options.ttl_ms);
         options.group.iter().for_each(|group| element(out, 6, group));

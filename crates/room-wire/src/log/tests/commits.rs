@@ -128,7 +128,7 @@ fn commit_inside_a_commit_is_refused_at_any_depth() {
 }
 
 #[test]
-fn commit_write_is_malformed_if_it_has_an_origin_field_or_not_exactly_one_operation() {
+fn write_in_a_commit_is_malformed_unless_it_has_exactly_one_operation_and_no_origin_field() {
     for write in [String::new(), format!("{POST}{POST}"), format!("0a00{POST}"), format!("{POST}0a00")] {
         assert!(is_malformed(&decode_commit(&field(WRITE, &bytes_from_hex(&write)))), "{write}");
     }

@@ -7,13 +7,13 @@ use conclave_room::operation::{
     AckDeliveries, AddToEntry, AttachSession, CancelItems, Commit, ConfigureQueue, CreateDocument, CreateRoom,
     CreateRoomKey, CreateVersion, DeleteDocument, DeleteEntry, DeleteQueue, DeleteRoom, DeleteSecret, DeleteVersion,
     ExtendLeases, LeaseItems, MergedSends, MoveItems, NackDeliveries, PostMessage, PurgeItems, PushUpdate, PutEntry,
-    PutSecret, RecordStreamEvent, RedeemInvite, RenameDocument, RevokeRoomKey, SendItems, UpdateRoom,
+    PutSecret, RecordStreamEventCommand, RedeemInvite, RenameDocument, RevokeRoomKey, SendItems, UpdateRoom,
     UpdateStateLimits,
 };
 use conclave_room::{
-    Advance, Command, CommitCondition, Configure, ConsumerStreamEvent, EncryptedSecret, EntryCondition, EntryWrite,
-    InviteSettings, ItemOptions, MessageRetention, NotBefore, Operation, Origin, Overflow, QueueState, Receiver,
-    RoomKeyFormat, SessionFrame, SettingsPatch,
+    Advance, Command, CommitCondition, Configure, ConsumerStreamEvent, EarliestDelivery, EncryptedSecret,
+    EntryCondition, EntryWrite, InviteSettings, ItemOptions, MessageRetention, Operation, Origin, Overflow, QueueState,
+    Receiver, RoomKeyFormat, SessionFrame, SettingsPatch,
 };
 use conclave_types::limits::SLOTS;
 use conclave_types::{
@@ -164,9 +164,9 @@ fn any_queue_operation() -> impl Strategy<Value = Operation> {
 
 fn item_options() -> impl Strategy<Value = ItemOptions> {
     let not_before = prop_oneof![
-        Just(NotBefore::Now),
-        any::<u64>().prop_map(NotBefore::After),
-        any::<u64>().prop_map(|ms| NotBefore::At(Timestamp(ms))),
+        Just(EarliestDelivery::Now),
+        any::<u64>().prop_map(EarliestDelivery::After),
+        any::<u64>().prop_map(|ms| EarliestDelivery::At(Timestamp(ms))),
     ];
     let text = || option::of(vec(any::<u8>(), 0..40).prop_map(Bytes::from));
     (0..=9u8, not_before, any::<Option<u64>>(), text(), text()).prop_map(
@@ -223,7 +223,13 @@ fn any_queue_maintenance_operation() -> impl Strategy<Value = Operation> {
         }),
         (uid(), queue(), "[a-zä]{0,9}", participant(), event).prop_map(
             |(room, queue, consumer, participant, event)| {
-                Operation::RecordStreamEvent(RecordStreamEvent { room, queue, consumer, participant, event })
+                Operation::RecordStreamEventCommand(RecordStreamEventCommand {
+                    room,
+                    queue,
+                    consumer,
+                    participant,
+                    event,
+                })
             }
         ),
         (uid(), queue(), any::<bool>(), settings()).prop_map(|(room, queue, create, settings)| {

@@ -5,22 +5,22 @@ use conclave_types::Revision;
 
 use crate::CommitSpan;
 use crate::codec::Record;
-use crate::commit::spans::{CommitSpanRecord, SpanSummary};
+use crate::commit::spans::{CommitSpanRecord, StoredCommitsSummary};
 use crate::keys::{Keys, Tag};
 
 #[derive(Default)]
-pub(super) struct CommitTables {
-    summary: SpanSummary,
+pub(super) struct StoredCommitRecords {
+    summary: StoredCommitsSummary,
     /// The stored revision range of each commit, oldest first.
     spans: Vec<CommitSpan>,
 }
 
-impl CommitTables {
+impl StoredCommitRecords {
     /// Decodes and keeps one stored record: either the room's summary of its commits, or the revision range of one
     /// commit. Must be called in key order.
     pub fn collect_record(&mut self, tag: u8, key: &[u8], value: Bytes) {
         if tag == Tag::CommitSummary as u8 {
-            self.summary = SpanSummary::decode(value).unwrap();
+            self.summary = StoredCommitsSummary::decode(value).unwrap();
         } else {
             let first = CommitSpanRecord::decode(value).unwrap().first;
             self.spans.push(CommitSpan { first, last: Keys::parse_trailing_revision(key).unwrap() });

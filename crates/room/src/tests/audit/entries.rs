@@ -13,7 +13,7 @@ use crate::room::label_bytes;
 use crate::{Entry, EntryChange, StateHeader};
 
 #[derive(Default)]
-pub(super) struct EntryTables {
+pub(super) struct StoredKeyValueRecords {
     pub header: StateHeader,
     entries: BTreeMap<EntryKey, Entry>,
     expiries: BTreeSet<(Timestamp, EntryKey)>,
@@ -23,16 +23,16 @@ pub(super) struct EntryTables {
     stored_separately: BTreeMap<Revision, Entry>,
 }
 
-impl EntryTables {
+impl StoredKeyValueRecords {
     /// Decodes one stored record of the room's key-value state, and keeps it for the audit.
     pub fn collect_record(&mut self, keys: &Keys, key: &[u8], value: Bytes) {
-        let (tag, _) = keys.parse_room_data(key).unwrap();
+        let (tag, _) = keys.split_room_data_key(key).unwrap();
         if tag == Tag::StateHeader as u8 {
             self.header = StateHeader::decode(value).unwrap();
         } else if tag == Tag::Entry as u8 {
             self.entries.insert(keys.parse_entry_key_from_storage_key(key).unwrap(), Entry::decode(value).unwrap());
         } else if tag == Tag::EntryExpiry as u8 {
-            self.expiries.insert(keys.parse_entry_expiry(key).unwrap());
+            self.expiries.insert(keys.parse_entry_expiry_key(key).unwrap());
         } else if tag == Tag::EntryChange as u8 {
             self.changes.insert(Keys::parse_trailing_revision(key).unwrap(), ChangeRecord::decode(value).unwrap());
         } else if tag == Tag::ChangedEntry as u8 {
@@ -47,7 +47,7 @@ impl EntryTables {
         self.audit_totals();
         self.audit_revisions(revision);
         self.audit_expiry_index_and_timer(clock);
-        self.audit_changes(tables, keys, room);
+        self.audit_stored_entry_changes(tables, keys, room);
     }
 
     fn audit_totals(&self) {
@@ -86,7 +86,7 @@ impl EntryTables {
 
     /// Checks that each record in the change history can be read together with its value. Also checks that each key's
     /// last change matches the stored entry.
-    fn audit_changes(&self, tables: &MemoryTables, keys: &Keys, room: RoomUid) {
+    fn audit_stored_entry_changes(&self, tables: &MemoryTables, keys: &Keys, room: RoomUid) {
         let mut after_last_change = BTreeMap::new();
         for (revision, record) in &self.changes {
             let change = record.load_change(tables, keys, room, *revision).unwrap();

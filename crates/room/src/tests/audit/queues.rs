@@ -20,7 +20,7 @@ use crate::queue::{AckedBlock, DeliveryHistory, InFlightRecord, Item, QueueHeade
 const SPACING_MS: u64 = 20;
 
 #[derive(Default)]
-pub(super) struct QueueTables {
+pub(super) struct QueueRecords {
     pub header: Option<QueueHeader>,
     items: BTreeMap<u64, Item>,
     packs: BTreeMap<u64, Pack>,
@@ -48,7 +48,7 @@ fn add<K: Ord + Clone + Debug, V>(map: &mut BTreeMap<K, V>, key: K, value: V) {
     assert!(map.insert(key.clone(), value).is_none(), "{key:?} is there twice");
 }
 
-impl QueueTables {
+impl QueueRecords {
     /// Decodes one stored record of the queue, and keeps it for the audit. Returns `false` if the key's tag shows that
     /// the record is not a queue record.
     pub fn collect_queue_record(
@@ -58,7 +58,7 @@ impl QueueTables {
         key: &[u8],
         value: Bytes,
     ) -> bool {
-        let (tag, _) = keys.parse_room_data(key).unwrap();
+        let (tag, _) = keys.split_room_data_key(key).unwrap();
         let item = || Keys::parse_trailing_number(key).unwrap();
         if tag == Tag::QueueHeader as u8 {
             self.header = Some(QueueHeader::decode(value).unwrap());
@@ -85,7 +85,11 @@ impl QueueTables {
         } else if tag == Tag::Acked as u8 {
             add(&mut self.acked, item(), AckedBlock::decode(value).unwrap());
         } else if tag == Tag::Consumer as u8 {
-            add(&mut self.consumers, keys.parse_consumer(key).unwrap(), ConsumerRecord::decode(value).unwrap());
+            add(
+                &mut self.consumers,
+                keys.parse_consumer_name_from_key(key).unwrap(),
+                ConsumerRecord::decode(value).unwrap(),
+            );
         } else if tag == Tag::Expiry as u8 {
             assert!(value.is_empty());
             let (expires, item) = Keys::parse_time_and_item(key).unwrap();
@@ -108,7 +112,7 @@ impl QueueTables {
         self.audit_item_states(keys, id);
         self.audit_groups(keys, id);
         self.audit_header_counters(header);
-        self.audit_no_item_lies_before_its_scan_start(header);
+        self.audit_scan_hints_skip_no_item(header);
         self.audit_message_id_expiry_index();
         self.audit_timers(header, clock);
     }
@@ -241,7 +245,7 @@ impl QueueTables {
         assert_eq!(totals.delivered, totals.acked + totals.failed + header.leased, "each delivery ends: {totals:?}");
     }
 
-    fn audit_no_item_lies_before_its_scan_start(&self, header: &QueueHeader) {
+    fn audit_scan_hints_skip_no_item(&self, header: &QueueHeader) {
         for number in self.ready.keys() {
             let level = header.levels[usize::from(self.items[number].priority)];
             assert!(level.from <= *number, "ready item {number} is before {}", level.from);

@@ -18,7 +18,7 @@ fn drop_oldest_settings(max_items: u64) -> SettingsPatch {
 }
 
 #[test]
-fn sends_of_one_commit_together_drop_no_more_items_than_a_single_send_may() {
+fn all_sends_of_a_commit_share_one_limit_on_dropping_old_items() {
     const ITEMS: u64 = 600;
     let (mut shard, queues) = (Shard::with_room(), ["a", "b", "c"]);
     for queue in queues {
@@ -43,7 +43,7 @@ fn room_at_its_limits() -> Shard {
     let summary = shard.tables.get(&Keys::new(GROUP).document_changes(ROOM)).unwrap().unwrap();
     assert_eq!(PathChangeSummary::decode(summary).unwrap().count, MAX_DOCUMENT_CHANGES);
     shard.run(set_max_entries_operation(WRITES));
-    shard.run(limit_kept_changes(10));
+    shard.run(set_max_kept_changes(10));
     shard.run(retain(MessageRetention { max_messages: 10, ..MessageRetention::default() }));
     shard.run(on("full", make(drop_oldest_settings(10))));
     for _ in 0..3 {
@@ -89,11 +89,11 @@ fn room_at_its_limits_applies_the_largest_commit_of_each_kind_of_write() {
 }
 
 #[test]
-fn commit_creates_documents_up_to_the_limit_while_the_list_of_document_changes_is_full() {
+fn commit_can_reach_the_document_limit_even_when_the_document_change_history_is_full() {
     let mut shard = room_at_its_limits();
     let create = |number| push(&format!("new{number}"), &[(1, 0, 1)]);
     shard.entry((1..WRITES).map(|number| delete_document(&format!("d{number}")).into()).collect());
-    let refused = write_refused(WRITES as u32 - 1, Refusal::DocumentLimit);
+    let refused = commit_refused_at_write(WRITES as u32 - 1, Refusal::DocumentLimit);
     assert_refused(&mut shard, commit((1..=WRITES).map(create)), refused);
 
     shard.run(delete_document("d0"));

@@ -40,7 +40,7 @@ fn write() -> impl Strategy<Value = Operation> {
 /// the outcomes of later writes.
 fn operation_not_allowed_in_commits() -> impl Strategy<Value = Operation> {
     let dropping = SettingsPatch { max_items: Some(6), overflow: Some(Overflow::DropOldest), ..Default::default() };
-    select(vec![lease(3), advance(10_000), configure(dropping), limit_kept_changes(3), delete_document("notes")])
+    select(vec![lease(3), advance(10_000), configure(dropping), set_max_kept_changes(3), delete_document("notes")])
 }
 
 /// Generates a sequence of operations. It first creates a room and fills it with fixed test data. Random commits and
@@ -52,7 +52,7 @@ pub fn history_with_commits() -> impl Strategy<Value = Vec<Operation>> {
 
 /// Returns the refusal, if any, that a write would cause inside a commit. `outcome` is the result of applying the same
 /// write on its own.
-fn refusal_in_a_commit(outcome: &Outcome) -> Option<Refusal> {
+fn expected_refusal_inside_commit(outcome: &Outcome) -> Option<Refusal> {
     match outcome {
         Outcome::Refused(refusal) => Some(*refusal),
         Outcome::Settled { results, .. } => (0..).zip(results).find_map(|(index, result)| match result {
@@ -75,9 +75,9 @@ fn select_successful_writes(shard: &mut Shard, candidates: Vec<Operation>) -> Ve
     let (mut one_by_one, mut successful) = (copy_without_cache(shard), Vec::new());
     for candidate in candidates {
         let mut trial = copy_without_cache(&one_by_one);
-        if let Some(refusal) = refusal_in_a_commit(&trial.run(candidate.clone())) {
+        if let Some(refusal) = expected_refusal_inside_commit(&trial.run(candidate.clone())) {
             let writes = successful.iter().cloned().chain([candidate]);
-            assert_refused(shard, commit(writes), write_refused(successful.len() as u32, refusal));
+            assert_refused(shard, commit(writes), commit_refused_at_write(successful.len() as u32, refusal));
         } else {
             one_by_one = trial;
             successful.push(candidate);
@@ -104,14 +104,14 @@ fn assert_commit_equals_separate_writes(shard: &mut Shard, writes: Vec<Operation
     let is_commit_tag = |(tag, _): (u8, &[u8])| tag == Tag::CommitSummary as u8 || tag == Tag::Commit as u8;
     let [mut stored, mut expected] = [&shard.tables, &separate.tables].map(|tables| tables.dump());
     for dump in [&mut stored, &mut expected] {
-        dump.retain(|key, _| !Keys::new(GROUP).parse_room_data(key).is_ok_and(is_commit_tag));
+        dump.retain(|key, _| !Keys::new(GROUP).split_room_data_key(key).is_ok_and(is_commit_tag));
     }
     assert_eq!(stored, expected);
 }
 
 /// Makes the participant `ann` the author of `write`, if it writes a key-value entry. All writes of a commit must come
 /// from one participant.
-fn written_by_ann(write: Operation) -> Operation {
+fn set_entry_writer_to_ann(write: Operation) -> Operation {
     match write {
         Operation::PutEntry(_) | Operation::AddToEntry(_) | Operation::DeleteEntry(_) => written_by("ann", write),
         _ => write,
@@ -121,8 +121,8 @@ fn written_by_ann(write: Operation) -> Operation {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(100))]
     #[test]
-    fn commit_has_the_result_of_its_writes_applied_one_by_one_or_changes_nothing(
-        rounds in vec((vec(write().prop_map(written_by_ann), 1..12), operation_not_allowed_in_commits(), 0..400u64), 1..5),
+    fn commit_either_equals_its_writes_applied_one_by_one_or_changes_nothing(
+        rounds in vec((vec(write().prop_map(set_entry_writer_to_ann), 1..12), operation_not_allowed_in_commits(), 0..400u64), 1..5),
     ) {
         let mut shard = prepared_room();
         for (candidates, other, wait) in rounds {

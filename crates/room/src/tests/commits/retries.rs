@@ -4,7 +4,7 @@ use bytes::Bytes;
 use conclave_types::Revision;
 use conclave_types::limits::MAX_COMMIT_WRITES;
 
-use super::{assert_refused, outcome_of_all_write_kinds, prepared_room, writes_of_every_kind};
+use super::{assert_refused, expected_outcome_of_mixed_commit, prepared_room, writes_of_every_kind};
 use crate::operation::Commit;
 use crate::tests::audit::audit;
 use crate::tests::harness::*;
@@ -33,8 +33,8 @@ fn assert_applies_once(commit: Operation, expected: Outcome) {
 }
 
 #[test]
-fn retry_gets_the_first_outcome_of_every_kind_of_write() {
-    assert_applies_once(commit(writes_of_every_kind()), outcome_of_all_write_kinds());
+fn retried_commit_with_every_kind_of_write_gets_its_original_outcome() {
+    assert_applies_once(commit(writes_of_every_kind()), expected_outcome_of_mixed_commit());
 }
 
 #[test]
@@ -50,13 +50,13 @@ fn retry_returns_the_original_outcomes_even_for_writes_that_changed_nothing() {
 #[test]
 fn retry_gets_the_original_outcome_even_if_it_is_longer_than_127_bytes() {
     let count = MAX_COMMIT_WRITES as u64;
-    let expected = committed(12, 11 + count, (1..=count).map(|step| entry_added(11 + step, -(step as i64))));
+    let expected = committed(12, 11 + count, (1..=count).map(|step| entry_added_outcome(11 + step, -(step as i64))));
     assert!(stored_outcome::encode(&expected).unwrap().len() > 127);
     assert_applies_once(commit(vec![add_to_entry("n", -1); MAX_COMMIT_WRITES]), expected);
 }
 
 #[test]
-fn resent_frames_get_their_original_outcomes_even_between_large_commits() {
+fn resent_frames_get_their_original_outcomes_even_if_some_of_them_are_large_commits() {
     let mut shard = Shard::with_room();
     let long = commit(vec![post("m"); MAX_COMMIT_WRITES]);
     let frames = vec![frame(1, 0, post("m")), frame(2, 0, long.clone()), frame(3, 0, post("m")), frame(4, 0, long)];
@@ -67,17 +67,17 @@ fn resent_frames_get_their_original_outcomes_even_between_large_commits() {
 }
 
 #[test]
-fn retry_of_a_refused_commit_names_the_same_part_although_the_commit_would_now_succeed() {
+fn retry_of_a_refused_commit_gets_the_same_refusal_although_the_commit_would_now_succeed() {
     let absent = CommitCondition::Entry { key: entry_key("text"), revision: Revision(0) };
-    let differs = condition_refused(1, Refusal::EntryDiffers { revision: Revision(3) });
+    let differs = commit_refused_at_condition(1, Refusal::EntryDiffers { revision: Revision(3) });
     for (refused, outcome) in [
         (commit_if([CommitCondition::Etag(1), absent], [post("m")]), differs),
-        (commit([post("m"), add_to_entry("text", 1)]), write_refused(1, Refusal::NotAnInteger)),
+        (commit([post("m"), add_to_entry("text", 1)]), commit_refused_at_write(1, Refusal::NotAnInteger)),
     ] {
         for retriable in RETRIABLE {
             let mut shard = prepared_room();
             assert_eq!(shard.run(retriable(refused.clone())), outcome);
-            assert_eq!(shard.run(delete_entry("text")), entry_deleted(12));
+            assert_eq!(shard.run(delete_entry("text")), entry_deleted_outcome(12));
             assert_eq!((shard.run(retriable(refused.clone())), shard.revision()), (outcome.clone(), 12));
         }
     }

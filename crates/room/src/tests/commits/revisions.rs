@@ -34,7 +34,7 @@ fn stored_commit_revision_range(shard: &Shard, room: RoomUid, revision: u64) -> 
 }
 
 #[test]
-fn every_event_of_a_commit_has_the_last_revision_of_the_commit() {
+fn every_event_of_a_commit_has_the_commits_last_revision_as_its_commit_revision() {
     let mut shard = prepared_room();
     let effects = shard.entry(vec![commit(writes_of_every_kind()).into()]).effects;
     // The commit emits only one event per queue, at the revision of the queue's last change, so some revisions have no
@@ -79,7 +79,7 @@ fn commit_that_changes_nothing_takes_no_revision_and_stores_nothing() {
 }
 
 #[test]
-fn commit_that_takes_one_revision_has_no_commit_revision_and_no_record() {
+fn single_revision_commit_stores_no_revision_range_and_its_event_has_commit_revision_0() {
     let mut shard = Shard::with_room();
     let applied = shard.entry(vec![commit([delete_entry("a"), post("m"), delete_entry("a")]).into()]);
     assert_eq!(applied.outcomes, [committed(2, 2, [nothing_deleted(1), posted(2), nothing_deleted(2)])]);
@@ -88,10 +88,10 @@ fn commit_that_takes_one_revision_has_no_commit_revision_and_no_record() {
 }
 
 #[test]
-fn commit_of_one_put_that_replaces_an_expired_entry_takes_two_revisions() {
+fn commit_that_overwrites_an_expired_entry_uses_one_revision_for_expiry_and_one_for_the_put() {
     let mut shard = prepared_room();
     let applied = shard.entry(vec![commit([put_entry("expired", "new")]).into()]);
-    assert_eq!(applied.outcomes, [committed(12, 13, [entry_put(13)])]);
+    assert_eq!(applied.outcomes, [committed(12, 13, [outcome_of_entry_put(13)])]);
     assert_eq!(revisions_of_changes(ROOM, &applied.effects), [(12, 13), (13, 13)]);
     assert_eq!(stored_commit_revision_range(&shard, ROOM, 12), Some((12, 13)));
 }
@@ -128,7 +128,7 @@ fn purging_a_deleted_room_in_several_steps_removes_its_commit_records() {
 }
 
 #[test]
-fn room_leaves_no_keys_if_one_log_entry_commits_to_it_and_then_deletes_and_purges_it() {
+fn room_leaves_no_keys_if_one_log_entry_holds_a_commit_its_deletion_and_its_purge() {
     let mut shard = Shard::with_room();
     shard.entry([commit([put_entry("a", "1"), send(&["a"])]), delete_room(), advance(512)].map(Into::into).into());
     assert_eq!(shard.tables.dump().into_keys().collect::<Vec<_>>(), [Keys::new(GROUP).shard()]);

@@ -19,7 +19,7 @@ fn assert_add_is_refused(value: &[u8], delta: i64, refusal: Refusal) {
 fn add_to_an_absent_entry_creates_it_with_the_delta() {
     for delta in [0, 7, -7, i64::MAX, i64::MIN] {
         let mut shard = Shard::with_room();
-        assert_eq!(shard.run(add_to_entry("n", delta)), entry_added(2, delta));
+        assert_eq!(shard.run(add_to_entry("n", delta)), entry_added_outcome(2, delta));
         assert_eq!(shard.entry_value("n"), Some(delta.to_string()));
         let entry = shard.get_entry("n").unwrap();
         assert_eq!((entry.version, entry.create_revision, entry.expire_time), (1, Revision(2), None));
@@ -27,7 +27,7 @@ fn add_to_an_absent_entry_creates_it_with_the_delta() {
 }
 
 #[test]
-fn add_accepts_signs_leading_zeros_and_surrounding_white_space_and_stores_the_bare_sum() {
+fn add_parses_a_value_with_sign_leading_zeros_or_white_space_and_stores_a_plain_integer() {
     for (value, delta, sum) in [
         ("41", 1, 42),
         ("41\n", 1, 42),
@@ -43,7 +43,7 @@ fn add_accepts_signs_leading_zeros_and_surrounding_white_space_and_stores_the_ba
     ] {
         let mut shard = Shard::with_room();
         shard.run(put_entry("n", value));
-        assert_eq!(shard.run(add_to_entry("n", delta)), entry_added(3, sum), "{value:?} + {delta}");
+        assert_eq!(shard.run(add_to_entry("n", delta)), entry_added_outcome(3, sum), "{value:?} + {delta}");
         assert_eq!(shard.entry_value("n"), Some(sum.to_string()));
         audit(&shard.tables);
     }
@@ -66,9 +66,9 @@ fn add_whose_sum_overflows_is_refused() {
 }
 
 #[test]
-fn add_without_a_time_to_live_keeps_headers_and_expiry_time() {
+fn add_to_entry_without_a_time_to_live_keeps_the_existing_headers_and_expiry_time() {
     let mut shard = Shard::with_room();
-    shard.run(expiring_after(100, with_entry_header("unit", "visits", put_entry("n", "1"))));
+    shard.run(with_ttl_ms(100, with_entry_header("unit", "visits", put_entry("n", "1"))));
     shard.wait(60);
     shard.run(written_by("bob", add_to_entry("n", 1)));
     let entry = shard.get_entry("n").unwrap();
@@ -86,7 +86,7 @@ fn add_with_a_time_to_live_replaces_the_expiry_time() {
     shard.run(add_to_entry("n", 1));
     for ttl_ms in [100, 500, 20] {
         shard.wait(10);
-        shard.run(expiring_after(ttl_ms, add_to_entry("n", 1)));
+        shard.run(with_ttl_ms(ttl_ms, add_to_entry("n", 1)));
         assert_eq!(shard.get_entry("n").unwrap().expire_time, Some(Timestamp(shard.now + ttl_ms)));
         audit(&shard.tables);
     }
@@ -95,9 +95,9 @@ fn add_with_a_time_to_live_replaces_the_expiry_time() {
 #[test]
 fn add_to_an_expired_entry_starts_from_0_without_its_headers_and_expiry_time() {
     let mut shard = Shard::with_room();
-    shard.run(expiring_after(100, with_entry_header("unit", "visits", put_entry("n", "41"))));
+    shard.run(with_ttl_ms(100, with_entry_header("unit", "visits", put_entry("n", "41"))));
     shard.wait(100);
-    assert_eq!(shard.run(add_to_entry("n", 1)), entry_added(4, 1));
+    assert_eq!(shard.run(add_to_entry("n", 1)), entry_added_outcome(4, 1));
     let entry = shard.get_entry("n").unwrap();
     assert_eq!((entry.headers.len(), entry.expire_time, entry.version), (0, None, 1));
 }

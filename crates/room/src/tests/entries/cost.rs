@@ -8,19 +8,19 @@ use crate::tests::harness::*;
 fn small_and_large_room() -> [Shard; 2] {
     [100, 10_000].map(|entries| {
         let mut shard = Shard::with_room();
-        shard.write_numbered_entries(entries, |key| expiring_after(MINUTE, put_entry(key, "1")));
+        shard.write_numbered_entries(entries, |key| with_ttl_ms(MINUTE, put_entry(key, "1")));
         shard
     })
 }
 
 #[test]
-fn write_reads_as_much_with_10_000_entries_as_with_100() {
+fn write_needs_the_same_number_of_reads_with_10_000_entries_as_with_100() {
     let shards = small_and_large_room();
     for operation in [
         put_entry("new", "1"),
         put_entry("k00050", "2"),
-        expiring_after(100, put_entry("k00050", "2")),
-        only_if(EntryCondition::Present, put_entry("k00050", "2")),
+        with_ttl_ms(100, put_entry("k00050", "2")),
+        with_entry_condition(EntryCondition::Present, put_entry("k00050", "2")),
         add_to_entry("k00050", 1),
         delete_entry("k00050"),
     ] {
@@ -33,7 +33,7 @@ fn write_reads_as_much_with_10_000_entries_as_with_100() {
 fn condition_on_a_prefix_reads_only_the_changes_after_its_revision() {
     let [small, large] = small_and_large_room().map(|shard| {
         let condition = prefix_unchanged_condition("other/", shard.revision() - 20);
-        shard.count_reads_of_command(only_if(condition, put_entry("new", "1")))
+        shard.count_reads_of_command(with_entry_condition(condition, put_entry("new", "1")))
     });
     assert!(large == small && (20..30).contains(&large), "{small} and {large} reads");
 }
@@ -41,7 +41,7 @@ fn condition_on_a_prefix_reads_only_the_changes_after_its_revision() {
 #[test]
 fn get_needs_the_same_number_of_reads_with_10_000_entries_as_with_100() {
     let [small, large] = small_and_large_room().map(|shard| {
-        shard.count_reads_of(|tables| {
+        shard.count_pairs_read(|tables| {
             let view = StateView::open(tables, GROUP, ROOM).unwrap().unwrap();
             assert!(view.entry(&entry_key("k00050")).unwrap().is_some());
         })
@@ -50,9 +50,9 @@ fn get_needs_the_same_number_of_reads_with_10_000_entries_as_with_100() {
 }
 
 #[test]
-fn listing_100_of_10_000_entries_costs_at_most_one_more_read_than_100_of_100() {
+fn reads_for_a_page_of_100_entries_barely_grow_from_100_to_10_000_stored_entries() {
     let [small, large] = small_and_large_room().map(|shard| {
-        shard.count_reads_of(|tables| {
+        shard.count_pairs_read(|tables| {
             let view = StateView::open(tables, GROUP, ROOM).unwrap().unwrap();
             let page = view.entries(&keys_under(""), None, ReadLimits { count: 100, ..NO_READ_LIMITS }).unwrap();
             assert_eq!(page.entries.len(), 100);
@@ -82,7 +82,7 @@ fn trimming_the_change_history_adds_at_most_one_read_per_put() {
 #[test]
 fn expiring_an_entry_takes_the_same_number_of_reads_among_100_or_10_000_entries() {
     let [small, large] = small_and_large_room().map(|mut shard| {
-        shard.run(expiring_after(100, put_entry("new", "1")));
+        shard.run(with_ttl_ms(100, put_entry("new", "1")));
         shard.wait(100);
         shard.count_reads_of_command(advance(512))
     });

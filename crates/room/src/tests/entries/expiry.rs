@@ -13,7 +13,7 @@ use crate::{Change, ChangeKind, Effect, EntryChange, EntryCondition, Outcome, Re
 /// Returns a shard whose entry `a` was written at revision 2 and expires 100 ms later.
 fn shard_with_expiring_entry() -> Shard {
     let mut shard = Shard::with_room();
-    assert_eq!(shard.run(expiring_after(100, put_entry("a", "1"))), entry_put(2));
+    assert_eq!(shard.run(with_ttl_ms(100, put_entry("a", "1"))), outcome_of_entry_put(2));
     shard
 }
 
@@ -28,11 +28,11 @@ fn emitted_changes(effects: Vec<Effect>) -> Vec<String> {
 
 fn count_timers(shard: &Shard) -> usize {
     let keys = Keys::new(GROUP);
-    shard.tables.scan(&keys.first_timer_key_at(Timestamp(0)), &keys.timer_index_end_key()).count()
+    shard.tables.scan(&keys.lowest_timer_key_for_deadline(Timestamp(0)), &keys.timer_index_end_key()).count()
 }
 
 #[test]
-fn entry_is_absent_for_reads_from_its_expiry_time_although_it_is_still_stored() {
+fn reads_do_not_return_an_expired_entry_although_it_is_still_stored() {
     let mut shard = shard_with_expiring_entry();
     shard.advance_clock_with_empty_entry(99);
     assert_eq!(shard.get_entry("a").unwrap().expire_time, Some(Timestamp(START + 100)));
@@ -52,7 +52,7 @@ fn expired_entry_cannot_be_renewed_by_a_leader_whose_clock_is_behind() {
     let mut shard = shard_with_expiring_entry();
     shard.advance_clock_with_empty_entry(100);
     shard.now = START + 50;
-    let renewal = only_if(EntryCondition::Revision(Revision(2)), expiring_after(100, put_entry("a", "1")));
+    let renewal = with_entry_condition(EntryCondition::Revision(Revision(2)), with_ttl_ms(100, put_entry("a", "1")));
     assert_eq!(shard.run(renewal), Outcome::Refused(Refusal::EntryDiffers { revision: Revision(0) }));
     assert_eq!(shard.get_entry("a"), None);
 }
@@ -83,13 +83,13 @@ fn timer_removes_an_expired_entry_and_emits_a_change_without_a_participant() {
 #[test]
 fn write_over_an_expired_entry_records_the_expiry_first() {
     for (operation, outcome, expected) in [
-        (put_entry("a", "2"), entry_put(4), &["3 expired a", "4 written a"][..]),
-        (add_to_entry("a", 2), entry_added(4, 2), &["3 expired a", "4 written a"]),
+        (put_entry("a", "2"), outcome_of_entry_put(4), &["3 expired a", "4 written a"][..]),
+        (add_to_entry("a", 2), entry_added_outcome(4, 2), &["3 expired a", "4 written a"]),
         (delete_entry("a"), nothing_deleted(3), &["3 expired a"]),
     ] {
         let mut shard = shard_with_expiring_entry();
         shard.wait(100);
-        let applied = shard.entry(vec![returning_previous(operation).into()]);
+        let applied = shard.entry(vec![with_return_previous_flag(operation).into()]);
         assert_eq!(applied.outcomes, [outcome]);
         assert_eq!(changes(applied.effects.clone())[0].participant, None, "the writer did not cause the expiry");
         assert_eq!(emitted_changes(applied.effects), expected);
@@ -119,8 +119,8 @@ fn expired_entry_stays_stored_until_its_timer_if_a_write_over_it_is_refused() {
 fn renewed_entry_outlives_its_first_expiry_time() {
     let mut shard = shard_with_expiring_entry();
     shard.wait(99);
-    let renewal = only_if(EntryCondition::Revision(Revision(2)), expiring_after(100, put_entry("a", "1")));
-    assert_eq!(shard.run(renewal), entry_put(3));
+    let renewal = with_entry_condition(EntryCondition::Revision(Revision(2)), with_ttl_ms(100, put_entry("a", "1")));
+    assert_eq!(shard.run(renewal), outcome_of_entry_put(3));
     shard.wait(1);
     shard.advance();
     assert_eq!(shard.entry_keys(""), ["a"]);
@@ -145,10 +145,10 @@ fn old_expiry_timer_does_nothing_after_the_entry_is_deleted_or_rewritten_without
 }
 
 #[test]
-fn room_with_many_expiring_entries_has_one_timer_at_the_earliest_time() {
+fn room_with_many_expiring_entries_has_one_timer_set_to_the_earliest_expiry() {
     let mut shard = Shard::with_room();
     for (key, ttl_ms, earliest) in [("a", 300, 300), ("b", 400, 300), ("c", 200, 200), ("b", 100, 100)] {
-        shard.run(expiring_after(ttl_ms, put_entry(key, "")));
+        shard.run(with_ttl_ms(ttl_ms, put_entry(key, "")));
         assert_eq!((count_timers(&shard), shard.next_due()), (1, Some(START + earliest)));
     }
     shard.wait(100);
@@ -160,7 +160,7 @@ fn room_with_many_expiring_entries_has_one_timer_at_the_earliest_time() {
 fn expired_entries_are_removed_in_the_order_of_expiry_time_and_then_key() {
     let mut shard = Shard::with_room();
     for (key, ttl_ms) in [("a", 200), ("c", 100), ("b", 100), ("d", 301)] {
-        shard.run(expiring_after(ttl_ms, put_entry(key, "")));
+        shard.run(with_ttl_ms(ttl_ms, put_entry(key, "")));
     }
     shard.wait(300);
     let effects = shard.entry(vec![advance(512).into()]).effects;
@@ -168,9 +168,9 @@ fn expired_entries_are_removed_in_the_order_of_expiry_time_and_then_key() {
 }
 
 #[test]
-fn expiries_of_entries_and_of_a_lease_in_one_advance_have_separate_revisions() {
+fn entries_and_a_lease_that_expire_in_one_command_each_get_their_own_revision() {
     let mut shard = shard_with_expiring_entry();
-    shard.run(expiring_after(100, put_entry("b", "")));
+    shard.run(with_ttl_ms(100, put_entry("b", "")));
     shard.run(send(&["x"]));
     shard.lease(1);
     let before = shard.revision();
@@ -190,7 +190,7 @@ fn mass_expiry_is_removed_in_steps_bounded_by_count_and_bytes() {
         (20, MAX_ENTRY_BYTES, 512, &[4, 0]),
     ] {
         let mut shard = Shard::with_room();
-        shard.write_numbered_entries(entries, |key| expiring_after(100, put_entry(key, vec![0; value_bytes])));
+        shard.write_numbered_entries(entries, |key| with_ttl_ms(100, put_entry(key, vec![0; value_bytes])));
         shard.wait(200);
         for &left in left_after_each_step {
             assert_eq!(shard.run(advance(limit)), Outcome::Advanced { more: left > 0 });
@@ -202,12 +202,12 @@ fn mass_expiry_is_removed_in_steps_bounded_by_count_and_bytes() {
 }
 
 #[test]
-fn mass_expiry_in_two_rooms_delays_the_timer_of_a_third_room_by_one_step_at_most() {
+fn mass_expiry_in_two_rooms_delays_expiry_in_a_third_room_by_at_most_one_timer_command() {
     let mut shard = shard_with_expiring_entry();
     for (number, name) in [(2, "second"), (3, "third")] {
         shard.run(create_room(name));
         shard.write_numbered_entries(1_000, |key| {
-            let mut operation = expiring_after(50, put_entry(key, ""));
+            let mut operation = with_ttl_ms(50, put_entry(key, ""));
             set_room(&mut operation, RoomUid { slot: SLOT, number: RoomNumber(number) });
             operation
         });

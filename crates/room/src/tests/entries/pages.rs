@@ -41,7 +41,7 @@ fn read_all_pages_of_changes(shard: &Shard, key: &str, limits: ReadLimits) -> Ve
     pages
 }
 
-fn count_limit(count: usize) -> ReadLimits {
+fn read_limits_with_max_count(count: usize) -> ReadLimits {
     ReadLimits { count, ..NO_READ_LIMITS }
 }
 
@@ -75,12 +75,12 @@ fn exact_key_selector_does_not_match_keys_that_start_with_that_key() {
 fn page_of_entries_ends_at_its_count_limit_and_the_last_page_has_no_continuation() {
     let shard = shard_with_keys(&["a", "b", "b1", "b2", "b3", "c"]);
     for (count, expected) in [(2, &["b b1", "b2 b3"][..]), (3, &["b b1 b2", "b3"]), (4, &["b b1 b2 b3"])] {
-        assert_eq!(entry_pages(&shard, &keys_under("b"), count_limit(count)), expected);
+        assert_eq!(entry_pages(&shard, &keys_under("b"), read_limits_with_max_count(count)), expected);
     }
 }
 
 #[test]
-fn listing_that_continues_after_any_key_stays_within_its_prefix() {
+fn listing_by_prefix_returns_only_matching_keys_whatever_key_it_starts_after() {
     let shard = shard_with_keys(&["a1", "a2", "b1", "b3", "c1", "c2"]);
     for (after, expected) in [("a1", &["b1", "b3"][..]), ("b2", &["b3"]), ("b3", &[]), ("c1", &[])] {
         let page = shard.state().entries(&keys_under("b"), Some(&entry_key(after)), NO_READ_LIMITS).unwrap();
@@ -101,15 +101,15 @@ fn page_of_entries_ends_at_its_byte_limit_but_holds_one_entry_that_exceeds_it() 
 #[test]
 fn page_of_entries_ends_after_skipping_1024_expired_entries() {
     let mut shard = shard_with_keys(&["a", "z"]);
-    shard.write_numbered_entries(2_100, |key| expiring_after(100, put_entry(key, "")));
+    shard.write_numbered_entries(2_100, |key| with_ttl_ms(100, put_entry(key, "")));
     shard.advance_clock_with_empty_entry(100);
-    assert_eq!(entry_pages(&shard, &keys_under(""), count_limit(10)), ["a", "", "z"]);
+    assert_eq!(entry_pages(&shard, &keys_under(""), read_limits_with_max_count(10)), ["a", "", "z"]);
 }
 
 #[test]
 fn stored_changes_have_the_time_and_participant_of_each_change() {
     let mut shard = Shard::with_room();
-    shard.run(expiring_after(100, put_entry("a", "")));
+    shard.run(with_ttl_ms(100, put_entry("a", "")));
     shard.run(put_entry("b", ""));
     shard.wait(40);
     shard.run(written_by("bob", delete_entry("b")));
@@ -133,8 +133,8 @@ fn stored_changes_have_the_time_and_participant_of_each_change() {
 fn change_pages_respect_the_count_limit_and_the_last_one_ends_at_the_room_revision() {
     let mut shard = shard_with_keys(&["a", "b", "a", "a"]);
     shard.run(post("a message is no change of an entry"));
-    assert_eq!(read_all_pages_of_changes(&shard, "a", count_limit(2)), [(vec![2, 4], 4), (vec![5], 6)]);
-    assert_eq!(read_all_pages_of_changes(&shard, "c", count_limit(2)), [(vec![], 6)]);
+    assert_eq!(read_all_pages_of_changes(&shard, "a", read_limits_with_max_count(2)), [(vec![2, 4], 4), (vec![5], 6)]);
+    assert_eq!(read_all_pages_of_changes(&shard, "c", read_limits_with_max_count(2)), [(vec![], 6)]);
 }
 
 #[test]
@@ -155,11 +155,14 @@ fn page_of_changes_ends_after_skipping_1024_changes_of_other_keys() {
     let mut shard = Shard::with_room();
     shard.write_numbered_entries(1_500, |key| put_entry(key, ""));
     shard.run(put_entry("a", ""));
-    assert_eq!(read_all_pages_of_changes(&shard, "a", count_limit(10)), [(vec![], 1_025), (vec![1_502], 1_502)]);
+    assert_eq!(
+        read_all_pages_of_changes(&shard, "a", read_limits_with_max_count(10)),
+        [(vec![], 1_025), (vec![1_502], 1_502)]
+    );
 }
 
 #[test]
-fn reading_changes_after_the_last_or_a_future_revision_returns_none_and_keeps_the_cursor() {
+fn reading_changes_after_the_latest_or_a_future_revision_gives_no_changes_and_the_same_cursor() {
     let shard = shard_with_keys(&["a"]);
     for after in [2, 3, u64::MAX].map(Revision) {
         let page = shard.state().changes(after, |_| true, NO_READ_LIMITS).unwrap();

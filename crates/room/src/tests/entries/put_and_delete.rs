@@ -8,7 +8,7 @@ use crate::tests::rooms::set_room;
 use crate::{Change, ChangeKind, Entry, EntryChange, Outcome, StateHeader};
 
 #[test]
-fn new_room_has_no_entries_and_the_default_header() {
+fn new_room_has_no_state_entries_and_a_default_state_header() {
     let shard = Shard::with_room();
     assert_eq!(shard.get_entry("a"), None);
     assert_eq!(shard.entry_keys(""), [""; 0]);
@@ -20,7 +20,7 @@ fn new_room_has_no_entries_and_the_default_header() {
 fn first_put_creates_version_1_with_its_writer_and_time() {
     let mut shard = Shard::with_room();
     shard.wait(5);
-    assert_eq!(shard.run(with_entry_header("type", "text", put_entry("phase", "lobby"))), entry_put(2));
+    assert_eq!(shard.run(with_entry_header("type", "text", put_entry("phase", "lobby"))), outcome_of_entry_put(2));
     let expected = Entry {
         value: "lobby".into(),
         headers: [("type".to_owned(), "text".to_owned())].into(),
@@ -39,9 +39,9 @@ fn first_put_creates_version_1_with_its_writer_and_time() {
 #[test]
 fn second_put_replaces_value_headers_and_expiry_but_keeps_the_create_revision() {
     let mut shard = Shard::with_room();
-    shard.run(expiring_after(MINUTE, with_entry_header("type", "text", put_entry("phase", "lobby"))));
+    shard.run(with_ttl_ms(MINUTE, with_entry_header("type", "text", put_entry("phase", "lobby"))));
     shard.wait(5);
-    assert_eq!(shard.run(written_by("bob", put_entry("phase", "play"))), entry_put(3));
+    assert_eq!(shard.run(written_by("bob", put_entry("phase", "play"))), outcome_of_entry_put(3));
     let expected = Entry {
         value: "play".into(),
         headers: Default::default(),
@@ -69,7 +69,7 @@ fn empty_and_binary_values_are_read_back_unchanged() {
 fn put_of_the_same_value_is_a_new_change() {
     let mut shard = Shard::with_room();
     shard.run(put_entry("a", "x"));
-    assert_eq!(shard.run(put_entry("a", "x")), entry_put(3));
+    assert_eq!(shard.run(put_entry("a", "x")), outcome_of_entry_put(3));
     assert_eq!(shard.kept_changes(), ["2 written a", "3 written a"]);
 }
 
@@ -79,7 +79,10 @@ fn state_writes_posts_and_sends_in_one_log_entry_get_consecutive_revisions() {
     let operations = [put_entry("a", "1"), post("m"), add_to_entry("a", 1), send(&["x"]), delete_entry("a")];
     let outcomes = shard.entry(operations.map(Into::into).into()).outcomes;
     let posted = Outcome::Posted { revision: Revision(3) };
-    assert_eq!(outcomes, [entry_put(2), posted, entry_added(4, 2), sent(1, 5), entry_deleted(6)]);
+    assert_eq!(
+        outcomes,
+        [outcome_of_entry_put(2), posted, entry_added_outcome(4, 2), sent(1, 5), entry_deleted_outcome(6)]
+    );
     assert_eq!(shard.kept_changes(), ["2 written a", "4 written a", "6 deleted a"]);
     audit(&shard.tables);
 }
@@ -89,7 +92,7 @@ fn entry_created_again_after_a_delete_has_version_1_and_a_higher_revision() {
     let mut shard = Shard::with_room();
     shard.run(put_entry("a", "x"));
     shard.run(put_entry("a", "y"));
-    assert_eq!(shard.run(delete_entry("a")), entry_deleted(4));
+    assert_eq!(shard.run(delete_entry("a")), entry_deleted_outcome(4));
     assert_eq!(shard.get_entry("a"), None);
     shard.run(put_entry("a", "z"));
     let entry = shard.get_entry("a").unwrap();
@@ -101,7 +104,7 @@ fn delete_of_an_absent_entry_succeeds_and_changes_nothing() {
     let mut shard = Shard::with_room();
     shard.run(put_entry("a/b", "x"));
     let before = shard.tables.dump();
-    let applied = shard.entry(vec![returning_previous(delete_entry("a")).into()]);
+    let applied = shard.entry(vec![with_return_previous_flag(delete_entry("a")).into()]);
     assert_eq!(applied.outcomes, [nothing_deleted(2)]);
     assert_eq!(applied.effects, []);
     assert_eq!(shard.tables.dump(), before);
@@ -110,25 +113,25 @@ fn delete_of_an_absent_entry_succeeds_and_changes_nothing() {
 #[test]
 fn write_that_asks_for_the_previous_entry_gets_it() {
     let mut shard = Shard::with_room();
-    assert_eq!(shard.run(returning_previous(put_entry("a", "1"))), entry_put(2));
+    assert_eq!(shard.run(with_return_previous_flag(put_entry("a", "1"))), outcome_of_entry_put(2));
 
     let previous = shard.get_entry("a").map(Box::new);
-    let outcome = shard.run(returning_previous(put_entry("a", "2")));
+    let outcome = shard.run(with_return_previous_flag(put_entry("a", "2")));
     assert_eq!(outcome, Outcome::EntryPut { revision: Revision(3), previous });
 
     let previous = shard.get_entry("a").map(Box::new);
-    let outcome = shard.run(returning_previous(add_to_entry("a", 1)));
+    let outcome = shard.run(with_return_previous_flag(add_to_entry("a", 1)));
     assert_eq!(outcome, Outcome::EntryAdded { revision: Revision(4), sum: 3, previous });
 
     let previous = shard.get_entry("a").map(Box::new);
-    let outcome = shard.run(returning_previous(delete_entry("a")));
+    let outcome = shard.run(with_return_previous_flag(delete_entry("a")));
     assert_eq!(outcome, Outcome::EntryDeleted { revision: Revision(5), deleted: true, previous });
 }
 
 /// If a change event names a session as its origin, the host does not send the event to that session. A session must
 /// receive its own changes of key-value entries, so the events for those changes name no session.
 #[test]
-fn change_from_a_session_names_the_writer_but_not_the_session() {
+fn change_event_of_a_write_in_a_session_names_the_participant_but_not_the_session() {
     let mut shard = Shard::with_room();
     let by_ann = |revision, change| Change {
         commit_revision: Revision(0),
@@ -151,7 +154,9 @@ fn write_in_another_room_does_not_change_the_entry_with_the_same_key() {
     let mut shard = Shard::with_room();
     shard.run(create_room("other"));
     shard.run(put_entry("a", "mine"));
-    for (mut operation, outcome) in [(put_entry("a", "theirs"), entry_put(2)), (delete_entry("a"), entry_deleted(3))] {
+    for (mut operation, outcome) in
+        [(put_entry("a", "theirs"), outcome_of_entry_put(2)), (delete_entry("a"), entry_deleted_outcome(3))]
+    {
         set_room(&mut operation, RoomUid { slot: SLOT, number: RoomNumber(2) });
         assert_eq!(shard.run(operation), outcome);
         assert_eq!(shard.entry_value("a").as_deref(), Some("mine"));

@@ -11,18 +11,18 @@ const RETRIABLE: [fn(Operation) -> Command; 2] =
     [|operation| request("r1", operation), |operation| frame(1, 0, operation)];
 
 #[test]
-fn retry_changes_nothing_and_gets_the_first_outcome_without_the_previous_entry() {
+fn retried_write_changes_nothing_and_gets_the_original_outcome_minus_the_replaced_entry() {
     for retriable in RETRIABLE {
         for (operation, expected) in [
-            (put_entry("a", "2"), entry_put(3)),
-            (add_to_entry("a", -3), entry_added(3, -2)),
-            (delete_entry("a"), entry_deleted(3)),
+            (put_entry("a", "2"), outcome_of_entry_put(3)),
+            (add_to_entry("a", -3), entry_added_outcome(3, -2)),
+            (delete_entry("a"), entry_deleted_outcome(3)),
         ] {
             let mut shard = Shard::with_room();
             shard.run(put_entry("a", "1"));
-            let command = retriable(returning_previous(operation));
+            let command = retriable(with_return_previous_flag(operation));
             assert_ne!(shard.run(command.clone()), expected, "the first outcome has the previous entry");
-            assert_eq!(shard.run(put_entry("a", "later")), entry_put(4));
+            assert_eq!(shard.run(put_entry("a", "later")), outcome_of_entry_put(4));
 
             let retried = shard.entry(vec![command]);
             assert_eq!(retried.outcomes, [expected]);
@@ -34,11 +34,11 @@ fn retry_changes_nothing_and_gets_the_first_outcome_without_the_previous_entry()
 }
 
 #[test]
-fn retry_in_the_same_log_entry_adds_once() {
+fn add_and_its_retry_in_the_same_log_entry_change_the_value_only_once() {
     for retriable in RETRIABLE {
         let mut shard = Shard::with_room();
         let outcomes = shard.entry(vec![retriable(add_to_entry("n", 5)); 2]).outcomes;
-        assert_eq!(outcomes, [entry_added(2, 5), entry_added(2, 5)]);
+        assert_eq!(outcomes, [entry_added_outcome(2, 5), entry_added_outcome(2, 5)]);
         assert_eq!(shard.entry_value("n").as_deref(), Some("5"));
     }
 }
@@ -47,9 +47,9 @@ fn retry_in_the_same_log_entry_adds_once() {
 fn retry_of_a_successful_write_succeeds_although_its_condition_no_longer_holds() {
     for retriable in RETRIABLE {
         let mut shard = Shard::with_room();
-        let command = retriable(only_if(EntryCondition::Absent, put_entry("lock", "ann")));
-        assert_eq!(shard.run(command.clone()), entry_put(2));
-        assert_eq!(shard.run(command), entry_put(2));
+        let command = retriable(with_entry_condition(EntryCondition::Absent, put_entry("lock", "ann")));
+        assert_eq!(shard.run(command.clone()), outcome_of_entry_put(2));
+        assert_eq!(shard.run(command), outcome_of_entry_put(2));
     }
 }
 
@@ -58,7 +58,7 @@ fn retry_of_a_refused_write_is_refused_although_its_condition_now_holds() {
     for retriable in RETRIABLE {
         let mut shard = Shard::with_room();
         shard.run(put_entry("lock", "bob"));
-        let command = retriable(only_if(EntryCondition::Absent, put_entry("lock", "ann")));
+        let command = retriable(with_entry_condition(EntryCondition::Absent, put_entry("lock", "ann")));
         let refused = Outcome::Refused(Refusal::EntryDiffers { revision: Revision(2) });
         assert_eq!(shard.run(command.clone()), refused);
         shard.run(delete_entry("lock"));

@@ -23,7 +23,7 @@ fn purged_room_leaves_no_key_or_timer_no_matter_when_its_entries_expire() {
     // room's data, and after the purge.
     for (wait_before_deletion, wait_before_purge) in [(200, 0), (0, 200), (0, 0)] {
         let mut shard = Shard::with_room();
-        shard.write_numbered_entries(300, |key| expiring_after(100, put_entry(key, [7; 1_000])));
+        shard.write_numbered_entries(300, |key| with_ttl_ms(100, put_entry(key, [7; 1_000])));
         shard.wait(wait_before_deletion);
         shard.run(delete_room());
         shard.wait(wait_before_purge);
@@ -43,7 +43,7 @@ fn purged_room_leaves_no_key_or_timer_no_matter_when_its_entries_expire() {
 #[test]
 fn room_that_is_written_deleted_and_purged_in_one_log_entry_leaves_no_key() {
     let mut shard = Shard::with_room();
-    let operations = [expiring_after(100, put_entry("a", "1")), delete_room(), advance(512)];
+    let operations = [with_ttl_ms(100, put_entry("a", "1")), delete_room(), advance(512)];
     shard.entry(operations.map(Into::into).into());
     assert_eq!(shard.tables.dump().into_keys().collect::<Vec<_>>(), [Keys::new(GROUP).shard()]);
 }

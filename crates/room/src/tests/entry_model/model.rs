@@ -121,7 +121,9 @@ impl Model {
             Some(EntryCondition::Absent) if entry.is_some() => return Err(differs),
             Some(EntryCondition::Present) if entry.is_none() => return Err(differs),
             Some(EntryCondition::Revision(expected)) if revision != Some(*expected) => return Err(differs),
-            Some(EntryCondition::Unchanged { prefix, since }) => self.check_unchanged(prefix, *since)?,
+            Some(EntryCondition::Unchanged { prefix, since }) => {
+                self.check_prefix_unchanged_since_revision(prefix, *since)?
+            }
             _ => {}
         }
         if entry.is_none() && self.entries.remove(&write.key).is_some() {
@@ -130,7 +132,7 @@ impl Model {
         Ok(entry)
     }
 
-    fn check_unchanged(&self, prefix: &KeyPrefix, since: Revision) -> Result<(), Refusal> {
+    fn check_prefix_unchanged_since_revision(&self, prefix: &KeyPrefix, since: Revision) -> Result<(), Refusal> {
         let is_under_prefix = |key: &EntryKey| key.as_str().starts_with(prefix.as_str());
         let first_change = self.changes.iter().find(|change| change.revision > since && is_under_prefix(&change.key));
         if since > self.revision {

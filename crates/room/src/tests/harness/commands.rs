@@ -10,7 +10,7 @@ use super::{ROOM, SESSION, SLOT};
 use crate::operation::{
     AckDeliveries, AttachSession, CancelItems, ConfigureQueue, CreateDocument, CreateRoom, CreateVersion,
     DeleteDocument, DeleteQueue, DeleteRoom, DeleteVersion, ExtendLeases, LeaseItems, MoveItems, NackDeliveries,
-    PostMessage, PurgeItems, PushUpdate, RecordStreamEvent, RenameDocument, SendItems, UpdateRoom,
+    PostMessage, PurgeItems, PushUpdate, RecordStreamEventCommand, RenameDocument, SendItems, UpdateRoom,
 };
 use crate::{
     Advance, Command, Configure, ConsumerStreamEvent, ItemOptions, MessageRetention, Operation, Origin, Receiver,
@@ -119,7 +119,13 @@ pub fn stream_lease_command(consumer: &str, max_items: u32, window: u32) -> Oper
 /// participant `ann`.
 pub fn stream_event(consumer: &str, event: ConsumerStreamEvent) -> Operation {
     let (consumer, participant) = (consumer.to_owned(), "ann".parse().unwrap());
-    Operation::RecordStreamEvent(RecordStreamEvent { room: ROOM, queue: queue(), consumer, participant, event })
+    Operation::RecordStreamEventCommand(RecordStreamEventCommand {
+        room: ROOM,
+        queue: queue(),
+        consumer,
+        participant,
+        event,
+    })
 }
 
 /// Builds a receive command that deletes the items as it delivers them (at-most-once delivery).
@@ -217,7 +223,7 @@ pub fn on(name: &str, mut operation: Operation) -> Operation {
         | Operation::AckDeliveries(AckDeliveries { queue, .. })
         | Operation::NackDeliveries(NackDeliveries { queue, .. })
         | Operation::ExtendLeases(ExtendLeases { queue, .. })
-        | Operation::RecordStreamEvent(RecordStreamEvent { queue, .. })
+        | Operation::RecordStreamEventCommand(RecordStreamEventCommand { queue, .. })
         | Operation::ConfigureQueue(ConfigureQueue { queue, .. })
         | Operation::DeleteQueue(DeleteQueue { queue, .. })
         | Operation::CancelItems(CancelItems { queue, .. })

@@ -5,7 +5,7 @@ use conclave_types::Revision;
 
 use super::ROOM;
 use crate::operation::Commit;
-use crate::{CommitCondition, CommitPart, Committed, DeliveryResult, Operation, Outcome, Refusal};
+use crate::{CommitCondition, Committed, ConditionOrWriteIndex, DeliveryResult, Operation, Outcome, Refusal};
 
 pub fn commit(writes: impl IntoIterator<Item = Operation>) -> Operation {
     commit_if([], writes)
@@ -25,12 +25,12 @@ pub fn committed(first: u64, last: u64, results: impl IntoIterator<Item = Outcom
     Outcome::Committed(Committed { first_revision, revision, results: results.into_iter().collect() })
 }
 
-pub fn condition_refused(index: u32, refusal: Refusal) -> Outcome {
-    Outcome::CommitRefused { part: CommitPart::Condition(index), refusal }
+pub fn commit_refused_at_condition(index: u32, refusal: Refusal) -> Outcome {
+    Outcome::CommitRefused { part: ConditionOrWriteIndex::Condition(index), refusal }
 }
 
-pub fn write_refused(index: u32, refusal: Refusal) -> Outcome {
-    Outcome::CommitRefused { part: CommitPart::Write(index), refusal }
+pub fn commit_refused_at_write(index: u32, refusal: Refusal) -> Outcome {
+    Outcome::CommitRefused { part: ConditionOrWriteIndex::Write(index), refusal }
 }
 
 /// Returns the outcome of an ack or nack of `count` deliveries that were all in flight.

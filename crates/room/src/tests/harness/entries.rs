@@ -105,7 +105,7 @@ pub fn common_entry_write_fields(operation: &mut Operation) -> &mut EntryWrite {
     }
 }
 
-pub fn only_if(condition: EntryCondition, mut operation: Operation) -> Operation {
+pub fn with_entry_condition(condition: EntryCondition, mut operation: Operation) -> Operation {
     common_entry_write_fields(&mut operation).condition = Some(condition);
     operation
 }
@@ -114,7 +114,7 @@ pub fn prefix_unchanged_condition(prefix: &str, since: u64) -> EntryCondition {
     EntryCondition::Unchanged { prefix: prefix.parse().unwrap(), since: Revision(since) }
 }
 
-pub fn returning_previous(mut operation: Operation) -> Operation {
+pub fn with_return_previous_flag(mut operation: Operation) -> Operation {
     common_entry_write_fields(&mut operation).return_previous = true;
     operation
 }
@@ -124,7 +124,7 @@ pub fn written_by(writer: &str, mut operation: Operation) -> Operation {
     operation
 }
 
-pub fn expiring_after(ms: u64, mut operation: Operation) -> Operation {
+pub fn with_ttl_ms(ms: u64, mut operation: Operation) -> Operation {
     match &mut operation {
         Operation::PutEntry(PutEntry { ttl_ms, .. }) | Operation::AddToEntry(AddToEntry { ttl_ms, .. }) => {
             *ttl_ms = Some(ms);
@@ -148,27 +148,27 @@ pub fn limit_state_bytes(max: u64) -> Operation {
     UpdateStateLimits { max_bytes: Some(max), ..SAME_LIMITS }.into()
 }
 
-pub fn limit_kept_changes(max: u64) -> Operation {
+pub fn set_max_kept_changes(max: u64) -> Operation {
     UpdateStateLimits { max_changes: Some(max), ..SAME_LIMITS }.into()
 }
 
-pub fn limit_change_bytes(max: u64) -> Operation {
+pub fn limit_change_history_bytes(max: u64) -> Operation {
     UpdateStateLimits { max_change_bytes: Some(max), ..SAME_LIMITS }.into()
 }
 
 /// Returns the outcome of a put that does not return the previous entry.
-pub fn entry_put(revision: u64) -> Outcome {
+pub fn outcome_of_entry_put(revision: u64) -> Outcome {
     Outcome::EntryPut { revision: Revision(revision), previous: None }
 }
 
 /// Returns the outcome of an `AddToEntry` that did not ask for the previous entry.
-pub fn entry_added(revision: u64, sum: i64) -> Outcome {
+pub fn entry_added_outcome(revision: u64, sum: i64) -> Outcome {
     Outcome::EntryAdded { revision: Revision(revision), sum, previous: None }
 }
 
 /// Returns the expected outcome of deleting an existing entry, for a request that did not ask for the entry's previous
 /// value.
-pub fn entry_deleted(revision: u64) -> Outcome {
+pub fn entry_deleted_outcome(revision: u64) -> Outcome {
     Outcome::EntryDeleted { revision: Revision(revision), deleted: true, previous: None }
 }
 

@@ -15,8 +15,8 @@ use conclave_types::{DeliveryId, Revision, Timestamp};
 
 use crate::read::ItemView;
 use crate::{
-    CancelResult, ConsumerStreamEvent, DeadLetter, DeadLetterReason, DeliveryResult, Failure, FailureKind, ItemOptions,
-    NotBefore, Outcome, QueueSettings, QueueState, Refusal, SettingsPatch,
+    CancelResult, ConsumerStreamEvent, DeadLetter, DeadLetterReason, DeliveryResult, EarliestDelivery, Failure,
+    FailureKind, ItemOptions, Outcome, QueueSettings, QueueState, Refusal, SettingsPatch,
 };
 
 pub use queue::{Item, Place, Queue};
@@ -113,9 +113,9 @@ impl Model {
                 continue;
             }
             let due = match options.not_before {
-                NotBefore::Now => 0,
-                NotBefore::After(ms) => now + ms,
-                NotBefore::At(time) => time.0,
+                EarliestDelivery::Now => 0,
+                EarliestDelivery::After(ms) => now + ms,
+                EarliestDelivery::At(time) => time.0,
             };
             queue.add(Item {
                 body: body.clone(),
@@ -170,7 +170,7 @@ impl Model {
             }
         }
         let (mut taken, mut expired) = (Vec::new(), Vec::new());
-        let suspect = if most > 0 && suspects > 0 { queue.take_next_suspected_item(now, &mut expired) } else { None };
+        let suspect = if most > 0 && suspects > 0 { queue.take_next_crash_suspect(now, &mut expired) } else { None };
         let is_suspect = suspect.is_some() && !is_stream;
         most = if suspect.is_some() { 1 } else { most };
         while taken.len() < most
@@ -381,7 +381,7 @@ impl Model {
                 Some(Place::Leased { .. }) => CancelResult::InFlight,
                 Some(_) => {
                     let item = queue.remove(*number);
-                    queue.message_id_expiry_key(*number, &item);
+                    queue.forget_message_id(*number, &item);
                     bodies.push(item.body);
                     CancelResult::Cancelled
                 }
@@ -459,7 +459,7 @@ impl Model {
         for number in gone {
             let item = queue.remove(number);
             assert!(!matches!(item.place, Place::Leased { .. }), "item {number} is held, and purged");
-            queue.message_id_expiry_key(number, &item);
+            queue.forget_message_id(number, &item);
             bodies.push(item.body);
         }
         let purged = bodies.len() as u64;

@@ -40,7 +40,7 @@ fn dead(shard: &mut Shard) -> Vec<u64> {
 }
 
 #[test]
-fn item_held_alone_in_a_crash_loses_an_attempt_and_is_redelivered_after_other_items() {
+fn crash_of_a_consumer_with_one_item_counts_as_an_attempt_and_delays_that_item() {
     let mut shard = sent(attempts(3), 3);
     assert_eq!(streamed(&mut shard, "w", 1), [(1, 1)]);
     restart_client(&mut shard, "w");
@@ -113,7 +113,7 @@ fn busy_consumer_receives_ready_items_but_no_item_suspected_of_a_crash() {
 }
 
 #[test]
-fn item_suspected_of_a_crash_becomes_ready_if_no_idle_consumer_takes_it_in_time() {
+fn item_suspected_of_crashing_a_consumer_becomes_ready_if_no_idle_consumer_takes_it_in_time() {
     let mut shard = sent(attempts(1), 4);
     streamed(&mut shard, "lost", 2);
     streamed(&mut shard, "busy", 1);
@@ -128,10 +128,10 @@ fn item_suspected_of_a_crash_becomes_ready_if_no_idle_consumer_takes_it_in_time(
     audit(&shard.tables);
     assert_eq!(streamed(&mut shard, "busy", 9), [(1, 2), (2, 2), (4, 1), (5, 1)]);
     restart_client(&mut shard, "busy");
-    assert_eq!((shard.places("jobs"), dead_count(&shard)), ((0, 0, 5, 0), 0), "another shared loss");
+    assert_eq!((shard.places("jobs"), dead_letter_count(&shard)), ((0, 0, 5, 0), 0), "another shared loss");
 }
 
-fn dead_count(shard: &Shard) -> u64 {
+fn dead_letter_count(shard: &Shard) -> u64 {
     shard.view("jobs").totals.dead
 }
 
@@ -147,7 +147,7 @@ fn ready_item_of_higher_priority_is_delivered_before_items_suspected_of_a_crash(
 }
 
 #[test]
-fn items_suspected_of_a_crash_are_delivered_by_priority() {
+fn items_suspected_of_crashing_a_consumer_are_redelivered_in_priority_order() {
     let mut shard = Shard::with_room();
     shard.run(send_with_options_per_item(&[("low", priority(0)), ("urgent", priority(9)), ("high", priority(5))]));
     assert_eq!(streamed(&mut shard, "w", 3), [(2, 1), (3, 1), (1, 1)]);
@@ -159,7 +159,7 @@ fn items_suspected_of_a_crash_are_delivered_by_priority() {
 }
 
 #[test]
-fn full_queue_drops_an_item_suspected_of_a_crash_if_nothing_is_ready() {
+fn full_queue_with_no_ready_item_drops_an_item_suspected_of_crashing_a_consumer() {
     let (max_items, overflow) = (Some(2), Some(Overflow::DropOldest));
     let mut shard = sent(SettingsPatch { max_items, overflow, ..SettingsPatch::default() }, 2);
     streamed(&mut shard, "w", 2);
@@ -212,7 +212,7 @@ fn resumed_client_keeps_its_deliveries() {
 }
 
 #[test]
-fn disconnected_client_can_still_ack_and_extend() {
+fn consumer_can_still_ack_and_extend_leases_after_its_stream_disconnected() {
     let mut shard = sent(attempts(1), 3);
     streamed(&mut shard, "w", 3);
     shard.run(stream_event("w", ConsumerStreamEvent::Disconnected));

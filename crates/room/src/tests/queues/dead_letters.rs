@@ -156,7 +156,7 @@ fn closed_or_full_queue_still_accepts_dead_letters() {
 }
 
 #[test]
-fn long_queue_name_is_truncated_to_fit_the_dead_letter_suffix() {
+fn long_queue_name_is_truncated_to_leave_space_for_the_dead_letter_suffix() {
     let mut shard = Shard::with_room();
     let longest = format!("{}é", "q".repeat(126));
     shard.run(on(&longest, send(&["a"])));

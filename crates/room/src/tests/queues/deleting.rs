@@ -36,7 +36,7 @@ fn only_an_empty_queue_can_be_deleted() {
 }
 
 #[test]
-fn deleted_queue_leaves_no_keys_after_its_records_expire() {
+fn deleted_queue_leaves_no_stored_keys_once_the_record_of_its_deletion_expires() {
     let mut shard = Shard::with_room();
     let empty = shard.tables.dump().len();
     shard.run(send_with_same_options(&["a"], || message("m")));
@@ -116,7 +116,7 @@ fn too_many_recently_deleted_queues_block_queue_creation() {
 }
 
 #[test]
-fn deleted_and_dead_letter_queues_do_not_count_towards_the_queue_limit() {
+fn queue_limit_ignores_deleted_queues_and_the_dead_letter_queues_of_existing_queues() {
     let mut shard = Shard::with_room();
     let name = |number: u32| format!("q{number}").parse::<QueueName>().unwrap();
     shard.run(send(&["a"]));

@@ -1,6 +1,6 @@
 use super::super::audit::audit;
 use super::super::harness::*;
-use crate::{ItemOptions, NotBefore, SettingsPatch};
+use crate::{EarliestDelivery, ItemOptions, SettingsPatch};
 
 fn of(name: &str, priority: u8) -> ItemOptions {
     ItemOptions { priority, ..group(name) }
@@ -127,7 +127,7 @@ fn cancelling_a_middle_item_of_a_group_makes_no_item_ready() {
 #[test]
 fn delayed_item_blocks_only_its_own_group() {
     let mut shard = Shard::with_room();
-    let late = ItemOptions { not_before: NotBefore::After(500), ..group("g") };
+    let late = ItemOptions { not_before: EarliestDelivery::After(500), ..group("g") };
     shard.run(send_with_options_per_item(&[("a", late), ("b", group("g")), ("c", group("h"))]));
     assert_eq!(shard.places("jobs"), (1, 0, 1, 1));
     assert_eq!(ids(&shard.lease(9)), [(3, 1)]);
@@ -138,7 +138,7 @@ fn delayed_item_blocks_only_its_own_group() {
 }
 
 #[test]
-fn when_the_first_item_of_a_group_expires_the_next_is_delivered_in_send_order() {
+fn after_a_groups_first_item_expires_its_next_item_is_delivered_in_send_order() {
     let mut shard = Shard::with_room();
     let short = ItemOptions { ttl_ms: Some(10), ..group("g") };
     shard.run(send_with_options_per_item(&[
@@ -156,7 +156,7 @@ fn when_the_first_item_of_a_group_expires_the_next_is_delivered_in_send_order() 
 }
 
 #[test]
-fn when_the_first_item_of_a_group_expires_the_next_is_delivered_by_its_priority() {
+fn when_the_first_item_of_a_group_expires_the_next_becomes_ready_with_its_own_priority() {
     let mut shard = Shard::with_room();
     let short = |priority| ItemOptions { ttl_ms: Some(10), ..of("g", priority) };
     shard.run(send_with_options_per_item(&[

@@ -109,7 +109,7 @@ fn leasing_stops_at_the_limit_per_consumer() {
 }
 
 #[test]
-fn lease_stops_at_its_byte_limit_but_delivers_at_least_one_item() {
+fn one_lease_command_stops_at_its_byte_limit_but_delivers_at_least_one_item() {
     let mut shard = Shard { level: FeatureLevel::FIRST, ..Shard::with_room() };
     let large = "x".repeat(256 << 10);
     shard.run(send(&[&large, &large, &large, &large]));
@@ -207,7 +207,7 @@ fn expired_item_is_not_delivered() {
 }
 
 #[test]
-fn lease_command_that_hits_its_limit_of_skipped_expired_items_wakes_consumers_to_retry() {
+fn lease_command_that_stops_after_too_many_expired_items_wakes_consumers_to_try_again() {
     let mut shard = Shard::with_room();
     for _ in 0..3 {
         shard.run(send_with_same_options(&["short"; 100], || ttl(10)));
@@ -253,7 +253,7 @@ fn leasing_items_of_mixed_priorities_skips_no_item() {
 }
 
 #[test]
-fn lease_without_ready_items_writes_nothing() {
+fn receive_from_a_queue_without_ready_items_writes_nothing() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a"]));
     shard.lease(1);

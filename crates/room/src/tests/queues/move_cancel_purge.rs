@@ -3,7 +3,8 @@ use conclave_types::{FeatureLevel, Revision};
 use super::super::audit::audit;
 use super::super::harness::*;
 use crate::{
-    CancelResult, ItemOptions, NotBefore, Operation, Outcome, Overflow, QueueState, Receiver, Refusal, SettingsPatch,
+    CancelResult, EarliestDelivery, ItemOptions, Operation, Outcome, Overflow, QueueState, Receiver, Refusal,
+    SettingsPatch,
 };
 
 use CancelResult::{Cancelled, Gone, InFlight};
@@ -19,7 +20,7 @@ fn purged(purged: u64, left: u64, revision: u64) -> Outcome {
 #[test]
 fn cancel_removes_waiting_items_but_not_leased_items() {
     let mut shard = Shard::with_room();
-    let late = ItemOptions { not_before: NotBefore::After(500), ..ItemOptions::default() };
+    let late = ItemOptions { not_before: EarliestDelivery::After(500), ..ItemOptions::default() };
     shard.run(send_with_options_per_item(&[
         ("held", priority(9)),
         ("ready", priority(4)),
@@ -245,7 +246,7 @@ fn redrive_skips_dead_letters_whose_original_queue_is_closed_or_full() {
 }
 
 #[test]
-fn moved_item_expires_within_the_retention_of_the_destination_queue() {
+fn moved_item_expires_at_the_latest_when_the_destination_queues_retention_ends() {
     let mut shard = Shard::with_room();
     shard.run(on("other", make(SettingsPatch { retention_ms: Some(Some(500)), ..SettingsPatch::default() })));
     shard.run(send_with_options_per_item(&[("for ever", priority(0)), ("short", ttl(100)), ("long", ttl(9_000))]));
@@ -279,7 +280,7 @@ fn message_id_of_a_cancelled_item_can_be_reused() {
 
 #[test]
 fn message_ids_of_purged_items_can_be_reused_from_feature_level_2_on() {
-    let late = ItemOptions { not_before: NotBefore::After(60_000), ..message("late") };
+    let late = ItemOptions { not_before: EarliestDelivery::After(60_000), ..message("late") };
     let all = [
         ("held", message("held")),
         ("plain", message("plain")),
@@ -325,7 +326,7 @@ fn dead_letter_moved_back_to_its_queue_gets_a_new_expiry_time() {
 #[test]
 fn move_skips_leased_and_delayed_items() {
     let mut shard = Shard::with_room();
-    let late = ItemOptions { not_before: NotBefore::After(500), ..ItemOptions::default() };
+    let late = ItemOptions { not_before: EarliestDelivery::After(500), ..ItemOptions::default() };
     shard.run(send_with_options_per_item(&[
         ("held", priority(9)),
         ("late", late),
@@ -342,7 +343,7 @@ fn move_skips_leased_and_delayed_items() {
 #[test]
 fn purge_discards_waiting_items_and_keeps_leased_items() {
     let mut shard = Shard::with_room();
-    let late = ItemOptions { not_before: NotBefore::After(500), ..ItemOptions::default() };
+    let late = ItemOptions { not_before: EarliestDelivery::After(500), ..ItemOptions::default() };
     shard.run(send_with_options_per_item(&[
         ("held", group("g")),
         ("behind", group("g")),
@@ -389,7 +390,7 @@ fn one_purge_discards_a_bounded_number_of_bytes() {
 #[test]
 fn purge_of_prioritized_or_delayed_items_stops_at_its_byte_limit() {
     let large = "x".repeat(1 << 20);
-    let late = ItemOptions { not_before: NotBefore::After(500), ..ItemOptions::default() };
+    let late = ItemOptions { not_before: EarliestDelivery::After(500), ..ItemOptions::default() };
     for options in [priority(3), late] {
         let mut shard = Shard::with_room();
         for _ in 0..6 {

@@ -3,7 +3,7 @@ use conclave_types::{ParticipantName, Timestamp};
 use super::super::audit::audit;
 use super::super::harness::*;
 use crate::read::{self, ItemStatus, ItemView};
-use crate::{DeadLetterReason, ItemOptions, NotBefore, Operation, Receiver, SettingsPatch};
+use crate::{DeadLetterReason, EarliestDelivery, ItemOptions, Operation, Receiver, SettingsPatch};
 
 type Page = (Vec<ItemView>, Option<Vec<u8>>);
 
@@ -33,7 +33,7 @@ fn ann() -> ParticipantName {
 /// delayed. Items 5 and 9 wait behind item 4, which is in the same group.
 fn shard_with_items_in_every_state() -> Shard {
     let mut shard = Shard::with_room();
-    let late = |ms| ItemOptions { not_before: NotBefore::After(ms), ..ItemOptions::default() };
+    let late = |ms| ItemOptions { not_before: EarliestDelivery::After(ms), ..ItemOptions::default() };
     shard.run(send_with_options_per_item(&[
         ("one", ttl(9_000_000)),
         ("two", priority(9)),
@@ -107,7 +107,7 @@ fn item_lookup_matches_the_listing_in_every_state() {
 }
 
 #[test]
-fn lookup_by_number_matches_the_listing_for_items_sent_in_one_batch() {
+fn item_lookup_by_number_agrees_with_the_queue_listing_for_items_sent_in_one_batch() {
     let mut shard = Shard::with_room();
     shard.run(send(&["x"; 128]));
     shard.run(send(&["a", "b", "c"]));
@@ -160,7 +160,7 @@ fn failure_texts_of_dead_letters_count_towards_the_page_size_limit() {
 #[test]
 fn ready_items_are_listed_in_delivery_order_after_nacks_and_delays() {
     let mut shard = Shard::with_room();
-    let late = ItemOptions { not_before: NotBefore::After(10), ..ItemOptions::default() };
+    let late = ItemOptions { not_before: EarliestDelivery::After(10), ..ItemOptions::default() };
     shard.run(send(&["1", "2", "3"]));
     shard.run(send_with_options_per_item(&[("4", group("g")), ("5", priority(2)), ("6", late), ("7", priority(0))]));
     shard.lease(3);

@@ -3,7 +3,7 @@ use conclave_types::{QueueName, Revision, Timestamp};
 use super::super::audit::audit;
 use super::super::harness::*;
 use crate::operation::{LeaseItems, SendItems};
-use crate::{ItemOptions, NotBefore, Operation, Outcome, Refusal, SettingsPatch, read};
+use crate::{EarliestDelivery, ItemOptions, Operation, Outcome, Refusal, SettingsPatch, read};
 
 fn duplicates(outcome: &Outcome) -> &[u32] {
     match outcome {
@@ -135,8 +135,8 @@ fn creating_a_queue_over_the_room_limit_is_refused() {
 #[test]
 fn delayed_item_becomes_ready_when_its_delay_ends() {
     let mut shard = Shard::with_room();
-    let after = |ms| ItemOptions { not_before: NotBefore::After(ms), ..priority(3) };
-    let at = |time| ItemOptions { not_before: NotBefore::At(Timestamp(time)), ..ItemOptions::default() };
+    let after = |ms| ItemOptions { not_before: EarliestDelivery::After(ms), ..priority(3) };
+    let at = |time| ItemOptions { not_before: EarliestDelivery::At(Timestamp(time)), ..ItemOptions::default() };
     shard.run(send_with_options_per_item(&[
         ("late", after(500)),
         ("soon", at(START + 100)),
@@ -165,7 +165,7 @@ fn delayed_item_becomes_ready_when_its_delay_ends() {
 #[test]
 fn item_with_a_short_delay_is_not_blocked_by_a_longer_delay() {
     let mut shard = Shard::with_room();
-    let after = |ms| move || ItemOptions { not_before: NotBefore::After(ms), ..ItemOptions::default() };
+    let after = |ms| move || ItemOptions { not_before: EarliestDelivery::After(ms), ..ItemOptions::default() };
     shard.run(send_with_same_options(&["late"], after(5_000)));
     shard.run(send_with_same_options(&["soon"], after(50)));
     shard.run(send_with_same_options(&["soon after"], after(60)));
@@ -265,7 +265,7 @@ fn zero_deduplication_window_detects_no_duplicates() {
 }
 
 #[test]
-fn one_advance_command_expires_a_limited_number_of_message_ids() {
+fn one_timer_run_expires_only_a_limited_number_of_deduplication_ids() {
     let mut shard = Shard::with_room();
     shard.run(make(SettingsPatch { deduplication_window_ms: Some(1_000), ..SettingsPatch::default() }));
     for first in 0..3 {
@@ -341,12 +341,12 @@ fn each_queue_change_that_watchers_see_increments_the_room_revision_once() {
 }
 
 #[test]
-fn several_sends_in_one_entry_wake_consumers_once() {
+fn several_sends_in_one_log_entry_wake_consumers_once() {
     let mut shard = Shard::with_room();
     let applied = shard.entry(vec![send(&["a"]).into(), send(&["b"]).into(), ack(&[(9, 9)]).into()]);
     assert_eq!(wakes(applied.effects), ["jobs"]);
     assert_eq!(wakes(shard.entry(vec![send(&["c"]).into()]).effects).len(), 1);
-    let late = ItemOptions { not_before: NotBefore::After(9), ..ItemOptions::default() };
+    let late = ItemOptions { not_before: EarliestDelivery::After(9), ..ItemOptions::default() };
     let mut shard = Shard::with_room();
     assert_eq!(
         wakes(shard.entry(vec![send_with_options_per_item(&[("d", late)]).into()]).effects),

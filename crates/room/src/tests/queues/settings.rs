@@ -1,7 +1,7 @@
 use super::super::audit::audit;
 use super::super::harness::*;
 use crate::{
-    DeliveryResult, ItemOptions, NotBefore, Outcome, Overflow, QueueSettings, QueueState, Receiver, Refusal,
+    DeliveryResult, EarliestDelivery, ItemOptions, Outcome, Overflow, QueueSettings, QueueState, Receiver, Refusal,
     SettingsPatch,
 };
 
@@ -120,7 +120,7 @@ fn closed_queue_refuses_sends_and_delivers_nothing() {
 #[test]
 fn timers_still_fire_in_a_paused_queue() {
     let mut shard = Shard::with_room();
-    let late = ItemOptions { not_before: NotBefore::After(100), ..ItemOptions::default() };
+    let late = ItemOptions { not_before: EarliestDelivery::After(100), ..ItemOptions::default() };
     shard.run(send_with_options_per_item(&[("a", priority(0)), ("b", late), ("c", ttl(100))]));
     shard.run(lease_command_for_receiver(1, Receiver::Unnamed, false, 1_000));
     shard.run(configure(state(QueueState::Paused)));
@@ -192,10 +192,10 @@ fn overflow_drops_the_oldest_items_of_the_lowest_priority() {
 }
 
 #[test]
-fn overflow_never_drops_leased_or_delayed_items() {
+fn full_queue_never_drops_leased_or_delayed_items_to_make_space() {
     let mut shard = Shard::with_room();
     shard.run(make(bounds(3, 0, Overflow::DropOldest)));
-    let late = ItemOptions { not_before: NotBefore::After(9_000), ..ItemOptions::default() };
+    let late = ItemOptions { not_before: EarliestDelivery::After(9_000), ..ItemOptions::default() };
     shard.run(send_with_options_per_item(&[("held", priority(0)), ("late", late), ("ready", priority(0))]));
     shard.lease(1);
     let before = shard.tables.dump();
@@ -234,7 +234,7 @@ fn one_send_drops_at_most_1024_items_from_a_full_queue() {
 }
 
 #[test]
-fn large_send_may_exceed_the_queue_byte_limit_until_a_later_send_drops_more_items() {
+fn queue_may_exceed_its_byte_limit_after_a_large_send_until_the_next_send_drops_items() {
     let mut shard = Shard::with_room();
     shard.run(make(bounds(1 << 20, 2_000, Overflow::DropOldest)));
     for _ in 0..16 {
@@ -271,7 +271,7 @@ fn large_sends_never_grow_a_queue_beyond_twice_its_byte_limit() {
 }
 
 #[test]
-fn raising_the_limit_per_consumer_wakes_consumers() {
+fn raising_max_in_flight_per_consumer_wakes_the_consumers() {
     let bound = |most| SettingsPatch { max_in_flight_per_consumer: Some(most), ..SettingsPatch::default() };
     let mut shard = Shard::with_room();
     shard.run(make(bound(1)));

@@ -20,7 +20,7 @@ fn acked_item_is_never_redelivered() {
 }
 
 #[test]
-fn delivery_can_be_settled_at_its_deadline_but_not_later() {
+fn ack_nack_reject_and_extend_succeed_at_the_lease_deadline_but_not_later() {
     let operations: [fn() -> Operation; 4] =
         [|| ack(&[(1, 1)]), || nack(&[(1, 1)], None), || reject(&[(1, 1)]), || extend(&[(1, 1)], 1_000)];
     for (wait, expected) in [(30_000, Done), (30_001, Stale)] {

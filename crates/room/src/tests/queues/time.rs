@@ -2,7 +2,7 @@ use conclave_types::Timestamp;
 
 use super::super::audit::audit;
 use super::super::harness::*;
-use crate::{DeliveryResult, Endings, ItemOptions, NotBefore, Outcome, Receiver, SettingsPatch};
+use crate::{DeliveryResult, EarliestDelivery, Endings, ItemOptions, Outcome, Receiver, SettingsPatch};
 
 use DeliveryResult::{AlreadyDone, Done, Stale};
 
@@ -68,9 +68,9 @@ fn one_advance_command_expires_a_limited_number_of_leases() {
 }
 
 #[test]
-fn one_advance_command_makes_a_limited_number_of_delayed_items_ready() {
+fn one_run_of_the_timers_makes_only_a_limited_number_of_delayed_items_ready() {
     let mut shard = Shard::with_room();
-    let late = || ItemOptions { not_before: NotBefore::After(100), ..ItemOptions::default() };
+    let late = || ItemOptions { not_before: EarliestDelivery::After(100), ..ItemOptions::default() };
     shard.run(send_with_same_options(&["x"; 50], late));
     shard.wait(100);
     assert_eq!(shard.run(advance(21)), Outcome::Advanced { more: true });
@@ -100,7 +100,7 @@ fn ready_delayed_and_grouped_items_expire_after_their_time_to_live() {
     let short = |options| ItemOptions { ttl_ms: Some(100), ..options };
     shard.run(send_with_options_per_item(&[
         ("ready", short(priority(4))),
-        ("delayed", ItemOptions { not_before: NotBefore::After(5_000), ..short(priority(0)) }),
+        ("delayed", ItemOptions { not_before: EarliestDelivery::After(5_000), ..short(priority(0)) }),
         ("head", group("g")),
         ("behind", short(group("g"))),
         ("last", group("g")),
@@ -130,10 +130,10 @@ fn time_to_live_starts_when_the_delay_ends() {
     shard.run(make(SettingsPatch { retention_ms: Some(Some(24 * 60 * MINUTE)), ..SettingsPatch::default() }));
     let late = |not_before, ttl_ms| ItemOptions { not_before, ttl_ms, ..ItemOptions::default() };
     shard.run(send_with_options_per_item(&[
-        ("an hour", late(NotBefore::After(60 * MINUTE), Some(10 * MINUTE))),
-        ("a moment", late(NotBefore::At(Timestamp(START + 60 * MINUTE)), Some(10 * MINUTE))),
-        ("a past moment", late(NotBefore::At(Timestamp(1)), Some(10 * MINUTE))),
-        ("two days", late(NotBefore::After(2 * 24 * 60 * MINUTE), None)),
+        ("an hour", late(EarliestDelivery::After(60 * MINUTE), Some(10 * MINUTE))),
+        ("a moment", late(EarliestDelivery::At(Timestamp(START + 60 * MINUTE)), Some(10 * MINUTE))),
+        ("a past moment", late(EarliestDelivery::At(Timestamp(1)), Some(10 * MINUTE))),
+        ("two days", late(EarliestDelivery::After(2 * 24 * 60 * MINUTE), None)),
     ]));
     for (wait, left) in
         [(60, (2, 0, 1, 0)), (10, (0, 0, 1, 0)), (2 * 24 * 60 - 70, (1, 0, 0, 0)), (24 * 60, (0, 0, 0, 0))]
@@ -150,7 +150,7 @@ fn time_to_live_starts_when_the_delay_ends() {
 #[test]
 fn one_advance_command_handles_a_limited_number_of_item_bytes() {
     let large = "x".repeat(1 << 20);
-    let late = ItemOptions { not_before: NotBefore::After(100), ..ItemOptions::default() };
+    let late = ItemOptions { not_before: EarliestDelivery::After(100), ..ItemOptions::default() };
     let dies = SettingsPatch { max_attempts: Some(1), ..SettingsPatch::default() };
     for (options, is_leased, settings, done) in [
         (ItemOptions::default(), true, SettingsPatch::default(), (4, 2, 0, 0)),
@@ -241,7 +241,7 @@ fn queue_retention_caps_the_time_to_live_of_items() {
 }
 
 #[test]
-fn lease_expiries_in_several_queues_in_one_command_share_one_revision() {
+fn leases_of_several_queues_that_expire_in_one_command_use_one_revision() {
     let mut shard = Shard::with_room();
     for name in ["a", "b", "c"] {
         shard.run(on(name, send(&["x"])));

@@ -2,8 +2,8 @@
 
 use super::timeline::Timeline;
 use crate::history::{
-    Commit, CommitEvent, CommitEventKind, CommitHistory, CommitReply, CommitWatch, CommitWrite, Delivery, Entry,
-    FinalCommitRoomState, Listing, WatchMethod, WatchedBatch, WorkerDelivery, result_key,
+    Commit, CommitEvent, CommitEventKind, CommitHistory, CommitReply, CommitWatcherRecord, CommitWrite, Delivery,
+    Entry, FinalCommitRoomState, Listing, ReceivedEventBatch, WatchMethod, WorkerDelivery, result_key,
 };
 
 /// This constant and the next four are the indexes of the commits in [`valid_history`].
@@ -43,9 +43,9 @@ pub fn valid_history() -> CommitHistory {
         batch(10, vec![(8, written("a", -7)), (10, written("b", 7))]),
         batch(14, vec![(11, written(&result_key(1), 1))]),
     ];
-    let all_events = CommitWatch { batches, complete_to: 14, ..CommitWatch::default() };
+    let all_events = CommitWatcherRecord { batches, complete_to: 14, ..CommitWatcherRecord::default() };
     let method = WatchMethod::WatchEntries;
-    let entry_events = CommitWatch { method, after_revision: 5, batches: entry_batches, ..all_events.clone() };
+    let entry_events = CommitWatcherRecord { method, after_revision: 5, batches: entry_batches, ..all_events.clone() };
     let entries = vec![entry("a", -5, 3), entry("b", 5, 5)];
     CommitHistory {
         commits,
@@ -84,9 +84,13 @@ pub fn entry(key: &str, value: i64, revision: u64) -> Entry {
 }
 
 /// Builds the batch in which a watcher receives `events`, all from one commit that ends at revision `last`.
-pub fn batch(last: u64, events: Vec<(u64, CommitEventKind)>) -> WatchedBatch {
+pub fn batch(last: u64, events: Vec<(u64, CommitEventKind)>) -> ReceivedEventBatch {
     let event = |(revision, kind)| CommitEvent { revision, commit_revision: last, kind };
-    WatchedBatch { cursor: last, times_ms: vec![0; events.len()], events: events.into_iter().map(event).collect() }
+    ReceivedEventBatch {
+        cursor: last,
+        times_ms: vec![0; events.len()],
+        events: events.into_iter().map(event).collect(),
+    }
 }
 
 pub fn written(key: &str, value: i64) -> CommitEventKind {

@@ -84,7 +84,7 @@ mod tests {
     use crate::history::CommitReply;
 
     #[test]
-    fn commits_that_take_effect_as_their_replies_say_are_valid() {
+    fn history_is_valid_if_the_effect_of_each_commit_matches_its_reply() {
         assert_eq!(violations_after(check, |_| {}), "");
     }
 
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn entry_or_item_that_a_refused_commit_leaves_behind_is_a_violation() {
+    fn entry_or_item_written_by_a_refused_commit_is_a_violation() {
         let entry = batch(15, vec![(15, written("results/1", 2))]);
         let found = violations_after(check, |history| ending(history).all_events.batches.push(entry));
         assert!(found.ends_with("in place of None"), "{found}");

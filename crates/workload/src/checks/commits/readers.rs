@@ -36,7 +36,7 @@ mod tests {
     }
 
     #[test]
-    fn read_with_a_prefix_needs_only_the_entries_under_that_prefix() {
+    fn prefix_read_that_omits_a_commits_entries_outside_the_prefix_is_no_violation() {
         let listing =
             Listing { prefix: "a".into(), revision: 14, entries: vec![entry("a", -7, 8)], ..Listing::default() };
         assert_eq!(violations_after(check, |history| history.listings.push(listing)), "");

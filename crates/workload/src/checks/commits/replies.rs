@@ -15,7 +15,7 @@ pub fn check_retries_get_same_reply(timeline: &Timeline<'_>) -> Vec<String> {
 }
 
 /// Checks that the writes of a commit have consecutive revisions, and that no two commits share a revision.
-pub fn check_revision_ranges(timeline: &Timeline<'_>) -> Vec<String> {
+pub fn check_commit_revision_ranges(timeline: &Timeline<'_>) -> Vec<String> {
     let mut found = Vec::new();
     // Collect the revision range of every applied commit, including the commits whose client got no reply.
     let mut ranges: Vec<_> =
@@ -45,35 +45,35 @@ mod tests {
     use super::super::builder::*;
     use super::*;
 
-    fn violations_after_repeat(reply: CommitReply) -> String {
+    fn violations_with_retry_reply(reply: CommitReply) -> String {
         violations_after(check_retries_get_same_reply, |history| history.commits[FIRST_TRANSFER].replies.push(reply))
     }
 
     #[test]
     fn retried_commit_may_return_the_same_revisions_an_unknown_outcome_or_an_overload_error() {
         for reply in [committed(3, 5), unknown(), overloaded()] {
-            assert_eq!(violations_after_repeat(reply), "");
+            assert_eq!(violations_with_retry_reply(reply), "");
         }
     }
 
     #[test]
-    fn repeat_that_returns_other_revisions_or_a_failed_condition_is_a_violation() {
+    fn retried_commit_that_returns_different_revisions_or_a_failed_condition_is_a_violation() {
         for reply in [committed(15, 17), CommitReply::ConditionFailed] {
-            assert!(violations_after_repeat(reply).starts_with("commit 1 got Committed"));
+            assert!(violations_with_retry_reply(reply).starts_with("commit 1 got Committed"));
         }
     }
 
     #[test]
-    fn separate_revision_ranges_are_valid_also_if_a_reply_is_repeated() {
-        let found = violations_after(check_revision_ranges, |history| {
+    fn non_overlapping_revision_ranges_are_valid_even_if_a_commit_gets_the_same_reply_twice() {
+        let found = violations_after(check_commit_revision_ranges, |history| {
             history.commits[FIRST_TRANSFER].replies.push(committed(3, 5));
         });
         assert_eq!(found, "");
     }
 
     #[test]
-    fn reply_claiming_a_revision_of_another_commit_with_unknown_outcome_is_a_violation() {
-        let found = violations_after(check_revision_ranges, |history| {
+    fn two_commits_taking_one_revision_is_a_violation_even_if_one_has_an_unknown_outcome() {
+        let found = violations_after(check_commit_revision_ranges, |history| {
             history.commits[WORK].replies = vec![unknown()];
             history.commits[REFUSED_WORK].replies = vec![committed(14, 17)];
         });
@@ -83,8 +83,9 @@ mod tests {
     #[test]
     fn commit_whose_revisions_are_not_consecutive_is_a_violation() {
         let reply = CommitReply::Committed { first_revision: 3, revision: 6, write_revisions: vec![3, 4, 6] };
-        let found =
-            violations_after(check_revision_ranges, |history| history.commits[FIRST_TRANSFER].replies = vec![reply]);
+        let found = violations_after(check_commit_revision_ranges, |history| {
+            history.commits[FIRST_TRANSFER].replies = vec![reply]
+        });
         assert!(found.starts_with("commit 1 did not take one revision after the other"), "{found}");
     }
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::history::{
-    Commit, CommitEvent, CommitEventKind, CommitHistory, CommitWatch, CommitWrite, FinalCommitRoomState,
+    Commit, CommitEvent, CommitEventKind, CommitHistory, CommitWatcherRecord, CommitWrite, FinalCommitRoomState,
 };
 
 pub struct Timeline<'a> {
@@ -100,7 +100,7 @@ impl<'a> AppliedCommit<'a> {
 
 /// Describes the first difference between the events that a watcher received and the expected ones, if there is any.
 pub fn first_difference<'a>(
-    watch: &CommitWatch,
+    watch: &CommitWatcherRecord,
     mut expected: impl Iterator<Item = &'a CommitEvent>,
 ) -> Option<String> {
     let mut received = watch.events();

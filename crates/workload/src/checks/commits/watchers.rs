@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use super::timeline::{Timeline, first_difference};
-use crate::history::{CommitEvent, CommitEventKind, CommitWatch, WatchMethod};
+use crate::history::{CommitEvent, CommitEventKind, CommitWatcherRecord, WatchMethod};
 
 pub fn check(timeline: &Timeline<'_>) -> Vec<String> {
     let mut found = Vec::new();
@@ -28,7 +28,7 @@ pub fn check(timeline: &Timeline<'_>) -> Vec<String> {
 
 /// Describes the first commit that the watcher did not get whole. Either the commit's events are spread over two
 /// batches, or the batch's resume revision (`cursor`) is before the commit's last revision.
-fn find_commit_split_across_batches(watch: &CommitWatch) -> Option<String> {
+fn find_commit_split_across_batches(watch: &CommitWatcherRecord) -> Option<String> {
     let mut batch_of_commit = BTreeMap::new();
     for (index, batch) in watch.batches.iter().enumerate() {
         for last in batch.events.iter().map(|event| event.commit_revision) {
@@ -50,7 +50,7 @@ mod tests {
 
     /// Applies `change` to the events that the `WatchRoom` watcher received, and returns the violations that the check
     /// then finds. The watcher's batch at index 1 holds the commit with revisions 3 to 5.
-    fn violations_after_change_of_watch(change: impl FnOnce(&mut CommitWatch)) -> String {
+    fn violations_after_altering_first_watcher(change: impl FnOnce(&mut CommitWatcherRecord)) -> String {
         violations_after(check, |history| change(&mut history.watches[0]))
     }
 
@@ -60,8 +60,8 @@ mod tests {
     }
 
     #[test]
-    fn watcher_may_get_two_commits_in_one_batch_and_stop_before_the_last_commit() {
-        let found = violations_after_change_of_watch(|watch| {
+    fn watch_is_valid_if_one_batch_holds_two_commits_and_the_watch_ends_before_the_last_commit() {
+        let found = violations_after_altering_first_watcher(|watch| {
             watch.batches.truncate(3);
             let second = watch.batches.remove(2);
             watch.batches[1].events.extend(second.events);
@@ -72,7 +72,7 @@ mod tests {
 
     #[test]
     fn commit_split_across_two_event_batches_is_a_violation() {
-        let found = violations_after_change_of_watch(|watch| {
+        let found = violations_after_altering_first_watcher(|watch| {
             watch.batches[1].events.truncate(2);
             watch.batches.insert(2, batch(5, vec![(5, written("b", 5))]));
         });
@@ -80,28 +80,28 @@ mod tests {
     }
 
     #[test]
-    fn batch_whose_cursor_is_inside_its_commit_is_a_violation() {
-        let found = violations_after_change_of_watch(|watch| watch.batches[3].cursor = 13);
+    fn batch_whose_resume_revision_lies_in_the_middle_of_a_commit_is_a_violation() {
+        let found = violations_after_altering_first_watcher(|watch| watch.batches[3].cursor = 13);
         assert_eq!(found, "watcher 0: the commit that ends at revision 14 came with the cursor 13");
     }
 
     #[test]
     fn missing_or_repeated_event_and_wrong_commit_revision_are_violations() {
-        let changes: [fn(&mut CommitWatch); 4] = [
+        let changes: [fn(&mut CommitWatcherRecord); 4] = [
             |watch| watch.batches[1].events.truncate(2),
             |watch| watch.batches.truncate(3),
             |watch| watch.batches.extend_from_within(3..),
             |watch| watch.batches[1].events[0].commit_revision = 0,
         ];
         for change in changes {
-            let found = violations_after_change_of_watch(change);
+            let found = violations_after_altering_first_watcher(change);
             assert!(found.starts_with("watcher 0: got "), "{found}");
         }
     }
 
     #[test]
     fn protocol_error_is_a_violation() {
-        let found = violations_after_change_of_watch(|watch| watch.protocol_errors.push("a gap".to_owned()));
+        let found = violations_after_altering_first_watcher(|watch| watch.protocol_errors.push("a gap".to_owned()));
         assert_eq!(found, "watcher 0: a gap");
     }
 }

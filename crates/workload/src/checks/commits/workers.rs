@@ -34,7 +34,7 @@ pub fn check_leases(timeline: &Timeline<'_>) -> Vec<String> {
 
 /// Checks the result counter that a worker increments for each item. The counter must be written at most once, and
 /// exactly once if the item was acknowledged.
-pub fn check_results(timeline: &Timeline<'_>) -> Vec<String> {
+pub fn check_result_counters(timeline: &Timeline<'_>) -> Vec<String> {
     let commits = &timeline.history.commits;
     let acknowledged = commits.iter().filter(|commit| commit.acknowledged_revisions().is_some());
     let completed = acknowledged.chain(timeline.applied.iter().map(|applied| applied.commit));
@@ -65,18 +65,18 @@ mod tests {
     use super::super::builder::*;
     use super::*;
 
-    fn violations_if_work_is_committed_at(time_ms: u64) -> String {
+    fn violations_for_commit_time(time_ms: u64) -> String {
         violations_after(check_leases, |history| ending(history).all_events.batches[3].times_ms.fill(time_ms))
     }
 
     #[test]
     fn commit_within_the_lease_of_the_latest_delivery_is_valid() {
-        assert_eq!(violations_if_work_is_committed_at(LEASE_MS), "");
+        assert_eq!(violations_for_commit_time(LEASE_MS), "");
     }
 
     #[test]
     fn commit_after_the_lease_has_expired_is_a_violation() {
-        let found = violations_if_work_is_committed_at(LEASE_MS + 1);
+        let found = violations_for_commit_time(LEASE_MS + 1);
         assert!(found.ends_with("at least 1 ms after its lease"), "{found}");
     }
 
@@ -91,8 +91,11 @@ mod tests {
 
     #[test]
     fn commit_with_an_unknown_outcome_may_leave_one_result_or_none() {
-        assert_eq!(violations_after(check_results, |history| history.commits[WORK].replies = vec![unknown()]), "");
-        let found = violations_after(check_results, |history| {
+        assert_eq!(
+            violations_after(check_result_counters, |history| history.commits[WORK].replies = vec![unknown()]),
+            ""
+        );
+        let found = violations_after(check_result_counters, |history| {
             history.commits[WORK].replies = vec![unknown()];
             ending(history).all_events.batches.truncate(3);
         });
@@ -101,14 +104,14 @@ mod tests {
 
     #[test]
     fn acknowledged_item_without_a_result_is_a_violation() {
-        let found = violations_after(check_results, |history| ending(history).all_events.batches.truncate(3));
+        let found = violations_after(check_result_counters, |history| ending(history).all_events.batches.truncate(3));
         assert_eq!(found, "results/1 had the values [] in place of [Some(1)]");
     }
 
     #[test]
     fn second_result_of_an_item_is_a_violation() {
         let again = batch(18, vec![(15, written("results/1", 2)), (17, posted(REFUSED_WORK))]);
-        let found = violations_after(check_results, |history| ending(history).all_events.batches.push(again));
+        let found = violations_after(check_result_counters, |history| ending(history).all_events.batches.push(again));
         assert_eq!(found, "results/1 had the values [Some(1), Some(2)] in place of [Some(1)]");
     }
 }

@@ -20,8 +20,10 @@ impl RevisionBounds {
             reached.push((answered, revision));
             // Record the revision at which the operation found the room. A write that created a revision found the room
             // one revision earlier, so subtract one.
-            found_later
-                .push((operation.invoked, revision.saturating_sub(operation.certainly_created_revision().into())));
+            found_later.push((
+                operation.invoked,
+                revision.saturating_sub(operation.has_certainly_created_a_revision().into()),
+            ));
         }
         reached.sort_unstable();
         for index in 1..reached.len() {

@@ -4,8 +4,8 @@
 use super::writes::effect;
 use crate::checks::builder::HistoryBuilder;
 use crate::history::{
-    Answer, Call, ChangeKind, Entry, EntryAction, EntryChange, EntryWrite, History, KeptChanges, Outcome, Watch,
-    WatchSpan,
+    Answer, Call, ChangeKind, Entry, EntryAction, EntryChange, EntryWrite, History, Outcome, RetainedEntryChanges,
+    SnapshotWithLaterChanges, Watch,
 };
 
 pub const KEY: &str = "key";
@@ -101,7 +101,13 @@ impl StateBuilder {
         let is_received = |change: &&EntryChange| (snapshot_revision + 1..=complete_to).contains(&change.revision);
         let changes = self.changes.iter().filter(is_received).cloned().collect();
         let snapshot = self.entry_at_revision(snapshot_revision).into_iter().cloned().collect();
-        let span = WatchSpan { snapshot_revision, snapshot, changes, complete_to, ..WatchSpan::default() };
+        let span = SnapshotWithLaterChanges {
+            snapshot_revision,
+            snapshot,
+            changes,
+            complete_to,
+            ..SnapshotWithLaterChanges::default()
+        };
         self.watches.push(Watch { spans: vec![span], ..Watch::default() });
         self
     }
@@ -116,7 +122,7 @@ impl StateBuilder {
         let append = |builder: HistoryBuilder, (call, outcome)| builder.then(call, outcome);
         let mut history = operations.into_iter().fold(HistoryBuilder::begin(), append).end();
         changes.retain(|change| change.revision > kept_after);
-        history.endings[0].entry_changes = KeptChanges { after_revision: kept_after, changes };
+        history.endings[0].entry_changes = RetainedEntryChanges { after_revision: kept_after, changes };
         History { watches, ..history }
     }
 

@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn failure_that_names_the_present_revision_is_valid() {
+    fn condition_failure_that_reports_the_entrys_current_revision_is_not_a_violation() {
         assert_eq!(
             violations(
                 written()
@@ -113,13 +113,13 @@ mod tests {
     }
 
     #[test]
-    fn failure_of_a_condition_that_holds_or_of_a_write_without_one_is_a_violation() {
+    fn condition_failure_is_a_violation_if_the_condition_held_or_the_write_had_none() {
         assert_eq!(violations(written().fail(with_revision_condition(4, put(3)), 4)), 1);
         assert_eq!(violations(written().fail(put(3), 4)), 1);
     }
 
     #[test]
-    fn failed_condition_reporting_a_revision_the_entry_did_not_have_then_is_a_violation() {
+    fn condition_error_that_reports_a_wrong_current_revision_of_the_entry_is_a_violation() {
         for named in [2, 3, 5] {
             assert_eq!(
                 violations(written().fail(with_revision_condition(4, put(3)), named).write(put(5), 5)),
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn failed_condition_may_report_a_revision_that_no_earlier_reply_has_shown() {
+    fn failed_condition_that_reports_a_revision_not_seen_in_any_earlier_reply_is_valid() {
         assert_eq!(
             violations(written().change(put(7), 5).fail(with_revision_condition(4, put(3)), 5).get(5, Some(5))),
             0
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn condition_may_treat_a_stored_entry_as_absent_only_if_the_entry_has_a_time_to_live() {
+    fn condition_that_finds_a_written_entry_absent_is_a_violation_unless_the_entry_has_a_ttl() {
         assert_eq!(violations(written().fail(with_revision_condition(4, put(3)), 0).get(4, Some(4))), 1);
         assert_eq!(
             violations(written().write(with_ttl(put(3)), 5).fail(with_revision_condition(5, put(4)), 0).get(5, None)),

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use super::bounds::RevisionBounds;
 use super::conditions::FailedCondition;
-use super::format_or_say_nothing;
+use super::format_optional_value;
 use super::reads::Read;
 use super::timeline::Timeline;
 use crate::checks::order::told;
@@ -26,9 +26,9 @@ struct FirstExpiryObservation<'a> {
 pub fn check(history: &History, room: usize) -> Vec<String> {
     let timeline = Timeline::of(history, room);
     let reads = Read::all(history, room);
-    let absences = first_replies_showing_each_expiry(history, room, &timeline, &reads);
+    let absences = first_observation_of_each_expiry(history, room, &timeline, &reads);
     let mut found: Vec<String> =
-        timeline.changes.values().filter_map(|change| check_expiry_matches_entry_time(&timeline, change)).collect();
+        timeline.changes.values().filter_map(|change| check_entry_expired_on_time(&timeline, change)).collect();
     for FirstExpiryObservation { entry, reader, .. } in absences.values() {
         if let Some(next) = timeline.next_change(&entry.key, entry.revision)
             && next.kind != ChangeKind::Expired
@@ -54,7 +54,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
 
 /// For each entry with a time to live, returns the first reply that showed the entry to have expired. The map is keyed
 /// by the entry's revision.
-fn first_replies_showing_each_expiry<'a>(
+fn first_observation_of_each_expiry<'a>(
     history: &'a History,
     room: usize,
     timeline: &Timeline<'a>,
@@ -85,11 +85,11 @@ fn first_replies_showing_each_expiry<'a>(
 }
 
 /// Checks that a change is an expiry if and only if the previously stored entry had reached its expiry time.
-fn check_expiry_matches_entry_time(timeline: &Timeline<'_>, change: &EntryChange) -> Option<String> {
+fn check_entry_expired_on_time(timeline: &Timeline<'_>, change: &EntryChange) -> Option<String> {
     let previous = timeline.entry_before_change(change).ok()?;
     let was_over = previous.and_then(|entry| entry.expire_time_ms).is_some_and(|time_ms| time_ms <= change.time_ms);
     (was_over != (change.kind == ChangeKind::Expired))
-        .then(|| format!("{change} follows {}", format_or_say_nothing(previous)))
+        .then(|| format!("{change} follows {}", format_optional_value(previous)))
 }
 
 #[cfg(test)]
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn entry_seen_as_absent_from_its_expiry_until_its_removal_is_not_a_violation() {
+    fn reading_an_expired_but_not_yet_removed_entry_as_absent_is_not_a_violation() {
         let absent = locked().get(1, Some(1)).get(1, None).fail(renewal(), 0).list("", 1, None);
         assert_eq!(violations(absent.expire(2).write(with_revision_condition(0, put(3)), 3).get(3, Some(3))), 0);
     }
@@ -121,20 +121,20 @@ mod tests {
     }
 
     #[test]
-    fn seeing_an_entry_after_a_read_found_it_absent_is_a_violation() {
+    fn entry_that_reappears_after_a_read_found_it_expired_is_a_violation() {
         assert_eq!(violations(locked().get(1, None).get(1, Some(1))), 1);
         assert_eq!(violations(locked().list("", 1, None).fail(with_revision_condition(0, put(2)), 1)), 1);
     }
 
     #[test]
-    fn read_concurrent_with_the_first_read_that_lacks_the_entry_may_still_see_it() {
+    fn read_may_see_an_entry_while_a_concurrent_read_first_finds_it_expired() {
         let mut history = locked().get(1, None).get(1, Some(1)).end();
         history.operations[2].invoked = history.operations[1].invoked;
         assert_eq!(check(&history, 0), Vec::<String>::new());
     }
 
     #[test]
-    fn seeing_an_entry_after_a_condition_or_a_snapshot_found_it_absent_is_a_violation() {
+    fn entry_that_reappears_after_a_condition_or_a_snapshot_found_it_expired_is_a_violation() {
         assert_eq!(violations(locked().fail(renewal(), 0).get(1, Some(1))), 1);
         let mut history = locked().get(1, Some(1)).watcher(1, 1).end();
         assert_eq!(check(&history, 0), Vec::<String>::new());
@@ -150,13 +150,13 @@ mod tests {
     }
 
     #[test]
-    fn rewriting_an_expired_entry_is_valid_if_the_room_may_have_discarded_the_expiry_change() {
+    fn missing_expiry_change_is_valid_if_the_room_may_have_dropped_it_from_its_history() {
         let builder = StateBuilder::begin().write(with_ttl(put(1)), 2).get(2, None).expire(3).write(put(2), 4);
         assert_eq!(violations(builder.watcher(1, 2).drop_changes_up_to(3)), 0);
     }
 
     #[test]
-    fn early_expiry_or_late_renewal_on_the_shard_clock_is_a_violation() {
+    fn entry_that_expires_before_its_expiry_time_or_is_renewed_after_it_is_a_violation() {
         let with_last_change_at = |builder: StateBuilder, time_ms| {
             let mut history = builder.end();
             history.endings[0].entry_changes.changes[1].time_ms = time_ms;

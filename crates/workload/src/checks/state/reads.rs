@@ -8,10 +8,10 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use super::format_or_say_nothing;
+use super::format_optional_value;
 use super::timeline::Timeline;
 use crate::checks::order::told;
-use crate::history::{Answer, Call, Entry, History, Operation, WatchSpan};
+use crate::history::{Answer, Call, Entry, History, Operation, SnapshotWithLaterChanges};
 
 pub fn check(history: &History, room: usize) -> Vec<String> {
     let timeline = Timeline::of(history, room);
@@ -26,8 +26,8 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
             if returned != stored && !may_have_expired {
                 found.push(format!(
                     "{read}: it has {} where the room has {}",
-                    format_or_say_nothing(returned),
-                    format_or_say_nothing(stored)
+                    format_optional_value(returned),
+                    format_optional_value(stored)
                 ));
             }
         }
@@ -46,7 +46,7 @@ pub(super) struct Read<'a> {
 
 enum Source<'a> {
     Operation(&'a Operation),
-    Snapshot { watcher: u32, span: &'a WatchSpan },
+    Snapshot { watcher: u32, span: &'a SnapshotWithLaterChanges },
 }
 
 impl<'a> Read<'a> {
@@ -121,13 +121,13 @@ mod tests {
     }
 
     #[test]
-    fn read_with_the_entry_at_its_revision_is_valid() {
+    fn read_is_valid_if_it_returns_the_entry_as_it_was_at_the_revision_of_the_read() {
         let read = written().get(1, None).get(2, Some(2)).get(3, Some(2)).list("", 5, Some(4)).list("k", 6, None);
         assert_eq!(violations(read.list("other/", 5, None).watcher(5, 9)), 0);
     }
 
     #[test]
-    fn read_of_an_outdated_future_or_deleted_entry_or_that_misses_an_entry_is_a_violation() {
+    fn read_is_a_violation_if_its_entry_is_outdated_too_new_deleted_or_wrongly_missing() {
         for (revision, entry) in [(4, Some(2)), (3, Some(4)), (4, None), (6, Some(4)), (1, Some(2))] {
             assert_eq!(violations(written().get(revision, entry)), 1, "{entry:?} at {revision}");
             assert_eq!(violations(written().list("", revision, entry)), 1, "{entry:?} at {revision}");
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn entry_outside_the_prefix_is_a_violation() {
+    fn listing_that_returns_an_entry_outside_the_requested_prefix_is_a_violation() {
         assert_eq!(violations(written().list("other/", 5, Some(4))), 1);
     }
 
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn entry_with_a_time_to_live_may_be_absent_before_its_removal_but_not_present_after_it() {
+    fn read_may_miss_an_expiring_entry_before_its_removal_but_must_not_see_it_afterwards() {
         let expired = || StateBuilder::begin().write(with_ttl(put(1)), 1).expire(5);
         assert_eq!(violations(expired().get(2, Some(1)).get(3, None)), 0);
         assert_eq!(violations(expired().get(5, Some(1))), 1);

@@ -16,7 +16,7 @@ pub struct Timeline<'a> {
 
 /// Error for a lookup that depends on entry changes which the history does not contain.
 #[derive(Debug)]
-pub struct UnknownChanges;
+pub struct ChangesNotInHistoryError;
 
 impl<'a> Timeline<'a> {
     pub fn of(history: &'a History, room: usize) -> Timeline<'a> {
@@ -52,17 +52,17 @@ impl<'a> Timeline<'a> {
     }
 
     /// Returns the entry that is stored under a key at a revision, even if the entry's time to live had ended by then.
-    pub fn stored_at(&self, key: &str, revision: u64) -> Result<Option<&'a Entry>, UnknownChanges> {
+    pub fn stored_at(&self, key: &str, revision: u64) -> Result<Option<&'a Entry>, ChangesNotInHistoryError> {
         let latest = self.by_key.get(key).and_then(|changes| changes.range(..=revision).next_back());
         let latest = latest.map(|(_, change)| *change);
         match self.is_complete(latest.map_or(0, |change| change.revision), revision) {
             true => Ok(latest.and_then(EntryChange::entry)),
-            false => Err(UnknownChanges),
+            false => Err(ChangesNotInHistoryError),
         }
     }
 
     /// Returns the entry that the key of `change` held just before the change.
-    pub fn entry_before_change(&self, change: &EntryChange) -> Result<Option<&'a Entry>, UnknownChanges> {
+    pub fn entry_before_change(&self, change: &EntryChange) -> Result<Option<&'a Entry>, ChangesNotInHistoryError> {
         self.stored_at(&change.key, change.revision.saturating_sub(1))
     }
 
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn trimmed_history_is_known_only_for_revisions_that_a_watcher_of_all_keys_received() {
+    fn entry_state_in_dropped_history_is_known_only_where_a_watcher_of_all_keys_saw_it() {
         let written = StateBuilder::begin().write(put(1), 2).write(put(2), 4).write(put(3), 6).write(put(4), 8);
         let mut history = written.watcher(3, 5).drop_changes_up_to(6).end();
         let stored = |history: &History, revision| {

@@ -7,9 +7,9 @@
 //! needed. [`reads`](super::reads) checks the entries in snapshots.
 
 use super::bounds::RevisionBounds;
-use super::format_or_say_nothing;
+use super::format_optional_value;
 use super::timeline::Timeline;
-use crate::history::{EntryChange, History, WatchSpan};
+use crate::history::{EntryChange, History, SnapshotWithLaterChanges};
 
 pub fn check(history: &History, room: usize) -> Vec<String> {
     let (timeline, bounds) = (Timeline::of(history, room), RevisionBounds::of(history, room));
@@ -19,7 +19,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
         found.extend(watch.protocol_errors.iter().map(|error| format!("watcher {}: {error}", watch.watcher)));
         let mut earlier_cursor = 0;
         for span in &watch.spans {
-            let WatchSpan { prefix, snapshot_revision, complete_to, .. } = span;
+            let SnapshotWithLaterChanges { prefix, snapshot_revision, complete_to, .. } = span;
             let who =
                 format!("watcher {} of {prefix:?}, revisions {snapshot_revision} to {complete_to}", watch.watcher);
             let reached = bounds.lowest_revision_at(span.opened).max(earlier_cursor);
@@ -39,7 +39,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
 
 /// Compares the changes that a watcher received with the changes that the room recorded, and describes the first
 /// difference.
-fn first_difference(timeline: &Timeline<'_>, span: &WatchSpan) -> Option<String> {
+fn first_difference(timeline: &Timeline<'_>, span: &SnapshotWithLaterChanges) -> Option<String> {
     let expected: Vec<&EntryChange> = timeline
         .changes
         .range(span.snapshot_revision + 1..)
@@ -50,7 +50,7 @@ fn first_difference(timeline: &Timeline<'_>, span: &WatchSpan) -> Option<String>
     let mut pairs = (0..span.changes.len().max(expected.len()))
         .map(|index| (span.changes.get(index), expected.get(index).copied()));
     let (received, expected) = pairs.find(|(received, expected)| received != expected)?;
-    Some(format!("it received {} instead of {}", format_or_say_nothing(received), format_or_say_nothing(expected)))
+    Some(format!("it received {} instead of {}", format_optional_value(received), format_optional_value(expected)))
 }
 
 #[cfg(test)]
@@ -64,24 +64,25 @@ mod tests {
 
     /// Builds a history in which one watcher correctly sees one snapshot and the changes after it. Lets `edit` alter
     /// what the watcher saw, and returns the number of violations that the checker then finds.
-    fn violations_after(builder: StateBuilder, edit: impl FnOnce(&mut WatchSpan)) -> usize {
+    fn violations_after(builder: StateBuilder, edit: impl FnOnce(&mut SnapshotWithLaterChanges)) -> usize {
         let mut history = builder.end();
         edit(&mut history.watches[0].spans[0]);
         check(&history, 0).len()
     }
 
     #[test]
-    fn watchers_with_all_changes_up_to_their_cursors_are_valid() {
+    fn watcher_that_received_every_change_up_to_its_cursor_is_not_a_violation() {
         let watched = || written().watcher(1, 9).watcher(2, 7).watcher(8, 8);
         assert_eq!(check(&watched().end(), 0), Vec::<String>::new());
         assert_eq!(check(&watched().drop_changes_up_to(6).end(), 0), Vec::<String>::new());
-        let other_prefix = |span: &mut WatchSpan| (span.prefix, span.changes) = ("other/".to_owned(), Vec::new());
+        let other_prefix =
+            |span: &mut SnapshotWithLaterChanges| (span.prefix, span.changes) = ("other/".to_owned(), Vec::new());
         assert_eq!(violations_after(watched(), other_prefix), 0);
     }
 
     #[test]
     fn missed_repeated_reordered_or_altered_change_is_a_violation() {
-        let edits: [fn(&mut WatchSpan); 6] = [
+        let edits: [fn(&mut SnapshotWithLaterChanges); 6] = [
             |span| span.changes.retain(|change| change.revision != 4),
             |span| span.changes.truncate(3),
             |span| span.changes.extend_from_within(3..),
@@ -95,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn watcher_missing_a_change_that_another_received_is_a_violation_even_after_trimming() {
+    fn change_that_only_one_of_two_watchers_got_is_a_violation_even_if_the_room_dropped_it() {
         let watched = written().watcher(1, 9).watcher(1, 9).drop_changes_up_to(8);
         assert_eq!(violations_after(watched, |span| span.changes.truncate(3)), 1);
     }
@@ -108,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn snapshot_older_than_a_reply_received_before_the_watch_began_is_a_violation() {
+    fn watch_snapshot_is_a_violation_if_older_than_a_reply_that_preceded_the_watch() {
         assert_eq!(violations_after(written().watcher(6, 9), |span| span.opened = u64::MAX), 0);
         assert_eq!(violations_after(written().watcher(5, 9), |span| span.opened = u64::MAX), 1);
     }

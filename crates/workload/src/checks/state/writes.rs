@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 
 use super::bounds::RevisionBounds;
-use super::format_or_say_nothing;
+use super::format_optional_value;
 use super::timeline::Timeline;
 use crate::checks::order::told;
 use crate::history::{Answer, Call, ChangeKind, Entry, EntryAction, EntryChange, EntryWrite, History, Operation};
@@ -27,7 +27,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
     let (mut found, mut acknowledged) = (Vec::new(), BTreeSet::new());
     for (operation, write) in &writes {
         found.extend(check_acknowledged_write(&timeline, operation, write));
-        acknowledged.extend(operation.revision().filter(|_| operation.certainly_created_revision()));
+        acknowledged.extend(operation.revision().filter(|_| operation.has_certainly_created_a_revision()));
     }
     let mut unknown: Vec<Write<'_>> = writes.iter().copied().filter(|(operation, _)| operation.is_unknown()).collect();
     // The loop below looks for the write that caused each change, and uses each write only once. Try conditional writes
@@ -56,13 +56,13 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
 /// if they match, or if the write was not acknowledged.
 fn check_acknowledged_write(timeline: &Timeline<'_>, operation: &Operation, write: &EntryWrite) -> Option<String> {
     let revision = operation.revision()?;
-    if !operation.certainly_created_revision() {
+    if !operation.has_certainly_created_a_revision() {
         // The write is a delete that found no entry. If an expired entry was still in storage, the delete has removed
         // it. Either way, the key must have no stored entry afterwards.
         let stored = timeline.stored_at(&write.key, revision).ok().flatten();
         let is_valid = stored.is_none() && write.if_revision.unwrap_or(0) == 0;
         return (!is_valid)
-            .then(|| format!("{}, where the room has {}", told(operation), format_or_say_nothing(stored)));
+            .then(|| format!("{}, where the room has {}", told(operation), format_optional_value(stored)));
     }
     let Some(change) = timeline.changes.get(&revision) else {
         let is_lost = timeline.is_complete(revision.saturating_sub(1), revision);
@@ -75,7 +75,7 @@ fn check_acknowledged_write(timeline: &Timeline<'_>, operation: &Operation, writ
     }
     let previous = timeline.entry_before_change(change).ok()?;
     (!explains(write, previous, change))
-        .then(|| format!("{}, where the room has {change}, after {}", told(operation), format_or_say_nothing(previous)))
+        .then(|| format!("{}, where the room has {change}, after {}", told(operation), format_optional_value(previous)))
 }
 
 /// True if `write`, applied to the entry `previous`, causes exactly `change`.
@@ -118,7 +118,7 @@ fn describe_unexplained_change(writes: &[Write<'_>], previous: Option<&Entry>, c
     };
     let similar = writes.iter().find(|(_, write)| write.key == change.key && has_same_number(write));
     let similar = similar.map(|(operation, _)| format!("; its number is that of {}", told(operation)));
-    format!("no write explains {change}, after {}{}", format_or_say_nothing(previous), similar.unwrap_or_default())
+    format!("no write explains {change}, after {}{}", format_optional_value(previous), similar.unwrap_or_default())
 }
 
 #[cfg(test)]
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn acknowledged_write_missing_from_the_changes_is_a_violation_unless_they_were_trimmed() {
+    fn acknowledged_write_missing_from_history_is_a_violation_unless_the_room_dropped_it() {
         let lost = || StateBuilder::begin().call(put(1), done(2));
         assert_eq!(violations(lost()), 1);
         assert_eq!(violations(lost().drop_changes_up_to(2)), 0);
@@ -199,12 +199,12 @@ mod tests {
     }
 
     #[test]
-    fn write_with_unknown_outcome_does_not_explain_a_change_before_its_invocation() {
+    fn write_with_unknown_outcome_cannot_explain_a_change_made_before_the_write_was_sent() {
         assert_eq!(violations(StateBuilder::begin().change(put(1), 1).write(put(2), 2).call(put(1), unknown())), 1);
     }
 
     #[test]
-    fn more_unexplained_deletions_than_delete_calls_with_unknown_outcome_are_a_violation() {
+    fn deletions_without_a_known_caller_must_not_outnumber_delete_calls_with_unknown_outcome() {
         let doubtful = StateBuilder::begin().write(put(1), 1).call(delete(), unknown());
         let doubtful = doubtful.call(with_revision_condition(1, delete()), unknown());
         let twice = doubtful.change(delete(), 2).write(put(2), 3).change(delete(), 4);

@@ -19,26 +19,26 @@ const REPEAT_PERCENT: usize = 15;
 
 /// Sends a commit as a unary call with a request id. Sends it a second time if the outcome is unknown, and sometimes
 /// also if the outcome is known. Returns the last reply.
-pub async fn commit_by_call(actor: &mut Actor, commit: Commit) -> CommitReply {
+pub async fn commit_by_unary_call(actor: &mut Actor, commit: Commit) -> CommitReply {
     let is_repeated = actor.dice.roll(100) < REPEAT_PERCENT;
     let (number, request) = record_commit(actor, commit);
     let request = CommitRequest { request_id: format!("commit-{number}"), ..request };
-    let first = record_reply(actor, number, actor.client.commit(request.clone())).await;
+    let first = send_and_record_reply(actor, number, actor.client.commit(request.clone())).await;
     if !is_repeated && !matches!(first, CommitReply::Unknown { .. }) {
         return first;
     }
-    record_reply(actor, number, actor.client.commit(request)).await
+    send_and_record_reply(actor, number, actor.client.commit(request)).await
 }
 
 /// Sends a commit as a session frame.
 pub async fn commit_in_session(actor: &Actor, attached: &Attached, commit: Commit) -> CommitReply {
     let (number, request) = record_commit(actor, Commit { session: Some(attached.number), ..commit });
-    record_reply(actor, number, async { attached.session.call(request).await }).await
+    send_and_record_reply(actor, number, async { attached.session.call(request).await }).await
 }
 
 /// Adds a commit to the history. Returns the commit's number and its request.
 fn record_commit(actor: &Actor, commit: Commit) -> (usize, CommitRequest) {
-    let number = actor.recorder.update_commits(|history| {
+    let number = actor.recorder.with_commit_history(|history| {
         history.commits.push(Commit { actor: actor.number, ..commit.clone() });
         history.commits.len() - 1
     });
@@ -46,21 +46,22 @@ fn record_commit(actor: &Actor, commit: Commit) -> (usize, CommitRequest) {
         let entry = EntryRevision { name: format!("state/{key}"), revision: *revision };
         CommitCondition { kind: Some(commit_condition::Kind::Entry(entry)) }
     });
-    let writes = commit.writes.iter().map(|write| v1::CommitWrite { kind: Some(write_request(write, number)) });
+    let writes =
+        commit.writes.iter().map(|write| v1::CommitWrite { kind: Some(build_request_for_write(write, number)) });
     let (conditions, writes) = (conditions.collect(), writes.collect());
     (number, CommitRequest { parent: ROOM_NAME.to_owned(), conditions, writes, request_id: String::new() })
 }
 
 /// Runs `send` and records its reply in the history. Until the reply arrives, the history shows the outcome as unknown.
-async fn record_reply(
+async fn send_and_record_reply(
     actor: &Actor,
     number: usize,
     send: impl Future<Output = Result<CommitResponse, ClientError>>,
 ) -> CommitReply {
     let no_reply = CommitReply::Unknown { why: "no answer in time".to_owned() };
-    actor.recorder.update_commits(|history| history.commits[number].replies.push(no_reply.clone()));
+    actor.recorder.with_commit_history(|history| history.commits[number].replies.push(no_reply.clone()));
     let reply = timeout(ANSWER_WITHIN, send).await.map_or(no_reply, classify);
-    actor.recorder.update_commits(|history| {
+    actor.recorder.with_commit_history(|history| {
         let replies = &mut history.commits[number].replies;
         replies.pop();
         replies.push(reply.clone());
@@ -87,7 +88,7 @@ fn classify(result: Result<CommitResponse, ClientError>) -> CommitReply {
 
 /// Builds the request for one write of a commit. `number` identifies the commit, and becomes the body of a posted
 /// message or a sent item.
-fn write_request(write: &CommitWrite, number: usize) -> commit_write::Kind {
+fn build_request_for_write(write: &CommitWrite, number: usize) -> commit_write::Kind {
     use commit_write::Kind;
     let body = Bytes::from(number.to_string());
     let parent = QUEUE_NAME.to_owned();
@@ -128,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn lost_lease_failed_condition_and_unknown_outcome_are_told_apart() {
+    fn lost_lease_failed_condition_and_unknown_outcome_are_recorded_as_different_replies() {
         let failed = || ApiError::new(ErrorReason::ConditionFailed, "");
         assert_eq!(reply(failed().with("delivery", "STALE")), CommitReply::LeaseLost);
         assert_eq!(reply(failed().with("revision", 7_u64)), CommitReply::ConditionFailed);

@@ -7,8 +7,8 @@ use std::time::Duration;
 use conclave_proto::v1::ListEntriesRequest;
 use tokio::time::{sleep, timeout};
 
-use super::requests::{commit_by_call, commit_in_session};
-use super::{ROOM_NAME, is_below_commit_limit, next_turn};
+use super::requests::{commit_by_unary_call, commit_in_session};
+use super::{ROOM_NAME, is_below_commit_limit, wait_for_next_action};
 use crate::history::{Commit, CommitReply, CommitWrite, Entry, Listing};
 use crate::load::actor::{ANSWER_WITHIN, Actor};
 use crate::load::state::{records, wait_until_state_is_served};
@@ -23,12 +23,12 @@ const OLD_LISTING_PERCENT: usize = 25;
 /// another actor starts at the same tick takes about this long.
 const MAX_LISTING_DELAY: Duration = Duration::from_millis(20);
 
-pub async fn transfer_by_calls(mut actor: Actor) {
+pub async fn make_transfers_with_unary_calls(mut actor: Actor) {
     wait_until_state_is_served(&mut actor).await;
     let mut accounts = Vec::new();
-    while next_turn(&mut actor).await {
+    while wait_for_next_action(&mut actor).await {
         let transfer = next_transfer(&mut actor, &mut accounts).await;
-        commit_by_call(&mut actor, transfer).await;
+        commit_by_unary_call(&mut actor, transfer).await;
     }
 }
 
@@ -38,7 +38,7 @@ pub async fn transfer_in_session(mut actor: Actor) {
     while is_below_commit_limit(&actor)
         && let Some(attached) = actor.attach().await
     {
-        while next_turn(&mut actor).await {
+        while wait_for_next_action(&mut actor).await {
             let transfer = next_transfer(&mut actor, &mut accounts).await;
             if matches!(commit_in_session(&actor, &attached, transfer).await, CommitReply::Unknown { .. }) {
                 break;
@@ -48,9 +48,9 @@ pub async fn transfer_in_session(mut actor: Actor) {
     }
 }
 
-pub async fn list_during_transfers(mut actor: Actor) {
+pub async fn list_accounts_during_transfers(mut actor: Actor) {
     wait_until_state_is_served(&mut actor).await;
-    while next_turn(&mut actor).await {
+    while wait_for_next_action(&mut actor).await {
         sleep(actor.dice.time(MAX_LISTING_DELAY)).await;
         list_accounts(&actor).await;
     }
@@ -90,14 +90,15 @@ fn account(accounts: &[Entry], index: usize) -> (String, i64, u64) {
 
 /// Lists the accounts and records the listing. Returns `None` if the call fails.
 async fn list_accounts(actor: &Actor) -> Option<Vec<Entry>> {
-    let acknowledged =
-        actor.recorder.update_commits(|history| history.commits.iter().rev().find_map(Commit::acknowledged_revisions));
+    let acknowledged = actor
+        .recorder
+        .with_commit_history(|history| history.commits.iter().rev().find_map(Commit::acknowledged_revisions));
     let prefix = ACCOUNT_PREFIX.to_owned();
     let request = ListEntriesRequest { parent: ROOM_NAME.to_owned(), prefix: prefix.clone(), ..Default::default() };
     let page = timeout(ANSWER_WITHIN, actor.client.list_entries(request)).await.ok()?.ok()?;
     let entries: Vec<Entry> = page.entries.iter().map(records::entry).collect();
     let acknowledged_before = acknowledged.map_or(0, |(_, last)| last);
     let listing = Listing { prefix, acknowledged_before, revision: page.revision, entries: entries.clone() };
-    actor.recorder.update_commits(|history| history.listings.push(listing));
+    actor.recorder.with_commit_history(|history| history.listings.push(listing));
     Some(entries)
 }

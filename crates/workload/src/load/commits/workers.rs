@@ -13,8 +13,8 @@ use std::time::Duration;
 use conclave_proto::v1::ReceiveItemsRequest;
 use tokio::time::{Instant, timeout};
 
-use super::requests::commit_by_call;
-use super::{QUEUE_NAME, commit_number_in, next_turn};
+use super::requests::commit_by_unary_call;
+use super::{QUEUE_NAME, parse_commit_number, wait_for_next_action};
 use crate::history::{Commit, CommitReply, CommitWrite, Delivery, WorkerDelivery, result_key};
 use crate::load::actor::{ANSWER_WITHIN, Actor};
 use crate::load::state::wait_until_state_is_served;
@@ -35,27 +35,27 @@ pub async fn send_first_items(mut actor: Actor) {
     let mut writes = vec![CommitWrite::SendItem; ITEMS];
     writes.push(CommitWrite::PostMessage);
     let commit = Commit { writes, ..Commit::default() };
-    while !matches!(commit_by_call(&mut actor, commit.clone()).await, CommitReply::Committed { .. })
-        && next_turn(&mut actor).await
+    while !matches!(commit_by_unary_call(&mut actor, commit.clone()).await, CommitReply::Committed { .. })
+        && wait_for_next_action(&mut actor).await
     {}
 }
 
 pub async fn work(mut actor: Actor) {
     wait_until_state_is_served(&mut actor).await;
     let mut held: VecDeque<(Instant, Delivery)> = VecDeque::new();
-    while next_turn(&mut actor).await {
+    while wait_for_next_action(&mut actor).await {
         if let Some((_, delivery)) = held.pop_front_if(|(due, _)| *due <= Instant::now()) {
-            commit_by_call(&mut actor, completion(delivery)).await;
+            commit_by_unary_call(&mut actor, completion(delivery)).await;
             continue;
         }
         let Some(delivery) = receive(&actor).await else { continue };
         if delivery.attempt > 1 {
-            commit_by_call(&mut actor, completion(Delivery { attempt: delivery.attempt - 1, ..delivery })).await;
+            commit_by_unary_call(&mut actor, completion(Delivery { attempt: delivery.attempt - 1, ..delivery })).await;
         }
         if actor.dice.roll(100) < LATE_PERCENT {
             held.push_back((Instant::now() + LEASE + actor.dice.time(MAX_LATENESS), delivery));
         } else {
-            commit_by_call(&mut actor, completion(delivery)).await;
+            commit_by_unary_call(&mut actor, completion(delivery)).await;
         }
     }
 }
@@ -82,11 +82,11 @@ async fn receive(actor: &Actor) -> Option<Delivery> {
     let delivery = received.id.map(|id| Delivery { item: id.item, attempt: id.attempt })?;
     let record = WorkerDelivery {
         delivery,
-        sent_by: commit_number_in(&received.body),
+        sent_by: parse_commit_number(&received.body),
         sent_revision: received.revision,
         lease_revision: response.revision,
         lease_ms: LEASE.as_millis() as u64,
     };
-    actor.recorder.update_commits(|history| history.deliveries.push(record));
+    actor.recorder.with_commit_history(|history| history.deliveries.push(record));
     Some(delivery)
 }

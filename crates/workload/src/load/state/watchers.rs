@@ -11,7 +11,7 @@ use conclave_proto::v1::event::Kind;
 use conclave_proto::v1::{self, Subscribe, WatchEntriesRequest};
 
 use super::{FEW_CHANGES, SLOT_PREFIX, records, wait_until_state_is_served};
-use crate::history::{Entry, Watch, WatchSpan};
+use crate::history::{Entry, SnapshotWithLaterChanges, Watch};
 use crate::load::actor::Actor;
 use crate::load::recorder::Watching;
 use crate::load::reply::indicates_lost_revision;
@@ -28,10 +28,10 @@ const SESSION_LEAVE_PERCENT: usize = 7;
 const LONG_ABSENCE_TURNS: u64 = 2 * FEW_CHANGES;
 
 /// Watches all entries through a dedicated gRPC stream.
-pub async fn watch_by_stream(actor: Actor) {
+pub async fn watch_entries_over_grpc_stream(actor: Actor) {
     let mut watcher = Watcher::start(actor, STREAM_LEAVE_PERCENT).await;
     while watcher.actor.turn().await {
-        let (prefix, after_revision) = watcher.prepare_to_open_stream();
+        let (prefix, after_revision) = watcher.record_open_time_and_position();
         let parent = watcher.actor.name.clone();
         let request = WatchEntriesRequest { parent, prefix, after_revision, ..Default::default() };
         let stopped = watcher.actor.stopped();
@@ -50,7 +50,7 @@ pub async fn watch_by_stream(actor: Actor) {
 pub async fn watch_in_session(actor: Actor) {
     let mut watcher = Watcher::start(actor, SESSION_LEAVE_PERCENT).await;
     while let Some(attached) = watcher.actor.attach().await {
-        let (prefix, after_revision) = watcher.prepare_to_open_stream();
+        let (prefix, after_revision) = watcher.record_open_time_and_position();
         let resource = format!("{}/state", watcher.actor.name);
         let request = Subscribe { resource, prefix, after_revision, ..Default::default() };
         let stopped = watcher.actor.stopped();
@@ -82,7 +82,7 @@ impl Watcher {
 
     /// Records the time at which the next watch stream is opened. Returns the key prefix to watch and the revision to
     /// start after.
-    fn prepare_to_open_stream(&mut self) -> (String, u64) {
+    fn record_open_time_and_position(&mut self) -> (String, u64) {
         self.position.opened = self.actor.recorder.now();
         (self.position.prefix.to_owned(), self.position.cursor.unwrap_or(0))
     }
@@ -92,7 +92,7 @@ impl Watcher {
     fn record(&mut self, update: Option<Update>) -> bool {
         let Some(update) = update else { return false };
         let now = self.actor.recorder.now();
-        self.actor.recorder.update_watch(&self.watching, |watch| self.position.record(watch, update, now));
+        self.actor.recorder.update_watcher_record(&self.watching, |watch| self.position.record(watch, update, now));
         self.actor.dice.roll(100) >= self.leave_percent
     }
 
@@ -103,7 +103,7 @@ impl Watcher {
         match (ended, self.actor.dice.roll(4)) {
             (Err(error), _) if indicates_lost_revision(&error) => {
                 let error = format!("after revision {:?}: {error}", self.position.cursor);
-                self.actor.recorder.update_watch(&self.watching, |watch| watch.protocol_errors.push(error));
+                self.actor.recorder.update_watcher_record(&self.watching, |watch| watch.protocol_errors.push(error));
             }
             (Ok(()), 0) => self.position = Position { prefix: next_prefix, ..Position::default() },
             (Ok(()), 1) => {
@@ -168,7 +168,7 @@ impl Position {
                 .push(format!("a snapshot without a gap replaced the changes after revision {cursor}"));
         }
         self.cursor = Some(event.revision);
-        watch.spans.push(WatchSpan {
+        watch.spans.push(SnapshotWithLaterChanges {
             prefix: self.prefix.to_owned(),
             gap_after: self.gap_after.take(),
             opened: self.opened,
@@ -211,23 +211,25 @@ mod tests {
     }
 
     #[test]
-    fn snapshot_after_a_gap_starts_a_new_span_of_the_recorded_watch() {
+    fn snapshot_after_missed_events_starts_a_new_segment_of_the_watchers_history() {
         let gap = v1::Gap { from_revision: 7, to_revision: 20, dropped_count: 0 };
         let gap = Update { revision: 7, kind: UpdateKind::Gap(gap) };
         let watch = recorded(vec![snapshot_part(5, 0, false), deletion(7), gap, snapshot_part(20, 0, false)]);
-        let summary = |span: &WatchSpan| (span.gap_after, span.snapshot_revision, span.changes.len(), span.complete_to);
+        let summary = |span: &SnapshotWithLaterChanges| {
+            (span.gap_after, span.snapshot_revision, span.changes.len(), span.complete_to)
+        };
         assert_eq!(watch.spans.iter().map(summary).collect::<Vec<_>>(), [(None, 5, 1, 7), (Some(7), 20, 0, 20)]);
         assert_eq!(watch.protocol_errors, Vec::<String>::new());
     }
 
     #[test]
-    fn part_zero_discards_an_incomplete_snapshot() {
+    fn snapshot_part_number_zero_discards_the_parts_of_an_earlier_incomplete_snapshot() {
         let watch = recorded(vec![snapshot_part(5, 0, true), snapshot_part(6, 0, true), snapshot_part(6, 1, false)]);
         assert_eq!((watch.spans.len(), watch.spans[0].snapshot.len()), (1, 2));
     }
 
     #[test]
-    fn change_before_the_first_snapshot_or_second_snapshot_without_a_gap_is_a_protocol_error() {
+    fn watch_is_invalid_if_a_change_precedes_the_snapshot_or_no_gap_precedes_a_second_snapshot() {
         assert_eq!(recorded(vec![deletion(3)]).protocol_errors.len(), 1);
         assert_eq!(recorded(vec![snapshot_part(5, 0, false), snapshot_part(9, 0, false)]).protocol_errors.len(), 1);
     }

@@ -62,7 +62,7 @@ fn oversized_picture_is_reported_once_and_later_edits_are_saved() {
 }
 
 #[test]
-fn editor_gets_a_limited_number_of_rejection_reasons_per_update() {
+fn editor_is_told_only_a_limited_number_of_reasons_why_an_update_was_rejected() {
     // Build an update with 300 values in the legacy JSON encoding of Yjs, which Conclave does not support. The values
     // are spread over 30 root types, and each root type yields a different rejection reason.
     let mut update = Vec::new();
@@ -116,7 +116,7 @@ fn value_too_large_for_old_hosts_is_saved_after_the_cluster_upgrade() {
 }
 
 #[test]
-fn later_edits_are_saved_once_the_user_deletes_a_value_too_large_for_old_hosts() {
+fn later_edits_are_saved_after_deleting_a_value_that_exceeds_an_old_hosts_size_limit() {
     let plain = Dialect::YWebsocket;
     let mut harness = opened(plain.clone(), false);
     let limits = Some(Limits { max_update_bytes: 512 << 10, ..Default::default() });
@@ -172,7 +172,7 @@ fn gateway_asks_editor_to_resend_edits_once_their_missing_dependencies_arrive() 
 }
 
 #[test]
-fn hocuspocus_editor_gets_one_notice_that_a_large_value_needs_the_cluster_upgrade() {
+fn hocuspocus_editor_is_told_once_that_a_large_value_cannot_be_saved_before_an_upgrade() {
     let mut harness = opened(hocuspocus(), false);
     let limits = Some(Limits { max_update_bytes: 512 << 10, ..Default::default() });
     harness.take(ServerFrame {
@@ -201,7 +201,7 @@ fn stale_state_vector_from_a_new_host_does_not_lower_the_gateways_state_vector()
 /// An editor that is far behind receives one update that can hold the whole document. That update can have more than
 /// `MAX_UPDATE_CLIENTS` Yjs clients, and the gateway must still record the clocks of all of them.
 #[test]
-fn gateway_records_all_clocks_of_a_catch_up_update_with_too_many_yjs_clients() {
+fn gateway_records_all_clocks_of_a_catch_up_update_that_exceeds_the_yjs_client_limit() {
     const CLIENTS: u64 = MAX_UPDATE_CLIENTS as u64 + 1;
     let mut update = Vec::new();
     crate::lib0::Write::put_number(&mut update, CLIENTS);
@@ -239,7 +239,7 @@ fn document_full_error_is_reported_once_and_not_per_keystroke() {
 }
 
 #[test]
-fn deleting_content_retries_rejected_updates_at_most_once_per_ping_interval() {
+fn rejected_updates_are_retried_after_a_deletion_at_most_once_per_ping_interval() {
     let [durable, refused] = [true, false].map(|durable| hocuspocus().encode_sync_status(durable).unwrap());
     let (asked, full) = (hocuspocus().sync_step_1(&[0]), || ApiError::document_too_large(10, 11));
     let mut harness = opened(hocuspocus(), false);

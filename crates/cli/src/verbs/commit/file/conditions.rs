@@ -9,9 +9,9 @@ pub fn commit_condition(condition: &Field<'_>) -> Result<v1::CommitCondition> {
     use v1::commit_condition::Kind;
     let kind = condition.one_of([
         ("entry", |field| entry_revision(field).map(Kind::Entry)),
-        ("unchanged", |field| unchanged_prefix(field).map(Kind::Unchanged)),
+        ("unchanged", |field| parse_unchanged_prefix_condition(field).map(Kind::Unchanged)),
         ("delivery", |field| parse_current_delivery_condition(field).map(Kind::Delivery)),
-        ("document", |field| document_revision(field).map(Kind::Document)),
+        ("document", |field| parse_document_revision_condition(field).map(Kind::Document)),
         ("etag", |field| field.required().map(Kind::Etag)),
     ])?;
     Ok(v1::CommitCondition { kind: Some(kind) })
@@ -22,7 +22,7 @@ pub fn entry_condition(condition: &Field<'_>) -> Result<v1::EntryCondition> {
     let kind = condition.one_of([
         ("revision", |field| field.revision().map(Kind::Revision)),
         ("absent", |field| field.required().map(Kind::Absent)),
-        ("unchanged", |field| unchanged_prefix(field).map(Kind::Unchanged)),
+        ("unchanged", |field| parse_unchanged_prefix_condition(field).map(Kind::Unchanged)),
     ])?;
     Ok(v1::EntryCondition { kind: Some(kind) })
 }
@@ -32,7 +32,7 @@ fn entry_revision(entry: &Field<'_>) -> Result<v1::EntryRevision> {
     Ok(v1::EntryRevision { name: name.required()?, revision: revision.revision()? })
 }
 
-fn unchanged_prefix(unchanged: &Field<'_>) -> Result<v1::UnchangedPrefix> {
+fn parse_unchanged_prefix_condition(unchanged: &Field<'_>) -> Result<v1::UnchangedPrefix> {
     let [prefix, since_revision] = unchanged.fields(["prefix", "sinceRevision"])?;
     Ok(v1::UnchangedPrefix { prefix: prefix.or_default()?, since_revision: since_revision.revision()? })
 }
@@ -42,7 +42,7 @@ fn parse_current_delivery_condition(delivery: &Field<'_>) -> Result<v1::CurrentD
     Ok(v1::CurrentDelivery { parent: parent.required()?, id: Some(id.delivery_id()?) })
 }
 
-fn document_revision(document: &Field<'_>) -> Result<v1::DocumentRevision> {
+fn parse_document_revision_condition(document: &Field<'_>) -> Result<v1::DocumentRevision> {
     let [name, revision] = document.fields(["name", "revision"])?;
     Ok(v1::DocumentRevision { name: name.required()?, revision: revision.revision()? })
 }

@@ -16,7 +16,7 @@ pub fn json(bytes: &[u8]) -> Result<Value> {
     ensure!(!text.trim().is_empty(), "is empty; `conclave room commit --help` has an example");
     let value = serde_json::from_str(text).context("is not valid JSON")?;
     // `Value` keeps only the last of two equal keys, which would silently drop a condition or a write.
-    serde_json::from_str::<UniqueKeys>(text)?;
+    serde_json::from_str::<JsonWithoutDuplicateKeys>(text)?;
     Ok(value)
 }
 
@@ -39,15 +39,15 @@ fn utf16(bytes: &[u8], code_unit: fn([u8; 2]) -> u16) -> Result<String> {
 }
 
 /// Deserialization target that only checks a JSON value. Deserializing fails if any object has the same key twice.
-struct UniqueKeys;
+struct JsonWithoutDuplicateKeys;
 
-impl<'de> Deserialize<'de> for UniqueKeys {
+impl<'de> Deserialize<'de> for JsonWithoutDuplicateKeys {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(UniqueKeys)
+        deserializer.deserialize_any(JsonWithoutDuplicateKeys)
     }
 }
 
-impl<'de> Visitor<'de> for UniqueKeys {
+impl<'de> Visitor<'de> for JsonWithoutDuplicateKeys {
     type Value = Self;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -60,13 +60,13 @@ impl<'de> Visitor<'de> for UniqueKeys {
             if let Some(key) = keys.replace(key) {
                 return Err(A::Error::custom(format!("one object has the field {key:?} twice")));
             }
-            object.next_value::<UniqueKeys>()?;
+            object.next_value::<JsonWithoutDuplicateKeys>()?;
         }
         Ok(self)
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Self, A::Error> {
-        while list.next_element::<UniqueKeys>()?.is_some() {}
+        while list.next_element::<JsonWithoutDuplicateKeys>()?.is_some() {}
         Ok(self)
     }
 

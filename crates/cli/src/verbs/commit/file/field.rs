@@ -81,7 +81,7 @@ impl<'a> Field<'a> {
         self.value
     }
 
-    pub fn if_set<T>(&self, read: impl FnOnce(&Self) -> Result<T>) -> Result<Option<T>> {
+    pub fn parse_if_set<T>(&self, read: impl FnOnce(&Self) -> Result<T>) -> Result<Option<T>> {
         self.is_set().then(|| read(self)).transpose()
     }
 
@@ -91,7 +91,7 @@ impl<'a> Field<'a> {
     }
 
     pub fn or_default<T: DeserializeOwned + Default>(&self) -> Result<T> {
-        Ok(self.if_set(Self::required)?.unwrap_or_default())
+        Ok(self.parse_if_set(Self::required)?.unwrap_or_default())
     }
 
     /// Reads an integer, with or without quotes. An omitted integer is 0.

@@ -14,7 +14,7 @@ fn parse_for_test_room(file: impl AsRef<[u8]>) -> Result<v1::CommitRequest> {
     parse(file.as_ref(), &"lab".parse().unwrap())
 }
 
-fn error_of_file(file: impl AsRef<[u8]>) -> String {
+fn parse_error_message(file: impl AsRef<[u8]>) -> String {
     format!("{:#}", parse_for_test_room(file).unwrap_err())
 }
 
@@ -31,7 +31,7 @@ fn parse_item(item: Value) -> v1::NewItem {
 
 /// Returns the error for a file whose second write is `write`.
 fn error_of_second_write(write: Value) -> String {
-    error_of_file(json!({"writes": [{"deleteEntry": {"name": "state/a"}}, write]}).to_string())
+    parse_error_message(json!({"writes": [{"deleteEntry": {"name": "state/a"}}, write]}).to_string())
 }
 
 fn seconds(seconds: i64) -> Option<Duration> {
@@ -39,7 +39,7 @@ fn seconds(seconds: i64) -> Option<Duration> {
 }
 
 /// Parses the JSON object in the output of `conclave room commit --help`.
-fn example_in_help() -> v1::CommitRequest {
+fn parse_example_from_help() -> v1::CommitRequest {
     let help = Cli::try_parse_from(["conclave", "room", "commit", "--help"]).unwrap_err().to_string();
     let (start, end) = (help.find("\n{\n").unwrap(), help.find("\n}\n").unwrap());
     parse_for_test_room(&help[start..end + 2]).unwrap()
@@ -55,7 +55,7 @@ fn example_in_help_has_every_kind_of_condition() {
         Condition::Document(v1::DocumentRevision { name: "documents/notes".into(), revision: 0 }),
         Condition::Etag("the etag that `conclave rooms get` prints".into()),
     ];
-    assert_eq!(example_in_help().conditions, expected.map(|kind| v1::CommitCondition { kind: Some(kind) }));
+    assert_eq!(parse_example_from_help().conditions, expected.map(|kind| v1::CommitCondition { kind: Some(kind) }));
 }
 
 #[test]
@@ -99,7 +99,7 @@ fn example_in_help_has_every_kind_of_write() {
             ..Default::default()
         }),
     ];
-    assert_eq!(example_in_help().writes, expected.map(|kind| v1::CommitWrite { kind: Some(kind) }));
+    assert_eq!(parse_example_from_help().writes, expected.map(|kind| v1::CommitWrite { kind: Some(kind) }));
 }
 
 #[test]
@@ -164,7 +164,7 @@ fn write_that_commits_do_not_allow_is_refused_with_its_index_and_the_allowed_wri
 }
 
 #[test]
-fn bad_field_is_refused_with_its_path_and_the_rule() {
+fn bad_field_is_refused_with_an_error_that_names_its_path_and_the_violated_rule() {
     let put = |field: &str, value: Value| json!({"putEntry": {"name": "state/a", field: value}});
     let send = |item: Value| json!({"sendItems": {"parent": "queues/a", "items": [{}, item]}});
     let ack = |deliveries: Value| json!({"ackDeliveries": {"parent": "queues/a", "deliveries": deliveries}});
@@ -193,11 +193,11 @@ fn bad_field_is_refused_with_its_path_and_the_rule() {
 
 #[test]
 fn misspelled_or_repeated_conditions_are_refused_instead_of_ignored() {
-    let error = error_of_file(r#"{"condition": []}"#);
+    let error = parse_error_message(r#"{"condition": []}"#);
     assert_eq!(error, "condition: is not allowed here; allowed fields: conditions, writes, parent, requestId");
-    let error = error_of_file(r#"{"conditions": [{"entry": {"name": "state/a", "revison": 4}}]}"#);
+    let error = parse_error_message(r#"{"conditions": [{"entry": {"name": "state/a", "revison": 4}}]}"#);
     assert_eq!(error, "conditions[0].entry.revison: is not allowed here; allowed fields: name, revision");
-    let error = error_of_file("{\"conditions\": [{\"etag\": \"a\",\n\"etag\": \"b\"}]}");
+    let error = parse_error_message("{\"conditions\": [{\"etag\": \"a\",\n\"etag\": \"b\"}]}");
     assert!(error.starts_with("one object has the field \"etag\" twice at line 2"), "{error}");
 }
 
@@ -207,7 +207,7 @@ fn parent_must_be_absent_or_name_the_room_of_the_command_line() {
     for parent in [Value::Null, json!("rooms/lab")] {
         assert_eq!(parse_for_test_room(file(parent)).unwrap().parent, "rooms/lab");
     }
-    assert!(error_of_file(file(json!("rooms/other"))).starts_with("parent: must be rooms/lab"));
+    assert!(parse_error_message(file(json!("rooms/other"))).starts_with("parent: must be rooms/lab"));
 }
 
 #[test]
@@ -235,7 +235,7 @@ fn unreadable_file_is_refused_with_the_cause() {
         (b"[]", "must be an object; allowed fields: conditions, writes"),
     ];
     for (file, expected) in files {
-        let error = error_of_file(file);
+        let error = parse_error_message(file);
         assert!(error.starts_with(expected), "{error}");
     }
 }

@@ -13,12 +13,12 @@ use crate::verbs::payload::{self, Content};
 pub fn write(write: &Field<'_>) -> Result<v1::CommitWrite> {
     let kind = write.one_of([
         ("putEntry", put_entry),
-        ("addToEntry", add_to_entry),
-        ("deleteEntry", delete_entry),
+        ("addToEntry", parse_add_to_entry),
+        ("deleteEntry", parse_delete_entry_write),
         ("sendItems", send_items),
         ("ackDeliveries", parse_ack_deliveries),
-        ("nackDeliveries", nack_deliveries),
-        ("postMessage", post_message),
+        ("nackDeliveries", parse_nack_deliveries_write),
+        ("postMessage", parse_post_message_write),
         ("pushUpdate", parse_push_update),
     ])?;
     Ok(v1::CommitWrite { kind: Some(kind) })
@@ -31,28 +31,28 @@ fn put_entry(put: &Field<'_>) -> Result<Kind> {
         name: name.required()?,
         value: content(&text, &json, &value)?.body,
         headers: headers.or_default()?,
-        ttl: ttl.if_set(Field::duration)?,
-        condition: condition.if_set(entry_condition)?,
+        ttl: ttl.parse_if_set(Field::duration)?,
+        condition: condition.parse_if_set(entry_condition)?,
         ..Default::default()
     }))
 }
 
-fn add_to_entry(add: &Field<'_>) -> Result<Kind> {
+fn parse_add_to_entry(add: &Field<'_>) -> Result<Kind> {
     let [name, delta, ttl, condition] = add.fields(["name", "delta", "ttl", "condition"])?;
     Ok(Kind::AddToEntry(v1::AddToEntryRequest {
         name: name.required()?,
         delta: delta.integer(i64::MIN..=i64::MAX)?,
-        ttl: ttl.if_set(Field::duration)?,
-        condition: condition.if_set(entry_condition)?,
+        ttl: ttl.parse_if_set(Field::duration)?,
+        condition: condition.parse_if_set(entry_condition)?,
         ..Default::default()
     }))
 }
 
-fn delete_entry(delete: &Field<'_>) -> Result<Kind> {
+fn parse_delete_entry_write(delete: &Field<'_>) -> Result<Kind> {
     let [name, condition] = delete.fields(["name", "condition"])?;
     Ok(Kind::DeleteEntry(v1::DeleteEntryRequest {
         name: name.required()?,
-        condition: condition.if_set(entry_condition)?,
+        condition: condition.parse_if_set(entry_condition)?,
         ..Default::default()
     }))
 }
@@ -61,13 +61,13 @@ fn send_items(send: &Field<'_>) -> Result<Kind> {
     let [parent, items, create] = send.fields(["parent", "items", "create"])?;
     Ok(Kind::SendItems(v1::SendItemsRequest {
         parent: parent.required()?,
-        items: items.list(new_item)?,
+        items: items.list(parse_new_item)?,
         create: create.or_default()?,
         ..Default::default()
     }))
 }
 
-fn new_item(item: &Field<'_>) -> Result<v1::NewItem> {
+fn parse_new_item(item: &Field<'_>) -> Result<v1::NewItem> {
     let [text, json, body, content_type, headers, priority, delay, deliver_time, time_to_live, group, message_id] =
         item.fields([
             "text",
@@ -85,12 +85,12 @@ fn new_item(item: &Field<'_>) -> Result<v1::NewItem> {
     let content = content(&text, &json, &body)?;
     Ok(v1::NewItem {
         body: content.body,
-        content_type: content_type.if_set(Field::required)?.unwrap_or_else(|| content.content_type.to_owned()),
+        content_type: content_type.parse_if_set(Field::required)?.unwrap_or_else(|| content.content_type.to_owned()),
         headers: headers.or_default()?,
         priority: priority.integer(0..=MAX_PRIORITY)?,
-        delay: delay.if_set(Field::duration)?,
-        deliver_time: deliver_time.if_set(Field::timestamp)?,
-        time_to_live: time_to_live.if_set(Field::duration)?,
+        delay: delay.parse_if_set(Field::duration)?,
+        deliver_time: deliver_time.parse_if_set(Field::timestamp)?,
+        time_to_live: time_to_live.parse_if_set(Field::duration)?,
         group: group.or_default()?,
         message_id: message_id.or_default()?,
     })
@@ -105,13 +105,13 @@ fn parse_ack_deliveries(ack: &Field<'_>) -> Result<Kind> {
     }))
 }
 
-fn nack_deliveries(nack: &Field<'_>) -> Result<Kind> {
+fn parse_nack_deliveries_write(nack: &Field<'_>) -> Result<Kind> {
     let [parent, deliveries, delay, reject, reason, release] =
         nack.fields(["parent", "deliveries", "delay", "reject", "reason", "release"])?;
     Ok(Kind::NackDeliveries(v1::NackDeliveriesRequest {
         parent: parent.required()?,
         deliveries: deliveries.list(|id| id.delivery_id())?,
-        delay: delay.if_set(Field::duration)?,
+        delay: delay.parse_if_set(Field::duration)?,
         reject: reject.or_default()?,
         reason: reason.or_default()?,
         release: release.or_default()?,
@@ -119,7 +119,7 @@ fn nack_deliveries(nack: &Field<'_>) -> Result<Kind> {
     }))
 }
 
-fn post_message(post: &Field<'_>) -> Result<Kind> {
+fn parse_post_message_write(post: &Field<'_>) -> Result<Kind> {
     let [message, parent] = post.fields(["message", "parent"])?;
     let [message_type, text, json, body, content_type, headers] =
         message.fields(["type", "text", "json", "body", "contentType", "headers"])?;
@@ -127,7 +127,7 @@ fn post_message(post: &Field<'_>) -> Result<Kind> {
     let message = v1::NewMessage {
         r#type: message_type.or_default()?,
         body: content.body,
-        content_type: content_type.if_set(Field::required)?.unwrap_or_else(|| content.content_type.to_owned()),
+        content_type: content_type.parse_if_set(Field::required)?.unwrap_or_else(|| content.content_type.to_owned()),
         headers: headers.or_default()?,
     };
     Ok(Kind::PostMessage(v1::PostMessageRequest {
@@ -156,7 +156,7 @@ fn content(text: &Field<'_>, json: &Field<'_>, base64: &Field<'_>) -> Result<Con
         (true, None, false) => Ok(payload::text(text.required()?)),
         (false, Some(value), false) => Ok(Content { body: value.to_string().into(), content_type: "application/json" }),
         (false, None, _) => {
-            let body = base64.if_set(|field| field.base64(ADVICE))?.unwrap_or_default();
+            let body = base64.parse_if_set(|field| field.base64(ADVICE))?.unwrap_or_default();
             if base64.json().and_then(Value::as_str).is_some_and(is_lowercase_word) {
                 eprintln!("notice: {}", base64.error(format!("was decoded as base64; {ADVICE}")));
             }

@@ -100,7 +100,7 @@ fn delivery_prints_as_an_object_in_json_output() {
 
 #[test]
 fn tail_prints_one_line_per_delivery() {
-    assert_eq!(tail_headings_with_ack(), "DELIVERY    SEND TIME                 SENDER        BODY");
+    assert_eq!(column_headings_for_tail_ack(), "DELIVERY    SEND TIME                 SENDER        BODY");
     assert_eq!(
         format_tail_delivery(Output::Table, &delivery()),
         "12.2        2023-11-14T22:13:20Z      ann           {\"a\": 1}"

@@ -37,7 +37,7 @@ async fn tail_acknowledges_printed_items_and_stops_after_max_items() {
 }
 
 #[test]
-fn deliveries_are_extracted_from_stream_elements() {
+fn deliveries_are_extracted_from_event_batches_and_other_stream_messages_give_none() {
     let [delivery] = &batch(7..8)[..] else { panic!("one") };
     let events =
         [v1::Event { kind: Some(Kind::Delivery(delivery.clone())), ..Default::default() }, v1::Event::default()];
@@ -47,7 +47,7 @@ fn deliveries_are_extracted_from_stream_elements() {
 }
 
 #[test]
-fn tail_requests_no_more_items_than_the_max_and_window_flags_allow() {
+fn tail_requests_no_more_items_than_its_flags_max_and_window_allow() {
     let asked = |flags: &str, left| receive_request(&given(flags), left).expect("a request").max_items;
     assert_eq!(
         [asked("", 3), asked("", 65), asked("--window 9", 10), asked("--window 1000", u64::MAX)],

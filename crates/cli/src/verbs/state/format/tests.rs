@@ -91,7 +91,7 @@ fn write_output_shows_the_previous_entry_only_with_the_previous_flag() {
 }
 
 #[test]
-fn limits_table_prints_each_current_size_in_the_row_before_its_limit() {
+fn limits_table_prints_the_entry_count_directly_above_the_entry_limit() {
     let limits = Some(v1::StateLimits { max_entries: 10, ..Default::default() });
     let described = v1::DescribeStateResponse { entry_count: 2, limits, ..Default::default() };
     let table = format_state_size_and_limits(Output::Table, &described).expect("a table");

@@ -37,7 +37,7 @@ use crate::events::commits::CommitLookup;
 use crate::events::feed::backlog::Backlog;
 use crate::events::feed::element::{ELEMENT_BYTES, ELEMENT_EVENTS};
 use crate::events::feed::messages;
-use crate::events::feed::place::FeedContext;
+use crate::events::feed::place::SubscriptionContext;
 use crate::faults::Fault;
 use crate::shard::broken;
 use crate::shard::tables::{EngineTables, SnapshotTables};
@@ -81,12 +81,12 @@ enum StoredEventSource {
 
 /// A consistent snapshot of the store, for reading one room's stored events.
 struct View<'a> {
-    at: &'a FeedContext,
+    at: &'a SubscriptionContext,
     view: Arc<dyn EngineView>,
 }
 
 impl View<'_> {
-    fn of(at: &FeedContext) -> View<'_> {
+    fn of(at: &SubscriptionContext) -> View<'_> {
         View { at, view: at.shard.snapshot() }
     }
 
@@ -101,7 +101,7 @@ impl View<'_> {
 
 impl History {
     /// Starts reading the room's stored events that follow the revision `after`, up to the room's current revision.
-    pub fn begin(at: &FeedContext, topics: &Topics, after: Revision) -> Result<History, Fault> {
+    pub fn begin(at: &SubscriptionContext, topics: &Topics, after: Revision) -> Result<History, Fault> {
         let view = View::of(at);
         let (tables, group, room) = (view.tables(), view.group(), at.room);
         let revision = read::revision(&tables, group, room).map_err(broken)?;
@@ -118,10 +118,10 @@ impl History {
         };
         if topics.documents {
             let limit = MAX_DOCUMENT_CHANGES as usize;
-            let forgotten = read::newest_dropped_document_change(&tables, group, room).map_err(broken)?;
+            let forgotten = read::newest_trimmed_document_change_revision(&tables, group, room).map_err(broken)?;
             history.forgotten = (after < forgotten).then_some(forgotten);
             history.changes = read::document_changes(&tables, group, room, after, limit).map_err(broken)?.into();
-            let changed = read::documents_changed_after(&tables, group, room, after).map_err(broken)?;
+            let changed = read::documents_changed_after_revision(&tables, group, room, after).map_err(broken)?;
             history.documents = Documents::of(&at.claims, changed, &history.changes, after);
         }
         if topics.queues {
@@ -141,17 +141,17 @@ impl History {
 
     /// Adds about one batch of the next stored events to `backlog`, the subscriber's send buffer. Never stops inside a
     /// commit.
-    pub fn read(&mut self, at: &FeedContext, topics: &Topics, backlog: &mut Backlog) -> Result<(), Fault> {
+    pub fn read(&mut self, at: &SubscriptionContext, topics: &Topics, backlog: &mut Backlog) -> Result<(), Fault> {
         let view = View::of(at);
         if let Some(forgotten) = self.forgotten.take() {
-            self.report_gap(forgotten, backlog);
+            self.queue_missing_events_marker(forgotten, backlog);
         }
         let tables = SnapshotTables(view.view.clone());
         let mut commits = CommitLookup::new(&at.shard, &tables, at.room);
         self.fill(&view, topics, backlog)?;
         backlog.accept_rest_of_commit(&mut commits)?;
         self.fill(&view, topics, backlog)?;
-        backlog.find_commits(&mut commits)
+        backlog.look_up_commit_revisions(&mut commits)
     }
 
     /// Adds the next stored events to `backlog` until it is full or all events are read.
@@ -161,13 +161,13 @@ impl History {
             if let Some(entries) = &mut self.entries
                 && let Some(lost_to) = entries.refill(view.at, &SnapshotTables(view.view.clone()), self.upto)?
             {
-                self.report_gap(lost_to, backlog);
+                self.queue_missing_events_marker(lost_to, backlog);
             }
             let turn = self.turn().filter(|(revision, _)| *revision <= self.upto);
             let merged_to = turn.map_or(self.upto, |(next, _)| Revision(next.0.saturating_sub(1)));
             self.read_to = self.read_to.max(merged_to);
             let Some((revision, turn)) = turn else { return Ok(()) };
-            if backlog.is_too_full_for_event(revision) {
+            if backlog.must_defer_event(revision) {
                 return Ok(());
             }
             self.take(view, topics, revision, turn, backlog)?;
@@ -175,7 +175,7 @@ impl History {
     }
 
     /// Queues a gap marker, which tells the subscriber that events up to revision `to` are no longer stored.
-    fn report_gap(&self, to: Revision, backlog: &mut Backlog) {
+    fn queue_missing_events_marker(&self, to: Revision, backlog: &mut Backlog) {
         let gap = v1::Gap { from_revision: self.read_to.0, to_revision: to.0, dropped_count: 0 };
         backlog.push_gap(Revision(self.read_to.0 + 1), gap);
     }
@@ -195,7 +195,7 @@ impl History {
         messages.read_to = read.last().map_or(self.upto, |last| last.revision);
         messages.waiting = read.into();
         if after < trimmed_to {
-            self.report_gap(trimmed_to, backlog);
+            self.queue_missing_events_marker(trimmed_to, backlog);
         }
         Ok(())
     }
@@ -235,7 +235,7 @@ impl History {
             }
             StoredEventSource::Message => {
                 let message = self.messages.as_mut().and_then(|messages| messages.waiting.pop_front());
-                if let Some(message) = message.filter(|message| !view.at.is_subscribers_session(message.session)) {
+                if let Some(message) = message.filter(|message| !view.at.is_session_of_subscriber(message.session)) {
                     backlog.push_event(message.revision, messages::encoded(&message));
                 }
             }
@@ -261,12 +261,12 @@ impl History {
 }
 
 fn buffer_document_change_if_wanted(
-    at: &FeedContext,
+    at: &SubscriptionContext,
     topics: &Topics,
     change: &StoredDocumentChange,
     backlog: &mut Backlog,
 ) {
-    if at.is_subscribers_session(change.session) || !topics.want(&changes::about(&change.kind), &at.claims) {
+    if at.is_session_of_subscriber(change.session) || !topics.want(&changes::about(&change.kind), &at.claims) {
         return;
     }
     let event = changes::small(change.revision, Some(change.time), change.participant.as_ref(), &change.kind);

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::events::feed::element::{ELEMENT_BYTES, ELEMENT_EVENTS};
-use crate::events::feed::place::FeedContext;
+use crate::events::feed::place::SubscriptionContext;
 use crate::faults::Fault;
 use crate::shard::broken;
 use crate::shard::tables::SnapshotTables;
@@ -46,7 +46,7 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
-    pub fn begin(at: &FeedContext) -> Result<Snapshot, Fault> {
+    pub fn begin(at: &SubscriptionContext) -> Result<Snapshot, Fault> {
         let tables = at.shard.snapshot_tables();
         let revision = reads::view(at.room_on_leader(), &tables)?.revision;
         let held = Arc::new(Mutex::new(Some((tables.0, Instant::now() + IDLE_LIMIT))));
@@ -73,7 +73,7 @@ impl Snapshot {
 
     /// Reads the next page of the watched entries from the store's snapshot, and returns the page as an event. Returns
     /// `None` if that snapshot has already been released.
-    pub fn next_part(&mut self, at: &FeedContext, selector: &KeySelector) -> Result<Option<EventBatch>, Fault> {
+    pub fn next_part(&mut self, at: &SubscriptionContext, selector: &KeySelector) -> Result<Option<EventBatch>, Fault> {
         let tables = {
             let mut held = self.held.lock();
             let Some((view, release_at)) = held.as_mut() else { return Ok(None) };

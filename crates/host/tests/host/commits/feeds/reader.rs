@@ -10,7 +10,7 @@ use super::history::{SHOWN, Subject};
 use crate::calls::Caller;
 use crate::cluster::{Cluster, PATIENCE};
 use crate::commits::{LAB, NOTES};
-use crate::state::caller_limited_to;
+use crate::state::caller_limited_to_state_keys;
 use crate::state::requests::watch;
 
 /// All topics whose events have revisions.
@@ -84,7 +84,9 @@ impl Reader {
     /// Opens the event stream or subscription that `feed` selects, on the room's leader.
     pub async fn open(cluster: &Cluster, feed: Feed, after_revision: u64) -> Reader {
         let bob = match feed {
-            Feed::WatchRoomWithLimitedToken => caller_limited_to(cluster, &[], &[&format!("{SHOWN}*")]).await,
+            Feed::WatchRoomWithLimitedToken => {
+                caller_limited_to_state_keys(cluster, &[], &[&format!("{SHOWN}*")]).await
+            }
             _ => cluster.caller_at_leader("lab", "bob").await,
         };
         let elements = match feed {

@@ -150,7 +150,7 @@ impl Queue {
 
     /// Returns the items whose leases have expired, each with the kind of failure to record. Two expired leases of one
     /// consumer count as one crash if their deadlines differ by at most half the duration of the shorter lease.
-    pub fn failures_of_expired_leases(&self, now: u64) -> BTreeMap<u64, FailureKind> {
+    pub fn failure_kinds_of_expired_leases(&self, now: u64) -> BTreeMap<u64, FailureKind> {
         let mut ended = BTreeMap::new();
         for (number, item, consumer) in self.leased() {
             let Place::Leased { deadline, lease_ms, is_suspect, lost, .. } = item.place else { continue };
@@ -246,7 +246,7 @@ impl Queue {
 
     /// Takes the next item that is suspected of crashing a consumer, unless a ready item has a higher priority. Removes
     /// suspected items that have expired.
-    pub fn take_next_suspected_item(&mut self, now: u64, expired: &mut Vec<Bytes>) -> Option<u64> {
+    pub fn take_next_crash_suspect(&mut self, now: u64, expired: &mut Vec<Bytes>) -> Option<u64> {
         loop {
             let number = *self.isolated().first()?;
             let item = &self.items[&number];
@@ -270,7 +270,7 @@ impl Queue {
     }
 
     /// Removes the message id of a removed item from the ids that are remembered for deduplication.
-    pub fn message_id_expiry_key(&mut self, number: u64, item: &Item) {
+    pub fn forget_message_id(&mut self, number: u64, item: &Item) {
         let known_until = item.send_time + self.settings.deduplication_window_ms;
         self.messages.retain(|_, message| *message != (number, known_until));
     }

@@ -20,7 +20,7 @@ impl Model {
         let names: Vec<String> = self.queues.keys().cloned().collect();
         for name in names {
             let numbers: Vec<u64> = self.queues[&name].items.keys().copied().collect();
-            let failures = self.queues[&name].failures_of_expired_leases(now);
+            let failures = self.queues[&name].failure_kinds_of_expired_leases(now);
             let mut losses = Vec::new();
             for number in numbers {
                 let queue = self.queues.get_mut(&name).unwrap();
@@ -80,7 +80,7 @@ impl Model {
 
     /// Removes from the model the acknowledgements that the real shard no longer remembers. Checks that the shard
     /// remembered each of them for at least ten minutes.
-    pub fn drop_acks_expired_in_shard(&mut self, name: &str, is_remembered: impl Fn(u64) -> bool) {
+    pub fn forget_acks_that_shard_forgot(&mut self, name: &str, is_remembered: impl Fn(u64) -> bool) {
         let (now, queue) = (self.now, self.queues.get_mut(name).unwrap());
         queue.acked.retain(|number, (_, time)| {
             let stays = is_remembered(*number);

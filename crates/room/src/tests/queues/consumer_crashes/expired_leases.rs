@@ -58,7 +58,7 @@ fn leases_expiring_within_half_the_lease_duration_count_as_one_consumer_crash() 
 }
 
 #[test]
-fn leases_extended_to_ten_minutes_that_expire_25_seconds_apart_count_as_one_crash() {
+fn two_ten_minute_leases_that_expire_25_seconds_apart_count_as_one_consumer_crash() {
     let mut shard = sent(attempts(1), 2);
     shard.lease(2);
     shard.run(extend(&[(1, 1)], 600_000));
@@ -73,7 +73,7 @@ fn leases_extended_to_ten_minutes_that_expire_25_seconds_apart_count_as_one_cras
 }
 
 #[test]
-fn shortened_leases_must_expire_within_half_their_new_duration_to_count_as_one_crash() {
+fn expired_leases_count_as_one_crash_only_if_at_most_half_their_latest_duration_apart() {
     for (apart, expected) in [(2_500, vec![]), (2_501, vec![1, 2])] {
         let mut shard = sent(attempts(1), 2);
         shard.lease(2);
@@ -132,7 +132,7 @@ fn long_lease_that_expires_just_before_a_short_lease_counts_as_a_delivery_attemp
 }
 
 #[test]
-fn expiry_of_an_unrelated_lease_does_not_hide_an_earlier_consumer_crash() {
+fn leases_lost_in_one_crash_count_as_one_crash_even_if_another_lease_expires_between_them() {
     let mut shard = sent(attempts(1), 4);
     assert_eq!(receive_one_by_unary_call(&mut shard), [(1, 1)]);
     shard.wait(10_000);
@@ -151,7 +151,7 @@ fn expiry_of_an_unrelated_lease_does_not_hide_an_earlier_consumer_crash() {
 }
 
 #[test]
-fn two_crashes_of_a_multithreaded_worker_dead_letter_no_item() {
+fn no_item_is_dead_lettered_after_a_multithreaded_worker_crashes_twice() {
     let mut shard = shard_with_expired_leases_of_one_worker(attempts(2), 3);
     assert_eq!(receive_one_by_unary_call(&mut shard), [(1, 2)]);
     assert_eq!(receive_one_by_unary_call(&mut shard), [], "one item at a time");
@@ -198,7 +198,7 @@ fn unary_receives_of_one_consumer_get_items_suspected_of_a_crash_one_at_a_time()
 }
 
 #[test]
-fn second_consumer_crash_dead_letters_only_the_item_suspected_from_the_first_crash() {
+fn second_consumer_crash_dead_letters_only_the_item_suspected_of_causing_the_first() {
     // Run the test twice: once the host reports the consumer's second crash, and once it does not. The queue notices an
     // unreported crash only after 30 seconds, when the leases expire. The first crash delayed item 2 for less than 30
     // seconds, so in the unreported case item 2 is ready again by then.
@@ -218,7 +218,7 @@ fn second_consumer_crash_dead_letters_only_the_item_suspected_from_the_first_cra
 }
 
 #[test]
-fn leases_received_together_and_extended_separately_expire_as_one_consumer_crash() {
+fn expiry_of_leases_received_together_counts_as_one_crash_even_if_extended_separately() {
     let mut shard = sent(attempts(1), 3);
     shard.lease(3);
     for item in [1, 2] {
@@ -231,7 +231,7 @@ fn leases_received_together_and_extended_separately_expire_as_one_consumer_crash
     for (wait, isolated) in [(28_001, 1), (1_000, 2), (1_000, 3)] {
         shard.wait(wait);
         shard.advance();
-        assert_eq!((shard.places("jobs"), dead_count(&shard)), ((0, 3 - isolated, isolated, 0), 0));
+        assert_eq!((shard.places("jobs"), dead_letter_count(&shard)), ((0, 3 - isolated, isolated, 0), 0));
         audit(&shard.tables);
     }
 }

@@ -109,7 +109,7 @@ impl Documents {
         self.ahead_bytes += document.ahead_bytes;
         self.known.insert(number, document);
         if self.ahead_bytes > MAX_AHEAD_BYTES {
-            self.known.values_mut().for_each(Document::clear_read_ahead);
+            self.known.values_mut().for_each(Document::clear_prefetched_updates);
             self.ahead_bytes = 0;
         }
     }
@@ -148,12 +148,12 @@ impl Document {
         while let Some(first) = self.ahead.front() {
             next = Some(first.revision);
             let is_first = (first.revision, StoredEventSource::Document(number)) < before;
-            if first.revision > upto || !is_first || backlog.is_too_full_for_event(first.revision) {
+            if first.revision > upto || !is_first || backlog.must_defer_event(first.revision) {
                 return Ok(next);
             }
             let Some(update) = self.ahead.pop_front() else { break };
             self.ahead_bytes -= update.update.len();
-            if !view.at.is_subscribers_session(update.session) {
+            if !view.at.is_session_of_subscriber(update.session) {
                 backlog.push_update(self.pushed(update));
             }
         }
@@ -198,7 +198,7 @@ impl Document {
         earlier.map_or(&self.path, |(_, path)| path)
     }
 
-    fn clear_read_ahead(&mut self) {
+    fn clear_prefetched_updates(&mut self) {
         self.ahead = VecDeque::new();
         self.ahead_bytes = 0;
     }

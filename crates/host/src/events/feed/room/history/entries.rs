@@ -6,7 +6,7 @@ use conclave_room::read::{ReadLimits, StoredEntryChange};
 use conclave_types::Revision;
 
 use crate::events::feed::element::{ELEMENT_BYTES, ELEMENT_EVENTS};
-use crate::events::feed::place::FeedContext;
+use crate::events::feed::place::SubscriptionContext;
 use crate::faults::Fault;
 use crate::shard::broken;
 use crate::shard::tables::SnapshotTables;
@@ -30,7 +30,7 @@ impl EntryChangeReader {
     /// revision of the newest deleted change. Otherwise returns `None`.
     pub fn refill(
         &mut self,
-        at: &FeedContext,
+        at: &SubscriptionContext,
         tables: &SnapshotTables,
         upto: Revision,
     ) -> Result<Option<Revision>, Fault> {
