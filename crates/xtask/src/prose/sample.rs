@@ -39,8 +39,15 @@ pub fn run(root: &Path, arguments: &[String]) -> Result<ExitCode> {
 
 fn sentences(source: &Source) -> Vec<Item> {
     let mut items = Vec::new();
-    for passage in source.passages() {
-        let mut previous = "";
+    let passages = source.passages();
+    let (mut previous, mut previous_line) = ("", 0);
+    for passage in &passages {
+        // In Markdown each sentence has its own line, so a paragraph consists of several passages.
+        let continues_paragraph = source.path.ends_with(".md") && passage.line == previous_line + 1;
+        if !continues_paragraph {
+            previous = "";
+        }
+        previous_line = passage.line;
         for text in passage.text.split_inclusive(". ").map(str::trim) {
             // Show each sentence together with the previous one, because its pronouns may refer to that sentence.
             let before = std::mem::replace(&mut previous, text);
@@ -95,6 +102,14 @@ mod tests {
         let source = Source { path: "a.rs".to_owned(), text: text.to_owned() };
         assert_eq!(texts(&sentences(&source)), ["Wraps at the limit."]);
         assert_eq!(texts(&names(&source)), ["`add_one`", "`RoomName`"]);
+    }
+
+    #[test]
+    fn markdown_sentence_is_shown_with_the_previous_sentence_of_its_paragraph() {
+        let text = "# Rooms\nA room has a name.\nIt cannot be changed.\n\nA queue holds items.";
+        let items = sentences(&Source { path: "a.md".to_owned(), text: text.to_owned() });
+        let contexts: Vec<&str> = items.iter().map(|item| item.context.as_str()).collect();
+        assert_eq!(contexts, ["# Rooms", "# Rooms\n    follows: A room has a name.", "# Rooms"]);
     }
 
     #[test]
