@@ -102,7 +102,7 @@ fn raise_open_files_limit(needed: u64) -> Result<()> {
 }
 
 /// Creates a meshwork (a team of agents) with `waiting_agents` agents that wait for messages, one sender and one
-/// offline agent. Returns a client that acts as the sender.
+/// offline agent. Returns the sender's client, which is already live.
 async fn create_meshwork(owner: &Window, mesh: usize, waiting_agents: usize) -> Result<Window> {
     let waiting: Vec<String> = (0..waiting_agents).map(agent_name).collect();
     let agents: Vec<&str> = waiting.iter().map(String::as_str).chain([SENDER, OFFLINE]).collect();

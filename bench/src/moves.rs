@@ -140,9 +140,9 @@ async fn perform(step: Step, cluster: &mut Cluster, watcher: &MoveWatcher) -> Re
     wait_for_last_move(cluster, watcher).await
 }
 
-/// Waits until every host has replicas, and no move is running or planned. Unlike `Cluster::wait_until_replica_moves_finish`, this
-/// function spawns no process while moves are running. An extra process would slow down the calls that the benchmark
-/// measures.
+/// Waits until every host has replicas, and no move is running or planned. Unlike
+/// `Cluster::wait_until_replica_moves_finish`, this function spawns no process while moves are running. An extra
+/// process would slow down the calls that the benchmark measures.
 async fn wait_for_last_move(cluster: &Cluster, watcher: &MoveWatcher) -> Result<()> {
     loop {
         sleep(STATUS_EVERY).await;

@@ -78,8 +78,7 @@ impl Row {
         }
     }
 
-    /// Marks the row as a result of a system other than Conclave, by setting the system's name, version and fsync
-    /// policy.
+    /// Labels the row with the measured system's name, version and fsync policy.
     pub fn of(mut self, system: &str, version: &str, fsync: &str) -> Row {
         (self.system, self.version, self.fsync) = (system.into(), version.into(), fsync.into());
         self

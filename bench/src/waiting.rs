@@ -158,7 +158,7 @@ fn p99s(rounds: &[Timed]) -> impl Iterator<Item = f64> {
     rounds.iter().map(|round| round.latency_us.value_at_quantile(0.99) as f64 / 1e3)
 }
 
-/// Receives and acks about `items` items from the benchmark's queue. Returns the number actually acked.
+/// Receives and acks about `items` items from the long queue. Returns the number actually acked.
 async fn drained(bench: &Bench, items: usize) -> Result<usize> {
     let sessions = bench.sessions("many", CONSUMERS).await?;
     let span = Span { from: Instant::now(), until: Instant::now() + LONGEST_WORK };

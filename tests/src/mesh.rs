@@ -18,7 +18,7 @@ pub async fn start_cluster(hosts: usize, shards: u16, claim_ttl: Duration) -> Re
     Cluster::start_with(hosts, shards, &[("CONCLAVE_GATEWAY_MESH_CLAIM_TTL", &seconds(claim_ttl))]).await
 }
 
-/// Starts one more gateway. `claim_ttl` becomes its `--mesh-claim-ttl`, the lifetime of an agent's claim on a task.
+/// Starts one more gateway. `claim_ttl` becomes its `--mesh-claim-ttl`: how long a silent agent keeps its tasks.
 pub fn start_extra_gateway(cluster: &Cluster, claim_ttl: Duration) -> Result<Gateway> {
     cluster.start_extra_gateway_with_flags(&["--mesh-claim-ttl".to_owned(), seconds(claim_ttl)])
 }

@@ -72,7 +72,7 @@ pub async fn run_editors_and_commit_authors(
 ) -> Result<Observations> {
     ensure!(clients.len() == EDITORS + COMMIT_AUTHORS, "each author needs a client");
     let (room, observed) = (format!("rooms/{room}"), RefCell::default());
-    // Retry a first write until it succeeds. Writing a state entry needs the cluster's latest feature level. The
+    // Retry a first write until it succeeds. Writing a state entry needs feature level 2. The
     // gateway and the room's leader may learn of that level a moment later than the test.
     let put = PutEntryRequest { name: format!("{room}/state/started"), ..Default::default() };
     eventually("the first entry", || async { Ok(clients[0].put_entry(put.clone()).await?) }).await?;

@@ -101,7 +101,7 @@ async fn lose(example: &Example, client: &Client, cluster: &Mutex<Cluster>) -> R
     cluster.lock().await.restart_gateway()
 }
 
-/// Drops the network packets of the running example client. Waits until that client sends items again.
+/// Drops the packets of the example client's open connections. Waits until that client sends items again.
 async fn drop_packets_and_wait_for_recovery(example: &Example, client: &Client, gateway: &str) -> Result<()> {
     reach(example, client, PACKETS_LOST_AT).await?;
     drop_packets(gateway)?;

@@ -27,8 +27,8 @@ pub struct Waiters {
 }
 
 impl Waiters {
-    /// Starts a `wait` call for each agent, through the gateway at `address`. Returns once `owner`, a client of the
-    /// teams' owner, sees the status "waiting" for every agent.
+    /// Starts a `wait` call for each waiting agent, through the gateway at `address`. Returns once `owner`, a client of
+    /// the teams' owner, sees the status "waiting" for all of them.
     pub async fn open(address: &str, key: &str, owner: &Window, options: &Options) -> Result<Waiters> {
         // A capacity of 1 is enough, because the benchmark wakes only one agent at a time.
         let (woken, wakes) = mpsc::channel(1);

@@ -1,4 +1,5 @@
-//! Handles the methods of `ProjectService`: checks the caller and the request, and plans the change of the cluster table.
+//! Handles the methods of `ProjectService`: checks the caller and the request, and plans the change of the cluster
+//! table.
 
 mod api_keys;
 mod projects;

@@ -67,9 +67,8 @@ impl Verifier {
         if credential.len() > MAX_CREDENTIAL_BYTES {
             return Err(ApiError::token_invalid());
         }
-        // The cache only saves work and never changes the answer. Revocations are checked on every call. If a cached
-        // credential fails that check, it is verified from scratch, so the answer is the same as on a gateway that has
-        // not cached it.
+        // The cache only saves work. Revocations are checked on every call. If a cached credential fails that check, it
+        // is verified from scratch, so the answer is the same as on a gateway that has not cached it.
         let cached = self.cache.lock().get(credential);
         if let Some(entry) = cached.filter(|entry| now < entry.until && entry.identity.check(table, now).is_ok()) {
             return Ok(Verified::Caller(entry.identity));

@@ -54,7 +54,8 @@ pub fn is_valid_room_key_prefix(prefix: &str) -> bool {
 }
 
 impl RoomKeyId {
-    /// Returns the text of the key, which a client sends as its credential. `prefix` must be [valid](is_valid_room_key_prefix).
+    /// Returns the text of the key, which a client sends as its credential. `prefix` must be
+    /// [valid](is_valid_room_key_prefix).
     pub fn write(self, root: &RootKey, prefix: &str, length: KeyLength) -> String {
         let number = self.number | if self.is_invite { INVITE_BIT } else { 0 };
         let address =

@@ -73,8 +73,8 @@ struct DocumentRightsJson {
     paths: Option<Vec<PathGrant>>,
 }
 
-/// Permissions on a room's key-value store, with the same fields as [`DocumentRightsJson`]. Unknown fields are rejected. If
-/// they were ignored, a misspelled `paths` would count as absent, and an absent `paths` grants all keys.
+/// Permissions on a room's key-value store, with the same fields as [`DocumentRightsJson`]. Unknown fields are
+/// rejected. If they were ignored, a misspelled `paths` would count as absent, and an absent `paths` grants all keys.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct KeyValueRightsJson {

@@ -48,7 +48,7 @@ impl fmt::Debug for TokenKey {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KeyKind {
     /// The key that a cluster is created with. Its tokens follow the rules of version 0.1.0. Under those rules, an
-    /// empty list in a section of the token's `api` claim grants all permissions of that section.
+    /// empty list in place of a section of the token's `api` claim grants all permissions of that section.
     BuiltIn,
     /// An API key. Its tokens may name the project by its UUID. No section of a token's `api` grant may be a JSON
     /// array.
@@ -309,8 +309,8 @@ impl TokenClaims {
         })
     }
 
-    /// Returns the token's grant (an entry of its list of permissions) that has this name, if any. A token with two
-    /// grants of the same name is invalid.
+    /// Returns the token's grant (an entry of its claim `grants`) that has this name, if any. A token with two grants
+    /// of the same name is invalid.
     fn only(&self, name: &str) -> Result<Option<&Grant>, TokenError> {
         let mut named = self.grants.iter().filter(|grant| grant.name == name);
         match (named.next(), named.next()) {

@@ -71,7 +71,7 @@ pub enum MetaRefusal {
     Invalid(#[from] TableError),
 }
 
-/// A Raft group whose only replica was on a store that has been lost.
+/// A Raft group that has no majority without the replica on a lost store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LostGroup {
     Metadata,

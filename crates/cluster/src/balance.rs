@@ -46,8 +46,8 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(2);
 /// the metadata group take effect.
 #[derive(Debug, Clone)]
 pub struct BalanceOptions {
-    /// Time without an answer after which a host's replicas are rebuilt on other hosts. Default 30 minutes. `None` waits
-    /// for the host for ever.
+    /// Time without an answer after which a host's replicas are rebuilt on other hosts. Default 30 minutes. `None`
+    /// waits for the host for ever.
     pub replace_after: Option<Duration>,
     /// Time for which a host must have been ready before leaderships are transferred to it. Default 30 s. `None` leaves
     /// leaders where they are.

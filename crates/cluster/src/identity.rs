@@ -225,8 +225,8 @@ impl DataFolder {
     /// If the table lists a node at the address `advertise`, that node has lost its folder. This folder then takes over
     /// that node's id, with a higher store number. The higher number tells the cluster that the node's data is lost, so
     /// the cluster rebuilds the node's replicas. A host that is configured as one of the initial hosts always gets a
-    /// higher store number, even if the table does not list it. If it kept the first store number, it would try to
-    /// create the cluster again.
+    /// higher store number, even if the table does not list it. If it kept the first store number, it could vote as a
+    /// founder again.
     ///
     /// If the cluster table already lists this data folder's own node id, the folder keeps its store number, and this
     /// function only records the cluster id in it.

@@ -2,7 +2,7 @@
 //!
 //! The metadata group (Raft group 0) owns the [`ClusterTable`]; every host and gateway watches the table. Only
 //! [`MetaCommand`]s change the table. The node that proposes a command makes all decisions and puts them into the
-//! command. Applying the command only records them.
+//! command. Applying the command checks and records them.
 //!
 //! This crate must not depend on the code for rooms, on openraft, on RocksDB or on the host's code for running shards.
 //! While the metadata group is down, hosts still serve rooms; only the cluster table cannot be changed.

@@ -1,8 +1,8 @@
 //! Erases replicas that have left their group, and records their ids so that they never run again.
 //!
-//! An erased replica has forgotten its Raft votes, so it must never run again. After a restart, a host may still receive
-//! an old cluster table that lists the replica. The store therefore keeps the id of the last erased replica of each
-//! group. Replica ids only rise, so this one id rules out all earlier replicas too.
+//! An erased replica has forgotten its Raft votes, so it must never run again. After a restart, a host may still
+//! receive an old cluster table that lists the replica. The store therefore keeps the id of the last erased replica of
+//! each group. Replica ids only rise, so this one id rules out all earlier replicas too.
 
 use conclave_raft::{OpenReplicaError, RaftNode};
 use conclave_storage::{Engine, EngineError, Family, KeyRange, WriteBatch};

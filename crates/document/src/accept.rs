@@ -50,8 +50,8 @@ pub struct Accepted {
 /// left out and reported. The update may be as large as a whole document.
 ///
 /// `known` is the state vector of the document that will receive the update, or a subset of that state vector. Blocks
-/// whose dependencies are not in `known` are held back. If `known` is `None`, the document is assumed to have all
-/// dependencies. None of the returned updates exceeds `max_bytes` or the maximum update size.
+/// whose dependencies are in neither `known` nor the update are held back. If `known` is `None`, the document is
+/// assumed to have all dependencies. None of the returned updates exceeds `max_bytes` or the maximum update size.
 ///
 /// The running time is nearly linear in the update's size. The update's Yjs blocks are copied unchanged into the
 /// returned parts.

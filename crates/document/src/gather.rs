@@ -20,9 +20,9 @@ pub struct Gathered {
     pub count: usize,
 }
 
-/// Merges `updates` into as few equivalent updates as possible, each at most `max_bytes` long. An update is not merged
-/// into the preceding ones if it is malformed, has blocks of several Yjs clients, or does not start at the clock where
-/// its client's previous update ended.
+/// Merges `updates` into as few equivalent updates as possible, each merged one at most `max_bytes` long. An update is
+/// not merged into the preceding ones if it is malformed, has blocks of several Yjs clients, or does not start at the
+/// clock where its client's previous update ended.
 pub fn gather(updates: &[Bytes], max_bytes: usize) -> Vec<Gathered> {
     if let [only] = updates {
         return vec![Gathered { update: only.clone(), count: 1 }];

@@ -33,7 +33,7 @@ pub fn split(update: &Bytes, max_bytes: usize) -> Result<Vec<Bytes>, UpdateError
 }
 
 /// Like [`split`], but accepts an element that is larger than `usual_bytes` and cannot be split, such as a picture.
-/// That element goes alone into one of the resulting updates, which may be as large as the maximum update size.
+/// That element starts a new part, which may be as large as the maximum update size.
 pub fn split_allowing_large_elements(update: &Bytes, usual_bytes: usize) -> Result<Vec<Bytes>, UpdateError> {
     split_with_size_limits(update, Sizes { usual: usual_bytes, largest: MAX_UPDATE_BYTES })
 }

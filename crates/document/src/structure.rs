@@ -190,8 +190,7 @@ pub fn moved(update: &[u8], block: &Block, left: Id, right: Option<Id>) -> Resul
     Ok(bytes)
 }
 
-/// Re-encodes a Yjs block with its content garbage-collected. The block keeps its position in the document and its
-/// clocks.
+/// Re-encodes a Yjs block as deleted content. The block keeps its position in the document and its clocks.
 pub fn collected(update: &[u8], block: &Block) -> Result<Vec<u8>, UpdateError> {
     let begin = block.bytes.0;
     let mut cursor = Cursor::at(update, begin);

@@ -56,8 +56,9 @@ impl Gateway {
         Gateway { core, authority, table, leaders, mounts: Mounts::default(), in_process: InProcessListener::new() }
     }
 
-    /// Passes requests for the path `prefix`, and for all paths below it, to `service`. `prefix` starts with a slash and
-    /// does not end with one. The service sees the whole path. If several prefixes match, the first one mounted wins.
+    /// Passes requests for the path `prefix`, and for all paths below it, to `service`. `prefix` starts with a slash
+    /// and does not end with one. The service sees the whole path. If several prefixes match, the first one mounted
+    /// wins.
     ///
     /// The gateway neither authenticates nor limits these requests. If a client disconnects, the gateway drops the
     /// service's future or response body. When the gateway stops, the service should end its open responses.

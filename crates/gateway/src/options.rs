@@ -22,8 +22,8 @@ pub struct GatewayOptions {
     /// client connects. The gateway sends GOAWAY only to clients that use an official gRPC library, because other
     /// clients would report it as an error. Default 10 min.
     pub max_connection_age: Duration,
-    /// Idle time after which a server stream gets an empty batch. Proxies close idle streams: Envoy after 5 minutes, AWS's
-    /// load balancer after 60 s, and not all of them count HTTP/2 pings. Default 45 s.
+    /// Idle time after which a server stream gets an empty batch. Proxies close idle streams: Envoy after 5 minutes,
+    /// AWS's load balancer after 60 s, and not all of them count HTTP/2 pings. Default 45 s.
     pub max_stream_idle: Duration,
     /// Total bytes of client requests that the gateway may keep in order to resend them after a host failure. Above the
     /// limit, the gateway stops reading from sessions that have unanswered requests.

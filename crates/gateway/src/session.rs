@@ -61,8 +61,8 @@ use relay::Relay;
 pub const CONNECT_PATH: &str = "/conclave.v1.SessionService/Connect";
 /// Name of the trailer that carries the newest resume token when a resumable stream ends.
 pub const RESUME_TOKEN_TRAILER: &str = "conclave-resume-token-bin";
-/// Range from which the gateway picks a random delay when it shuts down. It tells each client to wait for that delay
-/// before reconnecting.
+/// Range from which the gateway picks a random delay for each client when it shuts down. It tells the client to wait
+/// for that delay before reconnecting.
 pub const RECONNECT_DELAY_MS: std::ops::Range<u64> = 0..500;
 
 /// Opens a session stream for the client, and spawns a task in `Core::sessions` to serve the stream.

@@ -17,8 +17,8 @@
 //!
 //! The client gets its response headers once a host has accepted the stream, see [`PendingStream`]. The gateway
 //! forwards the responses in batches, and decodes only the revision of each. For backpressure, the gateway does not
-//! read from the host while the client's stream is full. On an idle stream, the gateway sends empty responses as
-//! keep-alives, so that proxies do not close the stream. The gateway does not enforce the client's deadline.
+//! read from the host while the client's stream is full. On an idle stream, the gateway sends responses without events
+//! as keep-alives, so that proxies do not close the stream. The gateway does not enforce the client's deadline.
 
 use std::pin::pin;
 use std::sync::Arc;

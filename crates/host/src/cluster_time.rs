@@ -24,8 +24,8 @@ impl ClusterTime {
     }
 
     /// True if this host knows the clock readings of a majority of the cluster's `hosts`, counting itself. Otherwise
-    /// the host cannot tell whether its own clock is wrong. It then skips the expiry check of the signed claims (caller
-    /// permissions) that gateways send.
+    /// the host cannot tell whether its own clock is wrong. If the signed claims (caller permissions) that a gateway
+    /// sends seem expired, the host then returns a retryable error instead of reporting the expiry.
     pub fn knows_clocks_of_majority_of_hosts(&self, hosts: usize) -> bool {
         (self.hosts.others().len() + 1) * 2 > hosts
     }

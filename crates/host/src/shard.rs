@@ -352,7 +352,7 @@ const RETAKE_PAUSE: Duration = Duration::from_millis(50);
 
 /// Creates the shard's leader state when this replica becomes leader, and drops the state when leadership ends.
 ///
-/// The task that proposes log entries also drops the leader state whenever Raft refuses an entry. This replica may then
+/// The task that proposes log entries also ends the leader state whenever Raft refuses an entry. This replica may then
 /// still be leader in the same term, in which case this function recreates the leader state. Otherwise the shard would
 /// refuse all requests until the next election.
 async fn track_leadership_changes(shard: Arc<Shard>, clock: Arc<dyn Clock>, voters: VoterClocksOf) {

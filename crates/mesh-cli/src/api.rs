@@ -47,8 +47,7 @@ pub(crate) struct Api {
 /// An error that the gateway answered with.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Refusal {
-    /// HTTP status. The gateway returns a tool's error with status 200, except for the error `unavailable`, which has
-    /// status 503.
+    /// HTTP status. A tool's error has status 200, except that this client gives the error `unavailable` status 503.
     pub status: u16,
     /// Error code, such as `agent_unknown`. Empty if the answer has none.
     pub error: String,

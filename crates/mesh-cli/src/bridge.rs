@@ -1,9 +1,9 @@
 //! The bridge: an MCP server on standard input and output that relays an editor's requests to a gateway.
 //!
-//! One bridge process represents one window: a running editor that acts as an agent. The bridge adds two things to each
-//! request: the key of the account or guest, and the window's name. It hides short outages of the gateway from the
-//! editor. While the editor runs, the bridge keeps telling the gateway that the window is alive. When the editor exits,
-//! the bridge gives up the window's lease on the agent.
+//! One bridge process represents one window: a running editor that acts as an agent. The bridge adds the key of the
+//! account or guest, and the window's name, to each request. It hides short outages of the gateway from the editor.
+//! While the editor runs, the bridge keeps telling the gateway that the window is alive. When the editor exits, the
+//! bridge gives up the window's lease on the agent.
 
 mod call;
 mod events;

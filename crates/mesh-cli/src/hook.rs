@@ -58,9 +58,8 @@ async fn decide(address: Option<&str>) -> Result<Option<Value>> {
     let project = std::env::var_os("CLAUDE_PROJECT_DIR").map(PathBuf::from);
     let current = event.cwd.or_else(|| std::env::current_dir().ok());
     let mut folders = project.as_deref().into_iter().chain(current.as_deref().into_iter().flat_map(Path::ancestors));
-    // Take the gateway's address only from the journal, in which `setup` records its changes on this machine. A file in
-    // the workspace folder may come from a cloned repository, and must not decide to which address the user's key is
-    // sent.
+    // Look up the workspace only in the journal, in which `setup` records its changes on this machine. A file in the
+    // workspace folder may come from a cloned repository, and must not decide to which address the user's key is sent.
     let journal = Journal::load(&Machine::from_environment()?)?;
     let Some(workspace) = folders.find_map(|folder| journal.workspace(&folder.canonicalize().ok()?)) else {
         return Ok(None);

@@ -79,7 +79,7 @@ enum Verb {
     RevokeMember(members::RevokeArgs),
     /// Show the agents and the unfinished tasks of a meshwork (a team of agents)
     Board(board::BoardArgs),
-    /// Show the account, the gateway's address, the versions and the connected agents
+    /// Show the account, the gateway's address, the versions and the live agents
     Status(verbs::OutputArgs),
     /// Send a message as one of your agents
     Send(messages::SendArgs),

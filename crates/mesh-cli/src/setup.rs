@@ -54,7 +54,7 @@ pub(crate) struct SetupArgs {
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct Target {
     /// Editor to use: claude-code, cursor, cline, vscode, windsurf, windsurf-legacy, codex or claude-desktop [default:
-    /// $CONCLAVE_EDITOR, else the editor last set up in the workspace, else the first installed editor]
+    /// $CONCLAVE_EDITOR, else the editor last used in the workspace, else the first installed editor]
     #[arg(long, value_parser = editors::parse)]
     pub editor: Option<&'static Editor>,
     /// Folder of the workspace, for an agent that works on existing code [default: ~/conclave/MESH-AGENT]

@@ -68,8 +68,8 @@ impl Actor {
         board.live.get(&self.agent).filter(|live| self.window.is_some() && live.value.window != self.window_id())
     }
 
-    /// Fails if the caller is a guest whose access was revoked. Also fails if another editor window has replaced the
-    /// caller's window as the one that acts as the agent.
+    /// Fails if the caller is a guest whose access was revoked. Also fails if another editor window holds the agent's
+    /// lease, or if the caller's window was dismissed.
     pub fn check(&self, board: &Board) -> Result<()> {
         self.require_membership(board, &mut Transaction::default())?;
         let other = self.live_record_of_other_window(board);

@@ -72,7 +72,7 @@ pub(crate) async fn send(
     })
 }
 
-/// Copies messages from the outbox of the meshwork (team of agents) `source` to the meshwork `target`, if they are
+/// Moves messages from the outbox of the meshwork (team of agents) `source` to the meshwork `target`, if they are
 /// addressed to `target`.
 pub(crate) async fn deliver(source: &str, target: &Meshwork) -> Result<()> {
     let Some(source_id) = target.read(|board| board.links.get(source).map(|link| link.value.clone())) else {

@@ -79,7 +79,7 @@ pub(crate) struct Seat {
     /// Lock held while one of the agent's calls writes. Without the lock, concurrent calls could make each other's
     /// conditional commits fail.
     pub turn: tokio::sync::Mutex<()>,
-    /// Number of this agent's `wait` calls that are currently blocked at this gateway.
+    /// Number of this agent's `wait` calls that are in progress at this gateway.
     pub waits: AtomicUsize,
 }
 

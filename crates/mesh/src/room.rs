@@ -103,7 +103,8 @@ impl Room {
         self.entry(key).await?.map(|entry| Stored::decode(&entry).ok_or_else(damaged)).transpose()
     }
 
-    /// Returns up to `limit` entries under a prefix as they were at one revision, with the prefix removed from the keys.
+    /// Returns up to `limit` entries under a prefix as they were at one revision, with the prefix removed from the
+    /// keys.
     pub async fn list(&self, prefix: &str, keys_only: bool, limit: usize) -> Result<Vec<Entry>> {
         let prefix_bytes = prefix.len();
         for _ in 0..LISTING_ATTEMPTS {

@@ -21,8 +21,8 @@ pub(crate) struct Transaction {
     conditions: Vec<EntryRevision>,
     post: Option<NewMessage>,
     puts: Vec<PutEntryRequest>,
-    /// Number of puts that `put_record_referencing_posted_message` added: records that refer to the message which this transaction
-    /// posts. These puts are at the start of `puts`.
+    /// Number of puts that `put_record_referencing_posted_message` added: records that refer to the message which
+    /// this transaction posts. These puts are at the start of `puts`.
     puts_after_post: usize,
     deletions: Vec<String>,
     /// Name of the message that this transaction stores, if any. The message and its envelope (a record of its sender

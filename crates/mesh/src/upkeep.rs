@@ -95,7 +95,7 @@ async fn poll_outboxes_of_linked_teams(room: &Room, mirror: &Arc<Mirror>) {
             let _ = Box::pin(links::deliver(&source, &target)).await;
         }
         // Poll the other teams' outboxes of undelivered messages periodically. Normally the sender's gateway delivers a
-        // message. If that gateway dies first, only this poll finds the message.
+        // message. If that gateway dies first, it tells nobody about the message.
         pause(FETCH_INTERVAL).await;
     }
 }

@@ -155,8 +155,8 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for Coalescing<T> {
     ) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
         let bytes: usize = slices.iter().map(|slice| slice.len()).sum();
-        // Also detect HTTP/2 from the first bytes written. A tonic server writes its HTTP/2 settings before it reads
-        // anything, so no read has revealed the protocol yet.
+        // Detect an HTTP/2 client from the first bytes written. Other bytes leave the protocol unknown, because a tonic
+        // server writes its HTTP/2 settings before it reads anything.
         if this.is_http2.is_none() && slices.first().is_some_and(|first| first.starts_with(HTTP2_START)) {
             this.is_http2 = Some(true);
             return Pin::new(&mut this.inner).poll_write_vectored(cx, slices);

@@ -134,7 +134,7 @@ impl Planner {
     }
 
     /// Chooses a leadership transfer for the busiest shard whose leader is on a node that is leaving the cluster. If
-    /// that shard has any load, the leadership goes to the eligible node with the least load. If the shard is idle, it
+    /// that shard's load exceeds `NOISE`, the leadership goes to the eligible node with the least load. Otherwise it
     /// goes to the eligible node that leads the fewest shards.
     fn choose_transfer_from_leaving_node(&self) -> Option<Choice> {
         self.best(|load, from, to| {

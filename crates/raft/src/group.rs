@@ -332,7 +332,8 @@ impl Proposed {
 }
 
 impl Replica {
-    /// Evaluates `condition` in openraft's core task, after all earlier calls. Returns false if the replica has stopped.
+    /// Evaluates `condition` in openraft's core task, after all earlier calls. Returns false if the replica has
+    /// stopped.
     ///
     /// openraft's `with_raft_state` is not used, because it logs an error if its caller stops waiting.
     pub(crate) async fn check_raft_state(

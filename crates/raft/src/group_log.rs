@@ -1,9 +1,9 @@
 //! The Raft log of one group. openraft writes and reads the log. An entry is applied only after it is written to the
 //! engine.
 //!
-//! Each change to the log takes effect in memory first, and the log positions in memory are authoritative. The log
-//! writer later writes the changes to the engine, in the same order. An appended entry goes through three stages:
-//! readable from the cache at once, then written to the engine, then synced. If a method must not be called
+//! Each change to the log's entries takes effect in memory first, and the log positions in memory are authoritative.
+//! The log writer later writes the changes to the engine, in the same order. An appended entry goes through three
+//! stages: readable from the cache at once, then written to the engine, then synced. If a method must not be called
 //! concurrently, its comment says so.
 
 use std::sync::Arc;

@@ -24,7 +24,7 @@ const PRESSURE_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Interval at which the handler checks whether it may start receiving a snapshot. The handler holds back a snapshot's
 /// first part while the node is busy with other snapshot transfers.
 const SNAPSHOT_TURN_POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// Maximum time for which this node delays the first part of an incoming snapshot while it receives another snapshot.
+/// Maximum time for which this node delays the first part of an incoming snapshot while it receives other snapshots.
 /// The delay is limited, because the waiting sender could use the time to send a snapshot to another node.
 const MAX_SNAPSHOT_TURN_WAIT: Duration = Duration::from_secs(1);
 /// Time that the handler waits for openraft to answer a heartbeat. openraft can be slow to answer, because it first

@@ -13,8 +13,8 @@ use conclave_types::limits::{MAX_GROUP_BYTES, MAX_ITEM_TIME_MS, MAX_MESSAGE_ID_B
 use prost::Message;
 
 /// Validates the delivery options of an item, and returns `None` if the item has none. `index` identifies the item in
-/// errors. `now` returns the current time. It is called only if the item has a delivery time, to check that this time
-/// is not too far in the future.
+/// errors. `now` returns the room's current time. It is called only if the item has a delivery time, to check that this
+/// time is not too far in the future.
 pub fn item_options(
     item: &v1::NewItem,
     index: usize,

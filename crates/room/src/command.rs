@@ -19,8 +19,8 @@ pub struct Command {
 }
 
 impl Command {
-    /// Returns the number of outcomes that applying the command produces. A `MergedSends` combines several queue sends and
-    /// has one outcome per send. Every other command has one outcome.
+    /// Returns the number of outcomes that applying the command produces. A `MergedSends` combines several queue sends
+    /// and has one outcome per send. Every other command has one outcome.
     pub fn outcomes(&self) -> usize {
         match &self.operation {
             Operation::MergedSends(MergedSends { items, .. }) => items.len(),
@@ -114,7 +114,7 @@ impl From<Timestamp> for Stamp {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Origin {
     /// Proposed by the host itself, for example to run timers or to hand items to consumers. These commands are not
-    /// deduplicated, so the host never resends one: it could take effect twice.
+    /// deduplicated, so the host never blindly resends one: it could take effect twice.
     Host,
     /// A unary call without a request id. A retry of the call cannot be detected and may take effect twice.
     Call { participant: ParticipantName },

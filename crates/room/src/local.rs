@@ -12,9 +12,9 @@
 //! possibly with different versions of the Yjs library. The stored bytes may therefore differ between replicas, but the
 //! document's content is the same.
 //!
-//! The host calls the functions of this module between applying two log entries, never concurrently with the replica's
-//! other writes. Each function reads the current state and returns the writes to make. Those writes are not replicated,
-//! and applying a log entry never reads the data that they write.
+//! The host calls the functions of this module between applying two log entries, never concurrently with other writes
+//! to the replica's state. Each function reads the current state and returns the writes to make. Those writes are not
+//! replicated, and applying a log entry never reads the data that they write.
 //!
 //! Invariant: the whole document consists of the base (the single merged update that the last compaction produced) plus
 //! the updates after `base_revision`. The individual updates that were merged into the base stay stored until the next

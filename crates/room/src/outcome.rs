@@ -31,7 +31,7 @@ pub enum Outcome {
     Attached {
         attachment: AttachmentNumber,
     },
-    /// The room has no record of the session. The client is not waiting for any reply, so it can start a new session
+    /// The room has no record of the session. The client has no unacknowledged writes, so it can start a new session
     /// without losing data.
     SessionUnknown,
     Sent {
@@ -151,8 +151,8 @@ pub enum Outcome {
         part: ConditionOrWriteIndex,
         refusal: Refusal,
     },
-    /// Outcome of running the timers that are due. `more` is true if the command reached its work limit before it had
-    /// handled all of them.
+    /// Outcome of running the timers that are due, or of recording an event of a consumer's stream. `more` is true if
+    /// the command reached its work limit before it had finished.
     Advanced {
         more: bool,
     },

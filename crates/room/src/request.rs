@@ -23,8 +23,8 @@ struct StoredRequest {
     outcome: Bytes,
 }
 
-/// Identifies the room, queue or document that a request changed. Stored with the request's outcome, to detect a client
-/// that reuses the request id for a different request.
+/// Identifies what a request changed, such as a queue. Stored with the request's outcome, to detect a client that
+/// reuses the request id for a different request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct StoredRequestTarget {
     kind: u8,

@@ -37,8 +37,8 @@ pub(crate) struct RoomHeader {
     pub update_time: Timestamp,
     /// Number of queues ever created, which is also the newest queue's number.
     pub queues: u32,
-    /// Number of existing queues that count towards the room's queue limit. Automatically created dead-letter queues do
-    /// not count.
+    /// Number of existing queues that count towards the room's queue limit. An automatically created dead-letter queue
+    /// counts only after its original queue is deleted.
     pub live_queues: u32,
     /// Number of deleted queues whose header records have not been removed yet.
     pub deleted_queues: u32,

@@ -5,8 +5,8 @@
 //! create → Invited → redeem ──↗
 //! ```
 //!
-//! The text of a key, which a client sends as its credential, is never stored. The leader computes the text from three
-//! values: the room's uid, the key's number and the key's format.
+//! The text of a key, which a client sends as its credential, is never stored. The leader computes the text from the
+//! cluster's root key, the room's uid, the key's number and the key's format.
 //!
 //! A key's scopes can take 4 KiB, so they are stored in a separate record, which a scan of all keys need not read. No
 //! timer deletes an expired key. The key stays stored so that a client that presents it can be told that it has

@@ -9,8 +9,8 @@
 //! segment 6 in WAL-0: [header | ...                       in SST files: segment 9 replaces it
 //! ```
 //!
-//! A new segment starts only once the previous segment has been flushed to SST files. Until then the current segment
-//! keeps growing, so writers never wait for a flush. Only the last two segments can hold unflushed records, and
+//! The current segment ends only once the segment before it has been flushed to SST files. Until then it keeps
+//! growing, so writers never wait for a flush. Only the last two segments can hold unflushed records, and
 //! recovery reads only those two. A record's checksum includes its segment number and record number. Old records in a
 //! reused file therefore fail their checksums.
 //!
@@ -203,8 +203,8 @@ impl Wal {
         tail.records
     }
 
-    /// Releases the lock from `lock_end_of_wal`. If the buffered records exceed `MAX_WAITING_BYTES`, also writes them to the
-    /// file.
+    /// Releases the lock from `lock_end_of_wal`. If the buffered records exceed `MAX_WAITING_BYTES`, also writes them
+    /// to the file.
     pub fn unlock_and_write_large_buffer(&self, tail: MutexGuard<'_, Tail>) -> Result<(), EngineError> {
         self.segment_bytes.store(tail.position - HEADER_BLOCK + tail.waiting.len() as u64, Ordering::Relaxed);
         let is_much = tail.waiting.len() > MAX_WAITING_BYTES;

@@ -106,8 +106,8 @@ impl WriteBatch {
         WriteBatch { records: Vec::with_capacity(bytes), ..WriteBatch::default() }
     }
 
-    /// Reserves buffer space for upcoming deletes and [`WriteBatch::put_without_copying`] calls. `lengths` yields the key length
-    /// and value length of each operation.
+    /// Reserves buffer space for upcoming deletes and [`WriteBatch::put_without_copying`] calls. `lengths` yields the
+    /// key length and value length of each operation.
     pub fn reserve(&mut self, lengths: impl Iterator<Item = (usize, usize)>) {
         let record_bytes = |(key, value)| HEADER_BYTES + key + if value < SHARED_VALUE_BYTES { value } else { 0 };
         self.records.reserve(lengths.map(record_bytes).sum());

@@ -100,9 +100,9 @@ impl GrpcTransport {
                 loop {
                     link.serve_until_idle_or_stopped().await;
                     let mut lanes = all.lock();
-                    // Remove the stream to this peer only if no call uses it and no task watches its state. `with_stream_to_peer`
-                    // adds calls and watchers while holding the `lanes` lock, so none can be added between this check
-                    // and the removal.
+                    // Remove the stream to this peer only if no call uses it and no task watches its state.
+                    // `with_stream_to_peer` adds calls and watchers while holding the `lanes` lock, so none can be
+                    // added between this check and the removal.
                     if link.has_no_work_left() {
                         lanes.remove(&key);
                         return;

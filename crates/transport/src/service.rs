@@ -34,7 +34,7 @@ pub fn peer_service(transport: &GrpcTransport, handler: Arc<dyn PeerHandler>) ->
     service(transport, handler, None)
 }
 
-/// Like [`peer_service`], but also checks TLS client certificates. A caller's certificate must be valid for the address
+/// Like [`peer_service`], but also checks TLS client certificates. If a caller has one, it must be valid for an address
 /// that `directory` has for the calling node.
 pub fn peer_service_checking_certificates(
     transport: &GrpcTransport,

@@ -184,7 +184,7 @@ pub const MAX_SECRET_BYTES: usize = 64 << 10;
 /// Maximum number of secrets in a room. They are listed in one response.
 pub const MAX_SECRETS: usize = 1_000;
 /// Maximum total number of room keys and open invites in a room. The limit also bounds the cost of creating a key,
-/// which reads one small record for every existing key and invite.
+/// which may read one small record for every existing key and invite.
 pub const MAX_ROOM_KEYS: usize = 1_000;
 /// Allowed range for the lifetime of a room key that expires.
 pub const ROOM_KEY_TTL_RANGE_MS: std::ops::RangeInclusive<u64> = 1..=3_653 * 24 * 60 * 60 * 1_000;

@@ -224,8 +224,8 @@ impl Cargo {
         command.arg("--manifest-path").arg(source.join("Cargo.toml"));
         command.env("CARGO_BUILD_BUILD_DIR", &self.target).env("CARGO_TARGET_DIR", output);
         // Both checkouts share one build directory, where their crates would overwrite each other's files. Setting a
-        // compiler wrapper, even the no-op `env`, makes cargo choose different file names for this checkout's workspace
-        // crates.
+        // compiler wrapper, even the no-op `env`, makes cargo choose different file names for the other checkout's
+        // workspace crates.
         command.env("RUSTC_WORKSPACE_WRAPPER", "env");
         let artifacts = Cargo::artifacts(command, &source.display().to_string())?;
         self.remember()?;

@@ -27,7 +27,7 @@ pub const MAX_ENTRIES: u64 = 1_024;
 const GONE: &str = "null";
 
 /// Maximum encoding overhead of one client in an awareness update: the client id, the clock and the length prefix of
-/// the state. The same value is also used as an upper bound for the client count with which the update starts.
+/// the state. The same value also bounds the encoded size of the client count with which the update starts.
 const MAX_BYTES_AROUND: usize = 24;
 /// Maximum total size of other clients' awareness states that the gateway keeps to answer awareness queries. The limit
 /// is low for two reasons: standard editors never send awareness queries, and the gateway stores a separate copy for

@@ -1,7 +1,8 @@
 //! Defines the WebSocket close codes that the gateway sends.
 //!
 //! Codes 4400 to 4499 correspond to the HTTP status with the same last three digits. y-websocket 3.1 and later do not
-//! reconnect after these codes ([`Close::is_permanent_failure`]). Earlier releases ignore the code and reconnect at once.
+//! reconnect after these codes ([`Close::is_permanent_failure`]). Earlier releases ignore the code and reconnect at
+//! once.
 
 use tonic::Code;
 

@@ -137,7 +137,7 @@ impl Credentials {
         let short_frame = short_call.clone().filter(|_| is_frame).map(|cell| cell.sent_in_session(room));
         let other_room_frame =
             Cell::new(&self.other_room, Some(OtherRoom)).sent_in_session(&format!("rooms/{OTHER_ROOM}"));
-        // With an invite as its credential, a client may only call the method that reports who the caller is. Even
+        // With an invite as its credential, a client may only ask who the caller is, or redeem the invite.
         // RedeemInvite is refused in this test, because the sample request names a room other than the invite's room.
         let describes_caller = method.kind == Kind::Project && method.scope == Scope::None;
         let operator_reason = (method.kind != Kind::Project).then_some(ScopeMissing);

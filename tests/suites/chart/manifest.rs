@@ -46,8 +46,8 @@ pub fn environment(container: &Value, pod: &str) -> Result<Vec<(String, String)>
         let value = match variable["valueFrom"]["fieldRef"]["fieldPath"].as_str() {
             Some("metadata.name") => pod.to_owned(),
             Some(_) => "a-label".to_owned(),
-            // Use a placeholder address, because every value that the chart reads from its ConfigMap is a list of
-            // hosts.
+            // Use a placeholder address, because every value that hosts and gateways read from the ConfigMap is a list
+            // of hosts.
             None if variable["valueFrom"]["configMapKeyRef"].is_object() => "a-host:7100".to_owned(),
             None => variable["value"].as_str().with_context(|| format!("{name} has no value"))?.to_owned(),
         };

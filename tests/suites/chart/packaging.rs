@@ -16,8 +16,8 @@ fn packaged_chart_renders_the_same_manifests_as_its_folder() -> Result<()> {
     let archive = fs::read_dir(folder.path())?.next().context("helm package made no file")??.path();
     ensure!(archive.extension().is_some_and(|extension| extension == "tgz"), "{}", archive.display());
 
-    // With these Helm values, the manifests include all files of the chart that are not templates: scripts, alert rules
-    // and dashboards.
+    // With these Helm values, the manifests include the files that the templates read: scripts, alert rules and
+    // dashboards.
     let everything = values("everything");
     let arguments = ["--values", &everything, "--set", "monitoring.dashboards.enabled=true"];
     let mut template = Command::new(&kit.helm);

@@ -4,8 +4,8 @@
 //! counter, acknowledge the item and send it to the next stage. A lost commit therefore leaves a counter missing, and a
 //! repeated commit leaves a counter above 1.
 //!
-//! The test sends the items in batches. Each time the last stage starts on a new batch, the test kills processes. The
-//! kills are thus spread over the work in the same way on fast and slow machines.
+//! The test sends the items in portions. Each time the last stage starts on a new portion, the test kills processes.
+//! The kills are thus spread over the work in the same way on fast and slow machines.
 
 mod results;
 mod worker;

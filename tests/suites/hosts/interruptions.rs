@@ -18,7 +18,7 @@ const SHARDS: u16 = 4;
 /// they throttle the transfer of that snapshot.
 const SLOW_COPIES: [(&str, &str); 2] =
     [("CONCLAVE_HOST_KEEP_LOG_ENTRIES", "10"), ("CONCLAVE_CLUSTER_COPY_MIB_PER_SECOND", "1")];
-/// Number of items written to each shard. They total 1.5 MiB. A Raft log is purged only once it exceeds 1 MiB, and the
+/// Number of items written to each shard. They total 1.5 MiB, which is enough to trigger a purge of the Raft log. The
 /// purge forces a new replica to get a snapshot.
 const ITEMS_PER_SHARD: usize = 48;
 const ITEM_BYTES: usize = 32 << 10;

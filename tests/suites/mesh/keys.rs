@@ -66,7 +66,7 @@ async fn guest_key_and_mesh_key_read_nothing_over_grpc(fixture: &Fixture) -> Res
             let is_refused = matches!(answer, Err(Code::PermissionDenied | Code::Unauthenticated));
             ensure!(is_refused, "{method} with the key of the {holder}: {answer:?}");
         }
-        // The gateway accepts WatchRoom with any key, but sends only the kinds of events that the key may read. The
+        // The gateway accepts WatchRoom with either key, but sends only the kinds of events that the key may read. The
         // room's past events would arrive before the `Live` marker. If `Live` is the first response, the key may
         // therefore read none of them.
         let first = raw.with_token(key)?.first("RoomService/WatchRoom", vec![request.clone()]).await?;

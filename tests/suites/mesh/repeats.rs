@@ -81,9 +81,9 @@ async fn message_arrives_once_if_an_interrupted_send_is_repeated(fixture: &Fixtu
     expect_messages(&bob, &texts).await
 }
 
-/// Checks that a message to another meshwork (team of agents) arrives only once. Such messages wait in the sender's
-/// outbox, and each `send` call tries to deliver the whole outbox. Concurrent calls therefore try to deliver the same
-/// messages.
+/// Checks that a message to another meshwork (team of agents) arrives only once. Such messages wait in the sending
+/// team's outbox, and each `send` to the other team tries to deliver the whole outbox. Concurrent calls therefore try
+/// to deliver the same messages.
 async fn message_that_two_gateways_forward_to_another_team_arrives_once(fixture: &Fixture) -> Result<()> {
     let [a, b, c, d] = fixture.team("near", ["a", "b", "c", "d"]).await?;
     let [bob] = fixture.team("far", ["bob"]).await?;

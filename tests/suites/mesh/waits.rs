@@ -1,5 +1,5 @@
-//! Tests the MCP tool `wait`: the ways in which a call ends, and how a call marks earlier messages as received. Also
-//! tests the event stream.
+//! Tests the MCP tool `wait`: the ways in which a call ends, and how a call confirms earlier messages. Also tests the
+//! event stream.
 
 use std::time::{Duration, Instant};
 

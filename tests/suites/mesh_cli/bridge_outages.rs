@@ -97,8 +97,8 @@ async fn editor_that_starts_without_a_gateway_gets_its_tools_later(owner: &User)
     owner.create_team("late").await?;
     let listen = free_address()?;
     let user = User::new(&format!("http://{listen}"), &owner.key)?;
-    // `--hold 1` limits each call to one second, so the MCP bridge soon gives up on the gateway, which is not reachable
-    // yet.
+    // `--hold 1` limits the retries of each call to one second, so the MCP bridge soon gives up on the gateway, which
+    // is not reachable yet.
     let mut bob = BridgeProcess::start(user.mesh(&["serve", "late/bob", "--hold", "1"])?, OLD_PROTOCOL).await?;
     assert_eq!(bob.handshake["capabilities"]["tools"]["listChanged"], true);
     assert_contains(&bob.handshake["instructions"].to_string(), &["unavailable", "mesh doctor"]);

@@ -62,7 +62,7 @@ impl MonitoredCluster {
 }
 
 /// Rewrites the Prometheus alert rules so that they fire within seconds: removes the `for` clauses, and shortens the
-/// time windows from minutes to seconds.
+/// time windows of up to five minutes to seconds.
 fn shortened(rules: &str) -> String {
     let lines: Vec<&str> = rules.lines().filter(|line| !line.trim_start().starts_with("for: ")).collect();
     lines.join("\n").replace("[1m]", "[2s]").replace("[2m]", "[5s]").replace("[3m]", "[2s]").replace("[5m]", "[5s]")

@@ -54,7 +54,7 @@ impl Held {
     }
 
     /// Returns the number of inserted characters plus the number of deleted characters. Every update increases this
-    /// sum, so it shows how many edits a client has received.
+    /// sum, so it measures a reader's progress.
     pub fn units(self) -> u64 {
         self.clock + self.deleted
     }

@@ -15,7 +15,7 @@ use conclave_types::{ProjectId, Timestamp};
 use super::{Context, DAY_MS, Plan, parse_bounded_duration_ms};
 
 const MAX_DISPLAY_NAME_BYTES: usize = 128;
-/// Maximum lifetime of an API key: ten years, including leap days.
+/// Maximum lifetime of an API key that expires: ten years, including leap days.
 const MAX_LIFETIME_DAYS: u64 = 3_653;
 const MAX_OVERLAP_DAYS: u64 = 366;
 

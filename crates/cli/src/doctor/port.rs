@@ -44,8 +44,8 @@ pub async fn is_host(listen: &Address, token: &ClusterToken) -> bool {
     matches!(answer, Ok(_) | Err(ProbeError::Token | ProbeError::Refused(_) | ProbeError::Tls(_)))
 }
 
-/// True if a gateway answers at the address. Sends a request with an invalid token and inspects the error. Only a
-/// gateway answers with a Conclave error reason, or with Conclave's message that TLS is required.
+/// True if a gateway answers at the address. Sends a request with an invalid token and inspects the error. A gateway
+/// answers with a Conclave error reason, or with Conclave's message that TLS is required.
 pub async fn is_gateway(listen: &Address) -> bool {
     let asked = async {
         let client = Client::connect(&reachable(listen), "doctor").await?;

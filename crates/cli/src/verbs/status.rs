@@ -55,8 +55,8 @@ pub async fn print_status(arguments: StatusArgs) -> Result<()> {
     }
 }
 
-/// Renders one output record per host. `asked` must have one report for each node of `table.nodes_not_removed()`, in the
-/// same order.
+/// Renders one output record per host. `asked` must have one report for each node of `table.nodes_not_removed()`, in
+/// the same order.
 fn rendered_hosts(table: &ClusterTable, asked: &[HostReport], output: Output) -> Result<String> {
     let columns = match output {
         Output::Table => HOST_COLUMNS.to_vec(),

@@ -25,8 +25,8 @@ const ENDED_KEY_KEPT_MS: u64 = 30 * 24 * HOUR_MS;
 /// Time for which a token's revocation stays in the table after the token expires. A gateway whose clock is behind
 /// would otherwise accept the token again.
 const EXPIRED_TOKEN_KEPT_MS: u64 = HOUR_MS;
-/// Maximum number of bytes that API keys and identity providers may take up in the cluster table. The rest of
-/// `MAX_ACCESS_BYTES` is reserved for revoked tokens.
+/// Size in bytes up to which API keys and identity providers may fill the cluster table's credentials. The rest of
+/// `MAX_ACCESS_BYTES` is reserved for revocations.
 const MAX_BYTES_BEFORE_REVOCATIONS: usize = MAX_ACCESS_BYTES / 4 * 3;
 
 /// A command that changes the credentials of one project.

@@ -22,7 +22,7 @@ use conclave_faults::Point;
 
 use super::{DataFolder, FolderError, Identity, Origin, io_error};
 
-/// Sequence number of a node's first store. A store that replaces an unusable one gets the next number.
+/// Sequence number of a node's first store. A store that replaces an unusable one gets a higher number.
 pub const FIRST_STORE: u32 = 1;
 
 const STORE: &str = "store";

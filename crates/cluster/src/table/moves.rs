@@ -19,8 +19,8 @@ pub struct Moves {
     pub ended: u64,
 }
 
-/// An unfinished move of one Raft group's replica between hosts. The cluster table already lists the replicas that the
-/// group will have after the move.
+/// An unfinished change that moves, adds or removes one replica of a Raft group. The cluster table already lists the
+/// replicas that the group will have after the move.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Move {
     /// The replica that leaves the group. It keeps running until the move ends.

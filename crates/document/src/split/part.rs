@@ -17,7 +17,7 @@ const MAX_CLIENTS_PER_BLOCK: usize = 3;
 /// Size limits for the parts into which a large update is split.
 #[derive(Debug, Clone, Copy)]
 pub struct Sizes {
-    /// Normal size limit of a part, in bytes. Only a part that holds a single Yjs element may exceed it.
+    /// Normal size limit of a part, in bytes. A part may exceed it only if its first Yjs element needs more space.
     pub usual: usize,
     /// Maximum size in bytes of any part.
     pub largest: usize,

@@ -135,8 +135,8 @@ proptest! {
         let (_, authors) = simulate_authors_pasting_large_content(seed, gc_mode);
         let whole = authors[0].encode();
         let parts = split(&whole, max).expect("splits");
-        // Yjs orders concurrent insertions by client id. Try both orders, with ids below and above those of the other
-        // authors.
+        // Yjs orders concurrent insertions by client id. Try both orders, with ids below and above those of the
+        // neighbouring blocks.
         for client in [2, 1 << 50] {
             let late = Author::new(client, GcMode::KeepsSubdocuments);
             let (before, rest) = parts.split_at(after * parts.len() / 100);

@@ -136,9 +136,9 @@ impl Held {
         }
         assert_eq!(sent.clocks, self.clocks, "the parts have other clocks");
         match compact(None, &sent.log, &sent.clocks) {
-            // Compaction may fail with `Different`, which means that the compacted document's content would differ from
-            // the original's. The failure is allowed here, because applying the parts of a split update may order
-            // elements differently than applying the whole update.
+            // Compaction may fail with `Different`, which means that the compacted document's state vector or deletions
+            // would differ from the original's. The failure is allowed here, because applying the parts of a split
+            // update may order elements differently than applying the whole update.
             Ok(_) | Err(CompactionError::Different) => {}
             Err(error) => panic!("the parts make no document: {error}"),
         }

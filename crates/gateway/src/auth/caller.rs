@@ -41,7 +41,7 @@ pub struct ClaimsSigner(Arc<Shared>);
 
 struct Shared {
     secret: [u8; 32],
-    /// The identity from the credential that the caller presented most recently.
+    /// The identity from the caller's newest credential, which is the one that expires last.
     identity: Mutex<Arc<Identity>>,
     /// Notified when `identity` is replaced.
     renewed: Notify,

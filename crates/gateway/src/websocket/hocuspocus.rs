@@ -180,9 +180,9 @@ impl Serving<'_> {
     }
 
     /// Handles a message in which the editor sends its token for a document. The first token opens the document. Each
-    /// further token for that document extends the time for which the editor has access. If such a token grants
-    /// different rights than the first, the gateway closes the socket. The editor then reconnects and reopens all its
-    /// documents.
+    /// further token for that document extends the time for which the editor has access. If such a token names another
+    /// participant or grants different rights than the first, the gateway closes the socket. The editor then reconnects
+    /// and reopens all its documents.
     async fn handle_token_message(&mut self, name: &str, token: &str) -> Result<(), Option<Close>> {
         let path = name.split(NAME_END).next().unwrap_or_default();
         let has_room = self.documents.contains_key(name) || self.documents.len() < MAX_DOCUMENTS;

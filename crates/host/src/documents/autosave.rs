@@ -23,7 +23,7 @@ use crate::faults::Fault;
 use crate::shard::leadership::LeaderState;
 use crate::shard::{LeaderTask, Shard, broken};
 
-/// Default time from the first edit after a document's latest version until the leader saves an automatic version.
+/// Default time from the first edit after a document's latest automatic version until the leader saves the next one.
 pub const DEFAULT_INTERVAL: Duration = Duration::from_secs(10 * 60);
 
 /// Minimum time between two checks, so that versions due at about the same time are saved together.

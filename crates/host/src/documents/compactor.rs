@@ -7,8 +7,8 @@
 //! document's content, so no event is published.
 //!
 //! A crash cannot leave a document half compacted, because the only write is one atomic batch. A crash loses only the
-//! in-memory list of documents that may need compaction; a document's next update puts it on the list again. A scan,
-//! called a sweep, removes the leftover data of deleted documents. A sweep runs whenever the shard starts, and so also
+//! in-memory list of documents that may need compaction; later updates put a document on the list again. A scan, called
+//! a sweep, removes the leftover data of deleted documents. A sweep runs whenever the shard starts, and so also
 //! finishes the work of a sweep that a crash interrupted.
 //!
 //! A shard compacts one document at a time, and a host compacts at most one document per core at a time. Each document

@@ -52,8 +52,7 @@ impl Edited {
         self.documents.lock().values().min().copied()
     }
 
-    /// Returns the documents whose first edit since their last saved version was at or before `time`, and stops
-    /// tracking them.
+    /// Returns the documents whose first tracked edit was at or before `time`, and stops tracking them.
     pub fn take_documents_with_first_edit_at_or_before(&self, time: Timestamp) -> Vec<DocumentKey> {
         let mut noted = self.documents.lock();
         let due: Vec<_> = noted.iter().filter(|(_, first)| **first <= time).map(|(key, _)| *key).collect();

@@ -12,8 +12,8 @@ use conclave_types::{DocumentNumber, RoomUid};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-/// Number of new updates after which the compactor checks whether a document needs compaction. A document needs
-/// compaction only once it has at least eight times this many updates.
+/// Number of new updates after which the compactor checks whether a document needs compaction. This is at most an
+/// eighth of the number of updates that triggers a compaction.
 const LOOK_UPDATES: u32 = 512;
 const LOOK_BYTES: usize = 8 << 10;
 /// Maximum number of documents whose new updates are being counted, and also of documents that wait for the compactor.

@@ -42,8 +42,8 @@ type Paths = HashMap<(RoomUid, DocumentPath), Arc<Mutex<Admitted>>>;
 
 impl Documents {
     /// Discards the cached state vector of each path whose document was renamed or deleted. An outdated cache cannot
-    /// let a bad update through: the leader uses the cache only to refuse updates early, and the state machine checks
-    /// every update again.
+    /// let an update with missing dependencies through: the leader uses the cache only to refuse updates early, and the
+    /// state machine checks every update again.
     pub fn follow(&self, effects: &[Effect]) {
         for effect in effects {
             match effect {

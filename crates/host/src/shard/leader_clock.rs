@@ -40,8 +40,8 @@ pub struct LeaderClock {
 }
 
 impl LeaderClock {
-    /// Starts the clock with which a new leader timestamps log entries. `median` is the [`lower_median_of_clocks`] of all voters'
-    /// wall clocks, including the leader's.
+    /// Starts the clock with which a new leader timestamps log entries. `median` is the [`lower_median_of_clocks`] of
+    /// all voters' wall clocks, including the leader's.
     pub fn start(applied: Timestamp, wall: Timestamp, median: Timestamp, monotonic: Duration) -> Self {
         let tolerance = MEDIAN_TOLERANCE.as_millis() as u64;
         let bounded = wall.clamp(median.minus_ms(tolerance), median.plus_ms(tolerance));

@@ -35,7 +35,7 @@ pub struct SharedShardState {
     pub leading: RwLock<Option<Arc<LeaderState>>>,
     /// The shard's earliest stored deadline, for example the end of a lease.
     pub next_due: watch::Sender<Option<Timestamp>>,
-    /// The documents that the background compactor has yet to check for a due compaction.
+    /// Pending requests to compact documents and to remove the data of deleted documents.
     pub marks: Marks,
     /// Edited documents for which a version has yet to be saved automatically.
     pub edited: Edited,

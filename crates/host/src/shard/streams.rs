@@ -53,8 +53,7 @@ impl Streams {
     }
 
     /// Unregisters a stream that ended by itself. Calls the callback `left` only if the stream was the session's
-    /// newest; otherwise the client is still connected through a newer stream. No new stream can register until `left`
-    /// returns.
+    /// newest. If a newer stream exists, the session is still present. No new stream can register until `left` returns.
     pub fn leave(&self, session: SessionId, attachment: AttachmentNumber, left: impl FnOnce()) {
         let mut attached = self.attached.lock();
         if attached.get(&session).is_some_and(|present| present.attachment == attachment) {

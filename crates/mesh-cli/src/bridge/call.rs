@@ -1,8 +1,7 @@
 //! Relays one MCP request from the editor to the gateway, and retries it while the gateway is unavailable.
 //!
 //! Repeating is safe. All attempts of a tool call carry the same `Conclave-Call` header, so the call takes effect only
-//! once. A call of the `wait` tool marks messages as received only up to its argument `after`, so repeating it loses no
-//! message.
+//! once. A call of the `wait` tool confirms messages only up to its argument `after`, so repeating it loses no message.
 
 use std::io::Write;
 use std::time::Duration;
@@ -28,7 +27,7 @@ const MAX_OUTAGE: Duration = Duration::from_secs(45);
 /// these requests while it starts, and waits only briefly for their answers.
 const MAX_OUTAGE_AT_START: Duration = Duration::from_secs(3);
 /// Extra time that the gateway gets to answer after a call's time limit (`--hold`) has passed. This must stay below ten
-/// seconds, because `setup` sets `--hold` ten seconds below the editor's own timeout.
+/// seconds, because `setup` sets `--hold` as little as ten seconds below the editor's own timeout.
 const GRACE: Duration = Duration::from_secs(7);
 /// Time without any data after which a connection counts as lost. A gateway sends a keep-alive (a server-sent events
 /// comment) every 15 seconds.
@@ -83,8 +82,8 @@ impl<'a> Call<'a> {
         if self.request.method() == "initialize" {
             let version = response["result"]["protocolVersion"].as_str().map(str::to_owned);
             self.gateway.negotiated_version.replace(version);
-            // Declare the MCP capability `listChanged` in the `initialize` response. It allows `notify_if_tool_list_changed` to
-            // notify the editor later that the list of tools has changed.
+            // Declare the MCP capability `listChanged` in the `initialize` response. It allows
+            // `notify_if_tool_list_changed` to notify the editor later that the list of tools has changed.
             if let Some(Value::Object(tools)) = response.pointer_mut("/result/capabilities/tools") {
                 tools.insert("listChanged".to_owned(), true.into());
             }

@@ -36,7 +36,7 @@ pub(super) struct Gateway {
     /// has no `initialize`.
     pub(super) negotiated_version: RefCell<Option<String>>,
     /// True while the editor's tool list has only a placeholder tool. [`Failure::fallback_response`] gives the editor
-    /// that list when the gateway does not answer.
+    /// that list when the bridge cannot use the gateway.
     pub(super) has_stand_in_tools: Cell<bool>,
     slot: Slot,
     address: Option<String>,

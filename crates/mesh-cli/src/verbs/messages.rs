@@ -1,5 +1,5 @@
 //! Implements `send` and `read`, with which a person writes and reads an agent's messages. An editor that is running as
-//! the agent keeps doing so. Neither command marks a message as received.
+//! the agent keeps doing so. Neither command confirms a message.
 
 use anyhow::{Context, Result, ensure};
 use clap::{Args, value_parser};

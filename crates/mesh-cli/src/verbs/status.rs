@@ -1,5 +1,5 @@
-//! Implements `status`, which shows the account, the gateway's address, the software versions, and the agents that an
-//! editor is currently running.
+//! Implements `status`, which shows the account, the gateway's address, the software versions, and the live agents:
+//! those whose lease an editor holds.
 
 use anyhow::Result;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -28,7 +28,7 @@ pub(crate) async fn run(args: OutputArgs, address: Option<&str>) -> Result<()> {
     }
 }
 
-/// Returns the agents that are currently running, in all teams (meshworks) that the user's key can see.
+/// Returns the agents whose lease an editor holds, in all teams (meshworks) that the user's key can see.
 async fn live_agents(api: &Api, me: &Value) -> Result<Vec<Value>> {
     let meshworks = match me.get("meshwork") {
         Some(of_guest) => json!([{"name": of_guest}]),

@@ -1,5 +1,5 @@
-//! Lets a person inspect an agent and act in its name, without disturbing the agent. The agent's editor stays connected
-//! as that agent. Messages that the person reads are not marked as received by the agent.
+//! Lets a person inspect an agent and act in its name, without disturbing the agent. The agent's editor keeps its
+//! lease. Messages that the person reads are not confirmed.
 
 use std::sync::Arc;
 

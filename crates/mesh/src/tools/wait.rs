@@ -22,8 +22,8 @@ use crate::records::{Wait, key};
 use crate::room::revision_of;
 use crate::transaction::Transaction;
 
-/// Time for which the stored record of a `wait` call outlives the call's deadline. This matters only if the gateway
-/// dies, because the gateway normally deletes the record itself.
+/// Time for which the stored record of a `wait` call outlives the call's deadline. The gateway normally deletes the
+/// record itself, but cannot if it dies, for example.
 const RECORD_GRACE: Duration = Duration::from_secs(30);
 
 /// The reason why a waiting call was woken.
@@ -111,8 +111,8 @@ impl Waiting {
     }
 
     /// Builds the commit that an agent's `wait` call makes before it blocks, or after it has blocked (`has_blocked`).
-    /// Also returns the call's answer. The answer is `None` if the call must block, or if the agent started a newer
-    /// `wait` call while this one was blocked.
+    /// Also returns the call's answer. The answer is `None` if the call must block, or if it has blocked and was
+    /// cancelled or replaced by a newer `wait` call.
     async fn plan(&self, after: u64, duration: Duration, has_blocked: bool) -> Result<(Transaction, Option<Answer>)> {
         let Actor { meshwork, agent, .. } = &*self.actor;
         let mut transaction = Transaction::default();
@@ -199,7 +199,7 @@ impl Waiting {
 impl Drop for Waiting {
     fn drop(&mut self) {
         self.actor.seat.waits.fetch_sub(1, Ordering::Relaxed);
-        // Each `wait` call stores a record that shows the agent as waiting. Do not delete that record while the gateway
+        // A blocked `wait` call has a record that shows the agent as waiting. Do not delete it while the gateway
         // is stopping: the agent's next `wait` call replaces it.
         if !self.is_recorded || self.actor.caller.shared.closing.is_cancelled() {
             return;

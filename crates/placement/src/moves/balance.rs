@@ -27,10 +27,10 @@ struct Balancer<'a> {
     /// Largest difference in fullness (replicas per unit of weight) at which two nodes still count as balanced.
     tolerance: u64,
     /// For each node, its number of replicas if the caller executes only the balancing moves away from that node, and
-    /// none to it.
+    /// none to it. Only the first move of each shard counts.
     fewest: Vec<u64>,
     /// For each node, the most replicas that it can end up with. That happens if the caller executes all planned
-    /// balancing moves to that node, and none away from it.
+    /// balancing moves to that node, and none away from it. Only the first move of each shard counts.
     most: Vec<u64>,
 }
 

@@ -23,8 +23,8 @@ pub(crate) struct OpenraftCallGate {
 }
 
 impl OpenraftCallGate {
-    /// Runs `call`, or fails with [`Fatal::Stopped`] as soon as this `OpenraftCallGate` is closed. A call that fails this way
-    /// may still have taken effect.
+    /// Runs `call`, or fails with [`Fatal::Stopped`] as soon as this `OpenraftCallGate` is closed. A call that fails
+    /// this way may still have taken effect.
     ///
     /// `call` must not block and must not use this gate, because the gate holds its lock while it polls `call`.
     pub async fn run<T, E: From<Fatal<Raft>>>(&self, call: impl Future<Output = Result<T, E>>) -> Result<T, E> {
@@ -51,7 +51,7 @@ impl OpenraftCallGate {
         *self.is_closed.read()
     }
 
-    /// Makes all running and future calls fail. Returns at once, without waiting for the running calls to notice.
+    /// Makes all running and future calls fail. Does not wait for the running calls to notice.
     pub fn close(&self) {
         *self.is_closed.write() = true;
         self.closed.notify_waiters();

@@ -219,8 +219,8 @@ async fn a_damaged_snapshot_is_refused_and_sent_anew() {
     }
 }
 
-/// A follower whose store is overloaded delays appending entries until the overload ends. The follower still answers
-/// heartbeats at once.
+/// A follower whose store is overloaded delays appending entries until the overload ends, because it cannot reject an
+/// entry once it is appended. The follower still answers heartbeats at once.
 #[tokio::test(flavor = "multi_thread")]
 async fn follower_with_an_overloaded_store_delays_appends_and_starts_no_election() {
     // Disable log compaction, so that the slow follower catches up from the log and not from a snapshot.

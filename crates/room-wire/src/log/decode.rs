@@ -209,8 +209,8 @@ impl Decoder<'_> {
         }))
     }
 
-    /// Decodes a `MergedSends`: several queue sends of one session, combined into one command. A `MergedSends` uses the same
-    /// protobuf message as `SendItems`, with one item per send.
+    /// Decodes a `MergedSends`: several queue sends of one session, combined into one command. A `MergedSends` uses the
+    /// same protobuf message as `SendItems`, with one item per send.
     fn decode_merged_sends(&mut self, body: &[u8]) -> Decoded<Operation> {
         match self.send_items(body)? {
             Operation::SendItems(SendItems { room, queue, create, sender, items, options }) if options.is_empty() => {

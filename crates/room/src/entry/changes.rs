@@ -4,7 +4,7 @@
 //! Change records are keyed by revision, so a search for one key prefix must read all records in a revision range. To
 //! keep the records small, an entry larger than [`MAX_INLINE_BYTES`] is stored outside its change record, and is read
 //! only when needed. Once the records exceed the room's limits, a write deletes the oldest of them. Invariant: every
-//! change after the revision `StateHeader::last_trimmed_revision` is stored.
+//! change after the revision `StateHeader::trimmed_to` is stored.
 
 use bytes::Bytes;
 use conclave_types::{EntryKey, ParticipantName, Revision, RoomUid, Timestamp};

@@ -104,7 +104,8 @@ impl Keys {
             ..self.end_of_local_document_keys(room, document)
     }
 
-    /// Parses the revision from an archive key, as found in the range that [`Self::archive_key_range_after_revision`] returns.
+    /// Parses the revision from an archive key, as found in the range that [`Self::archive_key_range_after_revision`]
+    /// returns.
     pub fn parse_archive_revision(key: &[u8]) -> Result<Revision, TableError> {
         let last = key.last_chunk::<12>().and_then(|last| last.first_chunk::<8>());
         let upto = last.ok_or_else(|| damaged("past of a document", "key"))?;

@@ -8,9 +8,9 @@ use crate::codec::{Reader, Record, Writer};
 
 /// Maximum number of failed deliveries stored per item. The newest are kept.
 pub(crate) const MAX_FAILURES: usize = 8;
-/// Initial isolation time of an item that may have crashed its consumer. For this long, the consumer that receives the
-/// item gets no other item. The time doubles after each crash in which the consumer also held other items. The doubling
-/// identifies an item that crashes its consumer only after long processing.
+/// Initial isolation time of an item that may have crashed its consumer. For up to this long, the consumer that
+/// receives the item gets no other item. The time doubles after each crash in which the consumer also held other items.
+/// The doubling identifies an item that crashes its consumer only after long processing.
 const ISOLATION_MS: u64 = 10_000;
 
 /// Reason why an item was dead-lettered.

@@ -41,8 +41,8 @@ pub(crate) struct ExpiredIndexEntries {
 
 impl ExpiredIndexEntries {
     /// Removes the next expired index entry from this list, and returns its key and value. Returns `None` if no entry
-    /// is left or `budget`, the limit on records changed, is used up. The caller must deduct each returned entry from
-    /// the budget.
+    /// is left or `budget`, the command's work limit, is used up. The caller must deduct each returned entry from the
+    /// budget.
     pub fn take(&mut self, budget: &Budget) -> Option<(Bytes, Bytes)> {
         let (time, key, value) = self.pairs.pop_front()?;
         if budget.left() == 0 {

@@ -1,4 +1,5 @@
-//! Defines the records of one item: its content and its state. The delivery history is in [`delivery_history`](super::delivery_history).
+//! Defines the records of one item: its content and its state. The delivery history is in
+//! [`delivery_history`](super::delivery_history).
 
 use bytes::Bytes;
 use conclave_types::{ParticipantName, Revision, Sequence, SessionId, Timestamp};
@@ -126,8 +127,8 @@ impl InFlightRecord {
 pub(crate) enum DisconnectMark {
     #[default]
     Unmarked = 0,
-    /// The client disconnected, and this item was its only delivery or was already suspected of causing a crash. If the
-    /// client turns out to have crashed, the queue blames the crash on this item.
+    /// The client disconnected, and this item was its only delivery or was the suspect that its consumer had leased in
+    /// a unary call. If the client turns out to have crashed, the queue blames the crash on this item.
     Lost = 1,
     /// The client disconnected while its consumer held several deliveries, so the queue does not blame a crash on this
     /// item.
@@ -138,8 +139,8 @@ const RECEIVER_UNNAMED: u8 = 1;
 const RECEIVER_SESSION: u8 = 2;
 const RECEIVER_REQUEST: u8 = 3;
 const RECEIVER_CONSUMER: u8 = 4;
-/// Bit mask for the kind of [`Receiver`] in the first byte that `write_receiver_and_lease_fields` writes. The other bits of that byte
-/// hold the [`DisconnectMark`] and the `HAS_LEASE_MS` flag.
+/// Bit mask for the kind of [`Receiver`] in the first byte that `write_receiver_and_lease_fields` writes. The other
+/// bits of that byte hold the [`DisconnectMark`] and the `HAS_LEASE_MS` flag.
 const RECEIVER_KIND: u8 = 0x0f;
 const LOSS_MARK: u8 = 0x70;
 const LOSS_MARK_SHIFT: u32 = 4;

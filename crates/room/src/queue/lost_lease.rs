@@ -78,9 +78,8 @@ impl RecentLeaseDeadlines {
         self.0.is_empty()
     }
 
-    /// Adds an expired lease to the list. Returns true if its deadline is so close to that of a listed lease that one
-    /// consumer crash probably ended both. The caller must add leases in the order of their deadlines, ascending or
-    /// descending.
+    /// Adds a lease to the list. Returns true if its deadline is so close to that of a listed lease that one consumer
+    /// crash probably ended both. The caller must add leases in the order of their deadlines, ascending or descending.
     pub fn add(&mut self, end: LeaseDeadlineAndDuration) -> bool {
         let is_close = self.0.iter().any(|other| other.may_be_from_same_crash(&end));
         // Remove the earlier leases that `end` makes redundant. Leases are added in deadline order, so every future

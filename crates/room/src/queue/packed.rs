@@ -216,8 +216,8 @@ impl Queue {
         self.write_item_to_own_record(state, &packed)?;
         self.lease_or_delete_items_of_pack(state, packed.first, PackItemSet::one(packed.place), None)?;
         self.header.bytes += u64::from(packed.pack.sizes[packed.place as usize]);
-        // `mark_item_ready` sets the `wakes` flag, which wakes waiting consumers. Restore the flag's old value, because the
-        // item was already ready.
+        // `mark_item_ready` sets the `wakes` flag, which wakes waiting consumers. Restore the flag's old value, because
+        // the item was already ready.
         let wakes = self.wakes;
         self.mark_item_ready(state, number, 0, &DeliveryHistory::default())?;
         self.wakes = wakes;

@@ -279,8 +279,7 @@ pub fn document_updates(
     Ok(updates)
 }
 
-/// Returns this replica's record of its last compaction of a document, or `None` if the replica has never compacted the
-/// document.
+/// Returns this replica's record of a document's last compaction, or `None` before the first compaction.
 pub fn local_header(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,

@@ -1,4 +1,4 @@
-//! Reads the outcomes of earlier requests, which the room stores so that it can answer retries.
+//! Reads the outcomes of earlier requests, which the shard stores so that it can answer retries.
 
 use conclave_types::{DocumentPath, GroupId, ParticipantName, ProjectId, RoomUid};
 

@@ -3,8 +3,8 @@
 //!
 //! The room, session and queue records are loaded and stored once for the whole series, which halves the cost of a
 //! send. Each send still gets its own revision, item numbers and outcome. A send in the series may be a separate
-//! command or part of an [`Operation::MergedSends`]. A series contains only sends that cannot be refused. The first send
-//! that could be refused ends the series and is applied separately.
+//! command or part of an [`Operation::MergedSends`]. A series contains only sends that cannot be refused. The first
+//! send that could be refused ends the series and is applied separately.
 
 use bytes::Bytes;
 use conclave_types::{ParticipantName, QueueName, Sequence};

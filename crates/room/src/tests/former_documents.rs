@@ -211,7 +211,7 @@ fn room_remembers_only_the_newest_10_000_deleted_documents() {
         "the newest are remembered"
     );
     audit(&shard.tables);
-    // The room remembers each deleted document for `FORMER_DOCUMENT_MS`. The last 250 documents were deleted one
+    // The room forgets a deleted document after `FORMER_DOCUMENT_MS`. The last 250 documents were deleted one
     // millisecond ago. Wait until the room has forgotten all documents except these 250.
     shard.wait(FORMER_DOCUMENT_MS - 2);
     shard.advance();

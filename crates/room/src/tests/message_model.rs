@@ -11,7 +11,7 @@ use crate::{MessageRetention, Outcome, read};
 #[derive(Debug, Clone)]
 enum Step {
     Post(usize),
-    /// An operation unrelated to messages, which only increments the room's revision.
+    /// An operation unrelated to messages, which increments the room's revision.
     Other,
     Retain(MessageRetention),
     Wait(u64),

@@ -101,8 +101,8 @@ pub fn recompute_checksums_for_segment(bytes: &mut [u8], segment: u64, first: u6
     }
 }
 
-/// Returns two values from a WAL record's header: the low 32 bits of the record's number, and the count of earlier
-/// records that were not yet synced when it was written.
+/// Returns two values from the start of a WAL record's batch: the low 32 bits of the record's number, and the count of
+/// earlier records that were not yet synced when it was written.
 fn mark(batch: &[u8]) -> Option<(u32, u32)> {
     let head = batch.first_chunk::<BATCH_HEAD_BYTES>()?;
     Some((u32::from_le_bytes(*head.first_chunk()?), u32::from_le_bytes(*head[4..].first_chunk()?)))

@@ -47,9 +47,9 @@ struct Wait<'a> {
     nack: &'a Operation,
 }
 
-/// Returns, for each value that the workload sent, the earliest time at which its item may be delivered: the send time
-/// plus the delay. If a value was sent several times under one message id, any of the sends may have created the item.
-/// The first send gives the earliest time, so it is the one that counts.
+/// Returns, for each value that the workload sent with options, the earliest time at which its item may be delivered:
+/// the send time plus the delay. If a value was sent several times under one message id, any of the sends may have
+/// created the item. The first send gives the earliest time, so it is the one that counts.
 fn delayed(history: &History, room: usize) -> BTreeMap<Value, (u64, &Operation)> {
     let mut ready: BTreeMap<Value, (u64, &Operation)> = BTreeMap::new();
     for operation in history.of_room(room) {

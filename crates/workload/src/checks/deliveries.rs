@@ -1,5 +1,5 @@
 //! Extracts the deliveries from a history, whether they came through receive calls or streams. Also extracts the calls
-//! that ack or nack those deliveries. Several checks share this code.
+//! that ack, nack, reject or extend those deliveries. Several checks share this code.
 
 use super::order::told;
 use crate::history::{AckResult, Answer, Call, Delivery, History, Operation, Received, StreamDelivery};
@@ -116,8 +116,8 @@ impl Times {
     }
 
     /// Returns the earliest time at which `revision` can have been created. A room creates its revisions in order, so
-    /// `revision` was created after every operation with a lower revision had started. The result is the latest of
-    /// those start times.
+    /// `revision` was created after every operation that created a lower revision had started. The result is the latest
+    /// of those start times.
     fn since(&self, revision: u64) -> u64 {
         let lower = self.0.partition_point(|(made, _)| *made < revision);
         lower.checked_sub(1).map_or(0, |index| self.0[index].1)

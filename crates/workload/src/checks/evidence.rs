@@ -93,7 +93,8 @@ impl Demand {
         missing
     }
 
-    /// Describes each kind of operation, event or fault that occurred too rarely for the test run to pass.
+    /// Describes each kind of operation, event or fault that occurred too rarely for the test run to pass, and each
+    /// room that was not read back or had no subscriber that resumed.
     pub fn missing(&self, history: &History, tally: &Tally) -> Vec<String> {
         let mut missing = self.describe_operation_count_shortfalls(tally);
         let rare = self.operations.div_ceil(20);

@@ -1,7 +1,7 @@
 //! Records the use of a room's key-value state: writes, entries, their changes, and the events that watchers received.
 //!
 //! Values are integers. No two writes use the same number, so a change shows which write caused it. Fields whose names
-//! end in `_ms` hold times on the shard's clock, which cannot be compared with the other times of a history.
+//! end in `time_ms` hold times on the shard's clock, which cannot be compared with the other times of a history.
 
 use std::fmt;
 

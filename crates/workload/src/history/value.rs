@@ -25,8 +25,8 @@ pub struct Value {
 }
 
 impl Value {
-    /// Returns a small item body for this value. The body's length is pseudo-random, but always the same for the same
-    /// value.
+    /// Returns a small message or item body for this value. The body's length is pseudo-random, but always the same for
+    /// the same value.
     pub fn body(self) -> Bytes {
         self.body_with_length(SMALL_BYTES.0 + (self.padding(0)() % SMALL_BYTES.1) as usize)
     }

@@ -4,7 +4,7 @@
 //! - [`workers`] process the items of a queue, and sometimes commit after their lease on the item has ended.
 //! - [`watchers`] follow the room's events, and often reopen their stream after the last revision that they received.
 //!
-//! The room keeps all its messages and changes. A watcher therefore never misses events, and the checker has the data
+//! The room keeps all its messages and changes. A watcher therefore never gets a gap, and the checker has the data
 //! for every comparison. Every actor first waits until the cluster accepts requests for key-value state. Commits become
 //! available at the same time, because they need the same feature level.
 

@@ -59,7 +59,7 @@ pub async fn consume(mut actor: Actor) {
     }
 }
 
-/// Receives items from the queue whose items have delivery options (priority, delay, expiry time or group).
+/// Receives items from the queue whose items have delivery options (priority, delay, group or message id).
 pub async fn consume_items_with_options(mut actor: Actor) {
     let mut actions = DeliveryActions::default();
     while let Some(attached) = actor.attach().await {

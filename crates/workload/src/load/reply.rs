@@ -56,7 +56,7 @@ pub fn revision_from_error(error: &ClientError, reason: ErrorReason) -> Option<u
     error.metadata.get("revision").filter(|_| error.reason == Some(reason))?.parse().ok()
 }
 
-/// True if this error, from resuming a stream, means that the server no longer has a revision that it sent to the
+/// True if this error, from resuming a stream, means that the server has lost a revision that it sent to the
 /// client earlier.
 pub fn indicates_lost_revision(error: &ClientError) -> bool {
     [Code::OutOfRange, Code::NotFound, Code::DataLoss].contains(&error.code)

@@ -10,8 +10,8 @@ const PATH: &str = "docs/kubernetes.md";
 /// Start of an HTML comment in `docs/kubernetes.md` that gives a name to the `sh` code block on the next line.
 const MARKER: &str = "<!-- kube: ";
 
-/// The `sh` blocks of `docs/kubernetes.md`, each under the name that the `<!-- kube: ` comment above the block gives
-/// it.
+/// The marked `sh` blocks of `docs/kubernetes.md`, each under the name that the `<!-- kube: ` comment above the block
+/// gives it.
 #[derive(Debug)]
 pub struct Page {
     blocks: BTreeMap<String, String>,

@@ -118,8 +118,8 @@ impl Agents {
         Ok(std::fs::write(&self.suspend_file, "")?)
     }
 
-    /// Waits until an agent reports that it is about to suspend itself with SIGSTOP. Returns that agent and the task
-    /// that it holds.
+    /// Waits until an agent has reported in this round that it is about to suspend itself with SIGSTOP. Returns that
+    /// agent and the task that it holds.
     pub async fn wait_for_suspended_agent(&mut self) -> Result<(&'static str, String)> {
         let suspension = |entry: &Entry| match &entry.event {
             Event::Suspending { task } => Some((entry.agent, task.clone())),
@@ -153,8 +153,8 @@ impl Agents {
         self.find_or_wait(what, |entry| matches(entry).then(|| entry.clone())).await
     }
 
-    /// Waits until every agent has reported an event that satisfies `matches`. Only events since the last `mark_round_start_in_journal`
-    /// call count.
+    /// Waits until every agent has reported an event that satisfies `matches`. Only events since the last
+    /// `mark_round_start_in_journal` call count.
     pub async fn wait_for_each(&mut self, what: &str, matches: impl Fn(&Event) -> bool) -> Result<()> {
         for agent in AGENTS {
             self.wait_for(&format!("{agent} {what}"), |entry| entry.agent == agent && matches(&entry.event)).await?;

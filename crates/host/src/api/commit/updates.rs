@@ -5,7 +5,7 @@
 //! updates against that vector. If a commit is refused after its updates were added, the vector is wrong until the
 //! leader learns of the refusal. So the leader first tries the commit's conditions and other writes on a snapshot, and
 //! adds the updates to the vector only if that trial succeeds. If the trial fails, the leader still proposes the
-//! commit, but stops using the vector until the commit's outcome is known.
+//! commit, but stops using the vector until no update of the document is in flight.
 
 use conclave_room::operation::Commit;
 use conclave_room::{Command, Origin, Outcome, Stamp, read};

@@ -60,8 +60,8 @@ pub async fn attach(ctx: &Context, secrets: &Secrets, hello: v1::Hello) -> Resul
     Ok((Attachment { room, session, attachment, sent }, welcome))
 }
 
-/// Resumes a session. If the room does not know the session, starts a new session instead. But if the client still
-/// waits for replies from the unknown session (`unanswered`), fails, because those replies are lost.
+/// Resumes a session. If the session has expired, starts a new session instead. But if the client still waits for
+/// replies to writes of the expired session (`unanswered`), fails, because those replies are lost.
 async fn resume(
     leading: &LeaderState,
     secrets: &Secrets,

@@ -61,8 +61,8 @@ impl Session {
         }
     }
 
-    /// Waits until a subscription may have new events. Also returns when the reopening of a subscription after a
-    /// failover has succeeded or failed.
+    /// Waits until a subscription may have new events. Also returns when the reopening of a resumed subscription has
+    /// succeeded or failed.
     async fn wait_for_subscription_activity(&mut self) -> Result<(), End> {
         let (reopening, wake, outbound) = (&mut self.reopening, &self.subscriptions.wake, &self.outbound);
         let fed = async {

@@ -13,8 +13,8 @@ use crate::shard::tables::EngineTables;
 /// step blocks the applying of log entries, but takes less than a millisecond.
 const STEP: usize = 64;
 
-/// Scans all documents of the shard once, and removes the data that this replica still stores for deleted documents. If
-/// the scan is cancelled, the next scan does the remaining work.
+/// Scans all documents of the shard once, and removes the data that this replica still stores for deleted documents,
+/// and past content that is no longer needed. If the scan is cancelled, the next scan does the remaining work.
 pub async fn sweep(shard: &Arc<Shard>) -> Result<(), LocalWriteError> {
     let mut after: Option<LocalDataCleanupCursor> = None;
     loop {

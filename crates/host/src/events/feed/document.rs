@@ -9,9 +9,9 @@
 //! ```
 //!
 //! The feed first sends the content that is missing from the subscriber's state vector, or that follows the revision
-//! that the subscriber named. If the subscriber falls behind, the feed reads the updates after the subscriber's last
-//! revision from storage. The feed then sends the current awareness again, and a `Gap` notice if awareness events were
-//! dropped.
+//! that the subscriber named. If the subscriber falls behind and awareness events were dropped, the feed sends a `Gap`
+//! notice. A subscriber that fell behind then gets the updates after its last revision from storage, followed by the
+//! current awareness.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -76,8 +76,9 @@ struct Sending {
 }
 
 impl DocumentFeed {
-    /// Opens a subscription to the document at `path`, and creates the document if `create` is set. Subscribes to the
-    /// document's live events before reading its content from storage, so that no event is missed in between.
+    /// Opens a subscription to the document at `path`, and creates a missing document if `create` is set and the caller
+    /// may edit it. Subscribes to the document's live events before reading its content from storage, so that no event
+    /// is missed in between.
     pub async fn open(
         at: SubscriptionContext,
         path: DocumentPath,

@@ -184,8 +184,8 @@ impl StateFeed {
     /// returns a `Gap`. The `Gap` tells the watcher that it will not get the changes between that revision and the
     /// snapshot.
     fn begin_snapshot(&mut self) -> Result<Option<Element>, Fault> {
-        // Skip the events published so far, because the snapshot will include their changes. All later events are
-        // buffered while the snapshot is sent, so the watcher misses none.
+        // Skip the events published so far, because the snapshot will include their changes. The buffer of later
+        // changes then starts without a hole.
         self.read_buffered_changes(Revision(u64::MAX))?;
         let snapshot = Snapshot::begin(&self.at)?;
         let gap = Element::gap(self.cursor, self.cursor, snapshot.revision());

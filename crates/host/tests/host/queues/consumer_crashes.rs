@@ -14,7 +14,8 @@ use crate::cluster::eventually;
 
 const WORKER: &str = "worker";
 
-/// Creates a queue as [`start_cluster_with_queue_settings`] does, and waits until the cluster uses the latest feature level.
+/// Creates a queue as [`start_cluster_with_queue_settings`] does, and waits until the cluster uses the latest feature
+/// level.
 async fn start_cluster_with_attempt_limit(max_attempts: u32) -> (Cluster, Caller) {
     let (cluster, ada) =
         start_cluster_with_queue_settings(v1::QueueSettings { max_attempts: Some(max_attempts), ..default_settings() })

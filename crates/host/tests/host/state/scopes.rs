@@ -14,8 +14,8 @@ use super::{
     write,
 };
 
-/// Asserts that a call failed because the token grants no access to the state keys that the request field `field`
-/// selects.
+/// Asserts that a call failed because the token lacks the needed right to the state keys that the request field
+/// `field` selects.
 #[track_caller]
 fn assert_denied<T>(result: Result<T, Status>, field: &str) {
     assert_refused(result, ErrorReason::ScopeMissing, "field", field);

@@ -443,7 +443,7 @@ pub fn commands() -> impl Strategy<Value = Vec<Command>> {
 }
 
 /// Changes one field, selected by `which`, in a copy of a command. Most values of `which` change nothing. The encoder
-/// omits fields that equal those of the previous command, and the change tests that a differing field is not omitted.
+/// may omit fields that repeat those of an earlier command. The change tests that a differing field is not omitted.
 fn change(origin: &mut Origin, operation: &mut Operation, which: u8) {
     if let Origin::Session(frame) = origin {
         match which {

@@ -267,8 +267,8 @@ impl QueueRecords {
 
     /// Checks that each of the queue's timers is set no later than shortly after the earliest deadline that it handles.
     /// The timers for delays, item expiry and deduplication find their deadlines in an index. Such a timer starts its
-    /// scan of the index shortly before its own firing time. If it were set too late, the scan would start past a
-    /// deadline and miss it.
+    /// scan of the index shortly before the time that it was set for. If it were set too late, the scan would start
+    /// past a deadline and miss it.
     fn audit_timers(&self, header: &QueueHeader, clock: Timestamp) {
         let delayed = self.delayed.values().map(|(due, _)| *due).min();
         let leases = self.in_flight.values().map(|in_flight| in_flight.deadline.plus_ms(1)).min();

@@ -36,7 +36,7 @@ fn write() -> impl Strategy<Value = Operation> {
     ]
 }
 
-/// Generates an operation that cannot be part of a commit. Each such operation changes the room in a way that affects
+/// Generates an operation that cannot be part of a commit. Such an operation can change the room in a way that affects
 /// the outcomes of later writes.
 fn operation_not_allowed_in_commits() -> impl Strategy<Value = Operation> {
     let dropping = SettingsPatch { max_items: Some(6), overflow: Some(Overflow::DropOldest), ..Default::default() };

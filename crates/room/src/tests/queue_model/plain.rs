@@ -25,7 +25,7 @@ pub use queue::{Item, Place, Queue};
 /// call.
 pub const STREAM: u64 = 4;
 
-/// The way in which an item left its queue for good. Each item leaves exactly once.
+/// The way in which an item was finally removed. Each item ends exactly once.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum ItemRemovalReason {
     Acked,

@@ -1,9 +1,9 @@
 //! Checks that a watcher receives the events of each commit exactly once and in a single batch, even if it resumes its
 //! stream.
 //!
-//! The guarantee has three exceptions: events that the room no longer stores, a session's own events, and events with a
-//! queue's item counts. None applies here: the room keeps its whole history, the watchers use no session, and the
-//! workload does not record item counts.
+//! The guarantee has four exceptions: events that the room no longer stores, a session's own events, events with a
+//! queue's item counts, and commits older than the newest 1,000,000. None applies here: the room keeps its whole
+//! history, the watchers use no session, and the workload records no item counts and makes far fewer commits.
 
 use std::collections::BTreeMap;
 

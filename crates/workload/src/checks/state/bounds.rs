@@ -7,8 +7,8 @@ pub struct RevisionBounds {
     /// One pair for each reply, in time order. The pair holds the reply's time, and the highest room revision in this
     /// reply or any earlier one.
     reached: Vec<(u64, u64)>,
-    /// One pair for each operation, in order of start time. The pair holds the start time, and the lowest room revision
-    /// that this operation or any later one observed.
+    /// One pair for each key-value operation whose reply has a revision, in order of start time. The pair holds the
+    /// start time, and the lowest room revision that this operation or any later one observed.
     found_later: Vec<(u64, u64)>,
 }
 

@@ -2,9 +2,9 @@
 //! its key prefix, in order, from its snapshot up to its latest cursor. This also holds if the watcher resumes its
 //! stream.
 //!
-//! A snapshot's revision must be at least the revision of every reply that any client got before the watcher opened its
-//! stream. A watcher may get a gap (a notice of skipped changes) only if the room has deleted changes that the watcher
-//! needed. [`reads`](super::reads) checks the entries in snapshots.
+//! A snapshot's revision must be at least the revision of every key-value reply that any client got before the watcher
+//! opened its stream. A watcher may get a gap (a notice of skipped changes) only if the room has deleted changes that
+//! the watcher needed. [`reads`](super::reads) checks the entries in snapshots.
 
 use super::bounds::RevisionBounds;
 use super::format_optional_value;

@@ -1,4 +1,4 @@
-//! Checks the invariant *each change of a key-value entry comes from exactly one write*.
+//! Checks the invariant *each change of an entry comes from one write*.
 //!
 //! Each acknowledged write must match the change at the write's revision. The write's condition, the resulting version
 //! and expiry time, and the sum that an add returns must be consistent with the previous change of the entry. Every

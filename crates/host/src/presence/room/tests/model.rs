@@ -1,5 +1,5 @@
 //! Property test of presence: runs random operations on a room. Checks that watchers end up with the same list of
-//! participants as the room. Also checks that each participant expires one lease duration after its last activity.
+//! participants as the room. Also checks that each participant expires on time after its last activity.
 
 use std::collections::HashSet;
 

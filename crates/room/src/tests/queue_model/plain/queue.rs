@@ -52,8 +52,8 @@ pub struct Queue {
     /// For each acknowledged item, by item number: the delivery attempt that was acknowledged, and the time of the
     /// acknowledgement.
     pub acked: BTreeMap<u64, (u32, u64)>,
-    /// Items that may have crashed a consumer. Their redelivery is delayed, except to a consumer that holds no other
-    /// item.
+    /// Items that may have crashed a consumer. Their redelivery is delayed, except to a consumer for which
+    /// `may_receive_suspect` is true.
     pub suspects: BTreeSet<u64>,
     /// For each message id that is remembered for deduplication: the number of its item, and the time at which the id
     /// is forgotten.
@@ -231,7 +231,7 @@ impl Queue {
 
     /// Puts an item back in the queue, delayed by `wait` milliseconds. If `wait` is 0, the item becomes ready
     /// immediately, unless it may have crashed its consumer. Such an item is isolated for a limited time, during which
-    /// only a consumer that holds no other item may receive it.
+    /// only a consumer for which `may_receive_suspect` is true may receive it.
     pub fn requeue_after_failure(&mut self, number: u64, wait: u64, now: u64) {
         let item = self.items.get_mut(&number).unwrap();
         item.place = match wait {
