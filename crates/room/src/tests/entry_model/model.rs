@@ -95,13 +95,19 @@ impl Model {
         Outcome::RoomUpdated { revision: self.revision }
     }
 
-    fn remove_expired(&mut self, limit: usize) -> Outcome {
-        let expired = self.expired_keys();
-        for key in expired.iter().take(limit) {
-            self.entries.remove(key);
-            self.record(key, None, EntryChange::Expired);
+    /// Removes expired entries until the work `budget` is spent. A removal costs one unit, or one for each old change
+    /// that it pushes out of the history if that is more.
+    fn remove_expired(&mut self, mut budget: usize) -> Outcome {
+        for key in self.expired_keys() {
+            if budget == 0 {
+                return Outcome::Advanced { more: true };
+            }
+            let trimmed_before = self.trimmed;
+            self.entries.remove(&key);
+            self.record(&key, None, EntryChange::Expired);
+            budget = budget.saturating_sub((self.trimmed - trimmed_before).max(1));
         }
-        Outcome::Advanced { more: expired.len() > limit }
+        Outcome::Advanced { more: false }
     }
 
     /// Returns the keys of the stored entries that have expired, ordered by expiry time and then by key.
