@@ -130,8 +130,7 @@ pub struct SendArgs {
     /// Header to set on every item; may be repeated
     #[arg(long = "header", value_name = "KEY=VALUE", value_parser = parse_key_value_pair)]
     pub headers: Vec<(String, String)>,
-    /// Media type of the items, at most 128 bytes [default: depends on whether an item is given with --json, --text or
-    /// --file]
+    /// Media type of the items, at most 128 bytes [default: as each was given]
     #[arg(long, value_name = "TYPE", value_parser = text_parser_with_max_bytes(MAX_CONTENT_TYPE_BYTES))]
     pub content_type: Option<String>,
     /// Priority, from 0 (delivered last) to 9 (delivered first)
@@ -201,8 +200,7 @@ pub struct TailArgs {
     /// Lease duration of the items that --ack receives, 1s to 12h [default: the queue's]
     #[arg(long, value_parser = duration::within(LEASE_RANGE_MS), requires = "ack")]
     pub lease: Option<Duration>,
-    /// Consumer name under which --ack receives items [default: an anonymous consumer; with --max, the participant name
-    /// in the token]
+    /// Consumer name under which --ack receives items [default: one of its own; with --max the token's name]
     #[arg(long, requires = "ack")]
     pub consumer: Option<ParticipantName>,
 }
