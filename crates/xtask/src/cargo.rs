@@ -200,15 +200,13 @@ impl Cargo {
     pub fn build_without_rocksdb(&self) -> Result<PathBuf> {
         let mut command = self.command("build");
         command.args(["--profile", "trial", "--locked", "--package", "conclave-cli", "--no-default-features"]);
-        let artifacts = Cargo::artifacts(command, "conclave without RocksDB")?;
-        self.remember()?;
+        let artifacts = self.artifacts(command, "conclave without RocksDB")?;
         artifacts.binary("conclave").map(Path::to_owned).context("the build made no binary `conclave`")
     }
 
     /// Runs a build command that [`Cargo::command`] returned, and returns the path of the binary `name`.
     pub fn build_and_locate_binary(&self, build: Command, name: &str) -> Result<PathBuf> {
-        let artifacts = Cargo::artifacts(build, name)?;
-        self.remember()?;
+        let artifacts = self.artifacts(build, name)?;
         artifacts.binary(name).map(Path::to_owned).with_context(|| format!("the build made no binary `{name}`"))
     }
 
@@ -227,8 +225,7 @@ impl Cargo {
         // compiler wrapper, even the no-op `env`, makes cargo choose different file names for the other checkout's
         // workspace crates.
         command.env("RUSTC_WORKSPACE_WRAPPER", "env");
-        let artifacts = Cargo::artifacts(command, &source.display().to_string())?;
-        self.remember()?;
+        let artifacts = self.artifacts(command, &source.display().to_string())?;
         artifacts.binary("conclave").map(Path::to_owned).context("the build made no binary `conclave`")
     }
 
@@ -236,8 +233,7 @@ impl Cargo {
     pub fn build_comparison_benchmark(&self) -> Result<PathBuf> {
         let mut command = self.command("build");
         command.args(["--release", "--locked", "-p", COMPARISON]);
-        let found =
-            Cargo::artifacts(command, COMPARISON)?.binaries.into_iter().find(|(binary, _)| binary == COMPARISON);
+        let found = self.artifacts(command, COMPARISON)?.binaries.into_iter().find(|(binary, _)| binary == COMPARISON);
         found.map(|(_, path)| path).with_context(|| format!("the build made no binary `{COMPARISON}`"))
     }
 
@@ -260,15 +256,14 @@ impl Cargo {
         // Always build one test too, because dev-dependencies affect which features cargo enables. Every xtask command
         // then enables the same features, so cargo compiles each crate only once (see [`Build::Faults`]).
         command.args(SELECTION).args(["--test", SMALLEST_TEST]).args(what);
-        let artifacts = Cargo::artifacts(command, &what.join(" "))?;
-        self.remember()?;
-        Ok(artifacts)
+        self.artifacts(command, &what.join(" "))
     }
 
     /// Runs a build and returns the executables that it produced.
-    fn artifacts(mut command: Command, what: &str) -> Result<Artifacts> {
+    fn artifacts(&self, mut command: Command, what: &str) -> Result<Artifacts> {
         command.args(["--message-format", "json-render-diagnostics"]).stderr(Stdio::inherit());
         let output = command.output().context("cannot run cargo")?;
+        self.remember()?;
         if !output.status.success() {
             bail!("{what} does not build");
         }

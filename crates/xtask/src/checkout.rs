@@ -5,13 +5,13 @@
 //! built the crate, this checkout's sources are older than the artifacts. Cargo would then skip the build, even if the
 //! sources differ.
 //!
-//! A file named `checkout` in the target directory records which checkout built the artifacts, with the hash and
+//! A file named `built-sources` in the target directory records which checkout built the artifacts, with the hash and
 //! modification time of each source file. If a source file still has the recorded hash, this module sets its
 //! modification time to the recorded one, so cargo reuses the artifacts. Every other source file gets the current time,
 //! so cargo rebuilds its crate.
 //!
-//! Running cargo directly, without `cargo xtask`, makes the record out of date. In that case all source files get the
-//! current time.
+//! Running cargo directly, without `cargo xtask`, makes artifacts from sources that the record does not describe. This
+//! module deletes the fingerprints of those artifacts, so cargo rebuilds them.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -21,26 +21,30 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result};
 
-const NOTE: &str = "checkout";
+const NOTE: &str = "built-sources";
 /// The workspace folders that contain compiled sources.
 const SOURCES: [&str; 4] = ["crates", "tests", "bench", "proto"];
 
 /// Content hash and modification time of each source file.
 type Known = BTreeMap<String, (u64, SystemTime)>;
 
-/// Lets several checkouts share the build folder `target`. Sets the modification times of this checkout's source files,
-/// so that cargo rebuilds the files that differ from those last built there. Does nothing if this checkout was the last
-/// to use `target`.
+/// Lets several checkouts share the build folder `target`. Afterwards cargo rebuilds every crate whose artifacts may
+/// come from sources other than those in `root`.
 pub fn claim(root: &Path, target: &Path) -> Result<()> {
     let note = fs::read_to_string(target.join(NOTE)).unwrap_or_default();
-    if note.lines().next() == Some(&root.display().to_string()) {
-        return Ok(());
-    }
-    let known = if is_built_sources_record_current(target) { parse(&note) } else { Known::new() };
-    let now = SystemTime::now();
+    let noted = modified(&target.join(NOTE)).unwrap_or(SystemTime::UNIX_EPOCH);
+    delete_fingerprints_newer_than(noted, target)?;
+    let was_last_user = note.lines().next() == Some(&root.display().to_string());
+    let (known, now) = (parse(&note), SystemTime::now());
     for file in sources(root)? {
         let same = known.get(&name(root, &file)).filter(|(held, _)| hash(&file).is_ok_and(|hash| hash == *held));
-        let time = same.map_or(now, |(_, since)| *since);
+        let time = match same {
+            Some(_) if was_last_user => continue,
+            Some((_, since)) => *since,
+            // The file is newer than all artifacts, so cargo notices the change by itself.
+            None if modified(&file).is_some_and(|changed| changed > noted) => continue,
+            None => now,
+        };
         File::open(&file)?.set_modified(time).with_context(|| file.display().to_string())?;
     }
     remember(root, target)
@@ -68,16 +72,21 @@ fn parse(note: &str) -> Known {
     note.lines().skip(1).filter_map(known).collect()
 }
 
-/// True if the file in `target` that records the built sources is up to date. The file is up to date if no workspace
-/// crate has been built since the file was written.
-fn is_built_sources_record_current(target: &Path) -> bool {
-    let modified = |path: &Path| fs::metadata(path).and_then(|meta| meta.modified()).ok();
-    let Some(noted) = modified(&target.join(NOTE)) else { return false };
+fn modified(path: &Path) -> Option<SystemTime> {
+    fs::metadata(path).and_then(|meta| meta.modified()).ok()
+}
+
+/// Makes cargo rebuild the workspace's artifacts that were built after `noted`. Cargo keeps a fingerprint of each
+/// artifact, and rebuilds an artifact whose fingerprint is missing.
+fn delete_fingerprints_newer_than(noted: SystemTime, target: &Path) -> Result<()> {
     let entries = |folder: &Path| fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
     let fingerprints = entries(target).flat_map(|profile| entries(&profile.join(".fingerprint")).collect::<Vec<_>>());
     let ours = |path: &PathBuf| path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("conclave"));
-    let mut files = fingerprints.filter(ours).flat_map(|folder| entries(&folder).collect::<Vec<_>>());
-    files.all(|file| modified(&file).is_some_and(|built| built <= noted))
+    let files = fingerprints.filter(ours).flat_map(|folder| entries(&folder).collect::<Vec<_>>());
+    for file in files.filter(|file| modified(file).is_some_and(|built| built > noted)) {
+        fs::remove_file(&file).with_context(|| file.display().to_string())?;
+    }
+    Ok(())
 }
 
 /// Lists all files in the source folders. Files of every type count, because a crate may embed any file at compile
@@ -132,6 +141,14 @@ mod tests {
             source
         }
 
+        fn fingerprint(&self, artifact: &str, built: SystemTime) -> PathBuf {
+            let folder = self.0.join("target/release/.fingerprint").join(artifact);
+            fs::create_dir_all(&folder).expect("a folder");
+            let file = folder.join("lib");
+            File::create(&file).and_then(|file| file.set_modified(built)).expect("a fingerprint");
+            file
+        }
+
         fn claim(&self, root: &str) {
             claim(&self.0.join(root), &self.0.join("target")).expect("claimed");
         }
@@ -157,9 +174,7 @@ mod tests {
     fn file_gets_the_mtime_of_an_identical_file_that_was_built_in_another_checkout() {
         let folders = Folders::new("same");
         let (ours, theirs) = (folders.write("ours", "same"), folders.write("theirs", "same"));
-        let long_ago = backdate_file(&ours);
         folders.claim("ours");
-        assert!(modification_time(&ours) > long_ago, "nobody built it yet");
         let built = backdate_file(&ours);
         remember(&folders.0.join("ours"), &folders.0.join("target")).expect("noted");
         folders.claim("theirs");
@@ -171,19 +186,27 @@ mod tests {
     }
 
     #[test]
-    fn sources_get_the_current_time_after_cargo_has_run_outside_xtask() {
-        let folders = Folders::new("unnoted");
-        let (ours, theirs) = (folders.write("ours", "same"), folders.write("theirs", "same"));
+    fn file_that_was_replaced_by_an_older_copy_gets_the_current_time() {
+        let folders = Folders::new("restored");
+        let ours = folders.write("ours", "broken");
         folders.claim("ours");
-        let built = backdate_file(&ours);
-        remember(&folders.0.join("ours"), &folders.0.join("target")).expect("noted");
-        let fingerprint = folders.0.join("target/release/.fingerprint/conclave-room-1");
-        fs::create_dir_all(&fingerprint).expect("a folder");
-        let file = fingerprint.join("dep-lib-conclave_room");
-        fs::write(&file, "").expect("a file");
-        let later = SystemTime::now() + Duration::from_secs(60);
-        File::open(&file).and_then(|file| file.set_modified(later)).expect("a time");
-        folders.claim("theirs");
-        assert!(modification_time(&theirs) > built);
+        folders.write("ours", "restored");
+        let long_ago = backdate_file(&ours);
+        folders.claim("ours");
+        assert!(modification_time(&ours) > long_ago);
+    }
+
+    #[test]
+    fn only_workspace_crates_that_cargo_built_outside_xtask_lose_their_fingerprints() {
+        for next_user in ["ours", "theirs"] {
+            let folders = Folders::new("unnoted");
+            let later = SystemTime::now() + Duration::from_secs(60);
+            let recorded = folders.fingerprint("conclave-host-1", SystemTime::UNIX_EPOCH);
+            folders.claim("ours");
+            let (unrecorded, library) =
+                (folders.fingerprint("conclave-room-1", later), folders.fingerprint("tokio-1", later));
+            folders.claim(next_user);
+            assert_eq!([recorded.exists(), unrecorded.exists(), library.exists()], [true, false, true], "{next_user}");
+        }
     }
 }

@@ -82,6 +82,7 @@ pub fn check(cargo: &Cargo) -> Result<ExitCode> {
             failed.push(check.name);
         }
     }
+    cargo.remember()?;
     for (file, lines) in sizes::files_over_line_limit(cargo.root())? {
         println!("hint: {} has {lines} lines; consider splitting it", file.display());
     }
@@ -105,6 +106,7 @@ pub fn fix(cargo: &Cargo) -> Result<ExitCode> {
         command.args(arguments).env(REWRITE, "1");
         success &= command.status().with_context(|| format!("cannot run cargo {subcommand}"))?.success();
     }
+    cargo.remember()?;
     Ok(if success { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 

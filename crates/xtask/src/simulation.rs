@@ -17,6 +17,7 @@ const LABEL: &str = "CONCLAVE_SIMULATION_LABEL";
 /// arguments are passed to the simulation binary, whose usage text explains them.
 pub fn run(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     let built = cargo.simulation("build").status().context("cannot run cargo")?;
+    cargo.remember()?;
     if !built.success() {
         bail!("the simulation does not build");
     }

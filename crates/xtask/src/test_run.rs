@@ -121,6 +121,7 @@ impl Run<'_> {
             messages.push_str(line);
             messages.push('\n');
         })?;
+        self.cargo.remember()?;
         if !end.is_success() {
             self.steps.record(&format!("the build {}", reason(end)), Tally::ONE_FAILED, false);
             return Ok(None);
