@@ -5,9 +5,9 @@ mod errors;
 mod failover;
 mod handover;
 mod keeper;
+mod leader_contact;
 mod shared_barrier;
 mod status;
-mod ticking;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -34,9 +34,9 @@ pub use errors::{
 };
 pub(crate) use failover::Failover;
 pub(crate) use keeper::Keeper;
+pub(crate) use leader_contact::LastLeaderContact;
 pub(crate) use shared_barrier::SharedReadBarrier;
 pub use status::{GroupStatus, LeaderTerm, Leadership};
-pub(crate) use ticking::LastLeaderContact;
 
 use crate::apply::Applier;
 use crate::apply_lane::StateWriteLock;

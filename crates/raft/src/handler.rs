@@ -7,10 +7,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use conclave_proto::internal::v1 as proto;
 use openraft::async_runtime::watch::WatchReceiver as _;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, FlushPoint, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult, FlushPoint, VoteResponse};
 use prost::Message;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::append_answer::{self, AppendRange};
 use crate::group::Replica;
 use crate::node::Shared;
 use crate::peers::PeerFuture;
@@ -85,6 +86,7 @@ impl Replica {
         let request: proto::RaftAppendRequest = decode(body)?;
         let held_by_all = request.held_by_all;
         let request = wire::append_from_wire(request)?;
+        let range = AppendRange::of(&request);
         let response = if request.entries.is_empty() {
             // A heartbeat skips the checks of the `else` branch: the limit on concurrent appends, and the wait while
             // the store is overloaded. Otherwise heartbeats would fail in a busy group, and the group's leader would
@@ -97,11 +99,11 @@ impl Replica {
         };
         // Record contact with the leader only if the sender's vote is current. A sender with an outdated vote is not
         // the leader, and must not delay this replica's next election.
-        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
-            self.heard.leader();
+        if !matches!(response, Err(AppendError::HigherVote(_))) {
+            self.heard.record();
             self.log.update_fully_replicated_index(held_by_all);
         }
-        Ok(encode(wire::append_response_to_wire(response)))
+        Ok(encode(append_answer::to_wire(range, response)))
     }
 
     /// Answers an append without entries: a heartbeat or a commit index update. Answers as soon as the request's vote
@@ -109,11 +111,9 @@ impl Replica {
     ///
     /// Without this function, openraft would answer only once the entries after `prev_log_id` are synced as well. On a
     /// slow disk, that wait would make the leader's heartbeats time out, and the leader would step down.
-    async fn answer_empty_append(
-        &self,
-        request: AppendEntriesRequest<Raft>,
-    ) -> Result<AppendEntriesResponse<Raft>, PeerError> {
-        let named = FlushPoint::new(request.vote, request.prev_log_id);
+    async fn answer_empty_append(&self, request: AppendEntriesRequest<Raft>) -> Result<AppendResult<Raft>, PeerError> {
+        let previous = request.prev_log_id;
+        let named = FlushPoint::new(request.vote, previous);
         let mut answer = pin!(self.gate.run(self.raft.append_entries(request)));
         if let Ok(answer) = timeout(HEARTBEAT_SYNC_WAIT, &mut answer).await {
             return answer.map_err(stopped);
@@ -121,7 +121,7 @@ impl Replica {
         tokio::select! {
             biased;
             answer = &mut answer => answer.map_err(stopped),
-            () = self.wait_until_log_is_synced_under_same_leader(named) => Ok(AppendEntriesResponse::Success),
+            () = self.wait_until_log_is_synced_under_same_leader(named) => Ok(Ok(previous)),
         }
     }
 
@@ -156,14 +156,14 @@ impl Replica {
     }
 
     async fn answer_vote(&self, body: Bytes) -> Result<Bytes, PeerError> {
-        let request = wire::vote_request_from_wire(decode(body)?)?;
+        let request = wire::vote_request_from_wire(decode(body)?, self.own_vote())?;
         let response = self.gate.run(self.raft.vote(request)).await.map_err(stopped)?;
         Ok(encode(wire::vote_response_to_wire(&response)))
     }
 
     async fn answer_pre_vote(&self, body: Bytes) -> Result<Bytes, PeerError> {
-        let request = wire::vote_request_from_wire(decode(body)?)?;
-        let vote = self.raft.server_metrics().borrow_watched().vote;
+        let vote = self.own_vote();
+        let request = wire::vote_request_from_wire(decode(body)?, vote)?;
         let response = if self.failover.is_presumed_dead_leader_alive(vote) {
             let (_, last) = self.log.bounds();
             VoteResponse::new(vote, last, false)
@@ -236,8 +236,11 @@ impl Replica {
     /// Returns this replica's Raft vote if it is higher than `vote`, the vote of the snapshot's sender. In that case,
     /// openraft would reject the snapshot.
     fn own_vote_if_higher(&self, vote: &Vote) -> Option<Vote> {
-        let known = self.raft.server_metrics().borrow_watched().vote;
-        (known > *vote).then_some(known)
+        Some(self.own_vote()).filter(|own| own > vote)
+    }
+
+    fn own_vote(&self) -> Vote {
+        self.raft.server_metrics().borrow_watched().vote
     }
 }
 

@@ -14,10 +14,10 @@ pub mod options;
 pub mod peers;
 pub mod state_machine;
 
+mod append_answer;
 mod apply;
 mod apply_lane;
 mod commit_notice;
-mod first_append;
 mod group_log;
 mod handler;
 mod keys;

@@ -85,7 +85,7 @@ impl RaftLogReader<Raft> for LogStore {
         Ok(if follows { entries } else { Vec::new() })
     }
 
-    /// Streams entries for apply, one batch at a time, because a restarted replica may have its whole log to apply.
+    /// Reads the entries that are about to be applied.
     async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = Result<Entry, io::Error>> + OptionalSend
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,

@@ -22,13 +22,13 @@ use openraft::RPCTypes;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
+    VoteResponse,
 };
 use prost::Message;
 
+use crate::append_answer::{self, AppendRange};
 use crate::commit_notice;
-use crate::first_append::append_request_with_last_entry;
 use crate::group::OpenraftCallGate;
 use crate::group_log::GroupLog;
 use crate::node::Shared;
@@ -60,8 +60,6 @@ pub(crate) struct Peer {
     to: ReplicaId,
     address: PeerAddress,
     appends: Appends,
-    /// True once the peer has answered an append request sent through this network client.
-    has_answered: bool,
 }
 
 /// Selects whether a network client sends log entries to its peer, or only heartbeats.
@@ -81,7 +79,6 @@ impl Peers {
             to: ReplicaId(target),
             address: address.clone(),
             appends,
-            has_answered: false,
         }
     }
 }
@@ -231,26 +228,28 @@ impl RaftNetworkV2<Raft> for Peer {
         &mut self,
         request: AppendEntriesRequest<Raft>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Raft>, RPCError<Raft>> {
-        let shortcut = if self.has_answered { None } else { append_request_with_last_entry(&self.log, &request) };
-        if let Some(shortcut) = shortcut {
-            let last = shortcut.entries.last().map(|entry| entry.log_id);
-            match self.send_append(shortcut, &option).await? {
-                AppendEntriesResponse::Success => return Ok(AppendEntriesResponse::PartialSuccess(last)),
-                higher @ AppendEntriesResponse::HigherVote(_) => return Ok(higher),
-                // The follower lacks the entries before the last one, so the shortcut failed. Send openraft's original
-                // request instead, with which openraft searches for the end of the follower's log.
-                AppendEntriesResponse::Conflict | AppendEntriesResponse::PartialSuccess(_) => {}
-            }
+    ) -> Result<AppendResult<Raft>, RPCError<Raft>> {
+        let (lane, deadline) = match self.appends {
+            // A heartbeat's deadline is one heartbeat interval. openraft sends this peer no other heartbeat until the
+            // call has ended.
+            Appends::Heartbeats => (Lane::Control, option.hard_ttl()),
+            Appends::Entries => (Lane::Data, self.node.options.append_timeout),
+        };
+        let range = AppendRange::of(&request);
+        let request = wire::append_request_to_wire(request, self.log.held_by_all());
+        let answer = self.call(lane, kind::APPEND, request, deadline).await;
+        let answer = answer.and_then(|answer| Ok(append_answer::from_wire(range, answer)?));
+        match (answer, self.appends) {
+            (Err(_), Appends::Entries) if planted(Bug::AcknowledgeBeforeQuorum) => Ok(Ok(range.last)),
+            (answer, _) => answer.map_err(|error| self.to_openraft_rpc_error(RPCTypes::AppendEntries, error)),
         }
-        self.send_append(request, &option).await
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         requests: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<Raft>, RPCError<Raft>>>, RPCError<Raft>>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<Raft>, RPCError<Raft>>>, RPCError<Raft>>>
     where
         S: Stream<Item = AppendEntriesRequest<Raft>> + OptionalSend + Unpin + 'static,
     {
@@ -311,26 +310,6 @@ impl RaftNetworkV2<Raft> for Peer {
 }
 
 impl Peer {
-    async fn send_append(
-        &mut self,
-        request: AppendEntriesRequest<Raft>,
-        option: &RPCOption,
-    ) -> Result<AppendEntriesResponse<Raft>, RPCError<Raft>> {
-        let (lane, deadline) = match self.appends {
-            // A heartbeat's deadline is one heartbeat interval, after which openraft cancels the request.
-            Appends::Heartbeats => (Lane::Control, option.hard_ttl()),
-            Appends::Entries => (Lane::Data, self.node.options.append_timeout),
-        };
-        let request = wire::append_request_to_wire(request, self.log.held_by_all());
-        let answer = self.call(lane, kind::APPEND, request, deadline).await;
-        let answer = answer.and_then(|answer| Ok(wire::append_response_from_wire(answer)?));
-        self.has_answered |= answer.is_ok();
-        match (answer, self.appends) {
-            (Err(_), Appends::Entries) if planted(Bug::AcknowledgeBeforeQuorum) => Ok(AppendEntriesResponse::Success),
-            (answer, _) => answer.map_err(|error| self.to_openraft_rpc_error(RPCTypes::AppendEntries, error)),
-        }
-    }
-
     async fn send_vote_request(
         &self,
         kind: u32,

@@ -7,7 +7,6 @@ use std::sync::atomic::AtomicBool;
 
 use conclave_storage::{Engine, EngineError, Family, WriteBatch};
 use conclave_types::{GroupId, ReplicaId};
-use openraft::errors::Fatal;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Semaphore, oneshot, watch};
 use tokio::time::Instant;
@@ -26,7 +25,6 @@ use crate::log_writer::{LogQueue, log_writer};
 use crate::network::{Peers, SnapshotTransferIdGenerator};
 use crate::pace::RateLimiter;
 use crate::snapshot::incoming::Incoming;
-use crate::types::Raft;
 use crate::{Group, Leadership, LogSyncer, LogWriter, PeerHandler, PeerTransport, RaftOptions, StateMachine};
 
 /// Error from opening or erasing a replica.
@@ -122,7 +120,7 @@ impl RaftNode {
         let gate = Arc::new(OpenraftCallGate::default());
         let peers = Peers { node: shared.clone(), log: log.clone(), gate: gate.clone(), replica };
         let raft = openraft::Raft::build(replica.0, Arc::new(config), peers, LogStore(log.clone()), applier).await;
-        let raft = raft.map_err(|fatal: Fatal<Raft>| OpenReplicaError::Start(fatal.to_string()))?;
+        let raft = raft.map_err(|error| OpenReplicaError::Start(error.to_string()))?;
 
         let (leadership, watched_leadership) = watch::channel(Leadership::Follower { term: 0, leader: None });
         let (leading, watched_leading) = watch::channel(None);
@@ -131,7 +129,6 @@ impl RaftNode {
         let keeper = Keeper {
             replica,
             raft: raft.clone(),
-            heard: heard.clone(),
             log: log.clone(),
             scrub,
             options: shared.options.clone(),

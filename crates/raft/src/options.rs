@@ -145,6 +145,8 @@ impl RaftOptions {
             max_in_snapshot_log_to_keep: u64::MAX,
             replication_lag_threshold: self.caught_up_entries,
             install_snapshot_timeout: millis(self.snapshot_timeout),
+            // The replica's background task triggers the heartbeats, so that those of several groups share one message.
+            enable_tick: false,
             enable_pre_vote: Some(true),
             // A restarted replica always begins as a follower. A crash can lose recently applied state, because apply
             // does not sync its writes. If a restarted leader resumed leading at once, it could serve reads from that

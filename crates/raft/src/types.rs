@@ -28,9 +28,11 @@ impl openraft::RaftTypeConfig for Raft {
     // This is openraft's default leader id type, which openraft's own fuzz tests cover.
     type LeaderId = leader_id_adv::LeaderId<u64, u64>;
     type Vote = openraft::Vote<Self::LeaderId>;
-    type Payload = openraft::EntryPayload<Payload, u64, PeerAddress>;
+    type Membership = Membership;
+    type MembershipEdit = openraft::ChangeMembers<u64, PeerAddress>;
+    type Payload = EntryPayload;
     type Entry = openraft::Entry<<Self::LeaderId as RaftLeaderId>::Committed, Self::Payload>;
-    type AsyncRuntime = openraft_rt_tokio::TokioRuntime;
+    type AsyncRuntime = openraft::impls::TokioRuntime;
     type Responder<T>
         = Answer<T>
     where
@@ -57,7 +59,7 @@ pub type LeaderId = openraft::type_config::alias::LeaderIdOf<Raft>;
 pub(crate) type LogId = openraft::type_config::alias::LogIdOf<Raft>;
 pub(crate) type Vote = openraft::type_config::alias::VoteOf<Raft>;
 pub(crate) type Entry = openraft::type_config::alias::EntryOf<Raft>;
-pub(crate) type EntryPayload = openraft::EntryPayload<Payload, u64, PeerAddress>;
+pub(crate) type EntryPayload = openraft::EntryPayload<Payload, Membership>;
 pub(crate) type Membership = openraft::Membership<u64, PeerAddress>;
 pub(crate) type StoredMembership = openraft::type_config::alias::StoredMembershipOf<Raft>;
 pub(crate) type Snapshot = openraft::type_config::alias::SnapshotOf<Raft, SnapshotState>;

@@ -6,8 +6,7 @@ use conclave_proto::internal::v1 as proto;
 use conclave_types::NodeUuid;
 use openraft::entry::RaftEntry as _;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
 use crate::PeerAddress;
@@ -42,6 +41,10 @@ pub(crate) fn log_id_to_wire(log_id: &LogId) -> proto::RaftLogId {
 }
 
 pub(crate) fn log_id_from_wire(log_id: proto::RaftLogId) -> Result<LogId, WireError> {
+    // openraft panics if an index has no successor.
+    if log_id.index == u64::MAX {
+        return Err(WireError::Invalid("log_id.index"));
+    }
     Ok(LogId::new(leader_from_wire(required(log_id.leader, "log_id.leader")?), log_id.index))
 }
 
@@ -164,46 +167,31 @@ pub(crate) fn append_from_wire(request: proto::RaftAppendRequest) -> Result<Appe
     Ok(request)
 }
 
-pub(crate) fn append_response_to_wire(response: AppendEntriesResponse<Raft>) -> proto::RaftAppendResponse {
-    use proto::raft_append_response::Outcome;
-    let outcome = match response {
-        AppendEntriesResponse::Success => Outcome::Appended(proto::RaftAppended {}),
-        AppendEntriesResponse::PartialSuccess(last) => {
-            Outcome::AppendedPart(proto::RaftAppendedPart { last: last.as_ref().map(log_id_to_wire) })
-        }
-        AppendEntriesResponse::Conflict => Outcome::Conflict(proto::RaftConflict {}),
-        AppendEntriesResponse::HigherVote(vote) => Outcome::HigherVote(vote_to_wire(&vote)),
-    };
-    proto::RaftAppendResponse { outcome: Some(outcome) }
-}
-
-pub(crate) fn append_response_from_wire(
-    response: proto::RaftAppendResponse,
-) -> Result<AppendEntriesResponse<Raft>, WireError> {
-    use proto::raft_append_response::Outcome;
-    Ok(match required(response.outcome, "outcome")? {
-        Outcome::Appended(_) => AppendEntriesResponse::Success,
-        Outcome::AppendedPart(part) => {
-            AppendEntriesResponse::PartialSuccess(part.last.map(log_id_from_wire).transpose()?)
-        }
-        Outcome::Conflict(_) => AppendEntriesResponse::Conflict,
-        Outcome::HigherVote(vote) => AppendEntriesResponse::HigherVote(vote_from_wire(Some(vote))?),
-    })
-}
-
 pub(crate) fn vote_request_to_wire(request: &VoteRequest<Raft>) -> proto::RaftVoteRequest {
     proto::RaftVoteRequest {
         vote: Some(vote_to_wire(&request.vote)),
         last: request.last_log_id.as_ref().map(log_id_to_wire),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
+        transfer_from: request.leadership_transfer_from.as_ref().map(vote_to_wire),
     }
 }
 
-pub(crate) fn vote_request_from_wire(request: proto::RaftVoteRequest) -> Result<VoteRequest<Raft>, WireError> {
-    let last = request.last.map(log_id_from_wire).transpose()?;
-    let mut vote = VoteRequest::new(vote_from_wire(request.vote)?, last);
-    vote.leadership_transfer = request.leadership_transfer;
-    Ok(vote)
+/// Decodes a request for a vote. `own` is the vote of the replica that received the request.
+pub(crate) fn vote_request_from_wire(
+    request: proto::RaftVoteRequest,
+    own: Vote,
+) -> Result<VoteRequest<Raft>, WireError> {
+    let vote = vote_from_wire(request.vote)?;
+    let leadership_transfer_from = match request.transfer_from {
+        Some(from) => Some(vote_from_wire(Some(from))?),
+        // A candidate of version 0.1.0 does not say which leader asked it to take over. That leader led the term just
+        // before the candidate's. If this replica is in that term, assume that it was this replica's leader.
+        None if request.leadership_transfer && vote.leader_id.term.checked_sub(1) == Some(own.leader_id.term) => {
+            Some(own)
+        }
+        None => None,
+    };
+    Ok(VoteRequest { vote, last_log_id: request.last.map(log_id_from_wire).transpose()?, leadership_transfer_from })
 }
 
 pub(crate) fn vote_response_to_wire(response: &VoteResponse<Raft>) -> proto::RaftVoteResponse {
@@ -264,4 +252,34 @@ pub(crate) fn transfer_response_from_wire(
             actual: log.actual.map(log_id_from_wire).transpose()?,
         }),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn transfer_request() -> VoteRequest<Raft> {
+        VoteRequest {
+            vote: Vote::new(6, 2),
+            last_log_id: None,
+            leadership_transfer_from: Some(Vote::new_committed(5, 1)),
+        }
+    }
+
+    #[test]
+    fn vote_request_of_a_transfer_names_the_old_leader_and_sets_the_flag_that_version_0_1_0_reads() {
+        let message = vote_request_to_wire(&transfer_request());
+        assert!(message.leadership_transfer);
+        assert_eq!(vote_request_from_wire(message, Vote::new_committed(5, 3)), Ok(transfer_request()));
+    }
+
+    #[test]
+    fn transfer_of_version_0_1_0_overrides_only_the_lease_of_the_term_before_it() {
+        let old = proto::RaftVoteRequest { transfer_from: None, ..vote_request_to_wire(&transfer_request()) };
+        let from = |message, own| vote_request_from_wire(message, own).unwrap().leadership_transfer_from;
+        let (before, newer) = (Vote::new_committed(5, 1), Vote::new_committed(6, 1));
+        assert_eq!(from(old, before), Some(before));
+        assert_eq!(from(old, newer), None);
+        assert_eq!(from(proto::RaftVoteRequest { leadership_transfer: false, ..old }, before), None);
+    }
 }

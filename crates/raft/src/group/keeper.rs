@@ -19,9 +19,8 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::metrics::RaftServerMetrics;
 use openraft::{Instant as _, ServerState};
 use tokio::sync::{oneshot, watch};
-use tokio::time::{Instant, MissedTickBehavior, interval, interval_at, sleep_until};
+use tokio::time::{Instant, MissedTickBehavior, interval, interval_at};
 
-use super::ticking::{LastLeaderContact, TickTimerState};
 use super::{LeaderTerm, Leadership, OpenraftHandle};
 use crate::RaftOptions;
 use crate::apply::ApplyProgress;
@@ -42,7 +41,6 @@ const HEARTBEAT_BATCHES: u32 = 4;
 pub(crate) struct Keeper {
     pub(crate) replica: ReplicaId,
     pub(crate) raft: OpenraftHandle,
-    pub(crate) heard: Arc<LastLeaderContact>,
     pub(crate) log: Arc<GroupLog>,
     pub(crate) scrub: LogScrub,
     pub(crate) options: RaftOptions,
@@ -86,7 +84,6 @@ impl Keeper {
             self.publish(&metrics);
             self.update_fully_replicated_index();
             self.compact_log_if_grown_enough().await;
-            let rests_until = self.update_tick_timer(&metrics);
             tokio::select! {
                 changed = server.changed() => if changed.is_err() { break },
                 changed = self.applied.changed() => if changed.is_err() { break },
@@ -106,7 +103,6 @@ impl Keeper {
                 _ = heartbeat.tick(), if self.state.led_since.is_some() => {
                     let _ = self.raft.trigger().heartbeat().await;
                 }
-                () = sleep_until(rests_until.unwrap_or_else(Instant::now)), if rests_until.is_some() => {}
                 _ = &mut stop => break,
             }
         }
@@ -116,17 +112,6 @@ impl Keeper {
             && *fatal != openraft::errors::Fatal::Stopped
         {
             tracing::error!(group = self.log.group.0, replica = self.replica.0, %fatal, "the replica has stopped");
-        }
-    }
-
-    /// Enables openraft's tick timer if an election may be due, and disables it otherwise. If the timer is disabled
-    /// only until a certain time, returns that time. The caller must then call this method again at that time.
-    fn update_tick_timer(&self, metrics: &RaftServerMetrics<Raft>) -> Option<Instant> {
-        let clock = TickTimerState::of(metrics.state, &self.heard, self.options.election_timeout_max, Instant::now());
-        self.raft.runtime_config().tick(clock == TickTimerState::Enabled);
-        match clock {
-            TickTimerState::PausedUntil(until) => Some(until),
-            TickTimerState::Enabled | TickTimerState::Paused => None,
         }
     }
 
