@@ -14,7 +14,8 @@ use futures::StreamExt;
 use futures::stream::FuturesOrdered;
 use serde_json::Value;
 use tempfile::TempDir;
-use tokio::io::{AsyncBufReadExt, BufReader, Lines};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, Lines};
+use tokio::net::TcpStream;
 use tokio::process::{Child, ChildStdout, Command};
 
 /// Maximum time for which writes may stall when a leader's host is stopped gracefully.
@@ -345,6 +346,24 @@ async fn sigterm_hands_over_leadership_without_breaking_sessions() -> Result<()>
         cluster.start_host(leader)?;
         cluster.client_with_room("sender", "afterwards").await?;
         ensure!(cluster.panics().is_empty(), "{:?}", cluster.panics());
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn host_stops_cleanly_although_a_caller_keeps_its_connection_open_and_is_silent() -> Result<()> {
+    /// The first bytes that an HTTP/2 client sends: the preface and an empty frame of settings.
+    const HTTP2_OPENING: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
+    within(async {
+        let mut cluster = Cluster::start(1, 1).await?;
+        cluster.client_with_room("caller", "ready").await?;
+        let mut silent = TcpStream::connect(cluster.host_address(0)).await?;
+        silent.write_all(HTTP2_OPENING).await?;
+        silent.read_u8().await.context("the host did not accept the connection")?;
+        cluster.stop_host(0).await.with_context(|| cluster.host_log(0))?;
+        let log = cluster.host_log(0);
+        ensure!(log.contains("closing connections that are still open"), "the caller did not delay the stop: {log}");
         Ok(())
     })
     .await

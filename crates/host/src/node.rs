@@ -6,6 +6,7 @@
 //! waiting for the metadata group.
 
 pub(crate) mod admin;
+mod closable;
 mod directory;
 mod metrics;
 mod registry;
@@ -25,7 +26,7 @@ use conclave_telemetry::instruments::HostInstruments;
 use conclave_telemetry::{Figures, Source};
 use conclave_transport::{GrpcTransport, LocalIdentity, PeerTransportOptions, peer_service_checking_certificates};
 use conclave_types::Clock;
-use futures::stream::{self, StreamExt};
+use futures::stream::{self, StreamExt, TryStreamExt};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -46,6 +47,7 @@ use crate::node::admin::Admin;
 use crate::serving::Serving;
 use crate::shard::Shard;
 use crate::workers::{Blocking, Workers};
+use closable::Closable;
 use directory::ClusterDirectory;
 use shards::{ReplicaManager, ReportedHostClocks};
 
@@ -324,6 +326,8 @@ impl Host {
             .add_service(AdminServiceServer::new(admin));
         let serve = self.serve.clone();
         self.tasks.spawn(async move {
+            let close = CancellationToken::new();
+            let incoming = incoming.map_ok(|connection| Closable::new(connection, &close));
             let patience = async {
                 serve.cancelled().await;
                 tokio::time::sleep(CLOSE_TIMEOUT).await;
@@ -336,6 +340,7 @@ impl Host {
                 }
                 () = patience => info!("closing connections that are still open after the shutdown timeout"),
             }
+            close.cancel();
         });
     }
 }
