@@ -44,6 +44,8 @@ const LOOK: Duration = Duration::from_millis(100);
 /// A torture run must inject, on average, at least one fault per this many seconds. A run with fewer faults fails,
 /// because it has tested too little.
 const SECONDS_PER_FAULT: u64 = 8;
+/// Maximum time by which a run is extended in order to reach that number of faults.
+const MAX_OVERTIME: Duration = Duration::from_secs(60);
 /// Number of sends of maximum-size items while a disk is full. The items add up to about two segments of the
 /// write-ahead log, so the host must start a new segment. The host then flushes the previous segment's data to SST
 /// files, and needs disk space for those files.
@@ -101,7 +103,8 @@ fn demand(seconds: u64, layout: &Layout) -> Demand {
     full_disks.fold(demand, |demand, kind| demand.and(&kind.to_string(), seconds / SECONDS_PER_FULL_DISK))
 }
 
-/// Injects faults for the duration `lasts`, then heals all active faults.
+/// Injects faults for the duration `lasts`, then heals all active faults. Goes on for longer if the run has too few
+/// faults so far. That happens in a short run when one fault has to wait until the cluster has recovered from another.
 async fn act(
     stage: &mut FaultInjector,
     mut schedule: Schedule,
@@ -111,7 +114,8 @@ async fn act(
     let end = Instant::now() + lasts;
     let mut next = Instant::now() + CALM;
     let mut looks = tokio::time::interval(LOOK);
-    while Instant::now() + CALM < end {
+    let mut missing = lasts.as_secs() / SECONDS_PER_FAULT;
+    while Instant::now() + CALM < end || missing > 0 && Instant::now() < end + MAX_OVERTIME {
         looks.tick().await;
         stage.look().await?;
         if Instant::now() < next {
@@ -127,9 +131,11 @@ async fn act(
                 workload.send_max_size_items(choice.hosts[0] % ROOMS, SENDS_ON_A_FULL_DISK);
             }
             stage.inflict(choice, &leaders).await?;
+            missing = missing.saturating_sub(1);
         }
         next = Instant::now() + schedule.pause();
     }
+    let end = end.max(Instant::now() + CALM);
     stage.heal_all().await?;
     while Instant::now() < end {
         looks.tick().await;
