@@ -59,7 +59,11 @@ pub fn remember(root: &Path, target: &Path) -> Result<()> {
         let since = fs::metadata(&file)?.modified()?.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         note.push_str(&format!("{} {} {}\n", since.as_nanos(), hash(&file)?, name(root, &file)));
     }
-    fs::write(target.join(NOTE), note).with_context(|| target.display().to_string())
+    // Replace the record in one step. Another xtask that read half of it would rebuild everything.
+    let next = target.join(format!("{NOTE}.{}", std::process::id()));
+    fs::write(&next, note)
+        .and_then(|()| fs::rename(&next, target.join(NOTE)))
+        .with_context(|| next.display().to_string())
 }
 
 fn parse(note: &str) -> Known {
