@@ -44,8 +44,9 @@ async fn proposal_to_a_follower_fails_with_a_leader_hint() {
 async fn proposal_that_requires_an_earlier_leader_term_is_refused() {
     let cluster = Cluster::start(3, options_for_stable_leader()).await;
     let (first, earlier) = cluster.leader().await;
-    cluster.group(first).transfer_leader().await.expect("followers have the whole log");
-    let (second, now) = cluster.wait_for_leader_among(&cluster.running()).await;
+    let target = cluster.group(first).transfer_leader().await.expect("followers have the whole log");
+    // Ask only the target, because the old leader reports its leadership for a moment longer.
+    let (second, now) = cluster.wait_for_leader_among(&[target.0]).await;
     assert_ne!(earlier, now);
     let group = cluster.group(second);
     let refused = group.propose(Bytes::from("late"), Some(earlier)).await.map(|_| ()).expect_err("bound to another");
