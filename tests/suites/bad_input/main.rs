@@ -34,12 +34,12 @@ const ALL_WITHIN: Duration = Duration::from_secs(300);
 /// Warnings that the logs may contain, because they have harmless causes:
 /// - During bootstrap, Raft groups request votes from replicas that do not exist yet.
 /// - During bootstrap, one of two simultaneous candidates steps down.
-/// - A machine busy with other tests may delay a heartbeat past its 200 ms timeout.
+/// - A machine busy with other tests may delay a heartbeat past its 300 ms timeout.
 const EXPECTED_ALARMS: [&str; 4] = [
     "is not here",
     "no longer Leader: msg sent by vote: <T1-",
     "Leader vote changed: msg sent by vote: <T0-",
-    "failed to send a heartbeat: Ok(Err(Timeout",
+    "failures log at debug level: timeout after",
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
