@@ -1,5 +1,7 @@
 //! Tests the memory engine's crash simulation. Guarantees common to all engines are tested in the engine suite.
 
+use std::collections::BTreeMap;
+
 use proptest::prelude::*;
 
 use super::*;
