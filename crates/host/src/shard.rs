@@ -12,6 +12,7 @@ pub mod time;
 pub mod write_throttle;
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use conclave_faults::{Bug, planted};
@@ -155,6 +156,11 @@ impl Shard {
     /// Returns a snapshot of the store, unaffected by later writes.
     pub fn snapshot(&self) -> Arc<dyn EngineView> {
         self.engine.clone().snapshot()
+    }
+
+    /// Returns how many Raft snapshots have replaced this replica's state since the replica started.
+    pub fn snapshots_installed(&self) -> u64 {
+        self.signals.snapshots_installed.load(Ordering::SeqCst)
     }
 
     /// Returns the worker pool for large documents.

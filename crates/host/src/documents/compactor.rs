@@ -1,15 +1,15 @@
 //! Compacts documents and removes the leftover data of deleted documents, locally on this replica.
 //!
 //! Every replica compacts independently, without the Raft log. The compactor reads a document's compacted state and its
-//! later updates from one snapshot of the store, and merges them on the worker pool. The result replaces the old
-//! compacted state in one write between two applied log entries ([`conclave_raft::Group::write_local`]). The compactor
-//! skips that write if the metadata of the compacted state changed during the merge. Compaction does not change the
-//! document's content, so no event is published.
+//! later updates from one snapshot of the store, and merges them on the worker pool. The compactor writes the result
+//! in small steps, each between two applied log entries ([`conclave_raft::Group::write_local`]). It gives up if the
+//! document was deleted or replaced in the meantime. Compaction does not change the document's content, so no event is
+//! published.
 //!
-//! A crash cannot leave a document half compacted, because the only write is one atomic batch. A crash loses only the
-//! in-memory list of documents that may need compaction; later updates put a document on the list again. A scan, called
-//! a sweep, removes the leftover data of deleted documents. A sweep runs whenever the shard starts, and so also
-//! finishes the work of a sweep that a crash interrupted.
+//! A crash cannot leave a document half compacted, because only the last step changes what readers see. A crash loses
+//! only the in-memory list of documents that may need compaction; later updates put a document on the list again. A
+//! scan, called a sweep, removes the leftover data of deleted documents. A sweep runs whenever the shard starts, and so
+//! also finishes the work of a sweep that a crash interrupted.
 //!
 //! A shard compacts one document at a time, and a host compacts at most one document per core at a time. Each document
 //! is compacted at most once per [`MIN_INTERVAL`]. A document that cannot be compacted is left unchanged, which only

@@ -9,6 +9,7 @@
 
 use std::iter::repeat_n;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use conclave_faults::{Bug, planted};
@@ -41,6 +42,8 @@ pub struct SharedShardState {
     pub edited: Edited,
     /// Running totals of queue item counts. They cover only the time in which this replica was the leader.
     pub queues: CumulativeQueueCounts,
+    /// Number of Raft snapshots that have replaced this replica's state since the replica started.
+    pub snapshots_installed: AtomicU64,
     pub instruments: Arc<HostInstruments>,
 }
 
@@ -52,6 +55,7 @@ impl Default for SharedShardState {
             marks: Marks::default(),
             edited: Edited::default(),
             queues: CumulativeQueueCounts::default(),
+            snapshots_installed: AtomicU64::new(0),
             instruments: Arc::default(),
         }
     }
@@ -175,6 +179,7 @@ impl StateMachine for ShardMachine {
         self.effects.clear();
         self.tally = Tally::default();
         self.warm = Warm::default();
+        self.signals.snapshots_installed.fetch_add(1, Ordering::SeqCst);
         self.signals.marks.request_scan_for_leftover_data();
         Ok(())
     }

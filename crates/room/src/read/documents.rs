@@ -13,7 +13,7 @@ use crate::document::changes::{ChangeRecord, PathChange, PathChangeSummary};
 use crate::document::former::{FIRST_IDENTIFYING_CLIENT, RemovedDocumentClientIds};
 use crate::document::{DocumentMetadata, YjsClientClock};
 use crate::keys::Keys;
-use crate::local::{DocumentCompactionState, UpdateRecord};
+use crate::local::{CHUNK_BYTES, DocumentCompactionState, UpdateRecord};
 use crate::room::RoomNameAndLabels;
 use crate::state::load;
 use crate::{ChangeKind, Pairs, TableError, TableReads};
@@ -298,9 +298,12 @@ pub fn compacted_document(
     number: DocumentNumber,
 ) -> Result<Option<Bytes>, TableError> {
     let Some(header) = local_header(reads, group, room, number)? else { return Ok(None) };
-    let range = Keys::new(group).compacted_document_chunk_key_range(room, number, 0);
+    // Any other chunks of the document belong to a compaction that has not finished.
+    let chunks = u32::try_from(header.base_bytes.div_ceil(CHUNK_BYTES as u64)).unwrap_or(u32::MAX);
+    let first = header.location.first_chunk();
+    let key = |index| Keys::new(group).compacted_document_chunk_key(room, number, index);
     let mut base = BytesMut::new();
-    for pair in reads.scan(&range.start, &range.end) {
+    for pair in reads.scan(&key(first), &key(first.saturating_add(chunks))) {
         base.extend_from_slice(&pair?.1);
     }
     if base.len() as u64 != header.base_bytes {

@@ -13,7 +13,7 @@ use proptest::prelude::*;
 
 use super::audit::audit;
 use super::harness::*;
-use crate::local::{store_compacted_document, sweep};
+use crate::local::sweep;
 use crate::operation::PushUpdate;
 use crate::{ChangeKind, Operation, Outcome, Refusal, read};
 
@@ -214,10 +214,8 @@ fn swap(shard: &mut Shard, document: u8, share: u64) {
     let from = before.map_or(0, |header| header.base_revision.0);
     let upto = from + (view.revision.0 - from) * share / 4;
     let base = vec![7; (upto * 9_000) as usize];
-    let writes =
-        store_compacted_document(&shard.tables, GROUP, ROOM, view.number, before.as_ref(), &base, Revision(upto))
-            .unwrap();
-    shard.apply_replica_local_writes(writes.expect("the guard holds"));
+    let plan = shard.plan_compaction(view.number, &base, upto).expect("the document exists");
+    assert!(shard.run_compaction(plan));
     let base_read = read::compacted_document(&shard.tables, GROUP, ROOM, view.number).unwrap();
     assert_eq!(base_read.unwrap(), base);
 }

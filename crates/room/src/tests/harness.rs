@@ -9,9 +9,12 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use conclave_types::limits::FORMER_DOCUMENT_MS;
-use conclave_types::{FeatureLevel, GroupId, Revision, RoomNumber, RoomUid, SessionId, Slot, Timestamp};
+use conclave_types::{
+    DocumentNumber, FeatureLevel, GroupId, Revision, RoomNumber, RoomUid, SessionId, Slot, Timestamp,
+};
 
 use crate::keys::Keys;
+use crate::local::{CHUNK_BYTES, CompactionPlan, plan_compaction};
 use crate::memory::MemoryTables;
 use crate::{
     Applied, Batch, Change, Command, DeliveredItem, DeliveryResult, DocumentView, Effect, Outcome, Pairs, QueueView,
@@ -144,6 +147,23 @@ impl Shard {
         let local = Keys::new(GROUP).all_replica_local_keys();
         assert!(writes.iter().all(|(key, _)| local.contains(key)), "a local write outside its class");
         self.tables.write(writes);
+    }
+
+    /// Plans a compaction of a document, with at most one chunk in each step.
+    pub fn plan_compaction(&self, document: DocumentNumber, base: &[u8], upto: u64) -> Option<CompactionPlan> {
+        let base = Bytes::copy_from_slice(base);
+        plan_compaction(&self.tables, GROUP, (ROOM, document), &base, Revision(upto), CHUNK_BYTES).unwrap()
+    }
+
+    /// Writes the steps of a compaction. Returns false if the precondition of a step does not hold.
+    pub fn run_compaction(&mut self, plan: CompactionPlan) -> bool {
+        for step in plan.steps {
+            if !plan.precondition.holds(&self.tables).unwrap() {
+                return false;
+            }
+            self.apply_replica_local_writes(step);
+        }
+        true
     }
 
     pub fn revision(&self) -> u64 {

@@ -5,7 +5,7 @@ use conclave_types::{DocumentNumber, Revision, Timestamp};
 
 use super::audit::audit;
 use super::harness::*;
-use crate::local::{DocumentCompactionState, store_compacted_document, sweep};
+use crate::local::{BaseLocation, CHUNK_BYTES, DocumentCompactionState, plan_compaction, sweep};
 use crate::{Batch, TableReads, read};
 
 const DOCUMENT: DocumentNumber = DocumentNumber(1);
@@ -32,24 +32,15 @@ fn kept(shard: &Shard) -> Vec<u64> {
     updates.into_iter().map(|stored| stored.revision.0).collect()
 }
 
-/// Stores `base` as the result of compacting the document up to revision `upto`, as if no other compaction had finished
-/// in the meantime. Returns true if the shard accepted the result.
+/// Stores `base` as the result of compacting the document up to revision `upto`. Returns true if the shard accepted the
+/// result.
 fn swap(shard: &mut Shard, base: &[u8], upto: u64) -> bool {
-    let expected = header(shard);
-    store_compaction_if_state_matches(shard, expected.as_ref(), base, upto)
+    shard.plan_compaction(DOCUMENT, base, upto).is_some_and(|plan| shard.run_compaction(plan))
 }
 
-fn store_compaction_if_state_matches(
-    shard: &mut Shard,
-    expected: Option<&DocumentCompactionState>,
-    base: &[u8],
-    upto: u64,
-) -> bool {
-    let writes =
-        store_compacted_document(&shard.tables, GROUP, ROOM, DOCUMENT, expected, base, Revision(upto)).unwrap();
-    let swapped = writes.is_some();
-    shard.apply_replica_local_writes(writes.unwrap_or_default());
-    swapped
+fn count_chunks(shard: &Shard) -> usize {
+    let chunks = crate::keys::Keys::new(GROUP).compacted_document_chunk_key_range(ROOM, DOCUMENT, 0);
+    shard.tables.scan(&chunks.start, &chunks.end).count()
 }
 
 #[test]
@@ -64,7 +55,8 @@ fn updates_merged_by_a_compaction_stay_stored_until_the_next_compaction() {
             kept_from: Revision(0),
             base_bytes: 5,
             updates: 3,
-            bytes: 3
+            bytes: 3,
+            location: BaseLocation::First,
         })
     );
     assert_eq!((base(&shard), kept(&shard)), (Some("first".into()), vec![2, 3, 4, 5, 6, 7]));
@@ -90,24 +82,72 @@ fn compacted_document_spanning_several_chunks_round_trips() {
         large.truncate(length);
         assert!(swap(&mut shard, &large, 2));
         assert_eq!(base(&shard).unwrap(), large);
-        let chunks = crate::keys::Keys::new(GROUP).compacted_document_chunk_key_range(ROOM, DOCUMENT, 0);
-        assert_eq!(shard.tables.scan(&chunks.start, &chunks.end).count(), length.div_ceil(1 << 16));
+        assert_eq!(count_chunks(&shard), length.div_ceil(1 << 16));
     }
+}
+
+#[test]
+fn compaction_that_is_interrupted_after_any_step_changes_nothing_and_the_next_one_removes_its_chunks() {
+    let (long, short) = (vec![b'l'; 5 * CHUNK_BYTES], vec![b's'; 2 * CHUNK_BYTES]);
+    // The three starting points: no base, a base in the first location, and a base in the second.
+    for earlier_compactions in 0..3 {
+        for steps in 0..=5 {
+            for next in [&short[..], b"tiny"] {
+                let mut shard = shard_with_updates(3);
+                (0..earlier_compactions).for_each(|_| assert!(swap(&mut shard, &[b'o'; CHUNK_BYTES + 1], 2)));
+                let before = (header(&shard), base(&shard), kept(&shard));
+                let plan = shard.plan_compaction(DOCUMENT, &long, 3).unwrap();
+                assert_eq!(plan.steps.len(), 6, "one for each chunk, and the last");
+                plan.steps.into_iter().take(steps).for_each(|step| shard.apply_replica_local_writes(step));
+                assert!((header(&shard), base(&shard), kept(&shard)) == before, "after {steps} steps");
+
+                assert!(swap(&mut shard, next, 4));
+                assert!(base(&shard).unwrap() == next);
+                assert_eq!(count_chunks(&shard), next.len().div_ceil(CHUNK_BYTES));
+            }
+        }
+    }
+}
+
+#[test]
+fn compaction_in_a_single_step_always_uses_the_location_that_the_first_release_reads() {
+    let mut shard = shard_with_updates(1);
+    let large = Bytes::from(vec![1; 3 * CHUNK_BYTES]);
+    assert!(swap(&mut shard, &large, 2) && swap(&mut shard, &large, 2));
+    assert_eq!(header(&shard).unwrap().location, BaseLocation::Second);
+    for _ in 0..2 {
+        let plan = plan_compaction(&shard.tables, GROUP, (ROOM, DOCUMENT), &large, Revision(2), usize::MAX);
+        let plan = plan.unwrap().unwrap();
+        assert_eq!(plan.steps.len(), 1);
+        assert!(shard.run_compaction(plan));
+        assert_eq!((header(&shard).unwrap().location, count_chunks(&shard)), (BaseLocation::First, 3));
+    }
+}
+
+#[test]
+fn updates_that_arrive_after_a_compaction_was_planned_are_kept_and_not_counted_as_merged() {
+    let mut shard = shard_with_updates(2);
+    let plan = shard.plan_compaction(DOCUMENT, &[0; 2 * CHUNK_BYTES], 3).unwrap();
+    shard.run(push("d", &[(1, 2, 3)]));
+    assert!(shard.run_compaction(plan));
+    assert_eq!((header(&shard).unwrap().updates, kept(&shard)), (2, vec![2, 3, 4]));
+    audit(&shard.tables);
 }
 
 #[test]
 fn compaction_result_based_on_stale_state_is_refused() {
     let mut shard = shard_with_updates(3);
     assert!(!swap(&mut shard, b"x", 5), "beyond the document");
-    assert!(swap(&mut shard, b"first", 3));
-    let first = header(&shard);
-    assert!(!store_compaction_if_state_matches(&mut shard, None, b"x", 4), "another base came first");
+    for (base, upto) in [("first", 3), ("second", 4)] {
+        let late = shard.plan_compaction(DOCUMENT, b"x", 4).unwrap();
+        assert!(swap(&mut shard, base.as_bytes(), upto));
+        assert!(!shard.run_compaction(late), "another base came first");
+    }
     assert!(!swap(&mut shard, b"x", 2), "older than the present one");
-    assert!(swap(&mut shard, b"second", 4));
-    assert!(!store_compaction_if_state_matches(&mut shard, first.as_ref(), b"x", 4));
     assert_eq!(base(&shard).unwrap(), "second");
+    let late = shard.plan_compaction(DOCUMENT, b"x", 4).unwrap();
     shard.run(delete_document("d"));
-    assert!(!swap(&mut shard, b"x", 4), "the document is gone");
+    assert!(!shard.run_compaction(late) && !swap(&mut shard, b"x", 4), "the document is gone");
 }
 
 #[test]

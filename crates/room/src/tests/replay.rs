@@ -21,7 +21,7 @@ use super::harness::*;
 use super::rooms::set_room;
 use crate::codec::Record;
 use crate::keys::{Keys, Tag};
-use crate::local::{store_compacted_document, sweep};
+use crate::local::{CHUNK_BYTES, plan_compaction, sweep};
 use crate::memory::MemoryTables;
 use crate::operation::{DeleteRoom, UpdateRoom};
 use crate::queue::QueueHeader;
@@ -244,12 +244,10 @@ impl Local {
             Local::Swap { room, document, back } => {
                 let number = DocumentNumber(document);
                 let Some(view) = read::document_by_number(tables, GROUP, room, number).unwrap() else { return };
-                let header = read::local_header(tables, GROUP, room, number).unwrap();
                 let upto = Revision(view.revision.0.saturating_sub(back));
-                let base = vec![1; 70_000 * usize::from(back == 0)];
-                store_compacted_document(tables, GROUP, room, number, header.as_ref(), &base, upto)
-                    .unwrap()
-                    .unwrap_or_default()
+                let base = vec![1; 70_000 * usize::from(back == 0)].into();
+                let plan = plan_compaction(tables, GROUP, (room, number), &base, upto, CHUNK_BYTES).unwrap();
+                plan.map(|plan| plan.steps.concat()).unwrap_or_default()
             }
             Local::Sweep(limit) => sweep(tables, GROUP, None, limit).unwrap().0,
             Local::Lose => {

@@ -8,7 +8,7 @@ use proptest::prelude::*;
 
 use super::audit::audit;
 use super::harness::*;
-use crate::local::{store_compacted_document, sweep};
+use crate::local::{CHUNK_BYTES, CompactionPlan, sweep};
 use crate::{Effect, Outcome, Refusal, TableReads, VersionView, read};
 
 const DOCUMENT: DocumentNumber = DocumentNumber(1);
@@ -44,15 +44,25 @@ fn write(shard: &mut Shard, text: &str) {
 
 /// Compacts the document's updates up to revision `upto`, without changing the document's content.
 fn compact(shard: &mut Shard, upto: u64) {
+    let plan = plan_compaction(shard, upto);
+    assert!(shard.run_compaction(plan));
+}
+
+/// Writes at most `steps` steps of a compaction and never its last step, as a replica that crashes would.
+fn interrupt_compaction(shard: &mut Shard, upto: u64, steps: usize) {
+    let mut plan = plan_compaction(shard, upto);
+    plan.steps.pop();
+    plan.steps.into_iter().take(steps).for_each(|step| shard.apply_replica_local_writes(step));
+}
+
+fn plan_compaction(shard: &Shard, upto: u64) -> CompactionPlan {
     let header = read::local_header(&shard.tables, GROUP, ROOM, DOCUMENT).unwrap();
     let from = header.map_or(Revision(0), |header| header.base_revision);
     let base = read::compacted_document(&shard.tables, GROUP, ROOM, DOCUMENT).unwrap().unwrap_or_default();
     let updates = read::document_updates(&shard.tables, GROUP, ROOM, DOCUMENT, from, 1_000, usize::MAX).unwrap();
     let merged = updates.into_iter().filter(|stored| stored.revision.0 <= upto).map(|stored| stored.update);
     let base = std::iter::once(base).chain(merged).collect::<Vec<_>>().concat();
-    let writes =
-        store_compacted_document(&shard.tables, GROUP, ROOM, DOCUMENT, header.as_ref(), &base, Revision(upto)).unwrap();
-    shard.apply_replica_local_writes(writes.expect("the guard holds"));
+    shard.plan_compaction(DOCUMENT, &base, upto).expect("the document exists")
 }
 
 fn remove_unneeded_local_document_data(shard: &mut Shard, limit: usize) {
@@ -124,6 +134,21 @@ fn deleting_a_version_leaves_the_other_versions() {
     {
         assert_eq!(shard.run(delete_version(document, version)), Outcome::Refused(refusal));
     }
+}
+
+#[test]
+fn version_is_not_read_from_the_partial_archive_of_an_interrupted_compaction() {
+    let mut shard = Shard::with_room();
+    let text = "a".repeat(3 * CHUNK_BYTES);
+    write(&mut shard, &text);
+    shard.run(save("d", ""));
+    write(&mut shard, "b");
+    interrupt_compaction(&mut shard, 4, 1);
+    assert_eq!(count_chunks_kept_for_old_versions(&shard), 1);
+    assert!(content(&shard, 3) == text);
+    write(&mut shard, "c");
+    compact(&mut shard, 5);
+    assert!(content(&shard, 3) == text);
 }
 
 #[test]
@@ -239,6 +264,7 @@ enum Step {
     SaveAutomatically(u64),
     Delete(prop::sample::Index),
     Compact(u64),
+    InterruptCompaction(usize),
     Sweep(usize),
     Wait(u64),
 }
@@ -250,6 +276,7 @@ fn step() -> impl Strategy<Value = Step> {
         2 => (0..MAX_VERSIONS_BYTES / 2).prop_map(Step::SaveAutomatically),
         2 => any::<prop::sample::Index>().prop_map(Step::Delete),
         3 => (0..=4u64).prop_map(Step::Compact),
+        2 => (1..4usize).prop_map(Step::InterruptCompaction),
         1 => (1..4usize).prop_map(Step::Sweep),
         1 => (0..3 * DAY).prop_map(Step::Wait),
     ]
@@ -263,7 +290,7 @@ proptest! {
         write(&mut shard, "begin");
         let (mut text, mut made) = ("begin".to_owned(), BTreeMap::new());
         for (letter, step) in ('a'..='z').cycle().zip(steps) {
-            let is_local = matches!(step, Step::Compact(_) | Step::Sweep(_) | Step::Delete(_));
+            let is_local = matches!(step, Step::Compact(_) | Step::InterruptCompaction(_) | Step::Sweep(_) | Step::Delete(_));
             match step {
                 Step::Write(length) => {
                     let written = letter.to_string().repeat(length);
@@ -288,6 +315,10 @@ proptest! {
                     let from = header.map_or(0, |header| header.base_revision.0);
                     let to = shard.document("d").unwrap().revision.0;
                     compact(&mut shard, from + (to - from) * share / 4);
+                }
+                Step::InterruptCompaction(steps) => {
+                    let upto = shard.document("d").unwrap().revision.0;
+                    interrupt_compaction(&mut shard, upto, steps);
                 }
                 Step::Sweep(limit) => remove_unneeded_local_document_data(&mut shard, limit),
                 Step::Wait(ms) => shard.wait(ms),

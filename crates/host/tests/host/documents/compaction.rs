@@ -5,11 +5,11 @@ use conclave_document::Replica;
 use conclave_proto::v1;
 use conclave_room::{DocumentCompactionState, Pairs, TableError, TableReads, read};
 use conclave_storage::{EngineView, Family, KeyRange, MemoryEngine};
-use conclave_types::{Clocks, DocumentNumber, GroupId, Revision, RoomUid};
+use conclave_types::{Clocks, DocumentNumber, FeatureLevel, GroupId, Revision, RoomUid};
 
 use super::{NOTES, TEXT, clocks, replica};
 use crate::calls::Caller;
-use crate::cluster::{Cluster, THREE_HOSTS, eventually};
+use crate::cluster::{Cluster, ONE_HOST, THREE_HOSTS, eventually};
 
 /// Adapter that reads a host's replicated state directly from its storage engine.
 struct Tables<'a>(&'a MemoryEngine);
@@ -130,6 +130,27 @@ async fn reader_resuming_at_a_revision_that_compaction_has_dropped_gets_the_full
     let mut since_the_deletion = ada.open_document(after(newest)).await.unwrap();
     since_the_deletion.until_live(&mut replica(5)).await;
     assert_eq!((since_the_deletion.states, since_the_deletion.updates), (0, 1));
+}
+
+#[tokio::test]
+async fn large_document_is_compacted_in_small_writes_and_keeps_its_text() {
+    let cluster = Cluster::start(ONE_HOST).await;
+    let level = || cluster.table_of(0).map(|table| table.feature_level);
+    eventually("the latest feature level", || level() == Some(FeatureLevel::LATEST)).await;
+    let (_, _, ada) = cluster.with_room("lab", "ada").await;
+    let room = ada.get_room("lab").await.unwrap().room.unwrap().uid.parse().unwrap();
+    let held = Held { cluster: &cluster, group: cluster.shard_of("lab").group(), room };
+    let mut author = replica(1);
+    ada.push(NOTES, author.insert(TEXT, 0, "begin").unwrap()).await.unwrap();
+    push_enough_to_trigger_compaction(&ada, &mut author, "a").await;
+    eventually("a small base", || held.header(0).is_some()).await;
+    for _ in 0..64 {
+        ada.push(NOTES, author.insert(TEXT, 3, &"b".repeat(64 << 10)).unwrap()).await.unwrap();
+    }
+    eventually("a large base", || held.header(0).unwrap().base_bytes > 2 << 20).await;
+    let largest = cluster.engine(0).largest_batch_bytes();
+    assert!(largest < 1 << 20, "a write of {largest} bytes");
+    assert_same_document_text(&ada.read_document(NOTES).await, &author, "after the compaction");
 }
 
 #[tokio::test]
