@@ -36,7 +36,7 @@ use conclave_proto::v1;
 use conclave_proto::v1::client_frame::Body as Asked;
 use conclave_proto::v1::server_frame::Body;
 use conclave_proto::wire::Malformed;
-use conclave_room::{Command, Operation, Origin, SessionFrame};
+use conclave_room::{Command, Operation, Origin, Outcome, Refusal, SessionFrame};
 use conclave_telemetry::trace::Passage;
 use conclave_types::limits::{MAX_BATCH_BYTES, MAX_UNACKNOWLEDGED_FRAMES};
 use conclave_types::{QueueName, Revision, Sequence};
@@ -52,7 +52,7 @@ use crate::events::hub::Listener;
 use crate::faults::{self, Fault};
 
 use attach::Attachment;
-pub use attach::attach;
+pub use attach::{Handshake, attach};
 pub use outbound::{Outbound, outbound};
 use replies::{Answer, PendingReplies, ReadFuture, frame};
 use subscriptions::{Opened, Reserved, Subscriptions};
@@ -386,6 +386,9 @@ impl Session {
         for (sequence, answer) in answers {
             let reply = match answer {
                 Ok(Answer::Body(body)) => Ok(body),
+                Ok(Answer::Outcome(_, Outcome::Refused(Refusal::Superseded))) => {
+                    return Err(self.termination.fenced_error().into());
+                }
                 Ok(Answer::Outcome(reply, outcome)) => replies::reply(&self.ctx, reply, outcome)?,
                 Ok(Answer::Opened(opened)) => {
                     self.reply_to_subscribe(sequence, opened).await?;

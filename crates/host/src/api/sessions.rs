@@ -15,7 +15,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::calls::PublicApi;
 use super::context::Context;
-use super::session::{Session, attach, outbound};
+use super::session::{Handshake, Session, attach, outbound};
 use crate::faults::{self, Fault};
 
 #[tonic::async_trait]
@@ -36,16 +36,16 @@ impl SessionService for PublicApi {
         let RoomPath { room } = hello.room.parse::<RoomPath>().map_err(Fault::from)?;
         let ctx = Context::locate(&self.serving, claims, room).await?;
         let secrets = self.serving.secrets()?;
-        let (attachment, welcome) = attach(&ctx, &secrets, hello).await?;
+        let Handshake { attachment, welcome, resuming } = attach(&ctx, &secrets, hello).await?;
 
         let (outbound, replies) = outbound();
         let welcome = v1::ServerFrame { body: Some(Body::Welcome(welcome)), ..Default::default() };
         if outbound.try_send(welcome).is_err() {
             return Err(Fault::internal("welcome").into());
         }
-        let shard = ctx.shard.clone();
-        let session = Session::new(ctx, attachment, outbound);
-        shard.spawn(session.run(Box::pin(inbound)));
+        let session = Session::new(ctx.clone(), attachment, outbound);
+        drop(resuming);
+        ctx.shard.spawn(session.run(Box::pin(inbound)));
         Ok(Response::new(Box::pin(replies)))
     }
 

@@ -12,7 +12,7 @@ use conclave_cluster::{
 use conclave_host::{Blocking, Host, HostOptions, HostResources};
 use conclave_network::Network;
 use conclave_proto::internal::v1::GetHostStatusResponse;
-use conclave_raft::{LogSyncer, LogWriter, RaftOptions, Step};
+use conclave_raft::{Group, LogSyncer, LogWriter, RaftOptions, Step};
 use conclave_storage::MemoryEngine;
 use conclave_types::{Clock, RoomName, ShardId, Timestamp};
 use tokio::net::TcpListener;
@@ -221,6 +221,12 @@ impl Cluster {
     /// Transfers a host's leaderships to other hosts, as before a planned stop.
     pub async fn drain(&self, host: usize) {
         self.running[host].as_ref().expect("a running host").host.drain().await;
+    }
+
+    /// Returns a host's replica of the shard that holds `room`.
+    pub fn group(&self, host: usize, room: &str) -> Group {
+        let groups = self.running[host].as_ref().expect("a running host").host.groups();
+        groups.into_iter().find(|group| group.id() == self.shard_of(room).group()).expect("a replica")
     }
 
     pub fn clock(&self, host: usize) -> &TestClock {

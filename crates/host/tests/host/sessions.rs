@@ -1,8 +1,12 @@
 //! Tests that a session's durable frames take effect exactly once and in order, across any number of streams.
 
+use conclave_auth::ResumeToken;
 use conclave_proto::v1::client_frame::Body as Asked;
 use conclave_proto::v1::server_frame::Body;
 use conclave_proto::v1::{self, ErrorReason, Hello};
+use conclave_room::operation::AttachSession;
+use conclave_room::{Command, Operation, Origin};
+use conclave_room_wire::log::encode_batch;
 
 use crate::calls::{get_queue, items, refusal, send};
 use crate::cluster::{Cluster, ONE_HOST};
@@ -93,6 +97,37 @@ async fn resuming_a_session_ends_its_older_stream_and_refuses_that_streams_frame
     assert_eq!(refusal(ada.resume("lab", older.token(), 2).await), ErrorReason::Superseded);
     newer.ask(3, send(JOBS, "still here"));
     newer.sent(3).await;
+}
+
+#[tokio::test]
+async fn stream_fenced_by_a_resume_that_nobody_waits_for_ends_with_a_retryable_error_and_can_resume() {
+    let cluster = Cluster::start(ONE_HOST).await;
+    let ada = cluster.caller_at_leader("lab", "ada").await;
+    ada.create_room("lab").await.unwrap();
+    let mut first = ada.begin("lab").await.unwrap();
+    first.ask(1, send(JOBS, "first"));
+    first.sent(1).await;
+    let mut second = ada.resume("lab", first.token(), 1).await.unwrap();
+
+    // An earlier attempt with the same token reaches the log only now, after its gateway has given up on it.
+    let secret = cluster.table_of(0).unwrap().secret.bytes().try_into().unwrap();
+    let token = ResumeToken::verify(&secret, first.token()).unwrap();
+    let operation = Operation::AttachSession(AttachSession {
+        room: token.room,
+        session: token.session,
+        owner: token.participant.clone(),
+        presented: token.attachment,
+        issued: token.issued,
+        unacknowledged: true,
+    });
+    let command = Command { origin: Origin::Call { participant: token.participant }, operation };
+    cluster.group(0, "lab").propose(encode_batch(token.issued, &[command]), None).await.unwrap();
+
+    assert_eq!(second.end().await, ErrorReason::NoLeader);
+    let mut third = ada.resume("lab", second.token(), 1).await.unwrap();
+    assert!(third.welcome.resumed);
+    third.ask(2, send(JOBS, "second"));
+    assert_eq!(third.sent(2).await.first_item, 2);
 }
 
 #[tokio::test]

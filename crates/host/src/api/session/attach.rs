@@ -16,6 +16,7 @@ use crate::api::context::Context;
 use crate::faults::{self, Fault};
 use crate::secrets::Secrets;
 use crate::shard::leadership::LeaderState;
+use crate::shard::streams::ResumeGuard;
 
 /// Identifies one stream of a session: the room, the session, and the stream's number within the session.
 #[derive(Debug, Clone)]
@@ -27,10 +28,19 @@ pub struct Attachment {
     pub sent: Sequence,
 }
 
-/// Starts or resumes the session that `hello` asks for. Returns the identity of the new stream and the Welcome frame.
-pub async fn attach(ctx: &Context, secrets: &Secrets, hello: v1::Hello) -> Result<(Attachment, v1::Welcome), Fault> {
+/// A stream that has completed the handshake.
+pub struct Handshake<'a> {
+    pub attachment: Attachment,
+    pub welcome: v1::Welcome,
+    /// Present if the client asked to resume a session. Must live until the stream has been registered.
+    pub resuming: Option<ResumeGuard<'a>>,
+}
+
+/// Starts or resumes the session that `hello` asks for.
+pub async fn attach<'a>(ctx: &'a Context, secrets: &Secrets, hello: v1::Hello) -> Result<Handshake<'a>, Fault> {
     let Context { ref shard, ref leading, ref claims, room, .. } = *ctx;
     let now = leading.time.stamp();
+    let mut resuming = None;
     let (session, attachment, resumed) = match hello.resume_token.is_empty() {
         true => (secrets.new_session_id()?, AttachmentNumber(1), false),
         false => {
@@ -38,6 +48,7 @@ pub async fn attach(ctx: &Context, secrets: &Secrets, hello: v1::Hello) -> Resul
             if token.room != room || token.participant != claims.participant || token.project != claims.project {
                 return Err(Fault::resume_token_invalid());
             }
+            resuming = Some(leading.streams.begin_resume(token.session));
             resume(leading, secrets, &token, hello.unanswered).await?
         }
     };
@@ -57,7 +68,7 @@ pub async fn attach(ctx: &Context, secrets: &Secrets, hello: v1::Hello) -> Resul
         resumed,
     };
     let sent = Sequence(if resumed { hello.sent_sequence } else { 0 });
-    Ok((Attachment { room, session, attachment, sent }, welcome))
+    Ok(Handshake { attachment: Attachment { room, session, attachment, sent }, welcome, resuming })
 }
 
 /// Resumes a session. If the session has expired, starts a new session instead. But if the client still waits for

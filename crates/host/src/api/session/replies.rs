@@ -128,9 +128,7 @@ impl PendingReplies {
 /// frame. An error in the outer `Result` ends the session's stream.
 pub fn reply(ctx: &Context, reply: Reply<Body>, outcome: Outcome) -> Result<Result<Body, Fault>, Fault> {
     match outcome {
-        Outcome::Refused(refusal @ (Refusal::Superseded | Refusal::SessionForeign | Refusal::SessionExpired)) => {
-            Err(refused(refusal))
-        }
+        Outcome::Refused(refusal @ (Refusal::SessionForeign | Refusal::SessionExpired)) => Err(refused(refusal)),
         outcome => Ok(reply(ctx, outcome)),
     }
 }

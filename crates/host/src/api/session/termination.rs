@@ -36,9 +36,19 @@ impl Termination {
             () = self.leading.ended.cancelled() => return self.shard.not_leader_error(),
             _ = self.ended.changed() => {}
         }
-        match *self.ended.borrow() {
+        let reason = *self.ended.borrow();
+        match reason {
             Some(SessionStreamEndReason::RoomDeleted) => faults::room_not_found(&self.room_name),
-            Some(SessionStreamEndReason::Superseded) | None => refused(Refusal::Superseded),
+            _ => self.fenced_error(),
+        }
+    }
+
+    /// Returns the error for a stream that a later resume has fenced. If nobody waits for that resume, the error makes
+    /// the gateway resume the session again. The state machine refuses that if a newer stream has sent a write.
+    pub fn fenced_error(&self) -> Fault {
+        match *self.ended.borrow() {
+            Some(SessionStreamEndReason::FencedByAbandonedResume) => Fault::no_leader(),
+            _ => refused(Refusal::Superseded),
         }
     }
 
