@@ -44,7 +44,7 @@ const LOOK: Duration = Duration::from_millis(100);
 /// A torture run must inject, on average, at least one fault per this many seconds. A run with fewer faults fails,
 /// because it has tested too little.
 const SECONDS_PER_FAULT: u64 = 8;
-/// Maximum time by which a run is extended in order to reach that number of faults.
+/// Maximum time by which a run is extended in order to reach the required numbers of faults and operations.
 const MAX_OVERTIME: Duration = Duration::from_secs(60);
 /// Number of sends of maximum-size items while a disk is full. The items add up to about two segments of the
 /// write-ahead log, so the host must start a new segment. The host then flushes the previous segment's data to SST
@@ -78,11 +78,11 @@ pub async fn run(options: Options) -> Result<()> {
     let kinds = Kind::possible(&options.layout);
     let mut stage = FaultInjector::new(site, workload.faults(), workload.recorder().rooms(), options.seed);
     let schedule = Schedule::new(options.seed, kinds, options.layout.hosts);
-    let acted = act(&mut stage, schedule, &mut workload, options.lasts).await;
+    let demand = demand(options.lasts.as_secs(), &options.layout);
+    let acted = act(&mut stage, schedule, &mut workload, options.lasts, &demand).await;
     stage.explain(acted)?;
     let history = stage.explain(workload.finish().await)?;
-    let seconds = options.lasts.as_secs();
-    let verdict = verify_history(&history, &demand(seconds, &options.layout));
+    let verdict = verify_history(&history, &demand);
     let summary = Summary::of(&history, &verdict, &options, &stage);
     eprintln!("{summary}");
     if let Some(path) = &options.report {
@@ -104,18 +104,22 @@ fn demand(seconds: u64, layout: &Layout) -> Demand {
 }
 
 /// Injects faults for the duration `lasts`, then heals all active faults. Goes on for longer if the run has too few
-/// faults so far. That happens in a short run when one fault has to wait until the cluster has recovered from another.
+/// faults or operations so far. That happens in a short run when one fault has to wait until the cluster has recovered
+/// from another, or when the faults stop the cluster for much of the time.
 async fn act(
     stage: &mut FaultInjector,
     mut schedule: Schedule,
     workload: &mut Workload,
     lasts: Duration,
+    demand: &Demand,
 ) -> Result<()> {
     let end = Instant::now() + lasts;
     let mut next = Instant::now() + CALM;
     let mut looks = tokio::time::interval(LOOK);
-    let mut missing = lasts.as_secs() / SECONDS_PER_FAULT;
-    while Instant::now() + CALM < end || missing > 0 && Instant::now() < end + MAX_OVERTIME {
+    let mut missing = demand.faults_in_all;
+    let recorder = workload.recorder();
+    let lacks_operations = || !demand.describe_operation_count_shortfalls(&recorder.tally()).is_empty();
+    while Instant::now() + CALM < end || Instant::now() < end + MAX_OVERTIME && (missing > 0 || lacks_operations()) {
         looks.tick().await;
         stage.look().await?;
         if Instant::now() < next {
