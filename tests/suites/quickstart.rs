@@ -92,9 +92,11 @@ async fn run_and_collect_output_lines(mut shell: Command, environment: &[(&str, 
 /// starts outlives the bash process.
 async fn run_block_in_bash(block: &str, environment: &[(&str, String)]) -> Result<Vec<String>> {
     const AS_A_PERSON: &str = "set -em; shopt -s expand_aliases; alias conclave='setpriv --pdeathsig KILL conclave'";
+    const NAME_THE_FAILURE: &str = r#"trap 'echo "failed after $SECONDS s: $BASH_COMMAND" >&2' ERR"#;
     let (folder, block) = (TempDir::new()?, replace_ports_with_free_ones(block)?);
     let mut bash = Command::new("bash");
-    bash.args(["-c", &format!("{AS_A_PERSON}\n{block}\nwait")]).current_dir(&folder).env("TMPDIR", folder.path());
+    let script = format!("{AS_A_PERSON}\n{NAME_THE_FAILURE}\n{block}\nwait");
+    bash.args(["-c", &script]).current_dir(&folder).env("TMPDIR", folder.path());
     run_and_collect_output_lines(bash, environment).await
 }
 
