@@ -33,9 +33,9 @@ const MAX_GO_AWAY_WAIT: Duration = Duration::from_secs(1);
 /// two.
 pub const STREAM_RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for one attempt to open a stream, so that a hung host cannot use up `STREAM_RETRY_TIMEOUT`. The timeout is
-/// still generous, because giving up on an attempt can harm a session. The host may commit the abandoned attempt to the
-/// Raft log after a retry has already succeeded. Both attempts carry the same resume token, so the abandoned attempt
-/// would then take the session away from the retry's stream.
+/// still generous, because giving up on an attempt can interrupt a session. The host may commit the abandoned attempt
+/// to the Raft log after a retry has already succeeded. That ends the retry's stream, and the gateway must resume the
+/// session again. A host of version 0.1.0 ends the session with `SUPERSEDED` instead.
 const STREAM_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// One failed attempt.

@@ -64,10 +64,24 @@ pub struct LeaderHint {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Known {
     hint: LeaderHint,
-    /// True if the leader is known to be ready for calls, because it has announced itself or has served a call. False
-    /// if the gateway has heard of the leader only from other hosts. Those hosts learn of a new leader a few
-    /// milliseconds before it is ready.
-    serves: bool,
+    status: LeaderStatus,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum LeaderStatus {
+    /// The gateway has heard of the leader only from other hosts. Those hosts learn of a new leader a few milliseconds
+    /// before it is ready.
+    Named,
+    /// The leader is ready for calls: it has announced itself or has served a call.
+    Serving,
+    /// The leader did not answer a call. The router keeps its term, to recognise outdated hints.
+    Unresponsive,
+}
+
+impl Known {
+    fn serves(&self) -> bool {
+        self.status == LeaderStatus::Serving
+    }
 }
 
 pub struct Router {
@@ -118,21 +132,23 @@ impl Router {
     /// Records a leader that has announced that it is ready to serve. Ignores `hint` if the router already knows a
     /// newer Raft term.
     pub fn learn(&self, shard: ShardId, hint: LeaderHint) {
-        self.note(shard, Known { hint, serves: true });
+        self.note(shard, Known { hint, status: LeaderStatus::Serving });
     }
 
     /// Records a shard's leader, as named by a host that redirected a call. That leader may not be ready to serve yet.
     pub fn hear(&self, shard: ShardId, hint: LeaderHint) {
-        self.note(shard, Known { hint, serves: false });
+        self.note(shard, Known { hint, status: LeaderStatus::Named });
     }
 
-    fn note(&self, shard: ShardId, mut news: Known) {
+    fn note(&self, shard: ShardId, news: Known) {
         let mut hints = self.hints.lock();
         let known = hints.get(&shard);
         if known.is_some_and(|known| news.hint.term < known.hint.term) {
             return;
         }
-        news.serves |= known.is_some_and(|known| known.hint == news.hint && known.serves);
+        if known.is_some_and(|known| known.hint == news.hint && known.serves()) {
+            return;
+        }
         if known != Some(&news) {
             hints.insert(shard, news);
             drop(hints);
@@ -142,13 +158,13 @@ impl Router {
 
     /// Returns the leader if it is known to be serving and is not suspected to be down.
     pub fn serving(&self, shard: ShardId) -> Option<ShardHost> {
-        let known = self.known(shard).filter(|known| known.serves && !self.is_suspect(known.hint.node))?;
+        let known = self.known(shard).filter(|known| known.serves() && !self.is_suspect(known.hint.node))?;
         self.find_shard_host_by_node(shard, known.hint.node)
     }
 
     /// Returns the leader and term of the shard, if that leader is known to be serving.
     pub fn serving_leader_and_term(&self, shard: ShardId) -> Option<LeaderHint> {
-        self.known(shard).filter(|known| known.serves).map(|known| known.hint)
+        self.known(shard).filter(Known::serves).map(|known| known.hint)
     }
 
     /// Waits until a new leader of the shard announces that it is serving. A new leader announces itself as soon as it
@@ -160,7 +176,7 @@ impl Router {
             // The router owns the sender, so the wait cannot fail.
             let _ = news.changed().await;
             let present = self.known(shard);
-            if present.is_some_and(|known| known.serves) && present != before {
+            if present.is_some_and(|known| known.serves()) && present != before {
                 return;
             }
         }
@@ -170,7 +186,7 @@ impl Router {
     /// Callers use this to stop waiting for a hung leader, which cannot report that it has been replaced.
     pub async fn wait_for_other_leader(&self, shard: ShardId, node: NodeUuid) -> (ShardHost, u64) {
         let mut news = self.news.subscribe();
-        let known_term = self.known(shard).map_or(0, |known| known.hint.term);
+        let known_term = self.hints.lock().get(&shard).map_or(0, |known| known.hint.term);
         loop {
             let hint = self.known(shard).map(|known| known.hint);
             let newer = hint.filter(|hint| hint.node != node && hint.term > known_term);
@@ -184,8 +200,9 @@ impl Router {
         }
     }
 
+    /// Returns the shard's leader, unless that leader has stopped answering.
     fn known(&self, shard: ShardId) -> Option<Known> {
-        self.hints.lock().get(&shard).copied()
+        self.hints.lock().get(&shard).copied().filter(|known| known.status != LeaderStatus::Unresponsive)
     }
 
     fn find_shard_host_by_node(&self, shard: ShardId, node: NodeUuid) -> Option<ShardHost> {
@@ -196,16 +213,16 @@ impl Router {
     /// Notes that this host has just answered as the shard's leader.
     pub fn confirm(&self, shard: ShardId, node: NodeUuid) {
         let mut hints = self.hints.lock();
-        let known = hints.entry(shard).or_insert(Known { hint: LeaderHint { node, term: 0 }, serves: true });
-        *known = Known { hint: LeaderHint { node, ..known.hint }, serves: true };
+        let term = hints.get(&shard).map_or(0, |known| known.hint.term);
+        hints.insert(shard, Known { hint: LeaderHint { node, term }, status: LeaderStatus::Serving });
     }
 
     /// Records that `node` did not answer a call for `shard`. The router avoids the host for `SUSPECT_FOR`, and no
     /// longer treats it as the shard's leader.
     pub fn suspect(&self, shard: ShardId, node: NodeUuid) {
         let mut hints = self.hints.lock();
-        if hints.get(&shard).is_some_and(|known| known.hint.node == node) {
-            hints.remove(&shard);
+        if let Some(known) = hints.get_mut(&shard).filter(|known| known.hint.node == node) {
+            known.status = LeaderStatus::Unresponsive;
         }
         drop(hints);
         let now = self.clock.monotonic();
@@ -350,6 +367,22 @@ mod tests {
         router.learn(SHARD, LeaderHint { node: node(3), term: 7 });
         let (host, term) = told(&mut elsewhere).expect("deposed");
         assert_eq!((host.node, term), (node(3), 7));
+    }
+
+    #[test]
+    fn outdated_hint_does_not_end_an_attempt_after_the_leader_stopped_answering() {
+        let (router, _) = router();
+        router.learn(SHARD, LeaderHint { node: node(2), term: 5 });
+        router.suspect(SHARD, node(2));
+        let mut elsewhere = std::pin::pin!(router.wait_for_other_leader(SHARD, node(1)));
+        assert_eq!(told(&mut elsewhere), None);
+        router.hear(SHARD, LeaderHint { node: node(3), term: 4 });
+        assert_eq!(told(&mut elsewhere), None, "an earlier leader");
+        assert_eq!(asked(router.first(SHARD)), 1);
+        router.hear(SHARD, LeaderHint { node: node(2), term: 5 });
+        assert_eq!(told(&mut elsewhere), None, "the leader that stopped answering");
+        router.learn(SHARD, LeaderHint { node: node(3), term: 6 });
+        assert_eq!(told(&mut elsewhere).map(|(host, term)| (host.node, term)), Some((node(3), 6)));
     }
 
     #[test]
