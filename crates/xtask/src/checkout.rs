@@ -13,7 +13,7 @@
 //! Running cargo directly, without `cargo xtask`, makes artifacts from sources that the record does not describe. This
 //! module deletes the fingerprints of those artifacts, so cargo rebuilds them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
@@ -94,7 +94,7 @@ fn delete_fingerprints_newer_than(noted: SystemTime, target: &Path) -> Result<()
 }
 
 /// Lists all files in the source folders. Files of every type count, because a crate may embed any file at compile
-/// time.
+/// time. Also lists the folders, because cargo compares their times when a build script watches a folder.
 fn sources(root: &Path) -> Result<Vec<PathBuf>> {
     let (mut found, mut folders) = (Vec::new(), SOURCES.map(|folder| root.join(folder)).to_vec());
     while let Some(folder) = folders.pop() {
@@ -107,6 +107,7 @@ fn sources(root: &Path) -> Result<Vec<PathBuf>> {
                 false => found.push(path),
             }
         }
+        found.push(folder);
     }
     Ok(found)
 }
@@ -115,9 +116,15 @@ fn name(root: &Path, file: &Path) -> String {
     file.strip_prefix(root).unwrap_or(file).display().to_string()
 }
 
-fn hash(file: &Path) -> Result<u64> {
+/// Hashes the content of a file, or the names in a folder.
+fn hash(source: &Path) -> Result<u64> {
     let mut hasher = DefaultHasher::new();
-    fs::read(file).with_context(|| file.display().to_string())?.hash(&mut hasher);
+    if source.is_dir() {
+        let names = fs::read_dir(source)?.map(|entry| Ok(entry?.file_name()));
+        names.collect::<Result<BTreeSet<_>>>()?.hash(&mut hasher);
+    } else {
+        fs::read(source).with_context(|| source.display().to_string())?.hash(&mut hasher);
+    }
     Ok(hasher.finish())
 }
 
@@ -187,6 +194,22 @@ mod tests {
         backdate_file(&ours);
         folders.claim("ours");
         assert!(modification_time(&ours) > built, "it was never built");
+    }
+
+    #[test]
+    fn folder_gets_the_mtime_of_the_built_folder_only_if_it_holds_the_same_names() {
+        let folders = Folders::new("folder");
+        let (ours, theirs) = (folders.0.join("ours/crates"), folders.0.join("theirs/crates"));
+        let (removed, _) = (folders.write("ours", "same"), folders.write("theirs", "same"));
+        folders.claim("ours");
+        let built = backdate_file(&ours);
+        remember(&folders.0.join("ours"), &folders.0.join("target")).expect("noted");
+        folders.claim("theirs");
+        assert_eq!(modification_time(&theirs), built);
+        fs::remove_file(removed).expect("removed");
+        backdate_file(&ours);
+        folders.claim("ours");
+        assert!(modification_time(&ours) > built, "it was built with another file in it");
     }
 
     #[test]
