@@ -5,6 +5,9 @@
 // Each line on standard input is a command, `{"do": …}`. Each command gets one reply line, in order: `{"answer": …}` or
 // `{"failed": …}`. The browser exits when standard input closes.
 
+import { once } from 'node:events'
+import { readFile } from 'node:fs/promises'
+import { createServer } from 'node:http'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 
@@ -17,7 +20,6 @@ const ARGUMENTS = ['--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1', '
 
 const browser = await chromium.launch({ executablePath: process.argv.at(-1), args: ARGUMENTS })
 const windows = []
-const bundlings = []
 /** Hosts that the page sent requests to, and the errors and warnings that the developer console would show. */
 const hosts = new Set()
 const complaints = []
@@ -71,17 +73,22 @@ const picture = async (page, bytes) => {
 const commands = {
   // Bundles a page's script, serves the page and the script, and returns the URL.
   serve: async ({ folder }) => {
-    const bundling = await esbuild.context({
-      entryPoints: [{ in: join(folder, 'editor.js'), out: 'page' }],
-      outdir: folder,
+    const { outputFiles: [script] } = await esbuild.build({
+      entryPoints: [join(folder, 'editor.js')],
       write: false,
       bundle: true,
       format: 'esm',
       nodePaths: [join(process.cwd(), 'node_modules')]
     })
-    const { port } = await bundling.serve({ host: '127.0.0.1', servedir: folder })
-    bundlings.push(bundling)
-    return `http://127.0.0.1:${port}/`
+    // Do not use esbuild's own server: its process goes on running when a test kills this one.
+    await esbuild.stop()
+    const html = await readFile(join(folder, 'index.html'))
+    const server = createServer((request, response) => {
+      const [type, body] = request.url === '/page.js' ? ['text/javascript', script.contents] : ['text/html', html]
+      response.writeHead(200, { 'content-type': `${type}; charset=utf-8` }).end(body)
+    })
+    await once(server.listen(0, '127.0.0.1').unref(), 'listening')
+    return `http://127.0.0.1:${server.address().port}/`
   },
   open: async ({ url, dark, width, height }) => {
     const context = await browser.newContext({
@@ -143,5 +150,4 @@ for await (const line of createInterface({ input: process.stdin })) {
     say({ failed: String(error) })
   }
 }
-await Promise.all(bundlings.map((bundling) => bundling.dispose()))
 await browser.close()
