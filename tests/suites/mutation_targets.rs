@@ -206,8 +206,9 @@ async fn claims(site: &Site) -> Result<Vec<u8>> {
     Ok(sign_claims(&secret, &claims, now))
 }
 
-/// Catches a deliberately injected bug, in which a restarted leader continues to lead in its old term. The test sets a
-/// long election timeout, so that the killed leader has restarted before its leader lease ends.
+/// Catches a deliberately injected bug, in which a restarted leader continues to lead in its old term. The followers
+/// must not elect another leader first. They would do so as soon as the leader's process ends, so they are down during
+/// its restart. A long election timeout then gives the leader time to reach them.
 #[test]
 fn a_restarted_leader_does_not_resume_leading_in_its_old_term() {
     let slow = [("CONCLAVE_CLUSTER_ELECTION_MIN_MS", "3000"), ("CONCLAVE_CLUSTER_ELECTION_MAX_MS", "4000")];
@@ -221,9 +222,12 @@ fn a_restarted_leader_does_not_resume_leading_in_its_old_term() {
             let leader = site.cluster().leader_of(ROOM).await?;
             let before = parse_terms_as_leader(&site.cluster().host_log(leader))?;
             let last = *before.last().with_context(|| format!("host {leader} leads and has not logged it"))?;
+            let followers = [(leader + 1) % 3, (leader + 2) % 3];
+            followers.iter().try_for_each(|host| site.kill_host(*host))?;
             site.kill_host(leader)?;
             let lived = site.cluster().host_log(leader).len();
             site.start_host(leader)?;
+            followers.iter().try_for_each(|host| site.start_host(*host))?;
             receipts.send(5).await?;
             let after = parse_terms_as_leader(&site.cluster().host_log(leader)[lived..])?;
             promise!(after.iter().all(|term| *term > last), "a leader of term {last} was restarted and led {after:?}");

@@ -5,8 +5,10 @@ use std::collections::hash_map::Entry;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use conclave_faults::{Bug, planted};
 use conclave_storage::{Engine, EngineError, Family, WriteBatch};
 use conclave_types::{GroupId, ReplicaId};
+use openraft::raft::VoteRequest;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Semaphore, oneshot, watch};
 use tokio::time::Instant;
@@ -171,6 +173,12 @@ impl RaftNode {
         // and the handler must then find the replica.
         place.fill(replica.clone());
         replica.raft.run();
+        if planted(Bug::RestoreLeadership)
+            && let Some(vote) = replica.log.vote().filter(|vote| vote.committed)
+        {
+            // A former leader that is given its own saved vote leads again in the same term.
+            let _ = replica.raft.vote(VoteRequest::new(vote, replica.log.bounds().1)).await;
+        }
         Ok(Group(replica))
     }
 

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use conclave_faults::{Bug, planted};
 use conclave_types::GroupId;
 use openraft::{Config, ConfigError, SnapshotPolicy};
 
@@ -148,10 +147,9 @@ impl RaftOptions {
             // The replica's background task triggers the heartbeats, so that those of several groups share one message.
             enable_tick: false,
             enable_pre_vote: Some(true),
-            // A restarted replica always begins as a follower. A crash can lose recently applied state, because apply
-            // does not sync its writes. If a restarted leader resumed leading at once, it could serve reads from that
-            // outdated state and miss acknowledged writes.
-            enable_leader_restore: Some(planted(Bug::RestoreLeadership)),
+            // A restarted replica always begins as a follower. With this option, a former leader would start an election
+            // at once and without a pre-vote, and so depose a leader that the others have elected in the meantime.
+            enable_leader_restore: Some(false),
             // A leader that lost its quorum may still reach some followers. Its heartbeats would keep those followers
             // from electing a new leader. So a leader without a quorum alternates between sending heartbeats and
             // staying silent, each for this many milliseconds.
