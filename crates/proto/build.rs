@@ -17,13 +17,16 @@ use prost_types::FileDescriptorSet;
 use protox::Compiler;
 use protox::prost::Message;
 
+const PROTO_FOLDER: &str = "../../proto";
+
 fn main() -> Result<(), Box<dyn Error>> {
     // Read the variable at run time instead of with `env!`. Checkouts may share a target folder, so a path compiled
     // into this script could point to another checkout.
-    let root = PathBuf::from(std::env::var("CARGO_MANIFEST_DIR")?).join("../../proto");
+    let root = PathBuf::from(std::env::var("CARGO_MANIFEST_DIR")?).join(PROTO_FOLDER);
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
-    // Cargo watches the directory recursively, so new files are picked up automatically.
-    println!("cargo::rerun-if-changed={}", root.display());
+    // Cargo watches the directory recursively, so new files are picked up automatically. The path is relative,
+    // because cargo would take another checkout's absolute path for a change.
+    println!("cargo::rerun-if-changed={PROTO_FOLDER}");
 
     // Generate the internal package first. It imports some public files, so this step also writes an incomplete version
     // of the public package. The next step overwrites that with the complete version.
