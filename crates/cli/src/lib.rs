@@ -9,6 +9,7 @@
 pub mod config;
 pub mod doctor;
 pub mod flags;
+pub mod open_files;
 pub mod roles;
 pub mod verbs;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use clap::Parser;
 use conclave_cli::flags::{Cli, Command};
-use conclave_cli::{config, doctor, roles, verbs};
+use conclave_cli::{config, doctor, open_files, roles, verbs};
 use conclave_mesh_cli::{MeshArgs, Program};
 
 /// Replaces glibc's allocator, which took 8% of CPU time in `cargo xtask bench sustained 1KiBx64`. RocksDB's C++ code
@@ -22,6 +22,9 @@ fn main() -> ExitCode {
         Command::Mesh(flags) => return run_mesh(flags.arguments),
         command => command,
     };
+    if matches!(command, Command::Dev(_) | Command::Host(_) | Command::Gateway(_) | Command::Doctor(_)) {
+        open_files::raise_limit();
+    }
     let done = tokio::runtime::Runtime::new().context("no runtime").and_then(|runtime| {
         let done = runtime.block_on(run(command));
         runtime.shutdown_timeout(SHUTDOWN_GRACE);

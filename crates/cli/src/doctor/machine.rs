@@ -18,7 +18,7 @@ const GOOD_MEMORY_BYTES: u64 = 900 * MIB;
 /// Open-file limit below which a problem is reported. A few hundred SST files on a host, or a few hundred clients on a
 /// gateway, would exhaust a lower limit.
 const MIN_OPEN_FILES: u64 = 1_024;
-/// Recommended open-file limit. It is enough for tens of thousands of clients, and for a store of several terabytes.
+/// Recommended open-file limit. It is enough for tens of thousands of clients, and for a store of at least 200 GiB.
 const GOOD_OPEN_FILES: u64 = 65_536;
 
 /// Memory available to a process, as reported by the system or its container.
