@@ -1,5 +1,6 @@
 //! Background tasks that keep a host's store and its Raft groups healthy. None of them serves a client.
 
+pub mod garbage;
 pub mod membership;
 pub mod readiness;
 pub mod reclaim;

@@ -38,6 +38,7 @@ use tracing::{error, info, warn};
 
 use crate::api;
 use crate::cluster_time::ClusterTime;
+use crate::maintenance::garbage;
 use crate::maintenance::membership;
 use crate::maintenance::readiness;
 use crate::maintenance::readiness::Observer;
@@ -193,6 +194,7 @@ impl Host {
         host.tasks.spawn(observer.run(publisher, host.keep.clone()));
         host.tasks.spawn(shards::publish_shards_led_here(host.serving.clone(), advertise, led, host.keep.clone()));
         host.tasks.spawn(reclaim::run(reading.clone(), blocking, host.keep.clone()));
+        host.tasks.spawn(garbage::run(reading.clone(), blocking, host.keep.clone()));
         host.tasks.spawn(scrub::run(reading, blocking, host.keep.clone()));
         host.tasks.spawn(membership::reconcile_shard_members(host.serving.clone(), host.keep.clone()));
         host.tasks.spawn(shards::activate_shards(host.serving.clone(), host.cluster.clone(), host.keep.clone()));

@@ -9,6 +9,7 @@
 //! fall behind, the host throttles clients instead, based on [`Engine::pressure`].
 
 mod flush;
+mod garbage;
 mod progress;
 mod reads;
 
@@ -22,12 +23,14 @@ use conclave_storage::{
     Damage, Engine, EngineError, EngineStats, EngineView, Family, FamilyStats, KeyRange, Operation, Staging, WriteBatch,
 };
 use parking_lot::Mutex;
-use rocksdb::properties::{CURRENT_SUPER_VERSION_NUMBER, LIVE_SST_FILES_SIZE, NUM_DELETES_ACTIVE_MEM_TABLE};
+use rocksdb::properties::{CURRENT_SUPER_VERSION_NUMBER, NUM_DELETES_ACTIVE_MEM_TABLE};
 use rocksdb::{Cache, ColumnFamily, DB, FlushOptions, WriteOptions};
 
 use self::flush::Measured;
+use self::garbage::GarbageCollection;
 use self::reads::RocksSnapshotView;
 use crate::RocksOptions;
+use crate::blob_files;
 use crate::errors::{convert_open_error, failed};
 use crate::manifest::{self, Manifest};
 use crate::staging::{RocksStaging, StagingFolder};
@@ -54,6 +57,7 @@ pub struct RocksEngine {
     /// Time at which the current WAL segment was started. The thread that starts the next segment holds this lock.
     segment_begun: Mutex<Instant>,
     measured: Mutex<Measured>,
+    garbage_collection: Mutex<GarbageCollection>,
     /// True once RocksDB has rejected a write that this engine had already appended to the WAL.
     failed: AtomicBool,
     synced: Mutex<SyncedPositionRecorder>,
@@ -90,9 +94,9 @@ impl RocksEngine {
 
     /// Opens the database in `folder`, or creates one there.
     ///
-    /// Fails with [`EngineError::Damaged`] if its WAL, manifest or SST files lost synced data or fail their checksums.
-    /// Such a folder must not be used again, and the node's replicas need new ids. Other errors do not imply that the
-    /// folder's contents are damaged.
+    /// Fails with [`EngineError::Damaged`] if its files lost synced data or fail their checksums. Such a folder must
+    /// not be used again, and the node's replicas need new ids. Other errors do not imply that the folder's contents
+    /// are damaged.
     pub fn open(folder: &Path, options: RocksOptions, damage: Arc<Damage>) -> Result<Self, EngineError> {
         check_cpu_features()?;
         std::fs::create_dir_all(folder)
@@ -104,6 +108,7 @@ impl RocksEngine {
         let families = families.into_iter().chain([options.last_wal_record_column_family()]);
         let db =
             DB::open_cf_descriptors(&database, folder, families).map_err(|error| convert_open_error(folder, &error))?;
+        blob_files::check(folder, || garbage::list_blob_files(&db).map_err(|error| failed(&error)))?;
         let mut write_options = WriteOptions::default();
         write_options.disable_wal(true);
         let found = wal::WalFiles::read(folder)?;
@@ -128,6 +133,7 @@ impl RocksEngine {
             write_options,
             segment_begun: Mutex::new(Instant::now()),
             measured: Mutex::default(),
+            garbage_collection: Mutex::default(),
             failed: AtomicBool::new(false),
             synced: Mutex::new(SyncedPositionRecorder { record, manifest, version: None }),
             damage,
@@ -267,6 +273,10 @@ impl Engine for RocksEngine {
         self.start_background_flush()
     }
 
+    fn collect_garbage(&self) -> Result<bool, EngineError> {
+        self.adjust_garbage_collection()
+    }
+
     fn stage(self: Arc<Self>, family: Family, range: KeyRange) -> Result<Box<dyn Staging>, EngineError> {
         Ok(Box::new(RocksStaging::new(self, family, range)))
     }
@@ -280,9 +290,7 @@ impl Engine for RocksEngine {
     }
 
     fn stats(&self) -> EngineStats {
-        let file_bytes = |family: &ColumnFamily| {
-            self.db.property_int_value_cf(&family, LIVE_SST_FILES_SIZE).ok().flatten().unwrap_or(0)
-        };
+        let file_bytes = |family: &ColumnFamily| self.store_size(family).unwrap_or_default().total_bytes();
         let families = Family::ALL.map(|family| {
             let written = &self.written[family as usize];
             // The engine keeps the number of the last WAL record in a column family of its own. Report that family's

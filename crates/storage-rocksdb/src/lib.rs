@@ -7,8 +7,10 @@
 //! - `errors` decides which errors mean corrupt or missing data.
 //! - `wal` is the write-ahead log.
 //! - `synced_sequence` and `manifest` detect the loss of synced writes.
+//! - `blob_files` checks the files that hold large values, and limits the deleted data in them.
 //! - `staging` replaces a key range atomically.
 
+mod blob_files;
 pub mod engine;
 mod errors;
 mod manifest;

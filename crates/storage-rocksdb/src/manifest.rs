@@ -124,7 +124,8 @@ pub fn has_database(folder: &Path) -> io::Result<bool> {
         let name = name.to_string_lossy();
         let is_later_manifest = || parse_manifest_number(&name).is_some_and(|number| number != FIRST);
         let is_log = || name.ends_with(".log") || name.starts_with(wal::PREFIX);
-        if name == CURRENT || name.ends_with(".sst") || is_log() || is_later_manifest() {
+        let is_flushed = || name.ends_with(".sst") || name.ends_with(".blob");
+        if name == CURRENT || is_flushed() || is_log() || is_later_manifest() {
             return Ok(true);
         }
     }

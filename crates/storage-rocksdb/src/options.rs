@@ -33,6 +33,12 @@ const UNREACHED_FILES: i32 = 1 << 30;
 /// below [`RocksOptions::slowdown_bytes`], or clients would be throttled.
 const SEGMENT_GROWTH_FACTOR: u64 = 5;
 
+/// Size of a block of an SST file. A larger value of the `State` family goes into a blob file instead. Such a value
+/// would have a block of its own anyway, so reading it from a blob file takes no additional disk access.
+const BLOCK_BYTES: usize = 16 * KIB;
+/// Size at which a flush or compaction starts its next blob file. Equal to the size of an SST file.
+const BLOB_FILE_BYTES: u64 = 64 * MIB as u64;
+
 /// Refill period of the rate limiter for flushes and compactions, in microseconds.
 const RATE_LIMITER_REFILL_US: i64 = 10_000;
 
@@ -200,7 +206,7 @@ impl RocksOptions {
         // Only the `State` family needs bloom filters. Reads of the `Log` and `Node` families are scans that start at
         // known keys.
         if family == Family::State {
-            self.configure_state_family(&mut options);
+            self.configure_state_family(&mut options, cache);
             tables.set_bloom_filter(10.0, false);
         }
         disable_stalls_and_auto_flushes(&mut options);
@@ -208,11 +214,17 @@ impl RocksOptions {
         options
     }
 
-    fn configure_state_family(&self, options: &mut Options) {
+    fn configure_state_family(&self, options: &mut Options, cache: &Cache) {
         options.set_level_zero_file_num_compaction_trigger(self.state_l0_compaction_trigger);
         options.set_prefix_extractor(SliceTransform::create_fixed_prefix(self.state_prefix_bytes));
         let (no_window, no_count) = (0, 0);
         options.add_compact_on_deletion_collector_factory(no_window, no_count, self.state_deleted_part);
+        // The `Log` family has no blob files, because its entries are deleted before a compaction would rewrite them.
+        options.set_enable_blob_files(true);
+        options.set_min_blob_size(BLOCK_BYTES as u64);
+        options.set_blob_file_size(BLOB_FILE_BYTES);
+        options.set_blob_compression_type(DBCompressionType::Lz4);
+        options.set_blob_cache(cache);
     }
 }
 
@@ -243,7 +255,7 @@ fn disable_stalls_and_auto_flushes(options: &mut Options) {
 fn tables(cache: &Cache) -> BlockBasedOptions {
     let mut tables = BlockBasedOptions::default();
     tables.set_block_cache(cache);
-    tables.set_block_size(16 * KIB);
+    tables.set_block_size(BLOCK_BYTES);
     tables.set_cache_index_and_filter_blocks(true);
     tables.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
     tables.set_partition_filters(true);

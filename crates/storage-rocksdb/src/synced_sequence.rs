@@ -227,7 +227,7 @@ mod tests {
 
     #[test]
     fn database_fails_to_open_if_the_file_with_its_last_synced_position_is_missing() {
-        for file in ["CURRENT", "000004.log", "WAL-0", "000009.sst", "MANIFEST-000005"] {
+        for file in ["CURRENT", "000004.log", "WAL-0", "000009.sst", "000010.blob", "MANIFEST-000005"] {
             let folder = tempfile::tempdir().unwrap();
             std::fs::write(folder.path().join(file), "").unwrap();
             assert!(matches!(SyncedPositionFile::open(folder.path()), Err(EngineError::Damaged(_))), "{file}");

@@ -283,6 +283,46 @@ fn corrupt_sst_file_is_detected() {
     }
 }
 
+/// Returns a store that holds three large values in one blob file, and the name of that file.
+fn sample_with_blob_file() -> (Sample, PathBuf) {
+    let (folder, mut synced) = (temp_folder_preferring_tmpfs(), Contents::new());
+    let mut batch = WriteBatch::new();
+    for key in 0..3u8 {
+        let large: Vec<u8> = (0..100).flat_map(|part| value(u32::from(key) * 100 + part)).collect();
+        batch.put(Family::State, [key], &large);
+        synced.insert((Family::State, vec![key]), large);
+    }
+    // Dropping the engine flushes the batch.
+    open(folder.path()).1.unwrap().write(batch).unwrap();
+    let sample = Sample { folder, synced };
+    let [file] = sample.files(".blob").try_into().unwrap();
+    (sample, file)
+}
+
+#[test]
+fn missing_or_truncated_blob_file_is_detected_when_the_store_opens() {
+    let (sample, file) = sample_with_blob_file();
+    assert!(open(copy(sample.folder.path()).path()).1.is_ok());
+    for damage in cuts(sample.length(&file), 5).chain([Inflicted::Removed]) {
+        let copy = copy(sample.folder.path());
+        damage.inflict(&copy.path().join(&file));
+        assert!(matches!(open(copy.path()).1.err(), Some(EngineError::Damaged(_))), "{damage:?}");
+    }
+}
+
+#[test]
+fn flipped_bit_in_a_blob_file_never_gives_wrong_data() {
+    let (sample, file) = sample_with_blob_file();
+    let length = sample.length(&file);
+    // The file's header has no checksum, so try each bit of its format fields. Some bits are unused.
+    for (position, bit) in (0..14).flat_map(|position| (0..8).map(move |bit| (position, bit))) {
+        sample.notices(&file, &Inflicted::FlippedBit { position, bit });
+    }
+    for damage in flips(length, 30) {
+        assert!(sample.notices(&file, &damage), "{damage:?}");
+    }
+}
+
 #[test]
 fn corrupt_wal_never_loses_synced_data_silently() {
     let sample = Sample::new();

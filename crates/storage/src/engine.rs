@@ -99,6 +99,12 @@ pub trait Engine: EngineView + 'static {
         Ok(())
     }
 
+    /// Starts, continues or stops the background work that frees the disk space of deleted large values. Returns true
+    /// while that work runs. It runs until a later call stops it, so the caller must then call again soon.
+    fn collect_garbage(&self) -> Result<bool, EngineError> {
+        Ok(false)
+    }
+
     /// Starts collecting the key-value pairs that will atomically replace the contents of `range`. The exclusive end
     /// `range.to` must be a key that is never stored, because an engine may treat it as inclusive when it checks for
     /// overlapping data.
@@ -148,6 +154,6 @@ pub struct FamilyStats {
     /// keys and values.
     pub operations: u64,
     pub written_bytes: u64,
-    /// Size of the family's live SST files.
+    /// Size of the family's live SST files and blob files.
     pub table_bytes: u64,
 }

@@ -110,6 +110,10 @@ impl Engine for FaultyEngine {
         self.engine.reclaim()
     }
 
+    fn collect_garbage(&self) -> Result<bool, EngineError> {
+        self.engine.collect_garbage()
+    }
+
     fn stage(self: Arc<Self>, family: Family, range: KeyRange) -> Result<Box<dyn Staging>, EngineError> {
         self.faults.consume_disk_space()?;
         self.engine.clone().stage(family, range)

@@ -1,5 +1,6 @@
 //! Adds hosts to a running test cluster, wipes their data folders, and follows the moves of replicas that result.
 
+use std::path::Path;
 use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
@@ -45,6 +46,11 @@ impl Cluster {
     /// Sets the value of a flag in a host's command line. Takes effect at the host's next start.
     pub fn set_host_flag(&mut self, index: usize, flag: &str, value: &str) {
         self.hosts[index].set_flag(flag, value);
+    }
+
+    /// Sets the binary that a host runs from its next start.
+    pub fn set_host_binary(&mut self, index: usize, binary: &Path) {
+        self.hosts[index].set_binary_for_next_start("host", binary);
     }
 
     /// Empties the data folder of a stopped host, including the identity file, as if the host had a new disk.

@@ -14,7 +14,7 @@ use conclave_workload::dice::Dice;
 pub enum Part {
     /// The write-ahead log, which holds the most recent writes.
     Log,
-    /// SST files, which hold the flushed data.
+    /// SST files and blob files, which hold the flushed data.
     Table,
     /// The RocksDB manifest, which lists the live SST files.
     Manifest,
@@ -59,7 +59,7 @@ impl Part {
             Part::Staged => is_staged,
             _ if is_staged => false,
             Part::Log => name.starts_with("WAL-"),
-            Part::Table => name.ends_with(".sst"),
+            Part::Table => name.ends_with(".sst") || name.ends_with(".blob"),
             Part::Manifest => name.starts_with("MANIFEST-"),
             Part::Current => name == "CURRENT",
             Part::Synced => name == "SYNCED",

@@ -4,6 +4,7 @@
 
 mod commit;
 mod every_method;
+mod large_items;
 mod many_clients;
 mod mixed;
 mod state;
@@ -64,6 +65,11 @@ fn one_old_and_two_new_hosts_serve_every_old_method_and_refuse_new_ones() {
 #[test]
 fn two_old_hosts_and_a_new_one_serve_every_old_method_and_refuse_new_ones() {
     run_on_mixed_versions("two_old_hosts_and_a_new_one_serve_every_old_method_and_refuse_new_ones", 2, mixed::serve);
+}
+
+#[test]
+fn hosts_that_were_rolled_back_deliver_large_items() {
+    run_on_mixed_versions("hosts_that_were_rolled_back_deliver_large_items", 1, large_items::roll_back);
 }
 
 #[test]

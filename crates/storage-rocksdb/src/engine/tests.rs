@@ -164,7 +164,7 @@ fn few_tombstones_among_many_new_keys_trigger_no_compaction() {
 }
 
 /// Returns an endless sequence of incompressible bytes.
-fn random_bytes() -> impl Iterator<Item = u8> {
+pub(super) fn random_bytes() -> impl Iterator<Item = u8> {
     let mut random_bytes = 1u64;
     std::iter::repeat_with(move || {
         random_bytes = random_bytes.wrapping_mul(0x5851_f42d_4c95_7f2d).wrapping_add(0x1405_7b7e_f767_814f);

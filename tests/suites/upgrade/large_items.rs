@@ -1,0 +1,49 @@
+//! Checks that the released version can read the blob files in which the current version stores large items.
+
+use std::path::Path;
+
+use anyhow::{Context, Result, ensure};
+use bytes::Bytes;
+use conclave_proto::v1::{NewItem, ReceiveItemsRequest, SendItemsRequest};
+use conclave_tests::site::Site;
+use conclave_tests::site::damage::{Part, files};
+use conclave_workload::patience::eventually;
+
+use crate::{HOSTS, REPLICATED_WITHIN};
+
+const QUEUE: &str = "rooms/before/queues/large";
+
+/// Sends a large item, rolls the new hosts back, and receives the item from them. The first `old` hosts run the
+/// released version from the start, which keeps the feature level from rising.
+pub async fn roll_back(site: &mut Site, released: &Path, old: usize) -> Result<()> {
+    let client = site.cluster().client_with_room("writer", "before").await?;
+    let body: Bytes = (0..50_000u32).flat_map(u32::to_le_bytes).collect();
+    let items = vec![NewItem { body: body.clone(), ..Default::default() }];
+    client.send_items(SendItemsRequest { parent: QUEUE.into(), items, ..Default::default() }).await?;
+    for host in old..HOSTS {
+        let has_blob_file = |site: &Site| -> Result<bool> {
+            let files = files(site.data(host), Part::Table)?;
+            Ok(files.iter().any(|(path, _)| path.extension() == Some("blob".as_ref())))
+        };
+        // A stop flushes the item, but only if this host has applied it by then.
+        for attempt in 1.. {
+            site.wait_until_replicated(REPLICATED_WITHIN).await?;
+            site.cluster_mut().stop_host(host).await?;
+            if has_blob_file(site)? {
+                break;
+            }
+            ensure!(attempt < 5, "host {host} writes no blob file");
+            site.start_host(host)?;
+        }
+        site.cluster_mut().set_host_binary(host, released);
+        site.start_host(host)?;
+    }
+    site.wait_until_replicated(REPLICATED_WITHIN).await?;
+    for host in 0..old {
+        site.cluster_mut().stop_host(host).await?;
+    }
+    let receive = ReceiveItemsRequest { parent: QUEUE.into(), request_id: "once".into(), ..Default::default() };
+    let mut received = eventually("a receive", async || Ok(client.receive_items(receive.clone()).await?)).await?;
+    ensure!(received.deliveries.pop().context("the item is lost")?.body == body, "the item has changed");
+    Ok(())
+}
