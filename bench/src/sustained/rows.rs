@@ -82,6 +82,8 @@ impl Measured {
             gate("memory of a host, peak", readings.memory_peak_mib, "MiB", MEMORY_MIB),
             gate("SST files of a host, peak", readings.sst_files_peak as f64, "", SST_FILES)
                 .detail(format!("{} at the end", readings.last.sst_files)),
+            self.row(&format!("{PACED}: blob files of a host, peak"), readings.blob_files_peak as f64, "")
+                .detail(format!("{} at the end", readings.last.blob_files)),
         ]
     }
 }

@@ -1,4 +1,4 @@
-//! Samples the hosts' resident memory, their SST file counts and free disk space every second, on a separate thread.
+//! Samples the hosts' resident memory, their file counts and free disk space every second, on a separate thread.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -22,6 +22,8 @@ pub struct Sample {
     pub memory_mib: f64,
     /// Largest number of SST files on any host.
     pub sst_files: usize,
+    /// Largest number of blob files, which hold large values, on any host.
+    pub blob_files: usize,
     pub free_disk_bytes: u64,
 }
 
@@ -31,6 +33,7 @@ pub struct Readings {
     pub last: Sample,
     pub memory_peak_mib: f64,
     pub sst_files_peak: usize,
+    pub blob_files_peak: usize,
     /// The error that stopped the sampling, for example because a host exited.
     pub failure: Option<String>,
 }
@@ -40,6 +43,7 @@ impl Readings {
         self.last = sample;
         self.memory_peak_mib = self.memory_peak_mib.max(sample.memory_mib);
         self.sst_files_peak = self.sst_files_peak.max(sample.sst_files);
+        self.blob_files_peak = self.blob_files_peak.max(sample.blob_files);
     }
 }
 
@@ -101,19 +105,20 @@ fn sample(hosts: &[Host], disk: &Path) -> Result<Sample> {
     for host in hosts {
         let memory_mib = resident_mib(host.pid).context("a host has ended")?;
         sample.memory_mib = sample.memory_mib.max(memory_mib);
-        sample.sst_files = sample.sst_files.max(count_sst_files(&host.data));
+        sample.sst_files = sample.sst_files.max(count_files(&host.data, "sst"));
+        sample.blob_files = sample.blob_files.max(count_files(&host.data, "blob"));
     }
     Ok(sample)
 }
 
-/// Counts the SST files under a folder. Files and folders deleted during the scan are skipped.
-fn count_sst_files(folder: &Path) -> usize {
+/// Counts the files with this extension under a folder. Files and folders deleted during the scan are skipped.
+fn count_files(folder: &Path, extension: &str) -> usize {
     let mut files = 0;
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
         let path = entry.path();
         if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-            files += count_sst_files(&path);
-        } else if path.extension().is_some_and(|extension| extension == "sst") {
+            files += count_files(&path, extension);
+        } else if path.extension().is_some_and(|own| own == extension) {
             files += 1;
         }
     }
@@ -126,11 +131,13 @@ mod tests {
 
     #[test]
     fn readings_keep_the_last_sample_and_the_peak_values() {
-        let sample = |memory_mib, sst_files| Sample { memory_mib, sst_files, free_disk_bytes: 1 };
+        let sample =
+            |memory_mib, sst_files| Sample { memory_mib, sst_files, blob_files: 2 * sst_files, free_disk_bytes: 1 };
         let mut readings = Readings::default();
         for sample in [sample(300.0, 20), sample(200.0, 40), sample(250.0, 30)] {
             readings.add(sample);
         }
         assert_eq!((readings.memory_peak_mib, readings.sst_files_peak, readings.last.sst_files), (300.0, 40, 30));
+        assert_eq!(readings.blob_files_peak, 80);
     }
 }
