@@ -35,6 +35,16 @@ pub enum Availability {
     ConsumerIsFull,
 }
 
+impl Availability {
+    /// Counts the items of an announced send as ready. A lease that is proposed now follows that send in the log.
+    pub fn with_announced_items(self, items: u64) -> Availability {
+        match self {
+            Availability::Nothing if items > 0 => Availability::Some { ready: items },
+            other => other,
+        }
+    }
+}
+
 impl ConsumerAskingForItems {
     pub fn availability(&self, shard: &Shard) -> Result<Availability, Fault> {
         let (tables, group) = (shard.tables(), shard.group_id());

@@ -232,7 +232,7 @@ impl Consumer {
         let mut place = join();
         loop {
             let taker = self.taker();
-            match taker.availability(shard)? {
+            match taker.availability(shard)?.with_announced_items(place.take_announced_items()) {
                 Availability::Some { ready } => {
                     let share = share(ready, leading.waiters.waiting(self.at.room, &self.asked.queue));
                     let (deliveries, revision) = self.lease(share, taker.window, false).await?;

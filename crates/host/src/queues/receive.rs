@@ -59,7 +59,7 @@ pub async fn receive(
     // Join the wait list before checking the queue, so that a concurrent send wakes this receive.
     let mut place = leading.waiters.join(request.room, &request.queue);
     loop {
-        let availability = taker.availability(shard)?;
+        let availability = taker.availability(shard)?.with_announced_items(place.take_announced_items());
         if must_ask || matches!(availability, Availability::Some { .. }) {
             let leased = lease(leading, &request).await?;
             if !leased.0.is_empty() {
@@ -150,6 +150,7 @@ pub fn wake_next_waiter_on_drop_if_items_remain(
     taker: &ConsumerAskingForItems,
     place: &mut WaitListEntry<'_>,
 ) -> Result<(), Fault> {
+    place.take_pending_wakeup();
     match taker.availability(shard)? {
         // The queue may still have items for other waiting consumers, even if this consumer cannot receive them. So
         // wake the next waiter.

@@ -6,6 +6,9 @@
 //! wake-up. A wake-up reserves no item for the waiter. The woken waiter tries to lease items, and wakes the next waiter
 //! if more items are ready.
 //!
+//! The proposer also *announces* a send to the first waiter, before the send is in the log. That waiter leases at once,
+//! so the send and the lease share one log entry. An announcement is only a hint: the usual wake-up follows it.
+//!
 //! Invariants:
 //!
 //! - A wake-up is never lost. If a waiter leaves before it has found the queue empty, for example because its client
@@ -23,7 +26,13 @@ use tokio::sync::futures::OwnedNotified;
 use tokio::sync::{Notify, oneshot};
 
 /// A queue's waiters, keyed by a ticket number that increases in order of arrival.
-type Waiting = BTreeMap<u64, oneshot::Sender<()>>;
+type Waiting = BTreeMap<u64, oneshot::Sender<Wakeup>>;
+
+#[derive(Debug, Clone, Copy, Default)]
+struct Wakeup {
+    /// Number of items in the send that this wake-up announces; 0 for any other wake-up.
+    announced_items: u64,
+}
 
 #[derive(Debug, Default)]
 pub struct Waiters {
@@ -49,12 +58,13 @@ impl Waiters {
         let ticket = self.next_ticket.fetch_add(1, Ordering::Relaxed);
         let (woken, is_alone) = self.register(room, queue, ticket);
         self.counts.places.fetch_add(1, Ordering::Relaxed);
-        WaitListEntry { waiters: self, room, queue: queue.clone(), ticket, woken, is_alone, holds_wake: true }
+        let queue = queue.clone();
+        WaitListEntry { waiters: self, room, queue, ticket, woken, is_alone, holds_wake: true, announced_items: 0 }
     }
 
     /// Inserts a waiter into the wait list at the position `ticket`. Returns the waiter's wake-up channel, and whether
     /// the list was empty before.
-    fn register(&self, room: RoomUid, queue: &QueueName, ticket: u64) -> (oneshot::Receiver<()>, bool) {
+    fn register(&self, room: RoomUid, queue: &QueueName, ticket: u64) -> (oneshot::Receiver<Wakeup>, bool) {
         let (wake, woken) = oneshot::channel();
         let mut queues = self.queues.lock();
         let waiting = queues.entry((room, queue.clone())).or_default();
@@ -117,23 +127,30 @@ impl Waiters {
 
     /// Wakes the first waiter in a queue's wait list.
     pub fn wake_first_waiter(&self, room: RoomUid, queue: &QueueName) {
-        self.wake_waiter_with_minimum_ticket(room, queue, 0);
+        self.wake_waiter_with_minimum_ticket(room, queue, 0, Wakeup::default());
+    }
+
+    /// Tells the queue's first waiter that a send of `items` items is about to be proposed. Returns false if no waiter
+    /// was told.
+    pub fn announce_send(&self, room: RoomUid, queue: &QueueName, items: u64) -> bool {
+        self.counts.places.load(Ordering::Relaxed) > 0
+            && self.wake_waiter_with_minimum_ticket(room, queue, 0, Wakeup { announced_items: items })
     }
 
     /// Wakes the earliest waiter among those whose ticket is at least `lowest`. A ticket is a waiter's number in order
-    /// of arrival.
-    fn wake_waiter_with_minimum_ticket(&self, room: RoomUid, queue: &QueueName, lowest: u64) {
+    /// of arrival. Returns false if there is no such waiter.
+    fn wake_waiter_with_minimum_ticket(&self, room: RoomUid, queue: &QueueName, lowest: u64, wakeup: Wakeup) -> bool {
         let mut queues = self.queues.lock();
         let key = (room, queue.clone());
-        let Some(waiting) = queues.get_mut(&key) else { return };
-        while let Some(ticket) = waiting.range(lowest..).next().map(|(ticket, _)| *ticket) {
-            if waiting.remove(&ticket).is_some_and(|waiter| waiter.send(()).is_ok()) {
-                break;
-            }
+        let Some(waiting) = queues.get_mut(&key) else { return false };
+        let mut is_woken = false;
+        while !is_woken && let Some(ticket) = waiting.range(lowest..).next().map(|(ticket, _)| *ticket) {
+            is_woken = waiting.remove(&ticket).is_some_and(|waiter| waiter.send(wakeup).is_ok());
         }
         if waiting.is_empty() {
             queues.remove(&key);
         }
+        is_woken
     }
 
     /// Wakes the queue's consumers that wait because they hold their maximum number of deliveries. Called after the
@@ -158,7 +175,7 @@ impl Waiters {
             if is_woken {
                 for waiter in std::mem::take(waiting).into_values() {
                     // Ignore the error: a waiter that has left needs no wake-up.
-                    let _ = waiter.send(());
+                    let _ = waiter.send(Wakeup::default());
                 }
             }
             !is_woken
@@ -209,7 +226,7 @@ pub struct WaitListEntry<'a> {
     room: RoomUid,
     queue: QueueName,
     ticket: u64,
-    woken: oneshot::Receiver<()>,
+    woken: oneshot::Receiver<Wakeup>,
     /// True if the wait list was empty when this waiter joined. Otherwise this waiter need not check the queue until it
     /// is woken, because an earlier waiter will find any items that are ready.
     pub is_alone: bool,
@@ -217,6 +234,8 @@ pub struct WaitListEntry<'a> {
     /// ready items. It is also the case while this waiter has not checked the queue since it joined the list or was
     /// last woken.
     holds_wake: bool,
+    /// Number of items in the send that the last wake-up announced.
+    announced_items: u64,
 }
 
 impl WaitListEntry<'_> {
@@ -225,9 +244,26 @@ impl WaitListEntry<'_> {
     pub async fn woken(&mut self) {
         // An error would mean that the channel's sender was dropped without sending, which should never happen. Treat
         // the error as a wake-up, which only makes this waiter check the queue once more.
-        let _ = (&mut self.woken).await;
+        self.announced_items = (&mut self.woken).await.unwrap_or_default().announced_items;
+        self.rejoin();
+    }
+
+    /// Takes a wake-up that has arrived, so that dropping this entry does not pass it on. The caller must check the
+    /// queue afterwards.
+    pub fn take_pending_wakeup(&mut self) {
+        if self.woken.try_recv().is_ok() {
+            self.rejoin();
+        }
+    }
+
+    fn rejoin(&mut self) {
         self.holds_wake = true;
         (self.woken, _) = self.waiters.register(self.room, &self.queue, self.ticket);
+    }
+
+    /// Returns the number of items that the last wake-up announced, and resets the number to 0.
+    pub fn take_announced_items(&mut self) -> u64 {
+        std::mem::take(&mut self.announced_items)
     }
 
     /// Records that this waiter found the queue empty, so that dropping this entry does not wake the next waiter.
@@ -239,7 +275,7 @@ impl WaitListEntry<'_> {
     /// in the list.
     pub fn forward_wakeup(&mut self) {
         if std::mem::take(&mut self.holds_wake) {
-            self.waiters.wake_waiter_with_minimum_ticket(self.room, &self.queue, self.ticket + 1);
+            self.waiters.wake_waiter_with_minimum_ticket(self.room, &self.queue, self.ticket + 1, Wakeup::default());
         }
     }
 
@@ -289,6 +325,30 @@ mod tests {
         waiters.wake_first_waiter(room(), &queue());
         assert!(!is_woken(&mut second));
         assert!(is_woken(&mut first));
+    }
+
+    #[test]
+    fn send_is_announced_once_and_only_to_the_first_waiter() {
+        let waiters = Waiters::default();
+        assert!(!waiters.announce_send(room(), &queue(), 3));
+        let mut first = waiters.join(room(), &queue());
+        let mut second = waiters.join(room(), &queue());
+        assert!(!waiters.announce_send(room(), &"other".parse().unwrap(), 3));
+        assert!(waiters.announce_send(room(), &queue(), 3));
+        assert!(is_woken(&mut first) && !is_woken(&mut second));
+        assert_eq!([first.take_announced_items(), first.take_announced_items()], [3, 0]);
+    }
+
+    #[test]
+    fn wakeup_that_was_taken_is_not_passed_on_if_the_queue_is_empty() {
+        let waiters = Waiters::default();
+        let mut first = waiters.join(room(), &queue());
+        let mut second = waiters.join(room(), &queue());
+        waiters.wake_first_waiter(room(), &queue());
+        first.take_pending_wakeup();
+        first.record_queue_found_empty();
+        drop(first);
+        assert!(!is_woken(&mut second));
     }
 
     #[test]

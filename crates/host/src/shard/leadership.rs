@@ -45,7 +45,7 @@ pub struct LeaderState {
     pub term: LeaderTerm,
     pub proposer: Proposer,
     pub time: Arc<ShardTime>,
-    pub waiters: Waiters,
+    pub waiters: Arc<Waiters>,
     pub consumers: Arc<Consumers>,
     /// Number of open delivery streams.
     pub delivery_streams: AtomicU64,
@@ -81,13 +81,14 @@ impl LeaderState {
         tasks: &TaskTracker,
     ) -> Arc<LeaderState> {
         let LeaderDependencies { time, level, next_due, instruments, write_throttle } = dependencies;
-        let (proposer, proposing) = Proposer::new(write_throttle);
+        let waiters = Arc::new(Waiters::default());
+        let (proposer, proposing) = Proposer::new(write_throttle, waiters.clone());
         let time = Arc::new(time);
         let leading = Arc::new(LeaderState {
             term,
             proposer,
             time: time.clone(),
-            waiters: Waiters::default(),
+            waiters,
             consumers: Arc::default(),
             delivery_streams: AtomicU64::new(0),
             streams: Streams::default(),

@@ -6,7 +6,8 @@
 //! Normally one entry is in flight, and the commands that arrive during its round trip form the next entry. If enough
 //! commands are waiting, the proposer starts a second entry without waiting for the first. If only queue leases and
 //! acks are waiting, the proposer may delay them briefly, so that they share an entry with the next queue send
-//! ([`anticipation`]).
+//! ([`anticipation`]). If a consumer waits for the items of a send, the proposer announces the send to that consumer,
+//! whose lease then shares the entry with the send.
 
 mod anticipation;
 
@@ -19,15 +20,18 @@ use conclave_room_wire::log::encode_batch;
 use conclave_telemetry::instruments::HostInstruments;
 use conclave_telemetry::trace::Passage;
 use conclave_types::limits::{MAX_BATCH_BYTES, MAX_BATCH_COMMANDS};
+use conclave_types::{QueueName, RoomUid};
 use futures::StreamExt;
 use futures::stream::FuturesOrdered;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, TryAcquireError, mpsc, oneshot};
+use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tracing::error;
 
 use self::anticipation::Anticipation;
 use crate::faults::{Fault, OVERLOADED_RETRY};
+use crate::queues::waiters::Waiters;
 use crate::shard::level::ClusterFeatureLevel;
 use crate::shard::time::ShardTime;
 use crate::shard::write_throttle::{Overloaded, WriteThrottle};
@@ -78,9 +82,13 @@ struct Proposal {
 }
 
 impl Proposal {
-    fn contains_queue_send(&self) -> bool {
-        let mut operations = self.commands.iter().map(|command| &command.operation);
-        operations.any(|operation| matches!(operation, Operation::SendItems(_) | Operation::MergedSends(_)))
+    /// Returns the room, the queue and the number of items of each send.
+    fn queue_sends(&self) -> impl Iterator<Item = (RoomUid, &QueueName, usize)> {
+        self.commands.iter().filter_map(|command| match &command.operation {
+            Operation::SendItems(send) => Some((send.room, &send.queue, send.items.len())),
+            Operation::MergedSends(sends) => Some((sends.room, &sends.queue, sends.items.len())),
+            _ => None,
+        })
     }
 
     fn has_only_leases_and_acks(&self) -> bool {
@@ -101,11 +109,11 @@ pub struct Proposer {
 }
 
 impl Proposer {
-    pub fn new(write_throttle: Arc<WriteThrottle>) -> (Proposer, ProposerLoop) {
+    pub fn new(write_throttle: Arc<WriteThrottle>, waiters: Arc<Waiters>) -> (Proposer, ProposerLoop) {
         #[expect(clippy::disallowed_methods, reason = "bounded by the room that each proposal holds")]
         let (queue, proposals) = mpsc::unbounded_channel();
         let room = Arc::new(Semaphore::new(MAX_QUEUED_COMMANDS));
-        (Proposer { queue, room: room.clone(), write_throttle }, ProposerLoop { proposals, room })
+        (Proposer { queue, room: room.clone(), write_throttle }, ProposerLoop { proposals, room, waiters })
     }
 
     /// Queues commands that must go into the same log entry. Waits while the proposal queue is full. Cancel-safe: if
@@ -166,6 +174,7 @@ pub async fn wait_for_outcomes(outcomes: Outcomes) -> Result<Vec<Outcome>, Propo
 pub struct ProposerLoop {
     proposals: mpsc::UnboundedReceiver<Proposal>,
     room: Arc<Semaphore>,
+    waiters: Arc<Waiters>,
 }
 
 impl ProposerLoop {
@@ -206,15 +215,7 @@ impl ProposerLoop {
                 }
                 proposal = self.proposals.recv(), if !gathered.is_full() => {
                     let Some(proposal) = proposal else { break };
-                    let mut has_send = proposal.contains_queue_send();
-                    gathered.add(proposal);
-                    while !gathered.is_full()
-                        && let Ok(next) = self.proposals.try_recv()
-                    {
-                        has_send |= next.contains_queue_send();
-                        gathered.add(next);
-                    }
-                    if has_send {
+                    if self.gather(proposal, &mut gathered).await {
                         anticipation.record_send_arrival(Instant::now());
                     }
                 }
@@ -232,6 +233,30 @@ impl ProposerLoop {
         // Tell the shard to stop acting as leader. The shard may not have noticed yet, because Raft can refuse
         // proposals without reporting a change of leadership.
         ended.cancel();
+    }
+
+    /// Adds `first` and the proposals queued behind it to `gathered`, until that is full. Announces their queue sends
+    /// to waiting consumers. Returns true if there was a queue send.
+    async fn gather(&mut self, first: Proposal, gathered: &mut Gathered) -> bool {
+        let (mut has_send, mut is_announced, mut has_yielded) = (false, false, false);
+        let mut next = Some(first);
+        while let Some(proposal) = next {
+            for (room, queue, items) in proposal.queue_sends() {
+                has_send = true;
+                is_announced |= self.waiters.announce_send(room, queue, items as u64);
+            }
+            gathered.add(proposal);
+            if gathered.is_full() {
+                break;
+            }
+            if is_announced && !has_yielded && self.proposals.is_empty() {
+                // Let the consumers queue their leases. A lease that comes too late goes into the next entry.
+                yield_now().await;
+                has_yielded = true;
+            }
+            next = self.proposals.try_recv().ok();
+        }
+        has_send
     }
 }
 
@@ -409,7 +434,7 @@ fn estimated_command_bytes(commands: &[Command]) -> usize {
 mod tests {
     use conclave_room::operation::{AckDeliveries, Commit};
     use conclave_room::{Advance, Origin};
-    use conclave_types::{RoomNumber, RoomUid, Slot};
+    use conclave_types::{RoomNumber, Slot};
 
     use super::*;
 

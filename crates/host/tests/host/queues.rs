@@ -1,5 +1,6 @@
 //! Tests queue features beyond send and receive: nacks, dead letters, limits and delivery streams.
 
+mod announced_sends;
 mod consumer_crashes;
 mod consuming;
 mod dead_letters;

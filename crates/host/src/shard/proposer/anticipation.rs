@@ -16,9 +16,9 @@ use tokio::time::Instant;
 
 /// Maximum time for which the leader delays a log entry so that an expected queue send can join it. The time is given
 /// as a multiple of the previous entry's latency, and `MAX_WAIT` caps it. A sender needs about one such latency to
-/// receive its reply and make its next call.
+/// receive its reply and make its next call. Entries take longer on a busy host, so a busy host writes fewer of them.
 const WAIT_ENTRIES: u32 = 2;
-const MAX_WAIT: Duration = Duration::from_millis(10);
+const MAX_WAIT: Duration = Duration::from_millis(50);
 /// Upper limit of the backoff counter `penalty`. The leader may delay a log entry so that an expected queue send can
 /// join it. If the send does not arrive, the leader proposes the next `penalty / 2` entries without delay.
 const MAX_PENALTY: u32 = 128;

@@ -90,7 +90,7 @@ impl Caller {
     }
 
     /// Waits until the queue's statistics show exactly `count` waiting receivers, including streaming consumers.
-    async fn wait_for_waiting_receiver_count(&self, count: u32) {
+    pub(super) async fn wait_for_waiting_receiver_count(&self, count: u32) {
         let waits = async { while self.stats(JOBS).await.unwrap().waiting_receivers != count {} };
         timeout(PATIENCE, waits).await.expect("the number of waiting receivers");
     }
