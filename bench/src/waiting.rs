@@ -35,7 +35,7 @@ const ROUNDS: usize = 5;
 
 /// Time limit for filling or draining a million items; a cluster that exceeds it counts as hung.
 const LONGEST_WORK: Duration = Duration::from_secs(15 * 60);
-/// Maximum wait for RocksDB compactions to finish. Compactions count as finished once the size of the SST files has not
+/// Maximum wait for RocksDB compactions to finish. Compactions count as finished once the size of the files has not
 /// changed for `SETTLED_AFTER`. `SETTLED_AFTER` must exceed a minute, because a host checks only once a minute whether
 /// deleted data needs a compaction.
 const SETTLED_WITHIN: Duration = Duration::from_secs(4 * 60);
@@ -183,17 +183,17 @@ fn bytes_written_to_state_column_family(host: &Counters) -> f64 {
     host.families.get("state").map_or(0.0, |family| family.written_bytes as f64)
 }
 
-fn sst_bytes_of_state_column_family(host: &Counters) -> u64 {
+fn file_bytes_of_state_column_family(host: &Counters) -> u64 {
     host.families.get("state").map_or(0, |family| family.table_bytes)
 }
 
-/// Waits until the size of the SST files stops changing, or until the time limit. Returns the time taken, as text.
+/// Waits until the size of the SST and blob files stops changing, or until the time limit. Returns the time taken, as text.
 async fn settled(bench: &Bench) -> Result<String> {
     bench.wait_until_hosts_caught_up().await?;
     let begun = Instant::now();
     let (mut last, mut since) = (Vec::new(), begun);
     while begun.elapsed() < SETTLED_WITHIN {
-        let now: Vec<u64> = bench.read_host_counters().await?.iter().map(sst_bytes_of_state_column_family).collect();
+        let now: Vec<u64> = bench.read_host_counters().await?.iter().map(file_bytes_of_state_column_family).collect();
         if now != last {
             (last, since) = (now, Instant::now());
         } else if since.elapsed() >= SETTLED_AFTER {
@@ -208,11 +208,11 @@ async fn settled(bench: &Bench) -> Result<String> {
 /// other has the size of the largest data folder.
 async fn disk_usage_rows(bench: &Bench, live: &[f64], left: usize, when: &str) -> Result<Vec<Row>> {
     let hosts = bench.read_host_counters().await?;
-    let ratio = |(host, live): (&Counters, &f64)| sst_bytes_of_state_column_family(host) as f64 / live;
+    let ratio = |(host, live): (&Counters, &f64)| file_bytes_of_state_column_family(host) as f64 / live;
     let ratios: Vec<f64> = hosts.iter().zip(live).map(ratio).collect();
     let mib = |bytes: f64| bytes / (1 << 20) as f64;
     let tables: Vec<_> =
-        hosts.iter().map(|host| format!("{:.1}", mib(sst_bytes_of_state_column_family(host) as f64))).collect();
+        hosts.iter().map(|host| format!("{:.1}", mib(file_bytes_of_state_column_family(host) as f64))).collect();
     let live_mib = mib(median(live.iter().copied()));
     let payload_mib = mib((left * ITEM_BYTES) as f64);
     let detail = format!(

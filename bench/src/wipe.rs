@@ -110,14 +110,14 @@ async fn measure(cluster: &mut Cluster, options: &Options) -> Result<Vec<Row>> {
     let outcome = writers.stop_and_check(cluster).await?;
 
     let counters = HostStatusClient::of(cluster.host_address(host))?.read().await?;
-    let sst_mib = counters.families.values().map(|family| family.table_bytes).sum::<u64>() as f64 / MIB;
+    let file_mib = counters.families.values().map(|family| family.table_bytes).sum::<u64>() as f64 / MIB;
     let config = format!("rooms={},shards={SHARDS},rate={}MiB/s", options.rooms, options.copy_mib_per_second);
     let needed = options.seconds_to_copy_all_items();
     let mut rows = vec![
         Row::new("time until full redundancy", &config, seconds, "s")
             .detail(format!("the first replica was a voter after {:.1} s", first_voter.as_secs_f64())),
         Row::new("size of the items", &config, options.stored_mib(), "MiB")
-            .detail(format!("the rebuilt host has {sst_mib:.0} MiB of SST files")),
+            .detail(format!("the rebuilt host has {file_mib:.0} MiB of SST and blob files")),
         Row::new("time that the copy rate needs", &config, needed, "s").detail("size of the items / rate"),
         Row::new("ratio of the two times", &config, seconds / needed, "ratio")
             .detail(format!("{} hosts send, each at up to that rate", HOSTS - 1))
