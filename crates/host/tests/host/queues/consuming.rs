@@ -338,7 +338,10 @@ async fn consumer_at_its_delivery_limit_does_not_block_other_consumers() {
         ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
         assert_eq!(ids(&free.next().await), [(number, 1)]);
     }
+    // Wait until the host has noticed the end of the stream. Until then, it would lease the next item to that stream.
+    ada.wait_for_waiting_receiver_count(1).await;
     drop(free);
+    ada.wait_for_waiting_receiver_count(0).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
     ada.ack_all(&held).await;
     assert_eq!(ids(&full.next().await), [(7, 1)]);
