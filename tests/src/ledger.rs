@@ -26,7 +26,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 pub use self::account::Account;
-use self::book::Book;
+use self::book::{Book, Sizes};
 use conclave_workload::patience::{POLL, eventually};
 
 /// Interval between two reads of one room.
@@ -55,12 +55,21 @@ impl Ledger {
     /// Like [`Ledger::open`], but the room names start with `prefix`, so that several `Ledger` workloads can use one
     /// cluster.
     pub async fn open_with_room_prefix(client: Client, prefix: &str, rooms: usize) -> Result<Ledger> {
+        Ledger::start(client, prefix, rooms, Sizes::Small).await
+    }
+
+    /// Like [`Ledger::open`], but some writes are so large that the hosts store them in blob files.
+    pub async fn open_with_large_writes(client: Client, rooms: usize) -> Result<Ledger> {
+        Ledger::start(client, "ledger", rooms, Sizes::Mixed).await
+    }
+
+    async fn start(client: Client, prefix: &str, rooms: usize, sizes: Sizes) -> Result<Ledger> {
         let (stop, stopped) = watch::channel(false);
         let mut ledger = Ledger { client, books: Vec::new(), marks: Vec::new(), stop, tasks: JoinSet::new() };
         for index in 0..rooms {
             let room = format!("rooms/{prefix}-{index}");
             create(&ledger.client, &room).await?;
-            let book = Arc::new(Mutex::new(Book::new(room)));
+            let book = Arc::new(Mutex::new(Book::new(room, sizes)));
             ledger.tasks.spawn(writer::write(ledger.client.clone(), book.clone(), stopped.clone()));
             ledger.tasks.spawn(read(ledger.client.clone(), book.clone(), stopped.clone()));
             ledger.books.push(book);

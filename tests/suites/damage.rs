@@ -109,7 +109,7 @@ impl Run<'_> {
         if self.is_staged {
             stuff(self.site, &client).await?;
         }
-        let mut ledger = Ledger::open(client, ROOMS).await?;
+        let mut ledger = Ledger::open_with_large_writes(client, ROOMS).await?;
         ledger.flow(SERVE_WITHIN).await?;
         self.site.wait_until_replicated(SERVE_WITHIN).await?;
         let parts = if self.is_staged { &Part::ALL[..] } else { &Part::ALL[..Part::ALL.len() - 1] };
@@ -149,19 +149,27 @@ impl Run<'_> {
     async fn damage(&mut self, ledger: &mut Ledger, victim: usize, part: Part) -> Result<Damage> {
         if files(self.site.data(victim), part)?.is_empty() {
             match part {
-                // The store has no SST files yet. Restart the host, which writes SST files when it replays its
-                // write-ahead log.
-                Part::Table => {
-                    self.site.start_host(victim)?;
-                    self.site.wait_until_replicated(REPAIR_WITHIN).await?;
-                    self.stop(ledger, victim).await?;
-                }
+                Part::Table | Part::Blob => self.restart_until_flushed(ledger, victim, part).await?,
                 Part::Staged => self.kill_while_receiving_snapshot(victim).await?,
                 _ => bail!("the store has no such file"),
             }
         }
         let kind = *self.dice.pick(&KINDS);
         self.site.damage(victim, part, kind, self.dice)?.context("the store has no such file")
+    }
+
+    /// Starts and kills the stopped host `victim` until its store has a file of the kind `part`. A host writes SST files
+    /// and blob files when it replays its write-ahead log. A host that was just rebuilt from snapshots writes a blob file
+    /// only after the next large write.
+    async fn restart_until_flushed(&mut self, ledger: &mut Ledger, victim: usize, part: Part) -> Result<()> {
+        let began = Instant::now();
+        while files(self.site.data(victim), part)?.is_empty() {
+            ensure!(began.elapsed() < REPAIR_WITHIN, "the host wrote no such file within {REPAIR_WITHIN:?}");
+            self.site.start_host(victim)?;
+            self.site.wait_until_replicated(REPAIR_WITHIN).await?;
+            self.stop(ledger, victim).await?;
+        }
+        Ok(())
     }
 
     /// Kills the host `victim` while it receives a snapshot. The host must be stopped at first. The function corrupts

@@ -1,13 +1,15 @@
-//! Tests what a host's store takes from its machine: disk space and open files.
+//! Tests the files of a host's store: their disk space, their number, and damage to large items.
 
 use std::fs;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use conclave_client::Client;
 use conclave_proto::v1::{NewItem, PurgeItemsRequest, ReceiveItemsRequest, SendItemsRequest};
 use conclave_tests::cluster::{Cluster, binary};
-use conclave_tests::site::damage::{Part, files};
+use conclave_tests::site::damage::{Kind, Part, files, store};
+use conclave_tests::site::{Layout, Site};
 use conclave_workload::dice::Dice;
 use conclave_workload::patience::eventually;
 
@@ -16,6 +18,7 @@ const PURGED: &str = "rooms/store/queues/purged";
 const ITEM_BYTES: usize = 64 << 10;
 const KEPT_ITEMS: usize = 32;
 const PURGED_PER_KEPT: usize = 15;
+const REPLICATED_WITHIN: Duration = Duration::from_secs(60);
 
 async fn send(client: &Client, queue: &str, body: &Bytes, count: usize) -> Result<()> {
     let items = vec![NewItem { body: body.clone(), ..Default::default() }; count];
@@ -44,11 +47,8 @@ async fn disk_space_of_purged_large_items_is_freed_while_their_neighbours_stay()
     }
     restart(&mut cluster).await?;
     let data = cluster.data_folder(0);
-    let blob_bytes = || -> Result<usize> {
-        let blobs =
-            files(&data, Part::Table)?.into_iter().filter(|(path, _)| path.extension() == Some("blob".as_ref()));
-        Ok(blobs.map(|(_, length)| length as usize).sum())
-    };
+    let blob_bytes =
+        || -> Result<usize> { Ok(files(&data, Part::Blob)?.iter().map(|(_, bytes)| *bytes as usize).sum()) };
     let purge = PurgeItemsRequest { parent: PURGED.into(), ..Default::default() };
     ensure!(blob_bytes()? >= KEPT_ITEMS * (1 + PURGED_PER_KEPT) * ITEM_BYTES, "{} bytes", blob_bytes()?);
     eventually("an empty queue", async || {
@@ -69,6 +69,36 @@ async fn disk_space_of_purged_large_items_is_freed_while_their_neighbours_stay()
         let delivery = client.receive_items(receive.clone()).await?.deliveries.pop().context("an item is missing")?;
         ensure!(delivery.body == body, "an item has changed");
     }
+    Ok(())
+}
+
+/// Only a leader reads an item's body, so a follower does not notice the flipped bit.
+#[tokio::test]
+async fn leader_with_a_flipped_bit_in_a_large_item_is_rebuilt_and_the_client_gets_the_right_bytes() -> Result<()> {
+    let mut site = Site::start(Layout::plain(3, 1))?;
+    let client = site.cluster().client_with_room("writer", "store").await?;
+    let mut dice = Dice::new(1);
+    let body: Bytes = (0..ITEM_BYTES).map(|_| dice.roll(256) as u8).collect();
+    send(&client, KEPT, &body, 1).await?;
+    // A stop flushes the item, but only if this host has applied it by then.
+    for attempt in 1.. {
+        site.wait_until_replicated(REPLICATED_WITHIN).await?;
+        site.cluster_mut().stop_host(0).await?;
+        if site.damage(0, Part::Blob, Kind::FlipBit, &mut dice)?.is_some() {
+            break;
+        }
+        ensure!(attempt < 5, "the host writes no blob file");
+        site.start_host(0)?;
+    }
+    let damaged = store(site.data(0))?;
+    site.start_host(0)?;
+    site.make_leader(0, "store").await?;
+
+    let receive = ReceiveItemsRequest { parent: KEPT.into(), request_id: "once".into(), ..Default::default() };
+    let mut received = eventually("a receive", async || Ok(client.receive_items(receive.clone()).await?)).await?;
+    ensure!(received.deliveries.pop().context("the item is lost")?.body == body, "the item has changed");
+    site.wait_until_replicated(REPLICATED_WITHIN).await?;
+    ensure!(store(site.data(0))? != damaged, "the host kept its damaged store");
     Ok(())
 }
 

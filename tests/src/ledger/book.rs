@@ -11,6 +11,18 @@ use conclave_workload::dice::Dice;
 /// Maximum number of random padding bytes in the body of a write. A body without padding holds only the write's number,
 /// its kind and the room name.
 const MAX_PADDING: usize = 400;
+/// Interval, in writes, between two large writes. The interval is odd, so that both messages and items are large.
+const LARGE_EVERY: u64 = 21;
+/// Size of a large write. A host stores a value of this size in a blob file.
+const LARGE_BYTES: usize = 20 << 10;
+
+/// Sizes of the bodies that a writer sends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Sizes {
+    Small,
+    /// About one write in twenty is large.
+    Mixed,
+}
 
 /// Kind of write: a room message or a queue item.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,6 +34,7 @@ pub enum Kind {
 #[derive(Debug)]
 pub struct Book {
     room: String,
+    sizes: Sizes,
     /// Number of the last write submitted. Writes are numbered 1, 2, 3, …, whether they are messages or queue items.
     asked: u64,
     /// Highest write number that the cluster has acknowledged.
@@ -44,9 +57,10 @@ pub struct Book {
 }
 
 impl Book {
-    pub fn new(room: String) -> Book {
+    pub fn new(room: String, sizes: Sizes) -> Book {
         Book {
             room,
+            sizes,
             asked: 0,
             acknowledged: 0,
             messages: BTreeMap::new(),
@@ -96,7 +110,11 @@ impl Book {
         let mut dice = Dice::new(number);
         let letters = (0..dice.roll(MAX_PADDING)).map(|_| char::from(b'a' + dice.roll(26) as u8));
         let padding: String = letters.collect();
-        format!("{number} {kind:?} {} {padding}", self.room).into()
+        let body = format!("{number} {kind:?} {} {padding}", self.room);
+        if self.sizes == Sizes::Mixed && number % LARGE_EVERY == 1 {
+            return body.repeat(LARGE_BYTES.div_ceil(body.len())).into();
+        }
+        body.into()
     }
 
     /// Parses the write number at the start of a body. Returns `None` if the body differs from the body generated for
@@ -151,11 +169,11 @@ mod tests {
 
     #[test]
     fn parse_write_number_rejects_a_modified_body() {
-        let mut book = Book::new("rooms/a".to_owned());
+        let mut book = Book::new("rooms/a".to_owned(), Sizes::Small);
         let (number, body) = book.ask(Kind::Message);
         assert_eq!(book.parse_write_number(Kind::Message, &body), Some(number));
         assert_eq!(book.parse_write_number(Kind::Item, &body), None);
-        assert_eq!(Book::new("rooms/b".to_owned()).parse_write_number(Kind::Message, &body), None);
+        assert_eq!(Book::new("rooms/b".to_owned(), Sizes::Small).parse_write_number(Kind::Message, &body), None);
         for at in 0..body.len() {
             let mut wrong = body.to_vec();
             wrong[at] ^= 1;
@@ -165,7 +183,7 @@ mod tests {
 
     #[test]
     fn read_is_stale_if_its_revision_is_below_one_seen_earlier() {
-        let mut book = Book::new("rooms/a".to_owned());
+        let mut book = Book::new("rooms/a".to_owned(), Sizes::Small);
         book.record_acknowledged_message(1, 5);
         book.record_read_and_check_staleness(5, 5);
         book.record_read_and_check_staleness(4, 9);

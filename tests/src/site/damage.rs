@@ -14,8 +14,10 @@ use conclave_workload::dice::Dice;
 pub enum Part {
     /// The write-ahead log, which holds the most recent writes.
     Log,
-    /// SST files and blob files, which hold the flushed data.
+    /// SST files, which hold the flushed data.
     Table,
+    /// Blob files, which hold the flushed values of 16 KiB or more.
+    Blob,
     /// The RocksDB manifest, which lists the live SST files.
     Manifest,
     /// The `CURRENT` file, which names the active manifest.
@@ -50,7 +52,8 @@ pub struct Damage {
 }
 
 impl Part {
-    pub const ALL: [Part; 6] = [Part::Log, Part::Table, Part::Manifest, Part::Current, Part::Synced, Part::Staged];
+    pub const ALL: [Part; 7] =
+        [Part::Log, Part::Table, Part::Blob, Part::Manifest, Part::Current, Part::Synced, Part::Staged];
 
     fn is(self, path: &Path) -> bool {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
@@ -59,7 +62,8 @@ impl Part {
             Part::Staged => is_staged,
             _ if is_staged => false,
             Part::Log => name.starts_with("WAL-"),
-            Part::Table => name.ends_with(".sst") || name.ends_with(".blob"),
+            Part::Table => name.ends_with(".sst"),
+            Part::Blob => name.ends_with(".blob"),
             Part::Manifest => name.starts_with("MANIFEST-"),
             Part::Current => name == "CURRENT",
             Part::Synced => name == "SYNCED",

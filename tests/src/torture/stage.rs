@@ -195,7 +195,7 @@ impl FaultInjector {
     fn damage(&mut self, host: usize) -> Result<()> {
         self.site.kill_host(host)?;
         self.damaged[host] = true;
-        let part = *self.dice.pick(&[Part::Log, Part::Table, Part::Manifest, Part::Synced]);
+        let part = *self.dice.pick(&[Part::Log, Part::Table, Part::Blob, Part::Manifest, Part::Synced]);
         let harm = *self.dice.pick(&[Harm::FlipBit, Harm::Truncate, Harm::Remove]);
         match self.site.damage(host, part, harm, &mut self.dice)? {
             Some(damage) => eprintln!("  {damage}"),

@@ -21,15 +21,11 @@ pub async fn roll_back(site: &mut Site, released: &Path, old: usize) -> Result<(
     let items = vec![NewItem { body: body.clone(), ..Default::default() }];
     client.send_items(SendItemsRequest { parent: QUEUE.into(), items, ..Default::default() }).await?;
     for host in old..HOSTS {
-        let has_blob_file = |site: &Site| -> Result<bool> {
-            let files = files(site.data(host), Part::Table)?;
-            Ok(files.iter().any(|(path, _)| path.extension() == Some("blob".as_ref())))
-        };
         // A stop flushes the item, but only if this host has applied it by then.
         for attempt in 1.. {
             site.wait_until_replicated(REPLICATED_WITHIN).await?;
             site.cluster_mut().stop_host(host).await?;
-            if has_blob_file(site)? {
+            if !files(site.data(host), Part::Blob)?.is_empty() {
                 break;
             }
             ensure!(attempt < 5, "host {host} writes no blob file");
