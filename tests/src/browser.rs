@@ -18,6 +18,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::time::timeout;
 
+use crate::checkout;
 use crate::node::{WITHIN, require_nodejs};
 
 /// Environment variable that names the folder in which playwright-core is installed. `cargo xtask test` sets it.
@@ -40,7 +41,7 @@ impl Kit {
         let path = std::env::var_os("PATH").unwrap_or_default();
         let chromium = std::env::split_paths(&path).map(|folder| folder.join(CHROMIUM)).find(|file| file.is_file());
         let chromium = chromium.context("chromium is not here (cargo xtask setup installs it)")?;
-        let own = || Path::new(env!("CARGO_MANIFEST_DIR")).join("browser");
+        let own = || checkout::root().join("tests/browser");
         let folder = std::env::var_os(FOLDER).map_or_else(own, PathBuf::from);
         let is_here = folder.join("node_modules/playwright-core").is_dir();
         ensure!(is_here, "playwright-core is not installed (cargo xtask test does, or npm ci in tests/browser)");
@@ -118,7 +119,7 @@ pub struct Browser {
 impl Browser {
     /// Bundles the web page in `tests/browser/<folder>`, serves the bundle and returns its address.
     pub async fn serve(&mut self, folder: &str) -> Result<String> {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("browser").join(folder);
+        let folder = checkout::root().join("tests/browser").join(folder);
         self.ask(json!({"do": "serve", "folder": folder})).await
     }
 

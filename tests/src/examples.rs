@@ -6,6 +6,8 @@ use std::process::Stdio;
 use anyhow::{Result, ensure};
 use tokio::process::Command;
 
+use crate::checkout;
+
 /// Environment variable, set by `cargo xtask test`, that names the folder of the built programs. Default:
 /// `tests/clients`.
 const FOLDER: &str = "CONCLAVE_CLIENTS";
@@ -54,7 +56,7 @@ impl Example {
     /// Returns the folder of the built example programs. Fails if they are not built, for example because the
     /// language's build tools are missing.
     pub fn folder(&self) -> Result<PathBuf> {
-        let own = || Path::new(env!("CARGO_MANIFEST_DIR")).join("clients");
+        let own = || checkout::root().join("tests/clients");
         let folder = std::env::var_os(FOLDER).map_or_else(own, PathBuf::from).join(self.language);
         // A build script creates the program first and runs the linters afterwards. So the program may exist although
         // the script has failed.

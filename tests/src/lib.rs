@@ -3,6 +3,7 @@
 
 pub mod alone;
 pub mod browser;
+pub mod checkout;
 pub mod claims;
 pub mod cluster;
 pub mod editor;

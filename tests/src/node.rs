@@ -20,6 +20,8 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout};
 use tokio::time::timeout;
 
+use crate::checkout;
+
 /// Environment variable that names the folder in which the editors' packages are installed. `cargo xtask test` sets it.
 /// Default: `tests/editors`.
 const FOLDER: &str = "CONCLAVE_EDITORS";
@@ -47,7 +49,7 @@ impl Kit {
     /// Finds Node.js and the editors' packages on this machine. If either is missing, the error says which.
     pub fn find() -> Result<Kit> {
         require_nodejs()?;
-        let own = || Path::new(env!("CARGO_MANIFEST_DIR")).join("editors");
+        let own = || checkout::root().join("tests/editors");
         let folder = std::env::var_os(FOLDER).map_or_else(own, PathBuf::from);
         // npm writes `.package-lock.json` last, so the file proves that the installation is complete.
         let is_here = folder.join("node_modules/.package-lock.json").is_file();

@@ -9,11 +9,12 @@
 use std::collections::BTreeSet;
 use std::net::TcpListener;
 use std::os::unix::fs::symlink;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
 use conclave_proto::v1::DeleteEntryRequest;
+use conclave_tests::checkout;
 use conclave_tests::claims::within;
 use conclave_tests::cluster::{CLUSTER_TOKEN, Cluster, NodeConfig, binary, free_address};
 use conclave_tests::node::report_skipped;
@@ -133,12 +134,6 @@ fn line_matches_expected(printed: &str, shown: &str) -> bool {
     rest.ends_with(last)
 }
 
-/// Returns the path of a file in the checkout in which the test runs. The test binary may have been compiled in a
-/// different checkout.
-fn path_in_checkout(path: &str) -> Result<PathBuf> {
-    Ok(Path::new(&std::env::var("CARGO_MANIFEST_DIR")?).join("..").join(path))
-}
-
 /// Starts one host and one gateway, both from the binary `program`.
 fn start_cluster(program: &Path) -> Result<Cluster> {
     let folder = TempDir::new()?;
@@ -177,7 +172,7 @@ async fn run_doc_commands_in_room(path: &str) -> Result<()> {
 
 /// Runs all commands of the manual page at `path` against a running cluster. `program` must be an absolute path.
 async fn run_commands_against_cluster(path: &str, program: &Path, cluster: &Cluster) -> Result<()> {
-    let steps = steps(&std::fs::read_to_string(path_in_checkout(path)?)?);
+    let steps = steps(&std::fs::read_to_string(checkout::root().join(path))?);
     let bin = TempDir::new()?;
     symlink(program, bin.path().join("conclave"))?;
     let environment = [
@@ -243,7 +238,7 @@ async fn the_quick_start_works_with_the_packaged_binary() -> Result<()> {
     }
     let folder = TempDir::new()?;
     let mut pack = Command::new("sh");
-    pack.arg(path_in_checkout(PACK)?).arg(std::path::absolute(binary()?)?).arg("test").arg(folder.path());
+    pack.arg(checkout::root().join(PACK)).arg(std::path::absolute(binary()?)?).arg("test").arg(folder.path());
     // Compress the package with a fast setting. The compression that real releases use takes 45 s of processor time.
     pack.env("DPKG_DEB_COMPRESSOR_TYPE", "gzip").env("DPKG_DEB_COMPRESSOR_LEVEL", "1");
     let packed = run_and_collect_output_lines(pack, &[]).await.context(PACK)?;
@@ -331,7 +326,7 @@ async fn doctor_reports_a_wrong_token_and_a_port_in_use() -> Result<()> {
 
 #[test]
 fn the_docs_summary_lists_every_page() -> Result<()> {
-    let docs = path_in_checkout("docs")?;
+    let docs = checkout::root().join("docs");
     let summary = std::fs::read_to_string(docs.join("SUMMARY.md"))?;
     for folder in ["", "adr/", "design/"] {
         for entry in std::fs::read_dir(docs.join(folder))? {

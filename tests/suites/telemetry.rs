@@ -15,7 +15,6 @@ mod store_faults;
 
 use std::collections::BTreeMap;
 use std::io::Write;
-use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 
@@ -25,6 +24,7 @@ use conclave_proto::v1::queue_service_client::QueueServiceClient;
 use conclave_proto::v1::{
     AckDeliveriesRequest, GetQueueRequest, NackDeliveriesRequest, NewItem, ReceiveItemsRequest, SendItemsRequest,
 };
+use conclave_tests::checkout::root;
 use conclave_tests::claims::within;
 use conclave_tests::cluster::Cluster;
 use conclave_workload::patience::eventually;
@@ -45,12 +45,6 @@ const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
 const CALLER: &str = "b7ad6b7169203331";
 /// Name of the Prometheus scrape job that covers the test cluster.
 const JOB: &str = "conclave";
-
-/// Returns the workspace root of the checkout in which the test runs.
-fn root() -> PathBuf {
-    let compiled = || PathBuf::from(env!("CARGO_MANIFEST_DIR"));
-    std::env::var_os("CARGO_MANIFEST_DIR").map_or_else(compiled, PathBuf::from).join("..")
-}
 
 /// A span as the collector received it.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -90,8 +90,7 @@ impl Artifacts {
 
 impl Cargo {
     pub fn find() -> Result<Cargo> {
-        let root =
-            Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").canonicalize().context("cannot find the workspace")?;
+        let root = checkout::root()?;
         let target = target_directory()?;
         checkout::claim(&root, &target)?;
         let tools = tools_folder_beside_target(&target);

@@ -28,6 +28,13 @@ const SOURCES: [&str; 4] = ["crates", "tests", "bench", "proto"];
 /// Content hash and modification time of each source file.
 type Known = BTreeMap<String, (u64, SystemTime)>;
 
+/// Returns the top folder of the checkout in which `cargo xtask` runs. The path is read at run time, because this
+/// program may have been compiled in another checkout.
+pub fn root() -> Result<PathBuf> {
+    let package = std::env::var_os("CARGO_MANIFEST_DIR").context("start this program with `cargo xtask`")?;
+    Path::new(&package).join("../..").canonicalize().context("cannot find the workspace")
+}
+
 /// Lets several checkouts share the build folder `target`. Afterwards cargo rebuilds every crate whose artifacts may
 /// come from sources other than those in `root`.
 pub fn claim(root: &Path, target: &Path) -> Result<()> {
@@ -169,6 +176,17 @@ mod tests {
         fn drop(&mut self) {
             let _ = fs::remove_dir_all(&self.0);
         }
+    }
+
+    /// Cargo does not rebuild a crate when only the path of the checkout has changed.
+    #[test]
+    fn no_source_compiles_the_path_of_its_checkout_into_a_program() {
+        let pattern = concat!("env!(\"CARGO_", "MANIFEST_");
+        let mut files = sources(&root().unwrap()).unwrap();
+        files.retain(|file| file.extension().is_some_and(|extension| extension == "rs"));
+        assert!(files.iter().any(|file| file.ends_with("xtask/src/checkout.rs")));
+        files.retain(|file| fs::read_to_string(file).unwrap().contains(pattern));
+        assert!(files.is_empty(), "read the variable when the program runs, as `checkout::root` does: {files:?}");
     }
 
     fn modification_time(file: &Path) -> SystemTime {

@@ -8,7 +8,7 @@ mod health;
 mod page;
 mod steps;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -17,6 +17,7 @@ use anyhow::{Context, Result, bail};
 use self::cluster::Cluster;
 use self::page::Page;
 use self::steps::{STEPS, Step, Trial};
+use crate::checkout;
 
 /// The command-line options of this xtask command.
 #[derive(Debug)]
@@ -48,7 +49,7 @@ impl Options {
 /// Starts the Kubernetes cluster, runs the test steps until one fails, and prints how long each step took.
 pub fn run(arguments: &[String]) -> Result<ExitCode> {
     let options = Options::parse(arguments)?;
-    let root = workspace()?;
+    let root = checkout::root()?;
     let page = Page::read(&root)?;
     let cluster = Cluster::start(&options.scripts, &root, options.keep)?;
     let trial = Trial { cluster: &cluster, page: &page };
@@ -69,10 +70,6 @@ pub fn run(arguments: &[String]) -> Result<ExitCode> {
     drop(cluster);
     print_step_times_and_results(&times);
     result
-}
-
-fn workspace() -> Result<PathBuf> {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").canonicalize().context("cannot find the workspace")
 }
 
 fn print_step_times_and_results(times: &[(&str, Duration, bool)]) {

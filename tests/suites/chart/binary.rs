@@ -6,11 +6,12 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
+use conclave_tests::checkout::root;
 use conclave_tests::cluster::{CLUSTER_TOKEN, binary};
 use conclave_tls::Authority;
 use serde_json::Value;
 
-use crate::kit::{CASES, GENERATED, golden, kit, output, root, values};
+use crate::kit::{CASES, GENERATED, golden, kit, output, values};
 use crate::manifest::{environment, named, role, write_secret};
 
 /// Options of the binary that the chart never sets. Instead of `cluster.token`, the chart passes the token as a file.

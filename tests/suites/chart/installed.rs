@@ -6,10 +6,11 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
+use conclave_tests::checkout::root;
 use serde_json::Value;
 use tempfile::NamedTempFile;
 
-use crate::kit::{Kit, NAMESPACE, root};
+use crate::kit::{Kit, NAMESPACE};
 
 /// A mock Kubernetes API server that answers the chart's lookups from a file of manifests.
 pub struct Installed {

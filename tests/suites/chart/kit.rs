@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
 use anyhow::{Context, Result, anyhow, ensure};
+use conclave_tests::checkout::root;
 use conclave_tests::node::report_skipped;
 use serde_json::Value;
 
@@ -99,13 +100,6 @@ impl Kit {
         let text = output(Command::new(&self.python).args(["-c", TO_JSON]).arg(manifests))?;
         Ok(serde_json::from_str(&text)?)
     }
-}
-
-/// Returns the workspace root of the checkout in which the test runs. The test binary may have been compiled in a
-/// different checkout.
-pub fn root() -> PathBuf {
-    let compiled = || PathBuf::from(env!("CARGO_MANIFEST_DIR"));
-    std::env::var_os("CARGO_MANIFEST_DIR").map_or_else(compiled, PathBuf::from).join("..")
 }
 
 pub fn chart() -> PathBuf {

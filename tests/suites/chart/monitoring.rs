@@ -5,11 +5,12 @@ use std::fs;
 use std::process::Command;
 
 use anyhow::{Context, Result, anyhow, ensure};
+use conclave_tests::checkout::root;
 use conclave_tests::claims::says;
 use conclave_tests::node::report_skipped;
 use serde_json::Value;
 
-use crate::kit::{Kit, chart, kit, output, root};
+use crate::kit::{Kit, chart, kit, output};
 use crate::manifest::manifests_of_kind;
 
 /// A promtool test case in which no pod of this Helm release exists, while another Conclave cluster is healthy.

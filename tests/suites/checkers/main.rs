@@ -7,12 +7,12 @@ mod falsify;
 mod falsify_commits;
 mod falsify_state;
 
-use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use conclave_client::Client;
 use conclave_tests::alone::with_cluster;
+use conclave_tests::checkout;
 use conclave_workload::checks::{Demand, Tally, Verdict, verify_history, violations};
 use conclave_workload::history::{Answer, Call, History, Operation, Outcome};
 use conclave_workload::load::{Load, Workload};
@@ -93,7 +93,7 @@ fn a_history_is_the_same_after_writing_and_reading_it() -> Result<()> {
 /// Every table row in `docs/guarantees.md` must name existing tests, in the form `file`: `test`.
 #[test]
 fn every_documented_guarantee_names_existing_tests() -> Result<()> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the workspace")?;
+    let root = checkout::root();
     let promises = std::fs::read_to_string(root.join("docs/guarantees.md"))?;
     let rows: Vec<&str> = promises.lines().filter(|line| line.starts_with("| ") && line.contains(".rs`")).collect();
     ensure!(rows.len() >= 20, "the promises are gone: {} rows", rows.len());

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 
 use anyhow::{Result, ensure};
+use conclave_tests::checkout;
 use tokio::process::Command;
 
 /// Environment variable, set by `cargo xtask test`, that names the folder with `node_modules` and the Python `venv`.
@@ -12,7 +13,7 @@ const FOLDER: &str = "CONCLAVE_MCP";
 
 /// Returns the folder `tests/mesh`, which holds the Python sources.
 pub fn sources() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("mesh")
+    checkout::root().join("tests/mesh")
 }
 
 /// Returns the Python interpreter that has the MCP SDK, ruff and mypy.

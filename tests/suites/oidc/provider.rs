@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
+use conclave_tests::checkout;
 use conclave_tests::node::require_nodejs;
 use conclave_tls::Authority;
 use conclave_workload::patience::READY_WITHIN;
@@ -27,7 +28,7 @@ pub const CLIENT_ID: &str = "app";
 /// the error says which.
 pub fn find_oidc_provider_packages() -> Result<PathBuf> {
     require_nodejs()?;
-    let own = || Path::new(env!("CARGO_MANIFEST_DIR")).join("identity");
+    let own = || checkout::root().join("tests/identity");
     let folder = std::env::var_os(FOLDER).map_or_else(own, PathBuf::from);
     // npm writes `.package-lock.json` last, so the file proves that the installation is complete.
     let is_installed = folder.join("node_modules/.package-lock.json").is_file();
