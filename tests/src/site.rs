@@ -268,6 +268,21 @@ impl Site {
         Ok(damage)
     }
 
+    /// Stops a host after it has written the large items that were sent so far into a blob file. A stop flushes the
+    /// items only if the host has applied them by then, so this may restart the host and stop it again.
+    pub async fn stop_host_with_blob_file(&mut self, host: usize, replicated_within: Duration) -> Result<()> {
+        for attempt in 1.. {
+            self.wait_until_replicated(replicated_within).await?;
+            self.cluster.stop_host(host).await?;
+            if !damage::files(self.data(host), Part::Blob)?.is_empty() {
+                break;
+            }
+            ensure!(attempt < 5, "host {host} writes no blob file");
+            self.start_host(host)?;
+        }
+        Ok(())
+    }
+
     /// The data folder of a host.
     pub fn data(&self, host: usize) -> &Path {
         &self.data[host]

@@ -80,16 +80,8 @@ async fn leader_with_a_flipped_bit_in_a_large_item_is_rebuilt_and_the_client_get
     let mut dice = Dice::new(1);
     let body: Bytes = (0..ITEM_BYTES).map(|_| dice.roll(256) as u8).collect();
     send(&client, KEPT, &body, 1).await?;
-    // A stop flushes the item, but only if this host has applied it by then.
-    for attempt in 1.. {
-        site.wait_until_replicated(REPLICATED_WITHIN).await?;
-        site.cluster_mut().stop_host(0).await?;
-        if site.damage(0, Part::Blob, Kind::FlipBit, &mut dice)?.is_some() {
-            break;
-        }
-        ensure!(attempt < 5, "the host writes no blob file");
-        site.start_host(0)?;
-    }
+    site.stop_host_with_blob_file(0, REPLICATED_WITHIN).await?;
+    site.damage(0, Part::Blob, Kind::FlipBit, &mut dice)?.context("no bit was flipped")?;
     let damaged = store(site.data(0))?;
     site.start_host(0)?;
     site.make_leader(0, "store").await?;

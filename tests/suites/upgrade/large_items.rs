@@ -6,7 +6,6 @@ use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use conclave_proto::v1::{NewItem, ReceiveItemsRequest, SendItemsRequest};
 use conclave_tests::site::Site;
-use conclave_tests::site::damage::{Part, files};
 use conclave_workload::patience::eventually;
 
 use crate::{HOSTS, REPLICATED_WITHIN};
@@ -21,16 +20,7 @@ pub async fn roll_back(site: &mut Site, released: &Path, old: usize) -> Result<(
     let items = vec![NewItem { body: body.clone(), ..Default::default() }];
     client.send_items(SendItemsRequest { parent: QUEUE.into(), items, ..Default::default() }).await?;
     for host in old..HOSTS {
-        // A stop flushes the item, but only if this host has applied it by then.
-        for attempt in 1.. {
-            site.wait_until_replicated(REPLICATED_WITHIN).await?;
-            site.cluster_mut().stop_host(host).await?;
-            if !files(site.data(host), Part::Blob)?.is_empty() {
-                break;
-            }
-            ensure!(attempt < 5, "host {host} writes no blob file");
-            site.start_host(host)?;
-        }
+        site.stop_host_with_blob_file(host, REPLICATED_WITHIN).await?;
         site.cluster_mut().set_host_binary(host, released);
         site.start_host(host)?;
     }
