@@ -8,6 +8,7 @@
 //! Invariant: a write waits only for other writes, never for a flush, compaction or sync. When flushes or compactions
 //! fall behind, the host throttles clients instead, based on [`Engine::pressure`].
 
+mod compaction;
 mod flush;
 mod garbage;
 mod progress;
@@ -26,6 +27,7 @@ use parking_lot::Mutex;
 use rocksdb::properties::{CURRENT_SUPER_VERSION_NUMBER, NUM_DELETES_ACTIVE_MEM_TABLE};
 use rocksdb::{Cache, ColumnFamily, DB, FlushOptions, WriteOptions};
 
+use self::compaction::CompactionSettings;
 use self::flush::Measured;
 use self::garbage::GarbageCollection;
 use self::reads::RocksSnapshotView;
@@ -57,6 +59,7 @@ pub struct RocksEngine {
     /// Time at which the current WAL segment was started. The thread that starts the next segment holds this lock.
     segment_begun: Mutex<Instant>,
     measured: Mutex<Measured>,
+    compaction: Mutex<CompactionSettings>,
     garbage_collection: Mutex<GarbageCollection>,
     /// True once RocksDB has rejected a write that this engine had already appended to the WAL.
     failed: AtomicBool,
@@ -126,6 +129,7 @@ impl RocksEngine {
             .map_err(|error| EngineError::Io(format!("the manifest in {}: {error}", folder.display())))?;
         let engine = RocksEngine {
             db,
+            compaction: Mutex::new(CompactionSettings::new(&options)),
             options,
             cache,
             staging,
@@ -261,8 +265,7 @@ impl Engine for RocksEngine {
 
     /// Flushes the memtables if the memtable of the `State` family holds many tombstones. Tombstones are too small to
     /// cause a flush by their size, so they could stay in the memtable indefinitely. Compaction sees tombstones only in
-    /// SST files. Once flushed, the tombstones trigger a compaction that frees the deleted data
-    /// ([`RocksOptions::state_deleted_part`]).
+    /// SST files. Once they are flushed, `collect_garbage` starts a compaction that frees the deleted data.
     fn reclaim(&self) -> Result<(), EngineError> {
         let state = self.family(Family::State);
         let deletions = self.db.property_int_value_cf(state, NUM_DELETES_ACTIVE_MEM_TABLE);
@@ -274,6 +277,7 @@ impl Engine for RocksEngine {
     }
 
     fn collect_garbage(&self) -> Result<bool, EngineError> {
+        self.adjust_compaction_to_tombstones()?;
         self.adjust_garbage_collection()
     }
 

@@ -8,6 +8,7 @@
 //! - `wal` is the write-ahead log.
 //! - `synced_sequence` and `manifest` detect the loss of synced writes.
 //! - `blob_files` checks the files that hold large values, and limits the deleted data in them.
+//! - `tombstones` decides when deleted keys are compacted.
 //! - `staging` replaces a key range atomically.
 
 mod blob_files;
@@ -17,6 +18,7 @@ mod manifest;
 pub mod options;
 mod staging;
 mod synced_sequence;
+mod tombstones;
 mod wal;
 
 pub use engine::RocksEngine;

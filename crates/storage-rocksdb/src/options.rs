@@ -71,7 +71,7 @@ pub struct RocksOptions {
     ///
     /// The default is high because each compaction rewrites all recently written state. On two cores, a trigger of 8
     /// reduced the throughput of queue sends by a seventh. The cost of a high trigger is that a read checks the bloom
-    /// filters of up to this many L0 files.
+    /// filters of up to this many L0 files. The engine lowers the trigger while the files consist mostly of tombstones.
     pub state_l0_compaction_trigger: i32,
     /// This field and the next five are the thresholds at which clients' writes are throttled (`slowdown_`) and
     /// rejected (`stop_`):
@@ -86,14 +86,12 @@ pub struct RocksOptions {
     pub stop_compaction_bytes: u64,
     /// Length of the prefix that related state keys share, used for prefix bloom filters. Default 13.
     pub state_prefix_bytes: usize,
-    /// An SST file of the `State` column family is compacted early if this fraction (0 to 1) of its entries are
+    /// The `State` column family is compacted early if this fraction (0 to 1) of the entries of one SST file are
     /// tombstones. Default 0.5.
-    ///
-    /// The fraction applies to the whole file. RocksDB can also count tombstones in a sliding window of adjacent keys,
-    /// but that mode compacts too often here. To answer retries, a host stores the results of writes under adjacent
-    /// keys, and later deletes them together. In the sliding-window mode, those adjacent tombstones made RocksDB
-    /// compact every new file together with all existing state. This happened even when clients only sent queue items.
     pub state_deleted_part: f64,
+    /// Age of the current WAL segment from which the store counts as quiet, and compacts all its tombstones. Default
+    /// 5 s, which a segment reaches at up to 3 MiB of writes a second.
+    pub quiet_segment_age: Duration,
     /// SST files are synced incrementally in steps of this size while they are written. Default 256 KiB. The steps are
     /// small because a WAL sync has to wait until the disk has finished the step in progress.
     pub bytes_per_sync: u64,
@@ -129,6 +127,7 @@ impl Default for RocksOptions {
             stop_compaction_bytes: 128 * GIB,
             state_prefix_bytes: 13,
             state_deleted_part: 0.5,
+            quiet_segment_age: Duration::from_secs(5),
             bytes_per_sync: 256 * KIB as u64,
             background_bytes_per_second: None,
             background_jobs: 4,
@@ -217,8 +216,6 @@ impl RocksOptions {
     fn configure_state_family(&self, options: &mut Options, cache: &Cache) {
         options.set_level_zero_file_num_compaction_trigger(self.state_l0_compaction_trigger);
         options.set_prefix_extractor(SliceTransform::create_fixed_prefix(self.state_prefix_bytes));
-        let (no_window, no_count) = (0, 0);
-        options.add_compact_on_deletion_collector_factory(no_window, no_count, self.state_deleted_part);
         // The `Log` family has no blob files, because its entries are deleted before a compaction would rewrite them.
         options.set_enable_blob_files(true);
         options.set_min_blob_size(BLOCK_BYTES as u64);

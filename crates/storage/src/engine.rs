@@ -93,14 +93,15 @@ pub trait Engine: EngineView + 'static {
     /// Makes all writes before this call durable, so that they survive a power cut.
     fn sync(&self) -> Result<(), EngineError>;
 
-    /// Starts freeing the disk space of deleted data in the background. Does nothing if the amount of deleted data is
-    /// small. Does not block reads or writes.
+    /// Writes the deletions that are only in memory to the store's files, where [`Engine::collect_garbage`] finds them.
+    /// Does nothing if there are few. Works in the background, and does not block reads or writes.
     fn reclaim(&self) -> Result<(), EngineError> {
         Ok(())
     }
 
-    /// Starts, continues or stops the background work that frees the disk space of deleted large values. Returns true
-    /// while that work runs. It runs until a later call stops it, so the caller must then call again soon.
+    /// Starts, continues or stops the background work that frees the disk space of deleted data. Must be called every
+    /// few seconds. Returns true while the engine copies large values. It copies until a later call stops it, so the
+    /// caller must then call again soon.
     fn collect_garbage(&self) -> Result<bool, EngineError> {
         Ok(false)
     }

@@ -1,4 +1,4 @@
-//! Lets the store start and stop its garbage collection, which frees the disk space of deleted large values.
+//! Lets the store start and stop its garbage collection, which frees the disk space of deleted data.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -25,7 +25,7 @@ pub(super) fn list_blob_files(db: &DB) -> Result<Vec<BlobFile>, rocksdb::Error> 
 }
 
 impl RocksEngine {
-    /// Implements [`Engine::collect_garbage`](conclave_storage::Engine::collect_garbage).
+    /// Returns true while the garbage collection is on.
     pub(super) fn adjust_garbage_collection(&self) -> Result<bool, EngineError> {
         let mut setting = self.garbage_collection.lock();
         let size = self.store_size(self.family(Family::State)).map_err(|error| self.failed(&error))?;

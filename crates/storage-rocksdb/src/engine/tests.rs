@@ -1,7 +1,5 @@
 use std::time::Duration;
 
-use rocksdb::WaitForCompactOptions;
-
 use super::*;
 
 /// Copies the files of a running store. The copy is what the store would leave on disk if its process were killed now.
@@ -105,62 +103,6 @@ fn slow_flush_raises_pressure_without_blocking_writes_or_syncs() {
     }
     // Leak the engine. Dropping it would wait for the rate-limited flush of all remaining data.
     std::mem::forget(engine);
-}
-
-#[test]
-fn reclaim_frees_the_space_of_deleted_keys_and_keeps_the_rest() {
-    const KEYS: u64 = 4_000;
-    const VALUE_BYTES: usize = 4 << 10;
-    let folder = tempfile::tempdir().unwrap();
-    let options =
-        RocksOptions { segment_size_bytes: 2 << 20, min_segment_age: Duration::ZERO, ..RocksOptions::default() };
-    let engine = RocksEngine::open(folder.path(), options, Damage::unattended()).unwrap();
-    let mut random_bytes = random_bytes();
-    for key in 0..KEYS {
-        let mut batch = WriteBatch::new();
-        batch.put(Family::State, key.to_be_bytes(), random_bytes.by_ref().take(VALUE_BYTES).collect::<Vec<_>>());
-        engine.write(batch).unwrap();
-    }
-    for key in 0..KEYS / 10 * 9 {
-        let mut batch = WriteBatch::new();
-        batch.delete(Family::State, key.to_be_bytes());
-        engine.write(batch).unwrap();
-    }
-    engine.reclaim().unwrap();
-    engine.db.wait_for_compact(&WaitForCompactOptions::default()).unwrap();
-
-    let left = KEYS / 10;
-    let state = engine.stats().families.into_iter().find(|family| family.family == Family::State).unwrap();
-    let live_bytes = left * VALUE_BYTES as u64;
-    assert!(state.table_bytes * 10 <= live_bytes * 13, "{} bytes for {live_bytes}", state.table_bytes);
-    let all = KeyRange { from: vec![0], to: vec![0xff] };
-    assert_eq!(engine.scan(Family::State, all).count() as u64, left);
-}
-
-/// Simulates the writes of a host whose clients only send queue items. The host adds many new keys. The host also
-/// deletes a smaller number of adjacent keys: the results that it had stored to answer retries.
-#[test]
-fn few_tombstones_among_many_new_keys_trigger_no_compaction() {
-    let folder = tempfile::tempdir().unwrap();
-    let engine = RocksEngine::open(folder.path(), RocksOptions::default(), Damage::unattended()).unwrap();
-    let state = engine.family(Family::State);
-    for table in 0..3u64 {
-        for number in 0..4_000u64 {
-            let key = |kind: u64| (kind << 48 | table << 32 | number).to_be_bytes();
-            let (new, outcome) = (key(1), key(0));
-            let mut batch = WriteBatch::new();
-            batch.put(Family::State, new, b"new");
-            if number < 1_500 {
-                batch.put(Family::State, outcome, b"outcome");
-                batch.delete(Family::State, outcome);
-            }
-            engine.write(batch).unwrap();
-        }
-        engine.db.flush_cf(state).unwrap();
-    }
-    engine.db.wait_for_compact(&WaitForCompactOptions::default()).unwrap();
-    let young = engine.db.property_int_value_cf(state, "rocksdb.num-files-at-level0").unwrap();
-    assert_eq!(young, Some(3));
 }
 
 /// Returns an endless sequence of incompressible bytes.

@@ -39,8 +39,11 @@ impl Store {
         let mut batch = WriteBatch::new();
         keys.for_each(|key| batch.delete(Family::State, key.to_be_bytes()));
         self.engine.write(batch).unwrap();
-        self.engine.flush().unwrap();
-        self.wait_for_compactions();
+        self.compact();
+    }
+
+    fn compact(&self) {
+        self.engine.db.compact_range_cf(self.engine.family(Family::State), None::<&[u8]>, None::<&[u8]>);
     }
 
     /// Fails the test if the compactions do not end, as with a garbage collection that was left on.
@@ -86,7 +89,7 @@ fn compactions_never_rewrite_large_values_in_a_store_without_garbage() {
     let files = store.blob_files();
     assert_eq!(files.len(), 10);
     assert!(!store.engine.collect_garbage().unwrap());
-    store.engine.db.compact_range_cf(store.engine.family(Family::State), None::<&[u8]>, None::<&[u8]>);
+    store.compact();
     assert_eq!(store.blob_files(), files);
     store.assert_holds(0..160);
 }
@@ -122,7 +125,7 @@ fn garbage_collection_frees_the_values_of_a_deleted_range() {
     let mut batch = WriteBatch::new();
     batch.delete_range(Family::State, KeyRange { from: vec![0], to: 255u64.to_be_bytes().to_vec() });
     store.engine.write(batch).unwrap();
-    store.engine.db.compact_range_cf(store.engine.family(Family::State), None::<&[u8]>, None::<&[u8]>);
+    store.compact();
     store.collect_all_garbage();
     assert!(store.size().blob_bytes < 2 * VALUE_BYTES as u64, "{:?}", store.size());
     store.assert_holds(255..256);

@@ -1,0 +1,64 @@
+//! Changes RocksDB's compaction settings for the `State` family, by the rules in [`crate::tombstones`].
+
+use std::time::Instant;
+
+use conclave_storage::{EngineError, Family};
+
+use super::RocksEngine;
+use crate::RocksOptions;
+use crate::tombstones::{Files, FullCompaction, SstFile};
+
+/// Values for RocksDB's option `ttl`, the age in seconds at which it compacts a file into the next level. The second
+/// value is RocksDB's default. A manual compaction would do the same work, but the host could not stop before its end.
+const FULL_COMPACTION_TTL: u64 = 1;
+const USUAL_TTL: u64 = 30 * 24 * 60 * 60;
+
+/// The compaction settings that the engine made last.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct CompactionSettings {
+    l0_trigger: i32,
+    full: FullCompaction,
+    /// False after RocksDB reported an error for a change, which it may or may not have made.
+    are_applied: bool,
+}
+
+impl CompactionSettings {
+    pub(super) fn new(options: &RocksOptions) -> CompactionSettings {
+        let full = FullCompaction::Off { until: Instant::now() };
+        CompactionSettings { l0_trigger: options.state_l0_compaction_trigger, full, are_applied: true }
+    }
+}
+
+impl RocksEngine {
+    pub(super) fn adjust_compaction_to_tombstones(&self) -> Result<(), EngineError> {
+        let mut settings = self.compaction.lock();
+        let files = self.state_files().map_err(|error| self.failed(&error))?;
+        let segment_begun = *self.segment_begun.lock();
+        let l0_trigger = files.l0_trigger(&self.options).unwrap_or(settings.l0_trigger);
+        let full = settings.full.next(&files, &self.options, segment_begun, Instant::now());
+        // An idle RocksDB looks at the age of its files only when an option is set. So repeat the options during a full
+        // compaction, for the files that were too young at its start.
+        if settings.are_applied && (l0_trigger, full) == (settings.l0_trigger, settings.full) && !full.is_on() {
+            return Ok(());
+        }
+        let ttl = if full.is_on() { FULL_COMPACTION_TTL } else { USUAL_TTL };
+        let options = [("level0_file_num_compaction_trigger", &*l0_trigger.to_string()), ("ttl", &*ttl.to_string())];
+        let result = self.db.set_options_cf(self.family(Family::State), &options);
+        *settings = CompactionSettings { l0_trigger, full, are_applied: result.is_ok() };
+        result.map_err(|error| self.failed(&error))
+    }
+
+    fn state_files(&self) -> Result<Files, rocksdb::Error> {
+        let files = self.db.live_files()?.into_iter().filter(|file| file.column_family_name == Family::State.name());
+        let files = files.map(|file| SstFile {
+            level: file.level,
+            bytes: file.size as u64,
+            entries: file.num_entries,
+            tombstones: file.num_deletions,
+        });
+        Ok(Files(files.collect()))
+    }
+}
+
+#[cfg(test)]
+mod tests;
