@@ -31,9 +31,9 @@ pub(crate) struct Files(pub Vec<SstFile>);
 impl Files {
     /// Returns the number of L0 files at which a compaction should start, or `None` if L0 is empty.
     ///
-    /// With a trigger of `n`, a read searches up to `n` files, and the level below L0 is rewritten once for `n` flushes.
-    /// In `cargo xtask bench sustained 1KiBx64`, the sum of both costs is lowest where `n * n` flushed files hold about
-    /// as many entries as that level. The result is a power of two, so that it seldom changes.
+    /// With a trigger of `n`, a read searches up to `n` files, and the level below L0 is rewritten once for `n`
+    /// flushes. By a profile of `cargo xtask bench sustained 1KiBx64`, the two costs are about equal where `n * n`
+    /// flushed files hold as many entries as that level. The result is a power of two, so that it seldom changes.
     pub fn l0_trigger(&self, options: &RocksOptions) -> Option<i32> {
         let mean_entries = self.entries_in(0).checked_div(self.level(0).count() as u64)?;
         if !self.level(0).any(|file| file.is_mostly_tombstones(options)) {
