@@ -277,8 +277,9 @@ impl Engine for RocksEngine {
     }
 
     fn collect_garbage(&self) -> Result<bool, EngineError> {
-        self.adjust_compaction_to_tombstones()?;
-        self.adjust_garbage_collection()
+        // The two steps are independent, so the second runs even if the first fails.
+        let compaction = self.adjust_compaction_to_tombstones();
+        compaction.and(self.adjust_garbage_collection())
     }
 
     fn stage(self: Arc<Self>, family: Family, range: KeyRange) -> Result<Box<dyn Staging>, EngineError> {
