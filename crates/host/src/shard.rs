@@ -330,13 +330,13 @@ impl Shard {
         let dependencies = LeaderDependencies {
             time,
             level: self.level.clone(),
-            next_due: self.signals.next_due.subscribe(),
+            next_advance: self.signals.next_advance.subscribe(),
             write_throttle: WriteThrottle::new(self.engine.clone(), instruments.clone()),
             instruments,
         };
         let leading = LeaderState::begin(self.group.clone(), term, dependencies, &self.tasks);
         *self.signals.leading.write() = Some(leading);
-        self.signals.publish_earliest_deadline(self.group_id(), &*self.engine);
+        self.signals.plan_next_advance(self.group_id(), &*self.engine);
         self.leadership_changed.send_replace(());
         info!(shard = self.id.0, term = term.term, "leading");
     }

@@ -1,7 +1,7 @@
 //! Fires a shard's timers once the shard's clock has reached their deadlines.
 //!
 //! The state changes only when a command is applied, never just because time passes. An index lists all timers by
-//! deadline. The leader watches the earliest timer, and proposes an `Advance` command when that timer is due. Two
+//! deadline. The leader proposes an `Advance` command at the time that [`crate::next_advance()`] returns. Two
 //! limits keep an `Advance` quick to apply. One is carried in the command and caps the number of records changed,
 //! however many timers that covers. The other is a constant and caps the total size of the queue items read or written.
 //! If the command's outcome reports that due timers remain, the leader proposes another `Advance`.

@@ -10,12 +10,11 @@
 //! index, so a crash keeps either all of these writes or none.
 
 use bytes::Bytes;
-use conclave_types::{GroupId, Timestamp};
+use conclave_types::GroupId;
 
-use crate::keys::Keys;
 use crate::session::frame;
 use crate::session::sends::Sends;
-use crate::state::{Actor, ShardHeader, State, Warm};
+use crate::state::{Actor, State, Warm};
 use crate::{Applied, Command, Operation, Origin, Outcome, Stamp, TableError, TableReads, request};
 
 /// Keys and their new values (`None` deletes), in key order, each key once.
@@ -73,24 +72,6 @@ pub fn apply(
     let mut batch = Batch::new(group, reads, Warm::default())?;
     let applied = batch.apply(stamp, commands)?;
     Ok((applied, batch.finish().0))
-}
-
-/// Returns the deadline of the shard's earliest timer, measured on the shard's clock, or `None` if no timer is pending.
-/// At that time the leader must propose an `Advance` command, which runs the timers that are due. An `Advance` that is
-/// applied before the deadline does nothing.
-pub fn next_due(group: GroupId, reads: &impl TableReads) -> Result<Option<Timestamp>, TableError> {
-    let keys = Keys::new(group);
-    let from = keys.lowest_timer_key_for_deadline(ShardHeader::load(reads, &keys)?.due_from);
-    let head = reads.scan(&from, &keys.timer_index_end_key()).next().transpose()?;
-    head.map(|(key, _)| keys.parse_timer_key(&key).map(|(deadline, _)| deadline)).transpose()
-}
-
-/// True if the writes add or remove a timer, so the result of [`next_due`] may have changed.
-pub fn changes_timer_index(group: GroupId, writes: &Writes) -> bool {
-    let keys = Keys::new(group);
-    let (from, end) = (keys.lowest_timer_key_for_deadline(Timestamp(0)), keys.timer_index_end_key());
-    let first = writes.partition_point(|(key, _)| *key < from);
-    writes.get(first).is_some_and(|(key, _)| *key < end)
 }
 
 fn apply_commands(

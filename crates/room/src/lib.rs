@@ -38,6 +38,7 @@ pub(crate) mod session;
 pub(crate) mod request;
 
 pub(crate) mod advance;
+pub(crate) mod next_advance;
 
 pub(crate) mod state;
 
@@ -55,7 +56,7 @@ mod memory;
 #[cfg(test)]
 mod tests;
 
-pub use apply::{Batch, Writes, apply, changes_timer_index, next_due};
+pub use apply::{Batch, Writes, apply};
 pub use command::{
     Command, Configure, ConsumerStreamEvent, EarliestDelivery, ItemOptions, MessageRetention, Origin, Receiver,
     SessionFrame, Stamp,
@@ -69,6 +70,7 @@ pub use entry::condition::EntryCondition;
 pub use entry::header::{StateHeader, StateLimits};
 pub use entry::write::EntryWrite;
 pub use local::DocumentCompactionState;
+pub use next_advance::{earliest_changed_deadline, next_advance};
 pub use operation::{Advance, Operation};
 pub use outcome::{
     Applied, CancelResult, Change, ChangeKind, DeliveredItem, DeliveryResult, Effect, Endings, Outcome, Refusal,

@@ -10,6 +10,7 @@ mod entries;
 mod former_documents;
 mod local;
 mod messages;
+mod next_advance;
 mod queues;
 mod requests;
 mod room_keys;

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use conclave_raft::{Group, LeaderTerm};
-use conclave_room::{Advance, ChangeKind, Command, Effect, Operation, Origin};
+use conclave_room::{Advance, ChangeKind, Command, Effect, Operation, Origin, Outcome};
 use conclave_telemetry::instruments::HostInstruments;
 use conclave_types::Timestamp;
 use tokio::sync::{Semaphore, watch};
@@ -26,7 +26,7 @@ use crate::queues::consumers::Consumers;
 use crate::queues::counts::ReceiverCounts;
 use crate::queues::waiters::Waiters;
 use crate::shard::level::ClusterFeatureLevel;
-use crate::shard::proposer::Proposer;
+use crate::shard::proposer::{ProposalFailure, Proposer};
 use crate::shard::streams::Streams;
 use crate::shard::time::ShardTime;
 use crate::shard::write_throttle::WriteThrottle;
@@ -66,8 +66,8 @@ pub struct LeaderState {
 pub struct LeaderDependencies {
     pub time: ShardTime,
     pub level: ClusterFeatureLevel,
-    /// The shard's earliest stored deadline, for example the end of a lease.
-    pub next_due: watch::Receiver<Option<Timestamp>>,
+    /// The time at which the leader must next fire the shard's timers, for example to end a lease.
+    pub next_advance: watch::Receiver<Option<Timestamp>>,
     pub instruments: Arc<HostInstruments>,
     pub write_throttle: Arc<WriteThrottle>,
 }
@@ -80,7 +80,7 @@ impl LeaderState {
         dependencies: LeaderDependencies,
         tasks: &TaskTracker,
     ) -> Arc<LeaderState> {
-        let LeaderDependencies { time, level, next_due, instruments, write_throttle } = dependencies;
+        let LeaderDependencies { time, level, next_advance, instruments, write_throttle } = dependencies;
         let waiters = Arc::new(Waiters::default());
         let (proposer, proposing) = Proposer::new(write_throttle, waiters.clone());
         let time = Arc::new(time);
@@ -101,7 +101,7 @@ impl LeaderState {
             ended: CancellationToken::new(),
         });
         tasks.spawn(proposing.run(group, term, leading.time.clone(), level, instruments, leading.ended.clone()));
-        tasks.spawn(run_deadline_timer(leading.clone(), next_due));
+        tasks.spawn(run_deadline_timer(leading.clone(), next_advance));
         let own = leading.clone();
         tasks.spawn(async move { own.ended.run_until_cancelled(own.presence.run(&own.hub)).await });
         let own = leading.clone();
@@ -152,11 +152,11 @@ impl LeaderState {
     }
 }
 
-/// Proposes an `Advance` command, which handles expired deadlines, whenever the shard's earliest deadline is reached.
+/// Proposes an `Advance` command, which handles expired deadlines, whenever the time in `next_advance` is reached.
 /// On a shard without deadlines, this task never wakes and writes nothing.
-async fn run_deadline_timer(leading: Arc<LeaderState>, mut next_due: watch::Receiver<Option<Timestamp>>) {
+async fn run_deadline_timer(leading: Arc<LeaderState>, mut next_advance: watch::Receiver<Option<Timestamp>>) {
     loop {
-        let due = *next_due.borrow_and_update();
+        let due = *next_advance.borrow_and_update();
         let reached = async {
             match due {
                 Some(due) => tokio::time::sleep(Duration::from_millis(due.since_ms(leading.time.stamp()))).await,
@@ -165,16 +165,23 @@ async fn run_deadline_timer(leading: Arc<LeaderState>, mut next_due: watch::Rece
         };
         tokio::select! {
             () = leading.ended.cancelled() => return,
-            changed = next_due.changed() => if changed.is_err() { return },
+            changed = next_advance.changed() => if changed.is_err() { return },
             // The shard's clock may run slower than this timer, so the timer can fire before the deadline. In that
             // case, propose nothing and wait again.
-            () = reached => if due.is_some_and(|due| due <= leading.time.stamp()) {
-                let operation = Operation::Advance(Advance { limit: ADVANCE_LIMIT });
-                if let Err(reason) = leading.proposer.propose_when_queue_has_space(Command { origin: Origin::Host, operation }).await {
-                    debug!(%reason, "cannot propose Advance; the next leader will handle expired deadlines");
-                    return;
-                }
+            () = reached => if due.is_some_and(|due| due <= leading.time.stamp())
+                && let Err(reason) = fire_due_timers(&leading.proposer).await
+            {
+                debug!(%reason, "cannot propose Advance; the next leader will handle expired deadlines");
+                return;
             }
         }
     }
+}
+
+/// Proposes `Advance` commands, one at a time, until no timer is due. Timers that one command leaves over must not wait
+/// for the next planned time, or records could expire faster than they are deleted.
+async fn fire_due_timers(proposer: &Proposer) -> Result<(), ProposalFailure> {
+    let advance = || Command { origin: Origin::Host, operation: Operation::Advance(Advance { limit: ADVANCE_LIMIT }) };
+    while proposer.propose_when_queue_has_space(advance()).await? == (Outcome::Advanced { more: true }) {}
+    Ok(())
 }

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use conclave_faults::{Bug, planted};
 use conclave_raft::{Committed, Reply, StateMachine, StateMachineError};
 use conclave_room::operation::AckDeliveries;
-use conclave_room::{Applied, Batch, Command, Effect, Operation, TableError, TableReads, Warm, changes_timer_index};
+use conclave_room::{Applied, Batch, Command, Effect, Operation, TableError, TableReads, Warm};
 use conclave_room_wire::log::decode_batch;
 use conclave_storage::{Engine, EngineError, Family, WriteBatch};
 use conclave_telemetry::instruments::HostInstruments;
@@ -34,8 +34,8 @@ use crate::shard::tables::EngineTables;
 pub struct SharedShardState {
     /// The leader state, if this replica is the leader.
     pub leading: RwLock<Option<Arc<LeaderState>>>,
-    /// The shard's earliest stored deadline, for example the end of a lease.
-    pub next_due: watch::Sender<Option<Timestamp>>,
+    /// The time at which the leader must next fire the shard's timers, for example to end a lease.
+    pub next_advance: watch::Sender<Option<Timestamp>>,
     /// Pending requests to compact documents and to remove the data of deleted documents.
     pub marks: Marks,
     /// Edited documents for which a version has yet to be saved automatically.
@@ -51,7 +51,7 @@ impl Default for SharedShardState {
     fn default() -> Self {
         SharedShardState {
             leading: RwLock::new(None),
-            next_due: watch::channel(None).0,
+            next_advance: watch::channel(None).0,
             marks: Marks::default(),
             edited: Edited::default(),
             queues: CumulativeQueueCounts::default(),
@@ -62,15 +62,27 @@ impl Default for SharedShardState {
 }
 
 impl SharedShardState {
-    /// Reads the shard's earliest deadline, and notifies the leader's timer task if the deadline changed. The read
-    /// happens under the lock of the `next_due` channel, so a concurrent caller cannot overwrite the result with an
-    /// outdated deadline.
-    pub fn publish_earliest_deadline(&self, group: GroupId, engine: &dyn Engine) {
-        self.next_due.send_if_modified(|present| match conclave_room::next_due(group, &EngineTables(engine)) {
-            Ok(due) => std::mem::replace(present, due) != due,
-            Err(reason) => {
-                error!(group = group.0, %reason, "cannot read the index of deadlines");
-                false
+    /// Reads when the shard's timers must fire next, and notifies the leader's timer task if that time changed.
+    pub fn plan_next_advance(&self, group: GroupId, engine: &dyn Engine) {
+        self.plan_next_advance_after_change(group, engine, Timestamp(0));
+    }
+
+    /// Like [`Self::plan_next_advance`], after timers were added or removed whose earliest deadline is `changed`. Reads
+    /// nothing if those timers are all later than the planned time, as they are for most writes.
+    ///
+    /// The read happens under the lock of the `next_advance` channel, so a concurrent caller cannot overwrite the
+    /// result with an outdated time.
+    fn plan_next_advance_after_change(&self, group: GroupId, engine: &dyn Engine, changed: Timestamp) {
+        self.next_advance.send_if_modified(|planned| {
+            if planned.is_some_and(|planned| planned < changed) {
+                return false;
+            }
+            match conclave_room::next_advance(group, &EngineTables(engine)) {
+                Ok(next) => std::mem::replace(planned, next) != next,
+                Err(reason) => {
+                    error!(group = group.0, %reason, "cannot read the index of deadlines");
+                    false
+                }
             }
         });
     }
@@ -93,8 +105,8 @@ pub struct ShardMachine {
     /// outdated: only this state machine changes those records, and `replaced` clears the cache when the whole state is
     /// replaced.
     warm: Warm,
-    /// True if the last applied entries added or removed a stored deadline, so the earliest deadline may have changed.
-    due_changed: bool,
+    /// Earliest deadline of the timers that the last applied entries added or removed.
+    changed_deadline: Option<Timestamp>,
 }
 
 impl ShardMachine {
@@ -107,12 +119,8 @@ impl ShardMachine {
             tally: Tally::default(),
             actions: Vec::new(),
             warm: Warm::default(),
-            due_changed: false,
+            changed_deadline: None,
         }
-    }
-
-    fn publish_earliest_deadline(&self) {
-        self.signals.publish_earliest_deadline(self.group, &*self.engine);
     }
 }
 
@@ -148,7 +156,8 @@ impl StateMachine for ShardMachine {
         }
         let (changed, warm) = batch.finish();
         self.warm = warm;
-        self.due_changed |= changes_timer_index(self.group, &changed);
+        let deadline = conclave_room::earliest_changed_deadline(self.group, &changed).map_err(stopped)?;
+        self.changed_deadline = self.changed_deadline.into_iter().chain(deadline).min();
         writes.reserve(changed.iter().map(|(key, value)| (key.len(), value.as_ref().map_or(0, Bytes::len))));
         for (key, value) in changed {
             match value {
@@ -168,9 +177,9 @@ impl StateMachine for ShardMachine {
             self.signals.queues.add(tally);
             leading.documents.follow(&effects);
             leading.run(effects);
-            // Only a leader needs to know the earliest deadline. A follower reads it when it becomes leader.
-            if std::mem::take(&mut self.due_changed) {
-                self.publish_earliest_deadline();
+            // Only a leader fires timers. A follower reads them when it becomes leader.
+            if let Some(changed) = self.changed_deadline.take() {
+                self.signals.plan_next_advance_after_change(self.group, &*self.engine, changed);
             }
         }
     }
@@ -298,7 +307,7 @@ mod tests {
     fn only_commands_that_change_a_deadline_notify_the_timer() {
         let mut replica = Replica::new();
         replica.send();
-        assert!(!replica.machine.due_changed, "a send waits for no time");
+        assert_eq!(replica.machine.changed_deadline, None, "a send waits for no time");
         let (queue, consumer, receiver) =
             ("jobs".parse().unwrap(), "worker".to_owned(), conclave_room::Receiver::Unnamed);
         let (create, max_items, lease_ms, again, take, window) = (false, 1, 30_000, false, false, 0);
@@ -315,6 +324,6 @@ mod tests {
             window,
         });
         replica.apply(lease);
-        assert!(replica.machine.due_changed, "its end is to be watched for, once this shard is led here");
+        assert_eq!(replica.machine.changed_deadline, Some(Timestamp(replica.index + lease_ms + 1)));
     }
 }

@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 use conclave_raft::{
     Lane, LogSyncer, LogWriter, PeerCall, PeerError, PeerTransport, RaftNode, RaftOptions, Step, peers::PeerFuture,
 };
-use conclave_room::{Advance, Command, Operation, Origin, Outcome};
+use conclave_room::operation::{CreateRoom, SendItems};
+use conclave_room::{Advance, Command, ItemOptions, Operation, Origin, Outcome};
 use conclave_storage::MemoryEngine;
+use conclave_types::limits::DEFAULT_DEDUPLICATION_WINDOW_MS;
 use conclave_types::{ReplicaId, Timestamp};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::*;
 use crate::workers::Blocking;
@@ -54,7 +56,7 @@ async fn start_single_replica_leader() -> Arc<Shard> {
     let options = RaftOptions { transfer_timeout: Duration::from_millis(300), ..RaftOptions::for_tests() };
     let (raft, writer, syncer) = RaftNode::new(options, engine.clone(), Arc::new(NoPeers));
     spawn_log_writer_and_syncer(writer, syncer);
-    let seed = ShardBuilder::new(engine, Arc::new(Workers::new(Blocking::Threads)), watch::channel(()).0);
+    let seed = ShardBuilder::new(engine, Arc::new(Workers::new(Blocking::Inline)), watch::channel(()).0);
     let (id, replica) = (ShardId(0), ReplicaId(1));
     let group = raft.open(id.group(), replica, seed.machine(id.group())).await.expect("opened");
     let voters: VoterClocksOf = Arc::new(|_| Box::new(Alone));
@@ -90,5 +92,77 @@ async fn shard_serves_again_after_a_failed_leadership_transfer() {
     let (handed_over, ()) = tokio::join!(shard.transfer(), refused);
     assert!(handed_over.is_err(), "nobody is there to take it");
     propose_until_result_matches(&shard, Result::is_ok).await;
+    shard.stop().await;
+}
+
+async fn propose(shard: &Shard, operation: Operation) -> Outcome {
+    let command = Command { origin: Origin::Host, operation };
+    shard.leading().expect("the leader").proposer.propose_when_queue_has_space(command).await.expect("applied")
+}
+
+/// Starts a shard with one room.
+async fn start_with_room() -> (Arc<Shard>, RoomUid) {
+    let shard = start_single_replica_leader().await;
+    timeout(PATIENCE, shard.leadership_changed.subscribe().wait_for(|()| shard.is_led_here())).await.unwrap().unwrap();
+    let (project, room) = ("acme".parse().unwrap(), "lab".parse().unwrap());
+    let create = CreateRoom { slot: Slot(7), project, room, metadata: BTreeMap::new(), annotations: BTreeMap::new() };
+    let Outcome::RoomCreated { room, .. } = propose(&shard, Operation::CreateRoom(create)).await else { panic!() };
+    (shard, room)
+}
+
+/// Sends one item for each element of `options`.
+async fn send(shard: &Shard, room: RoomUid, options: Vec<ItemOptions>) {
+    let (queue, sender, items) = ("jobs".parse().unwrap(), "ada".parse().unwrap(), vec!["x".into(); options.len()]);
+    let options = (0..).zip(options).collect();
+    let outcome = propose(shard, Operation::SendItems(SendItems { room, queue, create: true, sender, items, options }));
+    assert!(matches!(outcome.await, Outcome::Sent { .. }));
+}
+
+fn with_message_id(id: usize) -> ItemOptions {
+    ItemOptions { message_id: Some(id.to_string().into()), ..ItemOptions::default() }
+}
+
+fn has_timers(shard: &Shard) -> bool {
+    conclave_room::next_advance(shard.group_id(), &shard.tables()).unwrap().is_some()
+}
+
+const DEDUPLICATION_WINDOW: Duration = Duration::from_millis(DEFAULT_DEDUPLICATION_WINDOW_MS);
+
+#[tokio::test(start_paused = true)]
+async fn expiry_of_message_ids_costs_about_one_log_entry_a_second() {
+    let (shard, room) = start_with_room().await;
+    for id in 0..200 {
+        send(&shard, room, vec![with_message_id(id)]).await;
+        sleep(Duration::from_millis(50)).await;
+    }
+    let last_entry = || shard.group().status().last.unwrap();
+    let before = last_entry();
+    sleep(DEDUPLICATION_WINDOW + Duration::from_secs(2)).await;
+    assert!(!has_timers(&shard));
+    assert!(last_entry() - before <= 11, "{} entries", last_entry() - before);
+    shard.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn more_message_ids_than_one_command_can_delete_are_deleted_without_a_pause() {
+    let (shard, room) = start_with_room().await;
+    for batch in 0..50 {
+        send(&shard, room, (0..100).map(|item| with_message_id(batch * 100 + item)).collect()).await;
+    }
+    sleep(DEDUPLICATION_WINDOW + Duration::from_secs(2)).await;
+    assert!(!has_timers(&shard));
+    shard.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_timer_fires_on_time_although_the_leader_waits_for_a_later_one() {
+    let (shard, room) = start_with_room().await;
+    send(&shard, room, vec![with_message_id(0)]).await;
+    let planned = *shard.signals.next_advance.borrow();
+    send(&shard, room, vec![ItemOptions { ttl_ms: Some(500), ..ItemOptions::default() }]).await;
+    let revision = shard.room_revision(room).unwrap();
+    sleep(Duration::from_millis(520)).await;
+    assert_eq!(shard.room_revision(room).unwrap(), revision.next(), "the item has expired");
+    assert_eq!(*shard.signals.next_advance.borrow(), planned);
     shard.stop().await;
 }

@@ -16,9 +16,10 @@ use conclave_types::{
 use crate::keys::Keys;
 use crate::local::{CHUNK_BYTES, CompactionPlan, plan_compaction};
 use crate::memory::MemoryTables;
+use crate::state::ShardHeader;
 use crate::{
     Applied, Batch, Change, Command, DeliveredItem, DeliveryResult, DocumentView, Effect, Outcome, Pairs, QueueView,
-    Stamp, TableError, TableReads, Warm, Writes, next_due, read,
+    Stamp, TableError, TableReads, Warm, Writes, read,
 };
 
 pub(super) use commands::*;
@@ -117,8 +118,12 @@ impl Shard {
         self.advance();
     }
 
+    /// Returns the deadline of the earliest timer.
     pub fn next_due(&self) -> Option<u64> {
-        next_due(GROUP, &self.tables).unwrap().map(|deadline| deadline.0)
+        let keys = Keys::new(GROUP);
+        let from = keys.lowest_timer_key_for_deadline(ShardHeader::load(&self.tables, &keys).unwrap().due_from);
+        let (key, _) = self.tables.scan(&from, &keys.timer_index_end_key()).next()?.unwrap();
+        Some(keys.parse_timer_key(&key).unwrap().0.0)
     }
 
     /// Returns the (ready, leased) counts of the queue that [`send`] and [`lease`] use.

@@ -1,0 +1,51 @@
+//! Decides when a shard's leader proposes the next `Advance` command, which fires the timers that are due.
+//!
+//! Each `Advance` may cost a log entry and a disk sync on every replica. Most timers must fire on time, because
+//! participants see their effect. A cleanup timer only deletes records that were kept to recognise retries, so it can
+//! wait and share one `Advance` with later timers. Otherwise each call would cause a second log entry when its record
+//! expires.
+//!
+//! Only the leader uses this module. An `Advance` has the same effect whenever it is proposed, so hosts of different
+//! versions may choose different times.
+
+use conclave_types::{GroupId, Timestamp};
+
+use crate::keys::{Due, Keys, QueueTimer};
+use crate::state::ShardHeader;
+use crate::{TableError, TableReads, Writes};
+
+/// Longest time for which a cleanup timer waits after its deadline.
+pub(crate) const CLEANUP_DELAY_MS: u64 = 1_000;
+/// Maximum number of timers that [`next_advance`] reads. The limit bounds the cost of that read.
+pub(crate) const MAX_TIMERS_READ: usize = 128;
+
+/// Returns the time on the shard's clock at which the leader must propose an `Advance` command, or `None` if the shard
+/// has no timer. If the outcome of that command reports that due timers remain, the leader must propose another one at
+/// once.
+///
+/// The result stays valid until a timer is added or removed whose deadline is no later than the result.
+pub fn next_advance(group: GroupId, reads: &(impl TableReads + ?Sized)) -> Result<Option<Timestamp>, TableError> {
+    let keys = Keys::new(group);
+    let from = keys.lowest_timer_key_for_deadline(ShardHeader::load(reads, &keys)?.due_from);
+    let mut latest = None;
+    for (read, pair) in (1..).zip(reads.scan(&from, &keys.timer_index_end_key())) {
+        let (deadline, due) = keys.parse_timer_key(&pair?.0)?;
+        let latest = *latest.get_or_insert(deadline.plus_ms(CLEANUP_DELAY_MS));
+        if !is_cleanup(&due) || deadline >= latest || read == MAX_TIMERS_READ {
+            return Ok(Some(deadline.min(latest)));
+        }
+    }
+    Ok(latest)
+}
+
+/// Returns the earliest deadline of the timers that `writes` adds or removes.
+pub fn earliest_changed_deadline(group: GroupId, writes: &Writes) -> Result<Option<Timestamp>, TableError> {
+    let keys = Keys::new(group);
+    let (from, end) = (keys.lowest_timer_key_for_deadline(Timestamp(0)), keys.timer_index_end_key());
+    let first = writes.get(writes.partition_point(|(key, _)| *key < from)).filter(|(key, _)| *key < end);
+    first.map(|(key, _)| Ok(keys.parse_timer_key(key)?.0)).transpose()
+}
+
+fn is_cleanup(due: &Due) -> bool {
+    matches!(due, Due::Request(_) | Due::Queue(QueueTimer::Acked | QueueTimer::Deduplication, ..))
+}
