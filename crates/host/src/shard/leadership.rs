@@ -34,7 +34,7 @@ use crate::state::turns::Turns;
 
 /// Maximum number of expired deadlines, such as ended leases, that one `Advance` command handles. The limit keeps many
 /// simultaneous expiries from blocking the shard.
-const ADVANCE_LIMIT: u32 = 512;
+pub(super) const ADVANCE_LIMIT: u32 = 512;
 
 /// Maximum number of open server streams per shard. Each stream costs connection buffers and an entry in the list of
 /// event listeners. The limit on concurrent calls does not cover streams, because it counts a streaming call only until

@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use conclave_raft::{
     Lane, LogSyncer, LogWriter, PeerCall, PeerError, PeerTransport, RaftNode, RaftOptions, Step, peers::PeerFuture,
 };
-use conclave_room::operation::{CreateRoom, SendItems};
-use conclave_room::{Advance, Command, ItemOptions, Operation, Origin, Outcome};
+use conclave_room::operation::{AckDeliveries, CreateRoom, LeaseItems, SendItems};
+use conclave_room::{Advance, Command, ItemOptions, Operation, Origin, Outcome, Receiver};
 use conclave_storage::MemoryEngine;
-use conclave_types::limits::DEFAULT_DEDUPLICATION_WINDOW_MS;
+use conclave_types::limits::{ACK_RETENTION_MS, DEFAULT_DEDUPLICATION_WINDOW_MS, MAX_BATCH_ITEMS};
 use conclave_types::{ReplicaId, Timestamp};
 use tokio::time::{Instant, sleep, timeout};
 
+use super::leadership::ADVANCE_LIMIT;
 use super::*;
 use crate::workers::Blocking;
 
@@ -118,6 +119,26 @@ async fn send(shard: &Shard, room: RoomUid, options: Vec<ItemOptions>) {
     assert!(matches!(outcome.await, Outcome::Sent { .. }));
 }
 
+/// Receives a full batch of items, and acknowledges them.
+async fn receive_and_acknowledge(shard: &Shard, room: RoomUid) {
+    let lease = LeaseItems {
+        room,
+        queue: "jobs".parse().unwrap(),
+        create: false,
+        max_items: MAX_BATCH_ITEMS as u32,
+        lease_ms: 30_000,
+        consumer: "worker".to_owned(),
+        receiver: Receiver::Unnamed,
+        again: false,
+        take: false,
+        window: 0,
+    };
+    let Outcome::Leased { deliveries, .. } = propose(shard, Operation::LeaseItems(lease)).await else { panic!() };
+    assert_eq!(deliveries.len(), MAX_BATCH_ITEMS);
+    let deliveries = deliveries.into_iter().map(|item| item.delivery).collect();
+    propose(shard, Operation::AckDeliveries(AckDeliveries { room, queue: "jobs".parse().unwrap(), deliveries })).await;
+}
+
 fn with_message_id(id: usize) -> ItemOptions {
     ItemOptions { message_id: Some(id.to_string().into()), ..ItemOptions::default() }
 }
@@ -144,12 +165,14 @@ async fn expiry_of_message_ids_costs_about_one_log_entry_a_second() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn more_message_ids_than_one_command_can_delete_are_deleted_without_a_pause() {
+async fn more_ack_records_than_one_command_can_delete_are_deleted_without_a_pause() {
     let (shard, room) = start_with_room().await;
-    for batch in 0..50 {
-        send(&shard, room, (0..100).map(|item| with_message_id(batch * 100 + item)).collect()).await;
+    // A full batch of acks fills one record.
+    for _ in 0..=ADVANCE_LIMIT {
+        send(&shard, room, vec![ItemOptions::default(); MAX_BATCH_ITEMS]).await;
+        receive_and_acknowledge(&shard, room).await;
     }
-    sleep(DEDUPLICATION_WINDOW + Duration::from_secs(2)).await;
+    sleep(Duration::from_millis(ACK_RETENTION_MS + 1_500)).await;
     assert!(!has_timers(&shard));
     shard.stop().await;
 }
