@@ -119,8 +119,9 @@ async fn send(shard: &Shard, room: RoomUid, options: Vec<ItemOptions>) {
     assert!(matches!(outcome.await, Outcome::Sent { .. }));
 }
 
-/// Receives a full batch of items, and acknowledges them.
-async fn receive_and_acknowledge(shard: &Shard, room: RoomUid) {
+/// Sends and receives a full batch of items, and returns the operation that acknowledges them.
+async fn send_and_receive_full_batch(shard: &Shard, room: RoomUid) -> Operation {
+    send(shard, room, vec![ItemOptions::default(); MAX_BATCH_ITEMS]).await;
     let lease = LeaseItems {
         room,
         queue: "jobs".parse().unwrap(),
@@ -136,7 +137,7 @@ async fn receive_and_acknowledge(shard: &Shard, room: RoomUid) {
     let Outcome::Leased { deliveries, .. } = propose(shard, Operation::LeaseItems(lease)).await else { panic!() };
     assert_eq!(deliveries.len(), MAX_BATCH_ITEMS);
     let deliveries = deliveries.into_iter().map(|item| item.delivery).collect();
-    propose(shard, Operation::AckDeliveries(AckDeliveries { room, queue: "jobs".parse().unwrap(), deliveries })).await;
+    Operation::AckDeliveries(AckDeliveries { room, queue: "jobs".parse().unwrap(), deliveries })
 }
 
 fn with_message_id(id: usize) -> ItemOptions {
@@ -167,11 +168,14 @@ async fn expiry_of_message_ids_costs_about_one_log_entry_a_second() {
 #[tokio::test(start_paused = true)]
 async fn more_ack_records_than_one_command_can_delete_are_deleted_without_a_pause() {
     let (shard, room) = start_with_room().await;
-    // A full batch of acks fills one record.
-    for _ in 0..=ADVANCE_LIMIT {
-        send(&shard, room, vec![ItemOptions::default(); MAX_BATCH_ITEMS]).await;
-        receive_and_acknowledge(&shard, room).await;
+    // A full batch of acks fills one record. Records are deleted in the order of their items, so acknowledging the
+    // first batch last makes all records due at once.
+    let ack_of_first_batch = send_and_receive_full_batch(&shard, room).await;
+    for _ in 0..ADVANCE_LIMIT {
+        propose(&shard, send_and_receive_full_batch(&shard, room).await).await;
     }
+    sleep(Duration::from_secs(15)).await;
+    propose(&shard, ack_of_first_batch).await;
     sleep(Duration::from_millis(ACK_RETENTION_MS + 1_500)).await;
     assert!(!has_timers(&shard));
     shard.stop().await;
