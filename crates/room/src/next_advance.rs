@@ -5,8 +5,8 @@
 //! wait and share one `Advance` with later timers. Otherwise each call would cause a second log entry when its record
 //! expires.
 //!
-//! Only the leader uses this module. An `Advance` has the same effect whenever it is proposed, so hosts of different
-//! versions may choose different times.
+//! Only the leader chooses the time, and all replicas apply the resulting `Advance` alike. Hosts of different versions
+//! may therefore choose different times.
 
 use conclave_types::{GroupId, Timestamp};
 
