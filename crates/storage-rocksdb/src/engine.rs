@@ -42,8 +42,8 @@ use crate::wal::{self, Wal};
 /// Minimum number of deletions in a memtable for which `reclaim` starts a flush.
 const RECLAIMED_DELETIONS: u64 = 512;
 
-/// Overhead of one operation in a RocksDB batch: its kind, column family and two lengths, for small keys and values.
-const RECORD_OVERHEAD_BYTES: usize = 5;
+/// Maximum overhead of one operation in a RocksDB batch: its kind, column family and two lengths of up to five bytes.
+const RECORD_OVERHEAD_BYTES: usize = 12;
 /// Size of a RocksDB batch header: sequence number and count.
 const BATCH_OVERHEAD_BYTES: usize = 12;
 
@@ -189,8 +189,7 @@ impl RocksEngine {
 
     fn translated(&self, batch: &WriteBatch) -> rocksdb::WriteBatch {
         let families = Family::ALL.map(|family| self.family(family));
-        let capacity = BATCH_OVERHEAD_BYTES + batch.bytes() + batch.len() * RECORD_OVERHEAD_BYTES;
-        let mut writes = rocksdb::WriteBatch::with_capacity_bytes(capacity);
+        let mut writes = rocksdb::WriteBatch::with_capacity_bytes(max_rocksdb_batch_bytes(batch));
         for operation in batch {
             match operation {
                 Operation::Put { family, key, value } => writes.put_cf(&families[family as usize], key, value),
@@ -324,6 +323,12 @@ impl Drop for RocksEngine {
         // Errors are ignored, because the next start recovers from the WAL.
         let _ = self.sync().and_then(|()| self.flush()).and_then(|()| self.wal.close());
     }
+}
+
+/// Returns an upper bound for the size of the RocksDB batch that holds `batch` and the number of its WAL record. If the
+/// buffer were too small, RocksDB would copy the whole batch to make room, while other writers wait for the WAL lock.
+fn max_rocksdb_batch_bytes(batch: &WriteBatch) -> usize {
+    BATCH_OVERHEAD_BYTES + batch.bytes() + progress::KEY_AND_VALUE_BYTES + (batch.len() + 1) * RECORD_OVERHEAD_BYTES
 }
 
 /// Rejects CPUs without SSE4.2 or PCLMULQDQ. The check dates from Conclave 0.1.0, whose RocksDB build required both

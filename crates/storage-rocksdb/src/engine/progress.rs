@@ -9,6 +9,8 @@ use rocksdb::{ColumnFamily, DB, DEFAULT_COLUMN_FAMILY_NAME, WriteBatch};
 use crate::errors::failed;
 
 const KEY: &[u8] = b"record";
+/// Size of the key and the value that [`add`] appends.
+pub const KEY_AND_VALUE_BYTES: usize = KEY.len() + size_of::<u64>();
 
 /// Returns RocksDB's default column family, which holds the number of the last WAL record written.
 pub fn family(db: &DB) -> &ColumnFamily {

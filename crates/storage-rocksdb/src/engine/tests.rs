@@ -139,3 +139,16 @@ fn wal_segment_younger_than_the_minimum_age_may_grow_to_five_times_the_size_limi
     assert_eq!(size_of_first_full_wal_segment(LENGTH, Duration::ZERO) / LENGTH, 1);
     assert_eq!(size_of_first_full_wal_segment(LENGTH, Duration::MAX) / LENGTH, 5);
 }
+
+#[test]
+fn rocksdb_batch_fits_into_the_buffer_that_is_allocated_for_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let engine = RocksEngine::open(folder.path(), RocksOptions::default(), Damage::unattended()).unwrap();
+    for (values, value_bytes) in [(1, 0), (1, 512 << 10), (8, 64 << 10), (1_000, 200)] {
+        let mut batch = WriteBatch::new();
+        (0..values).for_each(|_| batch.put(Family::State, [1; 200], vec![2; value_bytes]));
+        let mut writes = engine.translated(&batch);
+        progress::add(&mut writes, 1);
+        assert!(writes.size_in_bytes() <= max_rocksdb_batch_bytes(&batch), "{values} x {value_bytes} B");
+    }
+}
