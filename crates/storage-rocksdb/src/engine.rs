@@ -331,8 +331,8 @@ fn max_rocksdb_batch_bytes(batch: &WriteBatch) -> usize {
     BATCH_OVERHEAD_BYTES + batch.bytes() + progress::KEY_AND_VALUE_BYTES + (batch.len() + 1) * RECORD_OVERHEAD_BYTES
 }
 
-/// Rejects CPUs without SSE4.2 or PCLMULQDQ. The check dates from Conclave 0.1.0, whose RocksDB build required both
-/// instruction sets. Today only the WAL checksums use one of the two sets, and the checksums have a software fallback.
+/// Rejects CPUs without SSE4.2 or PCLMULQDQ. `cargo xtask` compiles RocksDB's CRC-32C for these instructions, and
+/// RocksDB does not check for them at run time.
 fn check_cpu_features() -> Result<(), EngineError> {
     #[cfg(target_arch = "x86_64")]
     if !(is_x86_feature_detected!("sse4.2") && is_x86_feature_detected!("pclmulqdq")) {

@@ -10,7 +10,8 @@ use anyhow::Result;
 
 use crate::{setup, wrapper};
 
-const GROUPING_COMPILER_NAME: &str = "c++-in-groups";
+/// Cargo notices a change of the wrapper's name, but not of its contents. Change the name to rebuild RocksDB.
+const GROUPING_COMPILER_NAME: &str = "c++-for-rocksdb";
 
 /// Wrapper around the C++ compiler that compiles RocksDB's sources in groups of 24. Each source includes the same
 /// large headers, and a group parses and instantiates them only once. RocksDB supports this (`make unity.a`), but its
@@ -20,14 +21,21 @@ const GROUPING_COMPILER_NAME: &str = "c++-in-groups";
 /// argument. When called for the first file of a group, the wrapper compiles the whole group. For the group's other
 /// files, it produces empty object files. `util/build_version.cc` belongs to no group, because the crate compiles its
 /// own version of that file.
+///
+/// `util/crc32c.cc` belongs to no group either. On x86-64 it is compiled for SSE4.2 and PCLMULQDQ, because RocksDB
+/// cannot choose these instructions at run time. The other files get no such flags, so that `conclave` still starts on
+/// a processor without these instructions and can report the problem.
 const GROUPING_COMPILER: &str = r#"#!/usr/bin/env bash
 compiler=(c++)
 command -v ccache >/dev/null && compiler=(ccache c++)
 list=rocksdb_lib_sources.txt
 size=24
 source=${!#}
+if [ "$source" = rocksdb/util/crc32c.cc ] && [ "$CARGO_CFG_TARGET_ARCH" = x86_64 ]; then
+    compiler+=(-msse4.2 -mpclmul)
+fi
 sources=()
-[ -f $list ] && sources=($(grep -vx util/build_version.cc $list))
+[ -f $list ] && sources=($(grep -vx -e util/build_version.cc -e util/crc32c.cc $list))
 for index in "${!sources[@]}"; do
     [ "rocksdb/${sources[index]}" = "$source" ] || continue
     options=("${@:1:$#-1}")
@@ -63,8 +71,26 @@ mod tests {
         let object = format!("{}.o", source.replace('/', "-"));
         let mut compiler = Command::new("bash");
         compiler.args(["-c", GROUPING_COMPILER, GROUPING_COMPILER_NAME, "-o", &object, "-c", source]);
-        assert!(compiler.current_dir(folder).env("CCACHE_DISABLE", "1").status().unwrap().success(), "{source}");
+        compiler.envs([("CCACHE_DISABLE", "1"), ("CARGO_CFG_TARGET_ARCH", std::env::consts::ARCH)]);
+        assert!(compiler.current_dir(folder).status().unwrap().success(), "{source}");
         object
+    }
+
+    #[cfg(target_arch = "x86_64")]
+    #[test]
+    fn only_the_source_of_crc32c_is_compiled_for_sse42_and_pclmulqdq() {
+        let folder = std::env::temp_dir().join(format!("conclave xtask crc {}", std::process::id()));
+        fs::create_dir_all(folder.join("rocksdb/util")).unwrap();
+        fs::write(folder.join("rocksdb_lib_sources.txt"), "util/hash.cc\nutil/crc32c.cc\n").unwrap();
+        // Each source fails to compile with the wrong flags.
+        let sources = [
+            ("rocksdb/util/hash.cc", "#if defined(__SSE4_2__) || defined(__PCLMUL__)\n#error has flags\n#endif\n"),
+            ("rocksdb/util/crc32c.cc", "#if !defined(__SSE4_2__) || !defined(__PCLMUL__)\n#error no flags\n#endif\n"),
+        ];
+        sources.iter().for_each(|(source, text)| fs::write(folder.join(source), text).unwrap());
+        let objects = sources.map(|(source, _)| compile(&folder, source));
+        assert!(objects.iter().all(|object| folder.join(object).exists()));
+        fs::remove_dir_all(&folder).unwrap();
     }
 
     #[test]
