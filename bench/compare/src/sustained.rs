@@ -2,8 +2,8 @@
 //! settings, and with an fsync on every write.
 //!
 //! Each of eight clients sends its next batch as soon as its previous batch is acknowledged. The comparison reuses the
-//! client code, batch sizes and counters of `cargo xtask bench sustained`. Each batch size is measured on its own
-//! queues, which are deleted afterwards so that the disk does not fill.
+//! client code, batch sizes and counters of `cargo xtask bench sustained`. The machine's speed drifts within minutes,
+//! so the systems take turns for each batch size. Each turn starts a new cluster.
 
 mod nats;
 mod ours;
@@ -20,7 +20,7 @@ use conclave_bench::sustained::work::{BATCHES, Batch};
 use conclave_bench::usage::OtherProcessesCpuMeter;
 
 use crate::cluster::Processes;
-use crate::comparison::run_systems_alternately;
+use crate::comparison::{Turns, run_systems_alternately};
 use crate::nats::{Fsync, Nats};
 use crate::work::System;
 
@@ -50,45 +50,44 @@ pub trait Queues {
     fn senders(&self) -> Vec<Self::Sender>;
 
     fn consumers(&self) -> Self::Consumers;
-
-    /// Deletes the queues, including any remaining items.
-    async fn delete(self) -> Result<()>;
 }
 
 /// Results of sending to one of the compared systems with one batch size.
-#[derive(Clone)]
 pub struct Sent {
     phase: Phase,
     /// Share of the machine's CPU that unrelated processes used.
     others: f64,
 }
 
-pub async fn run() -> Result<Vec<Row>> {
-    let all = run_systems_alternately(ROUNDS, &ORDER, System::name, turn).await?;
-    let (ours, peers): (Vec<_>, Vec<_>) = all.into_iter().partition(|turns| turns.system == System::Ours);
-    Ok(rows::rows(&ours[0], &peers))
+/// Results of all systems with one batch size.
+pub struct BatchResults {
+    batch: Batch,
+    ours: Turns<System, Sent>,
+    peers: Vec<Turns<System, Sent>>,
 }
 
-/// Starts a system and measures it with every batch size.
-async fn turn(system: System) -> Result<Vec<Sent>> {
+pub async fn run() -> Result<Vec<Row>> {
+    let mut sizes = Vec::with_capacity(BATCHES.len());
+    for batch in BATCHES {
+        let all = run_systems_alternately(ROUNDS, &ORDER, System::name, async |system| turn(system, batch).await).await;
+        let all = all.with_context(|| batch.to_string())?;
+        let (mut ours, peers): (Vec<_>, Vec<_>) = all.into_iter().partition(|turns| turns.system == System::Ours);
+        sizes.push(BatchResults { batch, ours: ours.remove(0), peers });
+    }
+    Ok(rows::rows(&sizes))
+}
+
+/// Starts a system and measures it with one batch size.
+async fn turn(system: System, batch: Batch) -> Result<Sent> {
     match system {
-        System::Ours => Box::pin(measure_all_batch_sizes(Bench::start().await?)).await,
-        System::Nats(fsync) => Box::pin(measure_all_batch_sizes(Nats::start(fsync).await?)).await,
+        System::Ours => Box::pin(measure(Bench::start().await?, batch)).await,
+        System::Nats(fsync) => Box::pin(measure(Nats::start(fsync).await?, batch)).await,
         System::Before | System::RabbitMq => anyhow::bail!("only NATS is compared in this"),
     }
 }
 
-async fn measure_all_batch_sizes(site: impl Site) -> Result<Vec<Sent>> {
-    let mut all = Vec::with_capacity(BATCHES.len());
-    for (index, batch) in BATCHES.into_iter().enumerate() {
-        let sent = size(&site, &format!("sustained-{index}"), batch).await;
-        all.push(sent.with_context(|| batch.to_string())?);
-    }
-    Ok(all)
-}
-
-async fn size(site: &impl Site, prefix: &str, batch: Batch) -> Result<Sent> {
-    let queues = site.create(prefix).await?;
+async fn measure(site: impl Site, batch: Batch) -> Result<Sent> {
+    let queues = site.create("sustained").await?;
     let consumers = queues.consumers();
     let others = OtherProcessesCpuMeter::begin(&site.processes()?)?;
     let plan = Plan { batch, length: measurement_duration_from_env()?.unwrap_or(LENGTH), pace: Pace::Closed };
@@ -99,6 +98,5 @@ async fn size(site: &impl Site, prefix: &str, batch: Batch) -> Result<Sent> {
     let (phase, _) = phase::run(queues.senders(), plan, watch).await?;
     let others = others.share()?;
     drop(consumers);
-    queues.delete().await?;
     Ok(Sent { phase, others })
 }

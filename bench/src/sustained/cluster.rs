@@ -10,9 +10,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use conclave_client::Client;
-use conclave_proto::v1::{
-    AckDeliveriesRequest, DeleteRoomRequest, DeliveryId, NewItem, ReceiveItemsRequest, SendItemsRequest,
-};
+use conclave_proto::v1::{AckDeliveriesRequest, DeliveryId, NewItem, ReceiveItemsRequest, SendItemsRequest};
 use futures::TryFutureExt;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
@@ -66,15 +64,6 @@ impl Rooms {
             tasks.spawn(consume(client.clone(), queue(name), Arc::clone(&counts)));
         }
         Consumers { counts, _tasks: tasks }
-    }
-
-    /// Deletes the rooms, including any queued items.
-    pub async fn delete(self) -> Result<()> {
-        for (name, [client, _]) in self.names.iter().zip(&self.clients) {
-            let request = DeleteRoomRequest { name: format!("rooms/{name}"), ..Default::default() };
-            client.delete_room(request).await.with_context(|| format!("delete {name}"))?;
-        }
-        Ok(())
     }
 }
 

@@ -83,13 +83,6 @@ impl Queues for Streams {
         }
         tasks
     }
-
-    async fn delete(self) -> Result<()> {
-        for stream in &self.streams {
-            stream.publisher.delete_stream(&stream.name).await.with_context(|| format!("delete {}", stream.name))?;
-        }
-        Ok(())
-    }
 }
 
 pub struct Publisher {

@@ -31,8 +31,4 @@ impl Queues for Rooms {
     fn consumers(&self) -> Consumers {
         Rooms::consumers(self)
     }
-
-    async fn delete(self) -> Result<()> {
-        Rooms::delete(self).await
-    }
 }
