@@ -3,11 +3,11 @@
 //!
 //! ```text
 //!  unused ──call──► connecting ──► up ──lost──► down ──call, after a pause──► connecting
-//!                        └─────failed──────────►┘
+//!                        └─────failed──────────►┘ └──no call for a while──► unused
 //! ```
-//! Calls wait only during the first connection attempt. While the stream is down they fail at once, so callers never
-//! wait for a dead node. A stream reconnects only when there are calls for it, or while a caller watches for the node's
-//! process to exit.
+//! Calls wait only while an unused stream connects. While the stream is down they fail at once, so frequent callers
+//! do not wait for a dead node. A stream reconnects only when there are calls for it, or while a caller watches for the
+//! node's process to exit.
 //!
 //! A watched node counts as gone if its connection is lost and its address then refuses a new connection. This shows
 //! that the node's process has ended: the operating system then immediately closes the process's connections and
@@ -53,8 +53,8 @@ pub(crate) struct LinkHandle {
 
 #[derive(Default)]
 struct LinkState {
-    /// The error that took the stream down. `None` if the stream is up, has never been used, or is connecting for the
-    /// first time.
+    /// The error that took the stream down. `None` if the stream is up or unused, or if an unused stream is
+    /// connecting.
     down: Mutex<Option<PeerError>>,
     /// Notified whenever a caller sends a call. If the stream is not connected, the stream's task wakes up and
     /// connects.
@@ -134,9 +134,7 @@ impl Link {
     async fn serve(&mut self) {
         let (shortest, longest) = self.context.options.backoff;
         let mut pause = shortest;
-        while self.has_peer_exit_watchers()
-            || timeout(self.context.options.forget_after, self.state.wanted.notified()).await.is_ok()
-        {
+        while self.has_peer_exit_watchers() || self.wait_for_a_call().await {
             let reason = match self.connect().await {
                 Ok(line) => {
                     tracing::debug!(address = self.target.address, lane = ?self.lane, "peer lane is up");
@@ -153,6 +151,18 @@ impl Link {
             sleep(pause).await;
             pause = (pause * 2).min(longest);
         }
+    }
+
+    /// Waits until a call is sent. Returns false if none is sent within `forget_after`.
+    async fn wait_for_a_call(&self) -> bool {
+        let PeerTransportOptions { backoff: (_, longest_pause), forget_after, .. } = self.context.options;
+        if timeout(longest_pause, self.state.wanted.notified()).await.is_ok() {
+            return true;
+        }
+        // Forget the last error, because the peer may restart before the next call. A follower sends nothing to other
+        // followers until an election, and its first vote requests must not fail because of an old error.
+        *self.state.down.lock() = None;
+        timeout(forget_after, self.state.wanted.notified()).await.is_ok()
     }
 
     fn mark_down_and_fail_queued_calls(&mut self, reason: PeerError) {

@@ -269,6 +269,25 @@ async fn calls_to_a_stopped_peer_fail_fast_and_succeed_after_its_restart() {
 }
 
 #[tokio::test]
+async fn first_call_after_a_quiet_period_reaches_a_peer_that_has_restarted() {
+    let (ann, bob) = pair().await;
+    let (target, address) = (bob.at(Some(BOB)), bob.address);
+    bob.stop().await;
+    let refused = ann.transport.call(target.clone(), Lane::Control, call(1, "x"), DEADLINE).await;
+    assert!(matches!(refused, Err(PeerError::Unreachable(_))), "{refused:?}");
+
+    // With the clock paused, no real time passes.
+    tokio::time::pause();
+    tokio::time::sleep(Duration::from_secs(30)).await;
+    tokio::time::resume();
+
+    let (listener, identity) = (TcpListener::bind(address).await.unwrap(), LocalIdentity::new(BOB, TOKEN, None));
+    let bob = Node::start_on_listener(listener, identity, 0, PeerTransportOptions::default()).await;
+    assert_eq!(ann.transport.call(target, Lane::Control, call(1, "vote"), DEADLINE).await.unwrap(), "vote");
+    bob.stop().await;
+}
+
+#[tokio::test]
 async fn call_to_a_node_uuid_uses_the_nodes_current_address_instead_of_the_given_one() {
     let (ann, bob) = pair().await;
     ann.transport.set_addresses([(BOB, bob.address.to_string())]);
