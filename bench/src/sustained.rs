@@ -93,7 +93,7 @@ async fn measure(work: Work, length: Duration) -> Result<Measured> {
     let watcher = Watcher::start(&bench)?;
     let free = watcher.readings().last.free_disk_bytes;
     ensure!(free >= LEAST_FREE_BYTES, "{} GiB of disk are free, and {} are wanted", free >> 30, LEAST_FREE_BYTES >> 30);
-    let rooms = Rooms::create(&bench, "sustained").await?;
+    let rooms = Rooms::create(&bench).await?;
     let consumers = (work != Work::Backlog).then(|| rooms.consumers());
     let load = Load { work, bench: &bench, watcher: &watcher, consumers: consumers.as_ref() };
 

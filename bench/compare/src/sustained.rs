@@ -36,7 +36,7 @@ pub trait Site {
     type Queues: Queues;
 
     /// Creates a queue for each client.
-    async fn create(&self, prefix: &str) -> Result<Self::Queues>;
+    async fn create(&self) -> Result<Self::Queues>;
 
     fn processes(&self) -> Result<Processes>;
 }
@@ -87,7 +87,7 @@ async fn turn(system: System, batch: Batch) -> Result<Sent> {
 }
 
 async fn measure(site: impl Site, batch: Batch) -> Result<Sent> {
-    let queues = site.create("sustained").await?;
+    let queues = site.create().await?;
     let consumers = queues.consumers();
     let others = OtherProcessesCpuMeter::begin(&site.processes()?)?;
     let plan = Plan { batch, length: measurement_duration_from_env()?.unwrap_or(LENGTH), pace: Pace::Closed };

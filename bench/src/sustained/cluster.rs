@@ -40,9 +40,8 @@ pub struct Rooms {
 }
 
 impl Rooms {
-    /// Creates the rooms. `prefix` keeps their names distinct from those of other workloads.
-    pub async fn create(bench: &Bench, prefix: &str) -> Result<Rooms> {
-        let names: Vec<String> = (0..ROOMS).map(|index| format!("{prefix}-{index}")).collect();
+    pub async fn create(bench: &Bench) -> Result<Rooms> {
+        let names: Vec<String> = (0..ROOMS).map(|index| format!("sustained-{index}")).collect();
         let mut clients = Vec::with_capacity(ROOMS);
         for name in &names {
             let pair = bench.clients(name, 2).await?;

@@ -46,10 +46,10 @@ struct Stream {
 impl Site for Nats {
     type Queues = Streams;
 
-    async fn create(&self, prefix: &str) -> Result<Streams> {
+    async fn create(&self) -> Result<Streams> {
         let mut streams = Vec::with_capacity(ROOMS);
         for index in 0..ROOMS {
-            let name = format!("{prefix}-{index}");
+            let name = format!("sustained-{index}");
             let leader = self.stream(&name).await?;
             let mut publisher = jetstream::new(self.connect(leader).await?);
             publisher.set_timeout(PUBLISH_WITHIN);

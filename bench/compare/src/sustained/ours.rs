@@ -11,8 +11,8 @@ use crate::cluster::Processes;
 impl Site for Bench {
     type Queues = Rooms;
 
-    async fn create(&self, prefix: &str) -> Result<Rooms> {
-        Rooms::create(self, prefix).await
+    async fn create(&self) -> Result<Rooms> {
+        Rooms::create(self).await
     }
 
     fn processes(&self) -> Result<Processes> {
