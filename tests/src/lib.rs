@@ -11,6 +11,7 @@ pub mod evidence;
 pub mod examples;
 pub mod faults;
 pub mod ledger;
+pub mod many_clients;
 pub mod member;
 pub mod mesh;
 pub mod node;

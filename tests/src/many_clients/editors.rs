@@ -5,14 +5,14 @@ use std::process::Stdio;
 use anyhow::{Context, Result, ensure};
 use conclave_client::Client;
 use conclave_proto::v1::DescribeDocumentRequest;
-use conclave_tests::node::Kit;
 use conclave_workload::news::{ROOT, root_text_from_json};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout};
 
 use super::figures::ClientStatistics;
-use super::{CLIENTS, GATEWAYS, WRITE_EVERY, room_id};
+use super::{CLIENTS, GATEWAYS, Rooms, WRITE_EVERY};
+use crate::node::Kit;
 
 const PROGRAM: &str = include_str!("editors.mjs");
 /// Name of each Yjs provider, and the first path segment of its URLs.
@@ -28,14 +28,14 @@ pub struct Editors {
 
 impl Editors {
     /// Starts the editors, which connect and write by themselves.
-    pub fn start(kit: &Kit, gateways: &[String], token: &str) -> Result<Editors> {
+    pub fn start(kit: &Kit, gateways: &[String], token: &str, rooms: &Rooms) -> Result<Editors> {
         let editor = |number: usize| {
             let document = number / EDITORS_PER_DOCUMENT;
             let (provider, path) = PROVIDERS[number % EDITORS_PER_DOCUMENT / GATEWAYS];
             // An edit counts as acknowledged once a second editor, the witness, has received it. The witness uses the
             // same document and the same Yjs provider, but connects to the other gateway.
             let witness = number - number % GATEWAYS + (number + 1) % GATEWAYS;
-            let url = format!("ws://{}/{path}/{}", gateways[number % GATEWAYS], room_id(document));
+            let url = format!("ws://{}/{path}/{}", gateways[number % GATEWAYS], rooms.id(document));
             json!({"provider": provider, "url": url, "document": document_path(document), "witness": witness})
         };
         let editors: Vec<Value> = (0..CLIENTS).map(editor).collect();
@@ -69,9 +69,9 @@ fn document_path(document: usize) -> String {
 
 /// Checks that each document holds every edit of its editors exactly once, and no other text. `written` holds the
 /// number of edits that each editor made.
-pub async fn check_stored_edits(client: &Client, written: &[u64]) -> Result<()> {
+pub async fn check_stored_edits(client: &Client, rooms: &Rooms, written: &[u64]) -> Result<()> {
     for (document, counts) in written.chunks(EDITORS_PER_DOCUMENT).enumerate() {
-        let name = format!("rooms/{}/documents/{}", room_id(document), document_path(document));
+        let name = format!("{}/documents/{}", rooms.name(document), document_path(document));
         let described = client.describe_document(DescribeDocumentRequest { name, ..Default::default() }).await?;
         let text = root_text_from_json(&described.json)?;
         let mut stored: Vec<&str> = text.split_whitespace().collect();

@@ -13,14 +13,11 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::figures::ClientStatistics;
-use super::{CLIENTS, WRITE_EVERY, room_id};
+use super::{CLIENTS, Rooms, WRITE_EVERY};
 
 /// Number of gRPC connections that the sessions share. With one connection for each session, the test's process would
 /// need more than the usual limit of 1,024 file descriptors.
 const CONNECTIONS: usize = 20;
-/// Maximum page size of `ListItems`. All items that one session sends fit on one page, because the test's time limit is
-/// too short for a session to send more.
-const PAGE_SIZE: u32 = 1_000;
 
 pub struct Sessions {
     writers: Vec<Arc<Writer>>,
@@ -36,15 +33,15 @@ struct Writer {
 
 impl Sessions {
     /// Opens the sessions, spread evenly over `gateways`, and lets them write.
-    pub async fn start(gateways: &[String], token: &str) -> Result<Sessions> {
+    pub async fn start(gateways: &[String], token: &str, rooms: &Rooms) -> Result<Sessions> {
         let addresses = gateways.iter().cycle().take(CONNECTIONS);
         let clients = try_join_all(addresses.map(|address| Client::connect(address, token))).await?;
-        let rooms: Vec<String> = (0..CLIENTS).map(|number| format!("rooms/{}", room_id(number))).collect();
-        let opening = rooms.iter().zip(clients.iter().cycle()).map(|(room, client)| Session::open(client, room));
+        let names: Vec<String> = (0..CLIENTS).map(|number| rooms.name(number)).collect();
+        let opening = names.iter().zip(clients.iter().cycle()).map(|(room, client)| Session::open(client, room));
         let mut sessions = Sessions { writers: Vec::new(), tasks: JoinSet::new() };
         for (number, session) in try_join_all(opening).await?.into_iter().enumerate() {
             let figures = Mutex::new(ClientStatistics { kind: "session".to_owned(), ..Default::default() });
-            let writer = Arc::new(Writer { session, queue: queue(number), figures, should_stop: false.into() });
+            let writer = Arc::new(Writer { session, queue: queue(rooms, number), figures, should_stop: false.into() });
             // Spread the first writes over one interval, so that the sessions do not write in bursts.
             let first_write = Instant::now() + WRITE_EVERY * number as u32 / CLIENTS as u32;
             sessions.tasks.spawn(writer.clone().write_until_stopped(first_write));
@@ -95,8 +92,8 @@ impl Writer {
     }
 }
 
-fn queue(session: usize) -> String {
-    format!("rooms/{}/queues/session-{session}", room_id(session))
+fn queue(rooms: &Rooms, session: usize) -> String {
+    format!("{}/queues/session-{session}", rooms.name(session))
 }
 
 fn body(number: u64) -> Bytes {
@@ -105,13 +102,24 @@ fn body(number: u64) -> Bytes {
 
 /// Checks that each session's queue holds the session's items once and in order. `written` has the number of items of
 /// each session.
-pub async fn check_stored_items(client: &Client, written: &[u64]) -> Result<()> {
+pub async fn check_stored_items(client: &Client, rooms: &Rooms, written: &[u64]) -> Result<()> {
     for (session, &count) in written.iter().enumerate() {
-        let request = ListItemsRequest { parent: queue(session), page_size: PAGE_SIZE, ..Default::default() };
-        let items = client.list_items(request).await?.items;
-        let bodies: Vec<Bytes> = items.into_iter().map(|item| item.content.unwrap_or_default().body).collect();
+        let bodies = list_bodies(client, queue(rooms, session)).await?;
         let expected: Vec<Bytes> = (0..count).map(body).collect();
         ensure!(bodies == expected, "session {session} has sent {count} items, and its queue holds {bodies:?}");
     }
     Ok(())
+}
+
+async fn list_bodies(client: &Client, queue: String) -> Result<Vec<Bytes>> {
+    let mut request = ListItemsRequest { parent: queue, ..Default::default() };
+    let mut bodies = Vec::new();
+    loop {
+        let page = client.list_items(request.clone()).await?;
+        bodies.extend(page.items.into_iter().map(|item| item.content.unwrap_or_default().body));
+        if page.next_page_token.is_empty() {
+            return Ok(bodies);
+        }
+        request.page_token = page.next_page_token;
+    }
 }
