@@ -2,8 +2,8 @@
 #
 #     docker build --file deploy/Dockerfile --tag conclave:0.1.0 .
 #
-# Needs BuildKit (the default since Docker 23). Takes as long as the cargo build: about twenty minutes on two cores,
-# because of RocksDB's C++.
+# Needs BuildKit (the default since Docker 23). Takes as long as the cargo build: about half an hour on two cores,
+# because of RocksDB's C++ and link-time optimisation.
 ARG DEBIAN=bookworm
 
 FROM rust:1.95-${DEBIAN} AS build
@@ -12,11 +12,13 @@ RUN apt-get update \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /source
 COPY . .
+# The wrapper compiles RocksDB faster, and with the processor's instructions for CRC-32C.
+ENV CXX=/source/crates/xtask/scripts/c++-for-rocksdb
 # With the cache mounts, a later build compiles only what changed. The caches stay in the builder, not in the image.
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/source/target \
-    cargo build --release --locked --package conclave-cli --bin conclave \
-    && objcopy --strip-debug target/release/conclave /conclave
+    cargo build --profile dist --locked --package conclave-cli --bin conclave \
+    && objcopy --strip-debug target/dist/conclave /conclave
 
 # Besides glibc the binary needs only libstdc++, which this image includes because apt depends on it.
 FROM debian:${DEBIAN}-slim

@@ -7,6 +7,9 @@
 //! - The simulation has its own settings ([`Cargo::simulation`]).
 //! - The benchmark against other systems builds a different set of packages ([`Cargo::build_comparison_benchmark`]).
 //! - `package-mesh` builds a single package, possibly for another platform ([`crate::pack_mesh`]).
+//!
+//! The binary that ships has its own profile too ([`Cargo::build_shipped_binary`]). It does compile RocksDB, but with
+//! the same flags, so ccache has the objects.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -28,6 +31,10 @@ pub struct Cargo {
 /// Selects all packages except two: the simulation, which needs different features of shared dependencies, and the
 /// comparison benchmark, which pulls in other systems' client libraries.
 pub const SELECTION: [&str; 6] = ["--release", "--workspace", "--exclude", SIMULATION, "--exclude", COMPARISON];
+
+/// Cargo's arguments for the binary that ships. `deploy/Dockerfile` uses the same arguments.
+pub const SHIPPED_BUILD: [&str; 7] =
+    ["--profile", "dist", "--locked", "--package", "conclave-cli", "--bin", "conclave"];
 
 /// The simulation package, which is built separately.
 pub const SIMULATION: &str = "conclave-simulation";
@@ -187,6 +194,25 @@ impl Cargo {
     /// Builds the binary `conclave` and returns its path.
     pub fn build_conclave_binary(&self) -> Result<PathBuf> {
         self.build_binary("conclave")
+    }
+
+    /// Builds the binary `conclave` as it ships, with link-time optimisation, and returns its path. A quick build
+    /// returns the binary that the tests use instead.
+    pub fn build_shipped_binary(&self) -> Result<PathBuf> {
+        if self.quick_build.is_some() {
+            return self.build_conclave_binary();
+        }
+        let mut command = self.command("build");
+        command.args(SHIPPED_BUILD);
+        self.build_and_locate_binary(command, "conclave")
+    }
+
+    /// Returns the binary that `CONCLAVE_BIN` names. If that variable is not set, builds the binary that ships.
+    pub fn named_or_shipped_binary(&self) -> Result<PathBuf> {
+        match std::env::var_os("CONCLAVE_BIN") {
+            Some(path) => PathBuf::from(path).canonicalize().context("CONCLAVE_BIN names no file"),
+            None => self.build_shipped_binary(),
+        }
     }
 
     pub fn build_binary(&self, name: &str) -> Result<PathBuf> {

@@ -13,40 +13,8 @@ use crate::{setup, wrapper};
 /// Cargo notices a change of the wrapper's name, but not of its contents. Change the name to rebuild RocksDB.
 const GROUPING_COMPILER_NAME: &str = "c++-for-rocksdb";
 
-/// Wrapper around the C++ compiler that compiles RocksDB's sources in groups of 24. Each source includes the same
-/// large headers, and a group parses and instantiates them only once. RocksDB supports this (`make unity.a`), but its
-/// crate has no option for it.
-///
-/// The crate's build script calls the compiler once for each file in its list of sources, with the file as the last
-/// argument. When called for the first file of a group, the wrapper compiles the whole group. For the group's other
-/// files, it produces empty object files. `util/build_version.cc` belongs to no group, because the crate compiles its
-/// own version of that file.
-///
-/// `util/crc32c.cc` belongs to no group either. On x86-64 it is compiled for SSE4.2 and PCLMULQDQ, because RocksDB
-/// cannot choose these instructions at run time. The other files get no such flags, so that `conclave` still starts on
-/// a processor without these instructions and can report the problem.
-const GROUPING_COMPILER: &str = r#"#!/usr/bin/env bash
-compiler=(c++)
-command -v ccache >/dev/null && compiler=(ccache c++)
-list=rocksdb_lib_sources.txt
-size=24
-source=${!#}
-if [ "$source" = rocksdb/util/crc32c.cc ] && [ "$CARGO_CFG_TARGET_ARCH" = x86_64 ]; then
-    compiler+=(-msse4.2 -mpclmul)
-fi
-sources=()
-[ -f $list ] && sources=($(grep -vx -e util/build_version.cc -e util/crc32c.cc $list))
-for index in "${!sources[@]}"; do
-    [ "rocksdb/${sources[index]}" = "$source" ] || continue
-    options=("${@:1:$#-1}")
-    ((index % size == 0)) || exec c++ "${options[@]}" -x c++ /dev/null
-    for other in "${sources[@]:index+1:size-1}"; do
-        options+=(-include "rocksdb/$other")
-    done
-    exec "${compiler[@]}" "${options[@]}" "$source"
-done
-exec "${compiler[@]}" "$@"
-"#;
+/// Wrapper around the C++ compiler that compiles RocksDB's sources in groups. `deploy/Dockerfile` uses it too.
+const GROUPING_COMPILER: &str = include_str!("../scripts/c++-for-rocksdb");
 
 /// Returns the values for the environment variables `CC` and `CXX`. Omits a variable that the user has already set.
 pub fn variables(tools: &Path) -> Result<Vec<(&'static str, OsString)>> {

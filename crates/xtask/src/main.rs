@@ -92,6 +92,7 @@ cargo xtask <task>
   released              build version 0.1.0 once, for the upgrade tests
   setup                 install the tools for building, checking and testing; other tasks install what they need
 
+CONCLAVE_BIN names a binary for `bench` and `kube` to use instead of a new build.
 CARGO_TARGET_DIR sets the build directory; the default is ${XDG_CACHE_HOME:-~/.cache}/conclave/target.
 ";
 
@@ -110,6 +111,7 @@ fn run() -> Result<ExitCode> {
     let task = arguments.next().unwrap_or_default();
     let rest: Vec<String> = arguments.collect();
     match task.as_str() {
+        "bench" if comparison::is_help_request(&rest) => print_usage(),
         "dev" => dev(&prepared(Purpose::Build)?, &rest),
         "try" => run_in_memory_cluster(&prepared(Purpose::Trial)?, &rest),
         "test" => {
@@ -143,12 +145,14 @@ fn run() -> Result<ExitCode> {
         "page" => page::run(&Cargo::find()?),
         "released" => released::run(&prepared(Purpose::Build)?),
         "setup" => install_programs(&prepared(Purpose::Faults)?),
-        "" | "help" | "--help" | "-h" => {
-            print!("{USAGE}");
-            Ok(ExitCode::SUCCESS)
-        }
+        "" | "help" | "--help" | "-h" => print_usage(),
         unknown => bail!("there is no task `{unknown}`\n\n{USAGE}"),
     }
+}
+
+fn print_usage() -> Result<ExitCode> {
+    print!("{USAGE}");
+    Ok(ExitCode::SUCCESS)
 }
 
 /// Installs the system packages that `purpose` needs. Returns the [`Cargo`] value through which the task runs its
@@ -192,7 +196,7 @@ fn run_in_memory_cluster(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode
 }
 
 fn bench(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
-    let product = cargo.build_conclave_binary()?;
+    let product = cargo.named_or_shipped_binary()?;
     let generator = cargo.build_binary("conclave-bench")?;
     let mut command = Command::new(generator);
     command.args(arguments).env("CONCLAVE_BIN", product).envs([ONE_WORKER]).current_dir(cargo.root());

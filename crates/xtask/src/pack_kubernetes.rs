@@ -66,7 +66,7 @@ fn build_with_buildah(root: &Path, version: &str, archive: &Path) -> Result<()> 
     let system = fs::read_to_string("/etc/os-release").context("--without-docker needs Debian")?;
     let release = system.lines().find_map(|line| line.strip_prefix("VERSION_CODENAME="));
     let release = release.context("--without-docker needs Debian, but /etc/os-release names no release")?;
-    let binary = crate::prepared(Purpose::Build)?.build_conclave_binary()?;
+    let binary = crate::prepared(Purpose::Build)?.build_shipped_binary()?;
 
     let work = archive.with_extension("work");
     if work.exists() {
@@ -109,6 +109,16 @@ fn run_in(folder: &Path, command: &mut Command) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cargo::SHIPPED_BUILD;
+
+    #[test]
+    fn dockerfile_builds_the_binary_that_benchmarks_measure() {
+        let recipe = include_str!("../../../deploy/Dockerfile");
+        assert!(recipe.contains(&format!("cargo build {} ", SHIPPED_BUILD.join(" "))), "{recipe}");
+        let compiler = recipe.lines().find_map(|line| line.strip_prefix("ENV CXX=/source/")).unwrap();
+        let compiler = crate::checkout::root().unwrap().join(compiler);
+        assert!(Command::new(compiler).arg("--version").output().unwrap().status.success());
+    }
 
     #[test]
     fn dockerfile_for_buildah_copies_the_binary_and_needs_no_base_image() {

@@ -16,7 +16,7 @@ const SCRIPT: &str = "deploy/package/build.sh";
 
 /// Builds the archives and the Debian package, and prints their paths.
 pub fn run(cargo: &Cargo) -> Result<ExitCode> {
-    let product = cargo.build_conclave_binary()?;
+    let product = cargo.build_shipped_binary()?;
     let target = host_target()?;
     let folder = cargo.packages();
     std::fs::create_dir_all(&folder).with_context(|| format!("cannot make {}", folder.display()))?;
