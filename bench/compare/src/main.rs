@@ -59,7 +59,10 @@ async fn main() -> ExitCode {
 }
 
 async fn run(what: &str) -> Result<()> {
-    let is_sustained = what == "nats" && std::env::args().nth(2).is_some_and(|group| group == "sustained");
+    let groups: Vec<String> = std::env::args().skip(2).collect();
+    let is_sustained = what == "nats" && groups == ["sustained"];
+    let takes_groups = is_sustained || matches!(what, "yjs" | "etcd");
+    ensure!(takes_groups || groups.is_empty(), "there is no comparison `{what} {}`\n\n{USAGE}", groups.join(" "));
     if before::is_comparing_with_earlier_build() {
         before::binary()?;
         let is_supported = !is_sustained && matches!(what, "nats" | "yjs");
@@ -77,8 +80,8 @@ async fn run(what: &str) -> Result<()> {
         }
         "nats" => comparison::run(&[System::Nats(Fsync::ServerDefault), System::Nats(Fsync::Always)]).await?,
         "rabbitmq" => comparison::run(&[System::RabbitMq]).await?,
-        "yjs" => yjs::run(&std::env::args().skip(2).collect::<Vec<_>>()).await?,
-        "etcd" => state::run(&std::env::args().skip(2).collect::<Vec<_>>()).await?,
+        "yjs" => yjs::run(&groups).await?,
+        "etcd" => state::run(&groups).await?,
         _ => bail!("there is no comparison `{what}`\n\n{USAGE}"),
     };
     let name = if before::is_comparing_with_earlier_build() { format!("{what}-before") } else { what.to_owned() };
