@@ -1,12 +1,13 @@
 //! `cargo xtask kube`: runs the commands of `docs/kubernetes.md` in a real Kubernetes cluster.
 //!
 //! [`cluster`] describes the scripts that start the Kubernetes cluster, [`page`] extracts the commands from the
-//! documentation, [`steps`] runs those commands, and [`health`] checks Conclave after each step.
+//! documentation, [`steps`] and [`upgrade`] run those commands, and [`health`] checks Conclave after each step.
 
 mod cluster;
 mod health;
 mod page;
 mod steps;
+mod upgrade;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -100,7 +101,7 @@ mod tests {
         for (line, remedy) in [
             ("", "needs --cluster FOLDER"),
             ("--cluster", "--cluster needs a value"),
-            ("--cluster a --steps instal", "the steps are image, install"),
+            ("--cluster a --steps instal", "the steps are image, install-released"),
             ("--cluster a --fast", "its options are"),
         ] {
             let error = parse(line).unwrap_err().to_string();

@@ -5,7 +5,7 @@
 //! that binary. The build shares its third-party crates, including RocksDB, with the current version. It takes only
 //! minutes if those crates are already compiled.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, ExitCode, Stdio};
 
 use anyhow::{Context, Result, ensure};
@@ -27,29 +27,40 @@ fn binary(cargo: &Cargo) -> PathBuf {
 }
 
 pub fn run(cargo: &Cargo) -> Result<ExitCode> {
-    let binary = binary(cargo);
-    if !binary.is_file() {
-        build(cargo, &binary)?;
-    }
-    println!("{}", binary.display());
+    println!("{}", build_if_missing(cargo)?.display());
     Ok(ExitCode::SUCCESS)
 }
 
-fn build(cargo: &Cargo, binary: &Path) -> Result<()> {
-    let folder = cargo.tools().join(format!("released-{COMMIT}"));
-    let source = folder.join("source");
-    if !source.is_dir() {
-        std::fs::create_dir_all(&folder).context("cannot make a folder for the released version")?;
-        let mut clone = Command::new("git");
-        clone.args(["clone", "--quiet", "--shared", "--no-checkout"]).arg(cargo.root()).arg(&source);
-        done(clone, "git clone")?;
+/// Returns the path of the released binary, and builds the binary first if needed.
+pub fn build_if_missing(cargo: &Cargo) -> Result<PathBuf> {
+    let binary = binary(cargo);
+    if !binary.is_file() {
+        let (output, next) = (folder(cargo).join("target"), folder(cargo).join("conclave.next"));
+        let built = cargo.build_other_checkout(&checkout(cargo)?, &output)?;
+        std::fs::copy(built, &next).and_then(|_| std::fs::rename(&next, &binary)).context("cannot keep the binary")?;
+        std::fs::remove_dir_all(&output).context("cannot remove the build's output")?;
     }
+    Ok(binary)
+}
+
+/// Checks out the sources of the released version, and returns their folder.
+pub fn checkout(cargo: &Cargo) -> Result<PathBuf> {
+    let source = folder(cargo).join("source");
+    // An earlier clone may share its objects with a checkout that no longer exists.
+    if source.exists() {
+        std::fs::remove_dir_all(&source).context("cannot remove the earlier sources of the released version")?;
+    }
+    let mut clone = Command::new("git");
+    clone.args(["clone", "--quiet", "--shared", "--no-checkout"]).arg(cargo.root()).arg(&source);
+    done(clone, "git clone")?;
     let mut checkout = Command::new("git");
     checkout.arg("-C").arg(&source).args(["checkout", "--quiet", COMMIT]);
     done(checkout, "git checkout")?;
-    let (built, next) = (cargo.build_other_checkout(&source, &folder.join("target"))?, folder.join("conclave.next"));
-    std::fs::copy(built, &next).and_then(|_| std::fs::rename(&next, binary)).context("cannot keep the binary")?;
-    std::fs::remove_dir_all(&folder).context("cannot remove what it was built from")
+    Ok(source)
+}
+
+fn folder(cargo: &Cargo) -> PathBuf {
+    cargo.tools().join(format!("released-{COMMIT}"))
 }
 
 fn done(mut command: Command, what: &str) -> Result<()> {

@@ -64,12 +64,10 @@ impl Cluster {
         self.run_script("down.sh", &[node.as_ref()])
     }
 
-    /// Builds a container image that holds `binary`, and loads the image into the Kubernetes cluster under each of the
-    /// tags.
-    pub fn load_image(&self, binary: &Path, tags: &[&str]) -> Result<()> {
-        let mut arguments = vec![self.root.as_os_str(), binary.as_os_str()];
-        arguments.extend(tags.iter().map(OsStr::new));
-        self.run_script("image.sh", &arguments)
+    /// Builds a container image from `binary` and the Dockerfile in `checkout`, and loads the image into the Kubernetes
+    /// cluster.
+    pub fn load_image(&self, checkout: &Path, binary: &Path, tag: &str) -> Result<()> {
+        self.run_script("image.sh", &[checkout.as_os_str(), binary.as_os_str(), tag.as_ref()])
     }
 
     fn run_script(&self, name: &str, arguments: &[&OsStr]) -> Result<()> {
@@ -121,5 +119,22 @@ impl Drop for Cluster {
             Some(Ok(status)) if status.success() => println!("the cluster is down"),
             Some(failure) => eprintln!("down.sh failed: {failure:?}"),
         }
+    }
+}
+
+/// Quotes `text` as one word of a shell command.
+pub fn quoted(text: &str) -> String {
+    format!("'{}'", text.replace('\'', r"'\''"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quoted_text_reaches_a_command_unchanged() {
+        let text = "it's $HOME \\\n\"a  b\" `id` # *";
+        let printed = Command::new("bash").args(["-c", &format!("printf %s {}", quoted(text))]).output().unwrap();
+        assert_eq!(String::from_utf8_lossy(&printed.stdout), text);
     }
 }

@@ -1,41 +1,47 @@
 //! The steps of `cargo xtask kube`. Each step expects the state that the previous step leaves.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::Path;
 
 use anyhow::{Context, Result, bail, ensure};
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, quoted};
 use super::health::{self, SHARDS, eventually};
 use super::page::Page;
+use super::upgrade;
+use crate::checkout;
 use crate::setup::Purpose;
 
-/// The two image tags that `docs/kubernetes.md` uses. Both images hold the same binary.
-const OLD_TAG: &str = "0.1.0";
-const NEW_TAG: &str = "0.2.0";
+/// The image tag that `docs/kubernetes.md` uses for the released version.
+pub const OLD_TAG: &str = "0.1.0";
+/// The image tag that `docs/kubernetes.md` uses for the current version.
+pub const NEW_TAG: &str = "0.2.0";
 /// Values that are added to each `helm install`, so that the steps are quick on a small machine.
 const QUICK_VALUES: &str = "hosts.minReadySeconds=2,hosts.resources.requests.cpu=50m,\
     hosts.resources.requests.memory=128Mi,gateways.resources.requests.cpu=50m,gateways.drainSeconds=1";
-const KUBECTL: &str = "kubectl --namespace rooms";
+pub const KUBECTL: &str = "kubectl --namespace rooms";
 const UPGRADE: &str = "helm upgrade conclave helm/conclave --namespace rooms --reset-then-reuse-values";
-const HOST_PODS: &str = "pods --selector app.kubernetes.io/component=host";
+pub const HOST_PODS: &str = "pods --selector app.kubernetes.io/component=host";
 const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 
 #[derive(Debug)]
 pub struct Step {
     pub name: &'static str,
     action: fn(&Trial) -> Result<()>,
-    /// Number of hosts after the step; `None` if no Helm release is installed then.
+    /// Number of hosts after the step. `None` if no Helm release is installed then, or if hosts still run the released
+    /// version, whose `conclave status` does not report moves.
     hosts: Option<usize>,
 }
 
-pub static STEPS: [Step; 16] = [
+pub static STEPS: [Step; 18] = [
     Step { name: "image", action: load_image, hosts: None },
-    Step { name: "install", action: install, hosts: Some(3) },
+    Step { name: "install-released", action: upgrade::install_released_version, hosts: None },
+    Step { name: "upgrade-one-host", action: upgrade::upgrade_one_host, hosts: None },
+    Step { name: "restart-old-pods", action: upgrade::restart_old_pods, hosts: None },
+    Step { name: "rollback", action: upgrade::roll_back, hosts: None },
+    Step { name: "upgrade", action: upgrade::upgrade_everything, hosts: Some(3) },
+    Step { name: "install", action: |trial| trial.install_from(&checkout::root()?, NEW_TAG), hosts: Some(3) },
     Step { name: "test", action: |trial| trial.run_documented_code_block("test"), hosts: Some(3) },
-    Step { name: "upgrade-one-host", action: upgrade_one_host, hosts: Some(3) },
-    Step { name: "rollback", action: roll_back, hosts: Some(3) },
-    Step { name: "upgrade", action: upgrade, hosts: Some(3) },
     Step { name: "scale-up", action: scale_up, hosts: Some(5) },
     Step { name: "zones", action: spread_over_zones, hosts: Some(5) },
     Step { name: "scale-down", action: scale_down, hosts: Some(3) },
@@ -73,39 +79,44 @@ pub struct Trial<'a> {
 }
 
 impl Trial<'_> {
-    /// Runs the command block `name` from `docs/kubernetes.md`. The example names of the registry and of a node are
-    /// replaced with real ones.
-    fn run_documented_code_block(&self, name: &str) -> Result<()> {
+    /// Prints and returns the command block `name` from `docs/kubernetes.md`. The example names of the registry and of
+    /// a node are replaced with real ones.
+    pub fn print_documented_code_block(&self, name: &str) -> Result<String> {
         let commands = self.page.block(name)?.replace("registry.example/", "localhost/");
         let commands = commands.replace("worker-3", &self.last_kubernetes_node_name()?);
         for line in commands.lines() {
             println!("$ {line}");
         }
-        let values = format!("--set config.cluster.shards={SHARDS},{QUICK_VALUES}");
-        let helm = format!(r#"helm() {{ [ "$1" != install ] || set -- "$@" {values}; command helm "$@"; }}"#);
-        self.cluster.run(&format!("{helm}\n{commands}"))
+        Ok(commands)
+    }
+
+    fn run_documented_code_block(&self, name: &str) -> Result<()> {
+        self.cluster.run(&with_installation_values(&self.print_documented_code_block(name)?, NEW_TAG))
+    }
+
+    /// Installs the chart of `checkout` with the image `tag`, and creates the test rooms. First removes any earlier
+    /// installation, which may have stopped at any step.
+    pub fn install_from(&self, checkout: &Path, tag: &str) -> Result<()> {
+        self.cluster.run(
+            "kubectl taint nodes --all node.kubernetes.io/out-of-service- 2>/dev/null || true
+            helm uninstall conclave --namespace rooms --ignore-not-found
+            kubectl delete namespace rooms --ignore-not-found
+            kubectl create namespace rooms
+            kubectl label namespace rooms pod-security.kubernetes.io/enforce=restricted",
+        )?;
+        let commands = with_installation_values(&self.print_documented_code_block("install")?, tag);
+        self.cluster.run(&format!("cd {}\n{commands}", quoted(&checkout.to_string_lossy())))?;
+        health::create_rooms(self.cluster)
     }
 
     /// Runs a `kubectl get`, and returns one line with the given JSON paths for each object.
-    fn list(&self, objects: &str, paths: &str) -> Result<Vec<String>> {
+    pub fn list(&self, objects: &str, paths: &str) -> Result<Vec<String>> {
         let get = format!(r#"{KUBECTL} get {objects} --output 'jsonpath={{range .items[*]}}{paths}{{"\n"}}{{end}}'"#);
         Ok(self.cluster.output(&get)?.lines().map(str::to_owned).collect())
     }
 
     fn last_kubernetes_node_name(&self) -> Result<String> {
         self.list("nodes", "{.metadata.name}")?.pop().context("the cluster has no nodes")
-    }
-
-    /// Waits until the pods of the three hosts, in order, and the Deployment of the gateways have these image tags.
-    fn wait_for_image_tags(&self, hosts: [&str; 3], gateways: &str) -> Result<()> {
-        let expected: Vec<String> =
-            hosts.into_iter().chain([gateways]).map(|tag| format!("localhost/conclave:{tag}")).collect();
-        eventually(|| {
-            let mut images = self.list(HOST_PODS, "{.spec.containers[0].image}")?;
-            images.extend(self.list("deployments", "{.spec.template.spec.containers[0].image}")?);
-            ensure!(images == expected, "the images are {images:?}, not {expected:?}");
-            Ok(())
-        })
     }
 
     /// Runs `change`, and fails if it restarts a gateway or one of the first three hosts.
@@ -121,41 +132,16 @@ impl Trial<'_> {
     }
 }
 
+/// Returns `commands`, preceded by a shell function that adds the test's values to each `helm install`.
+fn with_installation_values(commands: &str, tag: &str) -> String {
+    let values = format!("--set image.tag={tag},config.cluster.shards={SHARDS},{QUICK_VALUES}");
+    let helm = format!(r#"helm() {{ [ "$1" != install ] || set -- "$@" {values}; command helm "$@"; }}"#);
+    format!("{helm}\n{commands}")
+}
+
 fn load_image(trial: &Trial) -> Result<()> {
-    let binary = match std::env::var_os("CONCLAVE_BIN") {
-        Some(path) => PathBuf::from(path).canonicalize().context("CONCLAVE_BIN names no file")?,
-        None => crate::prepared(Purpose::Build)?.build_conclave_binary()?,
-    };
-    trial.cluster.load_image(&binary, &[OLD_TAG, NEW_TAG])
-}
-
-fn install(trial: &Trial) -> Result<()> {
-    // First remove any leftovers of an earlier run, which may have stopped at any step.
-    trial.cluster.run(
-        "kubectl taint nodes --all node.kubernetes.io/out-of-service- 2>/dev/null || true
-        helm uninstall conclave --namespace rooms --ignore-not-found
-        kubectl delete namespace rooms --ignore-not-found
-        kubectl create namespace rooms
-        kubectl label namespace rooms pod-security.kubernetes.io/enforce=restricted",
-    )?;
-    trial.run_documented_code_block("install")?;
-    health::create_rooms(trial.cluster)
-}
-
-fn upgrade_one_host(trial: &Trial) -> Result<()> {
-    trial.run_documented_code_block("upgrade-one-host")?;
-    trial.wait_for_image_tags([OLD_TAG, OLD_TAG, NEW_TAG], OLD_TAG)
-}
-
-fn roll_back(trial: &Trial) -> Result<()> {
-    trial.run_documented_code_block("rollback")?;
-    trial.wait_for_image_tags([OLD_TAG; 3], OLD_TAG)
-}
-
-fn upgrade(trial: &Trial) -> Result<()> {
-    upgrade_one_host(trial)?;
-    trial.run_documented_code_block("finish-upgrade")?;
-    trial.wait_for_image_tags([NEW_TAG; 3], NEW_TAG)
+    let binary = crate::prepared(Purpose::Build)?.named_or_shipped_binary()?;
+    trial.cluster.load_image(&checkout::root()?, &binary, NEW_TAG)
 }
 
 fn scale_up(trial: &Trial) -> Result<()> {

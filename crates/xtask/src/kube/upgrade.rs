@@ -1,0 +1,103 @@
+//! The steps that install the released chart and image, and upgrade them to the current ones while 400 clients write.
+
+use std::path::PathBuf;
+
+use anyhow::{Context, Result, ensure};
+
+use super::cluster::quoted;
+use super::health::{self, eventually};
+use super::steps::{HOST_PODS, KUBECTL, NEW_TAG, OLD_TAG, Trial};
+use crate::packages::EDITORS;
+use crate::setup::Purpose;
+use crate::{prepared, released};
+
+const GATEWAY_PODS: &str = "pods --selector app.kubernetes.io/component=gateway";
+/// The program of the package `conclave-tests` that runs a command while clients write.
+const CLIENTS_PROGRAM: &str = "with-many-clients";
+
+/// The effect of a command block on the gateways' pods.
+#[derive(Clone, Copy)]
+enum Gateways {
+    Kept,
+    Replaced,
+}
+
+pub fn install_released_version(trial: &Trial) -> Result<()> {
+    let cargo = prepared(Purpose::Build)?;
+    let checkout = released::checkout(&cargo)?;
+    trial.cluster.load_image(&checkout, &released::build_if_missing(&cargo)?, OLD_TAG)?;
+    trial.install_from(&checkout, OLD_TAG)?;
+    health::check_messages_and_post_another(trial.cluster)
+}
+
+pub fn upgrade_one_host(trial: &Trial) -> Result<()> {
+    run_while_clients_write(trial, "upgrade-one-host", Gateways::Kept)?;
+    wait_for_image_tags(trial, [OLD_TAG, OLD_TAG, NEW_TAG], OLD_TAG)?;
+    health::check_messages_and_post_another(trial.cluster)
+}
+
+/// Restarts a host and a gateway that still run the released image, as the drain of a node would. They must accept the
+/// settings that the current chart has written.
+pub fn restart_old_pods(trial: &Trial) -> Result<()> {
+    let gateways = trial.list(GATEWAY_PODS, "pod/{.metadata.name}")?;
+    let gateway = gateways.first().context("no gateway is running")?;
+    trial.cluster.run(&format!("{KUBECTL} delete pod/conclave-host-0 {gateway}"))?;
+    let wait = format!("{KUBECTL} wait --for=condition=Ready --timeout=10s");
+    eventually(|| trial.cluster.output(&format!("{wait} pod/conclave-host-0 && {wait} {GATEWAY_PODS}")))?;
+    wait_for_image_tags(trial, [OLD_TAG, OLD_TAG, NEW_TAG], OLD_TAG)?;
+    health::check_messages_and_post_another(trial.cluster)
+}
+
+pub fn roll_back(trial: &Trial) -> Result<()> {
+    run_while_clients_write(trial, "rollback", Gateways::Kept)?;
+    wait_for_image_tags(trial, [OLD_TAG; 3], OLD_TAG)?;
+    health::check_messages_and_post_another(trial.cluster)
+}
+
+pub fn upgrade_everything(trial: &Trial) -> Result<()> {
+    upgrade_one_host(trial)?;
+    run_while_clients_write(trial, "finish-upgrade", Gateways::Replaced)?;
+    wait_for_image_tags(trial, [NEW_TAG; 3], NEW_TAG)
+}
+
+/// Runs the command block `name` from `docs/kubernetes.md` while clients write. Fails if a call fails, a write is lost,
+/// or a client reconnects more than once for each replaced gateway.
+fn run_while_clients_write(trial: &Trial, name: &str, gateways: Gateways) -> Result<()> {
+    let (program, editors) = build_clients()?;
+    let replaced = match gateways {
+        Gateways::Kept => Vec::new(),
+        Gateways::Replaced => trial.list(GATEWAY_PODS, "pod/{.metadata.name}")?,
+    };
+    let mut commands = trial.print_documented_code_block(name)?;
+    // An old gateway keeps its clients for a while after the rollout is complete.
+    commands.extend(replaced.iter().map(|pod| format!("\n{KUBECTL} wait --for=delete --timeout=5m {pod}")));
+    trial.cluster.run(&format!(
+        "CONCLAVE_TOKEN=$({KUBECTL} exec conclave-host-0 -- conclave token create --name writer)
+        address=$({KUBECTL} get service conclave-gateway --output jsonpath={{.spec.clusterIP}}):7080
+        export CONCLAVE_TOKEN {variable}={editors}
+        {program} $address {max_reconnects} bash -euo pipefail -c {commands}",
+        variable = EDITORS.variable,
+        editors = quoted(&editors.to_string_lossy()),
+        program = quoted(&program.to_string_lossy()),
+        max_reconnects = replaced.len(),
+        commands = quoted(&commands),
+    ))
+}
+
+/// Returns the path of [`CLIENTS_PROGRAM`], and the folder with the npm packages of its editors.
+fn build_clients() -> Result<(PathBuf, PathBuf)> {
+    let cargo = prepared(Purpose::Build)?;
+    Ok((cargo.build_binary(CLIENTS_PROGRAM)?, EDITORS.installed(cargo.root(), &cargo.tools())?))
+}
+
+/// Waits until the pods of the three hosts, in order, and the Deployment of the gateways have these image tags.
+fn wait_for_image_tags(trial: &Trial, hosts: [&str; 3], gateways: &str) -> Result<()> {
+    let expected: Vec<String> =
+        hosts.into_iter().chain([gateways]).map(|tag| format!("localhost/conclave:{tag}")).collect();
+    eventually(|| {
+        let mut images = trial.list(HOST_PODS, "{.spec.containers[0].image}")?;
+        images.extend(trial.list("deployments", "{.spec.template.spec.containers[0].image}")?);
+        ensure!(images == expected, "the images are {images:?}, not {expected:?}");
+        Ok(())
+    })
+}
