@@ -59,11 +59,6 @@ impl Peer {
     }
 }
 
-/// True if the arguments of `bench` name a comparison and ask for help.
-pub fn is_help_request(arguments: &[String]) -> bool {
-    Peer::named(arguments).is_some() && arguments.iter().any(|argument| argument == "--help" || argument == "-h")
-}
-
 /// Builds the comparison benchmark and replaces this process with it, passing on `arguments`.
 pub fn run(cargo: &Cargo, peer: Peer, arguments: &[String]) -> Result<ExitCode> {
     let brought = match peer {
@@ -147,12 +142,6 @@ mod tests {
                       github.com/nats-io/nats-server/v2 v2.15.3 // indirect\n)\n";
         assert_eq!(pinned_version(go_mod), Some("v2.15.3"));
         assert!(go_install_hint(go_mod).contains("Go 1.26.0"));
-    }
-
-    #[test]
-    fn help_flag_after_a_comparison_is_a_help_request() {
-        let asks = |line: &str| is_help_request(&line.split(' ').map(str::to_owned).collect::<Vec<_>>());
-        assert_eq!(["nats --help", "etcd put -h", "nats sustained"].map(asks), [true, true, false]);
     }
 
     #[test]

@@ -71,7 +71,7 @@ cargo xtask <task>
   advisories            check third-party crates for known vulnerabilities; needs the internet
   fix                   apply automatic fixes and rewrite the generated files
   sample --seed N       print 100 random sentences and names, to test whether readers understand them
-  bench [what]          build, then run the load generator; arguments go to it
+  bench [what]          build, then run the load generator; bench/README.md lists the benchmarks
   bench nats, bench rabbitmq, bench yjs [group…], bench etcd [group…]
                         build or install that system, then compare Conclave with it
   bench commit [group…] compare commits with single writes, and commit into a document in which editors type
@@ -111,7 +111,7 @@ fn run() -> Result<ExitCode> {
     let task = arguments.next().unwrap_or_default();
     let rest: Vec<String> = arguments.collect();
     match task.as_str() {
-        "bench" if comparison::is_help_request(&rest) => print_usage(),
+        "bench" if rest.iter().any(|argument| argument == "--help" || argument == "-h") => print_usage(),
         "dev" => dev(&prepared(Purpose::Build)?, &rest),
         "try" => run_in_memory_cluster(&prepared(Purpose::Trial)?, &rest),
         "test" => {
