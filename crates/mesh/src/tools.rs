@@ -1,6 +1,8 @@
-//! Runs the MCP tools. A tool that writes only plans a transaction, and this module adds two things to it. One is the
-//! condition that the calling editor window still holds the lease to act as the agent. The other is a stored copy of
-//! the call's answer (a receipt), so that a resent call takes effect only once.
+//! Runs the MCP tools. A tool does not write data itself, but plans a transaction. This module adds two things to that
+//! transaction:
+//!
+//! - The condition that the calling MCP client is still the one that acts as the agent.
+//! - A stored copy of the call's answer (a receipt), so that a resent call takes effect only once.
 
 mod arguments;
 pub(crate) mod manage;

@@ -42,7 +42,7 @@ const KILLED_FOUNDERS: &str = "killed founders";
 
 /// Returns the names of the events that must each occur at least once when the growth scenario (adding and removing
 /// hosts) runs with many seeds.
-pub fn required_events() -> impl Iterator<Item = &'static str> {
+pub fn events_that_a_test_must_cover() -> impl Iterator<Item = &'static str> {
     [ENDED_MOVES, DRAINED_FOUNDERS, KILLED_FOUNDERS].into_iter().chain(Step::ALL.map(Step::event_name))
 }
 

@@ -201,9 +201,9 @@ impl<'a> Relay<'a> {
             else {
                 return true;
             };
-            // This gateway rejects the method because the cluster's feature level seems too low. But a write that the
-            // client has resent may already have taken effect. The client's previous gateway may have known of a higher
-            // feature level, and forwarded the write.
+            // The method needs a higher feature level than this gateway knows of, so the request is rejected. But a
+            // write that the client has resent may already have taken effect. The client's previous gateway may have
+            // known of the higher level, and forwarded the write.
             let may_have_taken_effect = envelope.is_durable() && reply_to <= self.session.sent_earlier;
             let error = if may_have_taken_effect { ApiError::outcome_unknown() } else { error };
             let body = Some(server_frame::Body::Status(error.into()));

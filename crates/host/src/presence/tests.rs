@@ -112,8 +112,8 @@ fn presence_snapshot_omits_unpublished_changes_except_those_of_the_reading_sessi
     attach(&presence, "ada", Some(ADA));
     let mut other = watch(&hub, Listener::Session(BOB));
     assert_eq!(shown(&presence, Listener::Session(BOB)), ["eve"], "ada is told in the next batch");
-    // Ada's attach is not published yet. Her own snapshot must still include her, because she will never receive an
-    // event for her own change.
+    // The other sessions do not see Ada yet. Her own snapshot must already include her, because she will never receive
+    // an event for her own change.
     assert_eq!(shown(&presence, Listener::Session(ADA)), ["ada", "eve"]);
     assert_eq!(names(&presence).len(), 2, "a list shows who is there");
     presence.session_left(ADA);

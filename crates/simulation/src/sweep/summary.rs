@@ -105,10 +105,11 @@ impl Summary {
         }
         if options.grow {
             // The scenario that grows the cluster has a light workload and fewer kinds of faults, so the usual coverage
-            // checks do not apply. Require only that each of `growth::required_events` occurred in some run.
+            // checks do not apply. Require only that each of the scenario's events occurred in some run.
             if self.seeds >= SEEDS_FOR_ALL_KINDS {
                 let never = |event: &&str| self.growth_events.get(*event).is_none_or(|count| *count == 0);
-                missing.extend(growth::required_events().filter(never).map(|event| format!("no {event}")));
+                missing
+                    .extend(growth::events_that_a_test_must_cover().filter(never).map(|event| format!("no {event}")));
             }
             return missing;
         }
@@ -229,7 +230,7 @@ mod tests {
     #[test]
     fn growth_test_with_40_seeds_fails_unless_every_step_of_a_replica_move_had_a_crash() {
         let options = Options { grow: true, ..options() };
-        let events = growth::required_events().filter(|event| *event != "crashes while voting");
+        let events = growth::events_that_a_test_must_cover().filter(|event| *event != "crashes while voting");
         let growth_events = events.map(|event| (event.to_owned(), 1)).collect();
         let outcomes = vec![Outcome { growth_events, ..outcome(0, Finding::Nothing) }; 40];
         assert_eq!(Summary::of(&outcomes, Duration::ZERO, &options).missing, ["no crashes while voting"]);

@@ -28,7 +28,7 @@ pub struct Tally {
 pub struct Demand {
     /// Minimum number of acknowledged operations for each of the [`Demand::KINDS`].
     pub operations: u64,
-    /// Minimum number of queue items of 1 KiB or more whose send the server has acknowledged.
+    /// Number of acknowledged queue items of 1 KiB or more that the run must reach.
     pub large_items: u64,
     /// Minimum number of faults of each kind.
     pub faults: Vec<(String, u64)>,
