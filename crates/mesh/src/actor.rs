@@ -13,7 +13,7 @@ use crate::board::Board;
 use crate::caller::Caller;
 use crate::error::{Code, Error, Result};
 use crate::meshwork::Meshwork;
-use crate::mirror::Seat;
+use crate::mirror::AgentCalls;
 use crate::records::{Live, key};
 use crate::room::{Stored, format_time, revision_of};
 use crate::shared::Shared;
@@ -31,7 +31,7 @@ pub(crate) struct Actor {
     pub caller: Arc<Caller>,
     pub meshwork: Meshwork,
     pub agent: String,
-    pub seat: Arc<Seat>,
+    pub calls: Arc<AgentCalls>,
     /// The record that the room stores for the caller's editor window while that window acts as the agent. `None` for
     /// the command line, which has no window.
     pub window: Option<Live>,
@@ -50,7 +50,7 @@ impl Actor {
             (None, None) => return Err(Error::invalid("agent", "is missing; the address needs ?mesh=M&agent=A")),
         };
         meshwork.read(|board| board.agent(&agent).map(drop))?;
-        Ok(Actor { seat: meshwork.mirror.seat(&agent), caller, meshwork, agent, window })
+        Ok(Actor { calls: meshwork.mirror.calls_of(&agent), caller, meshwork, agent, window })
     }
 
     pub fn window_id(&self) -> &str {

@@ -60,7 +60,7 @@ pub(crate) struct Mirror {
     /// The room revision up to which `board`, the gateway's copy of the team's records, has all changes. 0 while
     /// `board` is being loaded.
     revision: watch::Sender<u64>,
-    seats: Mutex<HashMap<String, Arc<Seat>>>,
+    calls_by_agent: Mutex<HashMap<String, Arc<AgentCalls>>>,
     last_used: Mutex<Instant>,
     /// Held while a call adds an agent, adds a task or claims a task, so that such calls at the same gateway do not
     /// race each other.
@@ -73,7 +73,7 @@ pub(crate) struct Mirror {
 
 /// State that is shared by all tool calls that one agent makes through this gateway.
 #[derive(Default)]
-pub(crate) struct Seat {
+pub(crate) struct AgentCalls {
     /// Notified when the records of the agent's team change in a way that may end the agent's blocked `wait` call.
     pub changed: Notify,
     /// Lock held while one of the agent's calls writes. Without the lock, concurrent calls could make each other's
@@ -145,7 +145,7 @@ impl Mirror {
         Mirror {
             board: RwLock::default(),
             revision: watch::Sender::new(0),
-            seats: Mutex::default(),
+            calls_by_agent: Mutex::default(),
             last_used: Mutex::new(Instant::now()),
             team_turn: Default::default(),
             calls: UnwrittenToolCalls::default(),
@@ -168,14 +168,14 @@ impl Mirror {
 
     /// Returns the in-memory state that all calls of `agent` at this gateway share. Creates that state if needed. The
     /// agent must exist.
-    pub fn seat(&self, agent: &str) -> Arc<Seat> {
-        self.seats.lock().entry(agent.to_owned()).or_default().clone()
+    pub fn calls_of(&self, agent: &str) -> Arc<AgentCalls> {
+        self.calls_by_agent.lock().entry(agent.to_owned()).or_default().clone()
     }
 
-    /// Returns the names of the agents whose `Seat` passes `filter`. A `Seat` is the state that one agent's calls at
+    /// Returns the names of the agents whose `AgentCalls` passes `filter`. A `AgentCalls` is the state that one agent's calls at
     /// this gateway share.
-    pub fn agents_where(&self, filter: impl Fn(&Seat) -> bool) -> Vec<String> {
-        self.seats.lock().iter().filter(|(_, seat)| filter(seat)).map(|(agent, _)| agent.clone()).collect()
+    pub fn agents_where(&self, filter: impl Fn(&AgentCalls) -> bool) -> Vec<String> {
+        self.calls_by_agent.lock().iter().filter(|(_, calls)| filter(calls)).map(|(agent, _)| agent.clone()).collect()
     }
 
     /// Waits until the gateway's in-memory copy of a team's records (the board) has every change that the room
@@ -353,9 +353,9 @@ impl Mirror {
         match affected {
             Affected::None => {}
             Affected::Agent(agent) => {
-                self.seats.lock().get(&agent).iter().for_each(|seat| seat.changed.notify_waiters())
+                self.calls_by_agent.lock().get(&agent).iter().for_each(|calls| calls.changed.notify_waiters())
             }
-            Affected::All => self.seats.lock().values().for_each(|seat| seat.changed.notify_waiters()),
+            Affected::All => self.calls_by_agent.lock().values().for_each(|calls| calls.changed.notify_waiters()),
         }
     }
 }

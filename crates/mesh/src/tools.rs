@@ -81,7 +81,7 @@ pub(crate) async fn call_as_agent(
 /// Runs a tool that only reads, or that may write to another meshwork (team of agents). First checks, in a separate
 /// transaction, that the calling editor window may act as the agent.
 async fn run_tool_after_lease_check(actor: &Actor, tool: &str, arguments: &Arguments) -> Result<Answer> {
-    let turn = actor.seat.turn.lock().await;
+    let turn = actor.calls.turn.lock().await;
     actor
         .meshwork
         .change_board(|board, transaction| actor.require_lease_and_record_activity(board, transaction))
@@ -101,7 +101,7 @@ async fn run_tool_after_lease_check(actor: &Actor, tool: &str, arguments: &Argum
 async fn write(actor: &Actor, tool: &str, arguments: &Arguments, call_id: Option<&str>) -> Result<Answer> {
     let meshwork = &actor.meshwork;
     let receipts = Receipts::new(&actor.agent, tool, arguments, call_id);
-    let turn = actor.seat.turn.lock().await;
+    let turn = actor.calls.turn.lock().await;
     let team_turn = match tool {
         "add_task" | "claim_task" => Some(meshwork.mirror.team_turn.lock().await),
         _ => None,

@@ -69,7 +69,7 @@ async fn renew_leases_of_waiting_editors(room: &Room, mirror: &Mirror) {
     loop {
         // Poll on a timer, because no event signals that a lease is due for renewal.
         pause(interval / 2).await;
-        let agents = mirror.agents_where(|seat| seat.waits.load(Ordering::Relaxed) > 0);
+        let agents = mirror.agents_where(|calls| calls.waits.load(Ordering::Relaxed) > 0);
         for agents in agents.chunks(RENEWALS_PER_COMMIT) {
             let mut transaction = Transaction::default();
             mirror.read(|board| {

@@ -125,7 +125,7 @@ impl Applier {
     fn apply_entries_and_write_state(&mut self, work: Vec<Work>) -> Result<(), ApplyError> {
         let mut writes = WriteBatch::new();
         let membership_before = *self.membership.log_id();
-        let committed = self.record_applied_and_collect_commands(&work);
+        let committed = self.mark_entries_applied_and_collect_commands(&work);
         let lane = self.lane.apply();
         let replies = match committed.is_empty() {
             true => Vec::new(),
@@ -159,7 +159,7 @@ impl Applier {
     }
 
     /// Advances the applied log id and the membership. Returns the entries that carry state machine commands.
-    fn record_applied_and_collect_commands(&mut self, work: &[Work]) -> Vec<Committed> {
+    fn mark_entries_applied_and_collect_commands(&mut self, work: &[Work]) -> Vec<Committed> {
         let mut committed = Vec::with_capacity(work.len());
         for (entry, responder) in work {
             self.applied = Some(entry.log_id);

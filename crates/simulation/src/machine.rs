@@ -116,7 +116,7 @@ impl Machine {
 
     /// Tells the simulation that this host may now exit because it was removed from the cluster. Before this call, such
     /// an exit fails the run.
-    pub fn expect_removal(&self) {
+    pub fn allow_exit_after_removal_from_cluster(&self) {
         self.expects_removal.store(true, Ordering::Relaxed);
     }
 

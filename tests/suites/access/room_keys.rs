@@ -22,7 +22,7 @@ async fn room_key_or_invite_gives_access_to_only_one_room_as_one_participant() -
         owner.create_room(request!(CreateRoomRequest { name: ROOM })).await?;
         room_keys_with_custom_prefixes_grant_their_room_and_scopes(&fixture, &owner).await.context("parc's tokens")?;
         replaced_room_key_is_refused_immediately(&fixture, &owner).await.context("replacement")?;
-        concurrent_redemptions_make_one_key(&fixture, &owner).await.context("invite")?;
+        concurrent_redemptions_of_an_invite_make_one_key(&fixture, &owner).await.context("invite")?;
         recreated_room_refuses_old_keys(&fixture, &owner).await.context("recreated room")?;
         fixture.finish()
     })
@@ -64,7 +64,7 @@ async fn replaced_room_key_is_refused_immediately(fixture: &Fixture, owner: &Cli
     Ok(())
 }
 
-async fn concurrent_redemptions_make_one_key(fixture: &Fixture, owner: &Client) -> Result<()> {
+async fn concurrent_redemptions_of_an_invite_make_one_key(fixture: &Fixture, owner: &Client) -> Result<()> {
     let mut create = request!(CreateRoomKeyRequest { parent: ROOM, participant: "newcomer", prefix: "mc_" });
     create.scopes = strings(&["state"]);
     create.invite = Some(request!(Invite { prefix: "mc_inv_" }));

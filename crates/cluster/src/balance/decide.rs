@@ -61,7 +61,7 @@ pub(super) fn decide(health: &Health<'_>, waits: &Waits, rules: &Rules) -> Chang
             || table.node(node).is_none_or(|node| node.state != NodeState::Up)
     };
     for (group, running) in &table.moves.running {
-        match judge(health, *group, running, is_given_up) {
+        match assess_move(health, *group, running, is_given_up) {
             Verdict::Continue => {}
             Verdict::End => change.end.push(*group),
             Verdict::Reverse => change.reverse.push(*group),
@@ -77,7 +77,7 @@ enum Verdict {
     Reverse,
 }
 
-fn judge(health: &Health<'_>, group: GroupId, running: &Move, is_given_up: impl Fn(NodeUuid) -> bool) -> Verdict {
+fn assess_move(health: &Health<'_>, group: GroupId, running: &Move, is_given_up: impl Fn(NodeUuid) -> bool) -> Verdict {
     let Some((leader, status)) = health.leader(group) else { return Verdict::Continue };
     // Decide nothing until the group's leader has a cluster table that includes this replica move. A leader with an
     // older table may be about to make the opposite change to the voters.

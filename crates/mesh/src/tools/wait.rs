@@ -80,7 +80,7 @@ pub(crate) async fn wait(
 
 impl Waiting {
     fn new(actor: &Arc<Actor>, request: String) -> Waiting {
-        actor.seat.waits.fetch_add(1, Ordering::Relaxed);
+        actor.calls.waits.fetch_add(1, Ordering::Relaxed);
         let record = Wait { id: random_id(), window: actor.window_id().to_owned(), request };
         Waiting { actor: actor.clone(), record, is_recorded: true }
     }
@@ -154,11 +154,11 @@ impl Waiting {
     }
 
     async fn block(&self, deadline: Instant) -> Result<Woken> {
-        let Actor { caller, meshwork, seat, .. } = &*self.actor;
+        let Actor { caller, meshwork, calls, .. } = &*self.actor;
         let mut revocations = caller.revocations.clone();
         let mut time_is_over = pin!(sleep_until(deadline));
         loop {
-            let changed = seat.changed.notified();
+            let changed = calls.changed.notified();
             if let Some(woken) = meshwork.read(|board| self.look(board))? {
                 return Ok(woken);
             }
@@ -198,7 +198,7 @@ impl Waiting {
 
 impl Drop for Waiting {
     fn drop(&mut self) {
-        self.actor.seat.waits.fetch_sub(1, Ordering::Relaxed);
+        self.actor.calls.waits.fetch_sub(1, Ordering::Relaxed);
         // A blocked `wait` call has a record that shows the agent as waiting. Do not delete it while the gateway
         // is stopping: the agent's next `wait` call replaces it.
         if !self.is_recorded || self.actor.caller.shared.closing.is_cancelled() {

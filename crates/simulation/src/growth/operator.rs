@@ -90,7 +90,7 @@ impl Operator {
         }
         self.set_state(founder, node, NodeState::Draining).await;
         self.wait_until(founder, "is drained", holds_nothing).await;
-        machine.expect_removal();
+        machine.allow_exit_after_removal_from_cluster();
         self.set_state(founder, node, NodeState::Gone).await;
         self.wait_until(founder, "has noticed its removal", |_| (!machine.has_started_and_not_retired()).then_some(()))
             .await;

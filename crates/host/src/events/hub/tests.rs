@@ -216,7 +216,7 @@ fn was_woken(wake: &Notify) -> bool {
 }
 
 #[tokio::test(start_paused = true)]
-async fn changes_in_quick_succession_wake_a_large_number_of_state_watchers_group_by_group() {
+async fn rapid_changes_wake_many_state_watchers_a_few_at_a_time() {
     let (hub, begun) = (Hub::default(), Instant::now());
     let mut crowd = add_listeners_and_deliver_event(&hub, Channel::State, true);
     for revision in [2, 3] {

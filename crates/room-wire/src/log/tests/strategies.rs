@@ -350,7 +350,7 @@ fn any_key_value_operation() -> impl Strategy<Value = Operation> {
     ]
 }
 
-fn any_secret_operation() -> impl Strategy<Value = Operation> {
+fn any_operation_on_secrets() -> impl Strategy<Value = Operation> {
     let name = || "[a-zä/ ]{1,40}".prop_map(|text| text.parse::<conclave_types::EntryKey>().expect("a valid name"));
     let version = || option::of(prop_oneof![Just(0), any::<u64>()].prop_map(Revision));
     prop_oneof![
@@ -411,7 +411,7 @@ pub fn operation_other_than_commit() -> impl Strategy<Value = Operation> {
         any_queue_maintenance_operation(),
         any_document_operation(),
         any_key_value_operation(),
-        any_secret_operation(),
+        any_operation_on_secrets(),
         any_room_key_operation(),
     ]
     .boxed()
