@@ -172,8 +172,7 @@ impl Mirror {
         self.calls_by_agent.lock().entry(agent.to_owned()).or_default().clone()
     }
 
-    /// Returns the names of the agents whose `AgentCalls` passes `filter`. A `AgentCalls` is the state that one agent's calls at
-    /// this gateway share.
+    /// Returns the names of the agents whose calls at this gateway pass `filter`.
     pub fn agents_where(&self, filter: impl Fn(&AgentCalls) -> bool) -> Vec<String> {
         self.calls_by_agent.lock().iter().filter(|(_, calls)| filter(calls)).map(|(agent, _)| agent.clone()).collect()
     }

@@ -1,8 +1,8 @@
 //! Defines everything that a meshwork (a team of agents) stores in its room's key-value state. Values are JSON, except
 //! for scratchpad entries, which are plain text.
 //!
-//! Records that an older version wrote stay in users' rooms after an upgrade. So never rename a key or field, and make
-//! every new field optional.
+//! After an upgrade, users' rooms still hold the records that an older version wrote. So never rename a key or field,
+//! and make every new field optional.
 //!
 //! Keys with the prefix [`BOARD`] hold small records, which gateways copy into memory. Other keys are read when needed.
 //!

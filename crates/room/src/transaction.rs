@@ -28,8 +28,8 @@ pub(crate) enum Target<'a> {
     /// A room that is being created, identified by its hash slot and name.
     NewRoom(Slot, &'a RoomName),
     Room(RoomUid),
-    /// Something inside a room. For a queue, document, key-value entry or secret, the bytes are its name. For a commit,
-    /// they are the commit's hash. For a new room key, they are the name of the key's participant.
+    /// A queue, document, key-value entry or secret of a room, identified by its name. Also identifies a commit by its
+    /// hash, and a new room key by the name of its participant.
     Child(RoomUid, &'a [u8]),
     RoomKey(RoomUid, RoomKeyNumber),
 }

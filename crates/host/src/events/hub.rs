@@ -21,7 +21,7 @@
 //!   listener has lost that event.
 //!
 //! For changes of the key-value state, [`pacer`] may delay the wake-up of listeners. Only the wake-up is delayed: the
-//! events can be read at once. So a session that must send these events before a reply is not held up.
+//! events can be read at once. So a session that must send these events before a reply is not delayed.
 
 mod pacer;
 mod wake;

@@ -114,7 +114,7 @@ pub fn nack_deliveries(
         return Err(Fault::field_invalid("delay", "must not be set with reject: a dead letter does not wait"));
     }
     if request.reject && request.release {
-        return Err(Fault::field_invalid("release", "must not be set with reject: what nobody tried is not judged"));
+        return Err(Fault::field_invalid("release", "must not be set with reject: an untried item cannot be rejected"));
     }
     if request.reason.len() > MAX_REASON_BYTES {
         return Err(Fault::too_large("reason", MAX_REASON_BYTES, request.reason.len()));

@@ -26,8 +26,8 @@ const MAX_WAIT: Duration = Duration::from_secs(1);
 /// updating or waiting to update.
 const MIN_KEYS_TO_SWEEP: usize = 64;
 
-/// Makes the clients that want to read and then update the same state key do so one at a time. Holds one waiting line
-/// for each such key of a shard.
+/// Makes the clients that want to read and then update the same state key do so one at a time. Each key has its own
+/// queue of waiting clients.
 #[derive(Default)]
 pub struct Turns(Mutex<Keys>);
 

@@ -7,8 +7,8 @@
 //! committed.
 //!
 //! The proposer predicts the time of the next send from the interval between the last two sends. The prediction can
-//! fail. For example, the sender may wait for the consumer to receive the item, while the proposer is holding back that
-//! item's lease. The more often the prediction fails, the fewer entries the proposer holds back.
+//! fail. For example, a client may send its next item only after a consumer has received the previous one, so the send
+//! cannot come while the lease is delayed. The more often the prediction fails, the fewer entries the proposer delays.
 
 use std::time::Duration;
 

@@ -23,9 +23,9 @@ impl<'a> Timeline<'a> {
         let kept = &history.endings[room].entry_changes;
         let mut changes: BTreeMap<u64, &EntryChange> =
             kept.changes.iter().map(|change| (change.revision, change)).collect();
-        // `kept` is the room's own change history, which the test read at the end of the run. It must therefore hold
-        // every change after `after_revision`. If a client saw a change in that range that `kept` lacks, the cluster
-        // has lost the change.
+        // `kept` is the room's own change history, which the test read at the end of the run. The room claims that this
+        // history is complete from `kept.after_revision` on. If a client saw a later change that `kept` lacks, the
+        // cluster has lost the change.
         let mut ranges = vec![(kept.after_revision, u64::MAX)];
         for span in history.watches_of_room(room).flat_map(|watch| &watch.spans) {
             for change in span.changes.iter().filter(|change| change.revision <= kept.after_revision) {
