@@ -13,7 +13,7 @@ RUN apt-get update \
 WORKDIR /source
 COPY . .
 # The wrapper compiles RocksDB faster, and with the processor's instructions for CRC-32C.
-ENV CXX=/source/crates/xtask/scripts/c++-for-rocksdb
+ENV CXX=/source/crates/dev/xtask/scripts/c++-for-rocksdb
 # With the cache mounts, a later build compiles only what changed. The caches stay in the builder, not in the image.
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/source/target \

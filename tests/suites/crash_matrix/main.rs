@@ -15,7 +15,7 @@
 //! | during snapshot receive | [`snapshots::a_partly_received_snapshot_is_deleted_after_a_crash`] |
 //! | during ingest | [`snapshots::snapshot_install_is_atomic_under_a_power_cut`] |
 //! | after ingest, before openraft purges | [`snapshots::power_cut_right_after_snapshot_install_loses_nothing`] |
-//! | while a replica is erased | no crash point: `crates/raft/tests/cluster/erase.rs` cuts the power after an erasure, and the simulation crashes hosts during moves |
+//! | while a replica is erased | no crash point: `crates/replication/raft/tests/cluster/erase.rs` cuts the power after an erasure, and the simulation crashes hosts during moves |
 //! | document compaction swap | [`documents::document_is_intact_after_a_crash_before_or_after_compaction_replaces_its_updates`] |
 //! | end of the log torn | [`damage::a_torn_log_tail_is_not_treated_as_corruption`] |
 //! | middle of the log corrupt | [`damage::a_host_whose_log_is_corrupt_is_rebuilt`] |

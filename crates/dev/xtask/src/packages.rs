@@ -1,0 +1,148 @@
+//! Installs the npm and PyPI packages that the test suites, the web page and the benchmark against other Yjs servers
+//! need.
+//!
+//! Each set of packages is installed in its own folder next to the target directory. The folder's name contains a hash
+//! of the set's lock files. This module needs Node to be installed already. Without Node or registry access, no package
+//! is installed, and each task or test that needs a package reports that it is missing.
+
+use std::fs;
+use std::hash::{DefaultHasher, Hasher};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail};
+
+use crate::bounded;
+use crate::setup::is_program_installed;
+
+/// Time limit for one download. Most downloads are a few megabytes, but the Node.js release for the benchmark against
+/// other Yjs servers is 50 MB.
+const DOWNLOAD_LIMIT: Duration = Duration::from_secs(3 * 60);
+const REQUIREMENTS: &str = "requirements.txt";
+
+/// A set of packages, defined by the files that pin their versions.
+#[derive(Debug)]
+pub struct Pins {
+    pub name: &'static str,
+    /// Environment variable that tells the tests in which folder the packages are installed.
+    pub variable: &'static str,
+    /// Folder of the lock files that pin the versions, relative to the workspace root.
+    folder: &'static str,
+    files: &'static [&'static str],
+}
+
+/// Standard Yjs clients for Node and Python, used by the `editors` suite.
+pub const EDITORS: Pins = Pins {
+    name: "editors",
+    variable: "CONCLAVE_EDITORS",
+    folder: "tests/editors",
+    files: &["package.json", "package-lock.json", REQUIREMENTS],
+};
+/// Packages that drive Chromium for the `page` suite.
+pub const BROWSER: Pins = Pins {
+    name: "browser",
+    variable: "CONCLAVE_BROWSER",
+    folder: "tests/browser",
+    files: &["package.json", "package-lock.json"],
+};
+/// An OpenID Connect provider for the `oidc` suite.
+pub const IDENTITY: Pins = Pins {
+    name: "identity",
+    variable: "CONCLAVE_IDENTITY",
+    folder: "tests/identity",
+    files: &["package.json", "package-lock.json"],
+};
+/// Pinned packages for the `mesh_team` suite: the official MCP inspector, the Node.js version that runs it, and the MCP
+/// SDK for Python.
+pub const MCP: Pins = Pins {
+    name: "mcp",
+    variable: "CONCLAVE_MCP",
+    folder: "tests/mesh",
+    files: &["package.json", "package-lock.json", REQUIREMENTS],
+};
+/// The web page's dependencies and build tools.
+pub const PAGE: Pins = Pins {
+    name: "page",
+    variable: "CONCLAVE_PAGE",
+    folder: "crates/server/page/web",
+    files: &["package.json", "package-lock.json"],
+};
+
+/// The Yjs servers that Conclave is compared with, and the Node version that runs them.
+pub const YJS_SERVERS: Pins = Pins {
+    name: "yjs-servers",
+    variable: "CONCLAVE_YJS_SERVERS",
+    folder: "bench/compare/yjs",
+    files: &["package.json", "package-lock.json"],
+};
+
+/// Pinned versions of Helm and of the Kubernetes schemas, which the test suite `chart` needs.
+pub const CHART: Pins = Pins {
+    name: "chart",
+    variable: "CONCLAVE_CHART",
+    folder: "helm/tools",
+    files: &[".npmrc", "package.json", "package-lock.json", REQUIREMENTS],
+};
+
+/// The sets of pinned packages that tests use. The tests are told the folder in which each set is installed.
+pub const FOR_TESTS: [&Pins; 6] = [&EDITORS, &BROWSER, &IDENTITY, &MCP, &PAGE, &CHART];
+
+impl Pins {
+    /// Installs the packages for tests and returns their folder, or `None` if the installation fails. After a failed
+    /// installation, tests that need the packages are skipped and print the reason.
+    pub fn found(&self, root: &Path, tools: &Path) -> Option<PathBuf> {
+        if !has_node() {
+            return None;
+        }
+        let installed = self.installed(root, tools);
+        installed.inspect_err(|error| eprintln!("packages ({}) cannot be installed: {error:#}", self.name)).ok()
+    }
+
+    /// Installs the packages if needed and returns their folder.
+    pub fn installed(&self, root: &Path, tools: &Path) -> Result<PathBuf> {
+        let pins = root.join(self.folder);
+        let mut hasher = DefaultHasher::new();
+        for file in self.files {
+            hasher.write(&fs::read(pins.join(file)).with_context(|| format!("cannot read {file}"))?);
+        }
+        let folder = tools.join(format!("{}-{:016x}", self.name, hasher.finish()));
+        fs::create_dir_all(&folder)?;
+        for file in self.files {
+            fs::copy(pins.join(file), folder.join(file))?;
+        }
+        // npm writes this file last, so its presence means that an earlier installation completed.
+        if !folder.join("node_modules/.package-lock.json").is_file() {
+            download(&folder, "npm", &["ci", "--ignore-scripts", "--no-audit", "--no-fund"])?;
+        }
+        if self.files.contains(&REQUIREMENTS)
+            && is_program_installed("python3")
+            && !folder.join("venv").is_dir()
+            && let Err(error) = install_python_packages(&folder)
+        {
+            eprintln!("Python packages cannot be installed: {error:#}");
+        }
+        Ok(folder)
+    }
+}
+
+pub fn has_node() -> bool {
+    is_program_installed("node") && is_program_installed("npm")
+}
+
+fn install_python_packages(folder: &Path) -> Result<()> {
+    download(folder, "python3", &["-m", "venv", "--clear", "venv.next"])?;
+    let python = folder.join("venv.next/bin/python3").display().to_string();
+    download(folder, &python, &["-m", "pip", "install", "--disable-pip-version-check", "-r", REQUIREMENTS])?;
+    fs::rename(folder.join("venv.next"), folder.join("venv")).context("cannot keep the environment")
+}
+
+fn download(folder: &Path, program: &str, arguments: &[&str]) -> Result<()> {
+    eprintln!("+ {program} {}", arguments.join(" "));
+    let mut command = Command::new(program);
+    command.args(arguments).current_dir(folder);
+    match bounded::run(command, DOWNLOAD_LIMIT, |line| eprintln!("{line}"))? {
+        end if end.is_success() => Ok(()),
+        end => bail!("`{program}` failed: {end:?}"),
+    }
+}
