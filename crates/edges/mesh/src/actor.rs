@@ -1,8 +1,8 @@
 //! Ensures that only one editor window at a time acts as a given agent.
 //!
-//! The agent's `live` record names the window (running editor) that may act as the agent. Every transaction of a window
-//! is conditional on this record being unchanged. Once another window has taken over, the old window therefore cannot
-//! write, even if its gateway has not yet seen the change.
+//! The agent's `live` record names the window that may act as the agent. Every transaction of a window is conditional
+//! on this record being unchanged. Once another window has taken over, the old window therefore cannot write, even if
+//! its gateway has not yet seen the change.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,8 +19,8 @@ use crate::room::{Stored, format_time, revision_of};
 use crate::shared::Shared;
 use crate::transaction::Transaction;
 
-/// Number of times that a running editor renews its lease within one lease duration. With the default duration, the
-/// editor renews the lease once a minute.
+/// Number of times that a window renews its lease within one lease duration. With the default duration, the window
+/// renews the lease once a minute.
 pub(crate) const RENEWALS_PER_LEASE: u32 = 5;
 /// Minimum time before an editor window rewrites its agent's `activity` record. The record shows that the window
 /// recently called a tool other than `wait`.
@@ -86,7 +86,7 @@ impl Actor {
     }
 
     /// If the caller is a guest, makes the transaction conditional on the guest's membership record being unchanged.
-    /// Fails if the meshwork (the team of agents) does not exist or the guest was revoked.
+    /// Fails if the meshwork does not exist or the guest was revoked.
     pub fn require_membership(&self, board: &Board, transaction: &mut Transaction) -> Result<()> {
         if board.identity.is_none() {
             return Err(crate::meshwork::unknown(self.meshwork.name()));
@@ -126,8 +126,8 @@ impl Actor {
     }
 }
 
-/// Adds writes to `transaction` that grant or renew the lease of `window`, a running editor that acts as the agent. If
-/// the agent still has claims on tasks, the writes renew those claims too.
+/// Adds writes to `transaction` that grant or renew the lease of `window`. If the agent still has claims on tasks, the
+/// writes renew those claims too.
 pub(crate) fn add_agent_lease_writes(
     shared: &Shared,
     board: &Board,

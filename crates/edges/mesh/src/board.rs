@@ -1,5 +1,5 @@
-//! Holds the board of a meshwork (a team of AI agents): an in-memory copy of its small records, such as agents and
-//! inboxes. Applies changes to the board, and does no I/O.
+//! Holds the board of a meshwork: an in-memory copy of its small records, such as agents and inboxes. Applies changes
+//! to the board, and does no I/O.
 
 mod mail;
 mod tasks;
@@ -21,12 +21,12 @@ pub(crate) use tasks::MAX_ATTEMPTS;
 /// Records of one kind, by name.
 pub(crate) type Table<T> = BTreeMap<String, Stored<T>>;
 
-/// The gateway's in-memory copy of some records of a meshwork (a team of agents): those whose keys start with
-/// [`BOARD`]. `records::key` describes each kind of record.
+/// The gateway's in-memory copy of some records of a meshwork: those whose keys start with [`BOARD`]. `records::key`
+/// describes each kind of record.
 #[derive(Debug, Default)]
 pub(crate) struct Board {
-    /// The record that marks the room as the store of a team of agents (a meshwork). `None` if the room has no such
-    /// record, or no longer exists.
+    /// The record that marks the room as the store of a meshwork. `None` if the room has no such record, or no longer
+    /// exists.
     pub identity: Option<Identity>,
     pub agents: Table<Agent>,
     pub live: Table<Live>,
@@ -47,8 +47,8 @@ pub(crate) struct Board {
     letter_ids: HashMap<String, u64>,
 }
 
-/// The agents that a change to their team's records affects. The waiting calls of these agents must be woken, so that
-/// they check the records again.
+/// The agents that a change to their meshwork's records affects. The waiting calls of these agents must be woken, so
+/// that they check the records again.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Affected {
     None,
@@ -113,7 +113,7 @@ impl Board {
     }
 
     /// Adds a write to `transaction` that sets a counter to `value`. The transaction fails if the stored counter is no
-    /// longer at the revision that this in-memory copy holds.
+    /// longer at the revision that this board holds.
     pub fn set_counter(&self, name: &str, value: u64, transaction: &mut Transaction) {
         transaction.require(&key::counter(name), revision_of(self.counters.get(name)));
         transaction.put(&key::counter(name), &value);

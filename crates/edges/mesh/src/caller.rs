@@ -1,5 +1,4 @@
-//! Identifies the account or guest that a key belongs to, and decides which meshworks (teams of agents) that caller may
-//! open.
+//! Identifies the account or guest that a key belongs to, and decides which meshworks that caller may open.
 
 use std::sync::Arc;
 
@@ -18,12 +17,11 @@ pub(crate) struct Caller {
     key: String,
     pub project: String,
     /// The participant's name. If the caller has an account and is not a guest, this is also the owner name of the
-    /// caller's meshworks (teams of agents).
+    /// caller's meshworks.
     pub name: String,
     /// The only meshwork that the key covers, if it is limited to one.
     pub only: Option<String>,
-    /// The id of the caller's `Member` record, if the caller is an invited guest. `None` if the caller is an account
-    /// (an owner of meshworks).
+    /// The id of the caller's `Member` record, if the caller is an invited guest. `None` if the caller is an account.
     pub member: Option<String>,
     pub expires: Option<Timestamp>,
     /// Notified whenever a key or token may have been revoked. The caller's key must then be verified again.
@@ -110,7 +108,7 @@ impl Caller {
         Room::new(&self.shared, &self.project, name)
     }
 
-    /// Opens a team of agents (a meshwork), if the caller is its owner or one of its guests.
+    /// Opens a meshwork, if the caller is its owner or one of its guests.
     pub async fn open(&self, name: &str) -> Result<Meshwork> {
         if !self.covers(name) {
             return Err(meshwork::unknown(name));

@@ -4,16 +4,20 @@
 //! A *meshwork* is a room whose members are agents. An *agent* is a named member of a meshwork, with a role, an inbox
 //! and notes. A *window* is one running editor that acts as an agent.
 //!
+//! A window is *live* while it has the right to act as its agent. The *bridge* is the editor's local MCP server. An
+//! *account* owns meshworks, and a *guest* joins one by an invite. The *scratchpad* holds notes that all agents of a
+//! meshwork share. A *mirror* keeps a gateway's copy of a meshwork's small records, the *board*, up to date.
+//!
 //! This crate is a client of the room API. All state that a later request needs is stored in rooms, so any gateway can
 //! serve any request. A call passes through these modules:
 //!
 //! - `mcp` and `api` parse HTTP requests;
 //! - `session` authenticates the caller and picks the tool;
-//! - `tools` builds a transaction by reading the `board`, a local copy of the meshwork's small records;
-//! - `meshwork` commits the transaction, and has it built again if that copy was out of date.
+//! - `tools` builds a transaction by reading the `board`;
+//! - `meshwork` commits the transaction, and has it built again if the board was out of date.
 //!
-//! The module `records` lists everything that is stored for a team of agents (a meshwork). `docs/design/edges.md`
-//! explains the reasons for this design.
+//! The module `records` lists everything that is stored for a meshwork. `docs/design/edges.md` explains the reasons for
+//! this design.
 
 mod actor;
 mod api;

@@ -1,12 +1,12 @@
-//! The limits of a meshwork (a team of agents, stored in one room). Together they keep the meshwork's in-memory records
-//! (its `Board`) below 16 MiB, and its room below the default limit on state entries.
+//! The limits of a meshwork. Together they keep the meshwork's board below 16 MiB, and its room below the default limit
+//! on state entries.
 
 pub(crate) const MAX_AGENTS: usize = 200;
 pub(crate) const MAX_LINKS: usize = 50;
 pub(crate) const MAX_OPEN_TASKS: usize = 10_000;
 pub(crate) const MAX_NOTES: u64 = 100;
 pub(crate) const MAX_PAD_ENTRIES: usize = 1_000;
-/// Maximum number of open streams of server-sent events that one gateway serves for one meshwork (a room of agents).
+/// Maximum number of open streams of server-sent events that one gateway serves for one meshwork.
 pub(crate) const MAX_EVENT_STREAMS: usize = 100;
 /// A closed task is deleted once this many newer tasks have been created. The task's reports stay in the room's log.
 pub(crate) const KEPT_TASKS: u64 = 10_000;
@@ -20,9 +20,9 @@ pub(crate) const MAX_INBOX_MESSAGES: usize = 1_000;
 /// example, its editor is never opened. Once any agent does, further broadcasts are refused. The limit is below
 /// `MAX_MESSAGES`, so that space remains for messages to single agents.
 pub(crate) const MAX_UNCONFIRMED_BROADCASTS: usize = 5_000;
-/// Maximum number of messages stored for one meshwork (team of agents).
+/// Maximum number of messages stored for one meshwork.
 pub(crate) const MAX_MESSAGES: usize = 10_000;
-/// Maximum number of messages that await delivery to one other team of agents (a linked meshwork).
+/// Maximum number of messages that await delivery to one linked meshwork.
 pub(crate) const MAX_OUTBOX_MESSAGES: usize = 100;
 
 pub(crate) const MAX_TEXT_BYTES: usize = 32 << 10;

@@ -1,5 +1,5 @@
-//! Carries messages from one meshwork (a team of agents) to another, exactly once and in order. Both meshworks must
-//! have agreed to a link between them.
+//! Carries messages from one meshwork to another, exactly once and in order. Both meshworks must have agreed to a link
+//! between them.
 //!
 //! A commit cannot span two rooms. The sender's commit therefore puts the message into an outbox in the sender's room.
 //! Any gateway can then copy the message to the target room, in a second commit. The second commit also updates a
@@ -35,7 +35,7 @@ pub(crate) async fn open_linked_meshwork(own: &Meshwork, name: &str) -> Result<M
 }
 
 /// Adds to `transaction` the writes that send `message` to `agent`. The agent belongs to `target`, another meshwork
-/// (team of agents) that is linked to the sender's.
+/// that is linked to the sender's.
 pub(crate) async fn send(
     actor: &Actor,
     target: &Meshwork,
@@ -53,8 +53,8 @@ pub(crate) async fn send(
     own.read(|board| {
         board.check_inbox_has_space(&message.to[0])?;
         board.store(message, None, transaction);
-        // Each meshwork (team of agents) numbers its messages independently. If this message is a reply, translate
-        // `reply_to` to the id that the original message has in the target meshwork.
+        // Each meshwork numbers its messages independently. If this message is a reply, translate `reply_to` to the id
+        // that the original message has in the target meshwork.
         let answered = message.reply_to.and_then(|id| board.letter(id)).map(|letter| &letter.envelope);
         let answered = answered.filter(|letter| letter.from.split('/').next() == Some(target.name()));
         let message = Message {
@@ -72,8 +72,7 @@ pub(crate) async fn send(
     })
 }
 
-/// Moves messages from the outbox of the meshwork (team of agents) `source` to the meshwork `target`, if they are
-/// addressed to `target`.
+/// Moves messages from the outbox of the meshwork `source` to the meshwork `target`, if they are addressed to `target`.
 pub(crate) async fn deliver(source: &str, target: &Meshwork) -> Result<()> {
     let Some(source_id) = target.read(|board| board.links.get(source).map(|link| link.value.clone())) else {
         return Ok(());

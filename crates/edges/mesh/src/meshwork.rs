@@ -1,4 +1,4 @@
-//! Opens a meshwork (a team of agents, stored in one room) and changes it with optimistic transactions.
+//! Opens a meshwork and changes it with optimistic transactions.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,8 +28,8 @@ pub(crate) struct Meshwork {
 }
 
 impl Meshwork {
-    /// Opens a team of agents (a meshwork) without checking who owns it. The team's in-memory state then includes every
-    /// change that was acknowledged before this call.
+    /// Opens a meshwork without checking who owns it. The meshwork's board then includes every change that was
+    /// acknowledged before this call.
     pub async fn open(room: Room) -> Result<(Meshwork, Identity)> {
         let opened = async {
             if !names::is_valid_name(&room.name) {
@@ -58,9 +58,8 @@ impl Meshwork {
         self.read(|board| board.identity.clone()).ok_or_else(|| unknown(self.name()))
     }
 
-    /// Commits the transaction that `plan` returns. If a condition fails, updates the board (the gateway's in-memory
-    /// copy of the meshwork's records) and calls `plan` again. After the commit, waits until the board contains the
-    /// change. Returns success even if that wait fails.
+    /// Commits the transaction that `plan` returns. If a condition fails, updates the board and calls `plan` again.
+    /// After the commit, waits until the board contains the change. Returns success even if that wait fails.
     pub async fn change<T, F>(&self, plan: impl Fn() -> F) -> Result<(T, Committed)>
     where
         F: Future<Output = Result<(Transaction, T)>>,
@@ -70,14 +69,13 @@ impl Meshwork {
         while Instant::now() < deadline {
             let (transaction, result) = plan().await?;
             if let Some(committed) = transaction.commit(&self.room).await? {
-                // Ignore a failure to update the gateway's in-memory copy of the meshwork. The change is already
-                // durable, so it must be reported as a success.
+                // Ignore a failure to update the board. The change is already durable, so it must be reported as a
+                // success.
                 let _ = self.mirror.catch_up(committed.board_revision, &self.room).await;
                 return Ok((result, committed));
             }
-            // Pause before the retry. Conditions treat an expired record as absent at once, but the gateway's in-memory
-            // copy keeps the record until the host removes it. Until then, each retry is based on the outdated copy and
-            // fails again.
+            // Pause before the retry. Conditions treat an expired record as absent at once, but the board keeps the
+            // record until the host removes it. Until then, each retry is based on the outdated board and fails again.
             sleep(pause).await;
             pause = (2 * pause + PAUSE_STEP).min(MAX_PAUSE);
             self.mirror.barrier(&self.room).await?;
@@ -85,8 +83,7 @@ impl Meshwork {
         Err(Error::unavailable("other agents keep changing the same records"))
     }
 
-    /// Like [`Meshwork::change`], for a synchronous `plan` closure that reads only the board (the gateway's in-memory
-    /// copy of the meshwork's records).
+    /// Like [`Meshwork::change`], for a synchronous `plan` closure that reads only the board.
     pub async fn change_board<T>(&self, plan: impl Fn(&Board, &mut Transaction) -> Result<T>) -> Result<T> {
         let plan = || {
             let mut transaction = Transaction::default();
@@ -96,7 +93,7 @@ impl Meshwork {
     }
 }
 
-/// Returns the error for a meshwork (a team of agents) that does not exist or belongs to another account.
+/// Returns the error for a meshwork that does not exist or belongs to another account.
 pub(crate) fn unknown(name: &str) -> Error {
     let name = names::shorten(name, 64);
     Error::new(Code::MeshworkUnknown, format!("you have no meshwork {name:?}; `conclave mesh projects` lists yours"))

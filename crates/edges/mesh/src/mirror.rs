@@ -1,8 +1,8 @@
-//! Keeps an up-to-date copy of the records of a team of agents (its [`Board`]) in the gateway's memory. The copy is
-//! dropped when calls no longer use it.
+//! Keeps an up-to-date copy of a meshwork's [`Board`] in the gateway's memory. The copy is dropped when calls no longer
+//! use it.
 //!
-//! All waiting agents of a meshwork (a team of agents) share one stream that watches the meshwork's room. A change
-//! wakes only the agents that it concerns.
+//! All waiting agents of a meshwork share one stream that watches the meshwork's room. A change wakes only the agents
+//! that it concerns.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -25,31 +25,29 @@ use crate::room::Room;
 use crate::slots::pause;
 use crate::upkeep::{self, UnwrittenToolCalls};
 
-/// Maximum number of agent teams (meshworks) whose records one gateway keeps in memory.
+/// Maximum number of mirrors per gateway.
 const MAX_MIRRORS: usize = 20_000;
-/// Maximum number of meshworks (teams of agents) whose records a gateway loads at once. The limit keeps a restarted
-/// gateway from flooding the hosts.
+/// Maximum number of meshworks whose records a gateway loads at once. The limit keeps a restarted gateway from flooding
+/// the hosts.
 const MAX_LOADING: usize = 64;
 /// Maximum time for which a board counts towards `MAX_LOADING` while its watch stream is still opening. Without this
 /// limit, boards on a shard that has no leader could keep all other boards from loading.
 const OPENING_COUNTED_FOR: Duration = Duration::from_millis(500);
-/// Time for which a gateway keeps its in-memory copy of a team's records (a mirror) after the last use. It is longer
-/// than the interval at which `conclave mesh serve` pings the gateway, so that the pings keep the copy loaded.
+/// Time for which a gateway keeps a mirror after the last use. It is longer than the interval at which `conclave mesh
+/// serve` pings the gateway, so that the pings keep the mirror loaded.
 const LINGER: Duration = Duration::from_secs(60);
 /// Pause before the stream that watches the room's state is reopened after a failure.
 const RELOAD_PAUSE: Duration = Duration::from_millis(250);
-/// Time to wait for a requested `Progress` event, which confirms that the gateway's in-memory copy of a meshwork's
-/// records is up to date. After this time the gateway requests the event again, because a failover can lose it.
+/// Time to wait for a requested `Progress` event, which confirms that the board is up to date. After this time the
+/// gateway requests the event again, because a failover can lose it.
 const PROGRESS_TIMEOUT: Duration = Duration::from_millis(500);
-/// Maximum time that a call waits for the mirror to catch up with the room; after that, the call fails. The mirror is
-/// this gateway's in-memory copy of the small records of a team of agents.
+/// Maximum time that a call waits for the mirror to catch up with the room; after that, the call fails.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Identifies a meshwork (a team of agents) by its project's name and its own name.
+/// Identifies a meshwork by its project's name and its own name.
 type MeshworkKey = (Arc<str>, Arc<str>);
 
-/// One gateway's in-memory copies of the records of agent teams (meshworks). There is one copy, called a mirror, for
-/// each team in use.
+/// One gateway's mirrors, one for each meshwork in use.
 pub(crate) struct Mirrors {
     open: Mutex<HashMap<MeshworkKey, Arc<Mirror>>>,
     loading: Semaphore,
@@ -57,8 +55,7 @@ pub(crate) struct Mirrors {
 
 pub(crate) struct Mirror {
     board: RwLock<Board>,
-    /// The room revision up to which `board`, the gateway's copy of the team's records, has all changes. 0 while
-    /// `board` is being loaded.
+    /// The room revision up to which `board` has all changes. 0 while `board` is being loaded.
     revision: watch::Sender<u64>,
     calls_by_agent: Mutex<HashMap<String, Arc<AgentCalls>>>,
     last_used: Mutex<Instant>,
@@ -66,15 +63,14 @@ pub(crate) struct Mirror {
     /// race each other.
     pub team_turn: tokio::sync::Mutex<()>,
     pub calls: UnwrittenToolCalls,
-    /// Limits the number of event streams that this gateway serves for one team of agents (meshwork). Each open stream
-    /// holds one permit.
+    /// Limits the number of event streams that this gateway serves for one meshwork. Each open stream holds one permit.
     pub feeds: Arc<Semaphore>,
 }
 
 /// State that is shared by all tool calls that one agent makes through this gateway.
 #[derive(Default)]
 pub(crate) struct AgentCalls {
-    /// Notified when the records of the agent's team change in a way that may end the agent's blocked `wait` call.
+    /// Notified when the records of the agent's meshwork change in a way that may end the agent's blocked `wait` call.
     pub changed: Notify,
     /// Lock held while one of the agent's calls writes. Without the lock, concurrent calls could make each other's
     /// conditional commits fail.
@@ -88,16 +84,16 @@ impl Mirrors {
         Mirrors { open: Mutex::default(), loading: Semaphore::new(MAX_LOADING) }
     }
 
-    /// Returns the in-memory copy (mirror) of the room's records, and starts one if there is none. The copy may lag
-    /// behind the room; [`Mirror::barrier`] waits until it has caught up.
+    /// Returns the room's mirror, and starts one if there is none. The mirror may lag behind the room;
+    /// [`Mirror::barrier`] waits until it has caught up.
     pub async fn get(&self, room: &Room) -> Result<Arc<Mirror>> {
         let key = (room.project.clone(), room.name.clone());
         if let Some(mirror) = self.open.lock().get(&key) {
             *mirror.last_used.lock() = Instant::now();
             return Ok(mirror.clone());
         }
-        // Copy a room's entries into memory only if the room is a meshwork (a team of agents). Only meshworks have size
-        // limits that keep such a copy small.
+        // Copy a room's entries into memory only if the room is a meshwork. Only meshworks have size limits that keep
+        // such a copy small.
         if room.entry(IDENTITY).await?.is_none() {
             return Err(Error::new(Code::MeshworkUnknown, "the room is not a meshwork"));
         }
@@ -113,15 +109,14 @@ impl Mirrors {
         Ok(open.entry(key).or_insert_with(start).clone())
     }
 
-    /// Waits until no call has used the in-memory copy `mirror` for [`LINGER`], then removes it from the map of open
-    /// copies.
+    /// Waits until no call has used `mirror` for [`LINGER`], then removes it from the map of open mirrors.
     async fn remove_when_unused(&self, room: &Room, mirror: &Arc<Mirror>) {
-        // Reference count of an in-memory copy (`Mirror`) that no call uses. The map `open` holds one reference, and
-        // the copy's background task holds the other.
+        // Reference count of a mirror that no call uses. The map `open` holds one reference, and the mirror's
+        // background task holds the other.
         const OWN_REFERENCES: usize = 2;
         loop {
-            // Check periodically whether any call still uses `mirror`, the in-memory copy of the room's records.
-            // Nothing notifies this task when the last such call ends.
+            // Check periodically whether any call still uses `mirror`. Nothing notifies this task when the last such
+            // call ends.
             pause(LINGER).await;
             let mut open = self.open.lock();
             if Arc::strong_count(mirror) == OWN_REFERENCES && mirror.last_used.lock().elapsed() >= LINGER {
@@ -161,7 +156,7 @@ impl Mirror {
         *self.revision.borrow()
     }
 
-    /// Waits until `condition` is true of the gateway's in-memory copy of the team's records (the board).
+    /// Waits until `condition` is true of the board.
     pub async fn wait_until(&self, condition: impl Fn(&Board) -> bool) {
         let _ = self.revision.subscribe().wait_for(|_| self.read(&condition)).await;
     }
@@ -177,8 +172,7 @@ impl Mirror {
         self.calls_by_agent.lock().iter().filter(|(_, calls)| filter(calls)).map(|(agent, _)| agent.clone()).collect()
     }
 
-    /// Waits until the gateway's in-memory copy of a team's records (the board) has every change that the room
-    /// acknowledged before this call.
+    /// Waits until the board has every change that the room acknowledged before this call.
     pub async fn barrier(&self, room: &Room) -> Result<()> {
         if self.catch_up_using_change_history(room).await? {
             Ok(())
@@ -187,10 +181,9 @@ impl Mirror {
         }
     }
 
-    /// Brings the board (the gateway's in-memory copy of the team's records) up to date: asks the room which changes
-    /// the board lacks, and waits until the board has them. Returns false if the board cannot be confirmed as up to
-    /// date, for instance because it is still loading. Unlike a `RequestProgress` call, this sends no event to other
-    /// gateways.
+    /// Brings the board up to date: asks the room which changes the board lacks, and waits until the board has them.
+    /// Returns false if the board cannot be confirmed as up to date, for instance because it is still loading. Unlike a
+    /// `RequestProgress` call, this sends no event to other gateways.
     async fn catch_up_using_change_history(&self, room: &Room) -> Result<bool> {
         let (parent, after_revision) = (room.path(), self.revision());
         if after_revision == 0 {
@@ -234,7 +227,7 @@ impl Mirror {
         Err(Error::unavailable("the gateway cannot follow the meshwork"))
     }
 
-    /// Waits until the board (the gateway's copy of the meshwork's records) has all changes up to `revision`.
+    /// Waits until the board has all changes up to `revision`.
     pub async fn catch_up(&self, revision: u64, room: &Room) -> Result<()> {
         if self.reaches(revision, room).await { Ok(()) } else { self.barrier(room).await }
     }
@@ -249,8 +242,8 @@ impl Mirror {
         }
     }
 
-    /// Loads the meshwork's records into the in-memory copy (`board`) and keeps the copy up to date. Starts again after
-    /// any failure, and never returns.
+    /// Loads the meshwork's records into the board and keeps it up to date. Starts again after any failure, and never
+    /// returns.
     async fn follow(&self, room: &Room) {
         loop {
             let began = Instant::now();
@@ -272,8 +265,7 @@ impl Mirror {
         }
     }
 
-    /// Watches the room's state over one stream and updates the in-memory copy. Returns the error that ended the
-    /// stream.
+    /// Watches the room's state over one stream and updates the board. Returns the error that ended the stream.
     async fn watch(&self, room: &Room) -> ClientError {
         let shared = &room.shared;
         let loading = shared.mirrors.loading.acquire().await.ok();
@@ -310,13 +302,13 @@ impl Mirror {
         }
     }
 
-    /// Applies one update from the watch stream to the in-memory records. A snapshot arrives in several updates, and
-    /// `snapshot` collects its parts until the last one has arrived.
+    /// Applies one update from the watch stream to the board. A snapshot arrives in several updates, and `snapshot`
+    /// collects its parts until the last one has arrived.
     fn apply(&self, update: Update, snapshot: &mut Board) -> Option<()> {
         let mut affected = Vec::new();
         match update.kind {
-            // The stream has skipped some changes, and sends a snapshot next. The local copy (`board`) lacks those
-            // changes until the snapshot arrives.
+            // The stream has skipped some changes, and sends a snapshot next. The board lacks those changes until the
+            // snapshot arrives.
             UpdateKind::Gap(_) => return Some(()),
             UpdateKind::Live(_) => {}
             UpdateKind::Events(batch) => {

@@ -1,4 +1,4 @@
-//! Validates names, such as those of agents and their teams, and generates ids.
+//! Validates names, such as those of agents and their meshworks, and generates ids.
 
 use sha2::{Digest, Sha256};
 

@@ -19,7 +19,7 @@ const RECEIPT_TTL: Duration = Duration::from_secs(10 * 60);
 /// A way to recognise a repeated call.
 #[derive(Clone, Copy, PartialEq)]
 enum Match {
-    /// The bridge (the editor's local MCP server) sent the same `Conclave-Call` header as in an earlier call.
+    /// The bridge sent the same `Conclave-Call` header as in an earlier call.
     CallId,
     /// The agent passed the same idempotency key in the argument `key` as in an earlier call.
     Key,

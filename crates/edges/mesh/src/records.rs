@@ -1,5 +1,5 @@
-//! Defines everything that a meshwork (a team of agents) stores in its room's key-value state. Values are JSON, except
-//! for scratchpad entries, which are plain text.
+//! Defines everything that a meshwork stores in its room's key-value state. Values are JSON, except for scratchpad
+//! entries, which are plain text.
 //!
 //! After an upgrade, users' rooms still hold the records that an older version wrote. So never rename a key or field,
 //! and make every new field optional.
@@ -13,12 +13,11 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-/// Prefix of the state keys whose records each gateway caches in memory while it serves a team of agents.
+/// Prefix of the state keys whose records each gateway caches in memory while it serves a meshwork.
 pub(crate) const BOARD: &str = "board/";
 /// Key of the [`Identity`] record.
 pub(crate) const IDENTITY: &str = "board/identity/meshwork";
-/// Key of the annotation that marks a room as a meshwork (a team of agents). The annotation's value is the owner's
-/// name.
+/// Key of the annotation that marks a room as a meshwork. The annotation's value is the owner's name.
 pub(crate) const ANNOTATION: &str = "mesh";
 /// Recipient of a broadcast.
 pub(crate) const EVERYBODY: &str = "*";
@@ -38,11 +37,11 @@ macro_rules! keys {
 keys! {
     /// The `Agent` record, keyed by the agent's name.
     agent "board/agents/";
-    /// One `Live` record per agent. The record names the running editor (window) that acts as the agent, and expires
-    /// unless that editor renews it.
+    /// One `Live` record per agent. The record names the window that acts as the agent, and expires unless that window
+    /// renews it.
     live "board/live/";
-    /// For each agent, the id of the window (running editor) whose user has given up the agent so that another editor
-    /// can use it. Until this record expires, the recorded window must use `take_over` to act as the agent again.
+    /// For each agent, the id of the window whose user has given up the agent so that another editor can use it. Until
+    /// this record expires, the recorded window must use `take_over` to act as the agent again.
     dismissed "board/dismissed/";
     /// For each agent, a random id that is also stored in every task that the agent has claimed. When this record
     /// expires, the claims end, and other agents can claim those tasks.
@@ -56,15 +55,14 @@ keys! {
     wait "board/waits/";
     /// `Inbox`, by agent.
     inbox "board/inboxes/";
-    /// The `Envelope` record (sender and recipient) of each message, keyed by a random id.
+    /// The `Envelope` record of each message, keyed by a random id.
     envelope "board/envelopes/";
     /// The `Assignment` record of each task that is not closed, keyed by task id.
     assignment "board/assignments/";
-    /// The `Member` record of a guest (a user who joined by an invite). The key ends with the number of the guest's
-    /// room key.
+    /// The `Member` record of a guest. The key ends with the number of the guest's room key.
     member "board/members/";
-    /// Records that this team of agents (meshwork) wants a link to another team, to exchange messages. The key ends
-    /// with the other team's name, and the value is that team's `Identity::id`.
+    /// Records that this meshwork wants a link to another meshwork, to exchange messages. The key ends with the other
+    /// meshwork's name, and the value is that meshwork's `Identity::id`.
     link "board/links/";
     /// A counter. The key ends with the counter's name: `agents`, `tasks`, `pad`, `notes/AGENT` or
     /// `received/MESHWORK-ID`.
@@ -82,8 +80,8 @@ keys! {
     prompt "prompts/";
     /// The text of an agent's note. The key ends in `AGENT/KEY`.
     note "memory/";
-    /// The plain text of an entry of the scratchpad (notes that all agents of a team share), stored under the entry's
-    /// key. The entry's `by` header names the author.
+    /// The plain text of an entry of the scratchpad, stored under the entry's key. The entry's `by` header names the
+    /// author.
     pad "pad/";
     /// An `Invite` record. A guest exchanges an invite for a room key, and the record is stored under that room key's
     /// number.
@@ -94,7 +92,7 @@ keys! {
     receipt "receipts/";
 }
 
-/// The record that marks a room as the home of a team of agents (a meshwork).
+/// The record that marks a room as the home of a meshwork.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Identity {
     pub owner: String,
@@ -110,8 +108,7 @@ pub(crate) struct Agent {
 /// Stored record that says which editor window currently acts as a given agent.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Live {
-    /// Id of the editor window (one running editor). The id is a hash of the window's name and the identity of the
-    /// authenticated caller.
+    /// Id of the window. The id is a hash of the window's name and the identity of the authenticated caller.
     pub window: String,
     /// The editor's name.
     pub client: String,
@@ -137,8 +134,8 @@ pub(crate) struct Inbox {
     pub confirmed: u64,
     /// Highest id of a message that was delivered to any of the agent's editor windows.
     pub given: u64,
-    /// Id of the running editor that `given_once` and `given_twice` refer to. They are the highest message ids
-    /// delivered to this editor at least once and at least twice. Both restart at 0 when another editor takes over.
+    /// Id of the window that `given_once` and `given_twice` refer to. They are the highest message ids delivered to
+    /// this window at least once and at least twice. Both restart at 0 when another window takes over.
     pub window: String,
     pub given_once: u64,
     pub given_twice: u64,
@@ -147,16 +144,16 @@ pub(crate) struct Inbox {
 /// The part of a message that decides who gets it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Envelope {
-    /// The sender: an agent's name, `MESHWORK/AGENT` for an agent of another team (meshwork) that is linked to this
-    /// one, or `@owner`.
+    /// The sender: an agent's name, `MESHWORK/AGENT` for an agent of another meshwork that is linked to this one, or
+    /// `@owner`.
     pub from: String,
-    /// The recipient: an agent's name, `MESHWORK/AGENT` for an agent of another team (a meshwork), or [`EVERYBODY`] for
-    /// a broadcast.
+    /// The recipient: an agent's name, `MESHWORK/AGENT` for an agent of another meshwork, or [`EVERYBODY`] for a
+    /// broadcast.
     pub to: String,
     /// Size of the message's JSON.
     pub bytes: usize,
     pub offset: u64,
-    /// For a message from another team of agents (a linked meshwork): the id that the message has in that team's room.
+    /// For a message from a linked meshwork: the id that the message has in that meshwork's room.
     pub origin: Option<u64>,
 }
 
@@ -180,8 +177,8 @@ pub(crate) enum MessageKind {
     Notice,
 }
 
-/// A message that awaits delivery to another team of agents (a linked meshwork). The message is stored in the form in
-/// which its recipient will see it.
+/// A message that awaits delivery to a linked meshwork. The message is stored in the form in which its recipient will
+/// see it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Outgoing {
     /// The `Identity::id` of the sending meshwork.

@@ -1,5 +1,5 @@
-//! Serves an MCP client's request: identifies the client's agent and running editor (window), and runs the requested
-//! tool. This module keeps no state from one HTTP request to the next.
+//! Serves an MCP client's request: identifies the client's agent and window, and runs the requested tool. This module
+//! keeps no state from one HTTP request to the next.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,7 +38,7 @@ pub(crate) struct Opening {
     pub key: String,
     pub mesh: Option<String>,
     pub agent: Option<String>,
-    /// Name of the window (one running editor) that sent the request; empty if the client gave none.
+    /// Name of the window that sent the request; empty if the client gave none.
     pub window: String,
     /// The editor's name.
     pub client: String,

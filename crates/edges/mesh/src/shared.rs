@@ -19,8 +19,8 @@ use crate::error::{Error, Result};
 use crate::mirror::Mirrors;
 use crate::{Credentials, Options};
 
-/// Number of connections to the gateway. Each connection carries up to 4,096 streams. Each team of agents (meshwork)
-/// that is cached in memory needs one stream to watch its room.
+/// Number of connections to the gateway. Each connection carries up to 4,096 streams. Each meshwork that is cached in
+/// memory needs one stream to watch its room.
 const CONNECTIONS: usize = 16;
 /// Maximum number of concurrent calls from this crate to the gateway. The gateway has its own limit on the concurrent
 /// calls of all its clients. This number leaves most of that capacity to other clients.
@@ -31,8 +31,8 @@ const COUNTED_FOR: Duration = Duration::from_millis(500);
 /// Time limit of one call to the gateway. It includes the time that the call waits while `MAX_CALLS` other calls are
 /// running. The limit exceeds the 10 s for which the gateway itself retries.
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
-/// Time after which a silent window (a running editor) loses the right to act as its agent. If the option `claim_ttl`
-/// is shorter, that time applies instead.
+/// Time after which a silent window loses the right to act as its agent. If the option `claim_ttl` is shorter, that
+/// time applies instead.
 const WINDOW_TTL: Duration = Duration::from_secs(5 * 60);
 
 pub(crate) struct Shared {
@@ -67,8 +67,7 @@ impl Shared {
         }
     }
 
-    /// Returns how long an agent's editor window stays live (keeps the right to act as the agent) after its last sign
-    /// of life.
+    /// Returns how long an agent's window stays live after its last sign of life.
     pub fn editor_lease_duration(&self) -> Duration {
         self.options.claim_ttl.min(WINDOW_TTL)
     }

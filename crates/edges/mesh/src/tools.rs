@@ -78,8 +78,8 @@ pub(crate) async fn call_as_agent(
     Ok(answer)
 }
 
-/// Runs a tool that only reads, or that may write to another meshwork (team of agents). First checks, in a separate
-/// transaction, that the calling editor window may act as the agent.
+/// Runs a tool that only reads, or that may write to another meshwork. First checks, in a separate transaction, that
+/// the calling window may act as the agent.
 async fn run_tool_after_lease_check(actor: &Actor, tool: &str, arguments: &Arguments) -> Result<Answer> {
     let turn = actor.calls.turn.lock().await;
     actor
@@ -97,7 +97,7 @@ async fn run_tool_after_lease_check(actor: &Actor, tool: &str, arguments: &Argum
     }
 }
 
-/// Runs an MCP tool whose only effect is one commit in the room of the agent's team (its meshwork).
+/// Runs an MCP tool whose only effect is one commit in the room of the agent's meshwork.
 async fn write(actor: &Actor, tool: &str, arguments: &Arguments, call_id: Option<&str>) -> Result<Answer> {
     let meshwork = &actor.meshwork;
     let receipts = Receipts::new(&actor.agent, tool, arguments, call_id);

@@ -25,8 +25,8 @@ pub(crate) struct Transaction {
     /// this transaction posts. These puts are at the start of `puts`.
     puts_after_post: usize,
     deletions: Vec<String>,
-    /// Name of the message that this transaction stores, if any. The message and its envelope (a record of its sender
-    /// and recipient) are stored under two keys that both end with this name.
+    /// Name of the message that this transaction stores, if any. The message and its envelope are stored under two keys
+    /// that both end with this name.
     pub envelope_name: Option<String>,
 }
 

@@ -1,5 +1,5 @@
-//! Does the periodic work for each team of agents (meshwork) that this gateway has in memory. It renews the leases of
-//! waiting agents, fetches messages that other meshworks sent to this one, and logs tool calls.
+//! Does the periodic work for each meshwork that this gateway has in memory. It renews the leases of waiting agents,
+//! fetches messages that other meshworks sent to this one, and logs tool calls.
 //!
 //! A failure needs no handling here, because the same work is done again after the next interval.
 
@@ -24,9 +24,8 @@ use crate::transaction::{Transaction, to_json};
 /// Maximum number of leases that one commit renews. A commit may have 128 writes, and each renewal needs up to two: one
 /// for the lease and one for the agent's task claims.
 const RENEWALS_PER_COMMIT: usize = 50;
-/// Interval at which a gateway fetches the undelivered messages that other meshworks (teams of agents) have sent to
-/// this one. Normally the sender's gateway delivers such a message, so fetching matters only if that gateway has
-/// failed.
+/// Interval at which a gateway fetches the undelivered messages that other meshworks have sent to this one. Normally
+/// the sender's gateway delivers such a message, so fetching matters only if that gateway has failed.
 const FETCH_INTERVAL: Duration = Duration::from_secs(5);
 /// Interval at which the tool calls collected so far are written to the room's message log, as one message.
 const CALL_LOG_INTERVAL: Duration = Duration::from_secs(1);
@@ -94,8 +93,8 @@ async fn poll_outboxes_of_linked_teams(room: &Room, mirror: &Arc<Mirror>) {
             let target = Meshwork { room: room.clone(), mirror: mirror.clone() };
             let _ = Box::pin(links::deliver(&source, &target)).await;
         }
-        // Poll the other teams' outboxes of undelivered messages periodically. Normally the sender's gateway delivers a
-        // message. If that gateway dies first, it tells nobody about the message.
+        // Poll the other meshworks' outboxes of undelivered messages periodically. Normally the sender's gateway
+        // delivers a message. If that gateway dies first, it tells nobody about the message.
         pause(FETCH_INTERVAL).await;
     }
 }

@@ -34,9 +34,8 @@ use crate::slot::Slot;
 
 /// Number of requests that may be open at the gateway at once. Editors run only a handful of tools in parallel.
 const MAX_OPEN_CALLS: usize = 64;
-/// Number of unanswered input lines at which the bridge (the local MCP server) stops reading. The limit is above
-/// [`MAX_OPEN_CALLS`], so that the bridge still sees cancellations and the end of its input when all its calls are
-/// busy.
+/// Number of unanswered input lines at which the bridge stops reading. The limit is above [`MAX_OPEN_CALLS`], so that
+/// the bridge still sees cancellations and the end of its input when all its calls are busy.
 const MAX_OPEN_LINES: usize = 4 * MAX_OPEN_CALLS;
 /// Interval between pings to the gateway. The pings keep this editor registered as the one that acts as the agent, and
 /// renew the agent's claims on tasks.

@@ -1,5 +1,4 @@
-//! Implements the `go` command: logs in, creates a team (a meshwork) and an agent, sets up the workspace and starts the
-//! editor.
+//! Implements the `go` command: logs in, creates a meshwork and an agent, sets up the workspace and starts the editor.
 
 use anyhow::{Context, Result};
 use serde_json::json;
@@ -54,8 +53,7 @@ pub(crate) async fn run(args: GoArgs, address: Option<&str>, program: &Program) 
     launch::start(&machine, slot, &args.run, options, Some(&login.address), program).await
 }
 
-/// Chooses a meshwork (a team of agents) if the choice is unambiguous: there is only one meshwork, or only one contains
-/// `agent`.
+/// Chooses a meshwork if the choice is unambiguous: there is only one meshwork, or only one contains `agent`.
 fn unambiguous_meshwork<'a>(meshworks: &'a Meshworks, agent: &str) -> Option<&'a String> {
     let mut candidates =
         meshworks.iter().filter(|(_, agents)| meshworks.len() == 1 || agents.iter().any(|name| name == agent));

@@ -1,10 +1,10 @@
-//! The command `headers`: prints the HTTP headers that Claude Code needs to call a gateway directly, without the local
-//! MCP server (the bridge).
+//! The command `headers`: prints the HTTP headers that Claude Code needs to call a gateway directly, without the
+//! bridge.
 //!
 //! Claude Code runs this command as its `headersHelper`, through a shell, each time it connects. The headers include a
-//! window name, which identifies one running editor. The name is derived from the editor's process, so it survives a
-//! reconnect and differs between editors. If the command cannot find that process, as on Windows, all editors that work
-//! in the same folder on one machine get the same name.
+//! window name. The name is derived from the editor's process, so it survives a reconnect and differs between editors.
+//! If the command cannot find that process, as on Windows, all editors that work in the same folder on one machine get
+//! the same name.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::Write;

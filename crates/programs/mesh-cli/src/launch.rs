@@ -46,8 +46,8 @@ pub(crate) async fn run(args: RunArgs, address: Option<&str>, program: &Program)
     start(&machine, slot, &args, None, address, program).await
 }
 
-/// Returns the agent and its meshwork (team), as given in the arguments. If the arguments give only the agent, looks up
-/// the meshwork in the folders that are set up on this machine and in the invites that the user has accepted.
+/// Returns the agent and its meshwork, as given in the arguments. If the arguments give only the agent, looks up the
+/// meshwork in the folders that are set up on this machine and in the invites that the user has accepted.
 pub(crate) fn find_agent_and_meshwork(machine: &Machine, args: &RunArgs) -> Result<Option<Slot>> {
     if let Some(mesh) = &args.mesh {
         return Slot::new(mesh, &args.agent).map(Some);
@@ -78,8 +78,8 @@ pub(crate) async fn start(
     let journal = Journal::load(machine)?;
     let folder = choose_workspace_folder(machine, &journal, &slot, args.target.dir.as_deref())?;
     let record = journal.workspace(&folder).filter(|record| record.is_for_agent(&slot));
-    // Take the gateway's address from the record that `setup` keeps on this machine (the journal). Do not take it from
-    // the workspace file, which may have come with a cloned repository and could name any server.
+    // Take the gateway's address from the journal. Do not take it from the workspace file, which may have come with a
+    // cloned repository and could name any server.
     let recorded_address = record.and_then(|record| record.editors.last()).map(|editor| editor.address.as_str());
     let address = address.or(recorded_address.filter(|_| !Machine::has_variable(ADDRESS_VARIABLE)));
     let login = login::find(address, Some(&slot))?;

@@ -1,5 +1,8 @@
 //! The command line for teams of AI agents: `conclave mesh`, and the same verbs in the small binary `conclave-mesh`.
 //!
+//! A *meshwork* is a team of agents. A *window* is one running editor that acts as an agent. The *bridge* is the
+//! editor's local MCP server. The *journal* records what `setup` has changed on this machine.
+//!
 //! This crate runs on laptops. It must not depend on another Conclave crate, and it reaches a gateway only over HTTP.
 //! Start reading at [`Verb`]. Then read [`login`], which finds the key, and [`api`], which calls the gateway.
 

@@ -81,7 +81,7 @@ pub(crate) async fn load_or_prompt_for_key(address: Option<&str>) -> Result<Logi
     Ok(login)
 }
 
-/// Returns the team name and agent name of each invite that this user has accepted.
+/// Returns the meshwork name and agent name of each invite that this user has accepted.
 pub(crate) fn guest_slots() -> Vec<Slot> {
     Remembered::read().map(|remembered| remembered.guest_slots(None)).unwrap_or_default()
 }
@@ -219,8 +219,8 @@ fn remember(login: &Login, me: &Value) -> Result<()> {
     Remembered::update(|remembered| remembered.add(&login.address, slot.as_ref()))
 }
 
-/// Returns the team (meshwork) and agent named in `me`, the gateway's response to `/me`. Returns `None` unless the
-/// caller is a guest, whose key is valid for only that agent.
+/// Returns the meshwork and agent named in `me`, the gateway's response to `/me`. Returns `None` unless the caller is a
+/// guest, whose key is valid for only that agent.
 fn meshwork_and_agent_of_guest(me: &Value) -> Result<Option<Slot>> {
     me["meshwork"].as_str().zip(me["agent"].as_str()).map(|(mesh, agent)| Slot::new(mesh, agent)).transpose()
 }

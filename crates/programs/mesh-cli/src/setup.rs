@@ -184,9 +184,9 @@ pub(crate) fn command_line(program: &Program, slot: &Slot, folder: &Path) -> Str
     format!("{} {words}", program.command())
 }
 
-/// Takes a lock that keeps two commands from updating the journal (the record of what `setup` has changed) at once.
-/// Dropping the returned file releases the lock. The function locks the home folder itself, so that no lock file stays
-/// behind. Returns `None` if the system cannot lock a folder; the command then continues without the lock.
+/// Takes a lock that keeps two commands from updating the journal at once. Dropping the returned file releases the
+/// lock. The function locks the home folder itself, so that no lock file stays behind. Returns `None` if the system
+/// cannot lock a folder; the command then continues without the lock.
 fn lock_out_other_commands(machine: &Machine) -> Option<File> {
     File::open(&machine.home).ok().filter(|home| home.lock().is_ok())
 }

@@ -1,4 +1,4 @@
-//! Parses and validates the names of agents and of their teams (meshworks).
+//! Parses and validates the names of agents and of their meshworks.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,8 +7,8 @@ use anyhow::{Context, Result, ensure};
 
 const MAX_NAME_BYTES: usize = 63;
 
-/// Identifies one agent of one meshwork (team of agents), written `MESH/AGENT`. Both names are validated, so they are
-/// safe in URLs and file names.
+/// Identifies one agent of one meshwork, written `MESH/AGENT`. Both names are validated, so they are safe in URLs and
+/// file names.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Slot {
     pub mesh: String,

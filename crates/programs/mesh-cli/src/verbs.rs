@@ -1,4 +1,4 @@
-//! The subcommands that manage and show teams of agents (meshworks) through the gateway's management API.
+//! The subcommands that manage and show meshworks through the gateway's management API.
 
 pub(crate) mod board;
 pub(crate) mod invites;

@@ -1,4 +1,4 @@
-//! Streams the log and the changes of a meshwork (a team of agents) to consoles, as server-sent events.
+//! Streams the log and the changes of a meshwork to consoles, as server-sent events.
 //!
 //! The last event of each batch has a room revision as its `id`. To resume after that revision, a reconnecting client
 //! passes it in the query parameter `after` or in the header `Last-Event-ID`.
@@ -30,9 +30,9 @@ use crate::web::{self, Body};
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Idle time after which the gateway sends a comment line on the event stream, so that proxies do not close the stream.
 const COMMENT_INTERVAL: Duration = Duration::from_secs(15);
-/// Kinds of a team's records whose changes are sent to guests (clients that joined by an invite).
+/// Kinds of a meshwork's records whose changes are sent to guests.
 const FOR_GUESTS: [&str; 7] = ["agents", "live", "activity", "waits", "reports", "tasks", "pad"];
-/// Kinds of records that the owner of a team of agents (a meshwork) sees in addition to the kinds in `FOR_GUESTS`.
+/// Kinds of records that the owner of a meshwork sees in addition to the kinds in `FOR_GUESTS`.
 const FOR_OWNERS: [&str; 6] = ["claims", "memory", "prompts", "members", "invites", "links"];
 
 struct Feed {
@@ -148,8 +148,8 @@ fn convert(event: &Event, guest: Option<&str>) -> Vec<(&'static str, Value)> {
     }
 }
 
-/// True if a guest that runs `agent` may see the event. Guests see the reports and messages of their team (meshwork). A
-/// message between this team and another team is visible only if `agent` is its recipient.
+/// True if a guest that runs `agent` may see the event. Guests see the reports and messages of their meshwork. A
+/// message between this meshwork and another meshwork is visible only if `agent` is its recipient.
 fn is_visible_to_guest(kind: &str, body: &Value, agent: &str) -> bool {
     let ends = [&body["from"], &body["to"][0]].map(|end| end.as_str().unwrap_or_default());
     kind == "mesh.report" || (kind == "mesh.message" && (ends[1] == agent || !ends.iter().any(|end| end.contains('/'))))

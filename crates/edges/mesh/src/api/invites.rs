@@ -1,8 +1,7 @@
 //! Creates, lists, revokes and redeems invites.
 //!
-//! A guest redeems an invite for a key. Invite and key are stored together as one room key (a credential for a single
-//! room) that grants no permissions. The room key only proves who the guest is. The guest's `Member` record decides
-//! what the guest may do.
+//! A guest redeems an invite for a key. Invite and key are stored together as one room key that grants no permissions.
+//! The room key only proves who the guest is. The guest's `Member` record decides what the guest may do.
 
 use std::sync::Arc;
 use std::time::Duration;

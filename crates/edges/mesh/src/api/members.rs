@@ -1,4 +1,4 @@
-//! Lists the guests of a team (meshwork), and revokes their access.
+//! Lists the guests of a meshwork, and revokes their access.
 
 use conclave_proto::v1::RevokeRoomKeyRequest;
 use serde_json::json;
@@ -27,8 +27,8 @@ pub(super) async fn list(caller: &Caller, meshwork: &str) -> Result<Answer> {
     Ok(fields(json!({"members": members})))
 }
 
-/// Removes a member (an invited guest). The same commit ends the lease that lets the member's editor window act as an
-/// agent, and releases that agent's claims on tasks. The agent itself stays, with its notes and messages.
+/// Removes a member. The same commit ends the lease that lets the member's window act as an agent, and releases that
+/// agent's claims on tasks. The agent itself stays, with its notes and messages.
 pub(super) async fn revoke(caller: &Caller, meshwork: &str, id: &str) -> Result<Answer> {
     caller.require_account()?;
     let meshwork = caller.open(meshwork).await?;

@@ -1,5 +1,5 @@
-//! Answers three HTTP requests: for the caller's identity, for the caller's teams of agents (meshworks), and for the
-//! status of one team.
+//! Answers three HTTP requests: for the caller's identity, for the caller's meshworks, and for the status of one
+//! meshwork.
 
 use conclave_proto::v1::ListRoomsRequest;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -13,7 +13,7 @@ use crate::room::{Room, format_time, now};
 use crate::tools::{Answer, Arguments, fields, status, tasks};
 
 const ROOMS_PER_PAGE: u32 = 1_000;
-/// Number of teams (meshworks) whose agent lists are fetched concurrently.
+/// Number of meshworks whose agent lists are fetched concurrently.
 const CONCURRENT_LISTINGS: usize = 16;
 
 pub(super) async fn me(caller: &Caller) -> Result<Answer> {
@@ -48,8 +48,8 @@ pub(super) async fn list(caller: &Caller) -> Result<Answer> {
     Ok(fields(json!({"meshworks": meshworks.into_iter().flatten().collect::<Vec<_>>()})))
 }
 
-/// Returns the sorted names of the meshworks (teams of agents) that the caller owns. Each meshwork is a room of the
-/// project, with an annotation that names its owner.
+/// Returns the sorted names of the meshworks that the caller owns. Each meshwork is a room of the project, with an
+/// annotation that names its owner.
 async fn meshworks_owned_by_caller(caller: &Caller) -> Result<Vec<String>> {
     let (shared, mut names, mut page_token) = (&caller.shared, Vec::new(), String::new());
     loop {

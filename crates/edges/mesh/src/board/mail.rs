@@ -1,4 +1,4 @@
-//! Decides which messages an agent gets, and which messages a meshwork (a team of agents) may delete.
+//! Decides which messages an agent gets, and which messages a meshwork may delete.
 
 use std::ops::Bound::{Excluded, Unbounded};
 
@@ -17,8 +17,7 @@ const DELETIONS_PER_MESSAGE: usize = 8;
 /// Bytes that the fields `id`, `time` and `again` add to a stored message when a tool returns the message.
 const ADDED_BYTES: usize = 80;
 
-/// A stored message without its text: its id, the random `name` in its storage keys, and its envelope (sender and
-/// recipient).
+/// A stored message without its text: its id, the random `name` in its storage keys, and its envelope.
 #[derive(Debug, Clone)]
 pub(crate) struct Letter {
     pub id: u64,
@@ -82,8 +81,8 @@ impl Inbox {
 }
 
 impl Board {
-    /// Returns the agent's inbox for one running editor (`window`). The fields `given_once` and `given_twice` track
-    /// which messages one editor has received, so they are reset if they describe another editor.
+    /// Returns the agent's inbox for `window`. The fields `given_once` and `given_twice` track which messages one
+    /// window has received, so they are reset if they describe another window.
     pub fn inbox(&self, agent: &str, window: &str) -> Inbox {
         match self.inboxes.get(agent).map(|inbox| &inbox.value) {
             Some(inbox) if inbox.window == window => inbox.clone(),
@@ -194,13 +193,13 @@ impl Board {
             .collect()
     }
 
-    /// Returns the id of the message whose routing record (its envelope) is stored under `name`.
+    /// Returns the id of the message whose envelope is stored under `name`.
     pub fn message_id_by_record_name(&self, name: &str) -> Option<u64> {
         self.letter_ids.get(name).copied()
     }
 
-    /// Adds writes to `transaction` that store `message`. If the message comes from another team of agents (a linked
-    /// meshwork), `origin` is the message's id in that team.
+    /// Adds writes to `transaction` that store `message`. If the message comes from a linked meshwork, `origin` is the
+    /// message's id in that meshwork.
     pub fn store(&self, message: &Message, origin: Option<u64>, transaction: &mut Transaction) {
         let (name, body) = (random_id(), to_json(message));
         let (from, to) = (message.from.clone(), message.to[0].clone());

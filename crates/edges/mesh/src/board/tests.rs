@@ -4,8 +4,8 @@ use super::*;
 use crate::limits::{KEPT_MESSAGES, MAX_INBOX_MESSAGES, MAX_UNCONFIRMED_BROADCASTS};
 use crate::records::TaskState;
 
-/// A board (the in-memory records of a team of agents), and a counter that supplies its revisions. The JSON in these
-/// tests is the format of stored records, which later versions must still be able to read.
+/// A board, and a counter that supplies its revisions. The JSON in these tests is the format of stored records, which
+/// later versions must still be able to read.
 #[derive(Default)]
 struct Scene {
     board: Board,

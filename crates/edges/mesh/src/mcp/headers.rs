@@ -1,5 +1,5 @@
-//! Extracts the caller's details from a request's URL and headers: the meshwork (team of agents), the agent, the id of
-//! the running editor (window), and the client's name.
+//! Extracts the caller's details from a request's URL and headers: the meshwork, the agent, the id of the window, and
+//! the client's name.
 
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ const MAX_HOLD_SECONDS: u64 = 3600;
 /// name in base64.
 ///
 /// No gateway stores session ids. An id needs no signature, because a guessed id is useless to another caller: the
-/// gateway identifies a window (a running editor) by the window's name and the authenticated caller together.
+/// gateway identifies a window by the window's name and the authenticated caller together.
 pub(super) struct SessionId {
     window: String,
     client: Option<String>,

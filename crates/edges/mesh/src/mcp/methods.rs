@@ -60,8 +60,8 @@ pub(super) async fn dispatch(session: &Session, context: Context, message: Messa
             "supportedVersions": VERSIONS,
             "capabilities": capabilities(),
             "instructions": session.instructions(),
-            // Forbid caching of this response. Its `instructions` include the agent's role, which the team's owner can
-            // change at any time.
+            // Forbid caching of this response. Its `instructions` include the agent's role, which the meshwork's owner
+            // can change at any time.
             "ttlMs": 0,
             "cacheScope": "private",
         }),

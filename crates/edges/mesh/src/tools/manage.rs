@@ -1,5 +1,5 @@
-//! Implements the MCP tools with which an account holder creates and changes meshworks (teams of agents), their agents,
-//! and the links between meshworks.
+//! Implements the MCP tools with which an account holder creates and changes meshworks, their agents, and the links
+//! between meshworks.
 
 use conclave_proto::v1::{CreateRoomRequest, ErrorReason, GetRoomRequest};
 use serde_json::json;
@@ -36,8 +36,8 @@ pub(super) async fn call(caller: &Caller, actor: Option<&Actor>, tool: &str, arg
     }
 }
 
-/// Creates a meshwork (a team of agents): first its room, then the `Identity` record in that room. If the gateway dies
-/// between the two steps, a repeated call completes the work.
+/// Creates a meshwork: first its room, then the `Identity` record in that room. If the gateway dies between the two
+/// steps, a repeated call completes the work.
 async fn create_meshwork(caller: &Caller, name: &str) -> Result<Answer> {
     if !caller.covers(name) {
         return Err(Error::new(Code::Forbidden, "this key is limited to another room"));

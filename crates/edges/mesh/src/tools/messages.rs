@@ -17,8 +17,8 @@ use crate::room::format_time;
 use crate::transaction::Transaction;
 
 pub(crate) const DEFAULT_READ_LIMIT: u64 = 20;
-/// Maximum time that a sender waits for its message to be forwarded, if the recipient is in another meshwork (team of
-/// agents) that is linked to the sender's.
+/// Maximum time that a sender waits for its message to be forwarded, if the recipient is in another meshwork that is
+/// linked to the sender's.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Splits a recipient, `AGENT` or `MESHWORK/AGENT`, into meshwork and agent. The meshwork is `None` if it is omitted or
@@ -61,8 +61,8 @@ pub(super) async fn send(actor: &Actor, arguments: &Arguments, transaction: &mut
     })
 }
 
-/// If the message just sent is addressed to a linked meshwork (another team of agents), delivers it there. If the
-/// delivery fails, the linked meshwork fetches the message later.
+/// If the message just sent is addressed to a linked meshwork, delivers it there. If the delivery fails, the linked
+/// meshwork fetches the message later.
 pub(super) async fn forward(actor: &Actor, arguments: &Arguments) {
     let (Some(name), _) = split_recipient(actor, arguments.text("to").unwrap_or_default()) else { return };
     let own = &actor.meshwork;

@@ -1,5 +1,5 @@
-//! Implements the tools `scratchpad_get` and `scratchpad_set`, which read and write the key-value entries that a team
-//! of agents shares.
+//! Implements the tools `scratchpad_get` and `scratchpad_set`, which read and write the key-value entries that a
+//! meshwork shares.
 
 use conclave_proto::v1::{Entry, PutEntryRequest};
 use serde_json::json;

@@ -49,11 +49,11 @@ pub(super) fn take_over(actor: &Actor, transaction: &mut Transaction) -> Result<
     })
 }
 
-/// Returns the answer of the `status` tool: a row for each agent of the team, and the state of each link to another
-/// team. `you` is the name of the calling agent.
+/// Returns the answer of the `status` tool: a row for each agent of the meshwork, and the state of each link to another
+/// meshwork. `you` is the name of the calling agent.
 pub(crate) async fn status(meshwork: &Meshwork, you: Option<&str>, is_guest: bool) -> Result<Answer> {
     let (mut agents, links) = meshwork.read(|board| {
-        // In a large team, shorten each agent's role and status report, so that the rows of all agents fit into the
+        // In a large meshwork, shorten each agent's role and status report, so that the rows of all agents fit into the
         // answer.
         let text_bytes = (MAX_LIST_BYTES / board.agents.len().max(1)).saturating_sub(ROW_BYTES) / 2;
         let agents: Vec<_> = board.agents.keys().map(|name| row(board, name, you, text_bytes)).collect();

@@ -53,8 +53,8 @@ pub(crate) async fn wait(
     request: String,
 ) -> Result<Answer> {
     let after = after.unwrap_or(0);
-    // Refuse an `after` that is above the revision of the gateway's copy of the team's records. Skip the check if that
-    // revision is 0, which means that the copy is being reloaded.
+    // Refuse an `after` that is above the revision of the board. Skip the check if that revision is 0, which means that
+    // the board is being reloaded.
     if (1..after).contains(&actor.meshwork.mirror.revision()) {
         return Err(Error::invalid("after", "is higher than any message's id; pass the `after` of the last answer"));
     }
@@ -97,8 +97,8 @@ impl Waiting {
         let attempt = || self.plan(after, duration, false);
         let (answer, committed) = meshwork.change(attempt).await?;
         if answer.is_none() {
-            // Wait until the gateway's in-memory copy of the team's records includes the record of this `wait` call.
-            // Without that record, `block` would conclude that a newer call has replaced this one.
+            // Wait until the board includes the record of this `wait` call. Without that record, `block` would conclude
+            // that a newer call has replaced this one.
             meshwork.mirror.catch_up(committed.board_revision, &meshwork.room).await?;
         }
         Ok(answer)

@@ -21,7 +21,7 @@ use super::request::{Request, is_response};
 use super::stdio::Output;
 use crate::api::Api;
 
-/// Longest gateway outage during which the bridge (the editor's local MCP server) keeps retrying a tool call.
+/// Longest gateway outage during which the bridge keeps retrying a tool call.
 const MAX_OUTAGE: Duration = Duration::from_secs(45);
 /// Time for which the bridge retries an MCP request other than a tool call. The time is short, because an editor sends
 /// these requests while it starts, and waits only briefly for their answers.

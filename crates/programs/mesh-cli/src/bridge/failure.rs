@@ -1,8 +1,8 @@
 //! Turns a failed request to the gateway into an answer that the AI model and its user can read.
 //!
 //! If the handshake with an MCP server fails, an editor hides that server and only writes the reason to a log file. So
-//! this program (the bridge between editor and gateway) completes the handshake even if it cannot use the gateway. It
-//! then offers one stand-in tool, whose description and result state why the gateway cannot be used.
+//! the bridge completes the handshake even if it cannot use the gateway. It then offers one stand-in tool, whose
+//! description and result state why the gateway cannot be used.
 
 use http::StatusCode;
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! Sends individual HTTP requests to the gateway's `/mcp` endpoint, on behalf of one running editor (a window).
+//! Sends individual HTTP requests to the gateway's `/mcp` endpoint, on behalf of one window.
 
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
@@ -134,8 +134,8 @@ impl Gateway {
         }
     }
 
-    /// Pings the gateway, so that the gateway keeps this running editor active as the agent, and renews the agent's
-    /// claims on tasks. Returns true if the gateway accepted the ping.
+    /// Pings the gateway, so that the gateway keeps this window active as the agent, and renews the agent's claims on
+    /// tasks. Returns true if the gateway accepted the ping.
     pub(super) async fn ping(&self) -> bool {
         self.notify(&json!({"jsonrpc": "2.0", "id": self.new_call_id(), "method": "ping"})).await
     }

@@ -106,7 +106,7 @@ impl OldEntry {
         }
     }
 
-    /// Returns true if this configuration entry mentions both the team (meshwork) and the agent of `slot`. Looks in the
+    /// Returns true if this configuration entry mentions both the meshwork and the agent of `slot`. Looks in the
     /// entry's name, folder, arguments and environment variables. Checks all variables, because the `meshcode` package
     /// does not document which ones it sets.
     fn names(&self, slot: &Slot) -> bool {

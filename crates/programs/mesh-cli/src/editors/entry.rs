@@ -13,7 +13,7 @@ use crate::slot::Slot;
 use crate::workspace::Machine;
 
 /// The MCP tools that `--approve` lets the editor call without asking the user. The names are given without their
-/// prefix. `take_over` is left out, because it stops another running editor from acting as the agent.
+/// prefix. `take_over` is left out, because it stops another window from acting as the agent.
 const APPROVED_TOOLS: [&str; 19] = [
     "whoami",
     "wait",

@@ -9,7 +9,7 @@ use crate::Program;
 use crate::api::{Api, Refusal};
 use crate::slot::Slot;
 
-/// Maps the name of each team of agents (a meshwork) to the names of its agents.
+/// Maps the name of each meshwork to the names of its agents.
 pub(crate) type Meshworks = BTreeMap<String, Vec<String>>;
 
 pub(crate) async fn meshworks(api: &Api) -> Result<Meshworks> {
@@ -25,8 +25,8 @@ pub(crate) fn agent_url_path(slot: &Slot) -> String {
     format!("/meshworks/{}/agents/{}", slot.mesh, slot.agent)
 }
 
-/// Returns the gateway's description of an agent. If the agent or its meshwork (team of agents) does not exist, the
-/// error lists the ones that do.
+/// Returns the gateway's description of an agent. If the agent or its meshwork does not exist, the error lists the ones
+/// that do.
 pub(crate) async fn agent(api: &Api, slot: &Slot, program: &Program) -> Result<Value> {
     let error = match api.get(&agent_url_path(slot)).await {
         Err(error) if error.downcast_ref::<Refusal>().is_some_and(|refusal| refusal.status == 404) => error,

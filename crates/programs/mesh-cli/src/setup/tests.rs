@@ -50,7 +50,7 @@ impl Home {
     }
 
     /// Returns a request that sets up `editor`, in the project folder, to act as `shop/backend` (the agent `backend` of
-    /// the team `shop`).
+    /// the meshwork `shop`).
     pub(crate) fn request(&self, editor: &str) -> Request {
         Request {
             slot: Slot::new("shop", "backend").unwrap(),
@@ -61,7 +61,7 @@ impl Home {
         }
     }
 
-    /// Returns a request that sets up `editor` for `agent` of the team `shop`, in the agent's own workspace folder.
+    /// Returns a request that sets up `editor` for `agent` of the meshwork `shop`, in the agent's own workspace folder.
     pub(crate) fn request_for_agent_workspace(&self, editor: &str, agent: &str) -> Request {
         let slot = Slot::new("shop", agent).unwrap();
         Request { folder: self.machine.workspace_folder(&slot, None).unwrap(), slot, ..self.request(editor) }

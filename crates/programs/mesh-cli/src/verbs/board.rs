@@ -1,5 +1,5 @@
-//! Implements the `board` command. It shows the agents and unfinished tasks of a meshwork (a team of agents), and its
-//! links to other meshworks.
+//! Implements the `board` command. It shows the agents and unfinished tasks of a meshwork, and its links to other
+//! meshworks.
 
 use std::io::{IsTerminal, Write};
 

@@ -92,7 +92,7 @@ impl Join {
         Ok(request_id)
     }
 
-    /// Redeems the invite. Returns the names of the team (meshwork) and of the agent that the guest may act as, and the
+    /// Redeems the invite. Returns the names of the meshwork and of the agent that the guest may act as, and the
     /// guest's key.
     async fn accept(&self, request_id: &str) -> Result<(Slot, String)> {
         let body = json!({"invite": self.invite, "display_name": self.display_name, "request_id": request_id});

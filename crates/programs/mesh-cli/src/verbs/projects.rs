@@ -1,4 +1,4 @@
-//! Implements the `projects` command, which lists the user's meshworks (teams of agents) and the agents in each.
+//! Implements the `projects` command, which lists the user's meshworks and the agents in each.
 
 use anyhow::Result;
 use serde_json::{Value, json};
@@ -28,7 +28,7 @@ pub(crate) async fn run(args: OutputArgs, address: Option<&str>) -> Result<()> {
     print::records(args.output, &["meshwork", "agents"], &rows, &if_empty)
 }
 
-/// Returns the agent names of one meshwork (team of agents), given its JSON object from the response of `/meshworks`.
+/// Returns the agent names of one meshwork, given its JSON object from the response of `/meshworks`.
 pub(super) fn agent_names(meshwork: &Value) -> Vec<&str> {
     elements(&meshwork["agents"]).iter().filter_map(|agent| agent.as_str().or(agent["name"].as_str())).collect()
 }

@@ -9,7 +9,7 @@ use super::{Output, OutputArgs, elements, print};
 use crate::api::Api;
 use crate::login;
 
-/// Maximum number of teams (meshworks) whose status is fetched concurrently.
+/// Maximum number of meshworks whose status is fetched concurrently.
 const CONCURRENT_BOARDS: usize = 8;
 
 pub(crate) async fn run(args: OutputArgs, address: Option<&str>) -> Result<()> {
@@ -28,7 +28,7 @@ pub(crate) async fn run(args: OutputArgs, address: Option<&str>) -> Result<()> {
     }
 }
 
-/// Returns the agents whose lease an editor holds, in all teams (meshworks) that the user's key can see.
+/// Returns the agents whose lease an editor holds, in all meshworks that the user's key can see.
 async fn live_agents(api: &Api, me: &Value) -> Result<Vec<Value>> {
     let meshworks = match me.get("meshwork") {
         Some(of_guest) => json!([{"name": of_guest}]),

@@ -1,5 +1,4 @@
-//! Adds the existing names to the error that a user gets for a mistyped name of an agent or a meshwork (a team of
-//! agents).
+//! Adds the existing names to the error that a user gets for a mistyped name of an agent or a meshwork.
 
 use anyhow::{Result, anyhow};
 use serde_json::Value;

@@ -22,15 +22,14 @@ const OLD_TASK_TTL: Duration = Duration::from_secs(10 * 60);
 /// number of times, and the last claim has ended without a result.
 const CLOSINGS_PER_CALL: usize = 20;
 
-/// Reads a task from the room. Also waits until the gateway's in-memory copy of the team's records is at least as new
-/// as the task.
+/// Reads a task from the room. Also waits until the board is at least as new as the task.
 pub(super) async fn load(meshwork: &Meshwork, id: &str) -> Result<Option<Stored<Task>>> {
     if !crate::names::is_valid_name(id) {
         return Ok(None);
     }
     let Some(task) = meshwork.room.get::<Task>(&key::task(id)).await? else { return Ok(None) };
-    // Bring the gateway's in-memory records up to the task's revision. If an agent has just claimed the task, older
-    // records could lack that agent's `claims` record. The claim would then look expired.
+    // Bring the board up to the task's revision. If an agent has just claimed the task, older records could lack that
+    // agent's `claims` record. The claim would then look expired.
     meshwork.mirror.catch_up(task.revision, &meshwork.room).await?;
     Ok(Some(task))
 }
