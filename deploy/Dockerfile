@@ -1,6 +1,6 @@
 # One image for all roles. Build it from the repository root:
 #
-#     docker build --file deploy/Dockerfile --tag conclave:0.1.0 .
+#     docker build --file deploy/Dockerfile --tag conclave:0.3.0 .
 #
 # Needs BuildKit (the default since Docker 23). Takes as long as the cargo build: about half an hour on two cores,
 # because of RocksDB's C++ and link-time optimisation.
@@ -29,7 +29,7 @@ RUN apt-get update \
 # A new volume mounted at /data inherits this directory's owner.
 RUN install --directory --owner=65532 --group=65532 --mode=0750 /data
 COPY --from=build /conclave /usr/local/bin/conclave
-ARG VERSION=0.1.0
+ARG VERSION=0.3.0
 LABEL org.opencontainers.image.title="Conclave" \
       org.opencontainers.image.description="A self-hosted cluster of rooms" \
       org.opencontainers.image.version="${VERSION}" \

@@ -7,9 +7,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0-rc.1"
+    app.kubernetes.io/version: "0.3.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: host
     example.org/cost: shared
   annotations:
@@ -41,9 +41,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0-rc.1"
+    app.kubernetes.io/version: "0.3.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: gateway
     example.org/cost: shared
   annotations:
@@ -81,9 +81,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0-rc.1"
+    app.kubernetes.io/version: "0.3.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     example.org/cost: shared
   annotations:
     example.org/owner: platform
@@ -125,9 +125,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0-rc.1"
+    app.kubernetes.io/version: "0.3.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: gateway
     example.org/cost: shared
   annotations:
@@ -148,9 +148,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0-rc.1"
+    app.kubernetes.io/version: "0.3.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: host
     example.org/cost: shared
   annotations:
@@ -172,9 +172,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0-rc.1"
+    app.kubernetes.io/version: "0.3.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     example.org/cost: shared
   annotations:
     example.org/owner: platform
@@ -189,9 +189,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0-rc.1"
+    app.kubernetes.io/version: "0.3.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     example.org/cost: shared
   annotations:
     example.org/owner: platform
@@ -208,9 +208,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0-rc.1"
+    app.kubernetes.io/version: "0.3.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: host
     example.org/cost: shared
   annotations:
@@ -230,9 +230,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0-rc.1"
+    app.kubernetes.io/version: "0.3.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: gateway
     example.org/cost: shared
   annotations:
@@ -268,9 +268,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0-rc.1"
+    app.kubernetes.io/version: "0.3.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: host
     example.org/cost: shared
   annotations:
@@ -296,9 +296,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0-rc.1"
+    app.kubernetes.io/version: "0.3.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: gateway
     example.org/cost: shared
   annotations:
@@ -358,7 +358,7 @@ spec:
               app.kubernetes.io/component: gateway
       containers:
         - name: gateway
-          image: "registry.example/conclave:0.1.0"
+          image: "registry.example/conclave:0.3.0"
           imagePullPolicy: Always
           securityContext:
             allowPrivilegeEscalation: false
@@ -469,9 +469,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0-rc.1"
+    app.kubernetes.io/version: "0.3.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: gateway
     example.org/cost: shared
   annotations:
@@ -507,9 +507,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0-rc.1"
+    app.kubernetes.io/version: "0.3.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: host
     example.org/cost: shared
   annotations:
@@ -746,9 +746,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0-rc.1"
+    app.kubernetes.io/version: "0.3.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: gateway
     example.org/cost: shared
   annotations:
@@ -803,9 +803,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0-rc.1"
+    app.kubernetes.io/version: "0.3.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: gateway
     example.org/cost: shared
   annotations:
@@ -847,9 +847,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0-rc.1"
+    app.kubernetes.io/version: "0.3.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     example.org/cost: shared
     release: prometheus
   annotations:
@@ -881,9 +881,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0-rc.1"
+    app.kubernetes.io/version: "0.3.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     example.org/cost: shared
     release: prometheus
   annotations:
@@ -1063,9 +1063,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0-rc.1"
+    app.kubernetes.io/version: "0.3.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: scaling
     example.org/cost: shared
   annotations:
@@ -1096,9 +1096,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0-rc.1"
+    app.kubernetes.io/version: "0.3.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: scaling
     example.org/cost: shared
   annotations:
@@ -1115,9 +1115,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0-rc.1"
+    app.kubernetes.io/version: "0.3.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: test
     example.org/cost: shared
   annotations:
@@ -1192,9 +1192,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0-rc.1"
+    app.kubernetes.io/version: "0.3.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: scaling
     example.org/cost: shared
   annotations:
@@ -1308,9 +1308,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0-rc.1"
+    app.kubernetes.io/version: "0.3.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: scaling
     example.org/cost: shared
   annotations:
@@ -1418,9 +1418,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0-rc.1"
+    app.kubernetes.io/version: "0.3.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: scaling
     example.org/cost: shared
   annotations:
@@ -1534,9 +1534,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0-rc.1"
+    app.kubernetes.io/version: "0.3.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: scaling
     example.org/cost: shared
   annotations:

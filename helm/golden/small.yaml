@@ -7,9 +7,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: host
   annotations:
     helm.sh/resource-policy: keep
@@ -26,9 +26,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: gateway
 spec:
   type: ClusterIP
@@ -54,9 +54,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: host
 spec:
   clusterIP: None
@@ -79,9 +79,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: gateway
 spec:
   replicas: 1
@@ -123,7 +123,7 @@ spec:
               app.kubernetes.io/component: gateway
       containers:
         - name: gateway
-          image: "conclave:0.1.0"
+          image: "conclave:0.3.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -193,9 +193,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: host
 spec:
   serviceName: rooms-hosts
@@ -253,7 +253,7 @@ spec:
               app.kubernetes.io/component: host
       containers:
         - name: host
-          image: "conclave:0.1.0"
+          image: "conclave:0.3.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -347,9 +347,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: test
   annotations:
     helm.sh/hook: test
@@ -366,7 +366,7 @@ spec:
   restartPolicy: Never
   containers:
     - name: test
-      image: "conclave:0.1.0"
+      image: "conclave:0.3.0"
       imagePullPolicy: IfNotPresent
       securityContext:
         allowPrivilegeEscalation: false
@@ -417,9 +417,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: scaling
   annotations:
     helm.sh/hook: pre-rollback
@@ -448,7 +448,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: scaling
-          image: "conclave:0.1.0"
+          image: "conclave:0.3.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -518,9 +518,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: scaling
   annotations:
     helm.sh/hook: post-rollback
@@ -549,7 +549,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: scaling
-          image: "conclave:0.1.0"
+          image: "conclave:0.3.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

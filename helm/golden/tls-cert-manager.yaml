@@ -7,9 +7,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: host
 spec:
   podSelector:
@@ -41,9 +41,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: gateway
 spec:
   maxUnavailable: 1
@@ -61,9 +61,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: host
 spec:
   # A shard has three replicas, however many hosts there are.
@@ -82,9 +82,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
   annotations:
     helm.sh/resource-policy: keep
 type: Opaque
@@ -99,9 +99,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: host
   annotations:
     helm.sh/resource-policy: keep
@@ -117,9 +117,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: gateway
 spec:
   type: LoadBalancer
@@ -145,9 +145,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: host
 spec:
   clusterIP: None
@@ -170,9 +170,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: gateway
 spec:
   replicas: 2
@@ -217,7 +217,7 @@ spec:
               app.kubernetes.io/component: gateway
       containers:
         - name: gateway
-          image: "conclave:0.1.0"
+          image: "conclave:0.3.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -328,9 +328,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: host
   annotations:
     conclave/node-tls-source: certManager
@@ -393,7 +393,7 @@ spec:
               app.kubernetes.io/component: host
       initContainers:
         - name: copy-certificate
-          image: "conclave:0.1.0"
+          image: "conclave:0.3.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -446,7 +446,7 @@ spec:
               mountPath: /etc/conclave-tls/nodes
       containers:
         - name: host
-          image: "conclave:0.1.0"
+          image: "conclave:0.3.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -586,9 +586,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: gateway
 spec:
   secretName: conclave-gateway-node-tls
@@ -609,9 +609,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: host
 spec:
   secretName: conclave-host-0-tls
@@ -633,9 +633,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: host
 spec:
   secretName: conclave-host-1-tls
@@ -657,9 +657,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: host
 spec:
   secretName: conclave-host-2-tls
@@ -681,9 +681,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: host
 spec:
   secretName: conclave-host-3-tls
@@ -705,9 +705,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: gateway
 spec:
   secretName: conclave-gateway-tls
@@ -729,9 +729,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
 spec:
   selector:
     matchLabels:
@@ -759,9 +759,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: test
   annotations:
     helm.sh/hook: test
@@ -781,7 +781,7 @@ spec:
   restartPolicy: Never
   containers:
     - name: test
-      image: "conclave:0.1.0"
+      image: "conclave:0.3.0"
       imagePullPolicy: IfNotPresent
       securityContext:
         allowPrivilegeEscalation: false
@@ -851,9 +851,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: scaling
   annotations:
     helm.sh/hook: pre-rollback
@@ -885,7 +885,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: scaling
-          image: "conclave:0.1.0"
+          image: "conclave:0.3.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -975,9 +975,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: scaling
   annotations:
     helm.sh/hook: post-rollback
@@ -1009,7 +1009,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: scaling
-          image: "conclave:0.1.0"
+          image: "conclave:0.3.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

@@ -7,9 +7,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: host
 spec:
   podSelector:
@@ -35,9 +35,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: gateway
 spec:
   maxUnavailable: 1
@@ -55,9 +55,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: host
 spec:
   # A shard has three replicas, however many hosts there are.
@@ -76,9 +76,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
   annotations:
     helm.sh/resource-policy: keep
 type: Opaque
@@ -93,9 +93,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: host
   annotations:
     helm.sh/resource-policy: keep
@@ -111,9 +111,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: gateway
 spec:
   type: ClusterIP
@@ -139,9 +139,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: host
 spec:
   clusterIP: None
@@ -164,9 +164,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: gateway
 spec:
   replicas: 2
@@ -211,7 +211,7 @@ spec:
               app.kubernetes.io/component: gateway
       containers:
         - name: gateway
-          image: "conclave:0.1.0"
+          image: "conclave:0.3.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -336,9 +336,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: host
   annotations:
     conclave/node-tls-source: secrets
@@ -401,7 +401,7 @@ spec:
               app.kubernetes.io/component: host
       initContainers:
         - name: copy-certificate
-          image: "conclave:0.1.0"
+          image: "conclave:0.3.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -454,7 +454,7 @@ spec:
               mountPath: /etc/conclave-tls/nodes
       containers:
         - name: host
-          image: "conclave:0.1.0"
+          image: "conclave:0.3.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -590,9 +590,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: test
   annotations:
     helm.sh/hook: test
@@ -612,7 +612,7 @@ spec:
   restartPolicy: Never
   containers:
     - name: test
-      image: "conclave:0.1.0"
+      image: "conclave:0.3.0"
       imagePullPolicy: IfNotPresent
       securityContext:
         allowPrivilegeEscalation: false
@@ -707,9 +707,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: scaling
   annotations:
     helm.sh/hook: pre-rollback
@@ -741,7 +741,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: scaling
-          image: "conclave:0.1.0"
+          image: "conclave:0.3.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -831,9 +831,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.1.0
+    helm.sh/chart: conclave-0.3.0
     app.kubernetes.io/component: scaling
   annotations:
     helm.sh/hook: post-rollback
@@ -865,7 +865,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: scaling
-          image: "conclave:0.1.0"
+          image: "conclave:0.3.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

@@ -112,6 +112,12 @@ mod tests {
     }
 
     #[test]
+    fn released_feature_levels_gain_no_method() {
+        let count = |level| METHODS.iter().filter(|method| method.feature_level == FeatureLevel(level)).count();
+        assert_eq!([count(1), count(2)], [46, 35], "a new method needs feature level {}", FeatureLevel::LATEST);
+    }
+
+    #[test]
     fn resumed_document_stream_does_not_create_the_document() {
         let mut request = v1::OpenDocumentRequest { create: Some(true), ..Default::default() };
         request.resume_after(7);
