@@ -14,4 +14,5 @@ mod places;
 mod restore;
 mod size;
 mod split;
+mod subdocuments;
 mod view;

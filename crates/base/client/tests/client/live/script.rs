@@ -14,7 +14,7 @@ use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::await_with_timeout;
+use super::await_with_timeout;
 
 /// Number of session frames or stream responses that the test can send before the client reads them.
 const SEND_BUFFER: usize = 16;

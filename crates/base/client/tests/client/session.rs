@@ -1,6 +1,6 @@
 //! Tests the client's session against host failures.
 
-#[path = "support/cluster.rs"]
+#[path = "../support/cluster.rs"]
 #[expect(dead_code, reason = "shared with the gateway's tests, which use the rest")]
 mod cluster;
 

@@ -1,6 +1,5 @@
 //! Tests subscriptions, participants and event streams against a scripted gateway.
 
-#[path = "support/script.rs"]
 mod script;
 
 use std::time::Duration;

@@ -1,7 +1,5 @@
 //! Tests that an OTLP collector receives the exported traces and metrics. Also tests that a single trace follows a
 //! queue item from its sender to its receiver.
-//!
-//! Logging can be started only once per process, so this file has a single test.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,0 +1,4 @@
+//! Tests the client against scripted servers.
+
+mod live;
+mod session;

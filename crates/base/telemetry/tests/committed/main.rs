@@ -1,4 +1,0 @@
-//! Tests that the committed dashboards and documentation match the metrics registry.
-
-mod dashboards;
-mod reference;

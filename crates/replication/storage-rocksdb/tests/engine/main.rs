@@ -1,0 +1,5 @@
+//! Tests the RocksDB engine on real files.
+
+mod crash;
+mod damage;
+mod suite;
