@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use conclave_client::Session;
-use conclave_tests::alone::reach;
+use conclave_tests::fixture::reach;
 use conclave_tests::progress::Progress;
 use hdrhistogram::Histogram;
 use parking_lot::Mutex;

@@ -4,6 +4,8 @@ mod hosts;
 mod tls;
 
 use std::net::{Ipv4Addr, TcpListener};
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net as unix;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::Arc;
@@ -52,7 +54,7 @@ pub struct NodeConfig {
     pub address: String,
     /// Listen address, if it differs from `address`.
     pub listen: Option<String>,
-    /// Binary to run instead of the production binary, if any.
+    /// Binary to run instead of the binary under test, if any.
     pub binary: Option<PathBuf>,
     /// Data folder. Only hosts use it.
     pub data: PathBuf,
@@ -73,7 +75,7 @@ impl Cluster {
         Cluster::start_with_common_config(hosts, shards, NodeConfig { environment, ..NodeConfig::default() })
     }
 
-    /// Like [`Cluster::start`], but the hosts and the gateway run `binary` instead of the production binary.
+    /// Like [`Cluster::start`], but the hosts and the gateway run `binary` instead of the binary under test.
     pub fn start_with_binary(hosts: usize, shards: u16, binary: PathBuf) -> Result<Cluster> {
         Cluster::start_with_common_config(hosts, shards, NodeConfig { binary: Some(binary), ..NodeConfig::default() })
     }
@@ -211,7 +213,7 @@ impl Cluster {
         self.start_extra_gateway_with_binary(&self.binary)
     }
 
-    /// Starts one more gateway, which runs `binary` instead of the production binary.
+    /// Starts one more gateway, which runs `binary` instead of the binary under test.
     pub fn start_extra_gateway_with_binary(&self, binary: &Path) -> Result<Gateway> {
         self.launch_extra_gateway(binary, &[])
     }
@@ -366,9 +368,14 @@ impl Cluster {
     /// Waits until the cluster has enabled all features, that is, reached the latest feature level. For its first few
     /// seconds, a new cluster runs at the lowest feature level, which has smaller limits.
     pub async fn wait_for_latest_feature_level(&self) -> Result<()> {
-        eventually("the latest feature level", || async {
+        self.wait_for_feature_level(FeatureLevel::LATEST).await
+    }
+
+    /// Waits until the cluster has exactly the feature level `expected`.
+    pub async fn wait_for_feature_level(&self, expected: FeatureLevel) -> Result<()> {
+        eventually("the feature level", || async {
             let level = self.table().await?.feature_level;
-            ensure!(level == FeatureLevel::LATEST, "the level is {level}");
+            ensure!(level == expected, "the level is {level}, not {expected}");
             Ok(())
         })
         .await
@@ -430,33 +437,27 @@ fn free_address_on(ip: Ipv4Addr) -> Result<String> {
         // counter keeps one process from trying the same port twice.
         let step = std::process::id().wrapping_mul(211).wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed));
         let address = format!("{ip}:{}", PORTS.start + step % (PORTS.end - PORTS.start));
-        if TcpListener::bind(&address).is_ok() {
+        if reserve(&address) && TcpListener::bind(&address).is_ok() {
             return Ok(address);
         }
     }
     bail!("no port of {PORTS:?} is free")
 }
 
-/// Returns the path of the production binary. Uses `CONCLAVE_BIN` if set, or else `conclave` from the test's build
-/// folder.
+/// Reserves an address until this process ends, so that no other test takes it while its server is stopped. Returns
+/// false if the address is reserved already.
+fn reserve(address: &str) -> bool {
+    // The name of an abstract socket is unique in the network namespace, and is released when its process ends.
+    let name = unix::SocketAddr::from_abstract_name(format!("conclave-tests/{address}"));
+    name.and_then(|name| unix::UnixDatagram::bind_addr(&name)).map(std::mem::forget).is_ok()
+}
+
+/// Returns the path of the binary under test: `CONCLAVE_BIN` if set, or else `conclave` from the test's build folder.
 pub fn binary() -> Result<PathBuf> {
-    built("CONCLAVE_BIN", "conclave")
-}
-
-/// Returns the path of the fault-injection binary, which has crash points and deliberate bugs. Uses
-/// `CONCLAVE_FAULTS_BIN` if set, or else `conclave-faults` from the test's build folder.
-pub fn faults_binary() -> Result<PathBuf> {
-    built("CONCLAVE_FAULTS_BIN", "conclave-faults")
-}
-
-fn built(variable: &str, name: &str) -> Result<PathBuf> {
-    if let Some(path) = std::env::var_os(variable) {
+    if let Some(path) = std::env::var_os("CONCLAVE_BIN") {
         return Ok(path.into());
     }
     let test = std::env::current_exe()?;
-    let beside = test.parent().and_then(Path::parent).map(|folder| folder.join(name));
-    match beside {
-        Some(path) if path.exists() => Ok(path),
-        _ => bail!("the binary {name} is not built: run `cargo xtask test`, or set {variable}"),
-    }
+    let beside = test.parent().and_then(Path::parent).map(|folder| folder.join("conclave"));
+    beside.filter(|path| path.exists()).context("conclave is not built: run `cargo xtask test`, or set CONCLAVE_BIN")
 }

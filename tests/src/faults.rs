@@ -5,7 +5,6 @@
 //! pauses with all its connections open. The test detects the pause, and then kills the host, cuts its power, or lets
 //! it continue.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -25,46 +24,28 @@ const REPLICATED_WITHIN: Duration = Duration::from_secs(60);
 /// almost never reached.
 const LEAD_ATTEMPTS: usize = 12;
 
-/// Lock that lets only one test run at a time. On a two-core machine, two concurrent clusters would distort each
-/// other's timings.
-static ALONE: Mutex<()> = Mutex::new(());
-
-/// Runs a test on a [`Site`] whose hosts run the fault-injection build. `name` must be the name of the calling test
-/// function. `environment` holds environment variables that are set at every start of a host.
+/// Runs a test on a [`Site`]. `environment` holds environment variables that are set at every start of a host.
 pub fn run_with_fault_injection(
-    name: &str,
     layout: Layout,
     environment: &[(&str, &str)],
     test: impl AsyncFnOnce(&mut Site) -> Result<()>,
 ) {
-    run_test_on_custom_cluster(name, layout, || Site::start_with_fault_injection(layout, environment), test);
+    run_test_on_custom_cluster(layout, || Site::start_with(layout, environment), test);
 }
 
 /// Runs `test` on a [`Site`]: a cluster with the machines into which the test can inject faults. The closure `site`
 /// creates it.
 pub fn run_test_on_custom_cluster(
-    name: &str,
     layout: Layout,
     site: impl FnOnce() -> Result<Site>,
     test: impl AsyncFnOnce(&mut Site) -> Result<()>,
 ) {
-    let _alone = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
     let run = async || {
         let mut site = site()?;
         let tested = test(&mut site).await;
         tested.map_err(|error| error.context(site.cluster().last_lines(LAST_LINES)))
     };
-    let needs = layout.needs();
-    if !needs.is_empty() {
-        return enclosed(name, &needs, WITHIN, run);
-    }
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
-    let runtime = runtime.expect("a runtime starts");
-    let tested =
-        runtime.block_on(async { tokio::time::timeout(WITHIN, run()).await.context("the test took too long") });
-    if let Err(error) = tested.and_then(|tested| tested) {
-        panic!("{error:?}");
-    }
+    enclosed(&layout.needs(), WITHIN, run);
 }
 
 impl Site {

@@ -1,7 +1,6 @@
 //! Shared code of the test suites that run real processes. It starts clusters, loads recorded editing traces, and
 //! replays the traces through clients.
 
-pub mod alone;
 pub mod browser;
 pub mod checkout;
 pub mod claims;
@@ -10,6 +9,7 @@ pub mod editor;
 pub mod evidence;
 pub mod examples;
 pub mod faults;
+pub mod fixture;
 pub mod ledger;
 pub mod many_clients;
 pub mod member;

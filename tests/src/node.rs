@@ -132,12 +132,15 @@ pub fn require_nodejs() -> Result<()> {
     Ok(())
 }
 
-/// Reports a skipped test, bypassing the test harness's output capture. Writes one line to stderr for the user. Writes
-/// another line to stdout, from which `cargo xtask` counts the skipped tests.
+/// Reports a skipped test in a line that `cargo xtask test` counts. Bypasses the test harness's output capture.
 pub fn report_skipped(test: &str, reason: &anyhow::Error) {
     // Ignore write errors: a closed terminal must not fail the test.
-    let _ = writeln!(std::io::stderr(), "\nSKIPPED: {test}: {reason:#}");
     let _ = writeln!(std::io::stdout(), "\nskipped: {test}: {reason:#}");
+}
+
+/// Returns the full name of the calling test, which the test harness has given to the test's thread.
+pub fn test_name() -> String {
+    std::thread::current().name().unwrap_or_default().to_owned()
 }
 
 /// One tested release of a Yjs provider, such as y-websocket 2.

@@ -24,7 +24,7 @@ use self::damage::{Damage, Kind, Part};
 use self::disk::{Disk, shut_down_filesystems};
 use self::network::{EDGE, Network};
 use self::supervision::{HostExit, Supervisor};
-use crate::cluster::{Cluster, NodeConfig, faults_binary, free_address};
+use crate::cluster::{Cluster, NodeConfig, free_address};
 use crate::status;
 use conclave_workload::dice::Dice;
 use conclave_workload::patience::POLL;
@@ -121,15 +121,6 @@ impl Site {
         Site::start_with_host_configs(layout, |_, mut place| {
             place.environment.extend(owned(environment));
             Ok(place)
-        })
-    }
-
-    /// Like [`Site::start_with`], but the hosts run the fault-injection build, see [`crate::faults`].
-    pub fn start_with_fault_injection(layout: Layout, environment: &[(&str, &str)]) -> Result<Site> {
-        let binary = faults_binary()?;
-        Site::start_with_host_configs(layout, |_, mut place| {
-            place.environment.extend(owned(environment));
-            Ok(NodeConfig { binary: Some(binary.clone()), ..place })
         })
     }
 

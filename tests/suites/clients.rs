@@ -14,9 +14,9 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use conclave_client::{Client, Session};
 use conclave_proto::v1::{GetQueueRequest, ListEntriesRequest, ListItemsRequest, NewItem, Queue, SendItemsRequest};
-use conclave_tests::alone::{with_cluster, with_cluster_in_network_namespace};
 use conclave_tests::cluster::Cluster;
 use conclave_tests::examples::{Example, GO, JAVA, NODE, PYTHON, example_command};
+use conclave_tests::fixture::{with_cluster, with_cluster_in_network_namespace};
 use conclave_tests::node::report_skipped;
 use conclave_tests::promise;
 use conclave_tests::site::network::drop_packets;
@@ -243,7 +243,7 @@ async fn run_test(name: &str, program: &'static Example) {
 fn run_test_with_packet_loss(name: &str, program: &'static Example) {
     match program.folder() {
         Ok(folder) => {
-            with_cluster_in_network_namespace(name, |cluster| async move {
+            with_cluster_in_network_namespace(|cluster| async move {
                 run_with_packet_loss(program, &folder, &cluster).await
             });
         }
@@ -273,7 +273,7 @@ fn java_client_recovers_from_packet_loss_within_20_s() {
 
 #[test]
 fn rust_recovers_within_20_s_from_dropped_packets() {
-    with_cluster_in_network_namespace("rust_recovers_within_20_s_from_dropped_packets", |cluster| async move {
+    with_cluster_in_network_namespace(|cluster| async move {
         let cluster = cluster.lock().await;
         cluster.client_with_room("watcher", "rust").await?;
         let token = cluster.token("newcomer").await?;

@@ -62,7 +62,7 @@ const HIDDEN: &str = "damage that nobody has read, taken back";
 fn damaged_data_is_never_served_and_the_host_repairs_itself() {
     let damages = size(DAMAGES_VARIABLE, DAMAGES);
     let within = START_WITHIN + DAMAGE_WITHIN * damages as u32;
-    enclosed("damaged_data_is_never_served_and_the_host_repairs_itself", &[], within, || run(damages));
+    enclosed(&[], within, || run(damages));
 }
 
 async fn run(damages: u64) -> Result<()> {

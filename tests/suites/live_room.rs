@@ -13,9 +13,9 @@ use conclave_proto::v1::{
     AttachParticipantRequest, DescribeDocumentRequest, FollowMessagesRequest, ListParticipantsRequest,
     OpenDocumentRequest, WatchRoomRequest,
 };
-use conclave_tests::alone::with_cluster;
 use conclave_tests::cluster::Cluster;
 use conclave_tests::editor::holds;
+use conclave_tests::fixture::with_cluster;
 use conclave_tests::member::{Complete, Member, name_of};
 use conclave_types::YjsClient;
 use conclave_workload::news::{Assembly, ROOT, root_text_from_json};

@@ -16,7 +16,7 @@ use conclave_proto::v1::{
     AckDeliveriesRequest, CreateRoomRequest, Delivery, ListRoomsRequest, ListRoomsResponse, NewItem,
     ReceiveItemsRequest, SendItemsRequest,
 };
-use conclave_tests::cluster::{NodeConfig, faults_binary, free_address};
+use conclave_tests::cluster::{NodeConfig, free_address};
 use conclave_tests::faults::{run_test_on_custom_cluster, run_with_fault_injection};
 use conclave_tests::promise;
 use conclave_tests::raw::RawClient;
@@ -67,8 +67,7 @@ fn others(site: &Site, host: usize) -> Vec<usize> {
 /// Must fail if a host runs with the deliberately injected bug that skips syncing the Raft log.
 #[test]
 fn acknowledged_items_survive_a_power_cut_of_all_hosts() {
-    let name = "acknowledged_items_survive_a_power_cut_of_all_hosts";
-    run_with_fault_injection(name, layout_with_disk_images(), &NO_BUG, async |site| {
+    run_with_fault_injection(layout_with_disk_images(), &NO_BUG, async |site| {
         let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
         restart_hosts_with_planted_bug(site).await?;
         receipts.send(30).await?;
@@ -82,7 +81,7 @@ fn acknowledged_items_survive_a_power_cut_of_all_hosts() {
 /// Catches the planted bug that counts failed appends towards the quorum.
 #[test]
 fn a_leader_without_a_quorum_acknowledges_nothing() {
-    run_with_fault_injection("a_leader_without_a_quorum_acknowledges_nothing", plain(), &NO_BUG, async |site| {
+    run_with_fault_injection(plain(), &NO_BUG, async |site| {
         let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
         restart_hosts_with_planted_bug(site).await?;
         receipts.send(5).await?;
@@ -102,31 +101,26 @@ fn a_leader_without_a_quorum_acknowledges_nothing() {
 /// Catches the planted bug that accepts an ack without checking its attempt number.
 #[test]
 fn an_ack_is_stale_after_its_item_was_redelivered() {
-    run_with_fault_injection(
-        "an_ack_is_stale_after_its_item_was_redelivered",
-        Layout::plain(1, 1),
-        &[],
-        async |site| {
-            let client = site.cluster().client_with_room("consumer", ROOM).await?;
-            let queue = format!("rooms/{ROOM}/queues/fenced");
-            let items = vec![NewItem { body: "work".into(), ..Default::default() }];
-            client.send_items(SendItemsRequest { parent: queue.clone(), items, ..Default::default() }).await?;
-            let first = receive(&client, &queue, 1).await?;
-            let second = receive(&client, &queue, 600).await?;
-            let (first, second) = (first.id.context("an id")?, second.id.context("an id")?);
-            ensure!(first.item == second.item && first.attempt < second.attempt, "{first:?}, then {second:?}");
-            let late = acknowledge(&client, &queue, first).await?;
-            promise!(
-                late == Acked::Stale,
-                "attempt {} was answered {late:?} while {} was out",
-                first.attempt,
-                second.attempt
-            );
-            let right = acknowledge(&client, &queue, second).await?;
-            promise!(right == Acked::Acked, "the attempt that was out was answered {right:?}");
-            Ok(())
-        },
-    );
+    run_with_fault_injection(Layout::plain(1, 1), &[], async |site| {
+        let client = site.cluster().client_with_room("consumer", ROOM).await?;
+        let queue = format!("rooms/{ROOM}/queues/fenced");
+        let items = vec![NewItem { body: "work".into(), ..Default::default() }];
+        client.send_items(SendItemsRequest { parent: queue.clone(), items, ..Default::default() }).await?;
+        let first = receive(&client, &queue, 1).await?;
+        let second = receive(&client, &queue, 600).await?;
+        let (first, second) = (first.id.context("an id")?, second.id.context("an id")?);
+        ensure!(first.item == second.item && first.attempt < second.attempt, "{first:?}, then {second:?}");
+        let late = acknowledge(&client, &queue, first).await?;
+        promise!(
+            late == Acked::Stale,
+            "attempt {} was answered {late:?} while {} was out",
+            first.attempt,
+            second.attempt
+        );
+        let right = acknowledge(&client, &queue, second).await?;
+        promise!(right == Acked::Acked, "the attempt that was out was answered {right:?}");
+        Ok(())
+    });
 }
 
 /// Receives the next delivery, waiting for an earlier lease to expire if necessary.
@@ -150,7 +144,7 @@ fn a_replica_without_a_majority_answers_no_read() {
     /// Time for which the test keeps sending reads to the only running host. The period begins while the host is still
     /// starting. Once the host is up, it refuses each read immediately.
     const ASKED_FOR: Duration = Duration::from_secs(4);
-    run_with_fault_injection("a_replica_without_a_majority_answers_no_read", plain(), &NO_BUG, async |site| {
+    run_with_fault_injection(plain(), &NO_BUG, async |site| {
         let receipts = Receipts::open(site.cluster(), ROOM).await?;
         let claims = claims(site).await?;
         let leader = site.cluster().leader_of(ROOM).await?;
@@ -212,28 +206,23 @@ async fn claims(site: &Site) -> Result<Vec<u8>> {
 #[test]
 fn a_restarted_leader_does_not_resume_leading_in_its_old_term() {
     let slow = [("CONCLAVE_CLUSTER_ELECTION_MIN_MS", "3000"), ("CONCLAVE_CLUSTER_ELECTION_MAX_MS", "4000")];
-    run_with_fault_injection(
-        "a_restarted_leader_does_not_resume_leading_in_its_old_term",
-        plain(),
-        &slow,
-        async |site| {
-            let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
-            receipts.send(5).await?;
-            let leader = site.cluster().leader_of(ROOM).await?;
-            let before = parse_terms_as_leader(&site.cluster().host_log(leader))?;
-            let last = *before.last().with_context(|| format!("host {leader} leads and has not logged it"))?;
-            let followers = [(leader + 1) % 3, (leader + 2) % 3];
-            followers.iter().try_for_each(|host| site.kill_host(*host))?;
-            site.kill_host(leader)?;
-            let lived = site.cluster().host_log(leader).len();
-            site.start_host(leader)?;
-            followers.iter().try_for_each(|host| site.start_host(*host))?;
-            receipts.send(5).await?;
-            let after = parse_terms_as_leader(&site.cluster().host_log(leader)[lived..])?;
-            promise!(after.iter().all(|term| *term > last), "a leader of term {last} was restarted and led {after:?}");
-            receipts.settle(&[]).await
-        },
-    );
+    run_with_fault_injection(plain(), &slow, async |site| {
+        let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
+        receipts.send(5).await?;
+        let leader = site.cluster().leader_of(ROOM).await?;
+        let before = parse_terms_as_leader(&site.cluster().host_log(leader))?;
+        let last = *before.last().with_context(|| format!("host {leader} leads and has not logged it"))?;
+        let followers = [(leader + 1) % 3, (leader + 2) % 3];
+        followers.iter().try_for_each(|host| site.kill_host(*host))?;
+        site.kill_host(leader)?;
+        let lived = site.cluster().host_log(leader).len();
+        site.start_host(leader)?;
+        followers.iter().try_for_each(|host| site.start_host(*host))?;
+        receipts.send(5).await?;
+        let after = parse_terms_as_leader(&site.cluster().host_log(leader)[lived..])?;
+        promise!(after.iter().all(|term| *term > last), "a leader of term {last} was restarted and led {after:?}");
+        receipts.settle(&[]).await
+    });
 }
 
 /// Returns the terms in which a host led the shard, parsed from its log output.
@@ -250,24 +239,19 @@ fn parse_terms_as_leader(log: &str) -> Result<Vec<u64>> {
 /// Must fail when mutation testing injects the bug that drops the last Raft log entry on opening the log.
 #[test]
 fn the_last_raft_log_entry_survives_a_power_cut_of_all_hosts() {
-    run_with_fault_injection(
-        "the_last_raft_log_entry_survives_a_power_cut_of_all_hosts",
-        layout_with_disk_images(),
-        &NO_BUG,
-        async |site| {
-            let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
-            receipts.send(20).await?;
-            let all = [0, 1, 2];
-            // Cut the power of all hosts. The state machine's writes are not synced to disk, so after the power cut the
-            // last sent item exists only in the Raft log.
-            site.cut_power(&all)?;
-            for host in all {
-                site.enable_planted_bug(host);
-                site.start_host(host)?;
-            }
-            receipts.settle(&[]).await
-        },
-    );
+    run_with_fault_injection(layout_with_disk_images(), &NO_BUG, async |site| {
+        let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
+        receipts.send(20).await?;
+        let all = [0, 1, 2];
+        // Cut the power of all hosts. The state machine's writes are not synced to disk, so after the power cut the
+        // last sent item exists only in the Raft log.
+        site.cut_power(&all)?;
+        for host in all {
+            site.enable_planted_bug(host);
+            site.start_host(host)?;
+        }
+        receipts.settle(&[]).await
+    });
 }
 
 /// Catches the planted bug that installs a snapshot which was corrupted in transit.
@@ -283,15 +267,14 @@ fn a_snapshot_corrupted_in_transit_is_refused() {
     /// transfer arrives intact.
     const CHANGED: u64 = 5;
     let listen = free_address().expect("a free port");
-    let furnish = |host: usize, place: NodeConfig| {
-        let mut place = NodeConfig { binary: Some(faults_binary()?), ..place };
+    let furnish = |host: usize, mut place: NodeConfig| {
         let short_log = [("CONCLAVE_HOST_COMPACT_AFTER_ENTRIES", "100"), ("CONCLAVE_HOST_KEEP_LOG_ENTRIES", "10")];
         place.environment.extend(short_log.iter().chain(&NO_BUG).map(|(key, value)| ((*key).into(), (*value).into())));
         place.listen = (host == BEHIND).then(|| listen.clone());
         Ok(place)
     };
     let site = || Site::start_with_host_configs(plain(), furnish);
-    run_test_on_custom_cluster("a_snapshot_corrupted_in_transit_is_refused", plain(), site, async |site| {
+    run_test_on_custom_cluster(plain(), site, async |site| {
         let tampering = Tampering::start(site.cluster().host_address(BEHIND), listen.clone())?;
         let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
         let end = highest_log_index(site.cluster()).await?;

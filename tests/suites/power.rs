@@ -62,7 +62,7 @@ const LAYOUT: Layout = Layout {
 fn power_cuts_lose_no_acknowledged_write() {
     let cuts = size(CUTS_VARIABLE, CUTS);
     let within = START_WITHIN + CUT_WITHIN * cuts as u32;
-    enclosed("power_cuts_lose_no_acknowledged_write", &LAYOUT.needs(), within, || run(cuts));
+    enclosed(&LAYOUT.needs(), within, || run(cuts));
 }
 
 async fn run(cuts: u64) -> Result<()> {

@@ -14,7 +14,7 @@ use conclave_proto::v1::{
     AckDeliveriesRequest, CreateQueueRequest, Delivery, GetQueueRequest, ListItemsRequest, NackDeliveriesRequest,
     NewItem, QueueItem, QueueSettings, SendItemsRequest, Subscribe,
 };
-use conclave_tests::alone::with_cluster;
+use conclave_tests::fixture::with_cluster;
 use conclave_workload::patience::POLL;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;

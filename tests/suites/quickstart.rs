@@ -22,16 +22,11 @@ use conclave_workload::patience::eventually;
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio::process::Command;
-use tokio::sync::Mutex;
 
 /// Commands in the documentation that build or run the project. The test skips them and starts its own cluster.
 const BUILDS: [&str; 3] = ["cargo xtask dev", "cargo xtask test", "cargo xtask try"];
 /// Script that builds the release archive and the Debian package.
 const PACK: &str = "deploy/package/build.sh";
-
-/// Lock held while the commands of one documentation page run. The commands use fixed ports, so two pages cannot run at
-/// once.
-static TYPING: Mutex<()> = Mutex::const_new(());
 
 /// An `sh` block and its expected output, which is empty if the page shows none.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -148,12 +143,10 @@ fn start_cluster(program: &Path) -> Result<Cluster> {
 /// Starts a cluster from the binary `program`, and runs all commands of the documentation page at `path` with the same
 /// binary.
 async fn run_commands_of_docs_page(path: &str, program: &Path) -> Result<()> {
-    let _typing = TYPING.lock().await;
     let program = std::path::absolute(program)?;
     let cluster = start_cluster(&program)?;
-    // Create a room, only to wait until the cluster serves requests. No documentation page uses this room's name, so
-    // the room cannot affect the page's commands.
-    cluster.client_with_room("dev", "born").await?;
+    // No documentation page uses this room's name, so the room cannot affect the page's commands.
+    create_room_and_wait_for_state(&cluster, "born").await?;
     run_commands_against_cluster(path, &program, &cluster).await
 }
 
@@ -162,12 +155,17 @@ async fn run_commands_of_docs_page(path: &str, program: &Path) -> Result<()> {
 async fn run_doc_commands_in_room(path: &str) -> Result<()> {
     let program = std::path::absolute(binary()?)?;
     let cluster = start_cluster(&program)?;
-    let client = cluster.client_with_room("dev", "first-room").await?;
+    create_room_and_wait_for_state(&cluster, "first-room").await?;
+    run_commands_against_cluster(path, &program, &cluster).await
+}
+
+async fn create_room_and_wait_for_state(cluster: &Cluster, room: &str) -> Result<()> {
+    let client = cluster.client_with_room("dev", room).await?;
     // A new cluster refuses key-value writes and commits until it has raised its feature level. To wait for that, retry
     // the deletion of an entry that does not exist. This deletion leaves the room unchanged.
-    let request = DeleteEntryRequest { name: "rooms/first-room/state/absent".into(), ..Default::default() };
+    let request = DeleteEntryRequest { name: format!("rooms/{room}/state/absent"), ..Default::default() };
     eventually("a write of state", || async { Ok(client.delete_entry(request.clone()).await?) }).await?;
-    run_commands_against_cluster(path, &program, &cluster).await
+    Ok(())
 }
 
 /// Runs all commands of the manual page at `path` against a running cluster. `program` must be an absolute path.

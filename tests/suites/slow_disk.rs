@@ -26,9 +26,8 @@ fn slow_disks_cause_no_election_and_no_failed_send() {
     let switches = tempfile::tempdir().expect("a folder");
     let switch = switches.path().join("slow");
     let point = format!("log-synced:{SLOWER_MS}:{}", switch.display());
-    let name = "slow_disks_cause_no_election_and_no_failed_send";
     let environment = [("CONCLAVE_SLOW_POINT", point.as_str()), STABLE_LEADERS];
-    run_with_fault_injection(name, Layout::plain(3, 4), &environment, async |site| {
+    run_with_fault_injection(Layout::plain(3, 4), &environment, async |site| {
         let client = site.cluster().client_with_room("sender", ROOM).await?;
         send(&client, Instant::now()).await?;
         // Wait until every shard has elected its first leader.

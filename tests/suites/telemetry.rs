@@ -1,16 +1,10 @@
 //! Tests a running cluster's telemetry with a trace collector and with Prometheus, and tests the alerts.
 
-#[path = "telemetry/drawing.rs"]
 mod drawing;
-#[path = "telemetry/faults.rs"]
 mod faults;
-#[path = "telemetry/monitored.rs"]
 mod monitored;
-#[path = "telemetry/prometheus.rs"]
 mod prometheus;
-#[path = "telemetry/rules.rs"]
 mod rules;
-#[path = "telemetry/store_faults.rs"]
 mod store_faults;
 
 use std::collections::BTreeMap;
@@ -38,7 +32,7 @@ use tokio_stream::wrappers::TcpListenerStream;
 use tonic::transport::Endpoint;
 use tonic::{Request, Response, Status};
 
-use crate::prometheus::Prometheus;
+use crate::telemetry::prometheus::Prometheus;
 
 const QUEUE: &str = "rooms/lab/queues/jobs";
 const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";

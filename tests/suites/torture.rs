@@ -33,9 +33,7 @@ fn random_faults_of_all_kinds_lose_no_acknowledged_write() {
     let seconds = std::env::var(SECONDS).ok().and_then(|seconds| seconds.parse().ok()).unwrap_or(DEFAULT_SECONDS);
     let lasts = Duration::from_secs(seconds);
     let layout = Layout::full(HOSTS, SHARDS);
-    enclosed("random_faults_of_all_kinds_lose_no_acknowledged_write", &layout.needs(), lasts + EXTRA_TIME, || {
-        torture::run(options(lasts, layout))
-    });
+    enclosed(&layout.needs(), lasts + EXTRA_TIME, || torture::run(options(lasts, layout)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

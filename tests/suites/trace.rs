@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use conclave_tests::alone::{kill_and_restart_leader, with_cluster};
+use conclave_tests::fixture::{kill_and_restart_leader, with_cluster};
 use conclave_tests::progress::Progress;
 use conclave_tests::trace::{self, Text, Trace};
 use conclave_tests::typist::send_edits_and_rebuild_text;

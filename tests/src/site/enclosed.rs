@@ -9,25 +9,21 @@
 //! needs unsafe code.
 //!
 //! If privileges or tools are missing, the test prints a notice and counts as skipped. A test that needs no disk
-//! images, virtual network or fake clocks runs directly, without namespaces. With or without namespaces, only one test
-//! runs at a time, because two clusters on two cores would distort each other's timings.
+//! images, virtual network or fake clocks runs directly, without namespaces.
 
-use std::io::Write;
 use std::process::{Command, Stdio};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
 
 use super::clock;
 use super::tools::{has_tool, run_command_line, tool};
+use crate::node::{report_skipped, test_name};
 
 /// Environment variable that tells the test executable that it is already running inside the namespaces.
 const INSIDE: &str = "CONCLAVE_ENCLOSED_TEST";
 /// Flags for `unshare`: new network, mount and PID namespaces, which all end when the first process exits.
 const UNSHARE: [&str; 6] = ["--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"];
-
-static ALONE: Mutex<()> = Mutex::new(());
 
 /// A system feature that a test needs, in addition to Linux namespaces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,21 +36,19 @@ pub enum Need {
     Clocks,
 }
 
-/// Runs `test` in new network, mount and PID namespaces. `name` must be the name of the calling test function. Panics
-/// if the test fails or times out.
-pub fn enclosed<F>(name: &str, needs: &[Need], within: Duration, test: impl FnOnce() -> F)
+/// Runs `test` in new network, mount and PID namespaces. Panics if the test fails or times out.
+pub fn enclosed<F>(needs: &[Need], within: Duration, test: impl FnOnce() -> F)
 where
     F: Future<Output = Result<()>>,
 {
-    let _alone = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
     let ran = if needs.is_empty() {
         run(within, test)
     } else if std::env::var_os(INSIDE).is_some() {
         prepare_new_namespaces().and_then(|()| run(within, test))
     } else if let Err(lack) = check(needs) {
-        return report_skipped(name, &format!("{lack:#}"));
+        return report_skipped(&test_name(), &lack);
     } else {
-        rerun_test_in_namespaces(name)
+        rerun_test_in_namespaces(&test_name())
     };
     if let Err(error) = ran {
         // Omit the backtrace, which adds nothing to the error's context chain.
@@ -82,7 +76,6 @@ fn rerun_test_in_namespaces(name: &str) -> Result<()> {
     let executable = std::env::current_exe()?;
     let mut command = Command::new("unshare");
     command.args(UNSHARE).arg(executable).args(["--exact", name, "--nocapture", "--test-threads", "1"]);
-    // Capture the child's stdout. If the child printed its own test result line, the test would be counted twice.
     command.env(INSIDE, name).stdin(Stdio::null()).stdout(Stdio::piped());
     let output = command.spawn()?.wait_with_output()?;
     if output.status.success() && String::from_utf8_lossy(&output.stdout).contains(" 1 passed") {
@@ -122,13 +115,4 @@ fn require_tools(names: &[&str]) -> Result<()> {
 fn inside(script: &str) -> Result<()> {
     let script = format!("mount -t tmpfs tmpfs /run && {script}");
     tool("unshare", &[&UNSHARE[..], &["sh", "-c", &script]].concat()).map(drop)
-}
-
-/// Reports a skipped test, bypassing output capture: one line on stderr for the user, and one on stdout that xtask
-/// counts.
-fn report_skipped(name: &str, reason: &str) {
-    let reason = reason.replace('\n', " ");
-    // Ignore write errors: a closed terminal must not fail the test.
-    let _ = writeln!(std::io::stderr(), "\nSKIPPED: {name}: {reason}");
-    let _ = writeln!(std::io::stdout(), "\nskipped: {name}: {reason}");
 }

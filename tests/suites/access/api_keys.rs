@@ -15,8 +15,8 @@ use serde_json::json;
 use tokio::sync::oneshot;
 use tonic::transport::Endpoint;
 
-use crate::fixture::{Fixture, OTHER_PROJECT, PROJECT, create_key, refused, seconds, strings};
-use crate::signer::Signer;
+use crate::access::fixture::{Fixture, OTHER_PROJECT, PROJECT, create_key, refused, seconds, strings};
+use crate::access::signer::Signer;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn api_keys_can_be_rotated_can_sign_tokens_and_cannot_reach_other_projects() -> Result<()> {

@@ -7,8 +7,8 @@ use conclave_proto::v1::ErrorReason::{FieldInvalid, KeyNotFound, NameInvalid, Pr
 use conclave_proto::v1::*;
 use conclave_tests::claims::within;
 
-use crate::fixture::{Fixture, PROJECT, seconds, strings};
-use crate::signer::Signer;
+use crate::access::fixture::{Fixture, PROJECT, seconds, strings};
+use crate::access::signer::Signer;
 
 const DAY_SECONDS: i64 = 86_400;
 

@@ -14,7 +14,7 @@ use prost::Message as _;
 use tokio::task::JoinSet;
 use tonic::Streaming;
 
-use crate::fixture::{Fixture, refused, seconds};
+use crate::access::fixture::{Fixture, refused, seconds};
 
 pub const ROOM_ID: &str = "office";
 pub const ROOM: &str = "rooms/office";

@@ -20,9 +20,9 @@ use conclave_tests::raw::RawClient;
 use prost::Message as _;
 use serde_json::json;
 
-use crate::fixture::{Fixture, OTHER_PROJECT, PROJECT, PROJECT_ID, create_key, now};
-use crate::samples::{self, Sample};
-use crate::signer::{HOUR_SECONDS, Signer};
+use crate::access::fixture::{Fixture, OTHER_PROJECT, PROJECT, PROJECT_ID, create_key, now};
+use crate::access::samples::{self, Sample};
+use crate::access::signer::{HOUR_SECONDS, Signer};
 
 /// A second room. The credentials in the access matrix's columns "other room" and "invite" are valid only for this
 /// room.
@@ -105,7 +105,7 @@ impl Credentials {
         let room = &format!("rooms/{OTHER_ROOM}");
         owner.create_room(request!(CreateRoomRequest { name: room })).await?;
         let mut create = request!(CreateRoomKeyRequest { parent: room, participant: "ada", invite: Invite::default() });
-        create.scopes = crate::fixture::strings(&scopes);
+        create.scopes = crate::access::fixture::strings(&scopes);
         let invite = owner.create_room_key(create).await?.key;
         let mut always_refused = invalid_credentials(&signer)?;
         always_refused.extend(revoked_credentials(fixture, &signer).await?);

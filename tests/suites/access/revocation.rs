@@ -15,9 +15,9 @@ use futures::future::try_join_all;
 use serde_json::json;
 use tokio::time::timeout;
 
-use crate::connections::{Connections, ROOM, ROOM_ID};
-use crate::fixture::{Fixture, PROJECT, create_key, now, refused, seconds, strings};
-use crate::signer::Signer;
+use crate::access::connections::{Connections, ROOM, ROOM_ID};
+use crate::access::fixture::{Fixture, PROJECT, create_key, now, refused, seconds, strings};
+use crate::access::signer::Signer;
 
 /// The documented time within which a revocation ends open connections.
 const LIMIT: Duration = Duration::from_secs(2);

@@ -9,7 +9,7 @@ use conclave_tests::claims::within;
 use conclave_workload::patience::eventually;
 use futures::future::join_all;
 
-use crate::fixture::{Fixture, PROJECT, refused, strings};
+use crate::access::fixture::{Fixture, PROJECT, refused, strings};
 
 const ROOM: &str = "rooms/game";
 const ENTRY: &str = "rooms/game/state/score";

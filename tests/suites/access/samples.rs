@@ -7,7 +7,7 @@ use conclave_proto::methods::{Call, Method, Scope};
 use conclave_proto::v1::restore_document_request::Target;
 use conclave_proto::v1::*;
 
-use crate::fixture::{Fixture, PROJECT, PROJECT_ID, create_key};
+use crate::access::fixture::{Fixture, PROJECT, PROJECT_ID, create_key};
 
 /// A valid request for one API method. It succeeds the first time that it is sent with a credential that allows it.
 pub struct Sample {

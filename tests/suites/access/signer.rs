@@ -5,7 +5,7 @@ use conclave_auth::{AccessibleRooms, NewTokenContents, Rights, Role, TokenKey};
 use jsonwebtoken::{EncodingKey, Header};
 use serde_json::{Value, json};
 
-use crate::fixture::{AUDIENCE, PROJECT_ID, now};
+use crate::access::fixture::{AUDIENCE, PROJECT_ID, now};
 
 pub const HOUR_SECONDS: u64 = 3_600;
 

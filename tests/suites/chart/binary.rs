@@ -11,8 +11,8 @@ use conclave_tests::cluster::{CLUSTER_TOKEN, binary};
 use conclave_tls::Authority;
 use serde_json::Value;
 
-use crate::kit::{CASES, GENERATED, golden, kit, output, values};
-use crate::manifest::{environment, named, role, write_secret};
+use crate::chart::kit::{CASES, GENERATED, golden, kit, output, values};
+use crate::chart::manifest::{environment, named, role, write_secret};
 
 /// Options of the binary that the chart never sets. Instead of `cluster.token`, the chart passes the token as a file.
 const NOT_USED: [&str; 1] = ["cluster.token"];

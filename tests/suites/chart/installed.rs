@@ -10,7 +10,7 @@ use conclave_tests::checkout::root;
 use serde_json::Value;
 use tempfile::NamedTempFile;
 
-use crate::kit::{Kit, NAMESPACE};
+use crate::chart::kit::{Kit, NAMESPACE};
 
 /// A mock Kubernetes API server that answers the chart's lookups from a file of manifests.
 pub struct Installed {

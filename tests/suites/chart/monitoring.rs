@@ -10,8 +10,8 @@ use conclave_tests::claims::says;
 use conclave_tests::node::report_skipped;
 use serde_json::Value;
 
-use crate::kit::{Kit, chart, kit, output};
-use crate::manifest::manifests_of_kind;
+use crate::chart::kit::{Kit, chart, kit, output};
+use crate::chart::manifest::manifests_of_kind;
 
 /// A promtool test case in which no pod of this Helm release exists, while another Conclave cluster is healthy.
 const NO_PODS: &str = r#"

@@ -3,8 +3,8 @@
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
-use crate::kit::{golden, kit, values};
-use crate::manifest::{elements, manifests_of_kind, named};
+use crate::chart::kit::{golden, kit, values};
+use crate::chart::manifest::{elements, manifests_of_kind, named};
 
 /// Returns a NetworkPolicy peer that selects all pods of the Helm release `conclave`. `name` is the chart's name, which
 /// the pods have as a label.

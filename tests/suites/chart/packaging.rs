@@ -6,7 +6,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::kit::{NAMESPACE, chart, kit, output, values};
+use crate::chart::kit::{NAMESPACE, chart, kit, output, values};
 
 #[test]
 fn packaged_chart_renders_the_same_manifests_as_its_folder() -> Result<()> {

@@ -6,8 +6,8 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
-use crate::kit::{CASES, GENERATED, chart, golden, kit, output, values};
-use crate::manifest::{containers, pods};
+use crate::chart::kit::{CASES, GENERATED, chart, golden, kit, output, values};
+use crate::chart::manifest::{containers, pods};
 
 const REWRITE: &str = "CONCLAVE_REWRITE";
 /// Kubernetes versions to validate against: the oldest that the chart supports, and the newest with available schemas.

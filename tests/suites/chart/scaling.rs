@@ -6,9 +6,9 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
-use crate::installed::Installed;
-use crate::kit::{chart, golden, kit, values};
-use crate::manifest::{elements, environment, manifests_of_kind, named, role};
+use crate::chart::installed::Installed;
+use crate::chart::kit::{chart, golden, kit, values};
+use crate::chart::manifest::{elements, environment, manifests_of_kind, named, role};
 
 const ROLLBACK_JOBS: [&str; 2] = ["conclave-after-rollback", "conclave-before-rollback"];
 

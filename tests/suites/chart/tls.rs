@@ -6,8 +6,8 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
-use crate::kit::{GENERATED, golden, kit, output, values};
-use crate::manifest::{containers, elements, environment, named, pods, role, write_secret};
+use crate::chart::kit::{GENERATED, golden, kit, output, values};
+use crate::chart::manifest::{containers, elements, environment, named, pods, role, write_secret};
 
 #[test]
 fn generated_certificates_are_valid_only_for_their_own_names() -> Result<()> {

@@ -5,9 +5,9 @@ use std::fs;
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::json;
 
-use crate::installed::Installed;
-use crate::kit::{GENERATED, golden, kit, values};
-use crate::manifest::{manifests_of_kind, named};
+use crate::chart::installed::Installed;
+use crate::chart::kit::{GENERATED, golden, kit, values};
+use crate::chart::manifest::{manifests_of_kind, named};
 
 #[test]
 fn helm_upgrade_refuses_changes_to_immutable_settings() -> Result<()> {

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 
-use crate::kit::{kit, values};
+use crate::chart::kit::{kit, values};
 
 #[test]
 fn invalid_chart_values_are_refused_with_their_path() -> Result<()> {

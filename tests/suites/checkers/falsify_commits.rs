@@ -4,7 +4,7 @@ use conclave_workload::history::{
     Commit, CommitEventKind, CommitReply, History, ReceivedEventBatch, WorkerDelivery, result_key,
 };
 
-use crate::falsify::Falsify;
+use crate::checkers::falsify::Falsify;
 
 const EFFECTS: &str = "a commit takes effect completely or leaves no trace";
 const RANGES: &str = "each commit has its own consecutive revisions";

@@ -5,7 +5,7 @@
 
 use conclave_workload::history::{Answer, Call, ChangeKind, EntryChange, History, Operation, Outcome};
 
-use crate::falsify::Falsify;
+use crate::checkers::falsify::Falsify;
 
 const WRITES: &str = "each change of an entry comes from one write";
 const READS: &str = "reads of entries return the latest change";

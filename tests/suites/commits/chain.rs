@@ -23,12 +23,12 @@ use conclave_tests::evidence::{Evidence, size};
 use conclave_types::limits::{DEFAULT_MAX_ENTRIES, MAX_BATCH_ITEMS};
 use conclave_workload::patience::eventually;
 
-use crate::{ROOM, ROOM_ID, WITHIN, with_room};
+use crate::commits::{ROOM, ROOM_ID, WITHIN, with_room};
 use worker::{Assignment, Workers};
 
 /// Name of the test below. The test starts each worker process by running its own executable again, with this name as
 /// the test filter.
-const TEST: &str = "chain::each_result_exists_once_although_workers_hosts_and_gateways_are_killed";
+const TEST: &str = "commits::chain::each_result_exists_once_although_workers_hosts_and_gateways_are_killed";
 /// Name of the environment variable that sets how many items the test sends through the chain of queues.
 const ITEMS: &str = "CONCLAVE_CHAIN_ITEMS";
 const DEFAULT_ITEMS: u64 = 2_000;

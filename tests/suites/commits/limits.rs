@@ -18,7 +18,7 @@ use conclave_types::limits::{
 use conclave_workload::news::{ROOT, root_text_from_json};
 use conclave_workload::patience::eventually;
 
-use crate::{HOSTS, ROOM, ROOM_ID, WITHIN, commit_of, with_room};
+use crate::commits::{HOSTS, ROOM, ROOM_ID, WITHIN, commit_of, with_room};
 
 const DOCUMENTS: usize = MAX_DOCUMENTS_PER_ROOM as usize;
 /// Size of each value and message. A commit with 128 such payloads comes close to the size limit of 512 KiB.

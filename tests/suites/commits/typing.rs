@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 
-use crate::{ROOM_ID, WITHIN, with_room};
+use crate::commits::{ROOM_ID, WITHIN, with_room};
 use conclave_tests::shared_document::{
     COMMIT_AUTHORS, EDITORS, REFUSED_COMMIT_EVERY, Schedule, run_editors_and_commit_authors,
 };

@@ -16,7 +16,7 @@ use super::{ROOM, VICTIM, plain};
 /// because all earlier records are still valid.
 #[test]
 fn a_torn_log_tail_is_not_treated_as_corruption() {
-    run_with_fault_injection("damage::a_torn_log_tail_is_not_treated_as_corruption", plain(), &[], async |site| {
+    run_with_fault_injection(plain(), &[], async |site| {
         let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
         receipts.send(20).await?;
         site.kill_host(VICTIM)?;
@@ -34,7 +34,7 @@ fn a_torn_log_tail_is_not_treated_as_corruption() {
 /// its replicas from its peers.
 #[test]
 fn a_host_whose_log_is_corrupt_is_rebuilt() {
-    run_with_fault_injection("damage::a_host_whose_log_is_corrupt_is_rebuilt", plain(), &[], async |site| {
+    run_with_fault_injection(plain(), &[], async |site| {
         let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
         receipts.send(50).await?;
         site.kill_host(VICTIM)?;
@@ -51,26 +51,21 @@ fn a_host_whose_log_is_corrupt_is_rebuilt() {
 /// old store must still be marked as damaged.
 #[test]
 fn a_store_marked_as_damaged_is_still_replaced_after_a_crash() {
-    run_with_fault_injection(
-        "damage::a_store_marked_as_damaged_is_still_replaced_after_a_crash",
-        plain(),
-        &[],
-        async |site| {
-            let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
-            receipts.send(50).await?;
-            site.kill_host(VICTIM)?;
-            corrupt(site)?;
-            site.arm(VICTIM, "store-condemned");
-            site.start_host(VICTIM)?;
-            site.stopped(VICTIM).await?;
-            site.kill_host(VICTIM)?;
-            receipts.send(5).await?;
-            site.start_without_crash_point(VICTIM)?;
-            replaced(site).await?;
-            site.make_leader(VICTIM, ROOM).await?;
-            receipts.settle(&[]).await
-        },
-    );
+    run_with_fault_injection(plain(), &[], async |site| {
+        let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
+        receipts.send(50).await?;
+        site.kill_host(VICTIM)?;
+        corrupt(site)?;
+        site.arm(VICTIM, "store-condemned");
+        site.start_host(VICTIM)?;
+        site.stopped(VICTIM).await?;
+        site.kill_host(VICTIM)?;
+        receipts.send(5).await?;
+        site.start_without_crash_point(VICTIM)?;
+        replaced(site).await?;
+        site.make_leader(VICTIM, ROOM).await?;
+        receipts.settle(&[]).await
+    });
 }
 
 /// Returns the most recently written file of the write-ahead log.

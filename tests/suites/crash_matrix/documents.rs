@@ -28,8 +28,7 @@ const ATTEMPT: Duration = Duration::from_secs(5);
 /// document's content must be the same in both cases.
 #[test]
 fn document_is_intact_after_a_crash_before_or_after_compaction_replaces_its_updates() {
-    let name = "documents::document_is_intact_after_a_crash_before_or_after_compaction_replaces_its_updates";
-    run_with_fault_injection(name, layout_with_disk_images(), &[], async |site| {
+    run_with_fault_injection(layout_with_disk_images(), &[], async |site| {
         let client = site.cluster().client_with_room("author", ROOM).await?;
         for (round, point) in ["compaction-swap", "compaction-swapped"].into_iter().enumerate() {
             let document = format!("rooms/{ROOM}/documents/pasted-{round}");

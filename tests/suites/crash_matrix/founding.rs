@@ -40,9 +40,8 @@ const STEPS: [Step; 4] = [
 
 #[test]
 fn new_cluster_starts_after_a_power_cut_during_its_creation() {
-    let name = "founding::new_cluster_starts_after_a_power_cut_during_its_creation";
     let cuts = size(CUTS_VARIABLE, CUTS);
-    enclosed(name, &layout_with_disk_images().needs(), CUT_WITHIN * cuts as u32, || async {
+    enclosed(&layout_with_disk_images().needs(), CUT_WITHIN * cuts as u32, || async {
         let seed = choose_and_print_seed("founding");
         let mut dice = Dice::new(seed);
         for (cut, step) in (0..cuts).zip(STEPS.into_iter().cycle()) {

@@ -17,25 +17,20 @@ use super::{ROOM, VICTIM, pause_leader_at_crash_point, plain};
 /// The leader dies after a send is committed and applied, but before the sender gets the reply.
 #[test]
 fn a_send_retried_after_a_leader_crash_is_applied_once() {
-    run_with_fault_injection(
-        "leaders::a_send_retried_after_a_leader_crash_is_applied_once",
-        plain(),
-        &[],
-        async |site| {
-            let receipts = Receipts::open(site.cluster(), ROOM).await?;
-            let sending = pause_leader_at_crash_point(site, receipts, "applied:40").await?;
-            site.kill_host(VICTIM)?;
-            sending.progress(10).await?;
-            site.start_without_crash_point(VICTIM)?;
-            sending.take_back().await?.settle(&[]).await
-        },
-    );
+    run_with_fault_injection(plain(), &[], async |site| {
+        let receipts = Receipts::open(site.cluster(), ROOM).await?;
+        let sending = pause_leader_at_crash_point(site, receipts, "applied:40").await?;
+        site.kill_host(VICTIM)?;
+        sending.progress(10).await?;
+        site.start_without_crash_point(VICTIM)?;
+        sending.take_back().await?.settle(&[]).await
+    });
 }
 
 #[test]
 fn a_delivery_lost_in_a_leader_crash_is_redelivered() {
     const LEASE_SECONDS: i64 = 2;
-    run_with_fault_injection("leaders::a_delivery_lost_in_a_leader_crash_is_redelivered", plain(), &[], async |site| {
+    run_with_fault_injection(plain(), &[], async |site| {
         let client = site.cluster().client_with_room("consumer", ROOM).await?;
         let queue = format!("rooms/{ROOM}/queues/leased");
         site.restart_with_crash_point(VICTIM, "lease-committed")?;
@@ -70,7 +65,7 @@ fn leader_cut_off_from_its_peers_ends_client_streams() {
     /// Timeout for the send. The timeout allows for an election, and for the session to resume on the new leader.
     const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
     let layout = Layout { wires: Wires::Namespaces, ..plain() };
-    run_with_fault_injection("leaders::leader_cut_off_from_its_peers_ends_client_streams", layout, &[], async |site| {
+    run_with_fault_injection(layout, &[], async |site| {
         let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
         receipts.send(5).await?;
         let session = Session::open(receipts.client(), &format!("rooms/{ROOM}")).await?;

@@ -58,8 +58,7 @@ fn staged(site: &Site) -> Result<usize> {
 
 #[test]
 fn a_partly_received_snapshot_is_deleted_after_a_crash() {
-    let name = "snapshots::a_partly_received_snapshot_is_deleted_after_a_crash";
-    run_with_fault_injection(name, layout_with_disk_images(), &SHORT_LOG, async |site| {
+    run_with_fault_injection(layout_with_disk_images(), &SHORT_LOG, async |site| {
         let receipts =
             pause_snapshot_receiver_at_crash_point(site, &format!("snapshot-receiving:{SOME_PARTS}")).await?;
         // Kill only the host's process. A power cut could discard the temporary snapshot files, which must stay on the
@@ -72,8 +71,7 @@ fn a_partly_received_snapshot_is_deleted_after_a_crash() {
 
 #[test]
 fn snapshot_install_is_atomic_under_a_power_cut() {
-    let name = "snapshots::snapshot_install_is_atomic_under_a_power_cut";
-    run_with_fault_injection(name, layout_with_disk_images(), &SHORT_LOG, async |site| {
+    run_with_fault_injection(layout_with_disk_images(), &SHORT_LOG, async |site| {
         let receipts = pause_snapshot_receiver_at_crash_point(site, "snapshot-installing").await?;
         site.cut_power(&[VICTIM])?;
         restart_crashed_host_and_check_items(site, receipts).await
@@ -82,8 +80,7 @@ fn snapshot_install_is_atomic_under_a_power_cut() {
 
 #[test]
 fn power_cut_right_after_snapshot_install_loses_nothing() {
-    let name = "snapshots::power_cut_right_after_snapshot_install_loses_nothing";
-    run_with_fault_injection(name, layout_with_disk_images(), &SHORT_LOG, async |site| {
+    run_with_fault_injection(layout_with_disk_images(), &SHORT_LOG, async |site| {
         let receipts = pause_snapshot_receiver_at_crash_point(site, "snapshot-installed").await?;
         site.cut_power(&[VICTIM])?;
         restart_crashed_host_and_check_items(site, receipts).await

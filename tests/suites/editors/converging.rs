@@ -8,7 +8,7 @@ use futures::future::try_join;
 use serde_json::json;
 use tokio::sync::Mutex;
 
-use crate::scene::{Fixture, play, text_consists_of_words, words};
+use crate::editors::scene::{Fixture, play, text_consists_of_words, words};
 use Protocol::{Hocuspocus, YWebsocket};
 
 /// Number of words that each concurrent writer types.

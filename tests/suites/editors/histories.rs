@@ -18,7 +18,7 @@ use conclave_workload::dice::choose_and_print_seed;
 use serde_json::json;
 use tokio::time::{Instant, timeout};
 
-use crate::scene::{Fixture, ROOM, name_of, play};
+use crate::editors::scene::{Fixture, ROOM, name_of, play};
 
 const PROGRAM: &str = include_str!("../../editors/histories.mjs");
 /// Environment variable with the test's duration in seconds. Default: [`DEFAULT_SECONDS`].

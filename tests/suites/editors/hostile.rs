@@ -8,7 +8,7 @@ use conclave_tests::node::{Editor, Protocol, State};
 use conclave_types::YjsClient;
 use conclave_types::limits::{MAX_DOCUMENT_BYTES, MAX_UPDATE_BYTES, UPDATE_PART_BYTES};
 
-use crate::scene::{Fixture, name_of, play};
+use crate::editors::scene::{Fixture, name_of, play};
 use Protocol::{Hocuspocus, YWebsocket};
 
 /// Size of each text that the test inserts to fill a document. With 64 bytes of encoding overhead, each update takes

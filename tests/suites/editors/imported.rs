@@ -8,7 +8,7 @@ use conclave_tests::node::Protocol;
 use conclave_tests::trace::{self, ConcurrentEditingTrace};
 use conclave_workload::patience::eventually;
 
-use crate::scene::{Fixture, play};
+use crate::editors::scene::{Fixture, play};
 
 /// Number of generated edits per document when the recorded traces are not available.
 const STAND_IN_EDITS: usize = 20_000;

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use conclave_tests::alone::{kill_and_restart_leader, reach};
+use conclave_tests::fixture::{kill_and_restart_leader, reach};
 use conclave_tests::node::{Editor, Protocol, State};
 use conclave_tests::progress::Progress;
 use futures::future::{try_join, try_join_all};
 use tokio::sync::watch;
 use tokio::time::interval;
 
-use crate::scene::{ROOM, play, text_consists_of_words};
+use crate::editors::scene::{ROOM, play, text_consists_of_words};
 
 /// Interval between keystrokes. It is short, so that many edits are in flight when a process is killed.
 const KEYSTROKE: Duration = Duration::from_millis(10);

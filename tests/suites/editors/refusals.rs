@@ -9,7 +9,7 @@ use conclave_workload::news::ROOT;
 use conclave_workload::patience::eventually;
 use futures::future::try_join_all;
 
-use crate::scene::{Fixture, HOUR, minted, name_of, now, play, rights_for_one_path, text_consists_of_words};
+use crate::editors::scene::{Fixture, HOUR, minted, name_of, now, play, rights_for_one_path, text_consists_of_words};
 use Protocol::{Hocuspocus, Pycrdt, YWebsocket};
 
 /// Waits until the gateway refuses an editor access to its document. For y-websocket, the gateway closes the socket

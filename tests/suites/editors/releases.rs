@@ -14,7 +14,7 @@ use conclave_workload::patience::eventually;
 use futures::future::{try_join, try_join_all};
 use serde_json::json;
 
-use crate::scene::{Fixture, HOUR, minted, now, play, text_consists_of_words};
+use crate::editors::scene::{Fixture, HOUR, minted, now, play, text_consists_of_words};
 use Protocol::{Hocuspocus, Pycrdt, YWebsocket};
 
 /// Time for which an idle editor must stay connected. It is longer than a Yjs provider's timeout: every 3 s, the

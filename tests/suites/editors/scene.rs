@@ -9,8 +9,8 @@ use conclave_auth::{AccessibleRooms, GrantedPath, NewTokenContents, PathRights, 
 use conclave_client::Client;
 use conclave_document::Replica;
 use conclave_proto::v1::{DescribeDocumentRequest, ListDocumentsRequest, OpenDocumentRequest, PushUpdateRequest};
-use conclave_tests::alone::with_cluster;
 use conclave_tests::cluster::Cluster;
+use conclave_tests::fixture::with_cluster;
 use conclave_tests::node::{Editor, EditorOptions, Kit, Protocol, Release, report_skipped};
 use conclave_tests::progress::Progress;
 use conclave_types::{Timestamp, YjsClient};

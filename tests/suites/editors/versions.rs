@@ -5,7 +5,7 @@ use conclave_proto::v1::restore_document_request::Target;
 use conclave_proto::v1::{CreateDocumentVersionRequest, RestoreDocumentRequest};
 use conclave_tests::node::Protocol::{Hocuspocus, YWebsocket};
 
-use crate::scene::{name_of, play};
+use crate::editors::scene::{name_of, play};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn editing_and_undo_still_work_after_a_version_is_restored() {

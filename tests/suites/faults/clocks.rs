@@ -25,7 +25,7 @@ const WAIT: Duration = Duration::from_secs(20);
 
 #[test]
 fn a_wall_clock_jump_does_not_change_lease_expiry() {
-    run_test("clocks::a_wall_clock_jump_does_not_change_lease_expiry", LAYOUT, async |scene| {
+    run_test(LAYOUT, async |scene| {
         let client = scene.site.cluster().client_with_room("consumer", "timed").await?;
         scene.evidence.require("a host lived in another time", 2);
         for seconds in [TWO_HOURS, -TWO_HOURS] {

@@ -31,7 +31,7 @@ const WATCHED_FOR: Duration = Duration::from_secs(3);
 
 #[test]
 fn a_host_whose_disk_fails_exits_and_acknowledges_nothing() {
-    run_test("disks::a_host_whose_disk_fails_exits_and_acknowledges_nothing", LAYOUT, async |scene| {
+    run_test(LAYOUT, async |scene| {
         scene.evidence.require("host ended by itself", 3);
         let (_, leader) = scene.victim().await?;
         let before = store(scene.site.data(leader))?;
@@ -62,7 +62,7 @@ fn a_host_whose_disk_fails_exits_and_acknowledges_nothing() {
 
 #[test]
 fn a_host_with_a_full_disk_exits_and_recovers_once_space_is_free() {
-    run_test("disks::a_host_with_a_full_disk_exits_and_recovers_once_space_is_free", LAYOUT, async |scene| {
+    run_test(LAYOUT, async |scene| {
         scene.evidence.require("host ended by itself", 1);
         let client = scene.site.cluster().client_with_room("stuffer", "stuffing").await?;
         let (_, leader) = scene.victim().await?;

@@ -22,7 +22,7 @@ const DROPPED: &str = "packets dropped";
 
 #[test]
 fn writes_continue_when_the_leader_is_isolated() {
-    run_test("partitions::writes_continue_when_the_leader_is_isolated", LAYOUT, async |scene| {
+    run_test(LAYOUT, async |scene| {
         let (room, leader) = scene.victim().await?;
         let began = Instant::now();
         scene.site.network()?.isolate(leader)?;
@@ -34,7 +34,7 @@ fn writes_continue_when_the_leader_is_isolated() {
 
 #[test]
 fn a_leader_cut_off_from_its_peers_serves_no_stale_reads() {
-    run_test("partitions::a_leader_cut_off_from_its_peers_serves_no_stale_reads", LAYOUT, async |scene| {
+    run_test(LAYOUT, async |scene| {
         scene.evidence.require("question to the deposed leader", 10);
         let (room, leader) = scene.victim().await?;
         let direct = Direct::connect(scene.site.cluster(), leader).await?;
@@ -57,7 +57,7 @@ fn a_leader_cut_off_from_its_peers_serves_no_stale_reads() {
 
 #[test]
 fn a_leader_behind_a_one_way_partition_is_replaced() {
-    run_test("partitions::a_leader_behind_a_one_way_partition_is_replaced", LAYOUT, async |scene| {
+    run_test(LAYOUT, async |scene| {
         for is_heard in [false, true] {
             let (_, leader) = scene.victim().await?;
             let began = Instant::now();

@@ -18,7 +18,7 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 
 #[test]
 fn a_leader_that_was_paused_serves_no_stale_reads() {
-    run_test("pauses::a_leader_that_was_paused_serves_no_stale_reads", Layout::plain(HOSTS, SHARDS), async |scene| {
+    run_test(Layout::plain(HOSTS, SHARDS), async |scene| {
         scene.evidence.require("read answered or refused by the deposed leader", READS as u64);
         let (room, leader) = scene.victim().await?;
         let direct = Direct::connect(scene.site.cluster(), leader).await?;

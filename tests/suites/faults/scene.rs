@@ -26,9 +26,9 @@ pub struct Fixture {
     longest_wait: Duration,
 }
 
-/// Runs one test. `name` is the test function's module path within the suite.
-pub fn run_test(name: &str, layout: Layout, test: impl AsyncFnOnce(&mut Fixture) -> Result<()>) {
-    enclosed(name, &layout.needs(), TEST_WITHIN, || async move {
+/// Runs one test.
+pub fn run_test(layout: Layout, test: impl AsyncFnOnce(&mut Fixture) -> Result<()>) {
+    enclosed(&layout.needs(), TEST_WITHIN, || async move {
         let mut scene = Fixture::open(layout).await?;
         let played = test(&mut scene).await;
         let logs = |scene: &Fixture| scene.site.cluster().last_lines(40);

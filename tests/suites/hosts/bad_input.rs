@@ -8,7 +8,7 @@ use conclave_tests::cluster::{CLUSTER_TOKEN, Cluster, binary, free_address};
 use conclave_tests::process::{Launch, Process};
 use conclave_workload::patience::eventually;
 
-use crate::fixture::with_cluster;
+use crate::hosts::fixture::with_cluster;
 
 const SHARDS: u16 = 2;
 

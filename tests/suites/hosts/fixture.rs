@@ -11,7 +11,6 @@ use conclave_tests::ledger::Ledger;
 use conclave_tests::receipts::Receipts;
 use conclave_workload::patience::{READY_WITHIN, eventually};
 use serde_json::Value;
-use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 pub const SHARDS: u16 = 8;
@@ -23,9 +22,6 @@ const TEST_WITHIN: Duration = Duration::from_secs(240);
 const LAST_LINES: usize = 40;
 /// Exit code of a host that ends with an error message.
 const ERROR_EXIT_CODE: i32 = 1;
-
-/// Lock held by the running test. On two cores, a second cluster would slow the first one enough to cause elections.
-static ALONE: Mutex<()> = Mutex::const_new(());
 
 pub struct Fixture<'a> {
     pub cluster: &'a mut Cluster,
@@ -42,7 +38,6 @@ pub async fn with_cluster(
     environment: &[(&str, &str)],
     test: impl AsyncFnOnce(&mut Fixture) -> Result<()>,
 ) -> Result<()> {
-    let _alone = ALONE.lock().await;
     let mut cluster = Cluster::start_with(founders, shards, environment).await?;
     let run = Box::pin(async {
         let mut fixture = Fixture::open(&mut cluster).await?;

@@ -12,7 +12,7 @@ use conclave_workload::load::{Load, Workload};
 use conclave_workload::patience::eventually;
 use serde_json::Value;
 
-use crate::fixture::{Fixture, SHARDS, with_cluster};
+use crate::hosts::fixture::{Fixture, SHARDS, with_cluster};
 
 const FOUNDERS: [usize; 3] = [0, 1, 2];
 const SUCCESSORS: [usize; 3] = [3, 4, 5];

@@ -9,7 +9,7 @@ use conclave_types::{ReplicaId, ShardId};
 use conclave_workload::dice::Dice;
 use conclave_workload::patience::eventually;
 
-use crate::fixture::{Fixture, with_cluster};
+use crate::hosts::fixture::{Fixture, with_cluster};
 
 /// Number of shards. It is small to keep the test short: the test copies most shards three times, at only 1 MiB per
 /// second.

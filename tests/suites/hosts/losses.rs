@@ -6,7 +6,7 @@ use conclave_tests::cluster::CLUSTER_TOKEN;
 use conclave_types::ShardId;
 use conclave_workload::patience::eventually;
 
-use crate::fixture::{Fixture, SHARDS, with_cluster};
+use crate::hosts::fixture::{Fixture, SHARDS, with_cluster};
 
 const REPLACE_AFTER: &str = "CONCLAVE_CLUSTER_REPLACE_AFTER";
 

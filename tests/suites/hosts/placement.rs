@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use crate::fixture::{Fixture, SHARDS, with_cluster};
+use crate::hosts::fixture::{Fixture, SHARDS, with_cluster};
 
 const FOUNDER: usize = 0;
 /// Environment of all hosts. It puts the first host in zone `a`. The hosts that join later override the zone with the

@@ -7,7 +7,7 @@ use conclave_tests::claims::says;
 use conclave_workload::patience::eventually;
 use serde_json::Value;
 
-use crate::fixture::{Fixture, SHARDS, with_cluster};
+use crate::hosts::fixture::{Fixture, SHARDS, with_cluster};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn host_with_an_empty_folder_replaces_the_old_node_and_the_old_folder_is_then_refused() -> Result<()> {

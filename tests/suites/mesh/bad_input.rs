@@ -5,7 +5,7 @@ use conclave_tests::mesh::Window;
 use futures::{StreamExt, TryStreamExt, stream};
 use serde_json::{Value, json};
 
-use crate::fixture::{Fixture, history, list, retry_tool_while_unavailable, send};
+use crate::mesh::fixture::{Fixture, history, list, retry_tool_while_unavailable, send};
 
 const MAX_NOTES: usize = 100;
 

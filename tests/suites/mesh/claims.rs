@@ -9,7 +9,7 @@ use conclave_tests::mesh::Window;
 use conclave_workload::patience::{POLL, eventually};
 use serde_json::{Value, json};
 
-use crate::fixture::{Fixture, wait_for_agent_status};
+use crate::mesh::fixture::{Fixture, wait_for_agent_status};
 
 const CLAIM_TTL: Duration = Duration::from_secs(2);
 

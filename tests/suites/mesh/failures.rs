@@ -8,7 +8,7 @@ use conclave_workload::patience::eventually;
 use serde_json::json;
 use tokio::sync::watch;
 
-use crate::fixture::{Fixture, PendingWaitCall, expect_messages, history, send, texts};
+use crate::mesh::fixture::{Fixture, PendingWaitCall, expect_messages, history, send, texts};
 
 const KILLS: usize = 4;
 const MESSAGES_PER_KILL: usize = 20;

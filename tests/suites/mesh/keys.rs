@@ -17,7 +17,7 @@ use prost::Message;
 use serde_json::{Value, json};
 use tonic::Code;
 
-use crate::fixture::{Fixture, PendingWaitCall, history, list, text};
+use crate::mesh::fixture::{Fixture, PendingWaitCall, history, list, text};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn keys_and_invites_grant_only_their_own_rights_and_stop_working_when_revoked() -> Result<()> {

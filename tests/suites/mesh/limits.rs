@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use conclave_tests::mesh::Window;
 use serde_json::{Value, json};
 
-use crate::fixture::{Fixture, PendingWaitCall, expect_messages, history, list, send, text, texts};
+use crate::mesh::fixture::{Fixture, PendingWaitCall, expect_messages, history, list, send, text, texts};
 
 const MAX_AGENTS: usize = 200;
 const MAX_ANSWER_BYTES: usize = 64 << 10;

@@ -7,7 +7,9 @@ use futures::future::try_join_all;
 use serde_json::json;
 use tokio::time::timeout;
 
-use crate::fixture::{Fixture, expect_messages, history, list, receive, retry_tool_while_unavailable, send, texts};
+use crate::mesh::fixture::{
+    Fixture, expect_messages, history, list, receive, retry_tool_while_unavailable, send, texts,
+};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn repeated_call_takes_effect_only_once() -> Result<()> {

@@ -9,7 +9,9 @@ use http::Method;
 use serde_json::json;
 use tokio::time::timeout;
 
-use crate::fixture::{AT_ONCE, Fixture, PendingWaitCall, expect_messages, list, send, texts, wait_for_agent_status};
+use crate::mesh::fixture::{
+    AT_ONCE, Fixture, PendingWaitCall, expect_messages, list, send, texts, wait_for_agent_status,
+};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_message_is_lost_however_a_wait_call_ends() -> Result<()> {

@@ -5,7 +5,7 @@ use anyhow::{Result, ensure};
 use conclave_tests::mesh::{Window, create_account_key};
 use serde_json::json;
 
-use crate::fixture::Fixture;
+use crate::mesh::fixture::Fixture;
 
 const ELSEWHERE: &str = "agent_live_elsewhere";
 

@@ -6,8 +6,8 @@ use conclave_tests::mesh::NEWEST_PROTOCOL;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::bridge_process::{BridgeProcess, EDITOR_NAME, OLD_PROTOCOL};
-use crate::user::{User, assert_contains, start_cluster_with_account_owner, texts};
+use crate::mesh_cli::bridge_process::{BridgeProcess, EDITOR_NAME, OLD_PROTOCOL};
+use crate::mesh_cli::user::{User, assert_contains, start_cluster_with_account_owner, texts};
 
 #[tokio::test]
 async fn local_mcp_server_relays_every_protocol_version_and_exits_when_its_editor_ends() -> Result<()> {

@@ -6,9 +6,9 @@ use conclave_tests::mesh::{NEWEST_PROTOCOL, Window, wait_until_gateway_lists_mes
 use rustix::process::Signal;
 use serde_json::json;
 
-use crate::bridge_process::{BridgeProcess, OLD_PROTOCOL, send_signal};
-use crate::relay::Relay;
-use crate::user::{User, assert_contains, start_cluster_with_account_owner, texts};
+use crate::mesh_cli::bridge_process::{BridgeProcess, OLD_PROTOCOL, send_signal};
+use crate::mesh_cli::relay::Relay;
+use crate::mesh_cli::user::{User, assert_contains, start_cluster_with_account_owner, texts};
 
 #[tokio::test]
 async fn editor_sees_no_error_when_the_gateway_restarts_or_an_answer_is_lost() -> Result<()> {

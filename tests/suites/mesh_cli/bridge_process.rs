@@ -11,7 +11,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::time::timeout;
 
-use crate::user::{User, WITHIN};
+use crate::mesh_cli::user::{User, WITHIN};
 
 pub const OLD_PROTOCOL: &str = "2025-06-18";
 pub const EDITOR_NAME: &str = "test-editor";

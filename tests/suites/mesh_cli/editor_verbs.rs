@@ -8,8 +8,8 @@ use conclave_tests::cluster::binary;
 use conclave_tests::mesh::{NEWEST_PROTOCOL, Window};
 use serde_json::{Value, json};
 
-use crate::bridge_process::{BridgeProcess, EDITOR_NAME};
-use crate::user::{User, assert_contains, finish, start_cluster_with_account_owner};
+use crate::mesh_cli::bridge_process::{BridgeProcess, EDITOR_NAME};
+use crate::mesh_cli::user::{User, assert_contains, finish, start_cluster_with_account_owner};
 
 #[tokio::test]
 async fn run_doctor_hook_and_headers_subcommands_each_work_with_an_editor() -> Result<()> {

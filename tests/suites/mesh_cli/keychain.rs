@@ -9,8 +9,8 @@ use serde_json::json;
 use tokio::io::AsyncWriteExt;
 use tokio::process::Child;
 
-use crate::bridge_process::{BridgeProcess, OLD_PROTOCOL};
-use crate::user::{User, finish, start_cluster_with_account_owner};
+use crate::mesh_cli::bridge_process::{BridgeProcess, OLD_PROTOCOL};
+use crate::mesh_cli::user::{User, finish, start_cluster_with_account_owner};
 
 const BUS: &str = "/usr/bin/dbus-daemon";
 const SEND: &str = "/usr/bin/dbus-send";

@@ -6,8 +6,8 @@ use anyhow::{Context, Result, ensure};
 use conclave_tests::cluster::binary;
 use serde_json::json;
 
-use crate::bridge_process::{BridgeProcess, OLD_PROTOCOL};
-use crate::user::{User, start_cluster_with_account_owner};
+use crate::mesh_cli::bridge_process::{BridgeProcess, OLD_PROTOCOL};
+use crate::mesh_cli::user::{User, start_cluster_with_account_owner};
 
 const JSON_CONFIGURATION: &str = r#"// The user's first comment.
 {

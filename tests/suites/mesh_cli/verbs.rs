@@ -5,8 +5,8 @@ use conclave_tests::cluster::free_address;
 use conclave_tests::mesh::{NEWEST_PROTOCOL, Window};
 use serde_json::{Value, json};
 
-use crate::bridge_process::BridgeProcess;
-use crate::user::{User, assert_contains, start_cluster_with_account_owner, texts};
+use crate::mesh_cli::bridge_process::BridgeProcess;
+use crate::mesh_cli::user::{User, assert_contains, start_cluster_with_account_owner, texts};
 
 #[tokio::test]
 async fn owner_and_guest_manage_a_meshwork_from_the_command_line() -> Result<()> {

@@ -10,8 +10,8 @@ use conclave_tests::node::report_skipped;
 use futures::future::try_join_all;
 use serde_json::{Value, json};
 
-use crate::packages::{describe, find_inspector, isolated_command};
-use crate::{DEFAULT_CLAIM_TTL, with_cluster};
+use crate::mesh_team::packages::{describe, find_inspector, isolated_command};
+use crate::mesh_team::{DEFAULT_CLAIM_TTL, with_cluster};
 
 const TOOLS: usize = 20;
 /// Values of the MCP inspector's flag `--protocol-era`. `legacy` selects an MCP version that begins with `initialize`.

@@ -1,22 +1,18 @@
-//! Runs the acceptance kit named `mcp`. The kit is an external test program that simulates editors by using the
-//! official Python SDK for MCP.
+//! Runs the acceptance kit `mcp`, which plays editors through the official Python SDK for MCP.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Output;
 
 use anyhow::{Context, Result, ensure};
+use conclave_tests::checkout;
 use conclave_tests::mesh::create_account_key;
 use conclave_tests::node::report_skipped;
 use futures::future::try_join_all;
 
-use crate::packages::{describe, find_python, isolated_command};
-use crate::{DEFAULT_CLAIM_TTL, print_result, with_cluster};
+use crate::mesh_team::packages::{describe, find_python, isolated_command};
+use crate::mesh_team::{DEFAULT_CLAIM_TTL, print_result, with_cluster};
 
-/// Environment variable that names the folder of the acceptance kits. The kits are test programs that are not part of
-/// this repository.
-const KITS: &str = "CONCLAVE_ACCEPTANCE";
-/// Values for the `--protocol` flag of the acceptance kit, an external test program. With `auto` the kit uses the
-/// newest MCP version. `2025-06-18` is the version that Codex uses.
+/// Values for the kit's flag `--protocol`: the newest MCP version, and the version that Codex uses.
 const PROTOCOLS: [&str; 2] = ["auto", "2025-06-18"];
 /// Last output line of the acceptance kit (an external test program) if all its scenarios pass. A skipped scenario does
 /// not count as passed.
@@ -27,7 +23,8 @@ const PRINTED_LINES: usize = 3;
 #[tokio::test]
 async fn external_mcp_tests_pass_with_the_newest_mcp_version_and_with_version_2025_06_18() {
     let test = "external_mcp_tests_pass_with_the_newest_mcp_version_and_with_version_2025_06_18";
-    let (kit, python) = match find_mcp_runner_script().and_then(|kit| Ok((kit, find_python()?))) {
+    let kit = checkout::root().join("tests/acceptance/mcp/run.py");
+    let python = match find_python() {
         Ok(found) => found,
         Err(lack) => return report_skipped(test, &lack),
     };
@@ -50,11 +47,6 @@ async fn external_mcp_tests_pass_with_the_newest_mcp_version_and_with_version_20
         Ok(())
     })
     .await;
-}
-
-fn find_mcp_runner_script() -> Result<PathBuf> {
-    let kits = std::env::var_os(KITS).with_context(|| format!("{KITS} does not name the folder of the kits"))?;
-    Ok(Path::new(&kits).join("mcp/run.py"))
 }
 
 async fn run(python: &Path, kit: &Path, url: &str, keys: &[String; 2], protocol: &str) -> Result<Output> {

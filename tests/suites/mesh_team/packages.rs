@@ -16,7 +16,7 @@ pub fn sources() -> PathBuf {
     checkout::root().join("tests/mesh")
 }
 
-/// Returns the Python interpreter that has the MCP SDK, ruff and mypy.
+/// Returns the Python interpreter that has the MCP SDK.
 pub fn find_python() -> Result<PathBuf> {
     find("venv/bin/python3", "the MCP SDK is not installed (cargo xtask test does, where there are python3 and npm)")
 }

@@ -22,8 +22,8 @@ use conclave_workload::patience::eventually;
 use self::agents::{Agents, Entry, Event};
 use self::gateways::Gateways;
 use self::planner::Planner;
-use crate::packages::find_python;
-use crate::{print_result, with_cluster};
+use crate::mesh_team::packages::find_python;
+use crate::mesh_team::{print_result, with_cluster};
 
 const MESH: &str = "team";
 const AGENTS: [&str; 3] = ["alice", "bob", "carol"];

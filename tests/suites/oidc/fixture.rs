@@ -12,7 +12,7 @@ use conclave_tests::cluster::{CLUSTER_TOKEN, Cluster};
 use conclave_types::Timestamp;
 use serde_json::json;
 
-use crate::provider::{AUDIENCE, CLIENT_ID, Provider};
+use crate::oidc::provider::{AUDIENCE, CLIENT_ID, Provider};
 
 pub const PROJECT: &str = "projects/default";
 /// Resource name of the identity provider that is configured to accept OAuth access tokens.

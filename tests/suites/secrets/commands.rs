@@ -7,7 +7,7 @@ use conclave_tests::cluster::Cluster;
 use jsonwebtoken::{EncodingKey, Header};
 use serde_json::{Value, json};
 
-use crate::shell::Shell;
+use crate::secrets::shell::Shell;
 
 #[tokio::test]
 async fn documented_commands_create_use_and_revoke_each_kind_of_credential() -> Result<()> {

@@ -13,7 +13,7 @@ use conclave_workload::patience::eventually;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::shell::Shell;
+use crate::secrets::shell::Shell;
 
 // Marker strings that the test searches for in files. They contain no repetition, so compression leaves them unchanged
 // and the search also finds them in compressed files.

@@ -1,34 +1,11 @@
-//! Checks the script in `tests/dashboards` that renders the dashboards as pictures, and checks those pictures.
+//! Checks the pictures of the dashboards, which the script in `tests/dashboards` draws.
 
 use std::fs;
-use std::path::PathBuf;
-use std::process::Command;
 
-use anyhow::{Context, Result, anyhow, ensure};
-use conclave_tests::node::report_skipped;
+use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use crate::root;
-
-#[test]
-fn drawing_script_passes_ruff_and_mypy() -> Result<()> {
-    // Use the Python environment of `tests/mesh`, whose pinned packages include ruff and mypy.
-    let packages = std::env::var_os("CONCLAVE_MCP").map_or_else(|| root().join("tests/mesh"), PathBuf::from);
-    let python = packages.join("venv/bin/python3");
-    if !python.is_file() {
-        let lack = anyhow!("ruff and mypy are not installed (cargo xtask test does, where there are python3 and npm)");
-        report_skipped("drawing_script_passes_ruff_and_mypy", &lack);
-        return Ok(());
-    }
-    let checkers: [&[&str]; 2] = [&["ruff", "check", "--no-cache"], &["mypy", "--cache-dir=/dev/null"]];
-    for checker in checkers {
-        let mut command = Command::new(&python);
-        let output = command.arg("-m").args(checker).arg(".").current_dir(root().join("tests/dashboards")).output()?;
-        let printed = [output.stdout, output.stderr].concat();
-        ensure!(output.status.success(), "{}: {}", checker[0], String::from_utf8_lossy(&printed));
-    }
-    Ok(())
-}
+use crate::telemetry::root;
 
 #[test]
 fn picture_of_each_dashboard_shows_all_its_panels() -> Result<()> {

@@ -10,8 +10,8 @@ use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
-use crate::monitored::{MonitoredCluster, write_continuously};
-use crate::{prometheus, rules};
+use crate::telemetry::monitored::{MonitoredCluster, write_continuously};
+use crate::telemetry::{prometheus, rules};
 
 const SHARDS: u16 = 4;
 /// Alerts that an outage of hosts triggers, and that stop firing when all hosts are back.
@@ -50,7 +50,7 @@ impl MonitoredCluster {
         let pid = self.cluster.gateway_pid().context("the gateway runs")?;
         // The gateway accepts connections in order, so a response to this request proves that it has accepted all of
         // `connections`.
-        crate::get(self.cluster.gateway_address(), "/metrics").await?;
+        crate::telemetry::get(self.cluster.gateway_address(), "/metrics").await?;
         let limit = Some(u64::try_from(fs::read_dir(format!("/proc/{pid}/fd"))?.count())? + SPARE);
         let pid = Pid::from_raw(pid.try_into()?).context("a process id")?;
         prlimit(Some(pid), Resource::Nofile, Rlimit { current: limit, maximum: limit })?;

@@ -11,8 +11,8 @@ use conclave_tests::cluster::Cluster;
 use conclave_workload::patience::eventually;
 use tokio::task::JoinSet;
 
-use crate::prometheus::Prometheus;
-use crate::{QUEUE, rules};
+use crate::telemetry::prometheus::Prometheus;
+use crate::telemetry::{QUEUE, rules};
 
 /// A cluster and the Prometheus that scrapes it.
 pub struct MonitoredCluster {

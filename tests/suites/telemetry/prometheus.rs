@@ -9,7 +9,7 @@ use conclave_tests::node::report_skipped;
 use conclave_tests::process::{Launch, Process};
 use serde_json::{Value, json};
 
-use crate::{JOB, get};
+use crate::telemetry::{JOB, get};
 
 /// Returns whether Prometheus is installed. If it is not, reports the test as skipped.
 pub fn is_installed(test: &str) -> bool {

@@ -6,7 +6,7 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use conclave_tests::claims::says;
 
-use crate::{prometheus, root};
+use crate::telemetry::{prometheus, root};
 
 /// Returns the text of the rule file.
 pub fn read() -> Result<String> {

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use conclave_client::Client;
 use conclave_proto::v1::{NewItem, SendItemsRequest};
 use conclave_tests::claims::within;
-use conclave_tests::cluster::{Cluster, faults_binary};
+use conclave_tests::cluster::Cluster;
 use conclave_types::ShardId;
 use conclave_workload::dice::Dice;
 use conclave_workload::patience::{POLL, eventually};
@@ -19,8 +19,8 @@ use rustix::io::Errno;
 use tokio::task::JoinSet;
 use tokio::time::interval;
 
-use crate::monitored::{MonitoredCluster, write_continuously};
-use crate::{QUEUE, prometheus, receive};
+use crate::telemetry::monitored::{MonitoredCluster, write_continuously};
+use crate::telemetry::{QUEUE, prometheus, receive};
 
 /// Size of a large item, a little below the maximum item size.
 const LARGE_ITEM_BYTES: usize = 250 << 10;
@@ -55,7 +55,7 @@ async fn repeated_crashes_of_a_leader_and_slow_syncs_trigger_their_alerts() -> R
     if !prometheus::is_installed("repeated_crashes_of_a_leader_and_slow_syncs_trigger_their_alerts") {
         return Ok(());
     }
-    monitor(Cluster::start_with_binary(1, 1, faults_binary()?)?, async |monitored, client| {
+    monitor(Cluster::start(1, 1).await?, async |monitored, client| {
         // Make each log sync take 300 ms longer while this file exists. The setting takes effect at the host's next
         // start.
         let switch = monitored.cluster.folder().join("slow");

@@ -19,8 +19,8 @@ use conclave_workload::patience::eventually;
 use futures::{StreamExt, TryStreamExt, stream};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd};
 
-use crate::tools::{Connection, Outcome, Tool};
-use crate::{ROOM, with_tls_cluster};
+use crate::tls::tools::{Connection, Outcome, Tool};
+use crate::tls::{ROOM, with_tls_cluster};
 
 /// Lifetime of the certificate that expires while its gateway runs. A gateway does not start with an expired
 /// certificate, so the lifetime must exceed the time that a gateway needs to start.

@@ -12,8 +12,7 @@ use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 
-use crate::ALONE;
-use crate::tools::printed;
+use crate::tls::tools::printed;
 
 /// A running program whose output the test reads. Dropping the value kills the program.
 struct Running {
@@ -43,7 +42,6 @@ impl Running {
 
 #[tokio::test]
 async fn commands_printed_by_dev_with_tls_work_and_its_ca_survives_a_restart() -> Result<()> {
-    let _alone = ALONE.lock().await;
     within(async {
         let folder = TempDir::new()?;
         let data = folder.path().join("data");

@@ -17,7 +17,7 @@ use futures::stream;
 use tonic::Status;
 use tonic::transport::Endpoint;
 
-use crate::with_tls_cluster;
+use crate::tls::with_tls_cluster;
 
 /// Version of the protocol between hosts.
 const PEER_PROTOCOL_VERSION: u32 = 1;

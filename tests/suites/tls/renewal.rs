@@ -13,8 +13,8 @@ use conclave_tests::promise;
 use conclave_tests::tls::{ClusterCertificates, GATEWAY_IP, TestCa, restart_hosts_one_by_one};
 use conclave_workload::patience::eventually;
 
-use crate::tools::presents_certificate;
-use crate::{ROOM, with_tls_cluster};
+use crate::tls::tools::presents_certificate;
+use crate::tls::{ROOM, with_tls_cluster};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replaced_certificates_and_ca_take_effect_while_a_session_stays_open() -> Result<()> {

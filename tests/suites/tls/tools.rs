@@ -10,7 +10,7 @@ use conclave_tests::tls::{CertificateFiles, GATEWAY_IP};
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 
-use crate::ROOM;
+use crate::tls::ROOM;
 
 /// Environment variable, set by `cargo xtask test`, with the path of grpcurl. Default: `grpcurl` on `PATH`.
 const GRPCURL: &str = "CONCLAVE_GRPCURL";

@@ -9,24 +9,23 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use conclave_client::Client;
+use conclave_cluster::MOVES_FEATURE_LEVEL;
 use conclave_tests::claims::says;
 use conclave_tests::cluster::{self, CLUSTER_TOKEN, Cluster, NodeConfig};
 use conclave_tests::faults::run_test_on_custom_cluster;
 use conclave_tests::many_clients::{GATEWAYS, ManyClients};
-use conclave_tests::node::{Kit, report_skipped};
+use conclave_tests::node::{Kit, report_skipped, test_name};
 use conclave_tests::site::{Layout, Site};
-use conclave_types::FeatureLevel;
 
 use self::gateway::BalancedGateway;
-use crate::{HOSTS, REPLICATED_WITHIN, SHARDS, level, released_binary};
+use crate::upgrade::{HOSTS, REPLICATED_WITHIN, Release, SHARDS, level};
 
 #[test]
 fn upgrade_and_rollback_reconnect_400_clients_once_per_gateway_and_lose_no_write() -> Result<()> {
-    const NAME: &str = "upgrade_and_rollback_reconnect_400_clients_once_per_gateway_and_lose_no_write";
-    let (released, kit) = match released_binary().and_then(|released| Ok((released, Kit::find()?))) {
-        Ok((released, kit)) => (std::path::absolute(released)?, kit),
+    let (released, kit) = match Release::from_environment().and_then(|released| Ok((released, Kit::find()?))) {
+        Ok(found) => found,
         Err(lack) => {
-            report_skipped(NAME, &lack);
+            report_skipped(&test_name(), &lack);
             return Ok(());
         }
     };
@@ -35,11 +34,11 @@ fn upgrade_and_rollback_reconnect_400_clients_once_per_gateway_and_lose_no_write
     let layout = Layout::plain(HOSTS, SHARDS);
     let site = || {
         Site::start_with_host_configs(layout, |host, config| {
-            Ok(NodeConfig { binary: Some(link_host_binary(links.path(), host, &released)?), ..config })
+            Ok(NodeConfig { binary: Some(link_host_binary(links.path(), host, &released.binary)?), ..config })
         })
     };
-    run_test_on_custom_cluster(NAME, layout, site, async |site| {
-        let mut rollout = Rollout::start(site, links.path(), &released, &kit).await?;
+    run_test_on_custom_cluster(layout, site, async |site| {
+        let mut rollout = Rollout::start(site, links.path(), &released.binary, &kit).await?;
         rollout.run_upgrade_rollback_upgrade_sequence(&released, &current).await?;
         rollout.stop_and_check_stored_writes().await
     });
@@ -79,14 +78,16 @@ impl<'a> Rollout<'a> {
 
     /// Upgrades part of the cluster, rolls it back, and then upgrades all of it. Follows the order in the manual: an
     /// upgrade replaces hosts before gateways, and a rollback replaces gateways before hosts.
-    async fn run_upgrade_rollback_upgrade_sequence(&mut self, released: &Path, current: &Path) -> Result<()> {
+    async fn run_upgrade_rollback_upgrade_sequence(&mut self, released: &Release, current: &Path) -> Result<()> {
         self.replace_hosts(&[0, 1], current).await.context("the first upgrade")?;
         self.replace_gateways(current).await.context("the first upgrade")?;
-        check_drain_is_refused(self.site.cluster())?;
-        ensure!(level(self.site).await? == FeatureLevel::FIRST, "the level has risen beside an old host");
+        if released.level < MOVES_FEATURE_LEVEL {
+            check_drain_is_refused(self.site.cluster())?;
+        }
+        ensure!(level(self.site).await? == released.level, "the level has risen beside an old host");
 
-        self.replace_gateways(released).await.context("the rollback")?;
-        self.replace_hosts(&[1, 0], released).await.context("the rollback")?;
+        self.replace_gateways(&released.binary).await.context("the rollback")?;
+        self.replace_hosts(&[1, 0], &released.binary).await.context("the rollback")?;
 
         self.replace_hosts(&[0, 1, 2], current).await.context("the second upgrade")?;
         self.site.cluster().wait_for_latest_feature_level().await?;
@@ -122,7 +123,7 @@ impl<'a> Rollout<'a> {
     }
 }
 
-/// Checks that `conclave node drain` fails while the cluster is below the latest feature level, and that the error
+/// Checks that `conclave node drain` fails while the cluster is below the feature level of moves, and that the error
 /// names the feature level as the reason.
 fn check_drain_is_refused(cluster: &Cluster) -> Result<()> {
     let (hosts, node) = (cluster.host_addresses().join(","), cluster.host_address(0));

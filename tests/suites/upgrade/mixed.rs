@@ -1,31 +1,30 @@
 //! Tests a cluster in which some hosts run the released ("old") version and the others the current ("new") version.
 //! Each host leads one room, and clients use each room through both an old and a new gateway.
 
-use std::path::Path;
-
 use anyhow::{Context, Result, ensure};
 use conclave_client::{Client, ClientError, EventStream, Session, StreamRequest};
-use conclave_proto::methods::Call;
+use conclave_proto::methods::{Call, METHODS};
 use conclave_proto::v1::{self, ErrorReason};
 use conclave_tests::cluster::Cluster;
 use conclave_tests::site::Site;
 use conclave_types::FeatureLevel;
 use conclave_workload::patience::eventually;
 
-use crate::{HOSTS, REPLICATED_WITHIN, every_method, level};
+use crate::upgrade::{HOSTS, REPLICATED_WITHIN, Release, commit, every_method, level, state};
 
 /// Checks that a cluster of old and new hosts serves the methods of the released version, and refuses newer methods.
 /// The first `old` hosts run the `released` binary.
-pub async fn serve(site: &mut Site, released: &Path, old: usize) -> Result<()> {
+pub async fn serve(site: &mut Site, released: &Release, old: usize) -> Result<()> {
     site.wait_until_replicated(REPLICATED_WITHIN).await?;
     let cluster = site.cluster();
     let token = cluster.token("writer").await?;
-    let old_gateway = cluster.start_extra_gateway_with_binary(released)?;
+    let old_gateway = cluster.start_extra_gateway_with_binary(&released.binary)?;
     let new_client = connect(&cluster.address(), &token).await?;
     let old_client = connect(&old_gateway.address, &token).await?;
     let mut old_hosts: Vec<&str> = (0..old).map(|host| cluster.host_address(host)).collect();
     old_hosts.sort_unstable();
     let old_hosts = old_hosts.join(",");
+    let has_state = released.level >= v1::WatchEntriesRequest::METHOD.feature_level;
 
     for leader in 0..HOSTS {
         // Make the host a leader if it leads no shard. On a busy machine, a host can start too late to win any of the
@@ -38,28 +37,38 @@ pub async fn serve(site: &mut Site, released: &Path, old: usize) -> Result<()> {
             let room = room_name_led_by_host(cluster, leader, gateway).await?;
             let served = every_method::call_all_released_methods(client, &room).await;
             served.with_context(|| format!("host {leader} leads, {old} hosts are old, the gateway is {gateway}"))?;
+            if has_state {
+                let room = room_name_led_by_host(cluster, leader, &format!("state-{gateway}")).await?;
+                client.create_room(v1::CreateRoomRequest { name: room.clone(), ..Default::default() }).await?;
+                state::check_state_works(client, &room).await.context(room.clone())?;
+                commit::check_commit_works(client, &room).await.context(room)?;
+            }
         }
         let room = room_name_led_by_host(cluster, leader, "refusing").await?;
         new_client.create_room(v1::CreateRoomRequest { name: room.clone(), ..Default::default() }).await?;
-        let mut refusals = call_methods_added_after_release(&new_client, &room).await;
-        refusals.extend(try_newly_added_streaming_methods(&new_client, &room).await);
-        refusals.extend(send_frames_old_release_lacks(&new_client, &room).await?);
-        ensure!(!refusals.is_empty(), "no method is new");
+        let mut refusals = call_methods_added_after_release(&new_client, &room, released.level).await;
+        refusals.extend(try_newly_added_streaming_methods(&new_client, &room, released.level).await);
+        refusals.extend(send_frames_old_release_lacks(&new_client, &room, released.level).await?);
+        for method in METHODS.iter().filter(|method| method.feature_level > released.level) {
+            ensure!(refusals.iter().any(|(name, _)| *name == method.name), "{} was not tried", method.name);
+        }
         refusals.into_iter().try_for_each(|refusal| check(refusal, &old_hosts))?;
         // Also send the new kinds of frames through an old gateway, which does not check them and forwards them to the
         // leader. If the leader runs the new version, it must refuse the frames itself. Unlike a new gateway's error,
         // the leader's error does not list the hosts that run the old version.
         if leader >= old {
-            send_frames_old_release_lacks(&old_client, &room)
+            send_frames_old_release_lacks(&old_client, &room, released.level)
                 .await?
                 .into_iter()
                 .try_for_each(|refusal| check(refusal, ""))?;
-            check(try_subscribing_to_state(&old_client, &room).await?, "")?;
+            if !has_state {
+                check(try_subscribing_to_state(&old_client, &room).await?, "")?;
+            }
         }
     }
     // Check that every follower, old or new, has applied all entries, and that none has stopped.
     site.wait_until_replicated(REPLICATED_WITHIN).await?;
-    ensure!(level(site).await? == FeatureLevel::FIRST, "the level has risen beside old hosts");
+    ensure!(level(site).await? == released.level, "the level has risen beside old hosts");
     let panics = site.cluster().panics();
     ensure!(panics.is_empty(), "{panics:?}");
     Ok(())
@@ -97,9 +106,9 @@ fn check((method, error): Refusal, old_hosts: &str) -> Result<()> {
     Ok(())
 }
 
-/// Returns a minimal request for a method that was added after the first feature level, or `None` for an older method.
+/// Returns a minimal request for a method that was added after `level`, or `None` for an older method.
 /// The request sets only its resource name.
-fn minimal_request_if_method_is_new<R: Call>(room: &str) -> Option<R> {
+fn minimal_request_if_method_is_new<R: Call>(room: &str, level: FeatureLevel) -> Option<R> {
     // Use a resource name that is valid for the method's service. An invalid name would be refused before the feature
     // level is checked.
     let resource = match R::METHOD.path {
@@ -110,14 +119,14 @@ fn minimal_request_if_method_is_new<R: Call>(room: &str) -> Option<R> {
     };
     let mut bytes = Vec::new();
     prost::encoding::string::encode(1, &resource, &mut bytes);
-    (R::METHOD.feature_level > FeatureLevel::FIRST).then(|| R::decode(&bytes[..]).expect("field 1 is a string"))
+    (R::METHOD.feature_level > level).then(|| R::decode(&bytes[..]).expect("field 1 is a string"))
 }
 
 macro_rules! calls {
     ($($method:ident($request:ident) -> $response:ident;)*) => {
-        async fn call_methods_added_after_release(client: &Client, room: &str) -> Vec<Refusal> {
+        async fn call_methods_added_after_release(client: &Client, room: &str, level: FeatureLevel) -> Vec<Refusal> {
             let mut refusals = Vec::new();
-            $(if let Some(request) = minimal_request_if_method_is_new::<v1::$request>(room) {
+            $(if let Some(request) = minimal_request_if_method_is_new::<v1::$request>(room, level) {
                 refusals.push((v1::$request::METHOD.name, client.call(request).await.err()));
             })*
             refusals
@@ -129,9 +138,9 @@ conclave_proto::for_each_unary!(calls);
 
 macro_rules! streams {
     ($($method:ident($request:ident) -> $element:ident in $module:ident;)*) => {
-        async fn try_newly_added_streaming_methods(client: &Client, room: &str) -> Vec<Refusal> {
+        async fn try_newly_added_streaming_methods(client: &Client, room: &str, level: FeatureLevel) -> Vec<Refusal> {
             let mut refusals = Vec::new();
-            $(if let Some(request) = minimal_request_if_method_is_new::<v1::$request>(room) {
+            $(if let Some(request) = minimal_request_if_method_is_new::<v1::$request>(room, level) {
                 refusals.push(open_stream(client, request).await);
             })*
             refusals
@@ -155,9 +164,9 @@ async fn try_subscribing_to_state(client: &Client, room: &str) -> Result<Refusal
 
 macro_rules! frames {
     ($($variant:ident: $method:ident($request:ident) -> $response:ident;)*) => {
-        async fn send_frames_old_release_lacks(client: &Client, room: &str) -> Result<Vec<Refusal>> {
+        async fn send_frames_old_release_lacks(client: &Client, room: &str, level: FeatureLevel) -> Result<Vec<Refusal>> {
             let (session, mut refusals) = (Session::open(client, room).await?, Vec::new());
-            $(if let Some(request) = minimal_request_if_method_is_new::<v1::$request>(room) {
+            $(if let Some(request) = minimal_request_if_method_is_new::<v1::$request>(room, level) {
                 refusals.push((v1::$request::METHOD.name, session.call(request).await.err()));
             })*
             let request = v1::GetRoomRequest { name: room.to_owned(), ..Default::default() };

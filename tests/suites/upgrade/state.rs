@@ -1,4 +1,4 @@
-//! Checks that key-value state works once all hosts are upgraded.
+//! Checks that key-value state works once all hosts support it.
 
 use anyhow::{Context, Result, bail, ensure};
 use conclave_client::{Client, Session, UpdateKind};

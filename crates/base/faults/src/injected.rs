@@ -92,11 +92,12 @@ pub fn planted(bug: Bug) -> bool {
     *PLANTED == Some(bug)
 }
 
-/// Describes the injected faults for the startup log. Production builds return `None`.
+/// Describes the injected faults for the startup log. Returns `None` if there is no crash point or bug.
 pub fn announce() -> Option<String> {
     let point = WANTED.point.map(Point::name).unwrap_or("none");
     let bug = (*PLANTED).map(Bug::name).unwrap_or("none");
-    Some(format!("this build injects faults: crash point {point}, planted bug {bug}"))
+    let injects = WANTED.point.is_some() || PLANTED.is_some();
+    injects.then(|| format!("this build injects faults: crash point {point}, planted bug {bug}"))
 }
 
 #[expect(clippy::print_stderr, reason = "whoever mistyped the name is at a terminal, and there is no log yet")]

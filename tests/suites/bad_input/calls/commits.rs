@@ -1,4 +1,4 @@
-//! Invalid commits with one mistake each. [`crate::scenarios`] sends the [`mistakes`] as calls and as session frames,
+//! Invalid commits with one mistake each. [`crate::bad_input::scenarios`] sends the [`mistakes`] as calls and as session frames,
 //! and then checks that the room is unchanged.
 
 use bytes::Bytes;
@@ -21,12 +21,12 @@ use super::messages::{message, post};
 use super::queues::nack;
 use super::state::{add, delete, put};
 use super::{Call, ack, call, send};
-use crate::expected::{
+use crate::bad_input::expected::{
     Expected, invalid, invalid_name_error, invalid_yjs_update, missing_dependencies_error, other_room_error, refused,
     too_large,
 };
-use crate::place::{OTHER_ROOM, QUEUE, ROOM};
-use crate::updates;
+use crate::bad_input::place::{OTHER_ROOM, QUEUE, ROOM};
+use crate::bad_input::updates;
 
 pub const COMMIT: &str = "RoomService/Commit";
 /// The room to which the invalid commits of [`mistakes`] are sent. No other case uses it.

@@ -11,12 +11,12 @@ use prost::Message;
 use tonic::Code;
 
 use super::{Call, call};
-use crate::expected::{
+use crate::bad_input::expected::{
     ahead, document_not_found_error, invalid, invalid_name_error, invalid_yjs_update, missing_dependencies_error,
     other_room_error, refused, request_too_large, too_large,
 };
-use crate::place::{DOCUMENT, OTHER_ROOM, ROOM};
-use crate::updates;
+use crate::bad_input::place::{DOCUMENT, OTHER_ROOM, ROOM};
+use crate::bad_input::updates;
 
 pub const OPEN: &str = "DocumentService/OpenDocument";
 pub const PUSH: &str = "DocumentService/PushUpdate";

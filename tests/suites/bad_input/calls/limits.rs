@@ -17,8 +17,8 @@ use prost_types::{Duration, FieldMask};
 use tonic::Code;
 
 use super::{ACK, CREATE, Call, DELETE, LIST, LIST_QUEUES, RECEIVE, SEND, UPDATE, ack, call, create, send, update};
-use crate::expected::{invalid, refused, request_too_large, too_large};
-use crate::place::{QUEUE, ROOM};
+use crate::bad_input::expected::{invalid, refused, request_too_large, too_large};
+use crate::bad_input::place::{QUEUE, ROOM};
 
 pub fn sizes() -> Vec<Call> {
     let item = |item| SendItemsRequest { parent: QUEUE.into(), items: vec![item], ..Default::default() };

@@ -15,8 +15,8 @@ use prost_types::Duration;
 use tonic::Code;
 
 use super::{Call, UPDATE, call, update};
-use crate::expected::{Expected, ahead, invalid, invalid_name_error, nobody, refused, too_large};
-use crate::place::{DOCUMENT, ROOM};
+use crate::bad_input::expected::{Expected, ahead, invalid, invalid_name_error, nobody, refused, too_large};
+use crate::bad_input::place::{DOCUMENT, ROOM};
 
 pub const POST: &str = "MessagingService/PostMessage";
 pub const FOLLOW: &str = "MessagingService/FollowMessages";

@@ -12,8 +12,8 @@ use tonic::Code;
 
 use super::messages::UNKNOWN_UID;
 use super::{Call, call};
-use crate::expected::{Expected, invalid, invalid_name_error, nobody, refused, too_large};
-use crate::place::{DOCUMENT, ROOM};
+use crate::bad_input::expected::{Expected, invalid, invalid_name_error, nobody, refused, too_large};
+use crate::bad_input::place::{DOCUMENT, ROOM};
 
 pub const ATTACH: &str = "ParticipantService/AttachParticipant";
 pub const DETACH: &str = "ParticipantService/DetachParticipant";

@@ -16,8 +16,8 @@ use tonic::Code;
 
 use super::from_frame::unary;
 use super::{Call, ack, bytes, call, receive, send};
-use crate::expected::{Expected, invalid, invalid_name_error, needs, refused, too_large};
-use crate::place::{QUEUE, ROOM};
+use crate::bad_input::expected::{Expected, invalid, invalid_name_error, needs, refused, too_large};
+use crate::bad_input::place::{QUEUE, ROOM};
 
 pub const CONSUME: &str = "QueueService/ConsumeItems";
 

@@ -13,8 +13,8 @@ use super::{
     ACK, As, CREATE, Call, DELETE, GET, GET_QUEUE, LIST, LIST_QUEUES, RECEIVE, SEND, UPDATE, ack, call, create,
     get_room, send, update,
 };
-use crate::expected::refused;
-use crate::place::{Fixture, QUEUE, ROOM};
+use crate::bad_input::expected::refused;
+use crate::bad_input::place::{Fixture, QUEUE, ROOM};
 
 pub fn tokens(place: &Fixture) -> Vec<Call> {
     let unauthenticated = |reason| refused(Code::Unauthenticated, reason);

@@ -21,9 +21,9 @@ use super::queues::{
 };
 use super::state::{self, WATCH_ENTRIES};
 use super::{As, Call, call};
-use crate::expected::{document_not_found_error, needs};
-use crate::place::{DOCUMENT, Fixture, QUEUE, ROOM};
-use crate::updates;
+use crate::bad_input::expected::{document_not_found_error, needs};
+use crate::bad_input::place::{DOCUMENT, Fixture, QUEUE, ROOM};
+use crate::bad_input::updates;
 
 const READ_ONLY: &str = "sync, not read-only";
 

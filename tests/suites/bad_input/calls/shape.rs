@@ -12,8 +12,8 @@ use super::{
     ACK, CREATE, Call, DELETE, GET, GET_QUEUE, LIST, LIST_QUEUES, RECEIVE, SEND, UPDATE, ack, bytes, call, create,
     get_room, send, update,
 };
-use crate::expected::{invalid_name_error, refused};
-use crate::place::{QUEUE, ROOM};
+use crate::bad_input::expected::{invalid_name_error, refused};
+use crate::bad_input::place::{QUEUE, ROOM};
 
 pub fn malformed() -> Vec<Call> {
     let malformed = || refused(Code::InvalidArgument, Reason::Malformed);

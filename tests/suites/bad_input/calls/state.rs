@@ -1,6 +1,6 @@
 //! Invalid requests to `StateService` with one mistake each, used both as calls and as session frames. None of the
 //! requests needs or creates a key-value entry. Requests that are invalid only in a certain state of the room are in
-//! [`crate::scenarios`].
+//! [`crate::bad_input::scenarios`].
 
 use std::collections::BTreeMap;
 
@@ -19,8 +19,8 @@ use tonic::Code;
 use super::from_frame::unary;
 use super::queues::Mistake;
 use super::{Call, bytes, call};
-use crate::expected::{Expected, ahead, invalid, invalid_name_error, refused, too_large};
-use crate::place::{DOCUMENT, ROOM};
+use crate::bad_input::expected::{Expected, ahead, invalid, invalid_name_error, refused, too_large};
+use crate::bad_input::place::{DOCUMENT, ROOM};
 
 pub const WATCH_ENTRIES: &str = "StateService/WatchEntries";
 pub const MAX_KEY_BYTES: usize = 512;

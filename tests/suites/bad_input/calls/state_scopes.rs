@@ -11,8 +11,8 @@ use super::state::{
     unchanged, update_limits, watch,
 };
 use super::{As, Call, call};
-use crate::expected::{Expected, needs};
-use crate::place::{Fixture, ROOM};
+use crate::bad_input::expected::{Expected, needs};
+use crate::bad_input::place::{Fixture, ROOM};
 
 pub fn table(place: &Fixture) -> Vec<Call> {
     let bearer = |rights| {

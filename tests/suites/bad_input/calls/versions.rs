@@ -12,8 +12,10 @@ use tonic::Code;
 
 use super::documents::{DESCRIBE, describe};
 use super::{As, Call, call};
-use crate::expected::{Expected, document_not_found_error, invalid, invalid_name_error, needs, refused, too_large};
-use crate::place::{DOCUMENT, Fixture, ROOM};
+use crate::bad_input::expected::{
+    Expected, document_not_found_error, invalid, invalid_name_error, needs, refused, too_large,
+};
+use crate::bad_input::place::{DOCUMENT, Fixture, ROOM};
 
 const SAVE: &str = "DocumentService/CreateDocumentVersion";
 const LIST: &str = "DocumentService/ListDocumentVersions";

@@ -13,16 +13,16 @@ use prost::Message;
 use tonic::Code;
 
 use super::{Case, answers, ends, frame};
-use crate::calls::documents::{awareness, delete, describe, list, push, rename};
-use crate::calls::messages::{UNKNOWN_UID, bad_messages, ephemeral, message, post};
-use crate::calls::participants::{self, invalid_attach_requests};
-use crate::calls::scopes::{rights_for_a_few_paths, without};
-use crate::expected::{
+use crate::bad_input::calls::documents::{awareness, delete, describe, list, push, rename};
+use crate::bad_input::calls::messages::{UNKNOWN_UID, bad_messages, ephemeral, message, post};
+use crate::bad_input::calls::participants::{self, invalid_attach_requests};
+use crate::bad_input::calls::scopes::{rights_for_a_few_paths, without};
+use crate::bad_input::expected::{
     ahead, document_not_found_error, invalid, invalid_name_error, invalid_yjs_update, missing_dependencies_error,
     needs, nobody, other_room_error, refused, request_too_large, too_large,
 };
-use crate::place::{DOCUMENT, Fixture, OTHER_ROOM, ROOM};
-use crate::updates;
+use crate::bad_input::place::{DOCUMENT, Fixture, OTHER_ROOM, ROOM};
+use crate::bad_input::updates;
 
 const MISSING: &str = "rooms/here/documents/nothing";
 const BAD_NAME: &str = "rooms/here/documents/a/../b";

@@ -7,10 +7,10 @@ use tonic::Code;
 
 use super::live::subscribe_frame;
 use super::{Case, answers, ends, frame};
-use crate::calls::queues::{NOTHING, gated, mistakes, move_items, nack, out_of_range_durations};
-use crate::calls::scopes::without;
-use crate::expected::{invalid, invalid_name_error, needs, other_room_error, refused};
-use crate::place::{Fixture, QUEUE};
+use crate::bad_input::calls::queues::{NOTHING, gated, mistakes, move_items, nack, out_of_range_durations};
+use crate::bad_input::calls::scopes::without;
+use crate::bad_input::expected::{invalid, invalid_name_error, needs, other_room_error, refused};
+use crate::bad_input::place::{Fixture, QUEUE};
 
 const THERE: &str = "rooms/elsewhere/queues/jobs";
 

@@ -5,11 +5,11 @@ use conclave_proto::v1::{Subscribe, WatchEntriesRequest};
 
 use super::live::subscribe_frame;
 use super::{Case, answers, ends, frame};
-use crate::calls::queues::Mistake;
-use crate::calls::state::{WatchMistake, invalid_watch_requests, list, mistake, mistakes, put, watch};
-use crate::calls::state_scopes::{denied_requests, watch_requests_lacking_permission};
-use crate::expected::{invalid, invalid_name_error, other_room_error};
-use crate::place::{Fixture, OTHER_ROOM, ROOM};
+use crate::bad_input::calls::queues::Mistake;
+use crate::bad_input::calls::state::{WatchMistake, invalid_watch_requests, list, mistake, mistakes, put, watch};
+use crate::bad_input::calls::state_scopes::{denied_requests, watch_requests_lacking_permission};
+use crate::bad_input::expected::{invalid, invalid_name_error, other_room_error};
+use crate::bad_input::place::{Fixture, OTHER_ROOM, ROOM};
 
 /// Returns the invalid requests as frames. They must get the same errors as the unary calls.
 pub fn requests(place: &Fixture) -> Vec<Case> {

@@ -8,10 +8,10 @@ use prost::Message;
 
 use super::Scenario;
 use super::state::{check_refused, session_in_new_room};
-use crate::calls::commits::{COMMIT, COMMIT_ROOM, JOBS, commit, mistakes, put_entry_write, valid_write};
-use crate::calls::{receive, send};
-use crate::expected::{invalid, other_room_error};
-use crate::place::{Fixture, OTHER_ROOM, make_room};
+use crate::bad_input::calls::commits::{COMMIT, COMMIT_ROOM, JOBS, commit, mistakes, put_entry_write, valid_write};
+use crate::bad_input::calls::{receive, send};
+use crate::bad_input::expected::{invalid, other_room_error};
+use crate::bad_input::place::{Fixture, OTHER_ROOM, make_room};
 
 pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
     vec![

@@ -23,9 +23,9 @@ use prost::Message;
 use tonic::Streaming;
 
 use super::{Scenario, hello};
-use crate::calls::documents::{OPEN, open, push};
-use crate::calls::messages::{FOLLOW, RECEIVE_EPHEMERAL, WATCH, follow, listen, post, watch};
-use crate::place::{Fixture, make_room};
+use crate::bad_input::calls::documents::{OPEN, open, push};
+use crate::bad_input::calls::messages::{FOLLOW, RECEIVE_EPHEMERAL, WATCH, follow, listen, post, watch};
+use crate::bad_input::place::{Fixture, make_room};
 
 const ROOM: &str = "rooms/crowded";
 const DOCUMENT: &str = "rooms/crowded/documents/board";

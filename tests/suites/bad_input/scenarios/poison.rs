@@ -15,8 +15,8 @@ use prost_types::Duration;
 use tonic::Code;
 
 use super::Scenario;
-use crate::expected::refused;
-use crate::place::{Fixture, ROOM};
+use crate::bad_input::expected::refused;
+use crate::bad_input::place::{Fixture, ROOM};
 
 pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
     vec![

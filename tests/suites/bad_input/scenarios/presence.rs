@@ -15,10 +15,10 @@ use prost::Message;
 use tonic::Code;
 
 use super::{Scenario, hello, served};
-use crate::calls::messages::{RECEIVE_EPHEMERAL, ephemeral, listen, message};
-use crate::calls::participants::{ATTACH, DETACH, attach, detach};
-use crate::expected::{Expected, invalid, nobody, refused};
-use crate::place::{Fixture, ROOM, make_room};
+use crate::bad_input::calls::messages::{RECEIVE_EPHEMERAL, ephemeral, listen, message};
+use crate::bad_input::calls::participants::{ATTACH, DETACH, attach, detach};
+use crate::bad_input::expected::{Expected, invalid, nobody, refused};
+use crate::bad_input::place::{Fixture, ROOM, make_room};
 
 pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
     vec![

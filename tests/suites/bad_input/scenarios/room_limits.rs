@@ -7,10 +7,10 @@ use conclave_types::limits::{MAX_DOCUMENT_BYTES, MAX_DOCUMENTS_PER_ROOM, UPDATE_
 use tonic::Code;
 
 use super::Scenario;
-use crate::calls::documents::{delete, push};
-use crate::expected::refused;
-use crate::place::{Fixture, make_room};
-use crate::updates;
+use crate::bad_input::calls::documents::{delete, push};
+use crate::bad_input::expected::refused;
+use crate::bad_input::place::{Fixture, make_room};
+use crate::bad_input::updates;
 
 /// Bytes reserved in each Yjs update for the encoding around its content.
 const ENVELOPE_BYTES: usize = 64;

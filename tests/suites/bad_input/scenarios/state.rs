@@ -14,11 +14,11 @@ use prost_types::Duration;
 use tonic::Code;
 
 use super::Scenario;
-use crate::calls::state::{
+use crate::bad_input::calls::state::{
     DAY_SECONDS, MAX_KEY_BYTES, add, delete, get, history, list, put, unchanged, update_limits, watch,
 };
-use crate::expected::{Expected, refused};
-use crate::place::{Fixture, make_room};
+use crate::bad_input::expected::{Expected, refused};
+use crate::bad_input::place::{Fixture, make_room};
 
 pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
     vec![

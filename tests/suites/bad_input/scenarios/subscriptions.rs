@@ -10,8 +10,8 @@ use conclave_types::limits::MAX_SUBSCRIPTIONS;
 use tonic::Code;
 
 use super::{Scenario, hello};
-use crate::expected::{Expected, invalid, invalid_name_error, refused};
-use crate::place::{Fixture, ROOM};
+use crate::bad_input::expected::{Expected, invalid, invalid_name_error, refused};
+use crate::bad_input::place::{Fixture, ROOM};
 
 /// A resource to subscribe to, chosen because it produces few events.
 const PARTICIPANTS: &str = "rooms/here/participants";

@@ -13,10 +13,10 @@ use conclave_workload::news::{Assembly, News, ROOT, news};
 use serde_json::Value;
 
 use super::Scenario;
-use crate::calls::documents::push;
-use crate::expected::{invalid_yjs_update, missing_dependencies_error};
-use crate::place::{Fixture, ROOM};
-use crate::updates;
+use crate::bad_input::calls::documents::push;
+use crate::bad_input::expected::{invalid_yjs_update, missing_dependencies_error};
+use crate::bad_input::place::{Fixture, ROOM};
+use crate::bad_input::updates;
 
 /// Number of updates with missing dependencies that the test sends. The number is taken from an earlier experiment on
 /// how yrs copes with such updates.

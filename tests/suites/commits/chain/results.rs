@@ -7,7 +7,7 @@ use conclave_types::limits::MAX_PAGE_SIZE;
 use conclave_workload::patience::eventually;
 
 use super::{STAGES, input_queue_of_stage, result_key};
-use crate::ROOM;
+use crate::commits::ROOM;
 
 /// Lists the queues of the room, including dead-letter queues.
 pub async fn list_queues(client: &Client) -> Result<Vec<Queue>> {

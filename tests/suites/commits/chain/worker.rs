@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use tonic::Code;
 
 use super::{STAGES, TEST, input_queue_of_stage, result_key};
-use crate::{ROOM, commit_of};
+use crate::commits::{ROOM, commit_of};
 
 /// Environment variable that turns the test executable into a worker. Its value is an [`Assignment`] in JSON.
 const ASSIGNMENT: &str = "CONCLAVE_CHAIN_WORKER";

@@ -16,7 +16,7 @@ use tokio::process::{Child, ChildStdout};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{AGENTS, MESH};
-use crate::packages::{isolated_command, sources};
+use crate::mesh_team::packages::{isolated_command, sources};
 
 /// Time limit for an agent to write an expected entry to its journal (its log of events). The limit is longer than an
 /// agent keeps retrying a failed call.

@@ -11,7 +11,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::mixed::connect;
+use crate::upgrade::mixed::connect;
 
 /// A gateway process behind a small load balancer. Clients connect to the balancer's fixed address, and the balancer
 /// forwards each new connection to the current gateway process.

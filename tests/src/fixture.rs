@@ -1,4 +1,4 @@
-//! Runs tests one at a time, each against its own cluster. Also provides a helper that kills a room's leader.
+//! Runs a test against its own cluster. Also provides a helper that kills a room's leader.
 //!
 //! A test that drops packets runs in its own network namespace, see [`enclosed()`].
 
@@ -16,27 +16,22 @@ use crate::site::{Need, enclosed};
 const WITHIN: Duration = Duration::from_secs(600);
 const SHARDS: u16 = 4;
 
-/// Lock held by the running test. Two clusters at once on two cores would distort each other's timings.
-static ALONE: Mutex<()> = Mutex::const_new(());
-
 /// Starts a cluster and runs a test against it. Prints the end of the nodes' logs if the test fails.
 pub async fn with_cluster<F>(test: impl FnOnce(Arc<Mutex<Cluster>>) -> F)
 where
     F: Future<Output = Result<()>>,
 {
-    let _alone = ALONE.lock().await;
     if let Err(error) = start_cluster_and_run(test).await {
         panic!("{error:#}");
     }
 }
 
-/// Runs a test against a cluster in a separate network namespace. `name` must be the name of the calling test function.
-pub fn with_cluster_in_network_namespace<F>(name: &str, test: impl FnOnce(Arc<Mutex<Cluster>>) -> F)
+/// Runs a test against a cluster in a separate network namespace.
+pub fn with_cluster_in_network_namespace<F>(test: impl FnOnce(Arc<Mutex<Cluster>>) -> F)
 where
     F: Future<Output = Result<()>>,
 {
-    let _alone = ALONE.blocking_lock();
-    enclosed(name, &[Need::Wires], WITHIN, || start_cluster_and_run(test));
+    enclosed(&[Need::Wires], WITHIN, || start_cluster_and_run(test));
 }
 
 /// Starts a cluster and runs the test on it. An error includes the last lines of the logs.

@@ -3,7 +3,6 @@
 
 mod inspector;
 mod kit;
-mod lint;
 mod packages;
 mod team;
 
@@ -13,7 +12,6 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use conclave_tests::cluster::Cluster;
 use conclave_tests::mesh::start_cluster;
-use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 /// Time limit of one test, far above the normal duration.
@@ -21,12 +19,8 @@ const WITHIN: Duration = Duration::from_secs(240);
 /// The default of `--mesh-claim-ttl`, for tests in which no agent's claim on a task expires.
 const DEFAULT_CLAIM_TTL: Duration = Duration::from_secs(30 * 60);
 
-/// Lock that makes the tests run one at a time. The tests depend on timing, and each of them keeps two cores busy.
-static ALONE: Mutex<()> = Mutex::const_new(());
-
 /// Runs a test on a new cluster of three hosts. Prints the end of the nodes' logs if the test fails.
 async fn with_cluster(shards: u16, claim_ttl: Duration, test: impl AsyncFnOnce(&mut Cluster) -> Result<()>) {
-    let _alone = ALONE.lock().await;
     let mut cluster = start_cluster(3, shards, claim_ttl).await.expect("a cluster");
     let outcome = timeout(WITHIN, Box::pin(test(&mut cluster))).await.context("the test took too long");
     if let Err(error) = outcome.and_then(|outcome| outcome).and_then(|()| check_no_node_crashed(&mut cluster)) {

@@ -11,7 +11,6 @@ use conclave_tests::claims::within;
 use conclave_tests::cluster::Cluster;
 use conclave_tests::node::{EditorOptions, Kit, Protocol, report_skipped};
 use conclave_tests::tls::{ClusterCertificates, move_to_tls_under_load};
-use tokio::sync::Mutex;
 
 const SHARDS: u16 = 2;
 /// Room that exists in every cluster that [`with_tls_cluster`] starts.
@@ -19,15 +18,11 @@ const ROOM: &str = "studio";
 /// Number of lines of each log that a failed test prints.
 const LAST_LINES: usize = 30;
 
-/// Lock held by the running test. On two cores, a second cluster would slow the first one enough to cause timeouts.
-static ALONE: Mutex<()> = Mutex::const_new(());
-
 /// Runs a test on a cluster that uses TLS on all connections, once that cluster serves requests.
 async fn with_tls_cluster(
     hosts: usize,
     test: impl AsyncFnOnce(&mut Cluster, &ClusterCertificates) -> Result<()>,
 ) -> Result<()> {
-    let _alone = ALONE.lock().await;
     let (mut cluster, certificates) = Cluster::start_with_tls(hosts, SHARDS)?;
     let tested = within(Box::pin(async {
         cluster.client_with_room("writer", ROOM).await?;
@@ -38,7 +33,6 @@ async fn with_tls_cluster(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_plain_text_cluster_moves_to_tls_without_a_failed_write() -> Result<()> {
-    let _alone = ALONE.lock().await;
     let mut cluster = Cluster::start(3, SHARDS).await?;
     within(Box::pin(move_to_tls_under_load(&mut cluster))).await.with_context(|| cluster.last_lines(LAST_LINES))
 }

@@ -24,7 +24,7 @@ use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use crate::fixture::{Fixture, PEOPLE, PROJECT, ROOM, SERVICES};
+use crate::oidc::fixture::{Fixture, PEOPLE, PROJECT, ROOM, SERVICES};
 
 /// Time within which Conclave promises to end an open stream after the stream's token is revoked.
 const REVOKED_WITHIN: Duration = Duration::from_secs(2);

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use conclave_client::Client;
-use conclave_tests::alone::with_cluster;
 use conclave_tests::checkout;
+use conclave_tests::fixture::with_cluster;
 use conclave_workload::checks::{Demand, Tally, Verdict, verify_history, violations};
 use conclave_workload::history::{Answer, Call, History, Operation, Outcome};
 use conclave_workload::load::{Load, Workload};

@@ -12,9 +12,9 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use conclave_proto::v1::DescribeDocumentRequest;
-use conclave_tests::alone::with_cluster;
 use conclave_tests::browser::{Browser, Kit, PageState, Window, WindowOptions};
 use conclave_tests::cluster::{Cluster, binary};
+use conclave_tests::fixture::with_cluster;
 use conclave_tests::node::report_skipped;
 use conclave_workload::news::root_text_from_json;
 use tempfile::TempDir;

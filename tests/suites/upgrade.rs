@@ -1,6 +1,6 @@
-//! Tests rolling upgrades from the released version to the current one, without disruption to clients.
+//! Tests rolling upgrades from a released version to the current one, without disruption to clients.
 //!
-//! `cargo xtask released` builds the released version once. Without that binary, the tests are skipped.
+//! `cargo xtask test` runs them with the latest release, and `cargo xtask upgrade` with any release.
 
 mod commit;
 mod every_method;
@@ -9,7 +9,7 @@ mod many_clients;
 mod mixed;
 mod state;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -18,7 +18,7 @@ use conclave_proto::v1::{DescribeDocumentRequest, ErrorReason, PushUpdateRequest
 use conclave_tests::cluster::NodeConfig;
 use conclave_tests::evidence::Evidence;
 use conclave_tests::faults::run_test_on_custom_cluster;
-use conclave_tests::node::report_skipped;
+use conclave_tests::node::{report_skipped, test_name};
 use conclave_tests::site::{Layout, Site};
 use conclave_tests::tls::move_to_tls_under_load;
 use conclave_types::FeatureLevel;
@@ -28,7 +28,6 @@ use conclave_workload::load::{Load, Workload};
 use conclave_workload::patience::eventually;
 use prost::encoding::encode_varint;
 
-const RELEASED: &str = "CONCLAVE_RELEASED_BIN";
 const HOSTS: usize = 3;
 /// Number of shards, enough for each host to lead some.
 const SHARDS: u16 = 8;
@@ -40,96 +39,99 @@ const REPLICATED_WITHIN: Duration = Duration::from_secs(60);
 /// Time for which the cluster runs under load at each upgrade step, counted from when all replicas have caught up.
 const MIXED_FOR: Duration = Duration::from_secs(5);
 const THREAD: &str = "rooms/forum/documents/thread";
-/// Nesting depth of the test document. The released version of Conclave, from which the test upgrades, stores a
-/// document of any depth, but cannot read one that is nested deeper than 256 levels.
+/// Nesting depth of the test document. Version 0.1.0 stores a document of any depth, but cannot read one that is nested
+/// deeper than 256 levels.
 const REPLIES: u64 = 300;
 
 #[test]
 fn a_cluster_is_upgraded_host_by_host_under_load() {
-    run_on_released_version("a_cluster_is_upgraded_host_by_host_under_load", upgrade);
+    run_on_released_version(upgrade);
 }
 
 #[test]
-fn a_document_too_deep_for_the_old_release_opens_after_upgrade() {
-    run_on_released_version(
-        "a_document_too_deep_for_the_old_release_opens_after_upgrade",
-        check_deep_document_opens_after_upgrade,
-    );
+fn a_document_too_deep_for_the_first_release_opens_after_upgrade() {
+    run_on_released_version(check_deep_document_opens_after_upgrade);
 }
 
 #[test]
 fn one_old_and_two_new_hosts_serve_every_old_method_and_refuse_new_ones() {
-    run_on_mixed_versions("one_old_and_two_new_hosts_serve_every_old_method_and_refuse_new_ones", 1, mixed::serve);
+    run_on_mixed_versions(1, mixed::serve);
 }
 
 #[test]
 fn two_old_hosts_and_a_new_one_serve_every_old_method_and_refuse_new_ones() {
-    run_on_mixed_versions("two_old_hosts_and_a_new_one_serve_every_old_method_and_refuse_new_ones", 2, mixed::serve);
+    run_on_mixed_versions(2, mixed::serve);
 }
 
 #[test]
 fn hosts_that_were_rolled_back_deliver_large_items() {
-    run_on_mixed_versions("hosts_that_were_rolled_back_deliver_large_items", 1, large_items::roll_back);
+    run_on_mixed_versions(1, large_items::roll_back);
 }
 
 #[test]
 fn a_released_cluster_moves_to_tls_without_a_failed_write() {
-    run_on_mixed_versions(
-        "a_released_cluster_moves_to_tls_without_a_failed_write",
-        HOSTS,
-        async |site, released, _| {
-            let cluster = site.cluster_mut();
-            // The restart sends SIGTERM, which a gateway handles only after its startup. So first wait until the
-            // gateway serves a request.
-            cluster.client_with_room("writer", "before").await?;
-            cluster.restart_gateway_with_binary(released).await?;
-            move_to_tls_under_load(cluster).await
-        },
-    );
+    run_on_mixed_versions(HOSTS, async |site, released, _| {
+        let cluster = site.cluster_mut();
+        // The restart sends SIGTERM, which a gateway handles only after its startup. So first wait until the
+        // gateway serves a request.
+        cluster.client_with_room("writer", "before").await?;
+        cluster.restart_gateway_with_binary(&released.binary).await?;
+        move_to_tls_under_load(cluster).await
+    });
 }
 
-fn released_binary() -> Result<PathBuf> {
-    std::env::var_os(RELEASED).map(PathBuf::from).context("the released version is not built: cargo xtask released")
+/// The released version from which the tests upgrade.
+struct Release {
+    binary: PathBuf,
+    /// The highest feature level that the version supports.
+    level: FeatureLevel,
+}
+
+impl Release {
+    fn from_environment() -> Result<Release> {
+        let variable = |name| std::env::var(name).context("no released version is built (cargo xtask test does)");
+        let binary = std::path::absolute(variable("CONCLAVE_RELEASED_BIN")?)?;
+        Ok(Release { binary, level: FeatureLevel(variable("CONCLAVE_RELEASED_LEVEL")?.parse()?) })
+    }
 }
 
 /// Runs a test on hosts of the released version.
-fn run_on_released_version(name: &str, test: impl AsyncFnOnce(&mut Site) -> Result<()>) {
-    run_on_mixed_versions(name, HOSTS, async |site, _, _| test(site).await);
+fn run_on_released_version(test: impl AsyncFnOnce(&mut Site, &Release) -> Result<()>) {
+    run_on_mixed_versions(HOSTS, async |site, released, _| test(site, released).await);
 }
 
-/// Runs a test on a cluster whose first `old` hosts run the released version of Conclave. Passes the path of the
-/// released binary and the number `old` to `test`.
-fn run_on_mixed_versions(name: &str, old: usize, test: impl AsyncFnOnce(&mut Site, &Path, usize) -> Result<()>) {
-    let released = match released_binary() {
+/// Runs a test on a cluster whose first `old` hosts run the released version of Conclave. Passes the release and
+/// the number `old` to `test`.
+fn run_on_mixed_versions(old: usize, test: impl AsyncFnOnce(&mut Site, &Release, usize) -> Result<()>) {
+    let released = match Release::from_environment() {
         Ok(released) => released,
-        Err(lack) => return report_skipped(name, &lack),
+        Err(lack) => return report_skipped(&test_name(), &lack),
     };
     let layout = Layout::plain(HOSTS, SHARDS);
     let site = || {
         Site::start_with_host_configs(layout, |host, place| {
-            Ok(NodeConfig { binary: (host < old).then(|| released.clone()), ..place })
+            Ok(NodeConfig { binary: (host < old).then(|| released.binary.clone()), ..place })
         })
     };
-    run_test_on_custom_cluster(name, layout, site, async |site| test(site, &released, old).await);
+    run_test_on_custom_cluster(layout, site, async |site| {
+        site.cluster().wait_for_feature_level(released.level).await?;
+        test(site, &released, old).await
+    });
 }
 
-async fn upgrade(site: &mut Site) -> Result<()> {
+async fn upgrade(site: &mut Site, released: &Release) -> Result<()> {
     let seed = choose_and_print_seed("upgrade");
     let client = site.cluster().client_with_room("writer", "before").await?;
     let workload = Workload::start(vec![client.clone()], Load::new(ROOMS, seed)).await?;
     for host in 0..HOSTS {
         site.wait_until_replicated(REPLICATED_WITHIN).await.with_context(|| format!("with {host} new hosts"))?;
-        ensure!(level(site).await? == FeatureLevel::FIRST, "some hosts are old, and what they do not know is in use");
+        ensure!(level(site).await? == released.level, "some hosts are old, and what they do not know is in use");
         // This sleep lets the mixed cluster serve for a while. It does not wait for a condition.
         tokio::time::sleep(MIXED_FOR).await;
         site.cluster_mut().upgrade_host(host).await?;
     }
     site.wait_until_replicated(REPLICATED_WITHIN).await.context("with new hosts alone")?;
-    eventually("the feature level of new hosts", async || {
-        ensure!(level(site).await? == FeatureLevel::LATEST, "it has not risen yet");
-        Ok(())
-    })
-    .await?;
+    site.cluster().wait_for_latest_feature_level().await?;
     state::check_state_works(&client, "rooms/before").await.context("state after the upgrade")?;
     commit::check_commit_works(&client, "rooms/before").await.context("a commit after the upgrade")?;
     tokio::time::sleep(MIXED_FOR).await;
@@ -142,13 +144,15 @@ async fn upgrade(site: &mut Site) -> Result<()> {
     Ok(())
 }
 
-async fn check_deep_document_opens_after_upgrade(site: &mut Site) -> Result<()> {
+async fn check_deep_document_opens_after_upgrade(site: &mut Site, released: &Release) -> Result<()> {
     let client = site.cluster().client_with_room("writer", "forum").await?;
     for clock in 0..REPLIES {
         push(&client, reply(clock)).await?;
     }
-    let refusal = describe(&client).await.err().context("the released version reads the thread")?;
-    ensure!(refusal.reason == Some(ErrorReason::Internal), "the released version answers: {refusal}");
+    if released.level == FeatureLevel::FIRST {
+        let refusal = describe(&client).await.err().context("the released version reads the thread")?;
+        ensure!(refusal.reason == Some(ErrorReason::Internal), "the released version answers: {refusal}");
+    }
 
     for host in 0..HOSTS {
         site.cluster_mut().upgrade_host(host).await?;

@@ -15,7 +15,6 @@ use conclave_proto::v1::commit_write::Kind;
 use conclave_proto::v1::{CommitRequest, CommitWrite, DeleteEntryRequest};
 use conclave_tests::site::{Layout, Site};
 use conclave_workload::patience::{READY_WITHIN, eventually};
-use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 const HOSTS: usize = 3;
@@ -26,13 +25,9 @@ const ROOM: &str = "rooms/commits";
 /// limit.
 const WITHIN: Duration = Duration::from_secs(180);
 
-/// Lock held by the running test. Two clusters at once on two cores would slow each other down until leases expire.
-static ALONE: Mutex<()> = Mutex::const_new(());
-
 /// Starts a cluster of one shard, and runs a test once [`ROOM`] accepts commits. Afterwards, requires that every
 /// replica runs and has applied the whole log. Prints the end of the nodes' logs if the test fails.
 async fn with_room(limit: Duration, test: impl AsyncFnOnce(&mut Site, &Client) -> Result<()>) {
-    let _alone = ALONE.lock().await;
     let mut site = Site::start(Layout::plain(HOSTS, 1)).expect("the cluster starts");
     let run = Box::pin(async {
         let client = site.cluster().client_with_room("tester", ROOM_ID).await?;

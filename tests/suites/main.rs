@@ -1,0 +1,36 @@
+//! The suites that start real processes, in one executable. `tests/README.md` describes them.
+//!
+//! Each test expects a process of its own, and `.config/nextest.toml` decides which tests may run at the same time.
+
+mod access;
+mod bad_input;
+mod chart;
+mod checkers;
+mod clients;
+mod commits;
+mod crash_matrix;
+mod damage;
+mod documents;
+mod editors;
+mod faults;
+mod folders;
+mod hosts;
+mod live_room;
+mod mesh;
+mod mesh_cli;
+mod mesh_team;
+mod mutation_targets;
+mod oidc;
+mod operation;
+mod page;
+mod power;
+mod queues;
+mod quickstart;
+mod secrets;
+mod slow_disk;
+mod store;
+mod telemetry;
+mod tls;
+mod torture;
+mod trace;
+mod upgrade;
