@@ -4,6 +4,7 @@
 //! descendants, so that a hung test leaves no server running. [`run_with_watchdog`] also kills the process and its
 //! descendants after Ctrl-C.
 
+use std::fmt;
 use std::io::{BufRead, BufReader};
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::mpsc::{Sender, channel};
@@ -28,6 +29,15 @@ pub enum End {
 impl End {
     pub fn is_success(self) -> bool {
         matches!(self, End::Exited(status) if status.success())
+    }
+}
+
+impl fmt::Display for End {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            End::Exited(status) => status.fmt(f),
+            End::OutOfTime => f.write_str("out of time"),
+        }
     }
 }
 

@@ -1,112 +1,90 @@
-//! Two xtask commands: `ci` runs the checks without changing any file, and `fix` applies automatic fixes.
+//! The checks that need no test build, and `cargo xtask fix`, which repairs what it can of their findings.
 
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
 
 use anyhow::{Context, Result};
 
-use crate::cargo::{Cargo, SELECTION};
-use crate::programs::CARGO_DENY;
-use crate::{deny, layering, links, prose, sizes};
+use crate::cargo::Cargo;
+use crate::packages::{LINTERS, MCP};
+use crate::quick_build::{QuickBuild, WITH_DEV_DEPENDENCIES, WITH_FAULTS};
+use crate::steps::Steps;
+use crate::tally::Tally;
+use crate::{deny, layering, links, sizes};
 
 /// Environment variable that makes golden tests rewrite their expected files.
 const REWRITE: &str = "CONCLAVE_REWRITE";
+/// Filters for the golden tests, which compare generated output with committed files: the API descriptor, the sample
+/// configuration and the reference pages.
+const GOLDEN: [&str; 4] = ["descriptor", "sample_configuration", "reference_matches", "page_is_up_to_date"];
+/// The binaries whose packages have no library. Other binaries would overwrite the pages of a library of their name.
+const DOCUMENTED_BINARIES: [&str; 3] = ["--bin=conclave", "--bin=conclave-bench-compare", "--bin=conclave-xtask"];
 
-/// One check that is a cargo command.
-struct Check {
-    name: &'static str,
-    subcommand: &'static str,
-    arguments: &'static [&'static str],
-    environment: &'static [(&'static str, &'static str)],
-}
-
-const CHECKS: [Check; 5] = [
-    Check { name: "format", subcommand: "fmt", arguments: &["--all", "--check"], environment: &[] },
-    Check {
-        name: "lints",
-        subcommand: "clippy",
-        arguments: &["--release", "--workspace", "--locked", "--all-targets", "--", "-D", "warnings"],
-        environment: &[],
-    },
-    Check {
-        name: "conclave without RocksDB",
-        subcommand: "check",
-        arguments: &["--profile", "trial", "--locked", "--package", "conclave-cli", "--no-default-features"],
-        environment: &[],
-    },
-    Check {
-        name: "documentation",
-        subcommand: "doc",
-        arguments: &["--release", "--workspace", "--locked", "--no-deps", "--keep-going", "--document-private-items"],
-        environment: &[("RUSTDOCFLAGS", "-D warnings")],
-    },
-    Check { name: "golden files", subcommand: "test", arguments: &GOLDEN, environment: &[] },
-];
-
-/// Cargo arguments for the golden-file tests, which compare generated output with committed files: the API descriptor,
-/// the sample configuration and the reference pages. The arguments select the same packages as all other `xtask`
-/// commands, because with a different selection cargo would rebuild dependencies.
-const GOLDEN: [&str; 12] = [
-    SELECTION[0],
-    SELECTION[1],
-    SELECTION[2],
-    SELECTION[3],
-    SELECTION[4],
-    SELECTION[5],
-    "--locked",
-    "--",
-    "descriptor",
-    "sample_configuration",
-    "reference_matches",
-    "page_is_up_to_date",
-];
-
-pub fn check(cargo: &Cargo) -> Result<ExitCode> {
-    let mut failed = Vec::new();
-    for (name, found) in [("layering", layering::check(cargo)?), ("links", links::broken(cargo.root())?)] {
-        println!("== {name}");
-        found.iter().for_each(|line| println!("{line}"));
-        if !found.is_empty() {
-            failed.push(name);
-        }
-    }
-    println!("== {}", deny::CHECK_NAME);
-    let rules_hold = CARGO_DENY.installed(&cargo.tools()).and_then(|program| deny::rules_hold(cargo, &program));
-    if !rules_hold.inspect_err(|error| println!("{error:#}")).unwrap_or(false) {
-        failed.push(deny::CHECK_NAME);
-    }
-    for check in &CHECKS {
-        println!("== {}", check.name);
-        let mut command = cargo.command(check.subcommand);
-        command.args(check.arguments).envs(check.environment.iter().copied()).env_remove(REWRITE);
-        if !command.status().with_context(|| format!("cannot run cargo {}", check.subcommand))?.success() {
-            failed.push(check.name);
-        }
-    }
-    cargo.remember()?;
+/// Runs the checks, the fastest first, and changes no file. The checks that compile run only if the others pass.
+pub fn run(build: &QuickBuild, steps: &mut Steps) -> Result<()> {
+    let cargo = &build.cargo;
     for (file, lines) in sizes::files_over_line_limit(cargo.root())? {
         println!("hint: {} has {lines} lines; consider splitting it", file.display());
     }
-    for hint in prose::hints::hints(&prose::sources(cargo.root())?) {
-        println!("hint: {hint}");
+    steps.check("links", || links::broken(cargo.root()).map(print_findings));
+    steps.check("rustfmt", || succeeds(cargo.command("fmt").args(["--all", "--check"])));
+    steps.check("layering", || layering::check(cargo).map(print_findings));
+    steps.check("bans, licences and sources of third-party crates", || deny::rules_hold(cargo));
+    lint_scripts(cargo, steps)?;
+    if steps.have_failed() {
+        return Ok(());
     }
-    if failed.is_empty() {
-        println!("all checks passed");
-        return Ok(ExitCode::SUCCESS);
-    }
-    println!("failed: {}", failed.join("../.."));
-    Ok(ExitCode::FAILURE)
+
+    let clippy =
+        |what: &[&str]| succeeds(build.command("clippy").args(what).args(["--keep-going", "--", "-Dwarnings"]));
+    steps.check("clippy", || clippy(&["--all-targets", WITH_FAULTS]));
+    // These two have the same features in all libraries, so they share what the first one compiles.
+    steps.check("rustdoc", || {
+        let mut rustdoc = build.command("doc");
+        rustdoc
+            .args(["--lib", WITH_DEV_DEPENDENCIES, "--no-deps", "--document-private-items"])
+            .args(DOCUMENTED_BINARIES);
+        succeeds(rustdoc.arg("--keep-going").env("RUSTDOCFLAGS", "-Dwarnings"))
+    });
+    steps.check("conclave without RocksDB", || {
+        succeeds(build.command("check").args(["--bin=conclave", WITH_DEV_DEPENDENCIES, "--no-default-features"]))
+    });
+    cargo.remember()
 }
 
-pub fn fix(cargo: &Cargo) -> Result<ExitCode> {
-    let clippy = ["--fix", "--allow-dirty", "--allow-staged", "--release", "--workspace", "--all-targets"];
-    let steps: [(&str, &[&str]); 3] = [("clippy", &clippy), ("fmt", &["--all"]), ("test", &GOLDEN)];
-    let mut success = true;
-    for (subcommand, arguments) in steps {
-        let mut command = cargo.command(subcommand);
-        command.args(arguments).env(REWRITE, "1");
-        success &= command.status().with_context(|| format!("cannot run cargo {subcommand}"))?.success();
+/// Runs the linters and type checkers for Python, TypeScript, JavaScript and shell, and the test of their runner.
+fn lint_scripts(cargo: &Cargo, steps: &mut Steps) -> Result<()> {
+    let install = || [&LINTERS, &MCP].map(|pins| pins.found(cargo.root(), &cargo.tools()));
+    let [Some(linters), Some(mcp)] = steps.timed("installing the linters", install) else {
+        println!("skipped: linters of scripts: they need Node and npm");
+        steps.record("linters of scripts", Tally::ONE_SKIPPED);
+        return Ok(());
+    };
+    for (name, script) in
+        [("linters of scripts", "tests/lint/run.py"), ("test of the linters", "tests/lint/test_run.py")]
+    {
+        let mut command = Command::new(linters.join("venv/bin/python3"));
+        command.args(["-B", script]).arg(&linters).env(MCP.variable, &mcp).current_dir(cargo.root());
+        steps.counted(name, command)?;
     }
-    cargo.remember()?;
+    Ok(())
+}
+
+/// Prints the findings, and returns true if there are none.
+fn print_findings(findings: Vec<String>) -> bool {
+    findings.iter().for_each(|finding| println!("{finding}"));
+    findings.is_empty()
+}
+
+fn succeeds(command: &mut Command) -> Result<bool> {
+    Ok(command.status().with_context(|| format!("cannot run {}", command.get_program().display()))?.success())
+}
+
+pub fn fix(build: &QuickBuild) -> Result<ExitCode> {
+    let clippy = ["--fix", "--allow-dirty", "--allow-staged", "--all-targets", WITH_FAULTS];
+    let mut success = succeeds(build.command("clippy").args(clippy))?;
+    success &= succeeds(build.cargo.command("fmt").arg("--all"))?;
+    success &= succeeds(build.nextest()?.args(GOLDEN).env(REWRITE, "1"))?;
+    build.cargo.remember()?;
     Ok(if success { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
@@ -120,13 +98,12 @@ mod tests {
     #[test]
     fn xtask_fix_runs_every_test_file_that_regenerates_a_golden_file() {
         let crates = Path::new(&std::env::var("CARGO_MANIFEST_DIR").unwrap()).join("../..");
-        let filters: Vec<&str> = GOLDEN.into_iter().skip_while(|argument| *argument != "--").skip(1).collect();
         let mut checked = 0;
         for file in files_under(&crates, &["rs"]).unwrap() {
             let text = std::fs::read_to_string(&file).unwrap();
             if text.contains(REWRITE) && !file.ends_with("xtask/src/checks.rs") {
                 let mut functions = text.lines().filter(|line| line.trim_start().starts_with("fn "));
-                let is_selected = functions.any(|line| filters.iter().any(|filter| line.contains(filter)));
+                let is_selected = functions.any(|line| GOLDEN.iter().any(|filter| line.contains(filter)));
                 assert!(is_selected, "`cargo xtask fix` runs no test of {}", file.display());
                 checked += 1;
             }

@@ -13,19 +13,17 @@ use crate::bounded;
 use crate::cargo::Cargo;
 use crate::programs::CARGO_DENY;
 
-/// Name of the check in the output of `cargo xtask ci` and `cargo xtask test`.
-pub const CHECK_NAME: &str = "bans, licences and sources of third-party crates";
 /// Time limit for one run of cargo-deny, which may first download every crate in the lock file.
 const LIMIT: Duration = Duration::from_secs(5 * 60);
 
-/// Checks bans, licences and sources with the cargo-deny executable `program`. Returns true if no rule is broken.
-pub fn rules_hold(cargo: &Cargo, program: &Path) -> Result<bool> {
-    succeeds(cargo, program, &["check", "bans", "licenses", "sources"])
+/// Checks bans, licences and sources. Returns true if no rule is broken.
+pub fn rules_hold(cargo: &Cargo) -> Result<bool> {
+    succeeds(cargo, &CARGO_DENY.installed_or_built(cargo)?, &["check", "bans", "licenses", "sources"])
 }
 
 /// `cargo xtask advisories`: downloads the advisory database, and fails if it lists a crate that the workspace uses.
 pub fn advisories(cargo: &Cargo) -> Result<ExitCode> {
-    let program = CARGO_DENY.installed(&cargo.tools())?;
+    let program = CARGO_DENY.installed_or_built(cargo)?;
     ensure!(
         succeeds(cargo, &program, &["fetch", "db"])?,
         "cannot download the RustSec advisory database, so no crate was checked; \

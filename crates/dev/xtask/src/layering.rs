@@ -5,22 +5,31 @@
 //! commit that adds it.
 
 mod graph;
+mod groups;
 mod rules;
 
 use anyhow::Result;
+use serde_json::Value;
 
 use crate::cargo::Cargo;
-use graph::{Graph, Kind};
+use graph::{Graph, Kind, list};
 use rules::{EDGES, FORBIDDEN_IN_PURE, OWNED, PURE, SIMULATED, STATE_MACHINE, STORE, UNSHIPPED, WITHOUT_STATE_MACHINE};
-
-/// Returns the names of all workspace crates.
-pub fn names() -> impl Iterator<Item = &'static str> {
-    EDGES.iter().map(|(name, _)| *name).chain(UNSHIPPED)
-}
 
 /// Returns a description of each violated layering rule.
 pub fn check(cargo: &Cargo) -> Result<Vec<String>> {
-    Ok(violations(&Graph::from_metadata(&cargo.metadata()?)?))
+    let metadata = cargo.metadata()?;
+    let graph = Graph::from_metadata(&metadata)?;
+    Ok([violations(&graph), groups::violations(&metadata, &graph), fault_injection_by_default(&metadata)].concat())
+}
+
+/// Reports fault injection in a build with default features, as all builds that ship are.
+fn fault_injection_by_default(metadata: &Value) -> Vec<String> {
+    let is_faults = |node: &&Value| node["id"].as_str().is_some_and(|id| id.contains("#conclave-faults@"));
+    match list(&metadata["resolve"]["nodes"]).find(is_faults) {
+        Some(faults) if list(&faults["features"]).all(|feature| feature != "inject") => Vec::new(),
+        Some(_) => vec!["conclave-faults/inject is on by default, so fault injection would ship".to_owned()],
+        None => vec!["conclave-faults is not in the workspace".to_owned()],
+    }
 }
 
 fn violations(graph: &Graph) -> Vec<String> {
@@ -85,6 +94,15 @@ mod tests {
 
     fn graph(edges: &[(&str, &str, Kind)]) -> Graph {
         Graph::of(&["conclave-types", "conclave-room", "conclave-raft", "conclave-host", "conclave-cli"], edges)
+    }
+
+    #[test]
+    fn fault_injection_that_is_on_by_default_is_reported() {
+        let findings = |features: &[&str]| {
+            let node = serde_json::json!({"id": "path+file:///faults#conclave-faults@0.3.0", "features": features});
+            fault_injection_by_default(&serde_json::json!({"resolve": {"nodes": [node]}})).len()
+        };
+        assert_eq!([findings(&[]), findings(&["inject"])], [0, 1]);
     }
 
     #[test]

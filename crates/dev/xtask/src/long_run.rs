@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 
 use crate::bounded::{self, End};
-use crate::cargo::Cargo;
+use crate::quick_build::QuickBuild;
 
 /// Folder for reports, relative to the workspace root.
 pub const REPORTS: &str = "tests/reports";
@@ -24,8 +24,6 @@ const REPORT: &str = "CONCLAVE_REPORT";
 pub struct LongTestRunOptions<'a> {
     /// Title and file name of the report.
     pub title: &'a str,
-    /// True if the suite starts the `conclave` binary.
-    pub needs_product: bool,
     /// Cargo package that contains the test. `target` names the test executable, and `test` names the test function.
     pub package: &'a str,
     pub target: &'a str,
@@ -39,15 +37,12 @@ pub struct LongTestRunOptions<'a> {
 }
 
 /// Builds what the run needs, runs it, and overwrites `tests/reports/<title>.md`.
-pub fn run(cargo: &Cargo, run: &LongTestRunOptions<'_>) -> Result<ExitCode> {
-    let commit = commit(cargo.root())?;
-    let product = if run.needs_product { Some(cargo.build_conclave_binary()?) } else { None };
-    let test = cargo.build_test(run.package, run.target)?;
+pub fn run(build: &QuickBuild, run: &LongTestRunOptions<'_>) -> Result<ExitCode> {
+    let commit = commit(build.cargo.root())?;
+    let artifacts = build.build_for_tests(&["--bin=conclave", "--test", run.target])?;
     let counted = std::env::temp_dir().join(format!("conclave-{}-{}.md", run.title, std::process::id()));
-    let mut command = Command::new(&test.path);
-    command.args(["--exact", run.test, "--nocapture"]).current_dir(&test.package_root);
-    command.env("CARGO_MANIFEST_DIR", &test.package_root).env("RUST_BACKTRACE", "1");
-    command.envs(product.map(|product| ("CONCLAVE_BIN", product)));
+    let mut command = artifacts.test(run.package, run.target)?.command();
+    command.args(["--exact", run.test, "--nocapture"]).env("CONCLAVE_BIN", artifacts.binary("conclave")?);
     command.env(REPORT, &counted).envs(run.environment.iter().map(|(name, value)| (name, value)));
     let began = Instant::now();
     let (mut ran, mut skipped) = (false, false);
@@ -63,7 +58,8 @@ pub fn run(cargo: &Cargo, run: &LongTestRunOptions<'_>) -> Result<ExitCode> {
         End::Exited(status) => format!("FAILED ({status})"),
         End::OutOfTime => format!("FAILED (not done within {:?})", run.limit),
     };
-    let path = write(cargo.root(), run, &counted, &[("commit", &commit), ("verdict", &verdict)], began.elapsed())?;
+    let path =
+        write(build.cargo.root(), run, &counted, &[("commit", &commit), ("verdict", &verdict)], began.elapsed())?;
     println!("{verdict}: {}", path.display());
     Ok(if verdict == "passed" { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

@@ -25,15 +25,14 @@ mod pack_release;
 mod packages;
 mod page;
 mod programs;
-mod prose;
 mod quick_build;
 mod released;
-mod repeat;
 mod reports;
 mod setup;
 mod simulation;
 mod sizes;
 mod space;
+mod steps;
 mod tally;
 mod test_run;
 mod wrapper;
@@ -44,16 +43,24 @@ use std::process::{Command, ExitCode};
 use anyhow::{Context, Result, bail};
 
 use crate::cargo::Cargo;
+use crate::quick_build::QuickBuild;
+use crate::released::Release;
 use crate::setup::Purpose;
+use crate::steps::{Skips, Steps};
 
 const USAGE: &str = "\
 cargo xtask <task>
 
   dev [args]            build, then start three hosts and a gateway on loopback; arguments go to `conclave dev`
-  test [filter]         run every test; the last line is `N passed, N failed`, and `, N skipped` if any was
-  try [args]            build without RocksDB, in minutes, and start `conclave dev` in memory; data is lost at exit
-  repeat <suite> [--times 10] [filter]
-                        build once, then run a suite repeatedly; stop at the first failure and keep its output
+  try [args]            build without RocksDB, and start `conclave dev` in memory; data is lost at exit
+  test                  run every check and every test; the last line is `N passed, N failed`
+  test <args>           run only cargo-nextest with these arguments, such as `queues::` or `--stress-count 10 queues::`
+  ci                    run only the checks: links, format, layering, deny.toml, linters and rustdoc; changes no file
+  fix                   apply automatic fixes and rewrite the generated files
+
+Long runs, which `test` leaves out or runs in a small form:
+
+  upgrade [VERSION]     run the suite `upgrade` from that release; the default is 0.1.0, and `test` uses the latest
   power [--cuts N]      cut the power of loaded hosts N times and write a report
   damage [--damages N]  damage the files of hosts N times and write a report
   mutations             plant seven bugs, one at a time, and check that the suites catch each
@@ -66,11 +73,12 @@ cargo xtask <task>
                         --grow grows a cluster from three to five hosts and then replaces the first three
   fuzz [--minutes N] [--seed S]
                         fuzz updates, messages, frames and log entries for N minutes and write a report
-  ci                    check format, lints, documentation, layering, generated files, links and the rules of deny.toml;
-                        changes no file
+  kube --cluster FOLDER [--steps A,B] [--keep]
+                        start Kubernetes with the scripts in FOLDER, and run the commands of docs/kubernetes.md in it
+
+Benchmarks, packages and tools:
+
   advisories            check third-party crates for known vulnerabilities; needs the internet
-  fix                   apply automatic fixes and rewrite the generated files
-  sample --seed N       print 100 random sentences and names, to test whether readers understand them
   bench [what]          build, then run the load generator; bench/README.md lists the benchmarks
   bench nats, bench rabbitmq, bench yjs [group…], bench etcd [group…]
                         build or install that system, then compare Conclave with it
@@ -85,11 +93,9 @@ cargo xtask <task>
                         build only `conclave-mesh`, without RocksDB, then make its archive and a checksum
   package-kubernetes [--chart-only | --without-docker]
                         make the packaged chart and the archive of the image; needs Helm, and Docker or Buildah
-  kube --cluster FOLDER [--steps A,B] [--keep]
-                        start Kubernetes with the scripts in FOLDER, and run the commands of docs/kubernetes.md in it
   dashboards            build, then draw the dashboards of a loaded cluster into docs/; needs Python and Prometheus
   page                  rebuild the web page that `dev` serves; needs Node
-  released              build version 0.1.0 once, for the upgrade tests
+  released [VERSION]    build an optimised binary of that release for benchmarks; the default is 0.1.0
   setup                 install the tools for building, checking and testing; other tasks install what they need
 
 CONCLAVE_BIN names a binary for `bench` and `kube` to use instead of a new build.
@@ -112,26 +118,25 @@ fn run() -> Result<ExitCode> {
     let rest: Vec<String> = arguments.collect();
     match task.as_str() {
         "bench" if rest.iter().any(|argument| argument == "--help" || argument == "-h") => print_usage(),
-        "dev" => dev(&prepared(Purpose::Build)?, &rest),
+        "dev" => dev(&prepared_quick_build(Purpose::Build)?, &rest),
         "try" => run_in_memory_cluster(&prepared(Purpose::Trial)?, &rest),
-        "test" => {
-            let tally = test_run::run(&prepared(Purpose::Faults)?, &rest)?;
-            println!("{tally}");
-            Ok(if tally.failed == 0 && tally.passed > 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+        "test" if rest.is_empty() => run_steps(test_run::everything),
+        "test" => run_steps(|build, steps| test_run::selection(build, steps, released::LATEST, &rest)),
+        "upgrade" => {
+            let (release, suite) = (Release::named(&rest)?, ["--filterset=test(/^upgrade::/)".to_owned()]);
+            run_steps(|build, steps| test_run::selection(build, steps, release, &suite))
         }
-        "repeat" => repeat::run(&prepared(Purpose::Faults)?, &rest),
         leash::TASK => leash::run(&rest),
-        "power" => reports::power(&prepared(Purpose::Faults)?, &rest),
-        "damage" => reports::damage(&prepared(Purpose::Faults)?, &rest),
-        "mutations" => mutations::run(&prepared(Purpose::Faults)?),
-        "torture" => reports::torture(&prepared(Purpose::Faults)?, &rest),
-        "chain" => reports::chain(&prepared(Purpose::Build)?, &rest),
-        "fuzz" => reports::fuzz(&prepared(Purpose::Build)?, &rest),
-        "sim" => simulation::run(&prepared(Purpose::Build)?, &rest),
-        "ci" => checks::check(&prepared(Purpose::Build)?),
+        "power" => reports::power(&prepared_quick_build(Purpose::Faults)?, &rest),
+        "damage" => reports::damage(&prepared_quick_build(Purpose::Faults)?, &rest),
+        "mutations" => mutations::run(&prepared_quick_build(Purpose::Faults)?),
+        "torture" => reports::torture(&prepared_quick_build(Purpose::Faults)?, &rest),
+        "chain" => reports::chain(&prepared_quick_build(Purpose::Build)?, &rest),
+        "fuzz" => reports::fuzz(&prepared_quick_build(Purpose::Build)?, &rest),
+        "sim" => simulation::run(&prepared_quick_build(Purpose::Build)?, &rest),
+        "ci" => run_steps(checks::run),
         "advisories" => deny::advisories(&Cargo::find()?),
-        "sample" => prose::sample::run(Cargo::find()?.root(), &rest),
-        "fix" => checks::fix(&prepared(Purpose::Build)?),
+        "fix" => checks::fix(&prepared_quick_build(Purpose::Build)?),
         "bench" if rest.first().is_some_and(|what| what == "everything") => everything::run(),
         "bench" => match comparison::Peer::named(&rest) {
             Some(peer) => comparison::run(&prepared(peer.purpose())?, peer, &rest),
@@ -141,9 +146,9 @@ fn run() -> Result<ExitCode> {
         "package-mesh" => pack_mesh::run(&prepared(Purpose::Trial)?, &rest),
         "package-kubernetes" => pack_kubernetes::run(&Cargo::find()?, &rest),
         "kube" => kube::run(&rest),
-        "dashboards" => draw_dashboards(&prepared(Purpose::Faults)?),
+        "dashboards" => draw_dashboards(&prepared_quick_build(Purpose::Faults)?),
         "page" => page::run(&Cargo::find()?),
-        "released" => released::run(&prepared(Purpose::Build)?),
+        "released" => released::run(&prepared(Purpose::Build)?, &rest),
         "setup" => install_programs(&prepared(Purpose::Faults)?),
         "" | "help" | "--help" | "-h" => print_usage(),
         unknown => bail!("there is no task `{unknown}`\n\n{USAGE}"),
@@ -162,6 +167,21 @@ fn prepared(purpose: Purpose) -> Result<Cargo> {
     Cargo::find()
 }
 
+fn prepared_quick_build(purpose: Purpose) -> Result<QuickBuild> {
+    QuickBuild::set_up(prepared(purpose)?)
+}
+
+/// Runs a task that consists of counted steps, and prints their summary even if the task ends early.
+fn run_steps(task: impl FnOnce(&QuickBuild, &mut Steps) -> Result<()>) -> Result<ExitCode> {
+    let mut steps = Steps::start(Skips::from_environment());
+    let build = steps.timed("installing system packages", || prepared_quick_build(Purpose::Faults))?;
+    build.cargo.ensure_disk_space()?;
+    if let Err(error) = task(&build, &mut steps) {
+        steps.record(&format!("{error:#}"), tally::Tally::ONE_FAILED);
+    }
+    Ok(steps.finish())
+}
+
 /// Installs the external programs in their pinned versions, and prints their paths. Succeeds even if a program stays
 /// missing, because the build needs none of them.
 fn install_programs(cargo: &Cargo) -> Result<ExitCode> {
@@ -175,13 +195,13 @@ fn install_programs(cargo: &Cargo) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn dev(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
-    let binary = cargo.build_conclave_binary()?;
+fn dev(build: &QuickBuild, arguments: &[String]) -> Result<ExitCode> {
+    let binary = build.build_conclave()?;
     let mut command = Command::new(&binary);
     command.arg("dev").args(arguments);
     let chose_data = |argument: &String| argument == "--ephemeral" || argument.starts_with("--data");
     if !arguments.iter().any(chose_data) {
-        command.arg("--data").arg(cargo.root().join("data"));
+        command.arg("--data").arg(build.cargo.root().join("data"));
     }
     replace_process(command)
 }
@@ -203,10 +223,10 @@ fn bench(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     replace_process(command)
 }
 
-fn draw_dashboards(cargo: &Cargo) -> Result<ExitCode> {
+fn draw_dashboards(build: &QuickBuild) -> Result<ExitCode> {
     let mut command = Command::new("python3");
-    command.args(["-B", "tests/dashboards/main.py"]).arg(cargo.build_conclave_binary()?);
-    command.envs([ONE_WORKER]).current_dir(cargo.root());
+    command.args(["-B", "tests/dashboards/main.py"]).arg(build.build_conclave()?);
+    command.envs([ONE_WORKER]).current_dir(build.cargo.root());
     replace_process(command)
 }
 

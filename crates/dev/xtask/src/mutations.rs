@@ -5,22 +5,18 @@
 //! without an injected bug.
 
 use std::fmt::Write as _;
-use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, bail};
 
 use crate::bounded::{self, End};
-use crate::cargo::{Build, Cargo, SUITES, TestExecutable, parse_artifacts};
+use crate::cargo::{Artifacts, Cargo, SUITES, SUITES_TARGET};
 use crate::long_run::{REPORTS, commit, printed};
-use crate::test_run::{Binaries, test_command};
+use crate::quick_build::QuickBuild;
 
 /// Prefix with which a suite reports a violated guarantee; see `conclave_tests::violation`.
 const VIOLATION: &str = "violation: ";
-/// Time limit for the build. The build is usually cached; without a cache it takes as long as the build of `cargo xtask
-/// test`.
-const BUILD_LIMIT: Duration = Duration::from_secs(45 * 60);
 /// Time limit for one test suite with its default amount of work.
 const SUITE_LIMIT: Duration = Duration::from_secs(10 * 60);
 
@@ -57,13 +53,9 @@ impl Run {
 }
 
 /// Injects each bug, prints whether it was caught, and writes the report.
-pub fn run(cargo: &Cargo) -> Result<ExitCode> {
-    let faults = build_fault_injection_binary(cargo)?;
-    // Use the fault-injection binary in place of the normal binary too, so that runs differ only in the injected bug.
-    let binaries = Binaries { product: Some(&faults), faults: Some(&faults) };
-    let suite = cargo.build_test(SUITES, SUITE)?;
-
-    let sound = run_suite(&suite, binaries, None)?;
+pub fn run(build: &QuickBuild) -> Result<ExitCode> {
+    let artifacts = build.build_for_tests(&["--bin=conclave", "--test", SUITES_TARGET])?;
+    let sound = run_suite(&artifacts, None)?;
     if !sound.end.is_success() {
         sound.output.iter().for_each(|line| println!("{line}"));
         bail!("without a bug {SUITE} fails already");
@@ -72,7 +64,7 @@ pub fn run(cargo: &Cargo) -> Result<ExitCode> {
     report.push_str("| planted bug | caught by | after | as |\n|---|---|---|---|\n");
     let mut caught = 0;
     for Mutation { bug, test } in &MUTATIONS {
-        let run = run_suite(&suite, binaries, Some((bug, test)))?;
+        let run = run_suite(&artifacts, Some((bug, test)))?;
         let seconds = run.took.as_secs_f64();
         match run.violation() {
             Some(violation) => {
@@ -90,27 +82,17 @@ pub fn run(cargo: &Cargo) -> Result<ExitCode> {
     let total = MUTATIONS.len();
     println!("{caught} of {total} planted bugs caught");
     writeln!(report, "\n{caught} of {total} planted bugs caught.")?;
-    write_report(cargo, &report)?;
+    write_report(&build.cargo, &report)?;
     Ok(if caught == total { ExitCode::SUCCESS } else { ExitCode::FAILURE })
-}
-
-/// Builds the `conclave` binary in which tests can trigger crashes and enable deliberate bugs. Returns the binary's
-/// path.
-pub fn build_fault_injection_binary(cargo: &Cargo) -> Result<PathBuf> {
-    let mut messages = String::new();
-    let end = bounded::run(cargo.build_command(Build::Faults), BUILD_LIMIT, |line| {
-        messages.push_str(line);
-        messages.push('\n');
-    })?;
-    ensure!(end.is_success(), "the build with faults failed");
-    cargo.copy_fault_injection_binary(&parse_artifacts(&messages))
 }
 
 /// Runs the whole suite without an injected bug if `planted` is `None`. If `planted` names a bug and a test, enables
 /// that bug and runs only that test.
-fn run_suite(suite: &TestExecutable, binaries: Binaries<'_>, planted: Option<(&str, &str)>) -> Result<Run> {
-    let filters = planted.map(|(_, test)| vec!["--exact".to_owned(), test.to_owned()]).unwrap_or_default();
-    let direct = test_command(suite, binaries, &filters);
+fn run_suite(artifacts: &Artifacts, planted: Option<(&str, &str)>) -> Result<Run> {
+    let suite = artifacts.test(SUITES, SUITES_TARGET)?;
+    let mut direct = suite.command();
+    direct.arg("--test-threads=1").arg(format!("{SUITE}::{}", planted.map_or("", |(_, test)| test)));
+    direct.env("CONCLAVE_BIN", artifacts.binary("conclave")?);
     // Merge stderr into stdout. A test reports a violated guarantee by panicking, and panic messages go to stderr.
     let mut command = Command::new("sh");
     command.args(["-c", "exec \"$0\" \"$@\" 2>&1"]).arg(direct.get_program()).args(direct.get_args());

@@ -61,6 +61,13 @@ pub const MCP: Pins = Pins {
     folder: "tests/mesh",
     files: &["package.json", "package-lock.json", REQUIREMENTS],
 };
+/// The linters and type checkers for Python, TypeScript and JavaScript.
+pub const LINTERS: Pins = Pins {
+    name: "linters",
+    variable: "CONCLAVE_LINTERS",
+    folder: "tests/lint",
+    files: &["package.json", "package-lock.json", REQUIREMENTS],
+};
 /// The web page's dependencies and build tools.
 pub const PAGE: Pins = Pins {
     name: "page",

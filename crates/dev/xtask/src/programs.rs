@@ -1,8 +1,8 @@
-//! Installs pinned versions of the programs that Debian does not package: cargo-deny and grpcurl.
+//! Installs pinned versions of what Debian does not package: cargo-nextest, cargo-deny, grpcurl and RocksDB's library.
 //!
-//! micromamba installs a prebuilt copy of each program in its own folder next to the target directory. On a machine
-//! without micromamba, the program on `PATH` is used, whatever its version. If there is none, the error gives the
-//! command that builds the pinned version from source.
+//! micromamba installs each prebuilt package in its own folder next to the target directory. On a machine without
+//! micromamba, a program on `PATH` is used, whatever its version. If there is none, cargo builds the programs that are
+//! crates.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,54 +11,82 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
+use crate::cargo::Cargo;
 use crate::{bounded, setup};
 
 const INSTALLER: &str = "micromamba";
 const CHANNEL: &str = "conda-forge";
-/// Time limit for installing one program. The installer downloads about 7 MB for the program, and more than that for
-/// the package index of conda-forge.
+/// Time limit for installing one package, including the download of the package index.
 const INSTALL_LIMIT: Duration = Duration::from_secs(3 * 60);
 /// Marker file that is written after an installation succeeds, so that an interrupted installation is repeated.
 const INSTALLED: &str = ".installed";
 
-/// An external program that is installed from a prebuilt package. The package has the same name as the executable.
+/// A prebuilt package.
 #[derive(Debug)]
-pub struct Program {
+pub struct Package {
     name: &'static str,
     version: &'static str,
-    /// Start of the command that builds the program from source. Appending `version` completes the command.
-    build_command: &'static str,
+    /// Pattern that selects one of the version's builds.
+    build: &'static str,
 }
 
+/// A package that contains an executable of the same name.
+#[derive(Debug)]
+pub struct Program(Package);
+
+/// RocksDB as a shared library, in the version whose source the crate `librocksdb-sys` contains. It lacks the fast
+/// CRC-32C, so nothing that ships or is measured uses it.
+pub const ROCKSDB: Package = Package { name: "rocksdb", version: "11.8.1", build: "*default" };
+/// Runs the tests.
+pub const NEXTEST: Program = Program(Package { name: "cargo-nextest", version: "0.9.132", build: "*" });
 /// Checks third-party crates against `deny.toml`.
-pub const CARGO_DENY: Program =
-    Program { name: "cargo-deny", version: "0.19.0", build_command: "cargo install --locked cargo-deny@" };
+pub const CARGO_DENY: Program = Program(Package { name: "cargo-deny", version: "0.19.0", build: "*" });
 /// An independent gRPC client, used by the `tls` suite.
-pub const GRPCURL: Program = Program {
-    name: "grpcurl",
-    version: "1.9.3",
-    build_command: "go install github.com/fullstorydev/grpcurl/cmd/grpcurl@v",
-};
+pub const GRPCURL: Program = Program(Package { name: "grpcurl", version: "1.9.3", build: "*" });
 /// Environment variable that gives tests the path of the grpcurl executable.
 pub const GRPCURL_VARIABLE: &str = "CONCLAVE_GRPCURL";
 
 /// The programs that `cargo xtask setup` installs.
-pub const ALL: [&Program; 2] = [&CARGO_DENY, &GRPCURL];
+pub const ALL: [&Program; 3] = [&NEXTEST, &CARGO_DENY, &GRPCURL];
 
 impl Program {
     /// Installs the program if needed and returns the path of its executable.
     pub fn installed(&self, tools: &Path) -> Result<PathBuf> {
-        let Program { name, version, build_command } = self;
-        let folder = tools.join(format!("{name}-{version}"));
-        if !folder.join(INSTALLED).is_file()
-            && let Err(error) = self.install(&folder)
-        {
-            eprintln!("the prebuilt {name} {version} cannot be installed: {error:#}");
-            return setup::find(name, &[]).with_context(|| {
-                format!("{name} is not on PATH; install {INSTALLER}, or run `{build_command}{version}`")
-            });
+        let Package { name, version, .. } = self.0;
+        match self.0.installed(tools) {
+            Ok(folder) => Ok(folder.join("bin").join(name)),
+            Err(error) => setup::find(name, &[])
+                .with_context(|| format!("{name} {version} is not on PATH, and cannot be installed: {error:#}")),
         }
-        Ok(folder.join("bin").join(name))
+    }
+
+    /// Like [`Program::installed`], but builds the crate of the same name if the program cannot be had otherwise.
+    pub fn installed_or_built(&self, cargo: &Cargo) -> Result<PathBuf> {
+        self.installed(&cargo.tools()).or_else(|error| {
+            eprintln!("{error:#}; building it from source");
+            let (Package { name, version, .. }, folder) = (&self.0, self.0.folder(&cargo.tools()));
+            let mut command = cargo.command("install");
+            command.args(["--locked", "--debug", name, "--version", version, "--root"]).arg(&folder);
+            command.env("CARGO_PROFILE_DEV_DEBUG", "false");
+            ensure!(command.status().context("cannot run cargo")?.success(), "{name} {version} does not build");
+            mark_installed(&folder)?;
+            Ok(folder.join("bin").join(name))
+        })
+    }
+}
+
+impl Package {
+    /// Installs the package if needed and returns its folder.
+    pub fn installed(&self, tools: &Path) -> Result<PathBuf> {
+        let folder = self.folder(tools);
+        if !folder.join(INSTALLED).is_file() {
+            self.install(&folder)?;
+        }
+        Ok(folder)
+    }
+
+    fn folder(&self, tools: &Path) -> PathBuf {
+        tools.join(format!("{}-{}", self.name, self.version))
     }
 
     fn install(&self, folder: &Path) -> Result<()> {
@@ -66,15 +94,19 @@ impl Program {
         if folder.exists() {
             fs::remove_dir_all(folder).with_context(|| format!("cannot remove {}", folder.display()))?;
         }
-        let package = format!("{}=={}", self.name, self.version);
+        let package = format!("{}={}={}", self.name, self.version, self.build);
         eprintln!("+ {INSTALLER} create {package} in {}", folder.display());
         let mut command = Command::new(INSTALLER);
         command.args(["create", "--yes", "--quiet", "--override-channels", "--channel", CHANNEL]);
         command.arg("--prefix").arg(folder).arg(package);
         let end = bounded::run(command, INSTALL_LIMIT, |line| eprintln!("{line}"))?;
         ensure!(end.is_success(), "`{INSTALLER}` failed: {end:?}");
-        fs::write(folder.join(INSTALLED), "").context("cannot note that the installation is done")
+        mark_installed(folder)
     }
+}
+
+fn mark_installed(folder: &Path) -> Result<()> {
+    fs::write(folder.join(INSTALLED), "").context("cannot note that the installation is done")
 }
 
 #[cfg(test)]
@@ -82,9 +114,16 @@ mod tests {
     use super::*;
 
     #[test]
+    fn prebuilt_rocksdb_has_the_version_of_the_bindings() {
+        let lock = fs::read_to_string(crate::checkout::root().unwrap().join("Cargo.lock")).unwrap();
+        let version = lock.lines().skip_while(|line| *line != r#"name = "librocksdb-sys""#).nth(1).unwrap();
+        assert!(version.ends_with(&format!("+{}\"", ROCKSDB.version)), "librocksdb-sys has {version}");
+    }
+
+    #[test]
     fn completed_installation_is_reused() {
         let tools = std::env::temp_dir().join(format!("conclave-programs-{}", std::process::id()));
-        let folder = tools.join(format!("grpcurl-{}", GRPCURL.version));
+        let folder = tools.join(format!("grpcurl-{}", GRPCURL.0.version));
         fs::create_dir_all(&folder).unwrap();
         fs::write(folder.join(INSTALLED), "").unwrap();
         assert_eq!(GRPCURL.installed(&tools).unwrap(), folder.join("bin/grpcurl"));

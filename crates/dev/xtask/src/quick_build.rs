@@ -1,36 +1,32 @@
-//! Makes builds faster and the built code slower. Meant for a machine that builds everything only once and then runs
-//! the tests.
+//! The quick build, which tests, checks, the simulation and `cargo xtask dev` share.
 //!
-//! Workspace crates get little or no optimisation and no debug information, and test executables get no optimisation.
-//! Third-party crates keep their settings, so they need no rebuild.
+//! It uses the profile `quick` of `.cargo/config.toml`, and a prebuilt RocksDB where one can be installed. Invariant:
+//! all its commands have the same compiler flags and select the whole workspace with its dev-dependencies. Cargo then
+//! enables the same features in each third-party crate, and compiles that crate only once.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::Result;
 
-use crate::cargo::SUITES;
-use crate::{layering, wrapper};
+use crate::cargo::{Artifacts, Cargo};
+use crate::programs::{NEXTEST, ROCKSDB};
+use crate::wrapper;
 
-/// Environment variable that turns on the quick build, which compiles the workspace's crates with little or no
-/// optimisation.
-const VARIABLE: &str = "CONCLAVE_QUICK_BUILD";
-/// Crates whose code mostly waits for other processes and need not be fast. The quick build does not optimise them at
-/// all.
-const WAITING: [&str; 7] = [
-    "conclave-bench",
-    "conclave-cli",
-    "conclave-fuzz",
-    "conclave-mesh",
-    "conclave-mesh-cli",
-    "conclave-testkit",
-    SUITES,
-];
+const PROFILE: &str = "quick";
+const SELECTION: [&str; 2] = ["--workspace", "--locked"];
+/// Enables crash points and planted bugs.
+pub const WITH_FAULTS: &str = "--features=conclave-cli/faults,conclave-simulation/inject";
+/// Selects one small example, which makes cargo take dev-dependencies into account in a build without tests.
+pub const WITH_DEV_DEPENDENCIES: &str = "--example=cost";
+/// Targets of the test run.
+pub const ALL_TESTS: [&str; 2] = ["--bins", "--tests"];
+/// Compiler flags that make the simulation deterministic: Tokio accepts a seed, and randomness comes from a function
+/// that the simulation can replace.
+const SIMULATION_FLAGS: [&str; 2] = ["--cfg=tokio_unstable", "--cfg=getrandom_backend=\"linux_getrandom\""];
 
 /// Wrapper around the compiler that builds test executables without optimisation. A cargo profile cannot do this,
-/// because it gives a crate's library and its tests the same settings. Without optimisation, the compiler would turn
-/// debug assertions on by default, so the wrapper turns them off. That flag comes before cargo's flags, so that a
-/// profile can still turn them on.
+/// because it gives a crate's library and its tests the same settings.
 ///
 /// The script needs bash, because cargo sets environment variables with a hyphen in their name, and Debian's `sh` would
 /// drop them.
@@ -38,38 +34,76 @@ const WRAPPER: &str = r#"#!/usr/bin/env bash
 compiler=$1
 shift
 for argument; do
-    [ "$argument" = --test ] && exec "$compiler" -C debug-assertions=off "$@" -C opt-level=0
+    [ "$argument" = --test ] && exec "$compiler" "$@" -C opt-level=0
 done
 exec "$compiler" "$@"
 "#;
 
-#[derive(Debug)]
 pub struct QuickBuild {
+    pub cargo: Cargo,
     wrapper: PathBuf,
+    /// Folder of the prebuilt library, or `None` if cargo compiles RocksDB.
+    rocksdb: Option<PathBuf>,
 }
 
 impl QuickBuild {
-    /// Sets up a build with little optimisation, which compiles faster. Returns `None` unless `CONCLAVE_QUICK_BUILD` is
-    /// set.
-    pub fn set_up_if_enabled(tools: &Path) -> Result<Option<QuickBuild>> {
-        if std::env::var_os(VARIABLE).is_none() {
-            return Ok(None);
-        }
-        Ok(Some(QuickBuild { wrapper: wrapper::install(tools, "rustc-with-unoptimised-tests", WRAPPER)? }))
+    pub fn set_up(cargo: Cargo) -> Result<QuickBuild> {
+        let wrapper = wrapper::install(&cargo.tools(), "rustc-with-unoptimised-tests", WRAPPER)?;
+        let prebuilt = ROCKSDB.installed(&cargo.tools()).inspect_err(|error| {
+            eprintln!("RocksDB is compiled from source, which makes the first build much longer: {error:#}");
+        });
+        Ok(QuickBuild { cargo, wrapper, rocksdb: prebuilt.ok().map(|folder| folder.join("lib")) })
     }
 
-    /// Adds options to `cargo` that lower the optimisation level of `profile`. Call this before adding cargo's
-    /// subcommand. The options name each workspace crate, because a profile-wide setting would also apply to
-    /// third-party crates.
-    pub fn apply(&self, cargo: &mut Command, profile: &str) {
-        for name in layering::names() {
-            let level = if WAITING.contains(&name) { 0 } else { 1 };
-            let package = format!("profile.{profile}.package.{name}");
-            cargo.arg("--config").arg(format!("{package}.opt-level={level}"));
-            cargo.arg("--config").arg(format!("{package}.debug=false"));
-        }
-        cargo.env("RUSTC_WORKSPACE_WRAPPER", &self.wrapper);
+    /// Returns a `cargo <subcommand>` command for the whole workspace.
+    pub fn command(&self, subcommand: &str) -> Command {
+        let mut command = self.with_environment(self.cargo.command(subcommand));
+        command.args(["--profile", PROFILE]).args(SELECTION);
+        command
     }
+
+    /// Returns the command that runs all tests with cargo-nextest, and installs that program if needed.
+    pub fn nextest(&self) -> Result<Command> {
+        let program = NEXTEST.installed_or_built(&self.cargo)?;
+        let mut command = self.with_environment(self.cargo.with_environment(program));
+        command.args(["nextest", "run", "--cargo-profile", PROFILE, WITH_FAULTS]).args(SELECTION).args(ALL_TESTS);
+        Ok(command)
+    }
+
+    /// Builds the given targets with fault injection.
+    pub fn build_for_tests(&self, targets: &[&str]) -> Result<Artifacts> {
+        let mut command = self.command("build");
+        command.args([WITH_FAULTS, WITH_DEV_DEPENDENCIES]).args(targets);
+        self.cargo.artifacts(command, "the workspace")
+    }
+
+    /// Returns the command that builds `conclave` without fault injection.
+    pub fn conclave_command(&self) -> Command {
+        let mut command = self.command("build");
+        command.args(["--bin=conclave", WITH_DEV_DEPENDENCIES]);
+        command
+    }
+
+    /// Builds `conclave` without fault injection, and returns its path.
+    pub fn build_conclave(&self) -> Result<PathBuf> {
+        let mut command = self.conclave_command();
+        self.cargo.separate_output(&mut command, "dev");
+        self.cargo.build_and_locate_binary(command, "conclave")
+    }
+
+    fn with_environment(&self, mut command: Command) -> Command {
+        command.env("RUSTC_WORKSPACE_WRAPPER", &self.wrapper);
+        command.env("CARGO_ENCODED_RUSTFLAGS", compiler_flags(self.rocksdb.as_deref()));
+        command.envs(self.rocksdb.iter().map(|folder| ("ROCKSDB_LIB_DIR", folder)));
+        command
+    }
+}
+
+fn compiler_flags(rocksdb: Option<&Path>) -> String {
+    let mut flags = SIMULATION_FLAGS.map(str::to_owned).to_vec();
+    // The path is linked in, because some suites start the binary with an empty environment.
+    flags.extend(rocksdb.map(|folder| format!("-Clink-arg=-Wl,-rpath,{}", folder.display())));
+    flags.join("\x1f")
 }
 
 #[cfg(test)]
@@ -89,7 +123,7 @@ mod tests {
         assert_eq!(forwarded_compiler_arguments(&["a --test b.rs"]), "a --test b.rs");
         assert_eq!(
             forwarded_compiler_arguments(&["lib.rs", "--test", "-Copt-level=1"]),
-            "-C debug-assertions=off lib.rs --test -Copt-level=1 -C opt-level=0"
+            "lib.rs --test -Copt-level=1 -C opt-level=0"
         );
     }
 }

@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 
-use crate::cargo::{Cargo, SUITES};
+use crate::cargo::{SUITES, SUITES_TARGET};
 use crate::long_run::{self, LongTestRunOptions};
+use crate::quick_build::QuickBuild;
 
 /// A test suite whose amount of work, such as the number of power cuts, is given on the command line.
 struct Suite {
@@ -18,7 +19,6 @@ struct Suite {
     variable: &'static str,
     /// Default amount of work. A release must pass the suite with this amount.
     default: u64,
-    target: &'static str,
     test: &'static str,
     /// Time allowed for each unit of work, such as one power cut. The time suffices on a busy two-core machine.
     each: Duration,
@@ -29,8 +29,7 @@ const POWER: Suite = Suite {
     flag: "--cuts",
     variable: "CONCLAVE_POWER_CUTS",
     default: 100,
-    target: "power",
-    test: "power_cuts_lose_no_acknowledged_write",
+    test: "power::power_cuts_lose_no_acknowledged_write",
     each: Duration::from_secs(30),
 };
 
@@ -39,19 +38,18 @@ const DAMAGE: Suite = Suite {
     flag: "--damages",
     variable: "CONCLAVE_DAMAGES",
     default: 500,
-    target: "damage",
-    test: "damaged_data_is_never_served_and_the_host_repairs_itself",
+    test: "damage::damaged_data_is_never_served_and_the_host_repairs_itself",
     each: Duration::from_secs(20),
 };
 
 /// `cargo xtask power --cuts N`
-pub fn power(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
-    run(cargo, &POWER, arguments)
+pub fn power(build: &QuickBuild, arguments: &[String]) -> Result<ExitCode> {
+    run(build, &POWER, arguments)
 }
 
 /// Runs `cargo xtask damage --damages N`, the test suite that damages store files N times.
-pub fn damage(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
-    run(cargo, &DAMAGE, arguments)
+pub fn damage(build: &QuickBuild, arguments: &[String]) -> Result<ExitCode> {
+    run(build, &DAMAGE, arguments)
 }
 
 /// Default length of a torture run (a workload under random faults) in minutes. A release requires a run of this
@@ -62,7 +60,7 @@ const TORTURE_MINUTES: u64 = 20;
 const AROUND_TORTURE: Duration = Duration::from_secs(600);
 
 /// `cargo xtask torture --minutes N --seed S`
-pub fn torture(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
+pub fn torture(build: &QuickBuild, arguments: &[String]) -> Result<ExitCode> {
     let (minutes, seed) = parse_minutes_and_seed(TORTURE_MINUTES, arguments)?;
     let lasts = Duration::from_secs(minutes * 60);
     let mut environment = vec![("CONCLAVE_TORTURE_SECONDS", lasts.as_secs().to_string())];
@@ -70,15 +68,14 @@ pub fn torture(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     let seed = seed.map_or_else(String::new, |seed| format!(" --seed {seed}"));
     let run = LongTestRunOptions {
         title: "torture",
-        needs_product: true,
         package: SUITES,
-        target: "torture",
-        test: "random_faults_of_all_kinds_lose_no_acknowledged_write",
+        target: SUITES_TARGET,
+        test: "torture::random_faults_of_all_kinds_lose_no_acknowledged_write",
         environment,
         limit: lasts + AROUND_TORTURE,
         command: format!("cargo xtask torture --minutes {minutes}{seed}"),
     };
-    long_run::run(cargo, &run)
+    long_run::run(build, &run)
 }
 
 /// Default number of items for `cargo xtask chain`, the test that passes items through a chain of workers.
@@ -90,19 +87,18 @@ const EACH_CHAIN_ITEM: Duration = Duration::from_millis(5);
 
 /// Implements `cargo xtask chain --items N`, a long test that passes items through a chain of workers while it kills
 /// workers, hosts and gateways.
-pub fn chain(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
+pub fn chain(build: &QuickBuild, arguments: &[String]) -> Result<ExitCode> {
     let items = number("--items", CHAIN_ITEMS, arguments)?;
     let run = LongTestRunOptions {
         title: "chain",
-        needs_product: true,
         package: SUITES,
-        target: "commits",
-        test: "chain::each_result_exists_once_although_workers_hosts_and_gateways_are_killed",
+        target: SUITES_TARGET,
+        test: "commits::chain::each_result_exists_once_although_workers_hosts_and_gateways_are_killed",
         environment: vec![("CONCLAVE_CHAIN_ITEMS", items.to_string())],
         limit: AROUND_CHAIN + EACH_CHAIN_ITEM * u32::try_from(items)?,
         command: format!("cargo xtask chain --items {items}"),
     };
-    long_run::run(cargo, &run)
+    long_run::run(build, &run)
 }
 
 /// Default length of a fuzz run in minutes, for all targets together.
@@ -112,7 +108,7 @@ const FUZZ_MINUTES: u64 = 10;
 const AROUND_FUZZ: Duration = Duration::from_secs(600);
 
 /// Runs the fuzzer for the command `cargo xtask fuzz --minutes N --seed S`.
-pub fn fuzz(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
+pub fn fuzz(build: &QuickBuild, arguments: &[String]) -> Result<ExitCode> {
     let (minutes, seed) = parse_minutes_and_seed(FUZZ_MINUTES, arguments)?;
     // Without `--seed`, derive the seed from the current time, so that this run tries new inputs. `cargo xtask test`
     // already covers the low seed numbers.
@@ -120,7 +116,6 @@ pub fn fuzz(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     let lasts = Duration::from_secs(minutes * 60);
     let run = LongTestRunOptions {
         title: "fuzz",
-        needs_product: false,
         package: "conclave-fuzz",
         target: "fuzz",
         test: "no_fuzz_input_crashes_or_violates_an_invariant",
@@ -128,7 +123,7 @@ pub fn fuzz(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
         limit: lasts + AROUND_FUZZ,
         command: format!("cargo xtask fuzz --minutes {minutes} --seed {seed}"),
     };
-    long_run::run(cargo, &run)
+    long_run::run(build, &run)
 }
 
 fn seed_from_current_time() -> Result<u64> {
@@ -155,19 +150,18 @@ fn parse_minutes_and_seed(minutes: u64, arguments: &[String]) -> Result<(u64, Op
     Ok((minutes, seed))
 }
 
-fn run(cargo: &Cargo, suite: &Suite, arguments: &[String]) -> Result<ExitCode> {
+fn run(build: &QuickBuild, suite: &Suite, arguments: &[String]) -> Result<ExitCode> {
     let size = number(suite.flag, suite.default, arguments)?;
     let run = LongTestRunOptions {
         title: suite.title,
-        needs_product: true,
         package: SUITES,
-        target: suite.target,
+        target: SUITES_TARGET,
         test: suite.test,
         environment: vec![(suite.variable, size.to_string())],
         limit: suite.each.saturating_mul(u32::try_from(size)?),
         command: format!("cargo xtask {} {} {size}", suite.title, suite.flag),
     };
-    long_run::run(cargo, &run)
+    long_run::run(build, &run)
 }
 
 /// Parses arguments of the form `<flag> N` and returns N, or `default` if there are no arguments.

@@ -3,9 +3,8 @@
 //! - RocksDB needs a C++ compiler, and libclang for its bindings.
 //! - ccache is optional. With ccache, compiling RocksDB for a second target directory takes about a minute.
 //! - Suites that inject network, disk and clock faults need system tools, and are skipped if the tools are missing.
-//! - Tests that need Chromium or Node are skipped if that program is missing. This module does not install Node (see
-//!   [`crate::packages`]).
-//! - cargo-deny and grpcurl have no Debian package (see [`crate::programs`]).
+//! - Tests that need Chromium or Node are skipped if that program is missing.
+//! - cargo-nextest, cargo-deny and grpcurl have no Debian package (see [`crate::programs`]).
 //! - Products that Conclave is benchmarked against, such as RabbitMQ, are installed only when that benchmark runs.
 
 use std::path::{Path, PathBuf};
@@ -56,7 +55,7 @@ const fn wanted(purpose: Purpose, what: &'static str, package: &'static str, is_
     Need { what, package, purpose, required: false, is_here }
 }
 
-const NEEDS: [Need; 16] = [
+const NEEDS: [Need; 18] = [
     required(Purpose::Trial, "a C compiler", "gcc", || is_program_installed("cc")),
     required(Purpose::Build, "a C++ compiler", "g++", || is_program_installed("c++")),
     required(Purpose::Build, "libclang", "libclang-dev", has_libclang),
@@ -70,6 +69,8 @@ const NEEDS: [Need; 16] = [
     wanted(Purpose::Faults, "Prometheus", "prometheus", || is_program_installed("promtool")),
     wanted(Purpose::Faults, "Chromium", "chromium", || is_program_installed("chromium")),
     wanted(Purpose::Faults, "Python with virtual environments", "python3-venv", has_python_venv),
+    wanted(Purpose::Faults, "Node", "nodejs npm", crate::packages::has_node),
+    wanted(Purpose::Faults, "ShellCheck", "shellcheck", || is_program_installed("shellcheck")),
     wanted(Purpose::Faults, "a keychain", "gnome-keyring dbus-daemon dbus-bin", has_keychain),
     required(Purpose::RabbitMq, "RabbitMQ", "rabbitmq-server", || is_program_installed("rabbitmq-server")),
     required(Purpose::Etcd, "etcd", "etcd-server", || is_program_installed("etcd")),

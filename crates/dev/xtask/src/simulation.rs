@@ -2,10 +2,10 @@
 
 use std::process::{Command, ExitCode};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 
-use crate::cargo::Cargo;
 use crate::long_run::{REPORTS, commit, printed};
+use crate::quick_build::QuickBuild;
 
 /// File name of the report on a run over many seeds, in the reports folder.
 const REPORT: &str = "simulation.md";
@@ -15,18 +15,14 @@ const LABEL: &str = "CONCLAVE_SIMULATION_LABEL";
 /// Builds and runs the simulation. By default, simulates many seeds and writes the report. `--seed` simulates a single
 /// seed, `--mutations` injects bugs, `--expiries` forces lease expiries, and `--grow` adds and removes hosts. All
 /// arguments are passed to the simulation binary, whose usage text explains them.
-pub fn run(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
-    let built = cargo.simulation("build").status().context("cannot run cargo")?;
-    cargo.remember()?;
-    if !built.success() {
-        bail!("the simulation does not build");
-    }
+pub fn run(build: &QuickBuild, arguments: &[String]) -> Result<ExitCode> {
+    let artifacts = build.build_for_tests(&["--bin=conclave-sweep", "--bin=conclave-simulation"])?;
     let asks = |flag: &str| arguments.iter().any(|argument| argument == flag);
     let date = printed(Command::new("date").args(["-u", "+%Y-%m-%d"]))?;
-    let mut command = Command::new(cargo.simulation_binary_path("conclave-sweep"));
-    command.args(arguments).env(LABEL, format!("{date}, {}", commit(cargo.root())?));
+    let mut command = Command::new(artifacts.binary("conclave-sweep")?);
+    command.args(arguments).env(LABEL, format!("{date}, {}", commit(build.cargo.root())?));
     if !["--mutations", "--seed", "--expiries", "--grow"].into_iter().any(asks) {
-        command.arg("--ledger").arg(cargo.root().join(REPORTS).join(REPORT));
+        command.arg("--ledger").arg(build.cargo.root().join(REPORTS).join(REPORT));
     }
     let status = command.status().context("cannot start the sweep")?;
     Ok(if status.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE })

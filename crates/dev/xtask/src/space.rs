@@ -14,20 +14,19 @@ const ENOUGH_BYTES: u64 = 40 << 30;
 /// Minimum free space. With less, even a mostly cached build may fail.
 const LEAST_BYTES: u64 = 8 << 30;
 
-/// Deletes the incremental compilation caches of these target directories if disk space is low. Fails if too little
+/// Deletes the incremental compilation caches of the target directory if disk space is low. Fails if too little
 /// space is free afterwards.
-pub fn make(targets: &[&Path]) -> Result<()> {
-    let Some(first) = targets.first() else { return Ok(()) };
-    if available_bytes(first)? >= ENOUGH_BYTES {
+pub fn make(target: &Path) -> Result<()> {
+    if available_bytes(target)? >= ENOUGH_BYTES {
         return Ok(());
     }
-    for remembered in targets.iter().flat_map(|target| incremental_caches(target)) {
+    for remembered in incremental_caches(target) {
         println!("little room on the disk: removing {}", remembered.display());
         fs::remove_dir_all(&remembered).with_context(|| remembered.display().to_string())?;
     }
-    let left = available_bytes(first)?;
+    let left = available_bytes(target)?;
     if left < LEAST_BYTES {
-        bail!("{} GiB are free where {} lies, and a build needs {}", left >> 30, first.display(), LEAST_BYTES >> 30);
+        bail!("{} GiB are free where {} lies, and a build needs {}", left >> 30, target.display(), LEAST_BYTES >> 30);
     }
     Ok(())
 }

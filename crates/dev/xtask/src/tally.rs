@@ -15,6 +15,7 @@ pub struct Tally {
 
 impl Tally {
     pub const ONE_PASSED: Tally = Tally { passed: 1, failed: 0, skipped: 0 };
+    pub const ONE_SKIPPED: Tally = Tally { passed: 0, failed: 0, skipped: 1 };
     /// The counts for one failed test. Also used for a step, such as a build, that fails before any test runs.
     pub const ONE_FAILED: Tally = Tally { passed: 0, failed: 1, skipped: 0 };
 
@@ -23,7 +24,7 @@ impl Tally {
         let counts = line.trim().strip_prefix("test result: ")?.split_once(". ")?.1;
         let count =
             |what: &str| counts.split(';').find_map(|part| part.trim().strip_suffix(what)?.trim().parse::<u64>().ok());
-        Some(Tally { passed: count("passed")?, failed: count("failed")?, skipped: 0 })
+        Some(Tally { passed: count("passed")?, failed: count("failed")?, skipped: count("ignored").unwrap_or(0) })
     }
 
     /// Parses `3 passed, 0 failed`, optionally followed by `, 1 skipped`. Returns `None` for any other line.
@@ -39,11 +40,19 @@ impl Tally {
         line.strip_prefix("skipped: ").is_some_and(|rest| rest.contains(": "))
     }
 
-    /// Changes the result of some tests from passed to skipped. `tests` is their number.
-    pub fn skip(&mut self, tests: u64) {
-        let tests = tests.min(self.passed);
-        self.passed -= tests;
-        self.skipped += tests;
+    /// Counts the tests in a JUnit report of cargo-nextest, which contains the output of each test with `<` escaped.
+    pub fn from_junit(report: &str) -> Tally {
+        let mut tally = Tally::default();
+        for test in report.split("<testcase ").skip(1) {
+            tally += if test.contains("<failure") || test.contains("<error") {
+                Tally::ONE_FAILED
+            } else if test.lines().any(Tally::reports_skipped_test) {
+                Tally::ONE_SKIPPED
+            } else {
+                Tally::ONE_PASSED
+            };
+        }
+        tally
     }
 }
 
@@ -104,8 +113,15 @@ mod tests {
     fn skipped_tests_do_not_count_as_passed() {
         assert!(Tally::reports_skipped_test("skipped: power_cuts: no right to make namespaces"));
         assert!(!Tally::reports_skipped_test("test skipped: it ... ok") && !Tally::reports_skipped_test("skipped:"));
-        let mut tally = Tally { passed: 5, failed: 0, skipped: 0 };
-        tally.skip(2);
-        assert_eq!(tally.to_string(), "3 passed, 0 failed, 2 skipped");
+        let report = r#"<testsuites><testsuite name="suites">
+<testcase name="a"><system-out>&lt;failure&gt;</system-out></testcase>
+<testcase name="b"><system-out>
+skipped: b: no node
+skipped: b: no python
+</system-out></testcase>
+<testcase name="c"><failure type="test failure">panicked</failure></testcase>
+<testcase name="d"><error type="execution failure"/></testcase>
+</testsuite></testsuites>"#;
+        assert_eq!(Tally::from_junit(report).to_string(), "1 passed, 2 failed, 1 skipped");
     }
 }

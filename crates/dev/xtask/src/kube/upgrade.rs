@@ -24,8 +24,8 @@ enum Gateways {
 
 pub fn install_released_version(trial: &Trial) -> Result<()> {
     let cargo = prepared(Purpose::Build)?;
-    let checkout = released::checkout(&cargo)?;
-    trial.cluster.load_image(&checkout, &released::build_if_missing(&cargo)?, OLD_TAG)?;
+    let checkout = released::FIRST.checkout(&cargo)?;
+    trial.cluster.load_image(&checkout, &released::FIRST.optimised_binary(&cargo)?, OLD_TAG)?;
     trial.install_from(&checkout, OLD_TAG)?;
     health::check_messages_and_post_another(trial.cluster)
 }

@@ -110,7 +110,7 @@ fn reconstruct_path(came_from: &BTreeMap<String, String>, from: &str, to: &str) 
     path
 }
 
-fn list(value: &Value) -> impl Iterator<Item = &Value> {
+pub fn list(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
 

@@ -1,5 +1,15 @@
 //! The layering rules: which crates may depend on each other, and which may use each library.
 
+/// The folders below `crates`, each with the other groups that its crates may depend on.
+pub const GROUPS: [(&str, &[&str]); 6] = [
+    ("base", &[]),
+    ("replication", &["base"]),
+    ("server", &["base", "replication"]),
+    ("edges", &["base"]),
+    ("programs", &["base", "replication", "server", "edges"]),
+    ("dev", &["base", "replication", "server", "edges", "programs"]),
+];
+
 /// Crates without async runtime, gRPC, database, clock or randomness.
 pub const PURE: [&str; 3] = ["conclave-types", "conclave-room", "conclave-placement"];
 

@@ -1,15 +1,14 @@
-//! Builds and runs the simulation in the CPU time that the other tests leave unused.
+//! Runs the simulation in the CPU time that the other tests leave unused.
 //!
 //! The other test suites spend much of their time waiting for leases and timeouts, while the simulation only computes.
 //! The simulation's clock is virtual, so a lack of CPU time cannot change its results.
 
+use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 
-use super::steps::Steps;
-use crate::cargo::Cargo;
+use crate::steps::Steps;
 
 /// Seeds to simulate, for one minute each. The long runs of `cargo xtask sim` use these seeds too. The overlap is
 /// harmless, because other seeds would not find more bugs.
@@ -21,29 +20,12 @@ const EXPIRIES: &str = "2000";
 /// Seeds of the simulation runs in which the cluster grows and replaces its founding hosts. Each seed runs twice, to
 /// check that the run is deterministic.
 const GROWTH_SEEDS: &str = "0..4";
-/// Disables the time limit of a single test step. The steps run only on idle CPU time, so their duration is
-/// unpredictable. The limit of the whole test run still applies, and the simulation itself stops a seed that hangs.
-const NO_LIMIT: Duration = Duration::MAX;
 
-/// Runs the simulation's own tests, then the simulation for the seeds [`SEEDS`], the determinism check, the lease
-/// expiry scenario and the cluster growth scenario. Lowers the calling thread's scheduling priority, and does not
-/// restore it.
-pub fn run(cargo: &Cargo, filters: &[String], deadline: Instant) -> Result<Steps> {
+/// Runs the program `sweep` for the seeds [`SEEDS`], the determinism check, the lease expiry scenario and the cluster
+/// growth scenario. Lowers the calling thread's scheduling priority, and does not restore it.
+pub fn run(sweep: &Path, mut steps: Steps) -> Result<Steps> {
     if let Err(error) = use_only_idle_cpu_time() {
         eprintln!("the simulation runs at normal priority and may slow down the other tests: {error:#}");
-    }
-    let mut steps = Steps::new("simulation: ", deadline);
-    let mut tests = cargo.simulation("test");
-    tests.args(["--quiet", "--"]).args(filters);
-    steps.counted("its own tests", tests, NO_LIMIT)?;
-    if !filters.is_empty() {
-        return Ok(steps);
-    }
-    let (mut build, failed_before) = (cargo.simulation("build"), steps.failures.len());
-    build.arg("--quiet");
-    steps.counted("building its programs", build, NO_LIMIT)?;
-    if steps.failures.len() > failed_before {
-        return Ok(steps);
     }
     for (name, arguments) in [
         ("seeds", &["--seeds", SEEDS][..]),
@@ -51,9 +33,9 @@ pub fn run(cargo: &Cargo, filters: &[String], deadline: Instant) -> Result<Steps
         ("leases that end", &["--expiries", EXPIRIES]),
         ("a cluster that grows", &["--grow", "--twice", "--seeds", GROWTH_SEEDS]),
     ] {
-        let mut sweep = Command::new(cargo.simulation_binary_path("conclave-sweep"));
-        sweep.args(arguments);
-        steps.counted(name, sweep, NO_LIMIT)?;
+        let mut command = Command::new(sweep);
+        command.args(arguments);
+        steps.counted(name, command)?;
     }
     Ok(steps)
 }
