@@ -73,6 +73,12 @@ impl Access {
         Some((project, id, self.of(project).providers.get(id)?))
     }
 
+    /// Returns the identity providers that have this issuer, ordered by audience.
+    pub fn providers_of_issuer(&self, issuer: &str) -> Vec<(&ProjectId, &str, &Arc<IdentityProvider>)> {
+        let keys = self.provider_owners.range((issuer.to_owned(), String::new())..).map(|(key, _)| key);
+        keys.take_while(|key| key.0 == issuer).filter_map(|key| self.provider(issuer, &key.1)).collect()
+    }
+
     fn new(mut projects: BTreeMap<ProjectId, Arc<ProjectAccess>>) -> Access {
         projects.retain(|_, access| **access != EMPTY);
         let (mut key_owners, mut provider_owners) = (BTreeMap::new(), BTreeMap::new());

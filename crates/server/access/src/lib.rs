@@ -16,6 +16,7 @@ mod signing_keys;
 mod tests;
 mod verifier;
 
+pub use conclave_oidc::guard as provider_guard;
 pub use identity::{Credential, Identity};
 pub use signing_keys::{operator_token, signing_key_for_operator};
 pub use verifier::{Verified, Verifier};

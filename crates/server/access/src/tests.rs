@@ -1,5 +1,7 @@
 //! Tests verification and management together, on a cluster table in memory.
 
+mod providers;
+
 use std::sync::Arc;
 
 use conclave_cluster::{

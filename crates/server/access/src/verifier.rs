@@ -9,6 +9,7 @@ use conclave_auth::api_key::{self, ApiKeyParts};
 use conclave_auth::token::Unverified;
 use conclave_auth::{AccessibleRooms, Claims, NEVER, Rights, Role, RoomKeyId, RootKey, TokenId};
 use conclave_cluster::{ClusterTable, ClusterToken};
+use conclave_oidc::{AudienceLog, UnverifiedToken};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{ApiKeyFormat, ErrorReason, IdentityProvider};
 use conclave_types::{ProjectId, Timestamp};
@@ -34,6 +35,7 @@ pub struct Verifier {
     /// The name that a participant token's `aud` must contain if the token has one.
     audience: Option<String>,
     providers: conclave_oidc::Verifier,
+    audience_log: AudienceLog,
     waiting: Semaphore,
     cache: Mutex<Cache>,
 }
@@ -53,6 +55,7 @@ impl Verifier {
             cluster_token,
             audience,
             providers: conclave_oidc::Verifier::new(),
+            audience_log: AudienceLog::default(),
             waiting: Semaphore::new(MAX_WAITING_CALLS),
             cache: Mutex::default(),
         }
@@ -99,7 +102,7 @@ impl Verifier {
         now: Timestamp,
     ) -> Result<Identity, ApiError> {
         let (project, provider, settings) =
-            find_provider_named_in_token(token, table).ok_or_else(ApiError::token_invalid)?;
+            find_provider_named_in_token(token, table).ok_or_else(|| self.report_unknown_provider(token, table))?;
         let mut verifying = pin!(self.providers.verify(token, project, settings, now));
         let claims = match poll_fn(|context| Poll::Ready(verifying.as_mut().poll(context))).await {
             Poll::Ready(claims) => claims?.into(),
@@ -112,16 +115,31 @@ impl Verifier {
         let (provider, settings) = (provider.to_owned(), settings.clone());
         Ok(Identity { claims, credential: Credential::ProviderToken { provider, settings, id: TokenId::of(token) } })
     }
+
+    /// Returns the error for a token that matches no provider. Only the log tells whether the issuer is known.
+    fn report_unknown_provider(&self, token: &str, table: &ClusterTable) -> ApiError {
+        let Some(token) = UnverifiedToken::parse(token) else { return ApiError::token_invalid() };
+        let Some(issuer) = token.issuer() else { return ApiError::token_invalid() };
+        if let Some(&(_, _, provider)) = table.access.providers_of_issuer(issuer).first() {
+            self.audience_log.warn(&token, provider);
+        }
+        let message = "the token matches no identity provider: check the settings issuer, audience and audience_claim";
+        ApiError::new(ErrorReason::TokenInvalid, message)
+    }
 }
 
-/// Finds the identity provider that an unverified token names by its issuer and audience (the JWT claims `iss` and
-/// `aud`). If the token has several audiences, uses the first that matches a provider.
+/// Finds the identity provider that an unverified token names by its issuer and audience. Tries the values of `aud` in
+/// their order, and then the providers that read the audience from another claim.
 pub(crate) fn find_provider_named_in_token<'a>(
     token: &str,
     table: &'a ClusterTable,
 ) -> Option<(&'a ProjectId, &'a str, &'a Arc<IdentityProvider>)> {
-    let (issuer, audiences) = conclave_oidc::issuer_and_audiences(token)?;
-    audiences.iter().find_map(|audience| table.access.provider(&issuer, audience))
+    let token = UnverifiedToken::parse(token)?;
+    let issuer = token.issuer()?;
+    let mut by_aud = token.audiences("aud").into_iter().filter_map(|audience| table.access.provider(issuer, audience));
+    by_aud
+        .find(|found| token.names(found.2))
+        .or_else(|| table.access.providers_of_issuer(issuer).into_iter().find(|found| token.names(found.2)))
 }
 
 fn verify_token(token: &str, kid: String, keys: &SigningKeys<'_>, now: Timestamp) -> Result<Identity, ApiError> {

@@ -49,6 +49,20 @@ impl From<KeySetJson> for KeySet {
 }
 
 impl KeySet {
+    /// Parses the setting `jwks`. The error is the rule that the text breaks.
+    pub fn from_setting(text: &str) -> Result<KeySet, &'static str> {
+        let json: KeySetJson =
+            serde_json::from_str(text).map_err(|_| "must be a JSON object with a list named keys")?;
+        if json.keys.iter().any(|key| key.get("d").is_some() || key.get("k").is_some()) {
+            return Err("must hold only public keys: remove the private and symmetric keys");
+        }
+        let keys = KeySet::from(json);
+        if keys.0.iter().all(|key| key.algorithms.is_empty()) {
+            return Err("must hold a signing key: RSA of at least 2048 bits, P-256, P-384 or Ed25519");
+        }
+        Ok(keys)
+    }
+
     pub fn check_signature(&self, token: &UnverifiedToken<'_>) -> SignatureCheck {
         let mut candidates = self.0.iter().filter(|key| key.fits(token)).take(MAX_KEYS_TRIED);
         if candidates.any(|key| key.verifies_signature_of_token(token)) {

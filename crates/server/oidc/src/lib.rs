@@ -1,14 +1,17 @@
 //! Verifies the tokens of OpenID Connect providers and maps them to Conclave's claims.
 //!
-//! The caller stores the providers' settings, finds a token's provider with [`issuer_and_audiences`], and checks
+//! The caller stores the providers' settings, finds a token's provider with [`UnverifiedToken`], and checks
 //! revocations. This crate fetches and caches the providers' public keys. `docs/identity-providers.md` describes the
 //! behaviour for operators.
 //!
 //! Start with [`Verifier::verify`].
 
+mod audience_log;
 mod fetch;
+pub mod guard;
 mod key_cache;
 mod key_set;
+mod proxy;
 mod rules;
 mod settings;
 mod token;
@@ -19,10 +22,11 @@ use conclave_proto::status::ApiError;
 use conclave_proto::v1::IdentityProvider;
 use conclave_types::{ProjectId, Timestamp};
 
+pub use crate::audience_log::AudienceLog;
 use crate::key_cache::KeyCache;
+use crate::key_set::{KeySet, SignatureCheck};
 pub use crate::settings::check_settings;
-use crate::token::UnverifiedToken;
-pub use crate::token::{MAX_TOKEN_BYTES, issuer_and_audiences};
+pub use crate::token::{MAX_TOKEN_BYTES, UnverifiedToken};
 
 /// Verifies the tokens of any number of providers. Dropping the verifier stops the tasks that refresh the providers'
 /// keys.
@@ -53,7 +57,13 @@ impl Verifier {
     ) -> Result<Claims, ApiError> {
         let token = UnverifiedToken::parse(token).filter(|token| token.names(provider));
         let token = token.ok_or_else(ApiError::token_invalid)?;
-        self.keys.verify_signature(provider, &token).await?;
+        if provider.jwks.is_empty() {
+            self.keys.verify_signature(provider, &token).await?;
+        } else if !KeySet::from_setting(&provider.jwks)
+            .is_ok_and(|keys| keys.check_signature(&token) == SignatureCheck::Valid)
+        {
+            return Err(ApiError::token_invalid());
+        }
         let expires = token.check_validity_and_return_expiry(now)?;
         rules::claims_from_provider_token(&token.claims, project, provider, expires)
     }

@@ -6,7 +6,8 @@ use conclave_proto::v1::{ClaimCondition, ErrorReason, IdentityProvider, Identity
 use conclave_types::{NameError, ParticipantName, ProjectId, Timestamp};
 use serde_json::Value;
 
-use crate::token::{JsonObject, as_list};
+use crate::guard::configured_rules;
+use crate::token::{JsonObject, as_list, find_claim};
 
 /// Converts a provider's token to Conclave's claims, using the provider's first rule that matches the token.
 pub fn claims_from_provider_token(
@@ -16,7 +17,8 @@ pub fn claims_from_provider_token(
     expires: Timestamp,
 ) -> Result<Claims, ApiError> {
     let participant = participant(token, provider)?;
-    let matching = provider.rules.iter().find_map(|rule| Some((rule, rooms_granted_by_rule(rule, token)?)));
+    let matching =
+        configured_rules(provider).iter().find_map(|rule| Some((rule, rooms_granted_by_rule(rule, token, provider)?)));
     let (rule, rooms) = matching.ok_or_else(|| ApiError::scope_missing("claims that match a rule of its provider"))?;
     // The rule may name a role or a scope that this gateway does not know, if a gateway of a newer version stored the
     // rule.
@@ -35,17 +37,51 @@ fn participant(token: &JsonObject, provider: &IdentityProvider) -> Result<Partic
     let claim = if provider.participant_claim.is_empty() { "sub" } else { provider.participant_claim.as_str() };
     let name = find_claim(token, claim).and_then(Value::as_str).filter(|name| !name.is_empty());
     let name = name.ok_or_else(|| invalid(format!("the token needs the participant's name in its claim {claim}")))?;
-    // Some providers write the claim `email_verified` as the string "true" instead of a boolean. `equals` accepts both.
-    if claim == "email" && !token.get("email_verified").is_some_and(|verified| equals(verified, "true")) {
-        return Err(invalid("the token's email address is not verified: its claim email_verified must be true"));
+    if is_unverified_email(claim, token, provider) {
+        let proof = email_verified_claim(provider);
+        return Err(invalid(format!(
+            "the token's email address is not verified: its claim {proof} must be true; \
+             verify the address, or set the provider's email_verified_claim"
+        )));
     }
+    // Only `sub` is escaped, because the provider assigns it. A user who can choose a name could choose the escaped
+    // form of another user's name.
+    let name = if claim == "sub" { escape_slashes(name) } else { name.to_owned() };
     format!("{}{name}", provider.participant_prefix).parse().map_err(|NameError { rule, .. }| {
         invalid(format!("the token's claim {claim} is not a valid participant name: with its prefix, the name {rule}"))
     })
 }
 
+/// Percent-encodes a name that contains `/`. Other names stay as they are, because rooms and revocations store them.
+fn escape_slashes(name: &str) -> String {
+    if name.contains('/') { name.replace('%', "%25").replace('/', "%2F") } else { name.to_owned() }
+}
+
+/// True if `claim` names the email address and the token does not prove that its user owns the address.
+fn is_unverified_email(claim: &str, token: &JsonObject, provider: &IdentityProvider) -> bool {
+    let is_email = matches!(claim, "email" | "/email") || claim.starts_with("/email/");
+    // Some providers write the string "true" instead of a boolean. `equals` accepts both.
+    is_email && !find_claim(token, email_verified_claim(provider)).is_some_and(|proof| equals(proof, "true"))
+}
+
+fn email_verified_claim(provider: &IdentityProvider) -> &str {
+    if provider.email_verified_claim.is_empty() { "email_verified" } else { provider.email_verified_claim.as_str() }
+}
+
+/// Returns the names of the claims that a rule reads.
+pub fn claims_of_rule(rule: &IdentityRule) -> impl Iterator<Item = &String> {
+    rule.conditions.iter().map(|condition| &condition.claim).chain([&rule.room_claim])
+}
+
 /// Returns the rooms to which the rule gives the token access, or `None` if the rule does not match the token.
-fn rooms_granted_by_rule(rule: &IdentityRule, token: &JsonObject) -> Option<AccessibleRooms> {
+fn rooms_granted_by_rule(
+    rule: &IdentityRule,
+    token: &JsonObject,
+    provider: &IdentityProvider,
+) -> Option<AccessibleRooms> {
+    if claims_of_rule(rule).any(|claim| is_unverified_email(claim, token, provider)) {
+        return None;
+    }
     if !rule.conditions.iter().all(|condition| holds(condition, token)) {
         return None;
     }
@@ -60,7 +96,9 @@ fn rooms_granted_by_rule(rule: &IdentityRule, token: &JsonObject) -> Option<Acce
 fn holds(condition: &ClaimCondition, token: &JsonObject) -> bool {
     match (condition.claim.as_str(), find_claim(token, &condition.claim)) {
         (_, None) => false,
-        ("scope" | "scp", Some(Value::String(words))) => words.split(' ').any(|word| word == condition.value),
+        ("scope" | "scp" | "/scope" | "/scp", Some(Value::String(words))) => {
+            words.split(' ').any(|word| word == condition.value)
+        }
         (_, Some(claim)) => as_list(claim).iter().any(|element| equals(element, &condition.value)),
     }
 }
@@ -73,15 +111,6 @@ fn equals(claim: &Value, text: &str) -> bool {
         Value::Number(claim) => claim.to_string().as_str() == text,
         Value::Null | Value::Array(_) | Value::Object(_) => false,
     }
-}
-
-/// Returns the claim with exactly this name. If there is none, reads the name as a dotted path such as `a.b`, and
-/// returns the nested claim at that path.
-fn find_claim<'a>(token: &'a JsonObject, name: &str) -> Option<&'a Value> {
-    token.get(name).or_else(|| {
-        let (outer, inner) = name.split_once('.')?;
-        inner.split('.').try_fold(token.get(outer)?, |claim, part| claim.get(part))
-    })
 }
 
 fn invalid(message: impl Into<String>) -> ApiError {

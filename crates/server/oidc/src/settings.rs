@@ -6,6 +6,7 @@ use conclave_proto::v1::{IdentityProvider, IdentityRule};
 use conclave_types::{ParticipantName, RoomName};
 use prost::Message;
 
+use crate::key_set::KeySet;
 use crate::rules::role;
 use crate::url::{URL_RULE, parse_url};
 
@@ -31,6 +32,14 @@ pub fn check_settings(provider: &IdentityProvider) -> Result<(), ApiError> {
     if !provider.jwks_uri.is_empty() {
         check_url(&field("jwks_uri"), &provider.jwks_uri)?;
     }
+    if !provider.jwks.is_empty() {
+        if !provider.jwks_uri.is_empty() {
+            return Err(ApiError::field_invalid(&field("jwks_uri"), "must be empty if jwks is set"));
+        }
+        KeySet::from_setting(&provider.jwks).map_err(|rule| ApiError::field_invalid(&field("jwks"), rule))?;
+    }
+    check_text(&field("audience_claim"), &provider.audience_claim)?;
+    check_text(&field("email_verified_claim"), &provider.email_verified_claim)?;
     check_text(&field("participant_claim"), &provider.participant_claim)?;
     let prefix = &provider.participant_prefix;
     check_limit(&field("participant_prefix"), MAX_PREFIX_BYTES, prefix.len())?;

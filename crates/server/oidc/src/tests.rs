@@ -2,6 +2,7 @@
 
 mod keys;
 mod provider;
+mod recipes;
 mod rules;
 mod settings;
 mod tokens;

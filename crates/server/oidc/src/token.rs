@@ -16,13 +16,6 @@ const MS_PER_SECOND: f64 = 1_000.0;
 
 pub type JsonObject = Map<String, Value>;
 
-/// Returns the claims `iss` and `aud` without verifying the token, so that the caller can find the token's provider.
-/// Returns `None` unless the text is a JWT with an issuer and an asymmetric algorithm.
-pub fn issuer_and_audiences(token: &str) -> Option<(String, Vec<String>)> {
-    let token = UnverifiedToken::parse(token)?;
-    Some((token.issuer()?.to_owned(), token.audiences().map(str::to_owned).collect()))
-}
-
 /// The parts of a JWT. Does not implement `Debug`, because the parts together are a credential.
 pub struct UnverifiedToken<'a> {
     pub algorithm: Algorithm,
@@ -59,7 +52,8 @@ impl<'a> UnverifiedToken<'a> {
 
     /// True if the token has the provider's issuer and audience.
     pub fn names(&self, provider: &IdentityProvider) -> bool {
-        self.issuer() == Some(provider.issuer.as_str()) && self.audiences().any(|name| name == provider.audience)
+        self.issuer() == Some(provider.issuer.as_str())
+            && self.audiences(audience_claim(provider)).contains(&provider.audience.as_str())
     }
 
     /// Checks `exp` and `nbf`, and returns the time at which the token expires.
@@ -79,13 +73,36 @@ impl<'a> UnverifiedToken<'a> {
         }
     }
 
-    fn issuer(&self) -> Option<&str> {
-        self.claims.get("iss")?.as_str()
+    /// Returns the claim `iss`. Google writes its issuer with or without the scheme; both forms return the URL.
+    pub fn issuer(&self) -> Option<&str> {
+        match self.claims.get("iss")?.as_str()? {
+            "accounts.google.com" => Some("https://accounts.google.com"),
+            issuer => Some(issuer),
+        }
     }
 
-    fn audiences(&self) -> impl Iterator<Item = &str> {
-        self.claims.get("aud").into_iter().flat_map(as_list).filter_map(Value::as_str)
+    /// Returns the audiences that the token lists in `claim`.
+    pub fn audiences(&self, claim: &str) -> Vec<&str> {
+        find_claim(&self.claims, claim).into_iter().flat_map(as_list).filter_map(Value::as_str).collect()
     }
+}
+
+/// Returns the name of the claim that holds the audience of the provider's tokens.
+pub fn audience_claim(provider: &IdentityProvider) -> &str {
+    if provider.audience_claim.is_empty() { "aud" } else { provider.audience_claim.as_str() }
+}
+
+/// Returns the claim with exactly this name. If there is none, reads the name as a JSON pointer (RFC 6901) such as
+/// `/a/b`, or as a dotted path such as `a.b`.
+pub fn find_claim<'a>(token: &'a JsonObject, name: &str) -> Option<&'a Value> {
+    token.get(name).or_else(|| {
+        if let Some(pointer) = name.strip_prefix('/') {
+            let (outer, inner) = pointer.split_at(pointer.find('/').unwrap_or(pointer.len()));
+            return token.get(&outer.replace("~1", "/").replace("~0", "~"))?.pointer(inner);
+        }
+        let (outer, inner) = name.split_once('.')?;
+        inner.split('.').try_fold(token.get(outer)?, |claim, part| claim.get(part))
+    })
 }
 
 /// Returns the elements of a JSON array, or any other value as a list of one.

@@ -5,6 +5,7 @@ mod file;
 use std::path::Path;
 
 use anyhow::{Context, Result};
+use conclave_access::provider_guard::{field_of_level_3, with_guard};
 use conclave_proto::v1;
 use serde_json::{Value, json};
 
@@ -30,10 +31,19 @@ pub async fn run(flags: &ProjectFlags, command: ProvidersCommand) -> Result<()> 
 
 async fn put(flags: &ProjectFlags, id: &str, path: &Path) -> Result<()> {
     let bytes = payload::read_file(path).with_context(|| path.display().to_string())?;
-    let identity_provider = Some(file::parse(&bytes).with_context(|| path.display().to_string())?);
+    let settings = file::parse(&bytes).with_context(|| path.display().to_string())?;
+    let new_field = field_of_level_3(&settings);
+    let identity_provider = Some(with_guard(settings));
     let project = ProjectClient::connect(flags).await?;
     let request = v1::PutIdentityProviderRequest { name: provider_name(&project, id), identity_provider };
-    let stored = project.client.put_identity_provider(request).await?.identity_provider;
+    let stored = match (project.client.put_identity_provider(request).await, new_field) {
+        // An old gateway refuses the guard, which is the first rule.
+        (Err(error), Some(field)) if error.to_string().contains("rules[0].role") => {
+            let remedy = format!("if the first rule's role is valid, upgrade the gateway: it is too old for {field}");
+            return Err(anyhow::Error::from(error).context(remedy));
+        }
+        (answer, _) => answer?.identity_provider,
+    };
     let stored = stored.context("the answer has no identity provider")?;
     match flags.client.output {
         Output::Json => print::text(&print::document(&file::to_json(&stored))?),

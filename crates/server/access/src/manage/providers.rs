@@ -1,9 +1,11 @@
 //! Adds, removes and lists identity providers.
 
+use conclave_oidc::guard::{field_of_level_3, with_guard, without_guard};
 use conclave_proto::internal::v1::ProviderRecord;
 use conclave_proto::internal::v1::change_access::Change;
 use conclave_proto::status::ApiError;
 use conclave_proto::v1;
+use conclave_types::FeatureLevel;
 use prost::Message;
 
 use super::{Context, Plan};
@@ -15,12 +17,19 @@ pub(super) fn put(ctx: &Context<'_>, request: v1::PutIdentityProviderRequest) ->
     let (project, id) = ctx.child(&request.name, COLLECTION)?;
     let settings =
         request.identity_provider.ok_or_else(|| ApiError::field_invalid("identity_provider", "must be set"))?;
-    let settings = v1::IdentityProvider { name: request.name, ..settings };
+    let settings = v1::IdentityProvider { name: request.name, ..without_guard(&settings) };
     if settings.encoded_len() > MAX_SETTINGS_BYTES {
         return Err(ApiError::too_large("identity_provider", MAX_SETTINGS_BYTES, settings.encoded_len()));
     }
     conclave_oidc::check_settings(&settings)?;
-    let record = ProviderRecord { id, settings: Some(settings.clone()) };
+    // An older host would drop the new fields from its copy of the cluster table.
+    if let Some(field) = field_of_level_3(&settings).filter(|_| ctx.table.feature_level < FeatureLevel(3)) {
+        let field = format!("identity_provider.{field}");
+        let message = format!("this value of {field} needs feature level 3: upgrade all hosts and gateways first");
+        let error = ApiError::new(v1::ErrorReason::NotYetAvailable, message).with("method", "PutIdentityProvider");
+        return Err(error.with("field", field).with("feature_level", FeatureLevel(3)));
+    }
+    let record = ProviderRecord { id, settings: Some(with_guard(settings.clone())) };
     let (command, _) = ctx.change(&project, Change::PutProvider(record))?;
     Ok(Plan::new(command, v1::PutIdentityProviderResponse { identity_provider: Some(settings) }))
 }
@@ -34,6 +43,6 @@ pub(super) fn delete(ctx: &Context<'_>, request: v1::DeleteIdentityProviderReque
 
 pub(super) fn list(ctx: &Context<'_>, request: v1::ListIdentityProvidersRequest) -> Result<Plan, ApiError> {
     let providers = &ctx.table.access.of(&ctx.project(&request.parent)?).providers;
-    let identity_providers = providers.values().map(|settings| (**settings).clone()).collect();
+    let identity_providers = providers.values().map(|settings| without_guard(settings.as_ref())).collect();
     Ok(Plan::new(None, v1::ListIdentityProvidersResponse { identity_providers }))
 }

@@ -59,6 +59,13 @@ async fn claim_condition_matches_a_string_a_list_element_a_word_of_the_scope_or_
         ("https://app.example/roles", "a", json!({"https://app.example/roles": ["a"]}), None),
         ("staff", "true", json!({"staff": true}), None),
         ("staff", "true", json!({"staff": false}), Some(ScopeMissing)),
+        ("/a.b/c", "a", json!({"a.b": {"c": "a"}}), None),
+        ("/a~1b~0/c~1/0", "a", json!({"a/b~": {"c/": ["a"]}}), None),
+        ("/", "a", json!({}), Some(ScopeMissing)),
+        ("email", "a", json!({"email": "a", "email_verified": "true"}), None),
+        ("email", "a", json!({"email": "a", "email_verified": false}), Some(ScopeMissing)),
+        ("email", "a", json!({"email": "a"}), Some(ScopeMissing)),
+        ("/email", "a", json!({"email": "a"}), Some(ScopeMissing)),
         ("level", "3", json!({"level": 3}), None),
     ];
     for (claim, value, claims, expected) in rows {
@@ -74,7 +81,9 @@ async fn participant_claim_must_be_a_valid_name_and_an_email_must_be_verified() 
     let rows = [
         ("", json!({"sub": null}), "its claim sub"),
         ("", json!({"sub": ""}), "its claim sub"),
-        ("", json!({"sub": "a/b"}), "not a valid participant name"),
+        ("", json!({"sub": "a\nb"}), "not a valid participant name"),
+        ("name", json!({"name": "a/b"}), "not a valid participant name"),
+        ("/email", json!({"email": "ada@example.com"}), "not verified"),
         ("email", json!({"email": "ada@example.com"}), "not verified"),
         ("email", json!({"email": "ada@example.com", "email_verified": false}), "not verified"),
     ];
@@ -85,4 +94,13 @@ async fn participant_claim_must_be_a_valid_name_and_an_email_must_be_verified() 
     }
     let verified = provider.token(json!({"email": "ada@example.com", "email_verified": true}));
     assert_eq!(provider.verify(&verified).await.unwrap().participant.as_str(), "sso:ada@example.com");
+}
+
+#[tokio::test]
+async fn subject_is_escaped_only_if_it_has_a_slash() {
+    let provider = TestProvider::start().await;
+    for (subject, name) in [("a/b/c", "a%2Fb%2Fc"), ("a/b%2Fc", "a%2Fb%252Fc"), ("100%", "100%")] {
+        let claims = provider.verify(&provider.token(json!({"sub": subject}))).await.unwrap();
+        assert_eq!(claims.participant.as_str(), name);
+    }
 }

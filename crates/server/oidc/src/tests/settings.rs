@@ -38,7 +38,9 @@ fn issuer_must_be_https_or_on_loopback() {
 
 #[test]
 fn error_names_the_invalid_field() {
-    let rows: [(&str, Change); 15] = [
+    let rows: [(&str, Change); 17] = [
+        (".audience_claim", |provider| provider.audience_claim = "x".repeat(513)),
+        (".email_verified_claim", |provider| provider.email_verified_claim = "x".repeat(513)),
         (".issuer", |provider| provider.issuer.clear()),
         (".audience", |provider| provider.audience.clear()),
         (".jwks_uri", |provider| provider.jwks_uri = "http://id.example/keys".into()),
@@ -62,5 +64,19 @@ fn error_names_the_invalid_field() {
         let mut provider = valid();
         change(&mut provider);
         assert_eq!(check_settings(&provider).unwrap_err().metadata["field"], format!("identity_provider{field}"));
+    }
+}
+
+#[test]
+fn key_set_must_hold_public_signing_keys_and_excludes_jwks_uri() {
+    for (jwks, jwks_uri, expected) in [
+        ("keys.json", "", "jwks must be a JSON object"),
+        (r#"{"keys": []}"#, "", "jwks must hold a signing key"),
+        (r#"{"keys": [{"d": "AA"}]}"#, "", "jwks must hold only public keys"),
+        ("{}", "https://id.example/keys", "jwks_uri must be empty"),
+    ] {
+        let error =
+            check_settings(&IdentityProvider { jwks: jwks.into(), jwks_uri: jwks_uri.into(), ..valid() }).unwrap_err();
+        assert!(error.message.contains(expected), "{error}");
     }
 }

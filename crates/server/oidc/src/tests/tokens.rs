@@ -4,7 +4,7 @@ use conclave_proto::v1::ErrorReason::{TokenExpired, TokenInvalid};
 use serde_json::json;
 
 use super::provider::{NOW_SECONDS, SigningKey, TestProvider, merged};
-use crate::{MAX_TOKEN_BYTES, issuer_and_audiences};
+use crate::MAX_TOKEN_BYTES;
 
 #[tokio::test]
 async fn token_is_accepted_only_if_its_issuer_audience_and_times_are_valid() {
@@ -81,10 +81,24 @@ async fn unusable_keys_of_a_provider_are_ignored_and_its_usable_key_still_verifi
     assert_eq!(refusals, [Some(TokenInvalid); 4]);
 }
 
-#[test]
-fn token_issuer_and_audiences_can_be_read_without_the_signing_keys() {
-    let read = |claims| issuer_and_audiences(&SigningKey::new("any").sign(&claims));
-    assert_eq!(read(json!({"iss": "i", "aud": "a"})), Some(("i".into(), vec!["a".into()])));
-    assert_eq!(read(json!({"iss": "i", "aud": ["a", "b"]})), Some(("i".into(), vec!["a".into(), "b".into()])));
-    assert_eq!(read(json!({"aud": "a"})), None);
+#[tokio::test]
+async fn key_set_in_the_settings_replaces_the_published_keys() {
+    let mut provider = TestProvider::start().await;
+    let key = SigningKey::new("configured");
+    provider.settings.jwks = json!({"keys": [key.public()]}).to_string();
+    assert_eq!(provider.refusal(&key.sign(&provider.claims(json!({})))).await, None);
+    assert_eq!(provider.refusal(&provider.token(json!({}))).await, Some(TokenInvalid));
+    assert_eq!(*provider.key_requests.borrow(), 0);
+}
+
+#[tokio::test]
+async fn guarded_settings_admit_no_token_once_their_new_field_is_dropped() {
+    let mut provider = TestProvider::start().await;
+    assert_eq!(crate::guard::with_guard(provider.settings.clone()), provider.settings);
+    provider.settings.audience_claim = "azp".into();
+    provider.settings = crate::guard::with_guard(provider.settings.clone());
+    let token = provider.token(json!({"azp": "rooms"}));
+    assert_eq!(provider.refusal(&token).await, None);
+    provider.settings.audience_claim.clear();
+    assert_eq!(provider.refusal(&token).await, Some(TokenInvalid));
 }

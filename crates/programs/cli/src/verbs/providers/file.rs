@@ -16,9 +16,18 @@ pub fn parse(bytes: &[u8]) -> Result<v1::IdentityProvider> {
         true => serde_json::from_str(text).context("is not a provider in JSON")?,
         false => toml::from_str(text).context("is not a provider in TOML")?,
     };
-    let Provider { name, issuer, audience, jwks_uri, participant_claim, participant_prefix, rules } = provider;
-    let rules = rules.into_iter().map(Rule::into_proto).collect();
-    Ok(v1::IdentityProvider { name, issuer, audience, jwks_uri, participant_claim, participant_prefix, rules })
+    Ok(v1::IdentityProvider {
+        name: provider.name,
+        issuer: provider.issuer,
+        audience: provider.audience,
+        audience_claim: provider.audience_claim,
+        jwks_uri: provider.jwks_uri,
+        jwks: provider.jwks,
+        participant_claim: provider.participant_claim,
+        participant_prefix: provider.participant_prefix,
+        email_verified_claim: provider.email_verified_claim,
+        rules: provider.rules.into_iter().map(Rule::into_proto).collect(),
+    })
 }
 
 /// Returns the settings in the form that [`parse`] reads.
@@ -30,11 +39,22 @@ pub fn to_json(provider: &v1::IdentityProvider) -> Value {
             "room": rule.room, "room_claim": rule.room_claim, "role": rule.role, "scopes": rule.scopes,
         })
     };
-    json!({
+    let mut settings = json!({
         "name": provider.name, "issuer": provider.issuer, "audience": provider.audience, "jwks_uri": provider.jwks_uri,
         "participant_claim": provider.participant_claim, "participant_prefix": provider.participant_prefix,
         "rules": provider.rules.iter().map(rule).collect::<Value>(),
-    })
+    });
+    // Older versions refuse a file with these fields, so they appear only if they are set.
+    for (field, value) in [
+        ("audience_claim", &provider.audience_claim),
+        ("email_verified_claim", &provider.email_verified_claim),
+        ("jwks", &provider.jwks),
+    ] {
+        if !value.is_empty() {
+            settings[field] = json!(value);
+        }
+    }
+    settings
 }
 
 #[derive(Default, Deserialize)]
@@ -43,7 +63,10 @@ struct Provider {
     name: String,
     issuer: String,
     audience: String,
+    audience_claim: String,
     jwks_uri: String,
+    jwks: String,
+    email_verified_claim: String,
     participant_claim: String,
     participant_prefix: String,
     rules: Vec<Rule>,
@@ -79,6 +102,16 @@ mod tests {
     use super::*;
 
     const TOML: &str = "issuer = 'i'\naudience = 'a'\n[[rules]]\nconditions = [{ claim = 'c', value = 'v' }]\n";
+
+    #[test]
+    fn documented_settings_parse_and_survive_a_round_trip_through_json() {
+        let page = include_str!("../../../../../../docs/identity-providers.md");
+        assert!(page.contains("```toml"));
+        for block in page.split("```toml").skip(1) {
+            let provider = parse(block.split_once("```").unwrap().0.as_bytes()).unwrap();
+            assert_eq!(parse(to_json(&provider).to_string().as_bytes()).unwrap(), provider);
+        }
+    }
 
     #[test]
     fn toml_and_json_files_with_a_byte_order_mark_parse_to_the_same_provider() {
