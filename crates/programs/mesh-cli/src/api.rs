@@ -12,8 +12,7 @@ use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, USER_AGENT};
 use http::{HeaderValue, Method, Request, Response};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
-use hyper_util::client::legacy::{self, Client};
-use hyper_util::rt::TokioExecutor;
+use hyper_util::client::legacy;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -39,7 +38,7 @@ const PROTOCOL_VERSION: &str = "2025-06-18";
 /// An HTTP client for one gateway and one key. It follows no redirects, so the key goes nowhere else.
 #[derive(Clone)]
 pub(crate) struct Api {
-    client: Client<connector::Connector, Full<Bytes>>,
+    client: connector::Route,
     address: String,
     authorization: Option<HeaderValue>,
 }
@@ -99,8 +98,7 @@ impl Api {
     }
 
     pub fn without_key(address: &str) -> Result<Api> {
-        let connector = connector::for_address(address)?;
-        let client = Client::builder(TokioExecutor::new()).pool_idle_timeout(IDLE_LIMIT).build(connector);
+        let client = connector::for_address(address)?;
         Ok(Api { client, address: address.to_owned(), authorization: None })
     }
 
@@ -203,14 +201,20 @@ impl Api {
         if !error.is_connect() {
             return self.lost(&cause);
         }
+        let through = match &self.client {
+            connector::Route::Proxied { proxy, .. } => format!(" through the proxy {proxy}"),
+            connector::Route::Direct(_) => String::new(),
+        };
         let remedy = if cause.contains("certificate") {
             "set CONCLAVE_TLS_CA to the file of the CA that signed the gateway's certificate"
+        } else if !through.is_empty() {
+            "check HTTPS_PROXY and the address (--address), or add the gateway's host to NO_PROXY"
         } else if self.address.starts_with("https://") {
             "check the address (--address); for a gateway without TLS, the address must start with http://"
         } else {
             "check the address (--address) and that the gateway runs"
         };
-        NoAnswer::NotConnected(format!("cannot connect to {}: {cause}; {remedy}", self.address))
+        NoAnswer::NotConnected(format!("cannot connect to {}{through}: {cause}; {remedy}", self.address))
     }
 
     fn lost(&self, cause: &dyn fmt::Display) -> NoAnswer {
@@ -243,7 +247,36 @@ fn retry_limit(error: &anyhow::Error, repeating: Repeating) -> Option<Duration> 
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
     use super::*;
+    use crate::proxy::ProxySettings;
+
+    #[tokio::test]
+    async fn call_starts_tls_through_the_proxy_and_a_failure_names_the_proxy_without_its_password() {
+        const TLS_HANDSHAKE: u8 = 22;
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://ada:pw@{}", listener.local_addr().unwrap());
+        let proxy = tokio::spawn(async move {
+            let mut stream = listener.accept().await.unwrap().0;
+            let mut head = String::new();
+            while !head.ends_with("\r\n\r\n") {
+                head.push(char::from(stream.read_u8().await.unwrap()));
+            }
+            stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.unwrap();
+            (head, stream.read_u8().await.unwrap())
+        });
+        let address = "https://gateway.invalid:7400".to_owned();
+        let proxies = ProxySettings { url, ..Default::default() };
+        let client = connector::route(&address, rustls::RootCertStore::empty(), &proxies).unwrap();
+        let api = Api { client, address, authorization: None };
+        let request = api.request(Method::GET, "/mcp").body(Full::new(Bytes::new())).unwrap();
+        let error = api.send(request).await.unwrap_err().to_string();
+        assert!(error.contains("through the proxy http://127.0.0.1:") && error.contains("HTTPS_PROXY"), "{error}");
+        let (head, first_byte) = proxy.await.unwrap();
+        assert!(head.starts_with("CONNECT gateway.invalid:7400 ") && head.contains("Basic YWRhOnB3"), "{head}");
+        assert_eq!(first_byte, TLS_HANDSHAKE);
+    }
 
     #[test]
     fn call_that_may_have_taken_effect_is_retried_only_if_a_repeat_is_harmless() {

@@ -15,6 +15,7 @@ mod headers;
 mod hook;
 mod launch;
 mod login;
+mod proxy;
 mod setup;
 mod slot;
 mod verbs;

@@ -131,6 +131,9 @@ pub(crate) fn install(machine: &Machine, program: &Program, request: &Request, c
         }
     }
     notes(request).iter().for_each(say);
+    if machine.proxy.applies_to(&request.address) && machine.proxy.has_credentials() {
+        say("Warning: HTTPS_PROXY holds credentials, so it is not written to a file; start the editor with it set.");
+    }
     Ok(())
 }
 

@@ -1,15 +1,24 @@
-//! Opens TCP and TLS connections to a gateway.
+//! Opens TCP and TLS connections to a gateway, directly or through a proxy.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use bytes::Bytes;
+use http::{Request, Uri};
+use http_body_util::Full;
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::client::legacy::connect::proxy::Tunnel;
+use hyper_util::client::legacy::{Client, ResponseFuture};
+use hyper_util::rt::TokioExecutor;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore};
+
+use super::IDLE_LIMIT;
+use crate::proxy::{ProxySettings, tunnel};
 
 const CA_VARIABLE: &str = "CONCLAVE_TLS_CA";
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
@@ -17,11 +26,32 @@ const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 /// example after a laptop slept.
 const KEEPALIVE: Duration = Duration::from_secs(30);
 
-pub(super) type Connector = HttpsConnector<HttpConnector>;
+/// An HTTP client for one gateway.
+#[derive(Clone)]
+pub(super) enum Route {
+    Direct(Arc<Client<HttpsConnector<HttpConnector>, Full<Bytes>>>),
+    Proxied { client: Arc<TunnelClient>, proxy: Uri },
+}
 
-/// Returns an HTTP connector for `address`. Reads the root certificates only for an `https` address.
-pub(super) fn for_address(address: &str) -> Result<Connector> {
+type TunnelClient = Client<HttpsConnector<Tunnel<HttpConnector>>, Full<Bytes>>;
+
+impl Route {
+    pub fn request(&self, request: Request<Full<Bytes>>) -> ResponseFuture {
+        match self {
+            Route::Direct(client) => client.request(request),
+            Route::Proxied { client, .. } => client.request(request),
+        }
+    }
+}
+
+/// Returns an HTTP client for `address`. Reads the root certificates only for an `https` address.
+pub(super) fn for_address(address: &str) -> Result<Route> {
     let roots = if address.starts_with("https://") { trusted_roots()? } else { RootCertStore::empty() };
+    route(address, roots, &ProxySettings::from_environment())
+}
+
+pub(super) fn route(address: &str, roots: RootCertStore, proxies: &ProxySettings) -> Result<Route> {
+    let target: Uri = address.parse().context("the gateway's address is not a URL; check --address")?;
     let tls = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
         .with_safe_default_protocol_versions()?
         .with_root_certificates(roots)
@@ -31,7 +61,16 @@ pub(super) fn for_address(address: &str) -> Result<Connector> {
     tcp.set_nodelay(true);
     tcp.set_connect_timeout(Some(CONNECT_LIMIT));
     tcp.set_keepalive(Some(KEEPALIVE));
-    Ok(HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http().enable_http1().wrap_connector(tcp))
+    let https = HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http().enable_http1();
+    let mut client = Client::builder(TokioExecutor::new());
+    client.pool_idle_timeout(IDLE_LIMIT);
+    Ok(match proxies.proxy_for(&target).map_err(anyhow::Error::msg)? {
+        Some(proxy) => Route::Proxied {
+            client: Arc::new(client.build(https.wrap_connector(tunnel(&proxy, tcp)))),
+            proxy: proxy.uri().clone(),
+        },
+        None => Route::Direct(Arc::new(client.build(https.wrap_connector(tcp)))),
+    })
 }
 
 /// Loads the certificates that `CONCLAVE_TLS_CA` names, else the system's.

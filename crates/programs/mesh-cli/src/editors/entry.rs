@@ -122,6 +122,18 @@ fn stdio_entry(machine: &Machine, program: &Program, request: &Request) -> Resul
     if let Some(file) = machine.tls_ca.as_ref().filter(|_| address.starts_with("https://")) {
         entry["env"] = json!({"CONCLAVE_TLS_CA": path_text(file)?});
     }
+    let proxy = &machine.proxy;
+    if proxy.applies_to(address) {
+        // An editor's file is often committed, so it must not hold the proxy's password.
+        if !proxy.has_credentials() {
+            entry["env"]["HTTPS_PROXY"] = json!(proxy.url);
+        } else if let Some(key) = editor.forwarded_variables_key {
+            entry[key] = json!([KEY_VARIABLE, "HTTPS_PROXY", "https_proxy"]);
+        }
+        if !proxy.exceptions.is_empty() {
+            entry["env"]["NO_PROXY"] = json!(proxy.exceptions);
+        }
+    }
     Ok(entry)
 }
 

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
+use crate::proxy::ProxySettings;
 use crate::setup::files;
 use crate::slot::Slot;
 
@@ -24,6 +25,7 @@ pub(crate) struct Machine {
     pub editor_variable: Option<(&'static str, String)>,
     /// The file that `CONCLAVE_TLS_CA` names.
     pub tls_ca: Option<PathBuf>,
+    pub proxy: ProxySettings,
 }
 
 impl Machine {
@@ -43,6 +45,7 @@ impl Machine {
             search_path: None,
             editor_variable: None,
             tls_ca: None,
+            proxy: ProxySettings::default(),
         }
     }
 
@@ -60,6 +63,7 @@ impl Machine {
             machine.cline_settings = file;
         }
         machine.tls_ca = path("CONCLAVE_TLS_CA");
+        machine.proxy = ProxySettings::from_environment();
         machine.search_path = variable("PATH");
         machine.editor_variable = ["CONCLAVE_EDITOR", "MESHCODE_EDITOR"]
             .into_iter()

@@ -141,3 +141,19 @@ fn plan_writes_no_file_and_reports_whether_all_its_changes_are_additions_to_the_
     }
     assert_eq!(home.snapshot(), before);
 }
+
+#[test]
+fn entry_names_the_proxy_unless_its_url_holds_a_password() {
+    for (url, expected) in [
+        ("http://proxy.test:3128", json!({"HTTPS_PROXY": "http://proxy.test:3128", "NO_PROXY": "inside.test"})),
+        ("http://ada:pw@proxy.test:3128", json!({"NO_PROXY": "inside.test"})),
+    ] {
+        for editor in ["cursor", "codex"] {
+            let mut home = Home::new();
+            home.machine.proxy = crate::proxy::ProxySettings { url: url.into(), exceptions: "inside.test".into() };
+            let request = Request { address: "https://gateway.test".to_owned(), ..home.request(editor) };
+            assert!(!home.install(&request).unwrap().contains("ada:pw"));
+            assert_eq!(home.entry(&request).unwrap()["env"], expected);
+        }
+    }
+}
