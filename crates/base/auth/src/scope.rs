@@ -109,7 +109,11 @@ struct PathGrant {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-struct AdminSection {}
+struct AdminSection {
+    /// MeshAgent's only switch in this section. If it is false, the section grants nothing.
+    #[serde(skip_serializing, default = "granted")]
+    config: bool,
+}
 
 fn granted() -> bool {
     true
@@ -139,7 +143,7 @@ impl ApiGrantJson {
             read: section.read,
         });
         Some(Rights {
-            admin: self.admin.is_some(),
+            admin: self.admin.as_ref().is_some_and(|section| section.config),
             rooms: rooms.unwrap_or_default(),
             queues,
             messaging: messaging.unwrap_or_default(),
@@ -179,7 +183,7 @@ impl ApiGrantJson {
                 |path, read_only| StrictPathGrant { path, read_only },
                 |paths| KeyValueRightsJson { paths },
             ),
-            admin: rights.admin.then_some(AdminSection {}),
+            admin: rights.admin.then_some(AdminSection { config: true }),
             later: ScopeSectionsAddedLater::of(rights),
         }
     }

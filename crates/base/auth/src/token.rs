@@ -54,7 +54,7 @@ pub enum KeyKind {
     /// array.
     ApiKey,
     /// An API key for the libraries of the product MeshAgent. Tokens signed with it follow the same rules as for
-    /// `ApiKey`, but may omit `exp`.
+    /// `ApiKey`, but may omit `exp`. The `admin` section that those libraries write grants nothing.
     MeshAgent,
 }
 
@@ -187,11 +187,12 @@ pub fn verify(token: &str, keys: &impl KeyLookup, now: Timestamp) -> Result<Clai
     let secret = DecodingKey::from_secret(&key.secret);
     let token = jsonwebtoken::decode::<TokenClaims>(token, &secret, &validation(keys.audience()))
         .map_err(|_| TokenError::Invalid)?;
+    let kind = keys.kind(&key.kid);
     // A token with unknown critical header extensions must be rejected (RFC 7515, 4.1.11).
-    if token.header.crit.is_some() || !token.claims.claims_suit_key_and_project(keys.kind(&key.kid), &key.project) {
+    if token.header.crit.is_some() || !token.claims.claims_suit_key_and_project(kind, &key.project) {
         return Err(TokenError::Invalid);
     }
-    token.claims.checked(key.project, now)
+    token.claims.checked(kind, key.project, now)
 }
 
 /// Configures the JWT library to check only signature, algorithm and audience. The library's checks of `exp` and `nbf`
@@ -291,7 +292,7 @@ impl TokenClaims {
             && (!has_list_as_section || kind == KeyKind::BuiltIn)
     }
 
-    fn checked(self, project: ProjectId, now: Timestamp) -> Result<Claims, TokenError> {
+    fn checked(self, kind: KeyKind, project: ProjectId, now: Timestamp) -> Result<Claims, TokenError> {
         let expires = self.exp.map_or(NEVER, |NumericDate(expires)| expires);
         if now >= expires {
             return Err(TokenError::Expired);
@@ -304,7 +305,7 @@ impl TokenClaims {
             participant: self.name.parse().map_err(|_| TokenError::Invalid)?,
             role: role(self.only("role")?)?,
             rooms: accessible_rooms_from_grant(self.only("room")?)?,
-            rights: rights(self.only("api")?)?,
+            rights: rights(self.only("api")?, kind)?,
             expires,
         })
     }
@@ -332,10 +333,19 @@ fn role(grant: Option<&Grant>) -> Result<Role, TokenError> {
     role.ok_or(TokenError::Invalid)
 }
 
-fn rights(grant: Option<&Grant>) -> Result<Rights, TokenError> {
+fn rights(grant: Option<&Grant>, kind: KeyKind) -> Result<Rights, TokenError> {
     let Some(grant) = grant else { return Ok(Rights::default()) };
     let scope = ApiGrantJson::deserialize(&grant.scope).map_err(|_| TokenError::Invalid)?;
-    scope.rights().ok_or(TokenError::Invalid)
+    let mut rights = scope.rights().ok_or(TokenError::Invalid)?;
+    // In MeshAgent, `admin` is one section beside the others, and does not include them.
+    rights.admin &= kind != KeyKind::MeshAgent || is_in_conclave_format(&grant.scope);
+    Ok(rights)
+}
+
+/// True if an `api` grant has the complete `rooms` section that [`mint`] writes in every version. MeshAgent has no such
+/// section.
+fn is_in_conclave_format(api: &Value) -> bool {
+    ["read", "write", "list"].into_iter().all(|field| api["rooms"][field].is_boolean())
 }
 
 #[cfg(test)]

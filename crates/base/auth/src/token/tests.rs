@@ -329,3 +329,43 @@ fn modified_or_truncated_token_is_rejected() {
 fn debug_output_of_a_signing_key_omits_the_secret() {
     assert!(!format!("{:?}", key("first", "acme", 77)).contains("77"));
 }
+
+const KEY_KINDS: [KeyKind; 3] = [KeyKind::BuiltIn, KeyKind::ApiKey, KeyKind::MeshAgent];
+
+/// A key lookup that returns the usual test keys, all of one kind.
+struct KeysOfKind(KeyKind);
+
+impl KeyLookup for KeysOfKind {
+    fn key(&self, kid: &str) -> Option<TokenKey> {
+        keys().key(kid)
+    }
+
+    fn kind(&self, _kid: &str) -> KeyKind {
+        self.0
+    }
+}
+
+fn verify_grants(kind: KeyKind, grants: Value) -> Result<Claims, TokenError> {
+    verify(&hs256(&changed("grants", grants)), &KeysOfKind(kind), NOW)
+}
+
+#[test]
+fn admin_section_grants_nothing_if_switched_off_or_written_for_meshagent() {
+    for kind in KEY_KINDS {
+        for (admin, is_on) in [(json!({}), true), (json!({"config": true}), true), (json!({"config": false}), false)] {
+            let api = json!({"admin": admin, "sync": {"paths": [{"path": "a", "read_only": true}]}});
+            let claims = verify_grants(kind, json!([{"name": "api", "scope": api}])).expect("a valid token");
+            let reader = Rights::from_scopes(&["sync.read=a"]).expect("a scope");
+            let expected = Rights { admin: is_on && kind != KeyKind::MeshAgent, ..reader };
+            assert_eq!(claims.rights, expected, "{kind:?}: {api}");
+        }
+    }
+}
+
+#[test]
+fn minted_admin_token_keeps_its_rights_under_every_kind_of_key() {
+    let token = mint(&key("first", "acme", 1), &NewTokenContents { rights: Rights::owner(), ..spec() }, NOW);
+    for kind in KEY_KINDS {
+        assert_eq!(verify(&token, &KeysOfKind(kind), NOW).expect("a valid token").rights, Rights::owner());
+    }
+}
