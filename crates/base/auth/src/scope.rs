@@ -6,6 +6,7 @@
 //! restricts the access. If that list is absent or null, all names or paths are allowed. Sections for features that
 //! this version of Conclave does not have are ignored.
 
+mod known_fields;
 mod later_sections;
 
 use std::collections::BTreeSet;
@@ -15,6 +16,7 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::claims::{GrantedPath, MessagingRights, PathRights, QueueRights, Queues, Rights, RoomRights};
+pub(crate) use known_fields::check_fields;
 use later_sections::ScopeSectionsAddedLater;
 
 #[derive(Debug, Default, Serialize, Deserialize)]

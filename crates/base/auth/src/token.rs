@@ -6,12 +6,15 @@
 //! - `room`: limits the token to one room. Without it, the token covers every room of the project.
 //! - `role`: sets the participant's role. The default is `user`.
 //! - `api`: lists the permissions. Without it, the token has no permissions.
+//!
+//! Other grants are ignored beside a `room` grant. Without one they are refused, because they may be meant as a limit.
 
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_proto::status::ApiError;
+use conclave_proto::v1::ErrorReason;
 use conclave_types::{ParticipantName, ProjectId, Timestamp};
 use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey, Header, Validation};
 use serde::{Deserialize, Serialize, Serializer};
@@ -20,7 +23,7 @@ use sha2::{Digest, Sha256};
 
 use crate::api_key::project_uuid;
 use crate::claims::{AccessibleRooms, Claims, NEVER, Rights, Role};
-use crate::scope::ApiGrantJson;
+use crate::scope::{ApiGrantJson, check_fields};
 
 /// Maximum token size. A client sends its token with every call, so the token must fit in an HTTP header.
 pub const MAX_TOKEN_BYTES: usize = 8 << 10;
@@ -127,7 +130,7 @@ pub struct NewTokenContents {
 }
 
 /// The reason why a token was rejected.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
     #[error("no token")]
     Missing,
@@ -137,6 +140,12 @@ pub enum TokenError {
     /// The signature is valid, but the token has expired.
     #[error("the token has expired")]
     Expired,
+    /// The signature is valid, but a known section of the `api` grant has an unknown field.
+    #[error("the token has the unknown field {field:?}: correct or remove it; the allowed fields are {allowed:?}")]
+    UnknownField { field: String, allowed: &'static [&'static str] },
+    /// The signature is valid, but the token has an unknown grant and no `room` grant.
+    #[error("the token has the unknown grant {0:?}: name it room, role or api, remove it, or add a room grant")]
+    UnknownGrant(String),
 }
 
 impl From<TokenError> for ApiError {
@@ -145,6 +154,9 @@ impl From<TokenError> for ApiError {
             TokenError::Missing => ApiError::token_missing(),
             TokenError::Invalid => ApiError::token_invalid(),
             TokenError::Expired => ApiError::token_expired(),
+            TokenError::UnknownField { .. } | TokenError::UnknownGrant(_) => {
+                ApiError::new(ErrorReason::TokenInvalid, error.to_string())
+            }
         }
     }
 }
@@ -300,6 +312,10 @@ impl TokenClaims {
         if self.nbf.is_some_and(|NumericDate(from)| now.plus_ms(NOT_BEFORE_LEEWAY_MS) < from) {
             return Err(TokenError::Invalid);
         }
+        let unknown = self.grants.iter().find(|grant| !matches!(grant.name.as_str(), "room" | "role" | "api"));
+        if let (Some(grant), None) = (unknown, self.only("room")?) {
+            return Err(TokenError::UnknownGrant(shortened(&grant.name)));
+        }
         Ok(Claims {
             project,
             participant: self.name.parse().map_err(|_| TokenError::Invalid)?,
@@ -335,6 +351,7 @@ fn role(grant: Option<&Grant>) -> Result<Role, TokenError> {
 
 fn rights(grant: Option<&Grant>, kind: KeyKind) -> Result<Rights, TokenError> {
     let Some(grant) = grant else { return Ok(Rights::default()) };
+    check_fields(&grant.scope)?;
     let scope = ApiGrantJson::deserialize(&grant.scope).map_err(|_| TokenError::Invalid)?;
     let mut rights = scope.rights().ok_or(TokenError::Invalid)?;
     // In MeshAgent, `admin` is one section beside the others, and does not include them.
@@ -346,6 +363,11 @@ fn rights(grant: Option<&Grant>, kind: KeyKind) -> Result<Rights, TokenError> {
 /// section.
 fn is_in_conclave_format(api: &Value) -> bool {
     ["read", "write", "list"].into_iter().all(|field| api["rooms"][field].is_boolean())
+}
+
+/// Returns the start of a name, for an error message that must fit in an HTTP header.
+pub(crate) fn shortened(name: &str) -> String {
+    name.chars().take(64).collect()
 }
 
 #[cfg(test)]

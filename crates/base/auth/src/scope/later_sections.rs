@@ -1,8 +1,8 @@
 //! Converts between `Rights` and the newer sections of a token's `api` claim: files, calls, secrets, keys and mesh.
 //! Version 0.1.0 ignored these sections.
 //!
-//! Version 0.1.0 accepted tokens with any content in these sections, and those tokens must stay valid. A malformed
-//! section therefore does not make the token invalid; it only grants nothing.
+//! Version 0.1.0 accepted tokens with any content in these sections. A value of the wrong type therefore does not make
+//! the token invalid; its section only grants nothing. Unknown fields are refused earlier, by `check_fields`.
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_permission_sections_grant_nothing_and_leave_the_token_valid() {
+    fn malformed_permission_sections_grant_nothing() {
         for section in ["files", "calls", "secrets", "keys", "mesh", "storage"] {
             for content in
                 [json!([]), json!(true), json!(null), json!({"path": []}), json!({"request_oauth_token": []})]

@@ -146,7 +146,8 @@ fn token_with_a_misspelled_or_malformed_state_section_is_rejected() {
         json!({"paths": [{"path": "locks/*", "readonly": true}]}),
         json!(true),
     ] {
-        assert_eq!(verify_with_api_scope(json!({"state": section})), Err(TokenError::Invalid), "{section}");
+        let error = verify_with_api_scope(json!({"state": section})).expect_err("an invalid section");
+        assert_eq!(ApiError::from(error).reason, ErrorReason::TokenInvalid, "{section}");
     }
 }
 
@@ -367,5 +368,52 @@ fn minted_admin_token_keeps_its_rights_under_every_kind_of_key() {
     let token = mint(&key("first", "acme", 1), &NewTokenContents { rights: Rights::owner(), ..spec() }, NOW);
     for kind in KEY_KINDS {
         assert_eq!(verify(&token, &KeysOfKind(kind), NOW).expect("a valid token").rights, Rights::owner());
+    }
+}
+
+#[test]
+fn unknown_field_in_a_known_section_is_refused_and_named() {
+    for (api, field) in [
+        (json!({"sync": {"paths": [{"path": "n/*", "readOnly": true}]}}), "api.sync.paths[0].readOnly"),
+        (json!({"sync": {"path": "n/*"}}), "api.sync.path"),
+        (json!({"sync": {"read_only": true}}), "api.sync.read_only"),
+        (json!({"queues": {"recieve": []}}), "api.queues.recieve"),
+        (json!({"messaging": {"Send": false}}), "api.messaging.Send"),
+        (json!({"rooms": {"names": ["lab"]}}), "api.rooms.names"),
+        (json!({"admin": {"enabled": false}}), "api.admin.enabled"),
+        (json!({"agents": {"toolkits": []}}), "api.agents.toolkits"),
+        (json!({"keys": {"create": false}}), "api.keys.create"),
+    ] {
+        for kind in KEY_KINDS {
+            let error = ApiError::from(verify_grants(kind, json!([{"name": "api", "scope": api}])).expect_err(field));
+            assert_eq!(error.reason, ErrorReason::TokenInvalid);
+            assert!(error.message.contains(field), "{}", error.message);
+        }
+    }
+}
+
+#[test]
+fn unknown_grant_is_refused_unless_a_room_grant_limits_the_token() {
+    for kind in KEY_KINDS {
+        for name in ["rooms", "Room", "site", "tunnel_ports"] {
+            let unknown = json!({"name": name, "scope": "lab"});
+            assert_eq!(verify_grants(kind, json!([unknown])), Err(TokenError::UnknownGrant(name.into())));
+            let limited = verify_grants(kind, json!([unknown, {"name": "room", "scope": "lab"}]));
+            assert_eq!(limited.expect("a valid token").rooms, spec().rooms);
+        }
+    }
+}
+
+#[test]
+fn fields_and_sections_that_only_meshagent_uses_are_accepted() {
+    let api = json!({
+        "agents": {"register_agent": false, "register_private_toolkit": false, "call": false, "use_agents": false},
+        "secrets": {"request_oauth_token": [{"endpoint": "https://id.test", "client_id": "app"}]},
+        "storage": {"files": {}},
+        "containers": {"logs": false},
+    });
+    for kind in KEY_KINDS {
+        let claims = verify_grants(kind, json!([{"name": "api", "scope": api}])).expect("a valid token");
+        assert_eq!(claims.rights.to_scopes(), ["calls.serve", "calls.call"]);
     }
 }
