@@ -65,6 +65,7 @@ fn requests_with_parent_field(parent: &str, reason: ErrorReason, field: Option<&
         case(request!(ListApiKeysRequest { parent: parent }), reason, field),
         case(request!(CreateTokenRequest { parent: parent, participant: "ada" }), reason, field),
         case(request!(RevokeTokenRequest { parent: parent, token_id: "ab".repeat(16) }), reason, field),
+        case(request!(RestoreTokenRequest { parent: parent, token_id: "ab".repeat(16) }), reason, field),
         case(request!(RevokeParticipantRequest { parent: parent, participant: "ada" }), reason, field),
         case(request!(RestoreParticipantRequest { parent: parent, participant: "ada" }), reason, field),
         case(request!(ListRevocationsRequest { parent: parent }), reason, field),

@@ -218,6 +218,7 @@ async fn projects(fixture: &Fixture) -> Result<Vec<Sample>> {
         sample(request!(RevokeApiKeyRequest { name: key })),
         sample(request!(CreateTokenRequest { parent: PROJECT, participant: "guest" })),
         sample(request!(RevokeTokenRequest { parent: PROJECT, token_id: "ab".repeat(16) })),
+        sample(request!(RestoreTokenRequest { parent: PROJECT, token_id: "ab".repeat(16) })),
         sample(request!(RevokeParticipantRequest { parent: PROJECT, participant: "guest" })),
         sample(request!(RestoreParticipantRequest { parent: PROJECT, participant: "guest" })),
         sample(request!(ListRevocationsRequest { parent: PROJECT })),

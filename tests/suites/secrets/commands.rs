@@ -22,6 +22,7 @@ async fn documented_commands_create_use_and_revoke_each_kind_of_credential() -> 
 
     create_and_revoke_tokens(&owner, &key)?;
     revoke_and_restore_participant(&owner, &key)?;
+    revoke_and_restore_token_by_id(&owner, &key)?;
     put_and_delete_provider(&operator, &owner)?;
     put_and_delete_secret(&owner)?;
     create_and_revoke_room_keys(&owner)?;
@@ -94,6 +95,28 @@ fn revoke_and_restore_participant(owner: &Shell, key: &str) -> Result<()> {
     assert!(owner.run("revocations")?.contains("participant  bob"));
     owner.run("participants restore bob")?;
     assert_eq!(bob.json("token inspect")?["token_id"], created["token_id"]);
+    Ok(())
+}
+
+fn revoke_and_restore_token_by_id(owner: &Shell, key: &str) -> Result<()> {
+    let created = owner.json(&format!("token create --api-key {key} --name cleo"))?;
+    let cleo = owner.with("CONCLAVE_TOKEN", created["token"].as_str().context("no token")?);
+    let id = created["token_id"].as_str().context("no token id")?;
+    assert_notice(owner, &format!("token revoke --id {id}"), b"", "--expire-time")?;
+    assert_eq!(cleo.refusal("rooms get lab")?, "TOKEN_REVOKED");
+    for restored in [true, false] {
+        assert_eq!(owner.json(&format!("token restore --id {id}"))?["restored"], restored);
+    }
+    assert!(!owner.run("revocations")?.contains(id));
+    assert_eq!(cleo.json("token inspect")?["token_id"], id);
+    assert_eq!(owner.refusal("token restore --id abc")?, "FIELD_INVALID");
+    Ok(())
+}
+
+fn assert_notice(shell: &Shell, arguments: &str, input: &[u8], expected: &str) -> Result<()> {
+    let errors = String::from_utf8(shell.output(arguments, input)?.stderr)?;
+    let is_expected = |line: &str| line.starts_with("notice: ") && line.contains(expected);
+    assert!(errors.lines().any(is_expected), "{arguments}: {errors}");
     Ok(())
 }
 

@@ -58,7 +58,7 @@ pub use state::{
     KeySelectionArgs, ListEntriesArgs, PutEntryArgs, StateCommand, StateLimitsArgs, ValueSourceArgs, WriteOutputField,
 };
 pub use sync::{DocumentArgs, RestoreTargetArgs, SyncCommand};
-pub use token::{CreateToken, InspectToken, RevokeToken, TokenCommand};
+pub use token::{CreateToken, InspectToken, RestoreToken, RevokeToken, TokenCommand};
 
 /// A self-hosted cluster of rooms.
 #[derive(Debug, Parser)]
@@ -90,7 +90,7 @@ pub enum Command {
         #[command(subcommand)]
         command: RoomCommand,
     },
-    /// Create, revoke and inspect participant tokens
+    /// Create, revoke, restore and inspect participant tokens
     Token {
         #[command(subcommand)]
         command: TokenCommand,

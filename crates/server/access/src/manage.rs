@@ -61,6 +61,7 @@ pub fn plan(ctx: &Context<'_>, method: &Method, request: &[u8]) -> Result<Plan, 
         .or_else(|| call.to(api_keys::revoke))
         .or_else(|| call.to(tokens::create))
         .or_else(|| call.to(tokens::revoke))
+        .or_else(|| call.to(tokens::restore))
         .or_else(|| call.to(tokens::revoke_participant))
         .or_else(|| call.to(tokens::restore_participant))
         .or_else(|| call.to(tokens::list_revocations))
@@ -159,7 +160,11 @@ fn api_error_from_refusal(refusal: MetaRefusal) -> ApiError {
 }
 
 fn full(what: &str, limit: usize) -> ApiError {
-    let message = format!("the limit of {limit} {what} is reached: remove some, or revoke a key instead of its tokens");
+    let remedy = match what {
+        "revoked tokens" => "remove those that have expired with RestoreToken, or revoke a key instead of its tokens",
+        _ => "remove some, or revoke a key instead of its tokens",
+    };
+    let message = format!("the limit of {limit} {what} is reached: {remedy}");
     ApiError::new(ErrorReason::ProjectFull, message).with("field", what).with("limit", limit)
 }
 

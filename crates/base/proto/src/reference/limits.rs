@@ -361,7 +361,7 @@ fn projects() -> Vec<Limit> {
         ),
         limit("identity providers of a project", "MAX_IDENTITY_PROVIDERS", to(count(MAX_IDENTITY_PROVIDERS as u64))),
         limit(
-            "keys, revocations and providers of all projects",
+            "revocations of all projects; keys and providers may add three quarters of this",
             "MAX_ACCESS_BYTES",
             to(bytes(MAX_ACCESS_BYTES as u64)),
         ),

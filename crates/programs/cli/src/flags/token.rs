@@ -18,6 +18,9 @@ pub enum TokenCommand {
     /// Revoke one participant token, or one token of an identity provider
     #[command(after_help = CREDENTIAL_HELP)]
     Revoke(Box<RevokeToken>),
+    /// Remove a token's revocation; the token works again unless it has expired
+    #[command(after_help = CREDENTIAL_HELP)]
+    Restore(Box<RestoreToken>),
     /// Print the identity and permissions that a token, key or invite gives; without an argument, those of --token
     Inspect(Box<InspectToken>),
 }
@@ -67,9 +70,19 @@ pub struct RevokeToken {
     #[arg(long)]
     pub id: Option<String>,
     /// With --id: the time at which the token expires, such as 2030-01-31T09:00:00Z; the cluster can then drop the
-    /// revocation [default: keep the revocation for ever]
+    /// revocation [default: keep the revocation until `conclave token restore`]
     #[arg(long, value_name = "TIME", conflicts_with_all = ["credential", "file"], value_parser = parse_timestamp)]
     pub expire_time: Option<Timestamp>,
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct RestoreToken {
+    // This field must come first, as in `RevokeToken`.
+    #[command(flatten)]
+    pub flags: ProjectFlags,
+    /// Id of the revoked token, as `conclave revocations` prints it
+    #[arg(long)]
+    pub id: String,
 }
 
 #[derive(Debug, Clone, Args)]

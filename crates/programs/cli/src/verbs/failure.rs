@@ -80,7 +80,9 @@ fn remedy(reason: ErrorReason) -> Option<&'static str> {
         ErrorReason::ScopeMissing => "use a token that grants this, as `conclave token create --scope` makes them",
         ErrorReason::ProviderUnavailable => "try again, and check the issuer in `conclave providers list`",
         ErrorReason::ProjectNotFound => "check --project, or create the project with `conclave projects create`",
-        ErrorReason::ProjectFull => "see what takes the space with `conclave keys list` and `conclave revocations`",
+        ErrorReason::ProjectFull => {
+            "see `conclave keys list` and `conclave revocations`; `conclave token restore` removes a revocation"
+        }
         ErrorReason::KeyNotFound => "look for the key in `conclave keys list` or `conclave room keys list`",
         ErrorReason::InviteUsed => "ask for a new invite",
         ErrorReason::RoomKeyLimit => "revoke keys with `conclave room keys revoke`",

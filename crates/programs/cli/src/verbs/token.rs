@@ -12,13 +12,14 @@ use super::access_output::{self, optional, time};
 use super::credential::{self, ProjectClient};
 use super::operator::{start_operator_client, table};
 use super::print;
-use crate::flags::{CreateToken, InspectToken, Output, RevokeToken, TokenCommand};
+use crate::flags::{CreateToken, InspectToken, Output, RestoreToken, RevokeToken, TokenCommand};
 use crate::system_clock::SystemClock;
 
 pub async fn run(command: TokenCommand) -> Result<()> {
     match command {
         TokenCommand::Create(arguments) => create(&arguments).await,
         TokenCommand::Revoke(arguments) => revoke(*arguments).await,
+        TokenCommand::Restore(arguments) => restore(*arguments).await,
         TokenCommand::Inspect(arguments) => inspect(&arguments).await,
     }
 }
@@ -89,8 +90,21 @@ async fn revoke(revoke: RevokeToken) -> Result<()> {
         expire_time: revoke.expire_time,
     };
     let revoked = project.client.revoke_token(request).await?.revoked.context("the answer has no token")?;
+    if revoked.expire_time.is_none() {
+        eprintln!(
+            "notice: this revocation counts towards the project's limit until `conclave token restore` removes it; \
+             with --id, give --expire-time if the token expires"
+        );
+    }
     let record = vec![json!(revoked.token_id), time(revoked.expire_time)];
     access_output::one(revoke.flags.client.output, &["token_id", "expire_time"], record)
+}
+
+async fn restore(restore: RestoreToken) -> Result<()> {
+    let project = ProjectClient::connect(&restore.flags).await?;
+    let request = v1::RestoreTokenRequest { parent: project.name, token_id: restore.id.clone() };
+    let existed = project.client.restore_token(request).await?.existed;
+    access_output::one(restore.flags.client.output, &["token_id", "restored"], vec![json!(restore.id), json!(existed)])
 }
 
 async fn inspect(inspect: &InspectToken) -> Result<()> {

@@ -25,9 +25,8 @@ const ENDED_KEY_KEPT_MS: u64 = 30 * 24 * HOUR_MS;
 /// Time for which a token's revocation stays in the table after the token expires. A gateway whose clock is behind
 /// would otherwise accept the token again.
 const EXPIRED_TOKEN_KEPT_MS: u64 = HOUR_MS;
-/// Size in bytes up to which API keys and identity providers may fill the cluster table's credentials. The rest of
-/// `MAX_ACCESS_BYTES` is reserved for revocations.
-const MAX_BYTES_BEFORE_REVOCATIONS: usize = MAX_ACCESS_BYTES / 4 * 3;
+/// Size in bytes up to which API keys and identity providers may fill the cluster table's credentials.
+const MAX_KEY_AND_PROVIDER_BYTES: usize = MAX_ACCESS_BYTES / 4 * 3;
 
 /// A command that changes the credentials of one project.
 #[derive(Debug, Clone, PartialEq)]
@@ -74,7 +73,7 @@ pub(crate) fn apply(table: &mut ClusterTable, command: &ChangeAccess) -> Result<
         return Err(AccessRefusal::UnknownProject(project.clone()).into());
     }
     let mut access = table.access.of(project).clone();
-    let mut max_bytes = MAX_BYTES_BEFORE_REVOCATIONS;
+    let mut max_bytes = MAX_KEY_AND_PROVIDER_BYTES;
     match change {
         Change::CreateKey(key) => create_key(table, &mut access, key)?,
         Change::EndKey(end) => {
@@ -89,6 +88,13 @@ pub(crate) fn apply(table: &mut ClusterTable, command: &ChangeAccess) -> Result<
             *kept_until = expires.max(*kept_until);
             max_bytes = MAX_ACCESS_BYTES;
         }
+        Change::RestoreToken(id) => {
+            if table.feature_level < FeatureLevel(3) {
+                return Err(TableError::new("feature_level", "must be at least 3 to restore a token").into());
+            }
+            let id: [u8; 16] = crate::table::wire::uuid("token_id", id)?;
+            access.revoked_tokens.remove(&id);
+        }
         Change::RevokeParticipant(name) => {
             access.revoked_participants.insert(name.clone());
             max_bytes = MAX_ACCESS_BYTES;
@@ -99,12 +105,13 @@ pub(crate) fn apply(table: &mut ClusterTable, command: &ChangeAccess) -> Result<
     }
     remove_obsolete_records(table, &mut access, *now);
     check_project_limits(table.access.of(project), &access, *now)?;
-    let bytes_before = encoded_size_in_bytes(&table.access);
+    let space = Space::of(change, table.feature_level);
+    let bytes_before = space.used_bytes(&table.access);
     let mut projects = std::mem::take(&mut table.access.projects);
     projects.insert(project.clone(), Arc::new(access));
     table.access = Access::new(projects);
-    if encoded_size_in_bytes(&table.access) > max_bytes.max(bytes_before) {
-        return Err(AccessRefusal::Full { what: "bytes of credentials in the cluster", limit: max_bytes }.into());
+    if space.used_bytes(&table.access) > max_bytes.max(bytes_before) {
+        return Err(AccessRefusal::Full { what: space.description(), limit: max_bytes }.into());
     }
     Ok(())
 }
@@ -195,6 +202,40 @@ fn check_project_limits(before: &ProjectAccess, after: &ProjectAccess, now: Time
     Ok(())
 }
 
-fn encoded_size_in_bytes(access: &Access) -> usize {
-    access.to_wire().iter().map(Message::encoded_len).sum()
+/// The records that count against a change's size limit.
+#[derive(Clone, Copy)]
+enum Space {
+    /// All records, as at feature level 2.
+    Shared,
+    KeysAndProviders,
+    Revocations,
+}
+
+impl Space {
+    fn of(change: &Change, level: FeatureLevel) -> Space {
+        match change {
+            _ if level < FeatureLevel(3) => Space::Shared,
+            Change::RevokeToken(_) | Change::RevokeParticipant(_) => Space::Revocations,
+            _ => Space::KeysAndProviders,
+        }
+    }
+
+    fn used_bytes(self, access: &Access) -> usize {
+        let counted = |all: wire::ProjectAccess| match self {
+            Space::Shared => all,
+            Space::KeysAndProviders => {
+                wire::ProjectAccess { revoked_participants: Vec::new(), revoked_tokens: Vec::new(), ..all }
+            }
+            Space::Revocations => wire::ProjectAccess { keys: Vec::new(), providers: Vec::new(), ..all },
+        };
+        access.to_wire().into_iter().map(|project| counted(project).encoded_len()).sum()
+    }
+
+    fn description(self) -> &'static str {
+        match self {
+            Space::Shared => "bytes of credentials in the cluster",
+            Space::KeysAndProviders => "bytes of keys and identity providers in the cluster",
+            Space::Revocations => "bytes of revocations in the cluster",
+        }
+    }
 }

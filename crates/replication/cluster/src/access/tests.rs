@@ -3,7 +3,7 @@
 use conclave_proto::internal::v1::change_access::Change;
 use conclave_proto::internal::v1::{EndKey, ProviderRecord, RevokedTokenRecord};
 use conclave_types::FeatureLevel;
-use conclave_types::limits::{MAX_ACCESS_BYTES, MAX_API_KEYS, MAX_REVOKED_PARTICIPANTS};
+use conclave_types::limits::{MAX_ACCESS_BYTES, MAX_API_KEYS, MAX_REVOKED_PARTICIPANTS, MAX_REVOKED_TOKENS};
 
 use super::*;
 use crate::apply::tests::{changed, founded};
@@ -141,4 +141,42 @@ fn keys_can_be_revoked_and_participants_restored_when_access_data_is_at_its_size
     }
     after(&table, NOW, end("first", NOW, None));
     after(&table, NOW, Change::RestoreParticipant("eve".into()));
+}
+
+#[test]
+fn full_space_for_revocations_does_not_stop_keys_and_providers_at_level_3() {
+    let names = (0..MAX_REVOKED_PARTICIPANTS).map(|number| format!("{number:0128}"));
+    let full = Arc::new(ProjectAccess { revoked_participants: names.collect(), ..Default::default() });
+    let mut table = ClusterTable { feature_level: FeatureLevel(3), ..table() };
+    let others = 0..=MAX_ACCESS_BYTES / (128 * MAX_REVOKED_PARTICIPANTS);
+    table.access.projects.extend(others.map(|number| (format!("p{number}").parse().unwrap(), full.clone())));
+    for change in [Change::CreateKey(key("a")), end("a", NOW + 5, Some("b")), provider("login")] {
+        table = after(&table, NOW, change);
+    }
+    assert!(table.access.key("b").is_some());
+    let huge_key = ApiKeyRecord { display_name: "x".repeat(MAX_ACCESS_BYTES / 4 * 3), ..key("c") };
+    for change in [Change::CreateKey(huge_key), token(NOW + 1)] {
+        assert!(matches!(refusal(&table, change), MetaRefusal::Access(AccessRefusal::Full { .. })));
+    }
+}
+
+#[test]
+fn restoring_a_token_needs_level_3_and_frees_space_for_another_revocation() {
+    let ids = (0..MAX_REVOKED_TOKENS as u128).map(|number| (number.to_be_bytes(), Timestamp(u64::MAX)));
+    let mut table = table();
+    table
+        .access
+        .projects
+        .insert(demo(), Arc::new(ProjectAccess { revoked_tokens: ids.collect(), ..Default::default() }));
+    let restore = Change::RestoreToken(vec![0_u8; 16].into());
+    assert!(refusal(&table, restore.clone()).to_string().starts_with("feature_level"));
+
+    table.feature_level = FeatureLevel(3);
+    let full = AccessRefusal::Full { what: "revoked tokens", limit: MAX_REVOKED_TOKENS };
+    assert_eq!(refusal(&table, token(NOW + 1)), full.into());
+    let restore = command(NOW, restore);
+    assert_eq!(MetaCommand::decode(&restore.encode()).as_ref(), Ok(&restore));
+    let table = changed(Some(&table), &restore);
+    assert_eq!(crate::apply::apply(Some(&table), &restore), Ok(Applied::Unchanged));
+    assert_eq!(after(&table, NOW, token(NOW + 1)).access.of(&demo()).revoked_tokens.len(), MAX_REVOKED_TOKENS);
 }

@@ -66,6 +66,14 @@ pub(super) fn revoke(ctx: &Context<'_>, request: v1::RevokeTokenRequest) -> Resu
     Ok(Plan::new(command, v1::RevokeTokenResponse { revoked: Some(describe(id, expires)) }))
 }
 
+pub(super) fn restore(ctx: &Context<'_>, request: v1::RestoreTokenRequest) -> Result<Plan, ApiError> {
+    let project = ctx.project(&request.parent)?;
+    let id = parse_token_id(&request.token_id)?;
+    let existed = ctx.table.access.of(&project).revoked_tokens.contains_key(&id.0);
+    let (command, _) = ctx.change(&project, Change::RestoreToken(Bytes::copy_from_slice(&id.0)))?;
+    Ok(Plan::new(command, v1::RestoreTokenResponse { existed }))
+}
+
 pub(super) fn revoke_participant(ctx: &Context<'_>, request: v1::RevokeParticipantRequest) -> Result<Plan, ApiError> {
     let project = ctx.project(&request.parent)?;
     parse_name_field::<ParticipantName>("participant", &request.participant)?;
@@ -117,14 +125,19 @@ fn parse_id_and_expiry(
     id: &str,
     expire_time: Option<prost_types::Timestamp>,
 ) -> Result<(TokenId, Timestamp), ApiError> {
-    let mut bytes = [0; 16];
-    hex::decode_to_slice(id, &mut bytes)
-        .map_err(|_| ApiError::field_invalid("token_id", "must be 32 hexadecimal digits"))?;
+    let id = parse_token_id(id)?;
     let expires = expire_time.map_or(Some(NEVER), |time| timestamp_from_protobuf(&time));
     // Refuse an expiry time in the past. Such a time is probably a mistake, and would make the cluster forget the
     // revocation at once.
     let expires = expires.filter(|expires| *expires > ctx.now);
-    Ok((TokenId(bytes), expires.ok_or_else(|| ApiError::field_invalid("expire_time", "must be in the future"))?))
+    Ok((id, expires.ok_or_else(|| ApiError::field_invalid("expire_time", "must be in the future"))?))
+}
+
+fn parse_token_id(id: &str) -> Result<TokenId, ApiError> {
+    let mut bytes = [0; 16];
+    hex::decode_to_slice(id, &mut bytes)
+        .map_err(|_| ApiError::field_invalid("token_id", "must be 32 hexadecimal digits"))?;
+    Ok(TokenId(bytes))
 }
 
 fn describe(id: TokenId, expires: Timestamp) -> v1::RevokedToken {
