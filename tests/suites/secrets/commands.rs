@@ -27,6 +27,7 @@ async fn documented_commands_create_use_and_revoke_each_kind_of_credential() -> 
     put_and_delete_secret(&owner)?;
     create_and_revoke_room_keys(&owner)?;
     redeem_invite(&owner, &guest)?;
+    check_notices_for_misleading_input(&operator, &owner)?;
     rotate_and_revoke_key(&operator, &key)?;
     assert_eq!(cluster.panics(), Vec::<String>::new());
     Ok(())
@@ -111,6 +112,18 @@ fn revoke_and_restore_token_by_id(owner: &Shell, key: &str) -> Result<()> {
     assert_eq!(cleo.json("token inspect")?["token_id"], id);
     assert_eq!(owner.refusal("token restore --id abc")?, "FIELD_INVALID");
     Ok(())
+}
+
+fn check_notices_for_misleading_input(operator: &Shell, owner: &Shell) -> Result<()> {
+    assert_notice(operator, "participants revoke eve", b"", "project default")?;
+    assert_notice(owner, "participants restore eve", b"", "project shop")?;
+    assert_notice(operator, "token create --name bot --scope state=users/*/name", b"", "users/*/name")?;
+    assert_notice(owner, "room keys create lab --name eve --scope sync --scope sync.read=a", b"", "no effect")?;
+    let commit = json!({
+        "conditions": [{"unchanged": {"prefix": "state/stock/", "sinceRevision": 1}}],
+        "writes": [{"putEntry": {"name": "state/stock/tea", "text": "4"}}],
+    });
+    assert_notice(owner, "room commit lab --file -", commit.to_string().as_bytes(), "unchanged.prefix")
 }
 
 fn assert_notice(shell: &Shell, arguments: &str, input: &[u8], expected: &str) -> Result<()> {

@@ -87,6 +87,10 @@ impl Rights {
             let paths = named(self.path_rights_by_scope_name(), readable.unwrap_or(name))?;
             let granted = |path| GrantedPath { pattern: PathPattern::from(path), read_only: readable.is_some() };
             match (argument.map(granted), &mut *paths) {
+                // The first match decides, so earlier read-only patterns must stay in force.
+                (None, PathRights::Paths(list)) if list.iter().any(|path| path.read_only) => {
+                    list.push(GrantedPath { pattern: PathPattern::from("*"), read_only: false });
+                }
                 (None, _) | (_, PathRights::All) => *paths = PathRights::All,
                 (Some(path), PathRights::None) => *paths = PathRights::Paths(vec![path]),
                 (Some(path), PathRights::Paths(list)) => list.push(path),
@@ -156,6 +160,15 @@ mod tests {
         assert_eq!(rights, Rights { messaging, state, ..Default::default() });
         assert_eq!(Rights::from_scopes(&["sync", "sync.read=a"]).unwrap().sync, PathRights::All);
         assert_eq!(Rights::from_scopes(&["queues.send=a", "queues.send"]).unwrap().queues.send, Queues::All);
+    }
+
+    #[test]
+    fn scope_without_a_path_keeps_earlier_patterns_read_only() {
+        for name in ["sync", "state", "files", "secrets"] {
+            let read_only = format!("{name}.read=config/*");
+            let rights = Rights::from_scopes(&[read_only.as_str(), name]).unwrap();
+            assert_eq!(rights.to_scopes(), [read_only, format!("{name}=*")]);
+        }
     }
 
     #[test]

@@ -17,6 +17,7 @@ mod documents;
 mod events;
 mod failure;
 mod messaging;
+mod notices;
 mod participants;
 mod payload;
 pub mod print;

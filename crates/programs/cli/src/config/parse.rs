@@ -8,6 +8,7 @@ use conclave_telemetry::LogFormat;
 use conclave_tls::NodeTlsMode;
 use conclave_types::ProjectId;
 use conclave_types::limits::MAX_SHARDS;
+use tracing_subscriber::filter::LevelFilter;
 
 use super::Address;
 use crate::flags::{parse_duration, written_duration};
@@ -174,8 +175,21 @@ pub fn audience(text: &str) -> Result<String, Rule> {
 }
 
 pub fn log_filter(text: &str) -> Result<String, Rule> {
+    if let Some(word) = misspelled_log_level(text) {
+        return Err(format!("a level (off, error, warn, info, debug or trace); for a module, write {word}=LEVEL"));
+    }
     let valid = !text.is_empty() && tracing_subscriber::EnvFilter::try_new(text).is_ok();
     if valid { Ok(text.to_owned()) } else { Err("a level, or a filter such as info,conclave_raft=debug".to_owned()) }
+}
+
+/// Returns a word that stands in place of a filter's level. `tracing` would read the word as a module's name, and turn
+/// off the log of all other modules.
+fn misspelled_log_level(filter: &str) -> Option<&str> {
+    let words = || filter.split(',').map(str::trim).filter(|word| !word.is_empty());
+    if words().any(|word| word.parse::<LevelFilter>().is_ok()) {
+        return None;
+    }
+    words().find(|word| !word.contains(['=', ':', '_', '[']) && !matches!(*word, "conclave" | "openraft"))
 }
 
 pub fn log_format(text: &str) -> Result<LogFormat, Rule> {
@@ -254,6 +268,16 @@ mod tests {
         assert!(audience(&"a".repeat(255)).is_ok());
         for bad in ["", "a\nb", &"a".repeat(256)] {
             assert_eq!(audience(bad), Err("1 to 255 characters without control characters".to_owned()), "{bad:?}");
+        }
+    }
+
+    #[test]
+    fn misspelled_log_level_is_rejected_but_a_module_name_is_not() {
+        for bad in ["warning", "WARNING", "fatal", "verbose,conclave_raft=debug"] {
+            assert!(log_filter(bad).unwrap_err().contains("error, warn, info"), "{bad}");
+        }
+        for good in ["WARN", "warn,openraft", "info,h2", "conclave_raft", "h2=debug"] {
+            assert_eq!(log_filter(good), Ok(good.to_owned()));
         }
     }
 

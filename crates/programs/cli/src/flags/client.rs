@@ -101,14 +101,14 @@ pub enum RoomsCommand {
         #[command(flatten)]
         retention: Retention,
         /// Update only if the room's current etag matches
-        #[arg(long)]
+        #[arg(long, value_parser = parse_etag)]
         etag: Option<String>,
     },
     /// Delete a room and all its contents
     Delete {
         room: RoomName,
         /// Delete only if the room's current etag equals this value
-        #[arg(long)]
+        #[arg(long, value_parser = parse_etag)]
         etag: Option<String>,
     },
     /// Follow what happens in a room: documents, messages, queues, state and participants
@@ -183,4 +183,12 @@ pub(super) fn parse_key_value_pair(text: &str) -> Result<(String, String), Strin
 pub(super) fn json(text: &str) -> Result<String, String> {
     serde_json::from_str::<serde::de::IgnoredAny>(text).map_err(|error| format!("must be JSON: {error}"))?;
     Ok(text.to_owned())
+}
+
+/// Refuses an empty etag, which the API reads as "no condition". An unset shell variable produces one.
+fn parse_etag(text: &str) -> Result<String, &'static str> {
+    match text {
+        "" => Err("must not be empty; give the etag that `conclave rooms get` prints, or omit the flag"),
+        _ => Ok(text.to_owned()),
+    }
 }

@@ -10,6 +10,8 @@ use super::SecretText;
 #[derive(Debug, Clone, Subcommand)]
 pub enum SecretsCommand {
     /// Create a secret, or replace its value
+    // The generated usage line would show the value first.
+    #[command(override_usage = "conclave room secrets put [OPTIONS] <ROOM> <NAME> <VALUE|--file <FILE>>")]
     Put {
         #[command(flatten)]
         target: SecretArgs,

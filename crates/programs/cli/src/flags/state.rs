@@ -28,6 +28,9 @@ pub enum StateCommand {
         "put my-room game/map --file map.png --header type=image/png",
         "put my-room locks/report ann --if-absent --ttl 30s --field revision",
     ]))]
+    // The generated usage line would show the value first.
+    #[command(override_usage = "conclave room state put [OPTIONS] <ROOM> <KEY> \
+                                <VALUE|--text <TEXT>|--json <JSON>|--file <FILE>>")]
     Put(Box<PutEntryArgs>),
     /// Add a number to an entry whose value is a decimal integer; an absent entry counts as 0
     #[command(after_help = examples(&["add my-room game/visits", "add my-room game/seats -1 --field sum"]))]

@@ -32,6 +32,9 @@ pub async fn run(flags: &ProjectFlags, command: ProvidersCommand) -> Result<()> 
 async fn put(flags: &ProjectFlags, id: &str, path: &Path) -> Result<()> {
     let bytes = payload::read_file(path).with_context(|| path.display().to_string())?;
     let settings = file::parse(&bytes).with_context(|| path.display().to_string())?;
+    for rule in &settings.rules {
+        super::notices::report_scopes(&rule.scopes);
+    }
     let new_field = field_of_level_3(&settings);
     let identity_provider = Some(with_guard(settings));
     let project = ProjectClient::connect(flags).await?;

@@ -6,11 +6,13 @@ use serde_json::{Value, json};
 
 use super::access_output::{self, time};
 use super::credential::ProjectClient;
+use super::notices;
 use crate::flags::{ParticipantAccessCommand, ProjectFlags};
 
 /// Runs `conclave participants …`.
 pub async fn revoke_or_restore_participant(flags: &ProjectFlags, command: ParticipantAccessCommand) -> Result<()> {
-    let ProjectClient { client, name: parent } = ProjectClient::connect(flags).await?;
+    let ProjectClient { client, name: project } = ProjectClient::connect(flags).await?;
+    let parent = project.clone();
     let record = match command {
         ParticipantAccessCommand::Revoke { name } => {
             client.revoke_participant(v1::RevokeParticipantRequest { parent, participant: name.to_string() }).await?;
@@ -21,6 +23,7 @@ pub async fn revoke_or_restore_participant(flags: &ProjectFlags, command: Partic
             vec![json!(name.as_str()), json!(false)]
         }
     };
+    notices::report_implied_project(flags, &project);
     access_output::one(flags.client.output, &["participant", "revoked"], record)
 }
 

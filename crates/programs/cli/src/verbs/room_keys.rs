@@ -28,6 +28,7 @@ pub async fn run(flags: &ClientFlags, command: RoomKeysCommand) -> Result<()> {
 }
 
 async fn create(client: &Client, output: Output, create: CreateRoomKeyArgs) -> Result<()> {
+    super::notices::report_scopes(&create.scopes);
     let invite = v1::Invite {
         prefix: create.invite_prefix.unwrap_or_default(),
         ttl: create.invite_expires.map(TryInto::try_into).transpose()?,

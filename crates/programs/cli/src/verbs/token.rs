@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::access_output::{self, optional, time};
 use super::credential::{self, ProjectClient};
 use super::operator::{start_operator_client, table};
-use super::print;
+use super::{notices, print};
 use crate::flags::{CreateToken, InspectToken, Output, RestoreToken, RevokeToken, TokenCommand};
 use crate::system_clock::SystemClock;
 
@@ -43,6 +43,7 @@ async fn create(create: &CreateToken) -> Result<()> {
         Some(key) => sign_with_api_key(create, scopes, &key.0).await?,
         None => sign_with_cluster_token(create, &scopes).await?,
     };
+    notices::report_scopes(&create.scopes);
     if create.client.output == Output::Table {
         return print::line(&token);
     }
@@ -84,12 +85,13 @@ async fn revoke(revoke: RevokeToken) -> Result<()> {
     let token = credential::read(&revoke.revoked)?.unwrap_or_default();
     let project = ProjectClient::connect(&revoke.flags).await?;
     let request = v1::RevokeTokenRequest {
-        parent: project.name,
+        parent: project.name.clone(),
         token,
         token_id: revoke.id.unwrap_or_default(),
         expire_time: revoke.expire_time,
     };
     let revoked = project.client.revoke_token(request).await?.revoked.context("the answer has no token")?;
+    notices::report_implied_project(&revoke.flags, &project.name);
     if revoked.expire_time.is_none() {
         eprintln!(
             "notice: this revocation counts towards the project's limit until `conclave token restore` removes it; \
@@ -102,8 +104,9 @@ async fn revoke(revoke: RevokeToken) -> Result<()> {
 
 async fn restore(restore: RestoreToken) -> Result<()> {
     let project = ProjectClient::connect(&restore.flags).await?;
-    let request = v1::RestoreTokenRequest { parent: project.name, token_id: restore.id.clone() };
+    let request = v1::RestoreTokenRequest { parent: project.name.clone(), token_id: restore.id.clone() };
     let existed = project.client.restore_token(request).await?.existed;
+    notices::report_implied_project(&restore.flags, &project.name);
     access_output::one(restore.flags.client.output, &["token_id", "restored"], vec![json!(restore.id), json!(existed)])
 }
 

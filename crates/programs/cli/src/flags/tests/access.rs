@@ -58,3 +58,19 @@ fn missing_or_contradictory_arguments_are_refused() {
         assert!(parse(&format!("conclave {line}")).is_err(), "{line}");
     }
 }
+
+#[test]
+fn empty_etag_is_refused() {
+    for verb in ["update", "delete"] {
+        let error = Cli::try_parse_from(["conclave", "rooms", verb, "lab", "--etag", ""]).unwrap_err().to_string();
+        assert!(error.contains("--etag") && error.contains("must not be empty"), "{error}");
+    }
+}
+
+#[test]
+fn usage_of_put_shows_the_value_last() {
+    for (noun, expected) in [("state", "<ROOM> <KEY> <VALUE|"), ("secrets", "<ROOM> <NAME> <VALUE|")] {
+        let help = parse(&format!("conclave room {noun} put --help")).unwrap_err().to_string();
+        assert!(help.contains(expected), "{help}");
+    }
+}

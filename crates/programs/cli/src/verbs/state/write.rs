@@ -90,6 +90,9 @@ fn condition(write: &EntryWriteArgs) -> Option<v1::EntryCondition> {
         EntryWriteArgs { if_absent: true, .. } => Kind::Absent(true),
         EntryWriteArgs { if_present: true, .. } => Kind::Absent(false),
         EntryWriteArgs { if_unchanged: Some(prefix), since: Some(since), .. } => {
+            if let Some(problem) = crate::verbs::notices::key_prefix_problem(prefix.as_str()) {
+                eprintln!("notice: --if-unchanged {problem}");
+            }
             Kind::Unchanged(v1::UnchangedPrefix { prefix: prefix.to_string(), since_revision: *since })
         }
         _ => return None,

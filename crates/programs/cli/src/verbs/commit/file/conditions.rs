@@ -4,6 +4,7 @@ use anyhow::Result;
 use conclave_proto::v1;
 
 use super::field::Field;
+use crate::verbs::notices::key_prefix_problem;
 
 pub fn commit_condition(condition: &Field<'_>) -> Result<v1::CommitCondition> {
     use v1::commit_condition::Kind;
@@ -34,7 +35,11 @@ fn entry_revision(entry: &Field<'_>) -> Result<v1::EntryRevision> {
 
 fn parse_unchanged_prefix_condition(unchanged: &Field<'_>) -> Result<v1::UnchangedPrefix> {
     let [prefix, since_revision] = unchanged.fields(["prefix", "sinceRevision"])?;
-    Ok(v1::UnchangedPrefix { prefix: prefix.or_default()?, since_revision: since_revision.revision()? })
+    let text: String = prefix.or_default()?;
+    if let Some(problem) = key_prefix_problem(&text) {
+        eprintln!("notice: {}", prefix.error(problem));
+    }
+    Ok(v1::UnchangedPrefix { prefix: text, since_revision: since_revision.revision()? })
 }
 
 fn parse_current_delivery_condition(delivery: &Field<'_>) -> Result<v1::CurrentDelivery> {
