@@ -204,6 +204,6 @@ pub const MAX_REVOKED_PARTICIPANTS: usize = 2_000;
 /// Maximum number of a project's identity providers.
 pub const MAX_IDENTITY_PROVIDERS: usize = 8;
 /// Maximum encoded size of the revocations of all projects. Keys and identity providers may take three quarters of this
-/// size: in addition from feature level 3 on, and as a part of it at level 2. The limit exists because this data is part
-/// of the cluster table, which hosts send to gateways in one message.
+/// size: in addition from feature level 3 on, and as a part of it at level 2. The limit exists because this data is
+/// part of the cluster table, which hosts send to gateways in one message.
 pub const MAX_ACCESS_BYTES: usize = 2 << 20;

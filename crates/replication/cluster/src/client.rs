@@ -29,7 +29,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// HTTP/2 ping interval and ping timeout. Without pings an idle stream would not detect a dead host.
 const KEEPALIVE: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(3));
 /// Maximum size of a gRPC response from the metadata service. An encoded cluster table always fits: its credentials
-/// take at most 2 MiB, and its project names and shard entries together take about 1 MiB.
+/// take at most 3.5 MiB, and its project names and shard entries together take about 1 MiB.
 const MAX_TABLE_BYTES: usize = 6 << 20;
 /// Maximum number of "not leader" redirects to follow before trying the next host. The limit stops hosts from
 /// redirecting to each other forever.
