@@ -81,6 +81,8 @@ pub enum SyncCommand {
         to: Option<u64>,
     },
     /// Restore a document's earlier content by applying a new edit
+    // The generated usage line would show the version first.
+    #[command(override_usage = "conclave room sync restore [OPTIONS] <ROOM> <DOCUMENT> <VERSION|--time <TIME>>")]
     Restore {
         #[command(flatten)]
         target: DocumentArgs,

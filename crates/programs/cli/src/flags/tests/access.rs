@@ -74,3 +74,9 @@ fn usage_of_put_shows_the_value_last() {
         assert!(help.contains(expected), "{help}");
     }
 }
+
+#[test]
+fn usage_of_restore_shows_the_version_last() {
+    let help = parse("conclave room sync restore --help").unwrap_err().to_string();
+    assert!(help.contains("<ROOM> <DOCUMENT> <VERSION|"), "{help}");
+}
