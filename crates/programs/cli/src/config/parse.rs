@@ -175,11 +175,13 @@ pub fn audience(text: &str) -> Result<String, Rule> {
 }
 
 pub fn log_filter(text: &str) -> Result<String, Rule> {
-    if let Some(word) = misspelled_log_level(text) {
-        return Err(format!("a level (off, error, warn, info, debug or trace); for a module, write {word}=LEVEL"));
+    if text.is_empty() || tracing_subscriber::EnvFilter::try_new(text).is_err() {
+        return Err("a level, or a filter such as info,conclave_raft=debug".to_owned());
     }
-    let valid = !text.is_empty() && tracing_subscriber::EnvFilter::try_new(text).is_ok();
-    if valid { Ok(text.to_owned()) } else { Err("a level, or a filter such as info,conclave_raft=debug".to_owned()) }
+    // Released versions start with such a filter, so it is not refused.
+    let Some(word) = misspelled_log_level(text) else { return Ok(text.to_owned()) };
+    eprintln!("notice: {word:?} is not a log level (off, error, warn, info, debug or trace), so the level is warn");
+    Ok(format!("warn,{text}"))
 }
 
 /// Returns a word that stands in place of a filter's level. `tracing` would read the word as a module's name, and turn
@@ -272,9 +274,9 @@ mod tests {
     }
 
     #[test]
-    fn misspelled_log_level_is_rejected_but_a_module_name_is_not() {
+    fn misspelled_log_level_falls_back_to_warn_but_a_module_name_is_kept() {
         for bad in ["warning", "WARNING", "fatal", "verbose,conclave_raft=debug"] {
-            assert!(log_filter(bad).unwrap_err().contains("error, warn, info"), "{bad}");
+            assert_eq!(log_filter(bad), Ok(format!("warn,{bad}")));
         }
         for good in ["WARN", "warn,openraft", "info,h2", "conclave_raft", "h2=debug"] {
             assert_eq!(log_filter(good), Ok(good.to_owned()));
