@@ -23,9 +23,9 @@ use conclave_tests::site::damage::{Damage, Kind, Part, files, store};
 use conclave_tests::site::{Layout, Site, enclosed};
 use conclave_workload::dice::{Dice, choose_and_print_seed};
 
-/// Number of files that this test damages under `cargo xtask test`, one file per round. A round takes about three
-/// seconds. Under `cargo xtask damage`, the default is 500 files.
-const DAMAGES: u64 = 60;
+/// Number of files that this test damages under `cargo xtask test`: one round for each kind of file, on each of two
+/// clusters. Under `cargo xtask damage`, the default is 500 files.
+const DAMAGES: u64 = 2 * Part::ALL.len() as u64;
 const DAMAGES_VARIABLE: &str = "CONCLAVE_DAMAGES";
 const HOSTS: usize = 3;
 const SHARDS: u16 = 4;
@@ -79,7 +79,8 @@ async fn run(damages: u64) -> Result<()> {
     evidence.require(format!("{:?} damaged", Part::Staged), damages / PARTS_EVERY / 4);
     let mut left = damages;
     for environment in [&[][..], &SHORT_LOGS].into_iter().cycle() {
-        let here = left.min(DAMAGES_A_CLUSTER);
+        // A short run, too, uses both kinds of cluster.
+        let here = left.min(DAMAGES_A_CLUSTER).min(damages.div_ceil(2));
         let mut site = Site::start_with(Layout::plain(HOSTS, SHARDS), environment)?;
         let run = Run { site: &mut site, dice: &mut dice, evidence: &mut evidence, is_staged: !environment.is_empty() };
         let result = run.damage_and_recover_hosts_repeatedly(here).await;

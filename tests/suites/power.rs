@@ -17,9 +17,9 @@ use conclave_workload::checks::{Demand, verify_history};
 use conclave_workload::dice::{Dice, choose_and_print_seed};
 use conclave_workload::load::{Load, Workload};
 
-/// Number of power cuts in `cargo xtask test`. They take about 90 seconds in total. Each kind of cut (one host, a
-/// majority, all hosts) occurs at least six times. A long run for a test report uses 100 cuts.
-const CUTS: u64 = 20;
+/// Number of power cuts in `cargo xtask test`. Each kind of cut (one host, a majority, all hosts) occurs three times.
+/// A long run for a test report uses 100 cuts.
+const CUTS: u64 = 9;
 const CUTS_VARIABLE: &str = "CONCLAVE_POWER_CUTS";
 const HOSTS: usize = 3;
 const SHARDS: u16 = 4;

@@ -1,6 +1,7 @@
 //! Compares the size of a compacted document with the size that yrs itself produces.
 
 use std::fs::File;
+use std::io::BufReader;
 use std::path::Path;
 
 use bytes::Bytes;
@@ -29,7 +30,7 @@ fn written() -> (Vec<Bytes>, Author) {
 
 fn recorded(path: &Path) -> (Vec<Bytes>, Author) {
     let file = File::open(path).expect("a recorded paper");
-    let trace: Value = serde_json::from_reader(GzDecoder::new(file)).expect("JSON");
+    let trace: Value = serde_json::from_reader(BufReader::new(GzDecoder::new(file))).expect("JSON");
     let author = Author::new(3_141_592_653, GcMode::Collects);
     let text = author.doc.get_or_insert_text("text");
     let type_in = |transaction: &Value| {

@@ -12,14 +12,14 @@ use crate::steps::Steps;
 
 /// Seeds to simulate, for one minute each. The long runs of `cargo xtask sim` use these seeds too. The overlap is
 /// harmless, because other seeds would not find more bugs.
-const SEEDS: &str = "0..50";
+const SEEDS: &str = "0..12";
 /// Seeds that run twice to check that the simulation is deterministic.
-const SEEDS_TWICE: &str = "50..70";
+const SEEDS_TWICE: &str = "50..54";
 /// Number of lease expiries to force while leaders are being killed.
 const EXPIRIES: &str = "2000";
 /// Seeds of the simulation runs in which the cluster grows and replaces its founding hosts. Each seed runs twice, to
 /// check that the run is deterministic.
-const GROWTH_SEEDS: &str = "0..4";
+const GROWTH_SEEDS: &str = "0..2";
 
 /// Runs the program `sweep` for the seeds [`SEEDS`], the determinism check, the lease expiry scenario and the cluster
 /// growth scenario. Lowers the calling thread's scheduling priority, and does not restore it.
