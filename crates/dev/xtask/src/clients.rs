@@ -30,8 +30,8 @@ const BUILD: &str = "build.sh";
 /// succeeds. The `clients` test suite uses the two files to distinguish missing tools from a failed build.
 const FETCHED: &str = ".fetched";
 const BUILT: &str = ".built";
-/// Time limit for each fetch or build script. A script takes up to a minute when nothing is cached.
-const SCRIPT_LIMIT: Duration = Duration::from_secs(4 * 60);
+/// Time limit for each fetch or build script. Without a cache and beside the Rust build, a script takes minutes.
+const SCRIPT_LIMIT: Duration = Duration::from_secs(15 * 60);
 
 /// Builds a client for each language whose tools are installed, and returns their folder.
 pub fn built(root: &Path, tools: &Path) -> Result<PathBuf> {

@@ -18,7 +18,7 @@ use crate::setup::is_program_installed;
 
 /// Time limit for one download. Most downloads are a few megabytes, but the Node.js release for the benchmark against
 /// other Yjs servers is 50 MB.
-const DOWNLOAD_LIMIT: Duration = Duration::from_secs(3 * 60);
+const DOWNLOAD_LIMIT: Duration = Duration::from_secs(10 * 60);
 const REQUIREMENTS: &str = "requirements.txt";
 
 /// A set of packages, defined by the files that pin their versions.

@@ -26,7 +26,9 @@ pub const ALL_TESTS: [&str; 2] = ["--bins", "--tests"];
 const SIMULATION_FLAGS: [&str; 2] = ["--cfg=tokio_unstable", "--cfg=getrandom_backend=\"linux_getrandom\""];
 
 /// Wrapper around the compiler that builds test executables without optimisation. A cargo profile cannot do this,
-/// because it gives a crate's library and its tests the same settings.
+/// because it gives a crate's library and its tests the same settings. Without optimisation, the compiler would turn
+/// debug assertions on by default, so the wrapper turns them off. That flag comes before cargo's flags, so that a
+/// profile can still turn them on.
 ///
 /// The script needs bash, because cargo sets environment variables with a hyphen in their name, and Debian's `sh` would
 /// drop them.
@@ -34,7 +36,7 @@ const WRAPPER: &str = r#"#!/usr/bin/env bash
 compiler=$1
 shift
 for argument; do
-    [ "$argument" = --test ] && exec "$compiler" "$@" -C opt-level=0
+    [ "$argument" = --test ] && exec "$compiler" -C debug-assertions=off "$@" -C opt-level=0
 done
 exec "$compiler" "$@"
 "#;
@@ -94,6 +96,10 @@ impl QuickBuild {
     fn with_environment(&self, mut command: Command) -> Command {
         command.env("RUSTC_WORKSPACE_WRAPPER", &self.wrapper);
         command.env("CARGO_ENCODED_RUSTFLAGS", compiler_flags(self.rocksdb.as_deref()));
+        if std::env::var_os("CARGO_INCREMENTAL").is_some_and(|value| value == "1") {
+            // The compiler reuses only whole units, so they must be small.
+            command.env("CARGO_PROFILE_QUICK_CODEGEN_UNITS", "256");
+        }
         command.envs(self.rocksdb.iter().map(|folder| ("ROCKSDB_LIB_DIR", folder)));
         command
     }
@@ -123,7 +129,7 @@ mod tests {
         assert_eq!(forwarded_compiler_arguments(&["a --test b.rs"]), "a --test b.rs");
         assert_eq!(
             forwarded_compiler_arguments(&["lib.rs", "--test", "-Copt-level=1"]),
-            "lib.rs --test -Copt-level=1 -C opt-level=0"
+            "-C debug-assertions=off lib.rs --test -Copt-level=1 -C opt-level=0"
         );
     }
 }

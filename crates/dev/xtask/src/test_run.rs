@@ -41,8 +41,8 @@ pub fn everything(build: &QuickBuild, steps: &mut Steps) -> Result<()> {
         let simulation = scope.spawn(|| simulation::run(&sweep, simulated));
         nextest(build, steps, environment, &[])?;
         steps.counted("acceptance kit released", released_kit(build.cargo.root(), &artifacts.binary("conclave")?))?;
-        let simulated = steps.timed("waiting for the simulation", || simulation.join());
-        steps.add_results_of(simulated.unwrap_or_else(|panic| std::panic::resume_unwind(panic))?);
+        let simulated = steps.timed("waiting for the simulation", || join(simulation))?;
+        steps.add_results_of(simulated);
         Ok(())
     })
 }
@@ -55,8 +55,13 @@ pub fn selection(build: &QuickBuild, steps: &mut Steps, release: &Release, argum
 
 /// Builds and installs what the tests need. A dependency that stays missing makes its tests report a skip.
 fn prepare(build: &QuickBuild, steps: &mut Steps, release: &Release) -> Result<(Artifacts, Environment)> {
-    let artifacts = steps.timed("building the product and all tests", || build.build_for_tests(&ALL_TESTS))?;
-    let mut environment = steps.timed("installing what the suites need", || install_suite_dependencies(&build.cargo));
+    let (artifacts, mut environment) = thread::scope(|scope| {
+        // Installing mostly waits for downloads.
+        let installing = scope.spawn(|| install_suite_dependencies(&build.cargo));
+        let artifacts = steps.timed("building the product and all tests", || build.build_for_tests(&ALL_TESTS));
+        (artifacts, steps.timed("installing what the suites need", || join(installing)))
+    });
+    let artifacts = artifacts?;
     environment.push(("CONCLAVE_BIN", artifacts.binary("conclave")?.into()));
     environment.push(("CONCLAVE_RELEASED_LEVEL", release.feature_level.to_string().into()));
     match steps.timed(&format!("building version {}", release.version), || release.quick_binary(build)) {
@@ -64,6 +69,10 @@ fn prepare(build: &QuickBuild, steps: &mut Steps, release: &Release) -> Result<(
         Err(error) => eprintln!("version {} cannot be built: {error:#}", release.version),
     }
     Ok((artifacts, environment))
+}
+
+fn join<T>(thread: thread::ScopedJoinHandle<'_, T>) -> T {
+    thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
 fn install_suite_dependencies(cargo: &Cargo) -> Environment {
