@@ -12,6 +12,8 @@
 //!                                                            former document of this path → its Yjs clients
 //! group:u16 0x08 slot:u16 esc(project) esc(room) number:u64  former document → time of removal, and path
 //! group:u16 0x08 slot:u16 esc(project) esc(room)             summary of the former documents
+//! group:u16 0x09                                             floor for the numbers of new rooms in the shard
+//! group:u16 0x09 slot:u16                                    floor for the numbers of new rooms in the slot
 //! ```
 //!
 //! The next table lists the values of the `tag` byte (room data) and of the `kind` byte (replica-local document data).
@@ -41,6 +43,7 @@
 //! 52  entry expiry        time:u64 key         54  large changed entry revision:u64
 //!
 //! 03  summary of commits                       04  commit              revision:u64 (its last)
+//! 05  skipped revisions
 //!
 //! 70  number of secrets                        80  counts of room keys
 //! 71  secret description  name                 81  room key            number:u32
@@ -67,6 +70,7 @@ mod commits;
 mod documents;
 mod due;
 mod entries;
+mod floors;
 mod local;
 mod messages;
 mod queues;
@@ -94,6 +98,7 @@ const CLASS_REQUEST: u8 = 0x05;
 const CLASS_LOCAL: u8 = 0x06;
 const CLASS_FORMER: u8 = 0x07;
 const CLASS_DEPARTURE: u8 = 0x08;
+const CLASS_FLOOR: u8 = 0x09;
 
 /// The byte in a room's storage key that gives the type of the record. The values are stored on disk, so the value of a
 /// removed record type stays listed and is never reused. These values are reserved for future features: 02 for a change
@@ -105,6 +110,7 @@ pub(crate) enum Tag {
     Labels = 0x01,
     CommitSummary = 0x03,
     Commit = 0x04,
+    SkippedRevisions = 0x05,
     Session = 0x10,
     StoredOutcomes = 0x14,
     DocumentMetadata = 0x20,

@@ -18,6 +18,8 @@ pub(crate) mod transaction;
 
 pub(crate) mod room;
 
+pub(crate) mod jump;
+
 pub(crate) mod queue;
 
 pub(crate) mod document;
@@ -69,6 +71,7 @@ pub use entry::changes::EntryChange;
 pub use entry::condition::EntryCondition;
 pub use entry::header::{StateHeader, StateLimits};
 pub use entry::write::EntryWrite;
+pub use jump::{ClockOutOfRange, Jump};
 pub use local::DocumentCompactionState;
 pub use next_advance::{earliest_changed_deadline, next_advance};
 pub use operation::{Advance, Operation};
@@ -84,6 +87,7 @@ pub use read::{
     StoredUpdate, VersionView,
 };
 pub use room::RoomState;
+pub use room::skipped::SkippedRevisions;
 pub use room_key::create::InviteSettings;
 pub use room_key::{RoomKey, RoomKeyFormat, RoomKeyState};
 pub use secret::{EncryptedSecret, SecretDescription};

@@ -10,7 +10,9 @@
 
 pub(crate) mod create;
 pub(crate) mod delete;
+pub(crate) mod floor;
 pub(crate) mod purge;
+pub(crate) mod skipped;
 pub(crate) mod update;
 
 use std::collections::BTreeMap;
@@ -42,8 +44,8 @@ pub(crate) struct RoomHeader {
     pub live_queues: u32,
     /// Number of deleted queues whose header records have not been removed yet.
     pub deleted_queues: u32,
-    /// Highest item number issued by any deleted queue. A new queue's item numbers start above this number. A late ack
-    /// for an item of a deleted queue therefore never matches an item of a new queue.
+    /// Highest item number that a deleted queue, an earlier room or a lost write may have issued. A new queue's item
+    /// numbers start above this number. A late ack for such an item therefore never matches an item of a new queue.
     pub last_item: u64,
     /// Number of documents ever created, which is also the newest document's number.
     pub documents: u32,

@@ -56,9 +56,9 @@ pub enum RoomKeyState {
 pub(crate) struct RoomKeyScopes(pub Vec<String>);
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct RoomKeyCounts {
-    /// Number of keys ever created in the room, which is also the newest key's number.
-    created: u32,
+pub(crate) struct RoomKeyCounts {
+    /// Highest key number that the room has issued or [skipped](crate::jump).
+    pub created: u32,
     /// Number of stored keys, including expired ones.
     stored: u32,
 }

@@ -17,6 +17,7 @@ mod room_keys;
 mod rooms;
 mod secrets;
 mod sessions;
+mod unique_numbers;
 mod versions;
 
 mod document_model;

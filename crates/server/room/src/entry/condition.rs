@@ -3,9 +3,9 @@
 use conclave_types::{KeyPrefix, Revision, RoomUid};
 
 use super::{Entry, changes, expire};
-use crate::Refusal;
 use crate::state::State;
 use crate::transaction::ApplyError;
+use crate::{Refusal, SkippedRevisions};
 
 /// A condition that must hold for a write to take effect. An expired entry counts as absent.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -56,6 +56,9 @@ pub(crate) fn check_no_change_under_prefix(
     }
     if since < header.trimmed_to {
         return Err(Refusal::RevisionTooOld { kept_after: header.trimmed_to }.into());
+    }
+    if let Some(kept_after) = SkippedRevisions::load(&state.overlay, &state.keys, room)?.end_after(since) {
+        return Err(Refusal::RevisionTooOld { kept_after }.into());
     }
     for stored in changes::after(&state.overlay, &state.keys, room, since) {
         let (revision, record) = stored?;

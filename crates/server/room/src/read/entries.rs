@@ -10,7 +10,7 @@ use crate::codec::Record;
 use crate::entry::{changes, expire};
 use crate::keys::Keys;
 use crate::state::load;
-use crate::{Entry, EntryChange, StateHeader, TableError, TableReads};
+use crate::{Entry, EntryChange, SkippedRevisions, StateHeader, TableError, TableReads};
 
 /// Maximum number of records that one read skips because they have expired or were not asked for. The limit bounds the
 /// duration of a read.
@@ -66,6 +66,12 @@ impl<'a, R: TableReads + ?Sized> StateView<'a, R> {
 
     pub fn header(&self) -> Result<StateHeader, TableError> {
         Ok(load(self.reads, &self.keys.state_header(self.room))?.unwrap_or_default())
+    }
+
+    /// True if the stored changes lead from the entries that a client saw at `revision` to the present entries.
+    pub fn has_all_changes_after(&self, revision: Revision) -> Result<bool, TableError> {
+        Ok(revision >= self.header()?.trimmed_to
+            && SkippedRevisions::load(self.reads, &self.keys, self.room)?.end_after(revision).is_none())
     }
 
     pub fn clock(&self) -> Result<Timestamp, TableError> {

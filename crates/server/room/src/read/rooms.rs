@@ -9,7 +9,7 @@ use crate::keys::Keys;
 use crate::message::MessageLogSummary;
 use crate::room::{RoomHeader, RoomNameAndLabels, RoomState};
 use crate::state::load;
-use crate::{MessageRetention, TableError, TableReads};
+use crate::{MessageRetention, SkippedRevisions, TableError, TableReads};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RoomRecord {
@@ -78,6 +78,15 @@ pub fn revision(
 ) -> Result<Option<Revision>, TableError> {
     let header: Option<RoomHeader> = load(reads, &Keys::new(group).room_header_key(uid))?;
     Ok(header.filter(|header| header.state == RoomState::Active).map(|header| header.revision))
+}
+
+/// Returns the revisions that belong to earlier rooms or to lost writes.
+pub fn skipped_revisions(
+    reads: &(impl TableReads + ?Sized),
+    group: GroupId,
+    uid: RoomUid,
+) -> Result<SkippedRevisions, TableError> {
+    SkippedRevisions::load(reads, &Keys::new(group), uid)
 }
 
 /// Returns up to `limit` rooms of a project, ordered by hash slot and name, starting after the position `after`.

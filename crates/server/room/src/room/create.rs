@@ -1,13 +1,14 @@
 //! Creates a room. Room numbers increase and are never reused, so a room recreated under an old name is a different
-//! room.
+//! room. Its revisions start above those of the old room ([`super::floor`]).
 
 use conclave_types::{ProjectId, Revision, RoomName, RoomNumber, RoomUid, Slot};
 
+use super::floor::Floor;
 use super::{Labels, RoomHeader, RoomNameAndLabels, RoomState, label_bytes};
 use crate::codec::Record;
 use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
-use crate::{Outcome, Refusal, TableReads};
+use crate::{Outcome, Refusal, SkippedRevisions, TableReads};
 
 /// Creates a room.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -35,7 +36,12 @@ impl Apply for CreateRoom {
             return Err(Refusal::RoomExists.into());
         }
         let room = RoomUid { slot, number: RoomNumber(state.allocate_room_number()) };
-        let (revision, now) = (Revision(1), state.clock());
+        let floor = Floor::of_slot(state, slot)?;
+        let (revision, now) = (floor.revision.next(), state.clock());
+        if revision > Revision(1) {
+            let skipped = SkippedRevisions::default().with(Revision(1)..revision);
+            state.overlay.put(state.keys.skipped_revisions(room), skipped.encode());
+        }
         let header = RoomHeader {
             state: RoomState::Active,
             revision,
@@ -45,7 +51,7 @@ impl Apply for CreateRoom {
             queues: 0,
             live_queues: 0,
             deleted_queues: 0,
-            last_item: 0,
+            last_item: floor.item,
             documents: 0,
             live_documents: 0,
         };

@@ -3,6 +3,7 @@
 
 use conclave_types::RoomUid;
 
+use super::floor::Floor;
 use super::{RoomNameAndLabels, RoomState};
 use crate::codec::{Record, damaged};
 use crate::keys::Due;
@@ -36,6 +37,7 @@ impl Apply for DeleteRoom {
         header.state = RoomState::Deleting;
         header.revision = header.revision.next();
         header.update_time = state.clock();
+        Floor::raise(state, room, &header)?;
         state.set_room(room, Some(header));
         state.emit(Effect::RoomDeleted { room });
         Ok(Outcome::RoomDeleted { revision: header.revision })

@@ -78,6 +78,18 @@ impl State<'_> {
         self.records.queues.set((room, queue), header);
     }
 
+    /// Returns the highest item number of any queue of a room. Reads the header of each queue.
+    pub fn highest_item_number(&self, room: RoomUid) -> Result<u64, TableError> {
+        // The cache has the headers that the current log entry changed, which a scan does not see yet.
+        let queues = &self.records.queues;
+        let cached = queues.cached_keys_in_range((room, QueueNumber(0))..=(room, QueueNumber(u32::MAX)));
+        let cached = cached.filter_map(|key| queues.peek(key)).map(|header| header.last_item).max();
+        let range = self.keys.queue_headers_key_range(room);
+        self.overlay.scan(&range.start, &range.end).try_fold(cached.unwrap_or_default(), |highest, pair| {
+            Ok(highest.max(QueueHeader::decode(pair?.1)?.last_item))
+        })
+    }
+
     /// Updates the shard's item totals after one queue's counts changed from `before` to `now`.
     pub fn update_shard_item_counts(&mut self, before: Backlog, now: Backlog) {
         self.shard.backlog = self.shard.backlog.after(before, now);

@@ -171,6 +171,13 @@ impl Shard {
         true
     }
 
+    /// Checks that only the shard's header and the floor for new rooms are stored.
+    #[track_caller]
+    pub fn assert_no_room_data_is_left(&self) {
+        let keys = Keys::new(GROUP);
+        assert_eq!(self.tables.dump().into_keys().collect::<Vec<_>>(), [keys.shard(), keys.slot_floor(SLOT)]);
+    }
+
     pub fn revision(&self) -> u64 {
         read::revision(&self.tables, GROUP, ROOM).unwrap().unwrap().0
     }

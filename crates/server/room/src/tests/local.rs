@@ -210,7 +210,7 @@ fn replica_cleanup_removes_the_documents_of_a_purged_room() {
     shard.advance();
     assert_eq!(count_replica_local_keys(&shard), 7, "a purge does not touch it");
     remove_local_data_of_deleted_documents(&mut shard, 4);
-    assert_eq!(shard.tables.dump().len(), 1, "only the shard's header is left");
+    shard.assert_no_room_data_is_left();
 }
 
 #[test]

@@ -170,5 +170,5 @@ fn deleting_a_room_removes_its_message_log() {
     shard.advance();
     audit(&shard.tables);
     assert_eq!(shard.next_due(), None);
-    assert_eq!(shard.tables.dump().len(), 1, "only the shard's header is left");
+    shard.assert_no_room_data_is_left();
 }

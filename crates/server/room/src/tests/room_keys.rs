@@ -10,7 +10,7 @@ use crate::{InviteSettings, Operation, Outcome, Refusal, RoomKeyFormat, RoomKeyS
 
 const INVITE_TTL_MS: u64 = 1_000;
 
-fn create_key_command(participant: &str, prefix: &str) -> CreateRoomKey {
+pub(super) fn create_key_command(participant: &str, prefix: &str) -> CreateRoomKey {
     CreateRoomKey {
         room: ROOM,
         participant: participant.parse().unwrap(),
@@ -37,7 +37,7 @@ fn revoke(number: u32) -> Operation {
 }
 
 /// Creates a key that the room must accept, and returns its number.
-fn create(shard: &mut Shard, key: CreateRoomKey) -> u32 {
+pub(super) fn create(shard: &mut Shard, key: CreateRoomKey) -> u32 {
     match shard.run(Operation::from(key)) {
         Outcome::RoomKeyIssued { number, .. } => number.0,
         other => panic!("no key was issued: {other:?}"),
@@ -183,5 +183,5 @@ fn deleted_room_refuses_writes_and_loses_its_keys() {
         assert_eq!(shard.run(operation), Outcome::Refused(Refusal::RoomNotFound));
     }
     shard.advance();
-    assert_eq!(shard.tables.dump().into_keys().collect::<Vec<_>>(), [Keys::new(GROUP).shard()]);
+    shard.assert_no_room_data_is_left();
 }

@@ -58,7 +58,7 @@ fn a_deleted_room_is_gone_at_once_and_its_name_is_free() {
         applied.outcomes,
         [
             Outcome::RoomDeleted { revision: Revision(2) },
-            Outcome::RoomCreated { room: second, revision: Revision(1) },
+            Outcome::RoomCreated { room: second, revision: Revision(3) },
             Outcome::Refused(Refusal::RoomNotFound),
         ]
     );
@@ -104,6 +104,7 @@ fn purged_room_leaves_no_keys() {
     let mut after = shard.tables.dump();
     let header = crate::keys::Keys::new(GROUP).shard();
     after.insert(header.clone(), before[&header].clone());
+    after.remove(&crate::keys::Keys::new(GROUP).slot_floor(SLOT));
     assert_eq!(after, before);
     assert_eq!(shard.next_due(), None);
 }

@@ -4,7 +4,6 @@ use conclave_types::limits::MAX_SECRETS;
 use conclave_types::{Revision, Timestamp};
 
 use super::harness::*;
-use crate::keys::Keys;
 use crate::operation::{DeleteSecret, PutSecret};
 use crate::{EncryptedSecret, Operation, Outcome, Refusal, SecretDescription, read};
 
@@ -114,5 +113,5 @@ fn deleted_room_refuses_writes_and_loses_its_secrets() {
         assert_eq!(shard.run(operation), Outcome::Refused(Refusal::RoomNotFound));
     }
     shard.advance();
-    assert_eq!(shard.tables.dump().into_keys().collect::<Vec<_>>(), [Keys::new(GROUP).shard()]);
+    shard.assert_no_room_data_is_left();
 }

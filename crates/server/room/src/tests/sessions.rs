@@ -201,5 +201,5 @@ fn room_deleted_by_one_of_its_own_sessions_leaves_no_keys_in_storage() {
     let applied = shard.entry(vec![frame(1, 0, send(&["a"])), frame(2, 0, delete_room()), advance(512).into()]);
     assert_eq!(applied.outcomes[1], Outcome::RoomDeleted { revision: Revision(3) });
     shard.advance();
-    assert_eq!(shard.tables.dump().len(), 1, "the shard header alone");
+    shard.assert_no_room_data_is_left();
 }

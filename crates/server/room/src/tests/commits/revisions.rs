@@ -4,7 +4,6 @@ use bytes::Bytes;
 use conclave_types::{Revision, RoomNumber, RoomUid};
 
 use super::{PREPARED, prepared_room, writes_of_every_kind};
-use crate::keys::Keys;
 use crate::operation::Commit;
 use crate::tests::audit::audit;
 use crate::tests::harness::*;
@@ -124,12 +123,12 @@ fn purging_a_deleted_room_in_several_steps_removes_its_commit_records() {
     audit(&shard.tables);
     shard.advance();
     assert_eq!(stored_commit_revision_range(&shard, ROOM, 0), None);
-    assert_eq!(shard.tables.dump().into_keys().collect::<Vec<_>>(), [Keys::new(GROUP).shard()]);
+    shard.assert_no_room_data_is_left();
 }
 
 #[test]
 fn room_leaves_no_keys_if_one_log_entry_holds_a_commit_its_deletion_and_its_purge() {
     let mut shard = Shard::with_room();
     shard.entry([commit([put_entry("a", "1"), send(&["a"])]), delete_room(), advance(512)].map(Into::into).into());
-    assert_eq!(shard.tables.dump().into_keys().collect::<Vec<_>>(), [Keys::new(GROUP).shard()]);
+    shard.assert_no_room_data_is_left();
 }

@@ -1,6 +1,5 @@
 //! Tests that deleting a room removes all of its key-value state.
 
-use crate::keys::Keys;
 use crate::read::StateView;
 use crate::tests::audit::audit;
 use crate::tests::harness::*;
@@ -35,7 +34,7 @@ fn purged_room_leaves_no_key_or_timer_no_matter_when_its_entries_expire() {
             assert_eq!(changes(applied.effects), []);
             audit(&shard.tables);
         }
-        assert_eq!(shard.tables.dump().into_keys().collect::<Vec<_>>(), [Keys::new(GROUP).shard()]);
+        shard.assert_no_room_data_is_left();
         assert_eq!(shard.next_due(), None);
     }
 }
@@ -45,5 +44,5 @@ fn room_that_is_written_deleted_and_purged_in_one_log_entry_leaves_no_key() {
     let mut shard = Shard::with_room();
     let operations = [with_ttl_ms(100, put_entry("a", "1")), delete_room(), advance(512)];
     shard.entry(operations.map(Into::into).into());
-    assert_eq!(shard.tables.dump().into_keys().collect::<Vec<_>>(), [Keys::new(GROUP).shard()]);
+    shard.assert_no_room_data_is_left();
 }

@@ -302,5 +302,5 @@ fn queue_reads_never_fail_while_the_room_is_being_purged() {
         assert!(read::held(&shard.tables, GROUP, ROOM, &queue(), &ann(), "a", 0, (9, 99)).is_ok());
         assert!(read::queue_stats(&shard.tables, GROUP, ROOM, &queue(), Timestamp(shard.now)).is_ok());
     }
-    assert_eq!(shard.tables.dump().len(), 1, "the shard header alone");
+    shard.assert_no_room_data_is_left();
 }
