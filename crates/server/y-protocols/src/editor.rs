@@ -42,6 +42,8 @@ use std::collections::HashMap;
 use bytes::Bytes;
 use conclave_document::{Gathered, clocks_of, decode_state_vector, encode_state_vector};
 use conclave_proto::google::rpc::Status;
+use conclave_proto::status::reason_of_frame;
+use conclave_proto::v1::ErrorReason;
 use conclave_proto::v1::client_frame::Body as Request;
 use conclave_proto::v1::document_change::Kind as Change;
 use conclave_proto::v1::event::Kind;
@@ -480,7 +482,11 @@ impl Editor {
 }
 
 fn close(status: &Status, out: &mut Outputs) {
-    out.close = Some(Close::of(Code::from_i32(status.code), &status.message));
+    out.close = Some(match reason_of_frame(status) {
+        // The room was restored to an earlier state. A new connection synchronizes by state vector instead of revision.
+        Some(ErrorReason::CursorAhead) => Close::new(Close::TRY_AGAIN, &status.message),
+        _ => Close::of(Code::from_i32(status.code), &status.message),
+    });
 }
 
 #[cfg(test)]

@@ -249,6 +249,15 @@ fn deleting_a_document_closes_the_editor_but_renaming_does_not() {
 }
 
 #[test]
+fn editor_is_told_to_reconnect_if_the_room_lost_its_revision() {
+    let mut harness = opened(Dialect::YWebsocket, false);
+    harness.synced();
+    let body = Some(Response::Status(to_session_frame_status(&ApiError::cursor_ahead(9, 7).into())));
+    harness.take(ServerFrame { subscription: DOCUMENT, body, ..Default::default() });
+    assert_eq!(harness.out.close.as_ref().map(|close| close.code), Some(Close::TRY_AGAIN));
+}
+
+#[test]
 fn update_does_not_recreate_a_renamed_document_at_its_old_path() {
     let mut harness = opened(Dialect::YWebsocket, false);
     harness.synced().hear(Message::Update(&FIRST));
