@@ -15,6 +15,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::clocks::PeerClocks;
 use crate::frames::call_to_frame;
+use crate::gate::PeerGate;
 use crate::handshake::LocalIdentity;
 use crate::link::{Link, LinkContext, LinkHandle, Outgoing, wait};
 use crate::options::{MAX_BODY_BYTES, PeerTransportOptions};
@@ -62,6 +63,11 @@ impl GrpcTransport {
     /// had when it joined.
     pub fn set_addresses(&self, addresses: impl IntoIterator<Item = (NodeUuid, String)>) {
         *self.addresses.lock() = addresses.into_iter().collect();
+    }
+
+    /// Makes `gate` decide about all streams that open from now on. Only the first call has an effect.
+    pub fn set_gate(&self, gate: Arc<dyn PeerGate>) {
+        self.context.identity.gate.get_or_init(|| gate);
     }
 
     /// Closes all outgoing and incoming peer streams, and waits for their tasks.
@@ -116,7 +122,8 @@ impl GrpcTransport {
     }
 
     fn resolve(&self, target: PeerAddress) -> PeerAddress {
-        let known = target.node.and_then(|node| self.addresses.lock().get(&node).cloned());
+        let reached = |node| self.context.identity.gate.get()?.reached_address(node);
+        let known = target.node.and_then(|node| reached(node).or_else(|| self.addresses.lock().get(&node).cloned()));
         match known {
             Some(address) => PeerAddress { address, ..target },
             None => target,

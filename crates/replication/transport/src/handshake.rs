@@ -11,7 +11,10 @@ use bytes::Bytes;
 use conclave_proto::internal::v1::{PeerHello, PeerLane};
 use conclave_raft::Lane;
 use conclave_types::{ClusterUuid, NodeUuid};
+use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status};
+
+use crate::gate::{PeerGate, PeerProcess};
 
 /// Version of the peer protocol. Nodes of different versions refuse each other.
 pub const PROTOCOL_VERSION: u32 = 1;
@@ -21,6 +24,7 @@ pub struct LocalIdentity {
     node: NodeUuid,
     cluster_proof: [u8; 32],
     cluster: OnceLock<ClusterUuid>,
+    pub(crate) gate: OnceLock<Arc<dyn PeerGate>>,
 }
 
 /// Error of `learn_cluster`: this node already belongs to a cluster with a different uuid.
@@ -35,7 +39,7 @@ impl LocalIdentity {
     /// Creates the identity. `cluster_proof` is a secret that proves to peers that this node knows the cluster token.
     /// The caller derives it from the token and uses it for nothing else, so this crate never sees the token itself.
     pub fn new(node: NodeUuid, cluster_proof: [u8; 32], cluster: Option<ClusterUuid>) -> Arc<Self> {
-        let identity = LocalIdentity { node, cluster_proof, cluster: OnceLock::new() };
+        let identity = LocalIdentity { node, cluster_proof, cluster: OnceLock::new(), gate: OnceLock::new() };
         if let Some(cluster) = cluster {
             identity.cluster.get_or_init(|| cluster);
         }
@@ -54,6 +58,8 @@ impl LocalIdentity {
     }
 
     pub(crate) fn hello(&self, expected: Option<NodeUuid>, lane: Lane) -> PeerHello {
+        let own = self.gate.get().map(|gate| gate.own_process());
+        let (start_id, address) = own.map(|own| (own.start_id, own.address)).unwrap_or_default();
         PeerHello {
             protocol_version: PROTOCOL_VERSION,
             cluster_proof: Bytes::copy_from_slice(&self.cluster_proof),
@@ -61,6 +67,8 @@ impl LocalIdentity {
             node_uuid: Bytes::copy_from_slice(&self.node.0),
             expected_node_uuid: expected.map(|node| Bytes::copy_from_slice(&node.0)).unwrap_or_default(),
             lane: lane_to_wire(lane).into(),
+            start_id,
+            address,
         }
     }
 
@@ -85,6 +93,14 @@ impl LocalIdentity {
             Some(expected) if expected != found => Err(HandshakeError::Node { expected, found }),
             _ => Ok(found),
         }
+    }
+
+    /// Asks the gate about the sender of a valid hello. Returns a token that is cancelled when the stream must end.
+    pub(crate) async fn admit(&self, node: NodeUuid, hello: &PeerHello) -> Result<CancellationToken, Status> {
+        let Some(gate) = self.gate.get().filter(|_| hello.start_id != 0) else { return Ok(CancellationToken::new()) };
+        let address = &hello.address;
+        let admitted = gate.admit(PeerProcess { node, start_id: hello.start_id, address: address.clone() }).await;
+        admitted.map_err(|reason| Status::unavailable(format!("node {node} at {address} is not admitted: {reason}")))
     }
 
     fn check_hello_fields(&self, hello: &PeerHello) -> Result<NodeUuid, HandshakeError> {

@@ -14,6 +14,7 @@
 mod caller_check;
 pub mod clocks;
 mod frames;
+mod gate;
 pub mod grpc_transport;
 pub mod handshake;
 mod link;
@@ -22,6 +23,7 @@ pub mod service;
 
 pub use caller_check::NodeDirectory;
 pub use clocks::{ClockReading, PeerClocks};
+pub use gate::{PeerGate, PeerProcess};
 pub use grpc_transport::GrpcTransport;
 pub use handshake::{HandshakeError, LocalIdentity, PROTOCOL_VERSION};
 pub use options::PeerTransportOptions;

@@ -199,13 +199,11 @@ impl Link {
             .into_inner();
         let first = inbound.message().await.map_err(|status| self.lost(status))?;
         let first = first.ok_or_else(|| PeerError::Unreachable("the stream ended before the hello".into()))?;
-        let peer = first
-            .hello
-            .as_ref()
-            .ok_or(HandshakeError::Malformed("hello"))
-            .and_then(|hello| self.context.identity.confirm(hello, self.target.node))
-            .map_err(|refusal| PeerError::Refused(refusal.to_string()))?;
-        let line = PeerConnection { peer, outbound, inbound };
+        let refused = |refusal: HandshakeError| PeerError::Refused(refusal.to_string());
+        let hello = first.hello.ok_or(HandshakeError::Malformed("hello")).map_err(refused)?;
+        let peer = self.context.identity.confirm(&hello, self.target.node).map_err(refused)?;
+        let admission = self.context.identity.admit(peer, &hello).await.map_err(|status| self.lost(status))?;
+        let line = PeerConnection { peer, admission, outbound, inbound };
         line.record_clock(first.clock, &self.context.clocks);
         Ok(line)
     }
@@ -240,6 +238,7 @@ impl Link {
         let reason = tokio::select! {
             reason = send_calls(&mut self.queue, &line.outbound, &pending, self.lane, &context) => reason,
             status = receive_answers(&mut line.inbound, line.peer, &pending, &context.clocks) => self.lost(status),
+            () = line.admission.cancelled() => PeerError::Unreachable("the peer is no longer admitted".into()),
         };
         // Mark the stream as down before failing the unanswered calls. A caller that retries immediately then gets an
         // error, instead of queueing its call on the dead stream.
@@ -257,6 +256,8 @@ impl Link {
 /// An open stream that has completed the handshake.
 struct PeerConnection {
     peer: NodeUuid,
+    /// Cancelled when the gate no longer admits the peer.
+    admission: CancellationToken,
     outbound: mpsc::Sender<MuxMessage>,
     inbound: Streaming<MuxMessage>,
 }

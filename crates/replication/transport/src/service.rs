@@ -14,6 +14,7 @@ use conclave_types::{NodeUuid, Timestamp};
 use tokio::sync::mpsc;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 use tokio_stream::wrappers::ReceiverStream;
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -77,7 +78,7 @@ impl PeerService for PeerMultiplexer {
         }
         let caller = request.extensions().get::<Caller>().cloned().unwrap_or(Caller::Anonymous);
         let mut inbound = request.into_inner();
-        let (peer, lane, pending_check) = self.greet(&mut inbound, caller).await?;
+        let (peer, lane, admission, pending_check) = self.greet(&mut inbound, caller).await?;
         // A capacity of 1 batches the frames: while one gRPC message waits to be sent, new frames accumulate for the
         // next message.
         let (outbound, messages) = mpsc::channel(1);
@@ -86,7 +87,7 @@ impl PeerService for PeerMultiplexer {
 
         let (answers, waiting) = mpsc::channel(ANSWER_QUEUE);
         let dispatcher = Dispatcher::new(self.handler.clone(), lane, answers, self.tasks.clone(), self.context.clone());
-        let stream = PeerStream { peer, lane, context: self.context.clone(), outbound };
+        let stream = PeerStream { peer, lane, admission, context: self.context.clone(), outbound };
         self.tasks.spawn(stream.serve(inbound, pending_check, dispatcher, waiting));
         Ok(Response::new(ReceiverStream::new(messages)))
     }
@@ -97,7 +98,7 @@ impl PeerMultiplexer {
         &self,
         inbound: &mut Streaming<MuxMessage>,
         caller: Caller,
-    ) -> Result<(NodeUuid, Lane, Option<PostponedCertificateCheck>), Status> {
+    ) -> Result<(NodeUuid, Lane, CancellationToken, Option<PostponedCertificateCheck>), Status> {
         let first = timeout(self.context.options.connect_timeout, inbound.message())
             .await
             .map_err(|_| Status::deadline_exceeded("no hello came"))??
@@ -106,6 +107,8 @@ impl PeerMultiplexer {
         let (peer, lane) = self.context.identity.accept(&hello).inspect_err(|refusal| {
             tracing::warn!(%refusal, "refused a peer");
         })?;
+        // The gate comes first, because it finds the new address for which a moved node's certificate is valid.
+        let admission = self.context.identity.admit(peer, &hello).await?;
         let pending_check = match &self.caller_check {
             Some(check) => check.check_caller_in_handshake(peer, caller).await?,
             None => None,
@@ -113,7 +116,7 @@ impl PeerMultiplexer {
         if let (Some(clock), None) = (first.clock, &pending_check) {
             self.context.clocks.record_peer_clock(peer, Timestamp(clock.wall_ms));
         }
-        Ok((peer, lane, pending_check))
+        Ok((peer, lane, admission, pending_check))
     }
 }
 
@@ -121,6 +124,8 @@ impl PeerMultiplexer {
 struct PeerStream {
     peer: NodeUuid,
     lane: Lane,
+    /// Cancelled when the gate no longer admits the peer.
+    admission: CancellationToken,
     context: Arc<LinkContext>,
     outbound: mpsc::Sender<Result<MuxMessage, Status>>,
 }
@@ -143,6 +148,7 @@ impl PeerStream {
                 let _ = self.outbound.try_send(Err(refusal.into()));
             },
             () = self.answer(answers) => {}
+            () = self.admission.cancelled() => {}
         }
         tracing::debug!(peer = %self.peer, lane = ?self.lane, "peer stream has ended");
     }
