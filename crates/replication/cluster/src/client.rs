@@ -7,6 +7,7 @@ use conclave_network::Network;
 use conclave_proto::internal::v1 as wire;
 use conclave_proto::internal::v1::admin_service_client::AdminServiceClient;
 use conclave_proto::internal::v1::meta_service_client::MetaServiceClient;
+use conclave_transport::PeerProcess;
 use conclave_types::{ClusterUuid, FeatureLevel, NodeUuid, ReplicaId, ShardId};
 use tokio::time::{Instant, sleep};
 use tonic::metadata::{Ascii, MetadataValue};
@@ -17,6 +18,7 @@ use crate::command::MetaCommand;
 use crate::feature_level::understood;
 use crate::machine::MetaOutcome;
 use crate::proof;
+use crate::starts::StartRecord;
 use crate::table::{TableRevision, wire::node_uuid, wire::uuid};
 use crate::token::{ClusterToken, Purpose};
 
@@ -71,6 +73,8 @@ pub(crate) struct ProbedHostInfo {
     pub cluster: Option<ClusterUuid>,
     pub knows_caller: bool,
     pub understands: FeatureLevel,
+    /// `None` from versions up to 0.2.0.
+    pub starts: Option<StartRecord>,
 }
 
 #[derive(Clone)]
@@ -174,11 +178,25 @@ impl MetaClient {
     }
 
     pub(crate) async fn probe(&self, address: &str, asking: NodeUuid) -> Result<ProbedHostInfo, MetaClientError> {
+        self.probe_announcing(address, asking, None).await
+    }
+
+    /// Probes a host. With an `announcement` of this process, also asks that host to probe this one.
+    pub(crate) async fn probe_announcing(
+        &self,
+        address: &str,
+        asking: NodeUuid,
+        announcement: Option<&PeerProcess>,
+    ) -> Result<ProbedHostInfo, MetaClientError> {
         let mut nonce = [0; 16];
         let unreachable = |reason: String| MetaClientError::Unreachable { address: address.into(), reason };
         getrandom::fill(&mut nonce).map_err(|error| unreachable(error.to_string()))?;
-        let request =
-            wire::ProbeRequest { nonce: Bytes::copy_from_slice(&nonce), node_uuid: Bytes::copy_from_slice(&asking.0) };
+        let request = wire::ProbeRequest {
+            nonce: Bytes::copy_from_slice(&nonce),
+            node_uuid: Bytes::copy_from_slice(&asking.0),
+            start_id: announcement.map_or(0, |own| own.start_id),
+            address: announcement.map(|own| own.address.clone()).unwrap_or_default(),
+        };
         let answer = self.dial(address).await?.probe(self.request(request, Some(CONNECT_TIMEOUT))).await;
         let answer = answer.map_err(|status| failure(address, &status))?.into_inner();
         let node = node_uuid("node_uuid", &answer.node_uuid).map_err(|error| unreachable(error.to_string()))?;
@@ -198,6 +216,11 @@ impl MetaClient {
             cluster,
             knows_caller: answer.knows_caller,
             understands: understood(answer.feature_level),
+            starts: answer
+                .starts
+                .map(StartRecord::from_wire)
+                .transpose()
+                .map_err(|error| unreachable(error.to_string()))?,
         })
     }
 

@@ -14,6 +14,7 @@ use conclave_network::Network;
 use conclave_proto::internal::v1::meta_service_server::MetaServiceServer;
 use conclave_raft::{Group, Leadership, OpenReplicaError, RaftNode};
 use conclave_storage::{Engine, EngineError};
+use conclave_transport::{GrpcTransport, PeerGate};
 use conclave_types::{FeatureLevel, GroupId, NodeUuid};
 use parking_lot::RwLock;
 use tokio::sync::watch;
@@ -31,6 +32,7 @@ use crate::identity::store::FIRST_STORE;
 use crate::identity::{DataFolder, FolderError, Origin};
 use crate::leaders::LeaderHints;
 use crate::machine::MetaOutcome;
+use crate::peer_check::{CopyError, PeerCheck};
 use crate::service::{CommitError, MetaEndpoint};
 use crate::table::{TableError, check_address};
 use crate::table_client::{SubscribingHost, TableClient};
@@ -69,6 +71,10 @@ pub enum StartError {
     #[error("join: give the internal address of at least one host of the cluster")]
     NobodyToJoin,
     #[error(transparent)]
+    Copy(#[from] CopyError),
+    #[error(transparent)]
+    Folder(#[from] FolderError),
+    #[error(transparent)]
     Engine(#[from] EngineError),
     #[error("the metadata replica cannot be opened: {0}")]
     Open(#[from] OpenReplicaError),
@@ -83,6 +89,8 @@ pub enum ClusterError {
     Folder(#[from] FolderError),
     #[error(transparent)]
     Removed(MetaRefusal),
+    #[error(transparent)]
+    Copy(#[from] CopyError),
     #[error("the cluster does not take this host in: {0}")]
     Register(MetaClientError),
     #[error(
@@ -113,20 +121,25 @@ impl Cluster {
     /// this host in the existing cluster. If a restart interrupted either step, the tasks continue it.
     ///
     /// The caller must serve [`Cluster::meta_service`], because the other hosts depend on that service. `led` lists the
-    /// shards that this host leads; the service passes this list to any node that asks.
+    /// shards that this host leads; the service passes this list to any node that asks. From this call on, `transport`
+    /// refuses peers that run on a copied data folder, so no replica may be opened earlier.
     pub async fn start(
         options: ClusterOptions,
         token: ClusterToken,
         folder: DataFolder,
         raft: Arc<RaftNode>,
+        transport: &GrpcTransport,
         engine: Arc<dyn Engine>,
         led: watch::Receiver<LeaderHints>,
     ) -> Result<Cluster, StartError> {
         check_address(&options.advertise).map_err(StartError::Advertise)?;
         let seeds = seeds(&options, &folder)?;
         let client = MetaClient::over(options.network.clone(), token.clone());
-        retired::finish_interrupted_replica_erasures(&*engine, &raft).await?;
         let tables = watch::Sender::new(None);
+        let peers =
+            PeerCheck::start(&options.advertise, &folder, client.clone(), tables.subscribe(), &raft, &*engine).await?;
+        transport.set_gate(peers.clone());
+        retired::finish_interrupted_replica_erasures(&*engine, &raft).await?;
         let group = match meta_replica::known(&folder, &*engine)? {
             Some(replica) => Some(meta_replica::open(replica, &raft, engine.clone(), tables.clone()).await?),
             None => None,
@@ -148,6 +161,7 @@ impl Cluster {
             table: follower.table(),
             leaders: led,
             group: RwLock::new(group),
+            peers,
             cancelled: cancelled.clone(),
         });
         let (failed, failure) = watch::channel(None);
@@ -162,6 +176,7 @@ impl Cluster {
             cancelled: cancelled.clone(),
             _cancel_on_drop: cancelled.drop_guard(),
         };
+        cluster.spawn_peer_check(raft.clone(), failed.clone());
         let (endpoint, client) = (cluster.endpoint.clone(), cluster.client.clone());
         let controller = Controller::new(options.balance.clone(), options.founding.replication, client.clone());
         let keeper =
@@ -218,6 +233,16 @@ impl Cluster {
         self.tasks.close();
         self.tasks.wait().await;
         self.follower.shutdown().await;
+    }
+
+    fn spawn_peer_check(&self, raft: Arc<RaftNode>, failed: watch::Sender<Option<Arc<ClusterError>>>) {
+        let (peers, seeds, cancelled) = (self.endpoint.peers.clone(), self.seeds.clone(), self.cancelled.clone());
+        self.tasks.spawn(async move {
+            if let Some(error) = cancelled.run_until_cancelled(peers.run(&seeds, &raft)).await {
+                tracing::error!(%error, "this host cannot take part in the cluster");
+                failed.send_replace(Some(Arc::new(error.into())));
+            }
+        });
     }
 
     fn spawn_founding_and_registration(
@@ -328,7 +353,7 @@ fn metadata_replica_addresses(endpoint: &MetaEndpoint, hint: Option<String>, see
         .iter()
         .flat_map(|table| table.members(GroupId::META))
         .filter(|(replica, _)| others(replica.node))
-        .map(|(_, node)| node.address.clone())
+        .map(|(_, node)| endpoint.peers.reached_address(node.node).unwrap_or_else(|| node.address.clone()))
         .collect();
     let rest = if members.is_empty() { seeds.to_vec() } else { members };
     let rest = rest.into_iter().filter(|address| Some(address) != hint.as_ref());

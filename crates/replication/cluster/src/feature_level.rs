@@ -107,6 +107,7 @@ mod tests {
             cluster: None,
             knows_caller: true,
             understands: FeatureLevel(understands),
+            starts: None,
         })
     }
 

@@ -26,9 +26,11 @@ pub mod machine;
 pub mod membership;
 mod meta_replica;
 mod neighbours;
+mod peer_check;
 pub mod proof;
 pub mod retired;
 pub mod service;
+pub mod starts;
 pub mod table;
 pub mod table_client;
 pub mod token;
@@ -42,6 +44,7 @@ pub use founding::{FoundingError, FoundingOptions};
 pub use identity::{DataFolder, FolderError, Origin, StoreInvalidator, Successor};
 pub use leaders::{LeaderHint, LeaderHints};
 pub use machine::{MetaOutcome, MetadataStateMachine};
+pub use peer_check::CopyError;
 pub use service::MetaEndpoint;
 pub use table::{
     ClusterTable, KeyId, Move, Moves, Node, NodeState, Replica, Secret, Shard, ShardState, TableError, TableRevision,

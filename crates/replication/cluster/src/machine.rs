@@ -115,7 +115,7 @@ fn revision_of(table: &Option<Arc<ClusterTable>>) -> TableRevision {
     table.as_ref().map(|table| table.revision).unwrap_or_default()
 }
 
-fn load(engine: &dyn Engine) -> Result<Option<Arc<ClusterTable>>, EngineError> {
+pub(crate) fn load(engine: &dyn Engine) -> Result<Option<Arc<ClusterTable>>, EngineError> {
     let Some(bytes) = engine.get(Family::State, &TABLE_KEY)? else { return Ok(None) };
     let table =
         ClusterTable::decode(&bytes).map_err(|error| EngineError::Foreign(format!("the cluster table: {error}")))?;

@@ -10,6 +10,7 @@ use conclave_proto::internal::v1::{
     WatchTableRequest, WatchTableResponse,
 };
 use conclave_raft::{Group, ProposeError};
+use conclave_transport::{PeerGate, PeerProcess};
 use conclave_types::{FeatureLevel, NodeUuid};
 use futures::{Stream, StreamExt, stream};
 use parking_lot::RwLock;
@@ -24,6 +25,7 @@ use crate::command::MetaCommand;
 use crate::feature_level::{refusal_if_registering_host_is_too_old, understood};
 use crate::leaders::{LeaderHint, LeaderHints};
 use crate::machine::{MetaOutcome, MetaReply};
+use crate::peer_check::{PeerCheck, VisitError};
 use crate::proof;
 use crate::table::TableRevision;
 use crate::table::wire::node_uuid;
@@ -41,6 +43,7 @@ pub struct MetaEndpoint {
     pub(crate) leaders: watch::Receiver<LeaderHints>,
     /// This host's replica of the metadata group. Changes when a replica moves to or from this host.
     pub(crate) group: RwLock<Option<Group>>,
+    pub(crate) peers: Arc<PeerCheck>,
     pub(crate) cancelled: CancellationToken,
 }
 
@@ -81,12 +84,13 @@ impl MetaEndpoint {
         (*reply).map_err(|refusal| CommitError::Refused(refusal.to_string()))
     }
 
-    /// Returns a Raft member's current address from the cluster table. The Raft membership still holds the node's
+    /// Returns a Raft member's current address. The Raft membership still holds the node's
     /// original address, even if the node has moved.
     fn current_address(&self, member: conclave_raft::PeerAddress) -> String {
+        let reached = member.node.and_then(|node| self.peers.reached_address(node));
         let table = self.table.borrow();
         let known = member.node.and_then(|node| table.as_ref()?.node(node).map(|node| node.address.clone()));
-        known.unwrap_or(member.address)
+        reached.or(known).unwrap_or(member.address)
     }
 }
 
@@ -102,8 +106,13 @@ impl MetaService for MetaEndpoint {
         if request.nonce.len() != 16 {
             return Err(Status::invalid_argument("nonce must have 16 bytes"));
         }
+        if request.start_id != 0 {
+            let (start_id, address) = (request.start_id, request.address);
+            self.peers.note_announcement(PeerProcess { node: caller, start_id, address });
+        }
         let table = self.table.borrow().clone();
-        let has_log = match self.group() {
+        // Do not wait for the replica without need: a host that answers late could be taken for stopped.
+        let has_log = match self.group().filter(|_| table.is_none()) {
             Some(group) => group.is_initialized().await,
             None => false,
         };
@@ -118,6 +127,7 @@ impl MetaService for MetaEndpoint {
             cluster_uuid: table.as_ref().map(|table| Bytes::copy_from_slice(&table.cluster.0)).unwrap_or_default(),
             knows_caller: table.is_some_and(|table| table.node(caller).is_some()),
             feature_level: FeatureLevel::LATEST.0,
+            starts: Some(self.peers.record().to_wire()),
         }))
     }
 
@@ -182,6 +192,12 @@ impl MetaService for MetaEndpoint {
             refusal_if_registering_host_is_too_old(table.as_deref(), &command, understood(feature_level))
         {
             return Err(Status::failed_precondition(reason));
+        }
+        if let MetaCommand::RegisterNode { node, address, store, .. } = &command {
+            self.peers.check_registration(*node, address, *store).await.map_err(|refusal| match refusal {
+                VisitError::Copy(copy) => Status::failed_precondition(copy.to_string()),
+                unclear => Status::unavailable(unclear.to_string()),
+            })?;
         }
         let outcome = self.commit(&command).await.map_err(status)?;
         Ok(Response::new(ProposeResponse { revision: outcome.revision.0, changed: outcome.changed }))

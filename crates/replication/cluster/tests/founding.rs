@@ -1,5 +1,7 @@
 //! Tests whole clusters in one process over loopback: founding, restarting, joining and rejected hosts.
 
+#[path = "founding/copies.rs"]
+mod copies;
 #[path = "founding/host.rs"]
 mod host;
 

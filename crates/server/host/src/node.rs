@@ -143,9 +143,16 @@ impl Host {
 
         let (led, led_here) = watch::channel(LeaderHints::default());
         let advertise = options.cluster.advertise.clone();
-        let cluster =
-            Cluster::start(options.cluster, options.token.clone(), folder, raft.clone(), engine.clone(), led_here)
-                .await?;
+        let cluster = Cluster::start(
+            options.cluster,
+            options.token.clone(),
+            folder,
+            raft.clone(),
+            &transport,
+            engine.clone(),
+            led_here,
+        )
+        .await?;
         let cluster = Arc::new(cluster);
         let serving = Arc::new(Serving {
             shards: RwLock::default(),

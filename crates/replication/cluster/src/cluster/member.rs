@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use conclave_transport::PeerGate;
 use conclave_types::FeatureLevel;
 use futures::future::join_all;
 use tokio::time::sleep;
@@ -13,6 +14,7 @@ use crate::client::{Backoff, MetaClient, MetaClientError};
 use crate::command::MetaCommand;
 use crate::identity::{DataFolder, FolderError, Origin};
 use crate::neighbours;
+use crate::peer_check::VisitError;
 use crate::service::MetaEndpoint;
 use crate::table::{ClusterTable, NodeState};
 
@@ -93,7 +95,7 @@ impl Member {
                 self.remember_other_hosts(&table, folder);
             }
             if !(self.is_registered_correctly(&table)? && registered) {
-                registered = self.register().await?;
+                registered = self.register(&table).await?;
                 if !registered {
                     sleep(RETRY_PAUSE).await;
                     continue;
@@ -123,10 +125,15 @@ impl Member {
     }
 
     /// Registers this host's address with the cluster. Returns false if the caller should retry.
-    async fn register(&self) -> Result<bool, ClusterError> {
+    async fn register(&self, table: &ClusterTable) -> Result<bool, ClusterError> {
+        // The leader checks this too, unless it is this host or runs an earlier version.
+        let checked = self.endpoint.peers.check_registration(self.endpoint.node, &self.options.advertise, self.store);
+        if let Err(VisitError::Copy(copy)) = checked.await {
+            return Err(copy.into());
+        }
         let register = MetaCommand::RegisterNode {
             node: self.endpoint.node,
-            address: self.options.advertise.clone(),
+            address: self.address_to_register(table),
             zone: self.options.zone.clone(),
             store: self.store,
         };
@@ -139,6 +146,20 @@ impl Member {
                 tracing::warn!(%error, "this host could not be registered yet");
                 Ok(false)
             }
+        }
+    }
+
+    /// Returns the advertised address, or another spelling of it while the table still lists it for another node.
+    ///
+    /// The table refuses to list an address twice, so hosts that have exchanged their addresses would block each other.
+    /// A zero before the port leads to the same listener, and frees this host's old address for the next host.
+    fn address_to_register(&self, table: &ClusterTable) -> String {
+        let (node, advertise) = (self.endpoint.node, &self.options.advertise);
+        let is_taken = table.nodes_not_removed().any(|other| other.node != node && other.address == *advertise);
+        let has_moved_here = table.node(node).is_some() && self.endpoint.peers.reached_address(node).is_some();
+        match advertise.rsplit_once(':') {
+            Some((host, port)) if is_taken && has_moved_here => format!("{host}:0{port}"),
+            _ => advertise.clone(),
         }
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::future::ready;
 use std::sync::Arc;
 
+use conclave_transport::PeerGate;
 use conclave_types::{GroupId, NodeUuid};
 use futures::future::{BoxFuture, FutureExt};
 use futures::stream::{BoxStream, FuturesUnordered, StreamExt};
@@ -31,6 +32,8 @@ impl Cluster {
         let others = members.filter(|(replica, _)| replica.node != self.node).map(|(_, host)| host.address.clone());
         let hosts: BTreeSet<String> = others.chain(self.seeds.iter().cloned()).collect();
         let answers: FuturesUnordered<BoxFuture<'static, Option<String>>> = FuturesUnordered::new();
+        // After all hosts have moved, no table lists the new addresses until the hosts have elected a leader.
+        answers.push(ready(self.endpoint.peers.reached_address(node)).boxed());
         for host in hosts {
             if own_table.is_none() {
                 answers.push(address_if_node_answers_there(self.client.clone(), host.clone(), self.node, node).boxed());

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use conclave_cluster::{
     Cluster, ClusterError, ClusterOptions, ClusterTable, ClusterToken, DataFolder, FoundingOptions, LeaderHints,
-    Origin, TableWatch,
+    Origin, StartError, TableWatch,
 };
 use conclave_network::Network;
 use conclave_raft::{RaftNode, RaftOptions, Step};
-use conclave_storage::{Engine, MemoryEngine};
+use conclave_storage::{Engine, Family, KeyRange, MemoryEngine, WriteBatch};
 use conclave_transport::{GrpcTransport, LocalIdentity, PeerTransportOptions, peer_service};
-use conclave_types::{Clock, Timestamp};
+use conclave_types::{Clock, NodeUuid, Timestamp};
 use parking_lot::Mutex;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -104,7 +104,44 @@ impl TestHostSetup {
         }
     }
 
+    /// Returns the same host's setup at the address of `other`, which must have stopped.
+    pub fn at_address_of(&self, other: &TestHostSetup) -> TestHostSetup {
+        TestHostSetup { address: other.address.clone(), listener: Mutex::default(), ..self.moved() }
+    }
+
+    /// Returns a setup with a copy of this stopped host's data, at a different network address.
+    pub fn copied(&self) -> TestHostSetup {
+        let copy = TestHostSetup { join: self.join.clone(), ..TestHostSetup::new(self.origin.clone()) };
+        for file in std::fs::read_dir(self.folder.path()).unwrap().map(Result::unwrap) {
+            std::fs::copy(file.path(), copy.folder.path().join(file.file_name())).unwrap();
+        }
+        let mut batch = WriteBatch::new();
+        for family in Family::ALL {
+            for pair in self.engine.scan(family, KeyRange { from: Vec::new(), to: vec![u8::MAX] }) {
+                let (key, value) = pair.unwrap();
+                batch.put(family, key, value);
+            }
+        }
+        copy.engine.write(batch).unwrap();
+        copy
+    }
+
+    /// Waits until this host has stored a state of `node` that `copy` lacks.
+    pub async fn wait_until_it_knows_better(&self, node: NodeUuid, copy: &TestHostSetup) {
+        let mut poll = tokio::time::interval(Duration::from_millis(10));
+        let known = async {
+            while !conclave_cluster::starts::would_refuse(&*self.engine, node, 1, &*copy.engine).unwrap() {
+                poll.tick().await;
+            }
+        };
+        tokio::time::timeout(TIMEOUT, known).await.expect("the host never met the later state");
+    }
+
     pub async fn start(&self) -> Host {
+        self.try_start().await.unwrap()
+    }
+
+    pub async fn try_start(&self) -> Result<Host, StartError> {
         let folder = DataFolder::open(self.folder.path(), &self.token, self.origin.clone()).unwrap();
         let identity = LocalIdentity::new(folder.node(), self.token.proof_for_peer_handshake(), folder.cluster());
         let transport = GrpcTransport::new(PeerTransportOptions::default(), identity, Arc::new(ClockStoppedAtZero));
@@ -123,7 +160,8 @@ impl TestHostSetup {
             balance: Default::default(),
         };
         let (led, told) = watch::channel(LeaderHints::default());
-        let cluster = Cluster::start(options, self.token.clone(), folder, raft.clone(), engine, told).await.unwrap();
+        let cluster =
+            Cluster::start(options, self.token.clone(), folder, raft.clone(), &transport, engine, told).await?;
         let stop = CancellationToken::new();
         let bound = self.listener.lock().take();
         let listener = match bound {
@@ -136,7 +174,7 @@ impl TestHostSetup {
                 .add_service(cluster.meta_service())
                 .serve_with_incoming_shutdown(TcpListenerStream::new(listener), stop.clone().cancelled_owned()),
         );
-        Host { cluster, led, transport, raft, steps, stop, served }
+        Ok(Host { cluster, led, transport, raft, steps, stop, served })
     }
 }
 
