@@ -92,12 +92,14 @@ fn repeat(reason: ErrorReason) -> &'static str {
         | ErrorReason::ProviderUnavailable => "yes, after a moment",
         ErrorReason::Overloaded => "yes, after the time in `RetryInfo`",
         ErrorReason::OutcomeUnknown | ErrorReason::Internal => "only with the same `request_id`",
+        ErrorReason::ClockSkew => "yes, at another gateway",
         ErrorReason::NotApplied => "yes, as a new frame",
         ErrorReason::TokenMissing
         | ErrorReason::TokenInvalid
         | ErrorReason::TokenExpired
         | ErrorReason::TokenRevoked => "yes, with a valid token",
         ErrorReason::WindowExceeded => "yes, once replies are acknowledged",
+        ErrorReason::DiskFull => "yes, once the disk has space",
         ErrorReason::QueueClosed => "yes, once the queue is open",
         ErrorReason::QueueNotEmpty => "yes, once the queue is empty",
         ErrorReason::QueueLimit

@@ -196,6 +196,26 @@ impl ApiError {
             .retry_after(retry_after)
     }
 
+    pub fn disk_full(reserve_bytes: u64, free_bytes: u64) -> Self {
+        let (reserve, free) = (reserve_bytes.div_ceil(1 << 20), free_bytes >> 20);
+        let message = format!(
+            "a host's disk is nearly full ({free} MiB are free, and its reserve is {reserve} MiB): delete data or \
+             enlarge the disk"
+        );
+        ApiError::new(ErrorReason::DiskFull, message).with("limit", reserve_bytes).with("actual", free_bytes)
+    }
+
+    /// Error for a gateway whose clock is `ahead_ms` ahead of the hosts' clocks, or behind them if negative.
+    pub fn clock_skew(ahead_ms: i64, limit_ms: u64) -> Self {
+        let direction = if ahead_ms < 0 { "behind" } else { "ahead of" };
+        let message = format!(
+            "the gateway's clock is {} s {direction} the hosts' clocks, and the limit is {} s",
+            ahead_ms.unsigned_abs().div_ceil(1_000),
+            limit_ms / 1_000
+        );
+        ApiError::new(ErrorReason::ClockSkew, message).with("ahead_ms", ahead_ms).with("limit_ms", limit_ms)
+    }
+
     pub fn draining() -> Self {
         ApiError::new(ErrorReason::Draining, "the process is shutting down")
     }
