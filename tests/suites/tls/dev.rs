@@ -8,6 +8,7 @@ use std::process::Stdio;
 use anyhow::{Context, Result, bail, ensure};
 use conclave_tests::claims::{says, within};
 use conclave_tests::cluster::binary;
+use conclave_workload::patience::eventually;
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
@@ -63,7 +64,8 @@ async fn commands_printed_by_dev_with_tls_work_and_its_ca_survives_a_restart() -
         run(typed(&export, &post)).await?;
         watching.read_until("hello, room").await?;
         Running::start(typed(&export, &attach))?.read_until("dev").await?;
-        says(&run(typed(&export, "conclave status")).await?, &["serving"])?;
+        let status = || async { says(&run(typed(&export, "conclave status")).await?, &["serving"]) };
+        eventually("a serving host", status).await?;
         let without_ca = run(typed(&export, "env -u CONCLAVE_TLS_CA conclave rooms list")).await;
         ensure!(without_ca.is_err(), "a client that does not trust the CA was served");
         drop(watching);

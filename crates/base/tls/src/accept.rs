@@ -122,7 +122,7 @@ impl Acceptor {
         match self.plain_text {
             PlainTextPolicy::Accept => Some(Accepted::plain_text(connection)),
             PlainTextPolicy::Refuse => {
-                self.log_refusal(from, "the caller uses plain text, and this port requires TLS");
+                self.report_refusal(from, "the caller uses plain text, and this port requires TLS");
                 let _ = timeout(REFUSAL_TIMEOUT, plain_text::refuse(connection, self.port)).await;
                 None
             }
@@ -143,7 +143,7 @@ impl Acceptor {
                 Some(Accepted::tls(stream, caller))
             }
             Err((error, mut connection)) => {
-                self.log_refusal(from, &underlying_tls_error(&error)?.to_string());
+                self.report_refusal(from, &underlying_tls_error(&error)?.to_string());
                 // Discard the client's remaining data before closing. Closing a socket with unread data resets the
                 // connection, and the client could then miss the TLS alert that explains the refusal.
                 let _ = connection.shutdown().await;
@@ -153,9 +153,10 @@ impl Acceptor {
         }
     }
 
-    /// Logs a refused connection. Logs a warning only on the port for cluster nodes. On a gateway's port it logs at
-    /// debug level, because anyone on the internet may reach that port.
-    fn log_refusal(&self, from: SocketAddr, reason: &str) {
+    /// Counts and logs a refused connection. Logs a warning only on the port for cluster nodes. On a gateway's port it
+    /// logs at debug level, because anyone on the internet may reach that port.
+    fn report_refusal(&self, from: SocketAddr, reason: &str) {
+        self.credentials.count_failed_handshake();
         if self.port == Port::Node && self.warnings.allows_warning() {
             tracing::warn!(%from, reason, "refused a connection: the TLS handshake failed");
         } else {

@@ -1,6 +1,8 @@
 //! A certificate authority (CA) for development clusters and tests. Its private key exists only in memory.
 
 use std::fmt;
+use std::ops::Range;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair,
@@ -44,6 +46,15 @@ impl Authority {
     pub fn issue_expired(&self, names: &[&str]) -> Result<Issued, TlsError> {
         let mut params = certificate_params(names)?;
         params.not_after = date_time_ymd(2000, 1, 1);
+        self.sign(params)
+    }
+
+    /// Like [`Authority::issue`], but the certificate is valid only during `validity`.
+    pub fn issue_valid_during(&self, names: &[&str], validity: Range<SystemTime>) -> Result<Issued, TlsError> {
+        let mut params = certificate_params(names)?;
+        let date = |time: SystemTime| date_time_ymd(1970, 1, 1) + time.duration_since(UNIX_EPOCH).unwrap_or_default();
+        params.not_before = date(validity.start);
+        params.not_after = date(validity.end);
         self.sign(params)
     }
 

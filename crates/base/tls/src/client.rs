@@ -1,4 +1,4 @@
-//! TLS settings of a client that connects to a gateway.
+//! TLS settings of a client that connects to a gateway or to a telemetry collector.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use conclave_network::Network;
 
 use crate::credentials::{Files, Requirements, Trust};
 use crate::reload::Reloading;
-use crate::{Port, TlsError, dial};
+use crate::{Destination, TlsError, dial};
 
 #[derive(Debug, Clone)]
 pub struct ClientTls {
@@ -29,6 +29,11 @@ impl ClientTls {
 
     /// Returns a network that dials HTTP/2 servers with TLS, and checks their certificates against the dialed name.
     pub fn network(&self) -> Network {
-        dial::network(self.credentials.clone(), Port::Client)
+        dial::network(self.credentials.clone(), Destination::Gateway)
+    }
+
+    /// Like [`ClientTls::network`], but errors name OpenTelemetry's variables instead of the client's flags.
+    pub fn network_to_collector(&self) -> Network {
+        dial::network(self.credentials.clone(), Destination::Collector)
     }
 }

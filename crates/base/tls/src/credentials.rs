@@ -5,6 +5,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
 
+use conclave_types::text::{self, EncodingError};
 use rustls::RootCertStore;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::{self, PemObject};
@@ -13,7 +14,7 @@ use rustls::sign::CertifiedKey;
 use webpki::{EndEntityCert, KeyUsage};
 
 use crate::names::{is_valid_for, split_address};
-use crate::{FileKind, FileProblem, TlsError};
+use crate::{Expiry, FileKind, FileProblem, TlsError};
 
 /// Maximum size of a PEM file. A bundle of all public CAs has about a quarter of a mebibyte.
 const MAX_FILE_BYTES: u64 = 4 << 20;
@@ -73,6 +74,9 @@ pub(crate) struct Credentials {
     /// CA certificates for verifying the other side. Empty if the other side needs no certificate.
     pub roots: Arc<RootCertStore>,
     pub identity: Option<Arc<CertifiedKey>>,
+    pub expiries: Vec<Expiry>,
+    /// Reason why `roots` rejects `identity`. Only the certificates of nodes are checked.
+    pub own_ca_rejection: Option<TlsError>,
 }
 
 impl Files {
@@ -95,13 +99,47 @@ impl Files {
     pub fn parse(&self, contents: &Contents) -> Result<Credentials, TlsError> {
         let identity = self.cert_and_key.as_ref().map(|(cert, key)| self.parse_identity(contents, cert, key));
         let identity = identity.transpose()?;
+        let own_chain = self.cert_and_key.as_ref().zip(identity.as_ref());
+        let own_chain = own_chain.map(|((path, _), identity)| (path, identity.cert.as_slice()));
+        let mut expiries =
+            Vec::from_iter(own_chain.and_then(|(path, chain)| Expiry::earliest(FileKind::Certificate, path, chain)));
         let roots = match &self.trust {
             Trust::None => Arc::new(RootCertStore::empty()),
             Trust::System if SYSTEM_ROOTS.is_empty() => return Err(TlsError::NoSystemRoots),
             Trust::System => SYSTEM_ROOTS.clone(),
-            Trust::File(ca) => Arc::new(parse_roots(&contents.ca).map_err(error_mapper_for_file(FileKind::Ca, ca))?),
+            Trust::File(ca) => {
+                let certificates = parse_certificates(&contents.ca).map_err(error_mapper_for_file(FileKind::Ca, ca))?;
+                // A client's CA file may be a bundle of all public CAs, of which one is always about to expire.
+                if !matches!(self.requirements, Requirements::None) {
+                    expiries.extend(Expiry::earliest(FileKind::Ca, ca, &certificates));
+                }
+                Arc::new(root_store(certificates).map_err(error_mapper_for_file(FileKind::Ca, ca))?)
+            }
         };
-        Ok(Credentials { roots, identity })
+        let own_ca_rejection = own_chain.and_then(|(path, chain)| {
+            self.own_ca_rejection(chain, &roots).map(error_mapper_for_file(FileKind::Certificate, path))
+        });
+        Ok(Credentials { roots, identity, expiries, own_ca_rejection })
+    }
+
+    /// Verifies a node's certificate as a host with the same CA file would. Returns the reason if that fails.
+    fn own_ca_rejection(&self, chain: &[CertificateDer<'_>], roots: &RootCertStore) -> Option<FileProblem> {
+        let (Requirements::Client | Requirements::Host { .. }, Trust::File(ca)) = (&self.requirements, &self.trust)
+        else {
+            return None;
+        };
+        let (own, intermediates) = chain.split_first()?;
+        let own = EndEntityCert::try_from(own).ok()?;
+        let algorithms = PROVIDER.signature_verification_algorithms.all;
+        let usage = KeyUsage::client_auth();
+        let error =
+            own.verify_for_usage(algorithms, &roots.roots, intermediates, UnixTime::now(), usage, None, None).err()?;
+        let reason = match error {
+            webpki::Error::UnknownIssuer => "unknown issuer".to_owned(),
+            webpki::Error::InvalidSignatureForPublicKey => "the CA of that name has another key".to_owned(),
+            other => other.to_string(),
+        };
+        Some(FileProblem::RejectedByOwnCa { ca: ca.clone(), reason })
     }
 
     fn parse_identity(&self, contents: &Contents, cert: &Path, key: &Path) -> Result<Arc<CertifiedKey>, TlsError> {
@@ -156,28 +194,42 @@ fn read(path: &Path) -> Result<Vec<u8>, FileProblem> {
     if length as u64 > MAX_FILE_BYTES { Err(FileProblem::TooLarge { max_bytes: MAX_FILE_BYTES }) } else { Ok(bytes) }
 }
 
+/// Decodes a PEM file, and removes invisible characters around each line. The PEM parser would silently skip a block
+/// that is indented or follows a byte order mark, and joined files have such marks in the middle.
+fn decode(pem: &[u8]) -> Result<String, FileProblem> {
+    let decoded = match text::decode(pem) {
+        // The blocks are ASCII, so the comments between them may be in any code page.
+        Err(EncodingError::Unknown) => String::from_utf8_lossy(pem).into_owned(),
+        decoded => decoded.map_err(FileProblem::Encoding)?,
+    };
+    // PowerShell's `>>` appends UTF-16 to a file in UTF-8. Without its zero bytes and its mark, that part is ASCII too.
+    let decoded = decoded.replace(['\0', char::REPLACEMENT_CHARACTER], "");
+    Ok(decoded.split(['\r', '\n']).flat_map(|line| [text::trim_invisible(line), "\n"]).collect())
+}
+
 /// Parses one or more certificates.
 fn parse_certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, FileProblem> {
-    let certificates: Vec<_> =
-        CertificateDer::pem_slice_iter(pem).collect::<Result<_, _>>().map_err(|_| FileProblem::NotPem)?;
+    let certificates: Vec<_> = CertificateDer::pem_slice_iter(decode(pem)?.as_bytes())
+        .collect::<Result<_, _>>()
+        .map_err(|_| FileProblem::NotPem)?;
     if certificates.is_empty() { Err(FileProblem::NoCertificate) } else { Ok(certificates) }
 }
 
-fn parse_roots(pem: &[u8]) -> Result<RootCertStore, FileProblem> {
+fn root_store(certificates: Vec<CertificateDer<'_>>) -> Result<RootCertStore, FileProblem> {
     let mut roots = RootCertStore::empty();
-    for certificate in parse_certificates(pem)? {
+    for certificate in certificates {
         roots.add(certificate).map_err(malformed)?;
     }
     Ok(roots)
 }
 
 fn parse_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, FileProblem> {
-    let text = String::from_utf8_lossy(pem);
+    let text = decode(pem)?;
     // The first string marks an encrypted PKCS#8 key. The second marks an encrypted PKCS#1 or SEC1 key.
     if text.contains("BEGIN ENCRYPTED PRIVATE KEY") || text.contains("Proc-Type: 4,ENCRYPTED") {
         return Err(FileProblem::EncryptedKey);
     }
-    PrivateKeyDer::from_pem_slice(pem).map_err(|error| match error {
+    PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|error| match error {
         pem::Error::NoItemsFound => FileProblem::NoKey,
         _ => FileProblem::NotPem,
     })

@@ -26,20 +26,20 @@ use crate::credentials::PROVIDER;
 use crate::explain::{explain_failed_handshake, underlying_tls_error};
 use crate::names::split_address;
 use crate::reload::Reloading;
-use crate::{Port, READ_BUFFER_BYTES};
+use crate::{Destination, READ_BUFFER_BYTES};
 
 /// The bytes with which every HTTP/2 client starts.
 const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const HTTPS_PORT: u16 = 443;
 
-pub(crate) fn network(credentials: Arc<Reloading>, port: Port) -> Network {
-    Network::Tls(Arc::new(Dialer { credentials, port, warnings: Arc::default() }))
+pub(crate) fn network(credentials: Arc<Reloading>, destination: Destination) -> Network {
+    Network::Tls(Arc::new(Dialer { credentials, destination, warnings: Arc::default() }))
 }
 
 #[derive(Clone)]
 struct Dialer {
     credentials: Arc<Reloading>,
-    port: Port,
+    destination: Destination,
     warnings: Arc<WarningRateLimiter>,
 }
 
@@ -59,9 +59,12 @@ impl Dialer {
         let connection = TcpStream::connect((host, port)).await?;
         connection.set_nodelay(true)?;
         self.handshake(name, connection).await.map_err(|error| {
-            let explained = explain_failed_handshake(&error, self.port);
-            if self.port == Port::Node && underlying_tls_error(&error).is_some() && self.warnings.allows_warning() {
-                tracing::warn!(address, error = %explained, "cannot connect to a host");
+            let explained = explain_failed_handshake(&error, self.destination);
+            if underlying_tls_error(&error).is_some() {
+                self.credentials.count_failed_handshake();
+                if self.destination == Destination::Host && self.warnings.allows_warning() {
+                    tracing::warn!(address, error = %explained, "cannot connect to a host");
+                }
             }
             explained
         })

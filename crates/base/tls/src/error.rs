@@ -3,6 +3,8 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use conclave_types::text::EncodingError;
+
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TlsError {
     #[error("the {kind} file {} {problem}", path.display())]
@@ -40,6 +42,8 @@ pub enum FileProblem {
     Unreadable(String),
     #[error("is larger than {max_bytes} bytes: name a PEM file")]
     TooLarge { max_bytes: u64 },
+    #[error(transparent)]
+    Encoding(EncodingError),
     #[error("is not valid PEM: check that the file is complete")]
     NotPem,
     #[error("holds no certificate: name a PEM file with a BEGIN CERTIFICATE line")]
@@ -65,4 +69,10 @@ pub enum FileProblem {
          subject alternative name"
     )]
     WrongName { name: String },
+    #[error(
+        "holds a certificate that this node's own CA file {} rejects ({reason}): add the issuing CA to the CA files of \
+         all nodes, and append any intermediate certificates to the certificate file",
+        ca.display()
+    )]
+    RejectedByOwnCa { ca: PathBuf, reason: String },
 }

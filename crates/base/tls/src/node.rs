@@ -9,7 +9,7 @@ use tokio::net::TcpListener;
 
 use crate::credentials::{Files, Requirements, Trust};
 use crate::reload::Reloading;
-use crate::{PlainTextPolicy, Port, TlsError, accept, dial};
+use crate::{Destination, PlainTextPolicy, Port, TlsError, TlsStatus, accept, dial};
 
 /// A node's certificate chain and key, and the CA certificates that sign the certificates of all nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,8 +70,12 @@ impl NodeTls {
     pub fn network(&self) -> Network {
         match self.mode {
             NodeTlsMode::Accept => Network::System,
-            NodeTlsMode::Prefer | NodeTlsMode::Require => dial::network(self.credentials.clone(), Port::Node),
+            NodeTlsMode::Prefer | NodeTlsMode::Require => dial::network(self.credentials.clone(), Destination::Host),
         }
+    }
+
+    pub fn status(&self) -> TlsStatus {
+        self.credentials.status()
     }
 
     /// Returns the connections of a host's internal listener, each after its handshake.

@@ -4,22 +4,26 @@
 //! would miss some changes, such as Kubernetes' swap of a symbolic link to a folder.
 
 use std::fmt;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::Mutex;
 
-use crate::TlsError;
 use crate::credentials::{Contents, Credentials, Files};
+use crate::{TlsError, TlsStatus};
 
 /// Time between two readings of the certificate and key files. Changed files take effect once two readings in a row
 /// return the same contents.
 const READ_INTERVAL: Duration = Duration::from_millis(300);
+/// Time between two warnings about an overdue renewal, so that any recent part of the log has one.
+const EXPIRY_WARNING_INTERVAL: Duration = Duration::from_secs(60 * 60);
 
 /// The newest valid credentials. The reloading thread ends soon after this value is dropped.
 pub(crate) struct Reloading {
     current: Mutex<Credentials>,
+    failed_handshakes: AtomicU64,
 }
 
 impl Reloading {
@@ -27,9 +31,15 @@ impl Reloading {
     #[expect(clippy::disallowed_methods, reason = "reading files blocks, and the simulation uses no TLS")]
     pub fn start(files: Files) -> Result<Arc<Reloading>, TlsError> {
         let contents = files.read()?;
-        let reloading = Arc::new(Reloading { current: Mutex::new(files.parse(&contents)?) });
-        if !files.is_empty() {
-            let (watcher, target) = (Watcher::new(files, contents), Arc::downgrade(&reloading));
+        let credentials = files.parse(&contents)?;
+        // The hosts' CA files may hold a CA that this node's file lacks, so a rejection does not prevent the start.
+        if let Some(error) = &credentials.own_ca_rejection {
+            tracing::warn!(%error, "other nodes may refuse this node's certificate");
+        }
+        let watcher = (!files.is_empty()).then(|| Watcher::new(files, contents, &credentials));
+        let reloading = Arc::new(Reloading { current: Mutex::new(credentials), failed_handshakes: AtomicU64::new(0) });
+        if let Some(watcher) = watcher {
+            let target = Arc::downgrade(&reloading);
             let spawned = thread::Builder::new().name("tls-reload".to_owned()).spawn(move || watcher.run(&target));
             spawned.map_err(|error| TlsError::ReloadThread(error.to_string()))?;
         }
@@ -38,6 +48,15 @@ impl Reloading {
 
     pub fn current(&self) -> Credentials {
         self.current.lock().clone()
+    }
+
+    pub fn count_failed_handshake(&self) {
+        self.failed_handshakes.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub fn status(&self) -> TlsStatus {
+        let Credentials { expiries, own_ca_rejection, .. } = self.current();
+        TlsStatus { expiries, own_ca_rejection, failed_handshakes: self.failed_handshakes.load(Ordering::Relaxed) }
     }
 }
 
@@ -55,20 +74,26 @@ pub(crate) struct Watcher {
     /// True if a warning was already logged for the invalid files in `previous_reading`. Ensures that one bad change of
     /// the files causes only one warning.
     has_reported: bool,
+    /// True if the CA file in use accepts the certificate in use. New files must then fit together too.
+    is_accepted_by_own_ca: bool,
+    last_expiry_warning: Option<Instant>,
 }
 
 impl Watcher {
-    pub fn new(files: Files, in_use: Contents) -> Watcher {
-        Watcher { files, previous_reading: Ok(in_use.clone()), in_use, has_reported: false }
+    pub fn new(files: Files, in_use: Contents, credentials: &Credentials) -> Watcher {
+        Watcher {
+            files,
+            previous_reading: Ok(in_use.clone()),
+            in_use,
+            has_reported: false,
+            is_accepted_by_own_ca: credentials.own_ca_rejection.is_none(),
+            last_expiry_warning: None,
+        }
     }
 
     #[expect(clippy::disallowed_methods, reason = "reading files blocks, and the simulation uses no TLS")]
     fn run(mut self, target: &Weak<Reloading>) {
-        loop {
-            // Poll instead of waiting for file notifications. Those do not arrive on network file systems, and a watch
-            // on a file is lost when Kubernetes swaps the symbolic link that leads to the file.
-            thread::sleep(READ_INTERVAL);
-            let Some(target) = target.upgrade() else { return };
+        while let Some(target) = target.upgrade() {
             match self.check() {
                 Ok(None) => {}
                 Ok(Some(credentials)) => {
@@ -77,6 +102,28 @@ impl Watcher {
                 }
                 Err(error) => tracing::warn!(%error, "cannot reload the TLS certificates; the old ones stay in use"),
             }
+            self.warn_of_overdue_renewals(&target);
+            // Poll instead of waiting for file notifications. Those do not arrive on network file systems, and a watch
+            // on a file is lost when Kubernetes swaps the symbolic link that leads to the file.
+            thread::sleep(READ_INTERVAL);
+        }
+    }
+
+    fn warn_of_overdue_renewals(&mut self, target: &Reloading) {
+        if self.last_expiry_warning.is_some_and(|last| last.elapsed() < EXPIRY_WARNING_INTERVAL) {
+            return;
+        }
+        let now = SystemTime::now();
+        for expiry in target.current().expiries.iter().filter(|expiry| expiry.is_renewal_overdue(now)) {
+            tracing::warn!("{}: renew the certificate", expiry.describe(now));
+            self.last_expiry_warning = Some(Instant::now());
+        }
+    }
+
+    fn parse_replacement(&self, contents: &Contents) -> Result<Credentials, TlsError> {
+        match self.files.parse(contents)? {
+            Credentials { own_ca_rejection: Some(error), .. } if self.is_accepted_by_own_ca => Err(error),
+            credentials => Ok(credentials),
         }
     }
 
@@ -95,9 +142,11 @@ impl Watcher {
         }
         // Parse invalid files again at each check, even if they have not changed. The files may have been rejected only
         // because a certificate was not valid yet.
-        match reading.and_then(|contents| Ok((self.files.parse(&contents)?, contents))) {
+        match reading.and_then(|contents| Ok((self.parse_replacement(&contents)?, contents))) {
             Ok((credentials, contents)) => {
                 self.in_use = contents;
+                self.is_accepted_by_own_ca = credentials.own_ca_rejection.is_none();
+                self.last_expiry_warning = None;
                 Ok(Some(credentials))
             }
             Err(_) if self.has_reported => Ok(None),

@@ -8,7 +8,7 @@ use tokio::net::TcpListener;
 
 use crate::credentials::{Files, Requirements, Trust};
 use crate::reload::Reloading;
-use crate::{PlainTextPolicy, Port, TlsError, accept};
+use crate::{PlainTextPolicy, Port, TlsError, TlsStatus, accept};
 
 #[derive(Debug, Clone)]
 pub struct ServerTls {
@@ -24,6 +24,10 @@ impl ServerTls {
             requirements: Requirements::Server,
         };
         Ok(ServerTls { credentials: Reloading::start(files)? })
+    }
+
+    pub fn status(&self) -> TlsStatus {
+        self.credentials.status()
     }
 
     /// Returns the connections of `listeners`, each after its handshake.

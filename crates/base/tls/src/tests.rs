@@ -1,6 +1,7 @@
 //! Tests TLS handshakes on loopback. Also provides the files and servers that all tests of this crate share.
 
 mod files;
+mod status;
 
 use std::fs;
 use std::path::PathBuf;

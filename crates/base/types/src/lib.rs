@@ -11,6 +11,7 @@ pub mod limits;
 pub mod names;
 pub mod position;
 pub mod selector;
+pub mod text;
 
 pub use clock::Clock;
 pub use document::{AddedClocks, Clocks, DocumentNumber, Fit, RequiredClock, UpdateClocks, YjsClient};

@@ -42,4 +42,10 @@ impl Timestamp {
     pub fn since_ms(self, earlier: Timestamp) -> u64 {
         self.0.saturating_sub(earlier.0)
     }
+
+    /// Milliseconds from `other` to this time; negative when `other` is later.
+    pub fn ahead_of_ms(self, other: Timestamp) -> i64 {
+        let distance = i64::try_from(self.0.abs_diff(other.0)).unwrap_or(i64::MAX);
+        if self < other { -distance } else { distance }
+    }
 }

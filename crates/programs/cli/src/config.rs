@@ -16,6 +16,7 @@ pub(crate) mod options;
 mod parse;
 mod sample;
 mod tls;
+mod token;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -32,6 +33,7 @@ pub use error::{ConfigError, Source};
 use layers::Layers;
 pub use sample::sample;
 pub use tls::{GatewayTlsConfig, NodeTlsConfig, network_to_hosts};
+pub use token::GivenToken;
 
 /// Configuration of the `host` role.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -57,6 +59,8 @@ pub struct HostConfig {
     pub log: String,
     pub log_format: LogFormat,
     pub cluster: ClusterConfig,
+    /// The forms that `cluster.token` may still take; see [`HostConfig::with_resolved_token`].
+    given_token: GivenToken,
 }
 
 impl HostConfig {
@@ -85,6 +89,8 @@ pub struct ClusterConfig {
     pub balance_leaders_after: Option<Duration>,
     /// Rate at which one host sends snapshots.
     pub copy_bytes_per_second: u64,
+    /// Fixed part of each host's disk reserve. If `None`, it follows the size of the disk.
+    pub disk_reserve_bytes: Option<u64>,
 }
 
 /// Heartbeat and election timeouts, which determine how quickly a Raft group detects a lost leader.
@@ -166,7 +172,7 @@ pub struct GatewayConfig {
     pub log: String,
     pub log_format: LogFormat,
     /// Shared secret of the cluster.
-    pub token: ClusterToken,
+    pub token: GivenToken,
 }
 
 /// Returns the environment variables of this process, skipping those that are not valid UTF-8.
@@ -192,8 +198,10 @@ pub fn load_host(flags: &HostFlags, environment: &[(String, String)]) -> Result<
         join: layers.optional(&options::HOST_JOIN, parse::addresses)?.unwrap_or_default(),
     };
     check_advertised_address(&listen, advertise.as_ref())?;
+    let data = layers.required(&options::HOST_DATA, parse::folder)?;
+    let given_token = token(&layers)?.narrowed_by_folder(&data);
     Ok(HostConfig {
-        data: layers.required(&options::HOST_DATA, parse::folder)?,
+        data,
         zone: layers.optional(&options::HOST_ZONE, parse::zone)?.unwrap_or_default(),
         log_bounds: LogBounds {
             compact_after_entries: layers
@@ -203,7 +211,7 @@ pub fn load_host(flags: &HostFlags, environment: &[(String, String)]) -> Result<
         log: layers.required(&options::HOST_LOG, parse::log_filter)?,
         log_format: layers.required(&options::HOST_LOG_FORMAT, parse::log_format)?,
         cluster: ClusterConfig {
-            token: token(&layers)?,
+            token: given_token.preferred().clone(),
             shards: layers.required(&options::CLUSTER_SHARDS, parse::shards)?,
             project: layers.required(&options::CLUSTER_PROJECT, parse::project)?,
             timings: timings(&layers)?,
@@ -213,12 +221,14 @@ pub fn load_host(flags: &HostFlags, environment: &[(String, String)]) -> Result<
             balance_leaders_after: layers.required(&options::CLUSTER_BALANCE_LEADERS_AFTER, parse::parse_move_delay)?,
             copy_bytes_per_second: layers
                 .required(&options::CLUSTER_COPY_MIB_PER_SECOND, parse::copy_rate_bytes_per_second)?,
+            disk_reserve_bytes: layers.optional(&options::CLUSTER_DISK_RESERVE_MIB, parse::mib_as_bytes)?,
         },
         probe_listen: layers.optional(&options::HOST_PROBE_LISTEN, parse::address)?,
         node_tls,
         listen,
         advertise,
         bootstrap,
+        given_token,
         insecure,
     })
 }
@@ -265,7 +275,7 @@ pub fn parse_hosts(text: &str) -> Result<Vec<Address>, ConfigError> {
 }
 
 /// Reads the cluster token from the file given by `--cluster-token-file`.
-pub fn read_token_file(path: &str) -> Result<ClusterToken, ConfigError> {
+pub fn read_token_file(path: &str) -> Result<GivenToken, ConfigError> {
     let place = || Source::Flag { flag: "--cluster-token-file".to_owned() };
     let field = options::CLUSTER_TOKEN_FILE.field();
     let invalid = |rule| ConfigError::InvalidValue { field, value: path.to_owned(), place: place(), rule };
@@ -283,7 +293,7 @@ fn check_advertised_address(listen: &Address, advertise: Option<&Address>) -> Re
     Ok(())
 }
 
-fn token(layers: &Layers) -> Result<ClusterToken, ConfigError> {
+fn token(layers: &Layers) -> Result<GivenToken, ConfigError> {
     let given = layers.optional(&options::CLUSTER_TOKEN, parse::token)?;
     let from_file = layers.optional(&options::CLUSTER_TOKEN_FILE, parse::token_file)?;
     match (given, from_file) {

@@ -12,6 +12,24 @@ fn load_host(files: &NodeTlsFiles, advertised: &str) -> Result<(), (FileKind, Fi
     }
 }
 
+/// Loads the files. Returns a function that checks them for changes three times, and returns what each check did.
+fn watch(files: Files) -> impl FnMut() -> [&'static str; 3] {
+    let contents = files.read().unwrap();
+    let credentials = files.parse(&contents).unwrap();
+    let mut watcher = Watcher::new(files, contents, &credentials);
+    move || {
+        [(); 3].map(|()| match watcher.check() {
+            Ok(None) => "nothing",
+            Ok(Some(_)) => "loaded",
+            Err(_) => "warning",
+        })
+    }
+}
+
+fn node_files(NodeTlsFiles { cert, key, ca }: NodeTlsFiles, requirements: Requirements) -> Files {
+    Files { trust: Trust::File(ca), cert_and_key: Some((cert, key)), requirements }
+}
+
 #[test]
 fn unusable_certificate_or_key_is_refused_with_the_file_and_the_cause() {
     let ca = TestCa::new("ours");
@@ -53,14 +71,7 @@ fn changed_files_are_loaded_when_they_stop_changing_and_an_invalid_change_causes
     let NodeTlsFiles { cert, key, .. } = ca.issue("host");
     let cert_and_key = Some((cert.clone(), key.clone()));
     let files = Files { trust: Trust::None, cert_and_key, requirements: Requirements::Server };
-    let mut watcher = Watcher::new(files.clone(), files.read().unwrap());
-    let mut check_three_times = || {
-        [(); 3].map(|()| match watcher.check() {
-            Ok(None) => "nothing",
-            Ok(Some(_)) => "loaded",
-            Err(_) => "warning",
-        })
-    };
+    let mut check_three_times = watch(files);
     assert_eq!(check_three_times(), ["nothing"; 3]);
     let renewed = ca.authority.issue(&["host"]).unwrap();
     fs::write(&cert, &renewed.certificate_pem).unwrap();
@@ -69,4 +80,53 @@ fn changed_files_are_loaded_when_they_stop_changing_and_an_invalid_change_causes
     assert_eq!(check_three_times(), ["nothing", "loaded", "nothing"]);
     fs::remove_file(&key).unwrap();
     assert_eq!(check_three_times(), ["nothing", "warning", "nothing"]);
+}
+
+#[test]
+fn renewal_from_another_ca_is_loaded_only_once_the_own_ca_file_has_that_ca() {
+    // The second CA has the first one's name and a new key, as after a renewal by cert-manager.
+    for (name, requirements) in
+        [("other", Requirements::Client), ("ours", Requirements::Host { address: "host:1".into() })]
+    {
+        let (ca, next) = (TestCa::new("ours"), Authority::new(name).unwrap());
+        let mut check_three_times = watch(node_files(ca.issue("host"), requirements));
+        ca.save("host", &next.issue(&["host"]).unwrap());
+        assert_eq!(check_three_times(), ["nothing", "warning", "nothing"]);
+        fs::write(ca.path(), [ca.authority.certificate_pem(), next.certificate_pem()].concat()).unwrap();
+        assert_eq!(check_three_times(), ["nothing", "loaded", "nothing"]);
+        fs::write(ca.path(), ca.authority.certificate_pem()).unwrap();
+        assert_eq!(check_three_times(), ["nothing", "warning", "nothing"], "the wrong CA was removed");
+    }
+}
+
+#[test]
+fn gateway_that_started_with_a_certificate_of_a_separate_ca_can_renew_it() {
+    let (hosts, gateways) = (TestCa::new("hosts"), TestCa::new("gateways"));
+    let files = NodeTlsFiles { ca: hosts.path(), ..gateways.issue("gateway") };
+    let mut check_three_times = watch(node_files(files, Requirements::Client));
+    gateways.issue("gateway");
+    assert_eq!(check_three_times(), ["nothing", "loaded", "nothing"]);
+}
+
+#[test]
+fn every_pem_block_is_read_despite_byte_order_marks_utf16_and_indentation() {
+    let encodings: [fn(&str) -> Vec<u8>; 6] = [
+        |pem| format!("\u{feff}{pem}").into_bytes(),
+        |pem| format!("\u{feff}{pem}").encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        |pem| pem.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+        |pem| b"# appended\n".iter().copied().chain(pem.encode_utf16().flat_map(u16::to_le_bytes)).collect(),
+        |pem| pem.lines().flat_map(|line| format!("  {line}\u{a0}\r\n").into_bytes()).collect(),
+        |pem| [b"# Z\xfcrich\n", pem.as_bytes()].concat(),
+    ];
+    let (ca, other) = (TestCa::new("ours"), Authority::new("other").unwrap());
+    for (index, encode) in encodings.into_iter().enumerate() {
+        let paths = ca.issue("host");
+        for path in [&paths.cert, &paths.key] {
+            fs::write(path, encode(&fs::read_to_string(path).unwrap())).unwrap();
+        }
+        fs::write(&paths.ca, [&ca.authority, &other].map(|ca| encode(&ca.certificate_pem())).concat()).unwrap();
+        let files = node_files(paths, Requirements::Client);
+        let credentials = files.parse(&files.read().unwrap()).unwrap();
+        assert_eq!((credentials.roots.len(), credentials.own_ca_rejection), (2, None), "encoding {index}");
+    }
 }

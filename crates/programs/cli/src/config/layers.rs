@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use conclave_types::text;
 use toml::de::{DeTable, DeValue};
 
 use super::error::{ConfigError, Source};
@@ -36,8 +37,9 @@ impl Layers {
             }
         }
         if let Some(path) = file {
-            let text = std::fs::read_to_string(path)
-                .map_err(|error| ConfigError::Unreadable { path: path.to_owned(), reason: error.to_string() })?;
+            let unreadable = |reason| ConfigError::Unreadable { path: path.to_owned(), reason };
+            let bytes = std::fs::read(path).map_err(|error| unreadable(error.to_string()))?;
+            let text = text::decode(&bytes).map_err(|error| unreadable(format!("it {error}")))?;
             layers.add_file(path, &text)?;
         }
         layers.add_environment(environment)?;

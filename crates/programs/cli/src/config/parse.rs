@@ -1,16 +1,15 @@
 //! Parses option text into validated values. On invalid text, each function returns a description of the valid values.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
-use conclave_cluster::ClusterToken;
 use conclave_telemetry::LogFormat;
 use conclave_tls::NodeTlsMode;
-use conclave_types::ProjectId;
 use conclave_types::limits::MAX_SHARDS;
+use conclave_types::{ProjectId, text};
 use tracing_subscriber::filter::LevelFilter;
 
-use super::Address;
+use super::{Address, GivenToken};
 use crate::flags::{parse_duration, written_duration};
 
 /// Maximum number of addresses in a host list. The limit is generous: a node needs only a few addresses to find its
@@ -42,6 +41,8 @@ const MESH_CLAIM_TTL_RANGE_MS: std::ops::RangeInclusive<u64> = 2_000..=24 * 60 *
 const MOVE_DELAY_RANGE_MS: std::ops::RangeInclusive<u64> = 1_000..=365 * 24 * 60 * 60 * 1_000;
 /// Allowed rate for sending snapshots, in MiB per second. The upper end is beyond what a host's disk delivers.
 const COPY_RATE_RANGE_MIB: std::ops::RangeInclusive<u64> = 1..=4_096;
+
+const TOKEN_RULE: &str = "16 to 1024 bytes";
 
 /// Description of an option's valid values. An error message prints the description after the words "must be".
 pub type Rule = String;
@@ -133,6 +134,10 @@ pub fn copy_rate_bytes_per_second(text: &str) -> Result<u64, Rule> {
     mib.map(|mib| mib << 20).ok_or_else(|| format!("MiB per second from {least} to {most}"))
 }
 
+pub fn mib_as_bytes(text: &str) -> Result<u64, Rule> {
+    text.parse::<u32>().map(|mib| u64::from(mib) << 20).map_err(|_| format!("MiB from 0 to {}", u32::MAX))
+}
+
 pub fn parse_log_compaction_threshold(text: &str) -> Result<u64, Rule> {
     entries(text, COMPACT_RANGE_ENTRIES)
 }
@@ -202,14 +207,17 @@ pub fn log_format(text: &str) -> Result<LogFormat, Rule> {
     }
 }
 
-pub fn token(text: &str) -> Result<ClusterToken, Rule> {
-    text.parse().map_err(|_| "16 to 1024 bytes".to_owned())
+pub fn token(text: &str) -> Result<GivenToken, Rule> {
+    text.parse().map_err(|_| TOKEN_RULE.to_owned())
 }
 
-pub fn token_file(path: &str) -> Result<ClusterToken, Rule> {
-    let text =
-        std::fs::read_to_string(Path::new(path)).map_err(|error| format!("a file that can be read ({error})"))?;
-    token(text.trim()).map_err(|rule| format!("a file that holds {rule}"))
+pub fn token_file(path: &str) -> Result<GivenToken, Rule> {
+    let bytes = std::fs::read(path).map_err(|error| format!("a file that can be read ({error})"))?;
+    let decoded = text::decode(&bytes).map_err(|error| format!("a text file, but it {error}"));
+    // Versions up to 0.2.0 read any valid UTF-8 as it is, and a cluster may have been founded with that reading.
+    let literal = str::from_utf8(&bytes).ok().map(str::trim);
+    let text = decoded.or_else(|rule| literal.map(str::to_owned).ok_or(rule))?;
+    GivenToken::new(&text, literal).map_err(|_| format!("a file that holds {TOKEN_RULE}"))
 }
 
 #[cfg(test)]

@@ -61,6 +61,10 @@ impl NodeTlsConfig {
         NodeTlsConfig::from_options(cert?, key?, ca?, mode)
     }
 
+    pub fn load_for_gateway_or_operator(&self) -> Result<NodeTls, ConfigError> {
+        NodeTls::for_gateway_or_operator(&self.files, self.mode).map_err(|error| unusable(error, NODE_FILES))
+    }
+
     /// Loads the TLS certificate and key files of a host that advertises the address `advertised`.
     pub fn load_for_host(&self, advertised: &str) -> Result<NodeTls, ConfigError> {
         NodeTls::for_host(&self.files, self.mode, advertised).map_err(|error| unusable(error, NODE_FILES))
@@ -94,9 +98,7 @@ impl GatewayTlsConfig {
 /// plain TCP if there are none.
 pub fn network_to_hosts(config: Option<&NodeTlsConfig>) -> Result<Network, ConfigError> {
     let Some(config) = config else { return Ok(Network::System) };
-    let tls =
-        NodeTls::for_gateway_or_operator(&config.files, config.mode).map_err(|error| unusable(error, NODE_FILES))?;
-    Ok(tls.network())
+    Ok(config.load_for_gateway_or_operator()?.network())
 }
 
 /// Fails if a listener that accepts plain text is reachable from other machines. `tls_remedy` says how to require TLS.

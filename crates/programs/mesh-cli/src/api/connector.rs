@@ -83,7 +83,30 @@ fn trusted_roots() -> Result<RootCertStore> {
     };
     let pem =
         std::fs::read(&file).with_context(|| format!("cannot read {}, which {CA_VARIABLE} names", file.display()))?;
-    roots.add_parsable_certificates(CertificateDer::pem_slice_iter(&pem).flatten());
+    roots.add_parsable_certificates(parse_certificates(&pem));
     ensure!(!roots.is_empty(), "{} has no certificate; {CA_VARIABLE} must name a PEM file", file.display());
     Ok(roots)
+}
+
+/// Parses a PEM file in UTF-8 or UTF-16. PEM is ASCII, so it is enough to drop all other bytes and the indentation,
+/// either of which would hide a block from the parser.
+fn parse_certificates(pem: &[u8]) -> Vec<CertificateDer<'static>> {
+    let ascii: String =
+        pem.iter().filter(|byte| byte.is_ascii() && **byte != 0).map(|byte| char::from(*byte)).collect();
+    let lines: String = ascii.lines().flat_map(|line| [line.trim(), "\n"]).collect();
+    CertificateDer::pem_slice_iter(lines.as_bytes()).flatten().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn byte_order_marks_and_utf16_hide_no_certificate() {
+        let pem = "\u{feff}-----BEGIN CERTIFICATE-----\r\nAQID\r\n-----END CERTIFICATE-----\r\n".repeat(2);
+        let utf16: Vec<u8> = pem.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in [pem.as_bytes(), &utf16] {
+            assert_eq!(parse_certificates(bytes), vec![CertificateDer::from(vec![1, 2, 3]); 2]);
+        }
+    }
 }

@@ -1,0 +1,187 @@
+//! The cluster token as the operator gave it.
+//!
+//! Invisible characters around a token, such as a byte order mark or a line end, are not part of it. But versions up to
+//! 0.2.0 kept them, and a cluster's keys and secrets derive from the exact bytes with which it was founded. A token with
+//! such characters therefore has two forms, and the data folder or the running hosts decide between them. A new cluster
+//! uses the trimmed form.
+
+use std::path::Path;
+use std::str::FromStr;
+use std::time::Duration;
+
+use conclave_cluster::{ClusterToken, DataFolder, MetaClient, MetaClientError, TokenError};
+use conclave_network::{Network, WarningRateLimiter};
+use conclave_types::text::trim_invisible;
+use futures::stream::{FuturesUnordered, StreamExt};
+use tokio::time::Instant;
+
+use super::{ConfigError, HostConfig, network_to_hosts};
+
+/// Pause between two rounds of asking hosts that do not answer.
+const ASK_INTERVAL: Duration = Duration::from_millis(250);
+/// Time for which a joining host waits for an answer: as long as it waits for the cluster table.
+const JOIN_PATIENCE: Duration = Duration::from_secs(30);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GivenToken {
+    /// The form to use unless the cluster has the other one.
+    preferred: ClusterToken,
+    /// The form with the invisible characters. `None` if there is nothing to decide.
+    literal: Option<ClusterToken>,
+}
+
+impl GivenToken {
+    /// Takes the decoded `text`, and the `literal` reading of the same input by versions up to 0.2.0.
+    pub(super) fn new(text: &str, literal: Option<&str>) -> Result<GivenToken, TokenError> {
+        let literal: Option<ClusterToken> = literal.and_then(|literal| literal.parse().ok());
+        // A token may be long enough only with its invisible characters.
+        let preferred = ClusterToken::from_str(trim_invisible(text)).or_else(|error| literal.clone().ok_or(error))?;
+        Ok(GivenToken { literal: literal.filter(|literal| *literal != preferred), preferred })
+    }
+
+    pub(super) fn preferred(&self) -> &ClusterToken {
+        &self.preferred
+    }
+
+    /// Keeps only the form with which the data folder was created, if there is such a folder.
+    pub(super) fn narrowed_by_folder(self, data: &Path) -> GivenToken {
+        let Some(literal) = &self.literal else { return self };
+        let opens = |token: &&ClusterToken| DataFolder::open_for_recovery(data, token).is_ok();
+        let found = [&self.preferred, literal].into_iter().find(opens).cloned();
+        found.map_or(self, |preferred| GivenToken { preferred, literal: None })
+    }
+
+    /// Returns the form that one of `hosts` accepts. Returns the trimmed form if all hosts refuse both, or if none has
+    /// accepted one after `patience`. Calls no host if the token has only one form.
+    pub async fn resolve(&self, network: &Network, hosts: &[String], patience: Duration) -> ClusterToken {
+        let Some(literal) = &self.literal else { return self.preferred.clone() };
+        let clients = [&self.preferred, literal].map(|token| MetaClient::over(network.clone(), token.clone()));
+        let started = Instant::now();
+        let warnings = WarningRateLimiter::default();
+        loop {
+            match find_accepted_token(&clients, hosts).await {
+                Ok(Some(token)) => return token,
+                Err(error) if started.elapsed() < patience => {
+                    if warnings.allows_warning() {
+                        tracing::warn!(%error, "waiting for a host to tell whether the invisible characters around the \
+                                                cluster token belong to it");
+                    }
+                    // Poll, because a host gives no notice when it starts.
+                    tokio::time::sleep(ASK_INTERVAL).await;
+                }
+                Ok(None) | Err(_) => return self.preferred.clone(),
+            }
+        }
+    }
+}
+
+impl FromStr for GivenToken {
+    type Err = TokenError;
+
+    fn from_str(text: &str) -> Result<GivenToken, TokenError> {
+        GivenToken::new(text, Some(text))
+    }
+}
+
+impl HostConfig {
+    /// Lets the other hosts decide the form of the cluster token, unless the data folder has decided it.
+    pub async fn with_resolved_token(mut self) -> Result<HostConfig, ConfigError> {
+        if self.given_token.literal.is_some() {
+            let others = self.bootstrap.other_hosts(&self.own_address().to_string());
+            // A founder asks only once, because all founders of a new cluster would wait for each other.
+            let is_founder = self.bootstrap.initial_hosts.contains(self.own_address());
+            let patience = if is_founder { Duration::ZERO } else { JOIN_PATIENCE };
+            let network = network_to_hosts(self.node_tls.as_ref())?;
+            self.cluster.token = self.given_token.resolve(&network, &others, patience).await;
+        }
+        Ok(self)
+    }
+}
+
+/// Returns the token of the first client that a host serves, or `None` if every host refuses every client.
+async fn find_accepted_token(
+    clients: &[MetaClient],
+    hosts: &[String],
+) -> Result<Option<ClusterToken>, MetaClientError> {
+    let mut answers = FuturesUnordered::new();
+    for client in clients {
+        for host in hosts {
+            answers.push(async move { client.host_status(host).await.map(|_| client.cluster_token().clone()) });
+        }
+    }
+    let mut outcome = Ok(None);
+    while let Some(answer) = answers.next().await {
+        match answer {
+            Ok(token) => return Ok(Some(token)),
+            Err(MetaClientError::Token { .. }) => {}
+            Err(error) => outcome = Err(error),
+        }
+    }
+    outcome
+}
+
+#[cfg(test)]
+mod tests {
+    use conclave_cluster::Origin;
+
+    use super::*;
+    use crate::config::load_host;
+    use crate::flags::HostFlags;
+
+    const TOKEN: &str = "the token of the tests";
+
+    /// Returns the token of a host whose environment has one variable.
+    fn token_of_host(data: &Path, variable: &str, value: &str) -> ClusterToken {
+        let flags = HostFlags { data: Some(data.display().to_string()), ..HostFlags::default() };
+        load_host(&flags, &[(variable.to_owned(), value.to_owned())]).unwrap().cluster.token
+    }
+
+    fn utf16(text: &str) -> Vec<u8> {
+        text.encode_utf16().flat_map(u16::to_le_bytes).collect()
+    }
+
+    #[test]
+    fn invisible_characters_count_only_for_a_folder_that_was_created_with_them() {
+        for literal in [format!("\u{feff}{TOKEN}"), format!("{TOKEN}\r\n"), format!(" {TOKEN}\u{200b}")] {
+            for founding in [TOKEN, &literal] {
+                let data = tempfile::tempdir().unwrap();
+                let load = || token_of_host(data.path(), "CONCLAVE_CLUSTER_TOKEN", &literal);
+                assert_eq!(load(), TOKEN.parse().unwrap(), "a new folder with {literal:?}");
+                DataFolder::open(data.path(), &founding.parse().unwrap(), Origin::Joined).unwrap();
+                assert_eq!(load(), founding.parse().unwrap(), "founded with {founding:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn token_file_is_decoded_and_keeps_the_reading_of_released_versions() {
+        let marked = format!("\u{feff}{TOKEN}");
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for (bytes, literal) in [
+            (format!("{TOKEN}\n").into_bytes(), None),
+            (format!("{marked}\r\n").into_bytes(), Some(marked.clone())),
+            (utf16(&format!("{marked}\r\n")), None),
+            (utf16(TOKEN), String::from_utf8(utf16(TOKEN)).ok()),
+        ] {
+            std::fs::write(&file, &bytes).unwrap();
+            let expected =
+                GivenToken { preferred: TOKEN.parse().unwrap(), literal: literal.map(|text| text.parse().unwrap()) };
+            assert_eq!(crate::config::read_token_file(file.path().to_str().unwrap()).unwrap(), expected, "{bytes:?}");
+        }
+    }
+
+    #[test]
+    fn token_that_is_long_enough_only_with_its_line_end_keeps_it() {
+        const LITERAL: &str = "fifteen bytes..\n";
+        assert_eq!(LITERAL.parse(), Ok(GivenToken { preferred: LITERAL.parse().unwrap(), literal: None }));
+    }
+
+    #[test]
+    fn configuration_file_in_utf16_gives_the_same_token() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, utf16(&format!("\u{feff}[cluster]\r\ntoken = '{TOKEN}'\r\n"))).unwrap();
+        let mut flags = HostFlags::default();
+        flags.common.config = Some(file.path().to_owned());
+        assert_eq!(load_host(&flags, &[]).unwrap().cluster.token, TOKEN.parse().unwrap());
+    }
+}
