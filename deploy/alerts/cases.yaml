@@ -312,3 +312,88 @@ tests:
           exp_annotations: &ConclaveFileDescriptorsLow {
             summary: "A host or gateway uses more than 80% of the files and connections that it may open.",
             runbook: "docs/alerts.md#conclavefiledescriptorslow"}}]}
+
+  - name: one disk falls below its reserve, and one has no reserve
+    interval: 1m
+    input_series:
+      - {series: 'conclave_disk_free_bytes{job="conclave", instance="a"}', values: 150x4 90x25}
+      - {series: 'conclave_disk_reserve_bytes{job="conclave", instance="a"}', values: 100x30}
+      - {series: 'conclave_disk_free_bytes{job="conclave", instance="b"}', values: 50x30}
+      - {series: 'conclave_disk_reserve_bytes{job="conclave", instance="b"}', values: 0x30}
+    alert_rule_test:
+      - {alertname: ConclaveDiskFull, eval_time: 5m, exp_alerts: []}
+      - {alertname: ConclaveDiskFull, eval_time: 7m, exp_alerts: [{
+          exp_labels: {severity: critical, job: conclave, instance: a},
+          exp_annotations: &ConclaveDiskFull {
+            summary: "The disk of a host is nearly full, so its shards refuse new data.",
+            runbook: "docs/alerts.md#conclavediskfull"}}]}
+
+  - name: one disk is close to its reserve
+    interval: 1m
+    input_series:
+      - {series: 'conclave_disk_free_bytes{job="conclave", instance="a"}', values: 150x30}
+      - {series: 'conclave_disk_reserve_bytes{job="conclave", instance="a"}', values: 100x30}
+      - {series: 'conclave_disk_free_bytes{job="conclave", instance="b"}', values: 50x30}
+      - {series: 'conclave_disk_reserve_bytes{job="conclave", instance="b"}', values: 0x30}
+    alert_rule_test:
+      - {alertname: ConclaveDiskFilling, eval_time: 14m, exp_alerts: []}
+      - {alertname: ConclaveDiskFilling, eval_time: 16m, exp_alerts: [{
+          exp_labels: {severity: warning, job: conclave, instance: a},
+          exp_annotations: &ConclaveDiskFilling {
+            summary: "The disk of a host is close to its reserve, or will reach it within a day.",
+            runbook: "docs/alerts.md#conclavediskfilling"}}]}
+
+  - name: one disk fills within a day, and one within a week
+    interval: 1m
+    input_series:
+      - {series: 'conclave_disk_free_bytes{job="conclave", instance="a"}', values: 10000-10x80}
+      - {series: 'conclave_disk_reserve_bytes{job="conclave", instance="a"}', values: 100x80}
+      - {series: 'conclave_disk_free_bytes{job="conclave", instance="b"}', values: 10000-1x80}
+      - {series: 'conclave_disk_reserve_bytes{job="conclave", instance="b"}', values: 100x80}
+    alert_rule_test:
+      - {alertname: ConclaveDiskFilling, eval_time: 70m, exp_alerts: []}
+      - {alertname: ConclaveDiskFilling, eval_time: 77m, exp_alerts: [{
+          exp_labels: {severity: warning, job: conclave, instance: a},
+          exp_annotations: *ConclaveDiskFilling}]}
+
+  - name: a certificate of 90 days enters its last 14, and one of 24 hours has 8 left
+    interval: 1m
+    input_series:
+      - {series: 'conclave_tls_certificate_expiry_seconds{job="conclave", instance="a"}', values: 1210200x30}
+      - {series: 'conclave_tls_certificate_lifetime_seconds{job="conclave", instance="a"}', values: 7776000x30}
+      - {series: 'conclave_tls_certificate_expiry_seconds{job="conclave", instance="b"}', values: 28800x30}
+      - {series: 'conclave_tls_certificate_lifetime_seconds{job="conclave", instance="b"}', values: 86400x30}
+    alert_rule_test:
+      - {alertname: ConclaveCertificateExpiring, eval_time: 14m, exp_alerts: []}
+      - {alertname: ConclaveCertificateExpiring, eval_time: 17m, exp_alerts: [{
+          exp_labels: {severity: warning, job: conclave, instance: a},
+          exp_annotations: &ConclaveCertificateExpiring {
+            summary: "A TLS certificate in use is about to expire, or has expired.",
+            runbook: "docs/alerts.md#conclavecertificateexpiring"}}]}
+
+  - name: handshakes keep failing between nodes and with clients, and fail once on another host
+    interval: 1m
+    input_series:
+      - {series: 'conclave_tls_handshake_failed_total{job="conclave", instance="a", port="node"}', values: 0+5x30}
+      - {series: 'conclave_tls_handshake_failed_total{job="conclave", instance="a", port="client"}', values: 0+5x30}
+      - {series: 'conclave_tls_handshake_failed_total{job="conclave", instance="b", port="node"}', values: 0x9 1x20}
+    alert_rule_test:
+      - {alertname: ConclaveHandshakesFailing, eval_time: 10m, exp_alerts: []}
+      - {alertname: ConclaveHandshakesFailing, eval_time: 12m, exp_alerts: [{
+          exp_labels: {severity: warning, job: conclave, instance: a, port: node},
+          exp_annotations: &ConclaveHandshakesFailing {
+            summary: "TLS handshakes between nodes keep failing.",
+            runbook: "docs/alerts.md#conclavehandshakesfailing"}}]}
+
+  - name: one clock falls behind, and one is slightly ahead
+    interval: 1m
+    input_series:
+      - {series: 'conclave_clock_offset_seconds{job="conclave", instance="a"}', values: 0x4 -90x25}
+      - {series: 'conclave_clock_offset_seconds{job="conclave", instance="b"}', values: 0.2x30}
+    alert_rule_test:
+      - {alertname: ConclaveClockOffset, eval_time: 9m, exp_alerts: []}
+      - {alertname: ConclaveClockOffset, eval_time: 11m, exp_alerts: [{
+          exp_labels: {severity: warning, job: conclave, instance: a},
+          exp_annotations: &ConclaveClockOffset {
+            summary: "The clock of a host or gateway differs from the hosts' majority by more than a second.",
+            runbook: "docs/alerts.md#conclaveclockoffset"}}]}

@@ -2,6 +2,7 @@
 
 mod drawing;
 mod faults;
+mod machine_faults;
 mod monitored;
 mod prometheus;
 mod rules;

@@ -175,3 +175,52 @@ groups:
         annotations:
           summary: A host or gateway uses more than 80% of the files and connections that it may open.
           runbook: docs/alerts.md#conclavefiledescriptorslow
+
+      - alert: ConclaveDiskFull
+        expr: |-
+          conclave_disk_free_bytes{job=~"conclave.*"} < conclave_disk_reserve_bytes{job=~"conclave.*"}
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The disk of a host is nearly full, so its shards refuse new data.
+          runbook: docs/alerts.md#conclavediskfull
+
+      # A trend counts only with an hour of history, because a new host fills quickly while it receives its replicas.
+      - alert: ConclaveDiskFilling
+        expr: |-
+          conclave_disk_free_bytes{job=~"conclave.*"} < 2 * conclave_disk_reserve_bytes{job=~"conclave.*"}
+          or predict_linear(conclave_disk_free_bytes{job=~"conclave.*"}[6h], 86400) < conclave_disk_reserve_bytes{job=~"conclave.*"}
+          and conclave_disk_free_bytes{job=~"conclave.*"} offset 1h
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The disk of a host is close to its reserve, or will reach it within a day.
+          runbook: docs/alerts.md#conclavediskfilling
+
+      - alert: ConclaveCertificateExpiring
+        expr: |-
+          conclave_tls_certificate_expiry_seconds{job=~"conclave.*"} - time()
+          < clamp_max(conclave_tls_certificate_lifetime_seconds{job=~"conclave.*"} / 4, 14 * 86400)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A TLS certificate in use is about to expire, or has expired.
+          runbook: docs/alerts.md#conclavecertificateexpiring
+
+      - alert: ConclaveHandshakesFailing
+        expr: |-
+          rate(conclave_tls_handshake_failed_total{job=~"conclave.*", port="node"}[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: TLS handshakes between nodes keep failing.
+          runbook: docs/alerts.md#conclavehandshakesfailing
+
+      - alert: ConclaveClockOffset
+        expr: |-
+          abs(conclave_clock_offset_seconds{job=~"conclave.*"}) > 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The clock of a host or gateway differs from the hosts' majority by more than a second.
+          runbook: docs/alerts.md#conclaveclockoffset

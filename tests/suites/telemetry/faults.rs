@@ -108,10 +108,10 @@ async fn real_faults_trigger_alerts_and_every_metric_in_the_alert_rules_has_data
         load.spawn(write_continuously(monitored.cluster.client_with_room("worker", "lab").await?));
         let healthy = format!("sum(up) == 5 and on () job:conclave_shards:count == {SHARDS}");
         monitored.wait_for_data(&format!("{healthy} and on () job:conclave_hosts:expected == 3")).await?;
-        // Leave out the alert `ConclaveDiskSlow`, because the disk of the test's machine may really be slow.
+        // Leave out the alerts about disks, because the disk of the test's machine may really be slow or nearly full.
         let names = rules::alerts(&rules).into_iter().map(|(name, _)| name);
         monitored
-            .wait_until_alerts_stop_firing(&names.filter(|name| *name != "ConclaveDiskSlow").collect::<Vec<_>>())
+            .wait_until_alerts_stop_firing(&names.filter(|name| !name.starts_with("ConclaveDisk")).collect::<Vec<_>>())
             .await?;
 
         drop(second_gateway);
@@ -130,7 +130,8 @@ async fn real_faults_trigger_alerts_and_every_metric_in_the_alert_rules_has_data
         monitored.wait_until_alerts_stop_firing(&OUTAGE).await?;
 
         ensure!(selectors(&rules).len() > 10, "too few selectors were found: {:?}", selectors(&rules));
-        for selector in selectors(&rules) {
+        // This cluster has no TLS. The alerts in `machine_faults` fire only if the metrics of TLS have data.
+        for selector in selectors(&rules).into_iter().filter(|selector| !selector.starts_with("conclave_tls_")) {
             monitored.wait_for_data(&format!("last_over_time({selector}[10m])")).await?;
         }
         Ok(())

@@ -46,7 +46,8 @@ fn every_alert_has_a_case_in_which_it_fires_and_one_in_which_it_does_not() -> Re
 
 #[test]
 fn every_alert_has_a_test_that_triggers_it_by_a_real_fault() -> Result<()> {
-    let tests = [include_str!("faults.rs"), include_str!("store_faults.rs")].concat();
+    let tests =
+        [include_str!("faults.rs"), include_str!("machine_faults.rs"), include_str!("store_faults.rs")].concat();
     for (name, _) in alerts(&read()?) {
         ensure!(tests.contains(&format!(r#"wait_until_firing("{name}")"#)), "no test waits until {name} fires");
     }

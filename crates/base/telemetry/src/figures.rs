@@ -59,6 +59,11 @@ impl Figures {
         self.put(metric, &[], Figure::Whole(value));
     }
 
+    /// Sets a metric without labels whose unit is seconds.
+    pub fn set_milliseconds(&mut self, metric: &'static Metric, ms: i64) {
+        self.put(metric, &[], Figure::Real(ms as f64 / 1_000.0));
+    }
+
     /// Sets the value of a metric that has one label.
     pub fn set_with_label(&mut self, metric: &'static Metric, label: LabelValue, value: u64) {
         self.put(metric, &[label], Figure::Whole(value));

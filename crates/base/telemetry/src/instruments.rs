@@ -2,16 +2,17 @@
 //! blocks.
 //!
 //! A value that a component already tracks, such as the number of replicas, needs no counter here. The component
-//! reports it on request by implementing [`Source`](crate::Source).
+//! reports it on request by implementing [`Source`].
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::RwLock;
 
-use crate::figures::{Figure, Figures, HistogramData};
+use crate::figures::{Figure, Figures, HistogramData, Source};
 use crate::metric::{Kind, LabelValue, Metric};
 use crate::{metrics, trace};
 
@@ -67,6 +68,26 @@ impl Histogram {
     }
 }
 
+/// Metrics that the program adds to those of a host or a gateway, for parts that only the program knows, such as TLS.
+#[derive(Default)]
+pub struct ExtraSources(RwLock<Vec<Arc<dyn Source>>>);
+
+impl ExtraSources {
+    pub fn extend(&self, sources: impl IntoIterator<Item = Arc<dyn Source>>) {
+        self.0.write().extend(sources);
+    }
+
+    fn read(&self, figures: &mut Figures) {
+        self.0.read().iter().for_each(|source| source.read(figures));
+    }
+}
+
+impl fmt::Debug for ExtraSources {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ExtraSources").finish_non_exhaustive()
+    }
+}
+
 /// Counters and histograms of a host's write path.
 #[derive(Debug)]
 pub struct HostInstruments {
@@ -76,6 +97,7 @@ pub struct HostInstruments {
     pub writes_slowed: Histogram,
     pub writes_refused: Counter,
     pub traced: trace::Entries,
+    pub extra: ExtraSources,
 }
 
 impl Default for HostInstruments {
@@ -87,6 +109,7 @@ impl Default for HostInstruments {
             writes_slowed: Histogram::new(&metrics::WRITES_SLOWED),
             writes_refused: Counter::default(),
             traced: trace::Entries::default(),
+            extra: ExtraSources::default(),
         }
     }
 }
@@ -103,6 +126,7 @@ impl HostInstruments {
             figures.put(metric, &[], Figure::HistogramData(histogram.spread()));
         }
         figures.set(&metrics::WRITES_REFUSED, self.writes_refused.count());
+        self.extra.read(figures);
     }
 }
 
@@ -113,6 +137,7 @@ pub struct GatewayInstruments {
     pub attempts_failed: Counter,
     pub frames_in: Counter,
     pub frames_out: Counter,
+    pub extra: ExtraSources,
 }
 
 /// A gRPC method and the status code that the call ended with.
@@ -141,6 +166,7 @@ impl GatewayInstruments {
         figures.set(&metrics::ATTEMPTS_FAILED, self.attempts_failed.count());
         figures.set_with_label(&metrics::SESSION_FRAMES, LabelValue::Name("in"), self.frames_in.count());
         figures.set_with_label(&metrics::SESSION_FRAMES, LabelValue::Name("out"), self.frames_out.count());
+        self.extra.read(figures);
     }
 }
 

@@ -8,8 +8,9 @@
 //! - [`start()`] starts logs, traces and metrics according to [`settings`].
 //!
 //! No code in this crate blocks on an OTLP collector. Nothing is exported unless a collector is configured. This crate
-//! must not know what its metrics mean, nor depend on any other Conclave crate.
+//! must not know what its metrics mean.
 
+mod channel;
 mod export;
 pub mod figures;
 pub mod instruments;

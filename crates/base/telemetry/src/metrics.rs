@@ -31,13 +31,16 @@ macro_rules! section {
 }
 
 /// All sections, in the order in which `docs/telemetry.md` lists them.
-pub static SECTIONS: [&Section; 7] = [&CLUSTER, &REPLICAS_OF_A_HOST, &WRITES, &STORE, &QUEUES, &GATEWAY, &PROCESS];
+pub static SECTIONS: [&Section; 9] =
+    [&CLUSTER, &REPLICAS_OF_A_HOST, &WRITES, &STORE, &QUEUES, &GATEWAY, &CLOCKS, &TLS, &PROCESS];
 
 /// The `shard` label. A cluster has at most 4,096 shards, fixed when it is created.
 const BY_SHARD: &[Label] = &[Label { name: "shard", values: Values::Below(4_096) }];
 const BY_FAMILY: &[Label] = &[Label { name: "family", values: Values::OneOf(&["log", "state", "node"]) }];
 const BY_DIRECTION: &[Label] = &[Label { name: "direction", values: Values::OneOf(&["in", "out"]) }];
 const BY_MEMBERSHIP: &[Label] = &[Label { name: "membership", values: Values::OneOf(&["up", "draining", "lost"]) }];
+const PORT: Label = Label { name: "port", values: Values::OneOf(&["client", "node"]) };
+const BY_TLS_FILE: &[Label] = &[PORT, Label { name: "file", values: Values::OneOf(&["certificate", "ca"]) }];
 const BY_CALL: &[Label] =
     &[Label { name: "method", values: Values::Methods }, Label { name: "code", values: Values::OneOf(&CODES) }];
 
@@ -148,6 +151,10 @@ section! { STORE "Store of a host":
         "Bytes of their keys and values.";
     STORE_TABLES "conclave.store.tables" Gauge, Bytes, BY_FAMILY,
         "Bytes of live tables on disk.";
+    DISK_FREE "conclave.disk.free" Gauge, Bytes, &[],
+        "Free space on the disk of the data folder.";
+    DISK_RESERVE "conclave.disk.reserve" Gauge, Bytes, &[],
+        "Free space below which the host's shards refuse new data. It changes with the size of the store.";
     STORE_PRESSURE "conclave.store.pressure" Gauge, Count("percent"), &[],
         "How far the store is behind with flushes and compactions. Above 0 clients' writes are slowed, from 100 on most are \
          refused.";
@@ -202,6 +209,26 @@ section! { GATEWAY "Gateway":
         "WebSockets of editors that are open.";
     RETAINED "conclave.retained" Gauge, Bytes, &[],
         "Bytes of clients that are kept to be sent again if a host is lost.";
+}
+
+section! { TLS "Hosts and gateways with TLS":
+    CERTIFICATE_EXPIRY "conclave.tls.certificate.expiry" Gauge, Seconds, BY_TLS_FILE,
+        "Earliest expiry among the certificates in use from the `certificate` or `ca` file of the `client` or `node` \
+         port, since 1970.";
+    CERTIFICATE_LIFETIME "conclave.tls.certificate.lifetime" Gauge, Seconds, BY_TLS_FILE,
+        "Length of the whole validity of the certificate that expires first.";
+    HANDSHAKES_FAILED "conclave.tls.handshake.failed" Counter, Count("handshake"), &[PORT],
+        "Incoming and outgoing connections that either side refused for a reason of TLS, including plain text on a \
+         port that requires TLS.";
+}
+
+section! { CLOCKS "Clocks":
+    CLOCK_OFFSET "conclave.clock.offset" Gauge, Seconds, &[],
+        "Time by which the clock of this host or gateway is ahead of a majority of the hosts; negative if it is \
+         behind. Absent while too few hosts answer.";
+    SHARD_CLOCK_OFFSET "conclave.shard.clock.offset" Gauge, Seconds, &[],
+        "Time by which a shard is ahead of a majority of the hosts; negative if it is behind. A host reports the \
+         furthest of the shards that it leads.";
 }
 
 /// The standard process metrics of Prometheus client libraries, under their usual names.

@@ -6,9 +6,8 @@
 mod environment;
 mod variables;
 
+use std::path::PathBuf;
 use std::time::Duration;
-
-use tonic::transport::Endpoint;
 
 pub use variables::IgnoredVariable;
 
@@ -50,20 +49,26 @@ pub enum LogFormat {
     Json,
 }
 
-/// An OpenTelemetry collector that accepts OTLP over gRPC, without encryption.
+/// An OpenTelemetry collector that accepts OTLP over gRPC.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Collector {
     pub address: http::Uri,
+    /// `None` means plain text.
+    pub tls: Option<CollectorTls>,
     /// Headers to send with every export, for example the collector's API key.
     pub headers: http::HeaderMap,
     /// Timeout of one export. Default 10 s.
     pub timeout: Duration,
 }
 
-impl Collector {
-    pub(crate) fn endpoint(&self) -> Endpoint {
-        Endpoint::from(self.address.clone())
-    }
+/// The PEM files for TLS to a collector.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct CollectorTls {
+    /// CA of the collector's certificate. `None` means the system's CAs.
+    pub ca: Option<PathBuf>,
+    /// Client certificate, for a collector that requires one.
+    pub cert: Option<PathBuf>,
+    pub key: Option<PathBuf>,
 }
 
 impl Identity {

@@ -9,7 +9,6 @@ use opentelemetry_otlp::{ExporterBuildError, SpanExporter, WithExportConfig, Wit
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
 use tonic::metadata::MetadataMap;
-use tonic::transport::Channel;
 use tracing::level_filters::LevelFilter;
 use tracing::subscriber::Interest;
 use tracing::{Level, Metadata, Subscriber, warn};
@@ -18,6 +17,7 @@ use tracing_subscriber::filter::{FilterExt, FilterFn, ParseError, dynamic_filter
 use tracing_subscriber::layer::{Filter, Layer, SubscriberExt};
 use tracing_subscriber::util::{SubscriberInitExt, TryInitError};
 
+use crate::channel::{self, ChannelError};
 use crate::export::{Exporter, Route};
 use crate::figures::Source;
 use crate::logs::Lines;
@@ -26,7 +26,6 @@ use crate::trace::{self, NewTraceSampler};
 
 /// Maximum time by which the final export may delay process exit.
 const FLUSH_WITHIN: Duration = Duration::from_secs(3);
-const CONNECT_WITHIN: Duration = Duration::from_secs(5);
 /// Log target of the WebSocket library. Its trace-level output must never be logged: it prints every frame, and some
 /// frames contain the access tokens of Yjs editors.
 const FRAMES: &str = "tungstenite";
@@ -88,13 +87,13 @@ pub fn start(settings: &Settings) -> Result<Telemetry, StartError> {
     if let Some(error) = failure {
         warn!(%error, "traces cannot be exported");
     }
-    let metrics = settings.metrics.as_ref().map(|collector| {
-        Exporter::start(Route {
-            channel: channel(collector),
+    let metrics = settings.metrics.as_ref().and_then(|collector| {
+        Some(Exporter::start(Route {
+            channel: channel::open(collector).inspect_err(|error| warn!(%error, "metrics cannot be exported")).ok()?,
             headers: metadata(collector),
             interval: settings.metric_interval,
             timeout: collector.timeout,
-        })
+        }))
     });
     Ok(Telemetry { traces, metrics })
 }
@@ -130,10 +129,18 @@ impl Telemetry {
     }
 }
 
-fn traces(identity: &Identity, to: &Collector) -> Result<SdkTracerProvider, ExporterBuildError> {
+#[derive(Debug, thiserror::Error)]
+enum TraceExportError {
+    #[error(transparent)]
+    Channel(#[from] ChannelError),
+    #[error(transparent)]
+    Exporter(#[from] ExporterBuildError),
+}
+
+fn traces(identity: &Identity, to: &Collector) -> Result<SdkTracerProvider, TraceExportError> {
     let exporter = SpanExporter::builder()
         .with_tonic()
-        .with_channel(channel(to))
+        .with_channel(channel::open(to)?)
         .with_metadata(metadata(to))
         .with_timeout(to.timeout)
         .build()?;
@@ -185,11 +192,6 @@ fn log_output_filter() -> FilterFn {
         !prints_frames && !trace::is_conclave_span_target(metadata.target())
     };
     FilterFn::new(is_logged as fn(&Metadata<'_>) -> bool).with_max_level_hint(LevelFilter::TRACE)
-}
-
-/// Returns a channel that connects on first use and reconnects after a lost connection.
-fn channel(collector: &Collector) -> Channel {
-    collector.endpoint().connect_timeout(CONNECT_WITHIN).timeout(collector.timeout).connect_lazy()
 }
 
 fn metadata(collector: &Collector) -> MetadataMap {

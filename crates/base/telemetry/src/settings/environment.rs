@@ -4,13 +4,14 @@
 //! invalid value therefore never prevents startup. The variable counts as unset, as OpenTelemetry's specification
 //! requires.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use http::{HeaderMap, HeaderName, HeaderValue, Uri};
 use percent_encoding::percent_decode_str;
 
 use super::variables::{Rule, Variables};
-use super::{Collector, Identity, LogFormat, Settings};
+use super::{Collector, CollectorTls, Identity, LogFormat, Settings};
 
 /// Default fraction of calls for which this process starts a trace. One call in a hundred is enough to see which
 /// operations are slow. A call whose `traceparent` header is marked as sampled is always traced.
@@ -68,7 +69,15 @@ fn collector(variables: &mut Variables<'_>, signal: &str) -> Option<Collector> {
     // endpoint would send the data where the operator did not want it.
     let address = variables.parsed(&endpoint, |text| address(text, insecure))?;
     variables.parse_first_valid_variable(&names("PROTOCOL"), protocol);
+    let uses_tls = address.scheme_str() == Some("https");
+    let tls_file = |path: &str| match uses_tls {
+        true => Ok(PathBuf::from(path)),
+        false => Err("used with an https:// endpoint; the export is not encrypted"),
+    };
+    let [ca, cert, key] = ["CERTIFICATE", "CLIENT_CERTIFICATE", "CLIENT_KEY"]
+        .map(|option| variables.parse_first_valid_variable(&names(option), tls_file));
     Some(Collector {
+        tls: uses_tls.then_some(CollectorTls { ca, cert, key }),
         address,
         headers: headers(variables, &names("HEADERS")),
         timeout: variables.parse_first_valid_variable(&names("TIMEOUT"), duration).unwrap_or(EXPORT_TIMEOUT),
@@ -176,14 +185,13 @@ fn exporters_include_otlp(text: &str) -> Result<bool, Rule> {
 }
 
 fn address(text: &str, insecure: bool) -> Result<Uri, Rule> {
-    const RULE: Rule = "http://host:port of a collector that takes OTLP over gRPC, usually port 4317; where the way to it \
-                        must be encrypted, run one beside this process";
-    // In OpenTelemetry, an address without a scheme means TLS, unless `OTEL_EXPORTER_OTLP_INSECURE` is true. Conclave
-    // does not export over TLS, so it accepts an address without a scheme only if that variable is true.
-    let scheme = if insecure && !text.contains("://") { "http://" } else { "" };
+    const RULE: Rule = "http://host:port or https://host:port of a collector for OTLP over gRPC, usually port 4317";
+    // In OpenTelemetry, an address without a scheme means TLS, unless `OTEL_EXPORTER_OTLP_INSECURE` is true.
+    let default_scheme = if insecure { "http://" } else { "https://" };
+    let scheme = if text.contains("://") { "" } else { default_scheme };
     let address = format!("{scheme}{text}").parse::<Uri>().map_err(|_| RULE)?;
     match (address.scheme_str(), address.host()) {
-        (Some("http"), Some(_)) => Ok(address),
+        (Some("http" | "https"), Some(_)) => Ok(address),
         _ => Err(RULE),
     }
 }

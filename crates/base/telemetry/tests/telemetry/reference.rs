@@ -61,7 +61,7 @@ fn metric_label_names_match_the_documented_list() {
     names.dedup();
     assert_eq!(
         names,
-        ["code", "direction", "family", "membership", "method", "shard"],
+        ["code", "direction", "family", "file", "membership", "method", "port", "shard"],
         "as docs/telemetry.md lists them"
     );
 }

@@ -1,6 +1,8 @@
 //! Tests that an OTLP collector receives the exported traces and metrics. Also tests that a single trace follows a
 //! queue item from its sender to its receiver.
 
+mod tls;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -71,11 +73,14 @@ impl Sink {
     async fn serve(&self) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let server = tonic::transport::Server::builder()
-            .add_service(TraceServiceServer::new(self.clone()))
-            .add_service(MetricsServiceServer::new(self.clone()));
-        tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
+        tokio::spawn(self.router().serve_with_incoming(TcpListenerStream::new(listener)));
         format!("http://{address}")
+    }
+
+    fn router(&self) -> tonic::transport::server::Router {
+        tonic::transport::Server::builder()
+            .add_service(TraceServiceServer::new(self.clone()))
+            .add_service(MetricsServiceServer::new(self.clone()))
     }
 
     fn spans(&self) -> Vec<Span> {

@@ -111,6 +111,7 @@ fn invalid_environment_variable_is_treated_as_unset() {
         ("EXPORTER_OTLP_HEADERS", "a key=secret"),
         ("EXPORTER_OTLP_HEADERS", "secret"),
         ("EXPORTER_OTLP_INSECURE", "yes"),
+        ("EXPORTER_OTLP_CERTIFICATE", "ca.pem"),
         ("TRACES_EXPORTER", "zipkin"),
         ("TRACES_SAMPLER", "jaeger_remote"),
         ("TRACES_SAMPLER_ARG", "2"),
@@ -140,7 +141,7 @@ fn valid_list_elements_are_used_and_invalid_ones_ignored() {
 
 #[test]
 fn invalid_traces_endpoint_disables_trace_export_but_not_metrics_export() {
-    for endpoint in ["https://vendor:443", "vendor:4317", "vendor"] {
+    for endpoint in ["grpc://vendor:443", "unix:///collector", "a vendor"] {
         let said = settings(&[COLLECTOR, ("EXPORTER_OTLP_TRACES_ENDPOINT", endpoint)]);
         assert_eq!((collector_address(said.traces.as_ref()), said.metrics.is_some()), (None, true), "{endpoint}");
         let expected =
@@ -160,4 +161,18 @@ fn invalid_variables_cause_no_warning_without_a_collector() {
         ("RESOURCE_ATTRIBUTES", "team"),
     ];
     assert_eq!(ignored(&settings(&others)), [""; 0]);
+}
+
+#[test]
+fn endpoint_with_https_or_without_a_scheme_uses_tls_and_the_ca_of_its_signal() {
+    for (endpoint, insecure) in [("https://vendor:4317", "true"), ("HTTPS://vendor", ""), ("vendor:4317", "")] {
+        let said = settings(&[
+            ("EXPORTER_OTLP_ENDPOINT", endpoint),
+            ("EXPORTER_OTLP_INSECURE", insecure),
+            ("EXPORTER_OTLP_TRACES_CERTIFICATE", "ca.pem"),
+        ]);
+        assert_eq!(ignored(&said), [""; 0]);
+        assert_eq!(said.traces.unwrap().tls.unwrap().ca, Some("ca.pem".into()), "{endpoint}");
+        assert_eq!(said.metrics.unwrap().tls, Some(CollectorTls::default()), "{endpoint}");
+    }
 }
