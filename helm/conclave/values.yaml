@@ -51,8 +51,8 @@ tls:
     mode: require
     # Allows an upgrade that skips a mode or changes the source. The cluster is then unavailable while its pods restart.
     allowDowntime: false
-    # For certManager: the issuer, such as {name: conclave-nodes, kind: Issuer}. It must fill in ca.crt. Hosts accept
-    # every client certificate of its CA, so use the CA for nothing else.
+    # For certManager: the issuer, such as {name: conclave-nodes, kind: Issuer}. Without caBundle, it must fill in
+    # ca.crt. Hosts accept every client certificate of its CA, so use the CA for nothing else.
     issuerRef: {}
     # For certManager and generated: number of hosts that get a certificate, if it is higher than hosts.count. Up to this
     # number, hosts can be added and removed without a restart of the other hosts.
@@ -61,6 +61,10 @@ tls:
     # restarts the hosts, so the list may name Secrets for hosts that you will add later.
     hostSecrets: []
     gatewaySecret: ""
+    # For certManager and secrets: the CAs that all nodes trust, in place of the ca.crt beside each certificate, such as
+    # {configMap: conclave-trust} or {secret: conclave-trust, key: bundle.pem}. The default key is ca.crt. With
+    # certManager, you need a bundle to replace the CA or its key without an outage.
+    caBundle: {}
   # TLS on the gateways' port, which clients connect to.
   clients:
     source: none

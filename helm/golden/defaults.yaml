@@ -82,6 +82,7 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
 type: Opaque
+immutable: true
 data:
   token: YS10b2tlbi1mb3ItdGVzdHMtb25seQ==
 ---
@@ -569,6 +570,19 @@ spec:
               if [ "$installed" -lt "$WANTED" ]; then
                 conclave node resume --if-known $(seq --format "$STATEFULSET-%g" "$installed" "$(expr "$WANTED" - 1)")
               fi
+              # An upgrade that failed during its drain has left the last hosts draining, and the recorded count unchanged.
+              if [ "${IS_ROLLBACK:-}" = true ]; then
+                if [ "$installed" -lt "$WANTED" ]; then kept=$installed; else kept=$WANTED; fi
+                draining=$(conclave node list | while read -r row; do
+                  case "$row " in *" draining "*) echo "$row" ;; esac
+                done)
+                drained=$(for pod in $(seq --format "$STATEFULSET-%g" "$(expr "$kept" - 1)" -1 0); do
+                  case $draining in *"$pod".*) echo "$pod" ;; *) break ;; esac
+                done)
+                if [ -n "$drained" ]; then
+                  conclave node resume $drained || echo "once the cluster works, run: conclave node resume" $drained >&2
+                fi
+              fi
               leaving=$(for pod in $(seq --format "$STATEFULSET-%g" "$WANTED" 999); do
                 case $status in *"$pod".*) echo "$pod" ;; esac
               done)
@@ -584,6 +598,8 @@ spec:
                 configMapKeyRef: {name: conclave-hosts, key: count, optional: true}
             - name: MUST_ANSWER
               value: "false"
+            - name: IS_ROLLBACK
+              value: "true"
             - name: TIMEOUT
               value: "1h"
             - name: CONCLAVE_GATEWAY_HOSTS

@@ -197,6 +197,7 @@ metadata:
     example.org/owner: platform
     helm.sh/resource-policy: keep
 type: Opaque
+immutable: true
 data:
   token: YS10b2tlbi1mb3ItdGVzdHMtb25seQ==
 ---
@@ -1054,6 +1055,54 @@ spec:
       for: 10m
       labels:
         severity: warning
+    - alert: ConclaveDiskFull
+      annotations:
+        runbook: docs/alerts.md#conclavediskfull
+        summary: The disk of a host is nearly full, so its shards refuse new data.
+      expr: conclave_disk_free_bytes{job="rooms/conclave-rooms"} < conclave_disk_reserve_bytes{job="rooms/conclave-rooms"}
+      for: 1m
+      labels:
+        severity: critical
+    - alert: ConclaveDiskFilling
+      annotations:
+        runbook: docs/alerts.md#conclavediskfilling
+        summary: The disk of a host is close to its reserve, or will reach it within
+          a day.
+      expr: |-
+        conclave_disk_free_bytes{job="rooms/conclave-rooms"} < 2 * conclave_disk_reserve_bytes{job="rooms/conclave-rooms"}
+        or predict_linear(conclave_disk_free_bytes{job="rooms/conclave-rooms"}[6h], 86400) < conclave_disk_reserve_bytes{job="rooms/conclave-rooms"}
+        and conclave_disk_free_bytes{job="rooms/conclave-rooms"} offset 1h
+      for: 15m
+      labels:
+        severity: warning
+    - alert: ConclaveCertificateExpiring
+      annotations:
+        runbook: docs/alerts.md#conclavecertificateexpiring
+        summary: A TLS certificate in use is about to expire, or has expired.
+      expr: |-
+        conclave_tls_certificate_expiry_seconds{job="rooms/conclave-rooms"} - time()
+        < clamp_max(conclave_tls_certificate_lifetime_seconds{job="rooms/conclave-rooms"} / 4, 14 * 86400)
+      for: 5m
+      labels:
+        severity: warning
+    - alert: ConclaveHandshakesFailing
+      annotations:
+        runbook: docs/alerts.md#conclavehandshakesfailing
+        summary: TLS handshakes between nodes keep failing.
+      expr: rate(conclave_tls_handshake_failed_total{job="rooms/conclave-rooms", port="node"}[5m])
+        > 0
+      for: 10m
+      labels:
+        severity: warning
+    - alert: ConclaveClockOffset
+      annotations:
+        runbook: docs/alerts.md#conclaveclockoffset
+        summary: The clock of a host or gateway differs from the hosts' majority by
+          more than a second.
+      expr: abs(conclave_clock_offset_seconds{job="rooms/conclave-rooms"}) > 1
+      for: 5m
+      labels:
+        severity: warning
 ---
 # Source: conclave/templates/scaling.yaml
 apiVersion: admissionregistration.k8s.io/v1
@@ -1259,6 +1308,19 @@ spec:
               # The kept volume of a removed host is refused until that host is resumed.
               if [ "$installed" -lt "$WANTED" ]; then
                 conclave node resume --if-known $(seq --format "$STATEFULSET-%g" "$installed" "$(expr "$WANTED" - 1)")
+              fi
+              # An upgrade that failed during its drain has left the last hosts draining, and the recorded count unchanged.
+              if [ "${IS_ROLLBACK:-}" = true ]; then
+                if [ "$installed" -lt "$WANTED" ]; then kept=$installed; else kept=$WANTED; fi
+                draining=$(conclave node list | while read -r row; do
+                  case "$row " in *" draining "*) echo "$row" ;; esac
+                done)
+                drained=$(for pod in $(seq --format "$STATEFULSET-%g" "$(expr "$kept" - 1)" -1 0); do
+                  case $draining in *"$pod".*) echo "$pod" ;; *) break ;; esac
+                done)
+                if [ -n "$drained" ]; then
+                  conclave node resume $drained || echo "once the cluster works, run: conclave node resume" $drained >&2
+                fi
               fi
               leaving=$(for pod in $(seq --format "$STATEFULSET-%g" "$WANTED" 999); do
                 case $status in *"$pod".*) echo "$pod" ;; esac
@@ -1486,6 +1548,19 @@ spec:
               if [ "$installed" -lt "$WANTED" ]; then
                 conclave node resume --if-known $(seq --format "$STATEFULSET-%g" "$installed" "$(expr "$WANTED" - 1)")
               fi
+              # An upgrade that failed during its drain has left the last hosts draining, and the recorded count unchanged.
+              if [ "${IS_ROLLBACK:-}" = true ]; then
+                if [ "$installed" -lt "$WANTED" ]; then kept=$installed; else kept=$WANTED; fi
+                draining=$(conclave node list | while read -r row; do
+                  case "$row " in *" draining "*) echo "$row" ;; esac
+                done)
+                drained=$(for pod in $(seq --format "$STATEFULSET-%g" "$(expr "$kept" - 1)" -1 0); do
+                  case $draining in *"$pod".*) echo "$pod" ;; *) break ;; esac
+                done)
+                if [ -n "$drained" ]; then
+                  conclave node resume $drained || echo "once the cluster works, run: conclave node resume" $drained >&2
+                fi
+              fi
               leaving=$(for pod in $(seq --format "$STATEFULSET-%g" "$WANTED" 999); do
                 case $status in *"$pod".*) echo "$pod" ;; esac
               done)
@@ -1501,6 +1576,8 @@ spec:
                 configMapKeyRef: {name: conclave-rooms-hosts, key: count, optional: true}
             - name: MUST_ANSWER
               value: "false"
+            - name: IS_ROLLBACK
+              value: "true"
             - name: TIMEOUT
               value: "3h"
             - name: CONCLAVE_GATEWAY_HOSTS

@@ -82,6 +82,7 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
 type: Opaque
+immutable: true
 data:
   token: YS10b2tlbi1mb3ItdGVzdHMtb25seQ==
 ---
@@ -306,13 +307,18 @@ spec:
               - key: token
                 path: token
         - name: tls-nodes
-          secret:
-            secretName: gateway-as-node
+          projected:
             defaultMode: 0440
-            items:
-              - {key: tls.crt, path: tls.crt}
-              - {key: tls.key, path: tls.key}
-              - {key: ca.crt, path: ca.crt}
+            sources:
+              - secret:
+                  name: gateway-as-node
+                  items:
+                    - {key: tls.crt, path: tls.crt}
+                    - {key: tls.key, path: tls.key}
+              - configMap:
+                  name: "node-trust"
+                  items:
+                    - {key: "ca.crt", path: ca.crt}
         - name: tls-clients
           secret:
             secretName: gateway-as-server
@@ -560,19 +566,22 @@ spec:
                   items:
                     - {key: tls.crt, path: conclave-host-0/tls.crt}
                     - {key: tls.key, path: conclave-host-0/tls.key}
-                    - {key: ca.crt, path: conclave-host-0/ca.crt}
               - secret:
                   name: second-host
                   items:
                     - {key: tls.crt, path: conclave-host-1/tls.crt}
                     - {key: tls.key, path: conclave-host-1/tls.key}
-                    - {key: ca.crt, path: conclave-host-1/ca.crt}
               - secret:
                   name: third-host
                   items:
                     - {key: tls.crt, path: conclave-host-2/tls.crt}
                     - {key: tls.key, path: conclave-host-2/tls.key}
-                    - {key: ca.crt, path: conclave-host-2/ca.crt}
+              - configMap:
+                  name: "node-trust"
+                  items:
+                    - {key: "ca.crt", path: conclave-host-0/ca.crt}
+                    - {key: "ca.crt", path: conclave-host-1/ca.crt}
+                    - {key: "ca.crt", path: conclave-host-2/ca.crt}
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -678,13 +687,18 @@ spec:
           - key: token
             path: token
     - name: tls-nodes
-      secret:
-        secretName: gateway-as-node
+      projected:
         defaultMode: 0440
-        items:
-          - {key: tls.crt, path: tls.crt}
-          - {key: tls.key, path: tls.key}
-          - {key: ca.crt, path: ca.crt}
+        sources:
+          - secret:
+              name: gateway-as-node
+              items:
+                - {key: tls.crt, path: tls.crt}
+                - {key: tls.key, path: tls.key}
+          - configMap:
+              name: "node-trust"
+              items:
+                - {key: "ca.crt", path: ca.crt}
     - name: tls-clients
       secret:
         secretName: gateway-as-server
@@ -763,6 +777,19 @@ spec:
               if [ "$installed" -lt "$WANTED" ]; then
                 conclave node resume --if-known $(seq --format "$STATEFULSET-%g" "$installed" "$(expr "$WANTED" - 1)")
               fi
+              # An upgrade that failed during its drain has left the last hosts draining, and the recorded count unchanged.
+              if [ "${IS_ROLLBACK:-}" = true ]; then
+                if [ "$installed" -lt "$WANTED" ]; then kept=$installed; else kept=$WANTED; fi
+                draining=$(conclave node list | while read -r row; do
+                  case "$row " in *" draining "*) echo "$row" ;; esac
+                done)
+                drained=$(for pod in $(seq --format "$STATEFULSET-%g" "$(expr "$kept" - 1)" -1 0); do
+                  case $draining in *"$pod".*) echo "$pod" ;; *) break ;; esac
+                done)
+                if [ -n "$drained" ]; then
+                  conclave node resume $drained || echo "once the cluster works, run: conclave node resume" $drained >&2
+                fi
+              fi
               leaving=$(for pod in $(seq --format "$STATEFULSET-%g" "$WANTED" 999); do
                 case $status in *"$pod".*) echo "$pod" ;; esac
               done)
@@ -778,6 +805,8 @@ spec:
                 configMapKeyRef: {name: conclave-hosts, key: count, optional: true}
             - name: MUST_ANSWER
               value: "false"
+            - name: IS_ROLLBACK
+              value: "true"
             - name: TIMEOUT
               value: "1h"
             - name: CONCLAVE_GATEWAY_HOSTS
@@ -814,14 +843,20 @@ spec:
               - key: token
                 path: token
         - name: tls-nodes
-          secret:
-            secretName: gateway-as-node
-            optional: true
+          projected:
             defaultMode: 0440
-            items:
-              - {key: tls.crt, path: tls.crt}
-              - {key: tls.key, path: tls.key}
-              - {key: ca.crt, path: ca.crt}
+            sources:
+              - secret:
+                  name: gateway-as-node
+                  optional: true
+                  items:
+                    - {key: tls.crt, path: tls.crt}
+                    - {key: tls.key, path: tls.key}
+              - configMap:
+                  name: "node-trust"
+                  optional: true
+                  items:
+                    - {key: "ca.crt", path: ca.crt}
 ---
 # Source: conclave/templates/scaling.yaml
 apiVersion: batch/v1
@@ -932,11 +967,17 @@ spec:
               - key: token
                 path: token
         - name: tls-nodes
-          secret:
-            secretName: gateway-as-node
-            optional: true
+          projected:
             defaultMode: 0440
-            items:
-              - {key: tls.crt, path: tls.crt}
-              - {key: tls.key, path: tls.key}
-              - {key: ca.crt, path: ca.crt}
+            sources:
+              - secret:
+                  name: gateway-as-node
+                  optional: true
+                  items:
+                    - {key: tls.crt, path: tls.crt}
+                    - {key: tls.key, path: tls.key}
+              - configMap:
+                  name: "node-trust"
+                  optional: true
+                  items:
+                    - {key: "ca.crt", path: ca.crt}

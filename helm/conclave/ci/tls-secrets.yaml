@@ -6,6 +6,7 @@ tls:
     source: secrets
     mode: prefer
     hostSecrets: [first-host, second-host, third-host]
+    caBundle: {configMap: node-trust}
     gatewaySecret: gateway-as-node
   clients:
     source: secrets

@@ -106,6 +106,10 @@ spec:
               {{- end }}
             - name: MUST_ANSWER
               value: {{ hasKey . "installed" | quote }}
+            {{- if eq (.hook | default "") "pre-rollback" }}
+            - name: IS_ROLLBACK
+              value: "true"
+            {{- end }}
             - name: TIMEOUT
               value: {{ dig "scaling" "timeout" "1h" $values.hosts | quote }}
             - name: CONCLAVE_GATEWAY_HOSTS
@@ -130,6 +134,6 @@ spec:
         {{- include "conclave.tokenVolume" $root | nindent 8 }}
         {{- if $nodes.enabled }}
         {{- /* A rollback must work even if a later revision has deleted this Secret. */}}
-        {{- include "conclave.tlsVolume" (dict "name" "nodes" "secret" $nodes.gatewaySecret "keys" (list "tls.crt" "tls.key" "ca.crt") "optional" true) | nindent 8 }}
+        {{- include "conclave.tlsVolume" (dict "name" "nodes" "secret" $nodes.gatewaySecret "caBundle" $nodes.caBundle "keys" (list "tls.crt" "tls.key" "ca.crt") "optional" true) | nindent 8 }}
         {{- end }}
 {{- end -}}

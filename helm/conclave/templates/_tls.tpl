@@ -56,9 +56,40 @@ Derived fields:
   readOnly: true
 {{- end -}}
 
-{{/* Returns the volume `tls-<name>` with the given `keys` of a `secret`, which may be `optional`. */}}
+{{/* Returns a source of a projected volume that puts the CA `bundle`, which may be `optional`, at each of `paths`. */}}
+{{- define "conclave.caBundleSource" -}}
+- {{ empty .bundle.secret | ternary "configMap" "secret" }}:
+    name: {{ .bundle.secret | default .bundle.configMap | quote }}
+    {{- if .optional }}
+    optional: true
+    {{- end }}
+    items:
+      {{- range .paths }}
+      - {key: {{ $.bundle.key | default "ca.crt" | quote }}, path: {{ . }}}
+      {{- end }}
+{{- end -}}
+
+{{/*
+Returns the volume `tls-<name>` with the given `keys` of a `secret`, which may be `optional`.
+With a `caBundle`, ca.crt comes from that bundle.
+*/}}
 {{- define "conclave.tlsVolume" -}}
 - name: tls-{{ .name }}
+  {{- if .caBundle }}
+  projected:
+    defaultMode: 0440
+    sources:
+      - secret:
+          name: {{ .secret }}
+          {{- if .optional }}
+          optional: true
+          {{- end }}
+          items:
+            {{- range without .keys "ca.crt" }}
+            - {key: {{ . }}, path: {{ . }}}
+            {{- end }}
+      {{- include "conclave.caBundleSource" (dict "bundle" .caBundle "paths" (list "ca.crt") "optional" .optional) | nindent 6 }}
+  {{- else }}
   secret:
     secretName: {{ .secret }}
     {{- if .optional }}
@@ -69,6 +100,7 @@ Derived fields:
       {{- range .keys }}
       - {key: {{ . }}, path: {{ . }}}
       {{- end }}
+  {{- end }}
 {{- end -}}
 
 {{/*
@@ -125,6 +157,8 @@ no port, mounts them. A subPath mount would also hide the other keys, but would 
 
 {{/* Returns the two volumes between which "conclave.certificateSidecar" copies. */}}
 {{- define "conclave.hostTlsVolumes" -}}
+{{- $nodes := (include "conclave.tls" . | fromJson).nodes -}}
+{{- $caPaths := list -}}
 - name: tls-nodes
   emptyDir:
     medium: Memory
@@ -133,12 +167,16 @@ no port, mounts them. A subPath mount would also hide the other keys, but would 
   projected:
     defaultMode: 0440
     sources:
-      {{- range $ordinal, $secret := (include "conclave.tls" . | fromJson).nodes.hostSecrets }}
+      {{- range $ordinal, $secret := $nodes.hostSecrets }}
+      {{- $caPaths = append $caPaths (printf "%s-%d/ca.crt" (include "conclave.host" $) $ordinal) }}
       - secret:
           name: {{ $secret }}
           items:
-            {{- range list "tls.crt" "tls.key" "ca.crt" }}
+            {{- range concat (list "tls.crt" "tls.key") (empty $nodes.caBundle | ternary (list "ca.crt") list) }}
             - {key: {{ . }}, path: {{ include "conclave.host" $ }}-{{ $ordinal }}/{{ . }}}
             {{- end }}
+      {{- end }}
+      {{- with $nodes.caBundle }}
+      {{- include "conclave.caBundleSource" (dict "bundle" . "paths" $caPaths) | nindent 6 }}
       {{- end }}
 {{- end -}}

@@ -9,6 +9,13 @@
 {{- fail (printf "tls.nodes.%s has no effect while tls.nodes.source is %s: set the source to %s, or remove the value" $name $nodes.source $source) -}}
 {{- end -}}
 {{- end -}}
+{{- with $nodes.caBundle -}}
+{{- if not (has $nodes.source (list "certManager" "secrets")) -}}
+{{- fail (printf "tls.nodes.caBundle has no effect while tls.nodes.source is %s: set the source to certManager or secrets, or remove the value" $nodes.source) -}}
+{{- else if eq (empty .configMap) (empty .secret) -}}
+{{- fail "tls.nodes.caBundle: set either configMap or secret" -}}
+{{- end -}}
+{{- end -}}
 {{- if eq $nodes.source "secrets" -}}
 {{- if lt (len $nodes.hostSecrets) (int .Values.hosts.count) -}}
 {{- fail (printf "tls.nodes.hostSecrets names %d Secrets, but hosts.count is %d: name one Secret for each host" (len $nodes.hostSecrets) (int .Values.hosts.count)) -}}

@@ -9,7 +9,7 @@
 {{- end }}
 {{- $tlsVolumes := list }}
 {{- if $tls.nodes.enabled }}
-{{- $tlsVolumes = append $tlsVolumes (dict "name" "nodes" "secret" $tls.nodes.gatewaySecret "keys" (list "tls.crt" "tls.key" "ca.crt")) }}
+{{- $tlsVolumes = append $tlsVolumes (dict "name" "nodes" "secret" $tls.nodes.gatewaySecret "caBundle" $tls.nodes.caBundle "keys" (list "tls.crt" "tls.key" "ca.crt")) }}
 {{- end }}
 {{- if $tls.clients.enabled }}
 {{- /* The gateway does not read ca.crt; client commands in its container do. */}}

@@ -16,6 +16,8 @@ kind: Secret
 metadata:
   {{- include "conclave.metadata" (dict "root" . "name" $name "annotations" $keep) | nindent 2 }}
 type: Opaque
+{{- /* A tool that only renders the manifests generates a new token each time. Kubernetes must refuse that change. */}}
+immutable: true
 data:
   token: {{ coalesce $keptToken $given (randAlphaNum 48 | b64enc) }}
 {{- end }}

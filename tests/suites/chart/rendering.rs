@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
 use crate::chart::kit::{CASES, GENERATED, chart, golden, kit, output, values};
-use crate::chart::manifest::{containers, pods};
+use crate::chart::manifest::{containers, named, pods};
 
 const REWRITE: &str = "CONCLAVE_REWRITE";
 /// Kubernetes versions to validate against: the oldest that the chart supports, and the newest with available schemas.
@@ -78,5 +78,15 @@ fn every_container_runs_unprivileged() -> Result<()> {
             }
         }
     }
+    Ok(())
+}
+
+#[test]
+fn generated_token_is_immutable_so_that_a_second_rendering_cannot_replace_it() -> Result<()> {
+    let Some(kit) = kit("generated_token_is_immutable_so_that_a_second_rendering_cannot_replace_it") else {
+        return Ok(());
+    };
+    let manifests = kit.manifests(&[])?;
+    ensure!(named(&manifests, "Secret", "conclave-cluster-token")?["immutable"] == true, "the token can be replaced");
     Ok(())
 }

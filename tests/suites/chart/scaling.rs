@@ -160,3 +160,30 @@ fn helm_hooks_call_drain_resume_and_remove_only_for_hosts_that_scaling_adds_or_r
     }
     Ok(())
 }
+
+#[test]
+fn rollback_resumes_the_last_hosts_if_a_failed_upgrade_left_them_draining() -> Result<()> {
+    const FAKE: &str = r#"conclave() { case "$*" in status) ;; "node list") echo "$LIST" ;; *) echo "$*" ;; esac; }"#;
+    let Some(kit) = kit("rollback_resumes_the_last_hosts_if_a_failed_upgrade_left_them_draining") else {
+        return Ok(());
+    };
+    let manifests = kit.manifests(&["--set", "hosts.count=5,hosts.scaling.hooksOnEveryUpgrade=true"])?;
+    for (job, memberships, calls) in [
+        ("conclave-before-rollback", "up up up draining draining", "node resume conclave-host-4 conclave-host-3\n"),
+        // No hook drains a host in the middle, so an operator did.
+        ("conclave-before-rollback", "up draining up up draining", "node resume conclave-host-4\n"),
+        ("conclave-before-rollback", "up up up up lost", ""),
+        ("conclave-before-upgrade", "up up up draining draining", ""),
+    ] {
+        let container = &named(&manifests, "Job", job)?["spec"]["template"]["spec"]["containers"][0];
+        let row =
+            |(ordinal, membership)| format!("conclave-host-{ordinal}.conclave-hosts:7100  zone  {membership}  id");
+        let list: Vec<String> = memberships.split(' ').enumerate().map(row).collect();
+        let mut shell = Command::new("sh");
+        shell.args(["-euc", &format!("{FAKE}\n{}", container["args"][0].as_str().context("no script")?)]);
+        shell.envs(environment(container, job)?).env("INSTALLED", "5").env("LIST", list.join("\n"));
+        let output = shell.output()?;
+        ensure!(output.status.success() && output.stdout == calls.as_bytes(), "{job} with {memberships}: {output:?}");
+    }
+    Ok(())
+}

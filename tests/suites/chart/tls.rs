@@ -126,6 +126,30 @@ fn probes_and_metric_scrapes_use_the_probe_port_if_the_main_ports_require_tls() 
     Ok(())
 }
 
+#[test]
+fn every_pod_takes_the_nodes_ca_only_from_the_ca_bundle() -> Result<()> {
+    let Some(kit) = kit("every_pod_takes_the_nodes_ca_only_from_the_ca_bundle") else { return Ok(()) };
+    for kind in ["configMap", "secret"] {
+        let change = format!("tls.nodes.caBundle.{kind}=trust,tls.nodes.caBundle.key=all.pem");
+        let manifests = kit.manifests(&["--values", &values("tls-cert-manager"), "--set", &change])?;
+        for pod in pods(&manifests) {
+            let sources = elements(&pod["volumes"]).flat_map(|volume| elements(&volume["projected"]["sources"]));
+            let (bundles, certificates): (Vec<_>, Vec<_>) = sources.partition(|it| it.to_string().contains("ca.crt"));
+            let beside = |source: &&Value| {
+                let path = source["secret"]["items"][0]["path"].as_str().unwrap_or_default();
+                json!({ "key": "all.pem", "path": path.replace("tls.crt", "ca.crt") })
+            };
+            ensure!(bundles.len() == 1 && bundles[0][kind]["name"] == "trust", "{bundles:?}");
+            ensure!(bundles[0][kind]["items"] == certificates.iter().map(beside).collect::<Value>(), "{bundles:?}");
+        }
+    }
+    for (case, remedy) in [("defaults", "set the source"), ("tls-secrets", "either configMap or secret")] {
+        let refused = kit.render(&["--values", &values(case), "--set", "tls.nodes.caBundle.secret=trust"]);
+        ensure!(refused.is_err_and(|error| error.to_string().contains(remedy)), "{case} lacks the remedy {remedy:?}");
+    }
+    Ok(())
+}
+
 /// Returns the value of a container's environment variable in a pod named `pod`.
 fn variable(container: &Value, pod: &str, name: &str) -> Result<Option<String>> {
     Ok(environment(container, pod)?.into_iter().find(|(found, _)| found == name).map(|(_, value)| value))

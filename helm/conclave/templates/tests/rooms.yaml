@@ -2,7 +2,7 @@
 {{- $tls := include "conclave.tls" . | fromJson }}
 {{- $tlsVolumes := list }}
 {{- if $tls.nodes.enabled }}
-{{- $tlsVolumes = append $tlsVolumes (dict "name" "nodes" "secret" $tls.nodes.gatewaySecret "keys" (list "tls.crt" "tls.key" "ca.crt")) }}
+{{- $tlsVolumes = append $tlsVolumes (dict "name" "nodes" "secret" $tls.nodes.gatewaySecret "caBundle" $tls.nodes.caBundle "keys" (list "tls.crt" "tls.key" "ca.crt")) }}
 {{- end }}
 {{- $privateCa := and $tls.clients.enabled (not $tls.clients.publicCa) }}
 {{- if $privateCa }}
