@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use conclave_storage::{
-    Damage, Engine, EngineError, EngineStats, EngineView, Family, KeyRange, Pairs, Staging, WriteBatch,
+    Damage, DiskSpace, Engine, EngineError, EngineStats, EngineView, Family, FileChecks, KeyRange, Pairs, Staging,
+    WriteBatch,
 };
 
 /// Injected faults of one simulated disk. They persist across simulated process restarts.
@@ -112,6 +113,22 @@ impl Engine for FaultyEngine {
 
     fn collect_garbage(&self) -> Result<bool, EngineError> {
         self.engine.collect_garbage()
+    }
+
+    fn disk_space(&self) -> Option<DiskSpace> {
+        self.engine.disk_space()
+    }
+
+    fn set_disk_reserve(&self, bytes: u64) {
+        self.engine.set_disk_reserve(bytes);
+    }
+
+    fn check_disk_space(&self) -> Result<bool, EngineError> {
+        self.engine.check_disk_space()
+    }
+
+    fn verify_files(self: Arc<Self>) -> Result<FileChecks, EngineError> {
+        self.engine.clone().verify_files()
     }
 
     fn stage(self: Arc<Self>, family: Family, range: KeyRange) -> Result<Box<dyn Staging>, EngineError> {

@@ -9,7 +9,7 @@
 //! [`StoreSize::needs_garbage_collection`] is true.
 
 use std::io::{self, ErrorKind};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use conclave_storage::EngineError;
 
@@ -23,6 +23,8 @@ const MIN_GARBAGE_BYTES: u64 = 1 << 20;
 /// garbage until the step ends. A step must therefore be smaller than the garbage limit, or garbage collection could
 /// keep itself running.
 const STEP_DIVISOR: u64 = 8;
+/// Factor by which the garbage limit and the step shrink while disk space is short.
+const SHORTAGE_DIVISOR: u64 = 8;
 /// Further limit on a step, because the copies need free disk space. A step may also rewrite every SST file, so the
 /// limit rises to the size of the SST files if they are larger.
 const STEP_BYTES: u64 = 1 << 30;
@@ -36,7 +38,13 @@ const BYTES_PER_FILE: u64 = 4 << 20;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BlobFile {
     number: u64,
-    bytes: u64,
+    pub bytes: u64,
+}
+
+impl BlobFile {
+    pub fn path(&self, folder: &Path) -> PathBuf {
+        folder.join(format!("{:06}.blob", self.number))
+    }
 }
 
 /// Sizes of the files of one column family.
@@ -47,6 +55,7 @@ pub struct StoreSize {
     /// Size of the blob files, including their garbage.
     pub blob_bytes: u64,
     pub garbage_bytes: u64,
+    pub is_space_short: bool,
 }
 
 impl StoreSize {
@@ -55,14 +64,14 @@ impl StoreSize {
     }
 
     pub fn needs_garbage_collection(&self) -> bool {
-        self.garbage_bytes > MIN_GARBAGE_BYTES.max(self.total_bytes() / GARBAGE_DIVISOR)
+        self.garbage_bytes > MIN_GARBAGE_BYTES.max(self.share(GARBAGE_DIVISOR))
             || self.blob_files > BASE_FILES + self.total_bytes() / BYTES_PER_FILE
     }
 
     /// Returns the share of `files` that one step of garbage collection copies, counted from the oldest file. The step
     /// covers at least one file.
     pub fn share_of_files_in_one_step(&self, files: &[BlobFile]) -> f64 {
-        let step_bytes = (self.total_bytes() / STEP_DIVISOR).min(STEP_BYTES.max(self.sst_bytes));
+        let step_bytes = self.share(STEP_DIVISOR).min(STEP_BYTES.max(self.sst_bytes));
         let mut bytes = 0;
         let fits = |file: &&BlobFile| {
             bytes += file.bytes;
@@ -71,6 +80,10 @@ impl StoreSize {
         let count = files.iter().take_while(fits).count().max(1);
         // RocksDB multiplies the share by the number of files and rounds down. The half guards against rounding errors.
         ((count as f64 + 0.5) / files.len() as f64).min(1.0)
+    }
+
+    fn share(&self, divisor: u64) -> u64 {
+        self.total_bytes() / divisor / if self.is_space_short { SHORTAGE_DIVISOR } else { 1 }
     }
 }
 
@@ -89,7 +102,7 @@ pub fn parse(listing: &str) -> Vec<BlobFile> {
 /// opens a database, but not its blob files.
 pub fn check(folder: &Path, mut list: impl FnMut() -> Result<Vec<BlobFile>, EngineError>) -> Result<(), EngineError> {
     for file in list()? {
-        let path = folder.join(format!("{:06}.blob", file.number));
+        let path = file.path(folder);
         let length = length_or_zero(&path).map_err(|error| EngineError::Io(format!("{}: {error}", path.display())))?;
         // Ask again, because a compaction may have deleted the file since the first list was made.
         if length < file.bytes && list()?.contains(&file) {
@@ -114,7 +127,7 @@ mod tests {
     const MIB: u64 = 1 << 20;
 
     fn blobs(files: u64, mib: u64, garbage_mib: u64) -> StoreSize {
-        StoreSize { sst_bytes: 0, blob_files: files, blob_bytes: mib * MIB, garbage_bytes: garbage_mib * MIB }
+        StoreSize { blob_files: files, blob_bytes: mib * MIB, garbage_bytes: garbage_mib * MIB, ..StoreSize::default() }
     }
 
     #[test]
@@ -122,6 +135,7 @@ mod tests {
         assert!(!blobs(10, 100, 20).needs_garbage_collection());
         assert!(blobs(10, 100, 21).needs_garbage_collection());
         assert!(!StoreSize { sst_bytes: 5 * MIB, ..blobs(10, 100, 21) }.needs_garbage_collection());
+        assert!(StoreSize { is_space_short: true, ..blobs(10, 100, 3) }.needs_garbage_collection());
         assert!(!blobs(1, 2, 1).needs_garbage_collection(), "too little to be worth the work");
     }
 

@@ -8,11 +8,13 @@
 //! Invariant: a write waits only for other writes, never for a flush, compaction or sync. When flushes or compactions
 //! fall behind, the host throttles clients instead, based on [`Engine::pressure`].
 
+mod blob_scrub;
 mod compaction;
 mod flush;
 mod garbage;
 mod progress;
 mod reads;
+mod space;
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -21,16 +23,19 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
 use conclave_storage::{
-    Damage, Engine, EngineError, EngineStats, EngineView, Family, FamilyStats, KeyRange, Operation, Staging, WriteBatch,
+    Damage, DiskSpace, Engine, EngineError, EngineStats, EngineView, Family, FamilyStats, FileChecks, KeyRange,
+    Operation, Staging, WriteBatch,
 };
 use parking_lot::Mutex;
 use rocksdb::properties::{CURRENT_SUPER_VERSION_NUMBER, NUM_DELETES_ACTIVE_MEM_TABLE};
 use rocksdb::{Cache, ColumnFamily, DB, FlushOptions, WriteOptions};
 
+use self::blob_scrub::BlobScrub;
 use self::compaction::CompactionSettings;
 use self::flush::Measured;
 use self::garbage::GarbageCollection;
 use self::reads::RocksSnapshotView;
+use self::space::SpaceState;
 use crate::RocksOptions;
 use crate::blob_files;
 use crate::errors::{convert_open_error, failed};
@@ -59,6 +64,7 @@ pub struct RocksEngine {
     /// Time at which the current WAL segment was started. The thread that starts the next segment holds this lock.
     segment_begun: Mutex<Instant>,
     measured: Mutex<Measured>,
+    space: Mutex<SpaceState>,
     compaction: Mutex<CompactionSettings>,
     garbage_collection: Mutex<GarbageCollection>,
     /// True once RocksDB has rejected a write that this engine had already appended to the WAL.
@@ -104,6 +110,7 @@ impl RocksEngine {
         check_cpu_features()?;
         std::fs::create_dir_all(folder)
             .map_err(|error| EngineError::Open(format!("cannot create {}: {error}", folder.display())))?;
+        let options = options.fitted_to_disk(space::measure_disk(folder).map_or(u64::MAX, |disk| disk.disk_bytes));
         let record = SyncedPositionFile::open(folder)?;
         let cache = Cache::new_lru_cache(options.block_cache_bytes);
         let database = options.database(&cache);
@@ -137,6 +144,7 @@ impl RocksEngine {
             write_options,
             segment_begun: Mutex::new(Instant::now()),
             measured: Mutex::default(),
+            space: Mutex::default(),
             garbage_collection: Mutex::default(),
             failed: AtomicBool::new(false),
             synced: Mutex::new(SyncedPositionRecorder { record, manifest, version: None }),
@@ -147,6 +155,7 @@ impl RocksEngine {
         };
         // RocksDB wrote a new manifest while opening. Record that manifest in the `SYNCED` file.
         engine.record_synced_positions(records)?;
+        engine.measure_space();
         Ok(engine)
     }
 
@@ -279,6 +288,23 @@ impl Engine for RocksEngine {
         // The two steps are independent, so the second runs even if the first fails.
         let compaction = self.adjust_compaction_to_tombstones();
         compaction.and(self.adjust_garbage_collection())
+    }
+
+    fn disk_space(&self) -> Option<DiskSpace> {
+        self.estimated_space()
+    }
+
+    fn set_disk_reserve(&self, bytes: u64) {
+        *self.space.lock() = SpaceState::with_reserve(bytes);
+        self.measure_space();
+    }
+
+    fn check_disk_space(&self) -> Result<bool, EngineError> {
+        self.free_space_if_short()
+    }
+
+    fn verify_files(self: Arc<Self>) -> Result<FileChecks, EngineError> {
+        Ok(Box::new(BlobScrub::begin(self)?))
     }
 
     fn stage(self: Arc<Self>, family: Family, range: KeyRange) -> Result<Box<dyn Staging>, EngineError> {

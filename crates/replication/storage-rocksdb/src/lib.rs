@@ -8,14 +8,18 @@
 //! - `wal` is the write-ahead log.
 //! - `synced_sequence` and `manifest` detect the loss of synced writes.
 //! - `blob_files` checks the files that hold large values, and limits the deleted data in them.
+//! - `blob_records` verifies the checksums in those files.
+//! - `reserve` computes how much of the disk must stay free.
 //! - `tombstones` decides when deleted keys are compacted.
 //! - `staging` replaces a key range atomically.
 
 mod blob_files;
+mod blob_records;
 pub mod engine;
 mod errors;
 mod manifest;
 pub mod options;
+mod reserve;
 mod staging;
 mod synced_sequence;
 mod tombstones;

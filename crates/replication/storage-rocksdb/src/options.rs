@@ -39,6 +39,11 @@ const BLOCK_BYTES: usize = 16 * KIB;
 /// Size at which a flush or compaction starts its next blob file. Equal to the size of an SST file.
 const BLOB_FILE_BYTES: u64 = 64 * MIB as u64;
 
+/// A WAL segment takes at most this share of a disk, so that the WAL and a flush fit into the disk's reserve.
+const SEGMENTS_PER_DISK: u64 = 128;
+/// Size below which a disk has no space to spare for preallocation, which takes 4 MiB for each manifest alone.
+const MIN_PREALLOCATED_DISK_BYTES: u64 = 2 * GIB;
+
 /// Refill period of the rate limiter for flushes and compactions, in microseconds.
 const RATE_LIMITER_REFILL_US: i64 = 10_000;
 
@@ -109,6 +114,8 @@ pub struct RocksOptions {
     pub staged_file_bytes: u64,
     /// Maximum number of open SST files. Default -1, which keeps all open so that a read never has to open one.
     pub max_open_files: i32,
+    /// Lets RocksDB allocate the space of a file before it writes the file. Default true, except on a small disk.
+    pub preallocates: bool,
 }
 
 impl Default for RocksOptions {
@@ -134,11 +141,21 @@ impl Default for RocksOptions {
             staged_write_bytes: MIB,
             staged_file_bytes: 64 * MIB as u64,
             max_open_files: -1,
+            preallocates: true,
         }
     }
 }
 
 impl RocksOptions {
+    /// Returns these options, reduced where a disk of this size is too small for them.
+    pub(crate) fn fitted_to_disk(self, disk_bytes: u64) -> RocksOptions {
+        RocksOptions {
+            segment_size_bytes: self.segment_size_bytes.min(disk_bytes / SEGMENTS_PER_DISK),
+            preallocates: self.preallocates && disk_bytes >= MIN_PREALLOCATED_DISK_BYTES,
+            ..self
+        }
+    }
+
     /// True if a WAL segment of this size and age is full, so that the next segment should start.
     pub(crate) fn is_wal_segment_full(&self, bytes: u64, age: Duration) -> bool {
         let factor = if age < self.min_segment_age { SEGMENT_GROWTH_FACTOR } else { 1 };
@@ -150,8 +167,8 @@ impl RocksOptions {
         // syncs could queue up at the disk and delay a WAL sync. The option is set from a string, because the Rust
         // binding has no setter for it.
         let mut options = Options::default()
-            .get_options_from_string("strict_bytes_per_sync=true")
-            .expect("RocksDB has had this option for years");
+            .get_options_from_string(format!("strict_bytes_per_sync=true;allow_fallocate={}", self.preallocates))
+            .expect("RocksDB has had these options for years");
         options.set_env(&low_cpu_priority_env());
         options.create_if_missing(true);
         options.create_missing_column_families(true);

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use crate::RocksOptions;
 
 /// RocksDB's last level. A compaction into this level removes the tombstones together with the deleted values.
-const LAST_LEVEL: i32 = 6;
+pub(crate) const LAST_LEVEL: i32 = 6;
 /// Limit on the average rate at which full compactions rewrite SST files.
 const REWRITTEN_BYTES_PER_SECOND: f64 = (4 << 20) as f64;
 

@@ -258,6 +258,21 @@ impl Wal {
         true
     }
 
+    /// Truncates the files to their headers and the records of the current segment. All earlier segments must already
+    /// be flushed to SST files.
+    pub fn shrink(&self) -> Result<(), EngineError> {
+        let mut files = self.files.lock();
+        let (current, end) = {
+            let tail = self.tail.lock();
+            (tail.header.segment % FILES, tail.position)
+        };
+        for place in 0..FILES {
+            let length = if place == current { end } else { HEADER_BLOCK };
+            files.with_segment_file(place, "shrink", |file, _| file.shorten_to(length))?;
+        }
+        Ok(())
+    }
+
     /// Starts an empty last segment, so that the next start replays nothing. All records must already be synced and
     /// flushed to SST files. The caller must not add records afterwards.
     pub fn close(&self) -> Result<(), EngineError> {

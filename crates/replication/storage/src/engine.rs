@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::{Damage, WriteBatch};
+use crate::{Damage, DiskSpace, WriteBatch};
 
 /// A column family: a separate key space with its own memtable and compaction. All families share one write-ahead log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -60,6 +60,9 @@ pub enum EngineError {
 
 pub type Pairs<'a> = Box<dyn Iterator<Item = Result<(Bytes, Bytes), EngineError>> + 'a>;
 
+/// Verifies one small piece of a store's files in each step, and yields the size of the piece.
+pub type FileChecks = Box<dyn Iterator<Item = Result<u64, EngineError>> + Send>;
+
 /// Read access to a consistent state of the store.
 pub trait EngineView: Send + Sync {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, EngineError>;
@@ -104,6 +107,27 @@ pub trait Engine: EngineView + 'static {
     /// caller must then call again soon.
     fn collect_garbage(&self) -> Result<bool, EngineError> {
         Ok(false)
+    }
+
+    /// Returns the free space and the reserve of the store's disk, or `None` if they are unknown. Never blocks. The
+    /// engine accepts every write regardless, so callers must keep the reserve.
+    fn disk_space(&self) -> Option<DiskSpace> {
+        None
+    }
+
+    /// Sets the fixed part of the reserve, which otherwise follows the size of the disk. With 0, there is no reserve.
+    fn set_disk_reserve(&self, _bytes: u64) {}
+
+    /// Measures the disk, and must be called about every second. If space is short, writes all deletions to the store's
+    /// files and returns true. The caller should then call [`Engine::collect_garbage`] at once.
+    fn check_disk_space(&self) -> Result<bool, EngineError> {
+        Ok(false)
+    }
+
+    /// Begins to verify the stored bytes that a scan of all keys may not read, such as cached or deleted large values.
+    /// The engine reports the damage that it finds.
+    fn verify_files(self: Arc<Self>) -> Result<FileChecks, EngineError> {
+        Ok(Box::new(std::iter::empty()))
     }
 
     /// Starts collecting the key-value pairs that will atomically replace the contents of `range`. The exclusive end

@@ -6,6 +6,7 @@
 
 pub mod batch;
 pub mod damage;
+pub mod disk_space;
 pub mod engine;
 pub mod memory;
 pub mod scrub;
@@ -13,7 +14,10 @@ pub mod staged;
 
 pub use batch::{Operation, Operations, WriteBatch};
 pub use damage::Damage;
-pub use engine::{Engine, EngineError, EngineStats, EngineView, Family, FamilyStats, KeyRange, Pairs, Staging};
+pub use disk_space::DiskSpace;
+pub use engine::{
+    Engine, EngineError, EngineStats, EngineView, Family, FamilyStats, FileChecks, KeyRange, Pairs, Staging,
+};
 pub use memory::MemoryEngine;
 pub use scrub::Scrub;
 pub use staged::StagedKeyValidator;

@@ -12,8 +12,8 @@ use parking_lot::Mutex;
 
 use self::store::{Store, StoreVersion, Versions};
 use crate::{
-    Damage, Engine, EngineError, EngineStats, EngineView, Family, KeyRange, Pairs, StagedKeyValidator, Staging,
-    WriteBatch,
+    Damage, DiskSpace, Engine, EngineError, EngineStats, EngineView, Family, KeyRange, Pairs, StagedKeyValidator,
+    Staging, WriteBatch,
 };
 
 /// Number of key-value pairs that a scan copies each time it takes the store's lock. A larger number means less
@@ -27,6 +27,7 @@ pub struct MemoryEngine {
     damage: Arc<Damage>,
     /// Simulated write pressure, in percent.
     pressure: AtomicU32,
+    disk_space: Mutex<Option<DiskSpace>>,
     live_scans: AtomicU32,
 }
 
@@ -36,6 +37,7 @@ impl Default for MemoryEngine {
             store: Mutex::default(),
             damage: Damage::unattended(),
             pressure: AtomicU32::new(0),
+            disk_space: Mutex::default(),
             live_scans: AtomicU32::new(0),
         }
     }
@@ -64,6 +66,11 @@ impl MemoryEngine {
     /// Sets the write pressure that the engine reports, in percent.
     pub fn set_pressure(&self, percent: u32) {
         self.pressure.store(percent, Ordering::Relaxed);
+    }
+
+    /// Sets the disk space that the engine reports.
+    pub fn set_disk_space(&self, space: DiskSpace) {
+        *self.disk_space.lock() = Some(space);
     }
 
     /// Returns the number of scans that did not use a snapshot.
@@ -142,6 +149,10 @@ impl Engine for MemoryEngine {
 
     fn damage(&self) -> &Damage {
         &self.damage
+    }
+
+    fn disk_space(&self) -> Option<DiskSpace> {
+        *self.disk_space.lock()
     }
 
     fn pressure(&self) -> f64 {

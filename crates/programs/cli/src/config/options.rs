@@ -7,12 +7,14 @@
 //! - by the command-line flag that its `Spec` names.
 
 mod cluster;
+mod disk;
 mod gateway;
 mod host;
 mod moves;
 mod tls;
 
 pub use cluster::*;
+pub use disk::*;
 pub use gateway::*;
 pub use host::*;
 pub use moves::*;
@@ -88,7 +90,7 @@ impl Spec {
 }
 
 /// All options, in the order of the sample configuration.
-pub static ALL: [&Spec; 42] = [
+pub static ALL: [&Spec; 43] = [
     &CLUSTER_TOKEN,
     &CLUSTER_TOKEN_FILE,
     &CLUSTER_INITIAL_HOSTS,
@@ -101,6 +103,7 @@ pub static ALL: [&Spec; 42] = [
     &CLUSTER_REPLACE_AFTER,
     &CLUSTER_BALANCE_LEADERS_AFTER,
     &CLUSTER_COPY_MIB_PER_SECOND,
+    &CLUSTER_DISK_RESERVE_MIB,
     &CLUSTER_NODE_TLS_CERT,
     &CLUSTER_NODE_TLS_KEY,
     &CLUSTER_NODE_TLS_CA,

@@ -21,8 +21,8 @@ const SLOW: Duration = Duration::from_millis(20);
 /// timeout and be mistaken for a dead one.
 const TOO_SLOW: Duration = Duration::from_millis(200);
 
-/// Free disk space below which `conclave doctor` reports a problem. A host exits when its disk is full. The Raft log
-/// alone may take 256 MiB before it is compacted.
+/// Free disk space below which `conclave doctor` reports a problem. On all but small disks, a host's reserve is at
+/// least this large.
 const MIN_FREE_BYTES: u64 = GIB;
 const GOOD_FREE_BYTES: u64 = 10 * GIB;
 
@@ -86,7 +86,7 @@ pub fn check_free_disk_space(free_bytes: &io::Result<u64>) -> Finding {
     };
     let found = format!("{:.1} GiB are free", free_bytes as f64 / GIB as f64);
     match free_bytes {
-        ..MIN_FREE_BYTES => Finding::problem("disk space", found, "make room: a host whose disk is full ends"),
+        ..MIN_FREE_BYTES => Finding::problem("disk space", found, "make room: a nearly full disk takes no new data"),
         MIN_FREE_BYTES..GOOD_FREE_BYTES => Finding::warning("disk space", found, "make room, or watch it closely"),
         _ => Finding::ok("disk space", found),
     }

@@ -59,7 +59,7 @@ pub async fn wait_until_unlocked(folder: &DataFolder) -> Result<()> {
 }
 
 /// True if another process holds RocksDB's lock on this file.
-fn is_locked(path: &Path) -> io::Result<bool> {
+pub fn is_locked(path: &Path) -> io::Result<bool> {
     let file = match OpenOptions::new().read(true).write(true).open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
         file => file?,

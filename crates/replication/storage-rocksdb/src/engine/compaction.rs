@@ -6,7 +6,7 @@ use conclave_storage::{EngineError, Family};
 
 use super::RocksEngine;
 use crate::RocksOptions;
-use crate::tombstones::{Files, FullCompaction, SstFile};
+use crate::tombstones::{Files, FullCompaction, LAST_LEVEL, SstFile};
 
 /// Values for RocksDB's option `ttl`, the age in seconds at which it compacts a file into the next level. The second
 /// value is RocksDB's default. A manual compaction would do the same work, but the host could not stop before its end.
@@ -18,6 +18,8 @@ const USUAL_TTL: u64 = 30 * 24 * 60 * 60;
 pub(super) struct CompactionSettings {
     l0_trigger: i32,
     full: FullCompaction,
+    /// True while the `Log` and `State` families are fully compacted because disk space is short.
+    is_hurried: bool,
     /// False after RocksDB reported an error for a change, which it may or may not have made.
     are_applied: bool,
 }
@@ -25,7 +27,12 @@ pub(super) struct CompactionSettings {
 impl CompactionSettings {
     pub(super) fn new(options: &RocksOptions) -> CompactionSettings {
         let full = FullCompaction::Off { until: Instant::now() };
-        CompactionSettings { l0_trigger: options.state_l0_compaction_trigger, full, are_applied: true }
+        CompactionSettings {
+            l0_trigger: options.state_l0_compaction_trigger,
+            full,
+            is_hurried: false,
+            are_applied: true,
+        }
     }
 }
 
@@ -36,16 +43,33 @@ impl RocksEngine {
         let segment_begun = *self.segment_begun.lock();
         let l0_trigger = files.l0_trigger(&self.options).unwrap_or(settings.l0_trigger);
         let full = settings.full.next(&files, &self.options, segment_begun, Instant::now());
+        let should_hurry = self.space.lock().should_hurry();
+        let is_hurried = should_hurry && self.has_files_above_last_level().map_err(|error| self.failed(&error))?;
+        if is_hurried || settings.is_hurried {
+            let ttl = if is_hurried { FULL_COMPACTION_TTL } else { USUAL_TTL };
+            (settings.is_hurried, settings.are_applied) = (true, false);
+            let result = self.db.set_options_cf(self.family(Family::Log), &[("ttl", &*ttl.to_string())]);
+            result.map_err(|error| self.failed(&error))?;
+        }
         // An idle RocksDB looks at the age of its files only when an option is set. So repeat the options during a full
         // compaction, for the files that were too young at its start.
         if settings.are_applied && (l0_trigger, full) == (settings.l0_trigger, settings.full) && !full.is_on() {
             return Ok(());
         }
-        let ttl = if full.is_on() { FULL_COMPACTION_TTL } else { USUAL_TTL };
+        let ttl = if full.is_on() || is_hurried { FULL_COMPACTION_TTL } else { USUAL_TTL };
         let options = [("level0_file_num_compaction_trigger", &*l0_trigger.to_string()), ("ttl", &*ttl.to_string())];
         let result = self.db.set_options_cf(self.family(Family::State), &options);
-        *settings = CompactionSettings { l0_trigger, full, are_applied: result.is_ok() };
+        *settings = CompactionSettings { l0_trigger, full, is_hurried, are_applied: result.is_ok() };
         result.map_err(|error| self.failed(&error))
+    }
+
+    fn has_files_above_last_level(&self) -> Result<bool, rocksdb::Error> {
+        let families = [Family::Log, Family::State].map(Family::name);
+        Ok(self
+            .db
+            .live_files()?
+            .iter()
+            .any(|file| file.level < LAST_LEVEL && families.contains(&&*file.column_family_name)))
     }
 
     fn state_files(&self) -> Result<Files, rocksdb::Error> {

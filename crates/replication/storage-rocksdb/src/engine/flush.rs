@@ -80,11 +80,12 @@ impl RocksEngine {
         if measured.is_older_than(ASKED_AFTER) { self.measure_and_cache_pressure() } else { measured.pressure }
     }
 
-    /// Measures the write pressure (how far flushes and compactions lag behind writes), unless the cached value is
-    /// still recent.
+    /// Measures the write pressure (how far flushes and compactions lag behind writes) and the disk space, unless
+    /// the cached values are still recent.
     pub(super) fn measure_pressure_if_stale(&self) {
         if self.measured.lock().is_older_than(MEASURED_FOR) {
             self.measure_and_cache_pressure();
+            self.measure_space();
         }
     }
 
@@ -108,7 +109,7 @@ impl RocksEngine {
     }
 
     /// Returns the sum of an integer RocksDB property over the `Log`, `State` and `Node` column families.
-    fn sum(&self, property: &CStr) -> Result<u64, EngineError> {
+    pub(super) fn sum(&self, property: &CStr) -> Result<u64, EngineError> {
         let value = |family| self.db.property_int_value_cf(self.family(family), property);
         let values = Family::ALL.into_iter().map(|family| Ok(value(family)?.unwrap_or_default()));
         values.sum::<Result<u64, rocksdb::Error>>().map_err(|error| self.failed(&error))

@@ -59,6 +59,7 @@ impl RocksEngine {
             blob_files: self.number(family, c"rocksdb.num-blob-files")?,
             blob_bytes: self.number(family, c"rocksdb.live-blob-file-size")?,
             garbage_bytes: self.number(family, c"rocksdb.live-blob-file-garbage-size")?,
+            is_space_short: self.space.lock().should_hurry(),
         })
     }
 

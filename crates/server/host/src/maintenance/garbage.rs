@@ -13,7 +13,7 @@ use crate::workers::Blocking;
 /// Time between two checks while no garbage collection runs.
 const IDLE_PAUSE: Duration = Duration::from_secs(10);
 /// Time between two checks during a garbage collection. The store keeps copying files until a check stops it.
-const BUSY_PAUSE: Duration = Duration::from_millis(100);
+pub(super) const BUSY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Runs until the host stops.
 pub async fn run(engine: Arc<dyn Engine>, blocking: Blocking, keep: CancellationToken) {
