@@ -41,7 +41,9 @@ use tokio::sync::Notify;
 use crate::faults::Fault;
 use crate::queues::consume::{Consume, Deliveries};
 use crate::scope;
+use crate::shard::time::ShardTime;
 use crate::state::reads::commit_time_if_expiry_due;
+use crate::wall_times::convert_events;
 
 pub use element::{Element, ElementBody};
 pub use place::SubscriptionContext;
@@ -79,6 +81,7 @@ pub struct Feed {
     /// True once the subscriber was sent the `Live` marker, which says that it has received all past events.
     live: bool,
     kind: Kind,
+    time: Arc<ShardTime>,
 }
 
 enum Kind {
@@ -111,15 +114,16 @@ pub async fn open_with_shared_document_permits(
     wake: Arc<Notify>,
     turns: InMemoryDocumentPermits,
 ) -> Result<Feed, Fault> {
+    let time = at.leading.time.clone();
     let kind = match subject {
         Subject::Room { topics } => {
             let topics = room::Topics::of(&at.claims, &topics)?;
-            at.check_room_has_reached_revision(after).await?;
+            at.check_room_had_revision(after).await?;
             Kind::Room(Box::new(room::RoomFeed::open(at, topics, after, wake)))
         }
         Subject::Messages => {
             scope::check_may_read_messages(&at.claims)?;
-            at.check_room_has_reached_revision(after).await?;
+            at.check_room_had_revision(after).await?;
             Kind::Messages(messages::MessagesFeed::open(at, after, wake))
         }
         Subject::Ephemeral => {
@@ -134,11 +138,12 @@ pub async fn open_with_shared_document_permits(
         }
         Subject::Document { path, vector, create } => {
             scope::check_may_open_document(&at.claims, &path)?;
-            at.check_room_has_reached_revision(after).await?;
+            at.check_room_had_revision(after).await?;
             Kind::Document(Box::new(document::DocumentFeed::open(at, path, vector, create, after, wake, turns).await?))
         }
         Subject::Entries { selector, wants_progress } => {
             scope::check_may_read_key_or_prefix(&at.claims, &selector)?;
+            // A revision that the room skipped is no error here, because the watcher gets a gap and a snapshot.
             at.check_room_has_reached_revision(after).await?;
             commit_time_if_expiry_due(at.room_on_leader()).await?;
             Kind::State(Box::new(state::StateFeed::open(at, selector, wants_progress, after, wake)))
@@ -152,13 +157,21 @@ pub async fn open_with_shared_document_permits(
             Kind::Deliveries(Deliveries::begin(at, asked, wake))
         }
     };
-    Ok(Feed { live: false, kind })
+    Ok(Feed { live: false, time, kind })
 }
 
 impl Feed {
     /// Returns the subscription's next message, if one is ready: a batch of events, a `Gap` (events were missed) or a
     /// `Live` (the subscriber has caught up). An error ends the subscription.
     pub fn next(&mut self) -> Result<Option<Element>, Fault> {
+        let mut next = self.next_in_shard_time()?;
+        if let Some(Element { body: ElementBody::Events(batch), .. }) = &mut next {
+            convert_events(self.time.offset(), batch);
+        }
+        Ok(next)
+    }
+
+    fn next_in_shard_time(&mut self) -> Result<Option<Element>, Fault> {
         let next = match &mut self.kind {
             Kind::Room(feed) => feed.next(),
             Kind::Messages(feed) => feed.next(),

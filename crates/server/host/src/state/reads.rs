@@ -13,7 +13,7 @@
 
 use conclave_proto::v1;
 use conclave_proto::v1::ErrorReason;
-use conclave_room::read::{EntryPage, ReadLimits, StateView};
+use conclave_room::read::{EntryPage, ReadLimits, StateView, skipped_revisions};
 use conclave_room::{Advance, Command, Entry, Origin};
 use conclave_room_wire::entries;
 use conclave_types::{EntryKey, KeyPrefix, KeySelector, Revision, RoomName, RoomUid};
@@ -41,6 +41,23 @@ pub struct RoomOnLeader<'a> {
 pub fn view<'a>(at: RoomOnLeader<'_>, tables: &'a SnapshotTables) -> Result<StateView<'a, SnapshotTables>, Fault> {
     let view = StateView::open(tables, at.shard.group_id(), at.room).map_err(broken)?;
     view.ok_or_else(|| faults::room_not_found(at.room_name))
+}
+
+/// Refuses a cursor from an earlier room with the same name, or from writes that a recovery lost. The reason is that of
+/// a cursor beyond the room's revision, because the remedy is the same.
+pub fn check_revision_was_not_skipped(at: RoomOnLeader<'_>, after: Revision) -> Result<(), Fault> {
+    if after == Revision(0)
+        || !skipped_revisions(&at.shard.tables(), at.shard.group_id(), at.room).map_err(broken)?.contains(after)
+    {
+        return Ok(());
+    }
+    let message = format!(
+        "this room never had revision {after}: it comes from a deleted room, or from writes that a restore lost"
+    );
+    Err(Fault::new(ErrorReason::CursorAhead, message)
+        .with("field", "after_revision")
+        .with("after_revision", after.0)
+        .with("revision", at.shard.room_revision(at.room)?.0))
 }
 
 /// Commits a log entry with the leader's current time. Once the log entry is applied, state entries that expire by that
@@ -182,7 +199,7 @@ async fn revision_before_first_prefix_change(
     prefix: &KeyPrefix,
     since: Revision,
 ) -> Result<Option<Revision>, Fault> {
-    if !(view.header().map_err(broken)?.trimmed_to..=view.revision).contains(&since) {
+    if since > view.revision || !view.has_all_changes_after(since).map_err(broken)? {
         return Ok(None);
     }
     let mut read_to = since;
@@ -215,6 +232,7 @@ pub async fn list_changes(
     if after > view.revision {
         return Err(Fault::cursor_ahead(after.0, view.revision.0));
     }
+    check_revision_was_not_skipped(at, after)?;
     if after != Revision(0) && after < kept_after {
         let field = if request.page_token.is_empty() { "after_revision" } else { "page_token" };
         return Err(Fault::revision_too_old(field, kept_after.0));

@@ -11,7 +11,7 @@ use crate::events::hub::{Channel, Listener, ListenerHandle};
 use crate::faults::{self, Fault};
 use crate::shard::Shard;
 use crate::shard::leadership::LeaderState;
-use crate::state::reads::RoomOnLeader;
+use crate::state::reads::{RoomOnLeader, check_revision_was_not_skipped};
 
 /// The shard and room that a subscription reads, and the subscriber that receives its events.
 #[derive(Clone)]
@@ -31,6 +31,12 @@ impl SubscriptionContext {
         self.shard.read_barrier().await?;
         let revision = self.revision()?;
         if after > revision { Err(Fault::cursor_ahead(after.0, revision.0)) } else { Ok(()) }
+    }
+
+    /// Checks that `after` is 0, or a revision from the history of this room.
+    pub(super) async fn check_room_had_revision(&self, after: Revision) -> Result<(), Fault> {
+        self.check_room_has_reached_revision(after).await?;
+        check_revision_was_not_skipped(self.room_on_leader(), after)
     }
 
     /// Returns the room's revision, or an error if the room was deleted.

@@ -196,7 +196,7 @@ impl StateFeed {
     fn read_next_stored_changes(&mut self) -> Result<Option<Element>, Fault> {
         let tables = self.at.shard.snapshot_tables();
         let view = reads::view(self.at.room_on_leader(), &tables)?;
-        if self.cursor < view.header().map_err(broken)?.trimmed_to {
+        if !view.has_all_changes_after(self.cursor).map_err(broken)? {
             self.phase = Phase::NeedsSnapshot;
             return Ok(None);
         }

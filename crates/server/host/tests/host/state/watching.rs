@@ -8,7 +8,7 @@ use conclave_proto::v1::server_frame::Body;
 use conclave_proto::v1::{self, ErrorReason};
 use futures::stream::{self, StreamExt};
 
-use super::requests::{add, delete, history, put, request_progress, watch};
+use super::requests::{add, delete, history, put, put_if, request_progress, unchanged, watch};
 use super::watcher::Watcher;
 use super::{
     LAB, UnaryStateRequest, kinds_and_keys_of, revisions_of, start_host_with_lab_room, write, write_value_to_each_key,
@@ -72,6 +72,31 @@ async fn watch_ends_when_its_room_is_deleted() {
 
     ada.create_room("lab").await.unwrap();
     assert_eq!(Watcher::open(&ada, watch("", 0)).await.unwrap().snapshot().await.1, []);
+}
+
+#[tokio::test]
+async fn revision_of_a_deleted_room_gets_a_snapshot_or_an_error_in_its_successor() {
+    let (_cluster, ada) = start_host_with_lab_room().await;
+    let old = write(&ada, "stock/a", "1").await;
+    ada.delete_room("lab").await.unwrap();
+    ada.create_room("lab").await.unwrap();
+    let new = write(&ada, "phase", "lobby").await;
+    assert!(new > old);
+
+    let mut watcher = Watcher::open(&ada, watch("stock/", old)).await.unwrap();
+    assert_eq!(watcher.gap().await.to_revision, new);
+    assert_eq!(watcher.snapshot().await, (new, vec![]));
+    assert_eq!(refusal(put_if("order", "1", unchanged("stock/", old)).send(&ada).await), ErrorReason::RevisionTooOld);
+    let changes = v1::ListEntryChangesRequest { after_revision: old, ..history("") };
+    assert_eq!(refusal(changes.send(&ada).await), ErrorReason::CursorAhead);
+    let mut session = ada.begin("lab").await.unwrap();
+    for (sequence, child) in (1..).zip(["", "/messages", "/documents/notes"]) {
+        let subscribe = v1::Subscribe { resource: format!("{LAB}{child}"), after_revision: old, ..Default::default() };
+        session.send_subscription_frame(sequence, 1, Asked::Subscribe(subscribe));
+        assert_eq!(session.refused(sequence).await, ErrorReason::CursorAhead, "{child}");
+    }
+    let mut from_the_start = Watcher::watch_room_topics(&ada, &[v1::Topic::State], 0).await;
+    assert_eq!(kinds_and_keys_of(&from_the_start.batch().await), [(Written, "phase")]);
 }
 
 #[tokio::test]
