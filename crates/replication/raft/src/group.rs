@@ -38,6 +38,7 @@ pub(crate) use leader_contact::LastLeaderContact;
 pub(crate) use shared_barrier::SharedReadBarrier;
 pub use status::{GroupStatus, LeaderTerm, Leadership};
 
+use crate::acknowledged::Acknowledged;
 use crate::apply::Applier;
 use crate::apply_lane::StateWriteLock;
 use crate::group_log::GroupLog;
@@ -68,6 +69,7 @@ pub(crate) struct Replica {
     pub(crate) proposals: Arc<Semaphore>,
     pub(crate) appends: Semaphore,
     pub(crate) read_barrier: SharedReadBarrier,
+    pub(crate) acknowledged: Arc<Acknowledged>,
     pub(crate) heard: Arc<LastLeaderContact>,
     pub(crate) failover: Arc<Failover>,
     /// True during a leadership transfer. New proposals are rejected, so that a follower can catch up fully.
@@ -261,6 +263,7 @@ impl Group {
             learners,
             matched: matched
                 .map(|(replica, position)| (ReplicaId(*replica), position.map(|position| position.index)))
+                .map(|(replica, index)| (replica, index.filter(|_| !self.0.acknowledged.has_lost_entries(replica))))
                 .collect(),
             fatal: metrics.running_state.err().map(|fatal| fatal.to_string()),
         }

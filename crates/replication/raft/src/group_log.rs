@@ -15,6 +15,7 @@ use conclave_types::GroupId;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use crate::disk_claims::DiskReports;
 use crate::keys;
 use crate::limits::{MAX_APPLY_BYTES, MAX_APPLY_ENTRIES, MAX_POINT_DELETES};
 use crate::log_cache::{LogCache, LogCacheBudget, size};
@@ -32,6 +33,8 @@ pub(crate) struct GroupLog {
     written_end: Arc<watch::Sender<u64>>,
     /// All log entries before this index are committed, and durable on every replica.
     held_by_all: AtomicU64,
+    /// How much space the followers have for further entries.
+    pub(crate) disk_reports: DiskReports,
     state: Mutex<LogState>,
 }
 
@@ -85,6 +88,7 @@ impl GroupLog {
             queue,
             written_end,
             held_by_all: AtomicU64::new(0),
+            disk_reports: DiskReports::default(),
             state: Mutex::new(state),
         }))
     }

@@ -1,22 +1,22 @@
 //! Handles calls from peers: finds the replica, passes the call to openraft, and limits concurrent work.
 
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use conclave_proto::internal::v1 as proto;
 use openraft::async_runtime::watch::WatchReceiver as _;
-use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult, FlushPoint, VoteResponse};
+use openraft::raft::{AppendError, VoteResponse};
 use prost::Message;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use crate::append_answer::{self, AppendRange};
+use crate::disk_claims;
 use crate::group::Replica;
 use crate::node::Shared;
 use crate::peers::PeerFuture;
 use crate::snapshot::incoming::{ReceivedSnapshotPart, SnapshotPartOutcome, SnapshotTrailer, Transfer};
-use crate::types::{Raft, Snapshot, SnapshotMeta, Vote};
+use crate::types::{Snapshot, SnapshotMeta, Vote};
 use crate::wire::{self, WireError, kind};
 use crate::{PeerCall, PeerError, PeerHandler};
 
@@ -28,11 +28,6 @@ const SNAPSHOT_TURN_POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Maximum time for which this node delays the first part of an incoming snapshot while it receives other snapshots.
 /// The delay is limited, because the waiting sender could use the time to send a snapshot to another node.
 const MAX_SNAPSHOT_TURN_WAIT: Duration = Duration::from_secs(1);
-/// Time that the handler waits for openraft to answer a heartbeat. openraft can be slow to answer, because it first
-/// waits until the whole log is synced. After this time, the handler answers by itself as soon as the log is synced up
-/// to the heartbeat's `prev_log_id`. The value is longer than most heartbeats take, and well below the 300 ms after
-/// which the leader stops waiting.
-const HEARTBEAT_SYNC_WAIT: Duration = Duration::from_millis(20);
 
 pub(crate) struct Handler(pub(crate) Arc<Shared>);
 
@@ -84,61 +79,39 @@ fn encode(message: impl Message) -> Bytes {
 impl Replica {
     async fn answer_append(&self, body: Bytes) -> Result<Bytes, PeerError> {
         let request: proto::RaftAppendRequest = decode(body)?;
-        let held_by_all = request.held_by_all;
+        let proto::RaftAppendRequest { held_by_all, previous_was_lost, .. } = request;
         let request = wire::append_from_wire(request)?;
         let range = AppendRange::of(&request);
         let response = if request.entries.is_empty() {
             // A heartbeat skips the checks of the `else` branch: the limit on concurrent appends, and the wait while
             // the store is overloaded. Otherwise heartbeats would fail in a busy group, and the group's leader would
-            // step down.
-            self.answer_empty_append(request).await?
+            // step down. openraft answers once the heartbeat's own position is synced, even if later entries are not.
+            self.gate.run(self.raft.append_entries(request)).await.map_err(stopped)?
         } else {
             let _permit = self.appends.try_acquire().map_err(|_| PeerError::Busy)?;
             self.wait_while_store_is_overloaded(self.node.options.append_timeout).await?;
             self.gate.run(self.raft.append_entries(request)).await.map_err(stopped)?
         };
+        if previous_was_lost && let Err(AppendError::Conflict { log_id, .. }) = &response {
+            self.give_up_store(log_id.index);
+        }
         // Record contact with the leader only if the sender's vote is current. A sender with an outdated vote is not
         // the leader, and must not delay this replica's next election.
         if !matches!(response, Err(AppendError::HigherVote(_))) {
             self.heard.record();
             self.log.update_fully_replicated_index(held_by_all);
         }
-        Ok(encode(append_answer::to_wire(range, response)))
+        let disk = disk_claims::own_report(&*self.node.engine);
+        Ok(encode(proto::RaftAppendResponse { disk, ..append_answer::to_wire(range, response) }))
     }
 
-    /// Answers an append without entries: a heartbeat or a commit index update. Answers as soon as the request's vote
-    /// and the log up to the request's `prev_log_id` are durable.
-    ///
-    /// Without this function, openraft would answer only once the entries after `prev_log_id` are synced as well. On a
-    /// slow disk, that wait would make the leader's heartbeats time out, and the leader would step down.
-    async fn answer_empty_append(&self, request: AppendEntriesRequest<Raft>) -> Result<AppendResult<Raft>, PeerError> {
-        let previous = request.prev_log_id;
-        let named = FlushPoint::new(request.vote, previous);
-        let mut answer = pin!(self.gate.run(self.raft.append_entries(request)));
-        if let Ok(answer) = timeout(HEARTBEAT_SYNC_WAIT, &mut answer).await {
-            return answer.map_err(stopped);
-        }
-        tokio::select! {
-            biased;
-            answer = &mut answer => answer.map_err(stopped),
-            () = self.wait_until_log_is_synced_under_same_leader(named) => Ok(Ok(previous)),
-        }
-    }
-
-    /// Returns once this replica follows the leader in `named.vote` and has synced its log up to `named.last_log_id`.
-    /// Never returns if the replica follows a different leader.
-    async fn wait_until_log_is_synced_under_same_leader(&self, named: FlushPoint<Raft>) {
-        let vote = named.vote;
-        // Ask openraft's core task whether this replica's vote equals the heartbeat's vote. The core task handles
-        // requests in order, so it has processed the heartbeat before it runs this check.
-        let follows = self.check_raft_state(move |state| *state.vote_ref() == vote).await;
-        // Compare the vote as well as the log id. If the vote differs, a newer leader may have replaced the entries of
-        // the leader that sent the heartbeat.
-        let holds = |durable: &FlushPoint<Raft>| durable.vote == vote && durable.last_log_id >= named.last_log_id;
-        let mut durable = self.raft.watch_log_progress();
-        if !follows || durable.wait_until(|durable| durable.as_ref().is_some_and(holds)).await.is_err() {
-            std::future::pending().await
-        }
+    /// Reports the store as damaged, so that the host replaces it. [`crate::acknowledged`] gives the reasons.
+    fn give_up_store(&self, lost_index: u64) {
+        self.node.engine.damage().report(&format!(
+            "group {} lacks log entry {lost_index}, which it had acknowledged to its leader: the disk was reset to an \
+             earlier state, or has lost synced writes",
+            self.group.0
+        ));
     }
 
     /// Delays incoming entries and snapshot parts while the store is too far behind with flushes and compactions. The

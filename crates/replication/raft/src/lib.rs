@@ -14,10 +14,12 @@ pub mod options;
 pub mod peers;
 pub mod state_machine;
 
+mod acknowledged;
 mod append_answer;
 mod apply;
 mod apply_lane;
 mod commit_notice;
+mod disk_claims;
 mod group_log;
 mod handler;
 mod keys;
@@ -27,6 +29,7 @@ mod log_store;
 mod milestones;
 mod network;
 mod pace;
+mod recovery;
 mod snapshot;
 #[cfg(test)]
 mod store_suite;
@@ -34,6 +37,7 @@ mod stored_log;
 mod types;
 mod wire;
 
+pub use disk_claims::{DiskClaim, DiskShortage};
 pub use group::{
     Group, GroupStatus, InitializeGroupError, LeaderTerm, Leadership, LeadershipTransferError, LocalWriteError,
     MembershipError, ProposeError, Proposed, ReadBarrierError,
@@ -43,5 +47,6 @@ pub use log_writer::{LogSyncer, LogWriter, Step};
 pub use node::{OpenReplicaError, RaftNode};
 pub use options::RaftOptions;
 pub use peers::{Lane, PeerAddress, PeerCall, PeerError, PeerHandler, PeerTransport};
+pub use recovery::StoppedReplica;
 pub use state_machine::{Committed, LOCAL_CLASS, Reply, StateMachine, StateMachineError};
 pub use stored_log::read_raw_log_entries;

@@ -27,6 +27,7 @@ use openraft::raft::{
 };
 use prost::Message;
 
+use crate::acknowledged::{Acknowledged, LostEntry, SentAppend};
 use crate::append_answer::{self, AppendRange};
 use crate::commit_notice;
 use crate::group::OpenraftCallGate;
@@ -48,6 +49,7 @@ pub(crate) struct Peers {
     pub(crate) node: Arc<Shared>,
     pub(crate) log: Arc<GroupLog>,
     pub(crate) gate: Arc<OpenraftCallGate>,
+    pub(crate) acknowledged: Arc<Acknowledged>,
     pub(crate) replica: ReplicaId,
 }
 
@@ -56,6 +58,7 @@ pub(crate) struct Peer {
     node: Arc<Shared>,
     log: Arc<GroupLog>,
     gate: Arc<OpenraftCallGate>,
+    acknowledged: Arc<Acknowledged>,
     from: ReplicaId,
     to: ReplicaId,
     address: PeerAddress,
@@ -75,6 +78,7 @@ impl Peers {
             node: self.node.clone(),
             log: self.log.clone(),
             gate: self.gate.clone(),
+            acknowledged: self.acknowledged.clone(),
             from: self.replica,
             to: ReplicaId(target),
             address: address.clone(),
@@ -100,6 +104,7 @@ impl RaftNetworkFactory<Raft> for Peers {
 enum CallError {
     Peer(PeerError),
     Answer(WireError),
+    LostEntry { index: u64 },
 }
 
 impl fmt::Display for CallError {
@@ -107,6 +112,7 @@ impl fmt::Display for CallError {
         match self {
             CallError::Peer(error) => error.fmt(f),
             CallError::Answer(error) => write!(f, "the answer is malformed: {error}"),
+            CallError::LostEntry { index } => write!(f, "the peer has lost the acknowledged log entry {index}"),
         }
     }
 }
@@ -145,6 +151,27 @@ impl Peer {
         Ok(A::decode(answer).map_err(WireError::from)?)
     }
 
+    /// Turns an answer that shows the loss of acknowledged entries into an error. openraft must not get that answer:
+    /// it assumes that logs never shrink, and would count the follower toward the quorum of reads.
+    fn check_for_lost_entries(
+        &self,
+        sent: SentAppend,
+        answer: AppendResult<Raft>,
+    ) -> Result<AppendResult<Raft>, CallError> {
+        let Err(LostEntry { index, is_new }) = self.acknowledged.check_answer(sent, &answer) else { return Ok(answer) };
+        if is_new {
+            tracing::error!(
+                group = self.log.group.0,
+                replica = self.to.0,
+                host = self.address.address,
+                index,
+                "a follower has lost log entries that it acknowledged, as after a reset of its disk: its host is told \
+                 to stop and rebuild its store; if it runs version 0.2.0 or older, restart it with an empty data folder"
+            );
+        }
+        Err(CallError::LostEntry { index })
+    }
+
     fn to_openraft_rpc_error(&self, action: RPCTypes, error: CallError) -> RPCError<Raft> {
         match error {
             CallError::Peer(PeerError::Timeout(timeout)) => {
@@ -152,9 +179,9 @@ impl Peer {
             }
             // The peer is down, is starting, or rejects this node. Report it as `Unreachable`, which makes openraft
             // wait before it retries.
-            CallError::Peer(PeerError::Unreachable(_) | PeerError::Refused(_)) | CallError::Answer(_) => {
-                RPCError::Unreachable(Unreachable::from_string(error))
-            }
+            CallError::Peer(PeerError::Unreachable(_) | PeerError::Refused(_))
+            | CallError::Answer(_)
+            | CallError::LostEntry { .. } => RPCError::Unreachable(Unreachable::from_string(error)),
             CallError::Peer(PeerError::Busy) => RPCError::Network(NetworkError::from_string(error)),
         }
     }
@@ -194,8 +221,12 @@ impl Peer {
             use proto::raft_snapshot_response::Outcome;
             match answer.outcome {
                 Some(Outcome::Continue(_)) => {}
-                Some(Outcome::Finished(vote)) => {
-                    return wire::vote_from_wire(Some(vote)).map_err(|error| network(error.to_string()));
+                Some(Outcome::Finished(followed)) => {
+                    let followed = wire::vote_from_wire(Some(followed)).map_err(|error| network(error.to_string()))?;
+                    if followed == vote {
+                        self.acknowledged.record(vote, self.to, meta.last_log_id);
+                    }
+                    return Ok(followed);
                 }
                 Some(Outcome::Restart(restart)) => return Err(network(restart.reason)),
                 None => return Err(network("the answer is empty".into())),
@@ -236,9 +267,12 @@ impl RaftNetworkV2<Raft> for Peer {
             Appends::Entries => (Lane::Data, self.node.options.append_timeout),
         };
         let range = AppendRange::of(&request);
-        let request = wire::append_request_to_wire(request, self.log.held_by_all());
-        let answer = self.call(lane, kind::APPEND, request, deadline).await;
-        let answer = answer.and_then(|answer| Ok(append_answer::from_wire(range, answer)?));
+        let sent = self.acknowledged.before_append(request.vote, self.to, request.prev_log_id);
+        let request = wire::append_request_to_wire(request, self.log.held_by_all(), sent);
+        let answer = self.call::<proto::RaftAppendResponse>(lane, kind::APPEND, request, deadline).await;
+        let answer = answer.inspect(|answer| self.log.disk_reports.record(self.to, answer.disk));
+        let answer =
+            answer.and_then(|answer| self.check_for_lost_entries(sent, append_answer::from_wire(range, answer)?));
         match (answer, self.appends) {
             (Err(_), Appends::Entries) if planted(Bug::AcknowledgeBeforeQuorum) => Ok(Ok(range.last)),
             (answer, _) => answer.map_err(|error| self.to_openraft_rpc_error(RPCTypes::AppendEntries, error)),

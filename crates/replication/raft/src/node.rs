@@ -13,6 +13,7 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Semaphore, oneshot, watch};
 use tokio::time::Instant;
 
+use crate::acknowledged::Acknowledged;
 use crate::apply::{Applier, Opened};
 use crate::apply_lane::StateWriteLock;
 use crate::group::{Failover, Keeper, LastLeaderContact, OpenraftCallGate, Replica, Running};
@@ -60,6 +61,8 @@ pub(crate) struct Shared {
     pub(crate) snapshot_pace: RateLimiter,
     transfers: SnapshotTransferIdGenerator,
     pub(crate) engine: Arc<dyn Engine>,
+    /// Disk space that is set aside for the writes in flight of all groups that this node leads.
+    pub(crate) claimed_disk_bytes: Arc<std::sync::atomic::AtomicU64>,
     pub(crate) queue: LogQueue,
     /// Semaphore with one permit. A group holds the permit while it verifies its log after startup, so that groups
     /// verify their logs one at a time.
@@ -86,6 +89,7 @@ impl RaftNode {
             snapshot_pace: RateLimiter::new(options.snapshot_bytes_per_second),
             transfers: SnapshotTransferIdGenerator::default(),
             engine,
+            claimed_disk_bytes: Arc::default(),
             queue,
             scrub_turn: Arc::new(Semaphore::new(1)),
             cache: Arc::new(LogCacheBudget::new(options.log_cache_bytes)),
@@ -120,7 +124,14 @@ impl RaftNode {
         let opened = Applier::open(group, &shared.options, shared.engine.clone(), log.clone(), lane.clone(), machine)?;
         let Opened { applier, progress, gone } = opened;
         let gate = Arc::new(OpenraftCallGate::default());
-        let peers = Peers { node: shared.clone(), log: log.clone(), gate: gate.clone(), replica };
+        let acknowledged = Arc::new(Acknowledged::default());
+        let peers = Peers {
+            node: shared.clone(),
+            log: log.clone(),
+            gate: gate.clone(),
+            acknowledged: acknowledged.clone(),
+            replica,
+        };
         let raft = openraft::Raft::build(replica.0, Arc::new(config), peers, LogStore(log.clone()), applier).await;
         let raft = raft.map_err(|error| OpenReplicaError::Start(error.to_string()))?;
 
@@ -163,6 +174,7 @@ impl RaftNode {
             leading: watched_leading,
             proposals: Arc::new(Semaphore::new(shared.options.core_queue as usize)),
             appends: Semaphore::new(MAX_CONCURRENT_APPENDS),
+            acknowledged,
             heard,
             failover,
             handing_over: AtomicBool::new(false),

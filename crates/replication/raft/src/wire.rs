@@ -10,6 +10,7 @@ use openraft::raft::{
 };
 
 use crate::PeerAddress;
+use crate::acknowledged::SentAppend;
 use crate::types::{Entry, EntryPayload, LeaderId, LogId, Membership, Raft, StoredMembership, Vote};
 
 /// Numbers of the remote procedures. A number is never reused.
@@ -140,6 +141,7 @@ fn entry_from_wire(entry: proto::RaftEntry) -> Result<Entry, WireError> {
 pub(crate) fn append_request_to_wire(
     request: AppendEntriesRequest<Raft>,
     held_by_all: u64,
+    sent: SentAppend,
 ) -> proto::RaftAppendRequest {
     proto::RaftAppendRequest {
         vote: Some(vote_to_wire(&request.vote)),
@@ -147,6 +149,7 @@ pub(crate) fn append_request_to_wire(
         entries: request.entries.into_iter().map(entry_to_wire).collect(),
         committed: request.leader_commit.as_ref().map(log_id_to_wire),
         held_by_all,
+        previous_was_lost: sent.previous_was_lost(),
     }
 }
 

@@ -47,7 +47,8 @@ pub struct GroupStatus {
     pub changing: bool,
     pub voters: BTreeMap<ReplicaId, PeerAddress>,
     pub learners: BTreeMap<ReplicaId, PeerAddress>,
-    /// Match index of each replica. Filled only on the leader.
+    /// Match index of each replica. Filled only on the leader. `None` for a replica that has acknowledged nothing, or
+    /// has lost entries that it acknowledged.
     pub matched: BTreeMap<ReplicaId, Option<u64>>,
     /// The fatal error, if the replica has failed.
     pub fatal: Option<String>,

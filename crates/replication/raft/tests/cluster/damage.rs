@@ -8,7 +8,7 @@ use conclave_raft::{Leadership, OpenReplicaError, PeerCall, PeerError, ProposeEr
 use conclave_storage::{Engine, EngineError, EngineView, Family, KeyRange, MemoryEngine, WriteBatch};
 use conclave_types::{GroupId, ReplicaId};
 
-use crate::harness::{Cluster, GROUP, TIMEOUT, UNACCEPTABLE, options_for_stable_leader, propose};
+use crate::harness::{Cluster, GROUP, TIMEOUT, UNACCEPTABLE, copy, options_for_stable_leader, propose};
 
 const VOTE: u32 = 2;
 
@@ -41,19 +41,6 @@ fn remove(engine: &MemoryEngine, key: &[u8]) {
     let mut batch = WriteBatch::new();
     batch.delete(Family::Log, key);
     engine.write(batch).and_then(|()| engine.sync()).expect("memory");
-}
-
-fn copy(engine: &MemoryEngine) -> Arc<MemoryEngine> {
-    let copy = MemoryEngine::new();
-    let mut batch = WriteBatch::new();
-    for family in Family::ALL {
-        for pair in engine.scan(family, KeyRange { from: Vec::new(), to: vec![0xff] }) {
-            let (key, value) = pair.expect("memory");
-            batch.put(family, key, value);
-        }
-    }
-    copy.write(batch).and_then(|()| copy.sync()).expect("memory");
-    Arc::new(copy)
 }
 
 /// Indexes of the entries that an engine holds.

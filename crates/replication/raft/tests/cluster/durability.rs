@@ -9,7 +9,7 @@ use conclave_storage::{Engine, EngineError, MemoryEngine};
 use conclave_testkit::faulty_engine::{DiskFaults, FaultyEngine};
 use tokio::task::JoinHandle;
 
-use crate::harness::{Cluster, GROUP, TIMEOUT, options_for_stable_leader, propose};
+use crate::harness::{Cluster, GROUP, NoPeers, TIMEOUT, options_for_stable_leader, propose};
 
 /// Proposes sequentially at one replica until a proposal fails. Returns the acknowledged entries.
 fn propose_until_failure(group: Group, name: &'static str) -> JoinHandle<Vec<(u64, String)>> {
@@ -97,18 +97,6 @@ async fn quickly_restarted_leader_serves_no_stale_reads() {
 /// Starts a single-replica group on `engine`. Also returns the task that syncs the log. When that task ends, it returns
 /// two things: the result of its last step, and the `LogSyncer` itself.
 async fn alone(engine: Arc<dyn Engine>) -> (Group, JoinHandle<(Step, LogSyncer)>) {
-    struct NoPeers;
-    impl conclave_raft::PeerTransport for NoPeers {
-        fn call(
-            &self,
-            target: conclave_raft::PeerAddress,
-            _lane: conclave_raft::Lane,
-            _call: conclave_raft::PeerCall,
-            _deadline: Duration,
-        ) -> conclave_raft::peers::PeerFuture {
-            Box::pin(async move { Err(conclave_raft::PeerError::Unreachable(target.address)) })
-        }
-    }
     let (node, mut writer, mut syncer) = RaftNode::new(RaftOptions::for_tests(), engine, Arc::new(NoPeers));
     tokio::spawn(async move { while let Step::Done = writer.step().await {} });
     let syncing = tokio::spawn(async move {

@@ -10,7 +10,7 @@ use conclave_raft::{
     Committed, Group, LeaderTerm, Leadership, OpenReplicaError, PeerAddress, PeerCall, PeerError, PeerHandler,
     PeerTransport, ProposeError, RaftNode, RaftOptions, Reply, StateMachine, StateMachineError, Step,
 };
-use conclave_storage::{EngineView, Family, KeyRange, MemoryEngine, WriteBatch};
+use conclave_storage::{Engine, EngineView, Family, KeyRange, MemoryEngine, WriteBatch};
 use conclave_types::{GroupId, ReplicaId};
 use parking_lot::Mutex;
 use tokio::runtime::Runtime;
@@ -18,6 +18,9 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 pub const GROUP: GroupId = GroupId(3);
+
+/// The kind of a call that appends entries, or is a heartbeat.
+pub const APPEND: u32 = 1;
 
 /// Timeout for test waits, longer than any successful operation takes.
 pub const TIMEOUT: Duration = Duration::from_secs(20);
@@ -171,6 +174,29 @@ impl PeerTransport for Wire {
         let mut gone = self.network.watches.lock().entry((self.from.clone(), node.address)).or_default().subscribe();
         Box::pin(async move { gone.changed().await.expect("the network outlives its hosts") })
     }
+}
+
+/// A transport that reaches nobody.
+pub struct NoPeers;
+
+impl PeerTransport for NoPeers {
+    fn call(&self, target: PeerAddress, _: conclave_raft::Lane, _: PeerCall, _: Duration) -> PeerFuture {
+        Box::pin(async move { Err(PeerError::Unreachable(target.address)) })
+    }
+}
+
+/// Copies the data that `engine` holds at one moment.
+pub fn copy(engine: &Arc<MemoryEngine>) -> Arc<MemoryEngine> {
+    let (view, copy) = (engine.clone().snapshot(), MemoryEngine::new());
+    let mut batch = WriteBatch::new();
+    for family in Family::ALL {
+        for pair in view.scan(family, KeyRange { from: Vec::new(), to: vec![0xff] }) {
+            let (key, value) = pair.expect("memory");
+            batch.put(family, key, value);
+        }
+    }
+    copy.write(batch).and_then(|()| copy.sync()).expect("memory");
+    Arc::new(copy)
 }
 
 pub fn address(replica: u64) -> String {

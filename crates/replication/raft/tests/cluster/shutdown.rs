@@ -2,13 +2,10 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use conclave_proto::internal::v1::{RaftAppendRequest, RaftLeaderId, RaftVote};
-use conclave_raft::peers::PeerFuture;
 use conclave_raft::{
-    Group, Lane, MembershipError, PeerAddress, PeerCall, PeerError, PeerHandler, PeerTransport, RaftNode, RaftOptions,
-    ReadBarrierError, Step,
+    Group, MembershipError, PeerCall, PeerError, PeerHandler, RaftNode, RaftOptions, ReadBarrierError, Step,
 };
 use conclave_storage::MemoryEngine;
 use conclave_types::ReplicaId;
@@ -19,17 +16,7 @@ use tokio::time::timeout;
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
-use crate::harness::{GROUP, Ledger, TIMEOUT};
-
-const APPEND: u32 = 1;
-
-struct NoPeers;
-
-impl PeerTransport for NoPeers {
-    fn call(&self, target: PeerAddress, _: Lane, _: PeerCall, _: Duration) -> PeerFuture {
-        Box::pin(async move { Err(PeerError::Unreachable(target.address)) })
-    }
-}
+use crate::harness::{APPEND, GROUP, Ledger, NoPeers, TIMEOUT};
 
 /// Records the source location of each error in the log.
 #[derive(Clone, Default)]
