@@ -24,5 +24,5 @@ pub use claims::{
 pub use resume::{ResumeToken, ResumeTokenError};
 pub use room_key::{KeyLength, RoomKeyId};
 pub use root_key::{RootKey, SecretIdentity};
-pub use signed_claims::{CLAIMS_HEADER, ClaimsError, claims_header_value, sign_claims, verify_claims};
+pub use signed_claims::{CLAIMS_HEADER, ClaimsError, MAX_AGE_MS, claims_header_value, sign_claims, verify_claims};
 pub use token::{KeyKind, KeyLookup, NewTokenContents, TokenError, TokenId, TokenKey, mint, verify};

@@ -31,8 +31,10 @@ const LABEL: &[u8] = b"conclave claims 1";
 pub enum ClaimsError {
     #[error("the claims are not signed by a gateway of this cluster")]
     Forged,
-    /// The signature is valid, but the claims are no longer usable. Either the signing time differs from now by more
-    /// than `MAX_AGE_MS`, or the participant's token has expired.
+    /// The signing time differs from now by more than [`MAX_AGE_MS`]. `ahead_ms` is negative if it is in the past.
+    #[error("the clock that dated the claims is off by {ahead_ms} ms")]
+    ClockSkew { ahead_ms: i64 },
+    /// The participant's token has expired.
     #[error("the claims have expired")]
     Expired,
 }
@@ -41,6 +43,7 @@ impl From<ClaimsError> for ApiError {
     fn from(error: ClaimsError) -> ApiError {
         match error {
             ClaimsError::Forged => ApiError::token_invalid(),
+            ClaimsError::ClockSkew { ahead_ms } => ApiError::clock_skew(ahead_ms, MAX_AGE_MS),
             ClaimsError::Expired => ApiError::token_expired(),
         }
     }
@@ -60,7 +63,10 @@ pub fn claims_header_value(secret: &[u8; 32], claims: &Claims, now: Timestamp) -
 pub fn verify_claims(secret: &[u8; 32], signed: &[u8], now: Timestamp) -> Result<Claims, ClaimsError> {
     let body = seal::open(secret, LABEL, signed).ok_or(ClaimsError::Forged)?;
     let message = wire::Claims::decode(body).map_err(|_| ClaimsError::Forged)?;
-    if now.0.abs_diff(message.signed_ms) > MAX_AGE_MS || now.0 >= message.expires_ms {
+    if now.0.abs_diff(message.signed_ms) > MAX_AGE_MS {
+        return Err(ClaimsError::ClockSkew { ahead_ms: Timestamp(message.signed_ms).ahead_of_ms(now) });
+    }
+    if now.0 >= message.expires_ms {
         return Err(ClaimsError::Expired);
     }
     // The signature is valid, so a real gateway wrote these claims. Parsing can then fail only if that gateway runs
@@ -273,11 +279,12 @@ mod tests {
     }
 
     #[test]
-    fn signed_claims_expire_after_a_minute_or_earlier_if_the_token_expires() {
+    fn signing_time_over_a_minute_away_is_told_apart_from_an_expired_token() {
+        let skew = |ahead_ms| Err(ClaimsError::ClockSkew { ahead_ms });
         let signed = sign_claims(&SECRET, &claims(), NOW);
         assert!(verify_claims(&SECRET, &signed, NOW.plus_ms(MAX_AGE_MS)).is_ok());
-        assert_eq!(verify_claims(&SECRET, &signed, NOW.plus_ms(MAX_AGE_MS + 1)), Err(ClaimsError::Expired));
-        assert_eq!(verify_claims(&SECRET, &signed, Timestamp(NOW.0 - MAX_AGE_MS - 1)), Err(ClaimsError::Expired));
+        assert_eq!(verify_claims(&SECRET, &signed, NOW.plus_ms(MAX_AGE_MS + 1)), skew(-60_001));
+        assert_eq!(verify_claims(&SECRET, &signed, Timestamp(NOW.0 - MAX_AGE_MS - 1)), skew(60_001));
         let short = Claims { expires: NOW.plus_ms(10), ..claims() };
         let signed = sign_claims(&SECRET, &short, NOW);
         assert!(verify_claims(&SECRET, &signed, NOW.plus_ms(9)).is_ok());

@@ -5,14 +5,63 @@
 //! clock and the times that the other hosts recently reported. The host adds to each reported time the monotonic time
 //! that has passed since the report. An even number of clocks has two middle values, and the host accepts both as the
 //! current time.
+//!
+//! [`MajorityTime`] is a stricter estimate, against which the offsets of hosts, gateways and shards are measured.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use conclave_types::{Clock, Timestamp};
+use parking_lot::Mutex;
 
 use crate::shard::time::VoterClocks;
 
+/// Maximum age of a clock reading that counts toward a [`MajorityTime`]. Hosts report their clocks every second.
+pub const RECENT: Duration = Duration::from_secs(3);
+
+/// Largest offset from the [`MajorityTime`] that counts as normal: the two seconds to which leases are accurate, and one
+/// second for a delayed reading.
+pub const OFFSET_TOLERANCE_MS: i64 = 3_000;
+
+/// In a large cluster, a host hears only the hosts with which it shares a Raft group. Silent hosts therefore count only
+/// up to this cluster size.
+const MAX_EXPECTED_CLOCKS: usize = 5;
+
+/// Minimum time between two log lines about gateways' clocks. Such a gateway causes an error with every call.
+const GATEWAY_WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Bounds of the true time, which hold as long as only a minority of the hosts' clocks is wrong.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct MajorityTime {
+    /// A majority of the clocks shows this time or a later one.
+    pub earliest: Timestamp,
+    /// A majority of the clocks shows this time or an earlier one.
+    pub latest: Timestamp,
+}
+
+impl MajorityTime {
+    /// Returns `None` if the readings are too few for a cluster of `hosts`.
+    pub fn of(mut readings: Vec<Timestamp>, hosts: usize) -> Option<MajorityTime> {
+        let majority = readings.len().max(hosts.min(MAX_EXPECTED_CLOCKS)) / 2 + 1;
+        let spare = readings.len().checked_sub(majority)?;
+        readings.sort_unstable();
+        Some(MajorityTime { earliest: readings[spare], latest: readings[majority - 1] })
+    }
+
+    /// Returns the time within the bounds that is nearest to `time`.
+    pub fn nearest(self, time: Timestamp) -> Timestamp {
+        time.max(self.earliest).min(self.latest)
+    }
+
+    /// Returns how far `time` is after the bounds; negative if it is before them.
+    pub fn ahead_ms(self, time: Timestamp) -> i64 {
+        time.ahead_of_ms(self.nearest(time))
+    }
+}
+
 pub struct ClusterTime {
+    /// Monotonic time before which no further warning about a gateway's clock is logged.
+    next_gateway_warning: Mutex<Duration>,
     own: Arc<dyn Clock>,
     hosts: Box<dyn VoterClocks>,
 }
@@ -20,7 +69,29 @@ pub struct ClusterTime {
 impl ClusterTime {
     /// `own` is this host's clock, and `hosts` provides the clocks of the cluster's other hosts.
     pub fn new(own: Arc<dyn Clock>, hosts: Box<dyn VoterClocks>) -> Self {
-        ClusterTime { own, hosts }
+        ClusterTime { own, hosts, next_gateway_warning: Mutex::default() }
+    }
+
+    /// Reads this host's wall clock.
+    pub fn own(&self) -> Timestamp {
+        self.own.wall()
+    }
+
+    /// Returns the time according to a majority of the cluster's `hosts`, if enough of them have reported recently.
+    pub fn majority(&self, hosts: usize) -> Option<MajorityTime> {
+        let mut readings = self.hosts.recent();
+        readings.push(self.own.wall());
+        MajorityTime::of(readings, hosts)
+    }
+
+    /// Logs that a call was refused because of its gateway's clock, unless that was logged recently.
+    pub fn warn_of_gateway_clock(&self, reason: &str) {
+        let now = self.own.monotonic();
+        let mut next = self.next_gateway_warning.lock();
+        if now >= *next {
+            *next = now + GATEWAY_WARNING_INTERVAL;
+            tracing::warn!(reason, "refusing the calls of a gateway; synchronise its clock");
+        }
     }
 
     /// True if this host knows the clock readings of a majority of the cluster's `hosts`, counting itself. Otherwise
@@ -41,8 +112,6 @@ impl ClusterTime {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     const NOW: u64 = 1_700_000_000_000;

@@ -9,6 +9,7 @@
 //! it. The outcome goes back through the proposer to the caller. [`node`] wires all parts together.
 
 pub mod node;
+pub mod recovery;
 
 mod api;
 
@@ -32,6 +33,7 @@ mod page;
 mod scope;
 mod secrets;
 mod serving;
+mod wall_times;
 mod workers;
 
 pub use documents::autosave::DEFAULT_INTERVAL as DEFAULT_VERSION_INTERVAL;

@@ -38,6 +38,7 @@ use tracing::{error, info, warn};
 
 use crate::api;
 use crate::cluster_time::ClusterTime;
+use crate::maintenance::disk_space;
 use crate::maintenance::garbage;
 use crate::maintenance::membership;
 use crate::maintenance::readiness;
@@ -202,7 +203,9 @@ impl Host {
         host.tasks.spawn(shards::publish_shards_led_here(host.serving.clone(), advertise, led, host.keep.clone()));
         host.tasks.spawn(reclaim::run(reading.clone(), blocking, host.keep.clone()));
         host.tasks.spawn(garbage::run(reading.clone(), blocking, host.keep.clone()));
-        host.tasks.spawn(scrub::run(reading, blocking, host.keep.clone()));
+        host.tasks.spawn(disk_space::run(reading.clone(), blocking, host.keep.clone()));
+        host.tasks.spawn(scrub::run(reading, host.serving.clone(), blocking, host.keep.clone()));
+        host.tasks.spawn(crate::maintenance::clocks::run(host.serving.clone(), host.keep.clone()));
         host.tasks.spawn(membership::reconcile_shard_members(host.serving.clone(), host.keep.clone()));
         host.tasks.spawn(shards::activate_shards(host.serving.clone(), host.cluster.clone(), host.keep.clone()));
         Ok(host)

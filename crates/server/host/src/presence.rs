@@ -21,7 +21,6 @@ mod room;
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
-use std::time::Duration;
 
 use conclave_auth::Claims;
 use conclave_proto::events::EncodedEvent;
@@ -313,7 +312,7 @@ impl Presence {
             let next = self.expire_leases_and_publish_changes(hub);
             let reached = async {
                 match next {
-                    Some(at) => tokio::time::sleep(Duration::from_millis(at.since_ms(self.time.stamp()))).await,
+                    Some(at) => self.time.sleep_until(at).await,
                     None => std::future::pending().await,
                 }
             };

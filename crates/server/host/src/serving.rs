@@ -15,7 +15,7 @@ use parking_lot::RwLock;
 use tokio::sync::watch;
 use tonic::metadata::MetadataMap;
 
-use crate::cluster_time::ClusterTime;
+use crate::cluster_time::{ClusterTime, MajorityTime};
 use crate::faults::Fault;
 use crate::secrets::{self, Secrets};
 use crate::shard::Shard;
@@ -87,16 +87,32 @@ impl Serving {
         }
     }
 
+    /// Returns the time according to a majority of the hosts, if this host knows it.
+    pub fn majority_time(&self) -> Option<MajorityTime> {
+        let hosts = self.table.borrow().as_ref()?.nodes_not_removed().count();
+        self.time.majority(hosts)
+    }
+
     pub fn claims(&self, metadata: &MetadataMap) -> Result<Claims, Fault> {
         let header = metadata.get_bin(CLAIMS_HEADER).ok_or_else(Fault::token_missing)?;
         let bytes = header.to_bytes().map_err(|_| Fault::token_invalid())?;
         let secrets = self.secrets()?;
         let [earlier, later] = self.time.middle();
-        let opened =
-            secrets.verify_signed_claims(&bytes, earlier).or_else(|_| secrets.verify_signed_claims(&bytes, later));
+        let opened = secrets.verify_signed_claims(&bytes, earlier).or_else(|fault| match fault.reason {
+            ErrorReason::ClockSkew => secrets.verify_signed_claims(&bytes, later),
+            _ => Err(fault),
+        });
         let hosts = self.table.borrow().as_ref().map_or(0, |table| table.nodes_not_removed().count());
         opened.map_err(|fault| match fault.reason {
-            ErrorReason::TokenExpired if !self.time.knows_clocks_of_majority_of_hosts(hosts) => Fault::no_leader(),
+            ErrorReason::TokenExpired | ErrorReason::ClockSkew
+                if !self.time.knows_clocks_of_majority_of_hosts(hosts) =>
+            {
+                Fault::no_leader()
+            }
+            ErrorReason::ClockSkew => {
+                self.time.warn_of_gateway_clock(&fault.message);
+                fault
+            }
             _ => fault,
         })
     }

@@ -1,10 +1,13 @@
 //! One shard's replica on this host: the Raft group, the stored room data, and the in-memory state that exists only
 //! while the replica is leader.
 
+pub mod clock_check;
+mod disk_reserve;
 pub mod leader_clock;
 pub mod leadership;
 pub mod level;
 pub mod machine;
+pub mod offset;
 pub mod proposer;
 pub mod streams;
 pub mod tables;

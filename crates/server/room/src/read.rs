@@ -12,6 +12,7 @@ mod requests;
 mod room_keys;
 mod rooms;
 mod secrets;
+mod sessions;
 mod versions;
 
 use conclave_types::{GroupId, RoomUid, Timestamp};
@@ -33,6 +34,7 @@ pub use requests::*;
 pub use room_keys::*;
 pub use rooms::*;
 pub use secrets::*;
+pub use sessions::*;
 pub use versions::*;
 
 /// Returns the shard's clock: the highest timestamp of any applied log entry, or 0 before the first entry.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use conclave_auth::Claims;
 use conclave_proto::methods::Call;
-use conclave_room::{Command, Operation, Origin, Outcome};
+use conclave_room::{Command, Operation, Origin, Outcome, read};
 use futures::StreamExt;
 use tokio::sync::Notify;
 use tonic::codegen::BoxStream;
@@ -90,5 +90,11 @@ pub async fn propose(
         Some(request_id) => Origin::Request { project: claims.project.clone(), participant, request_id },
         None => Origin::Call { participant },
     };
+    let _claim = shard.claim_disk_space(&operation, || match &origin {
+        Origin::Request { project, participant, request_id } => {
+            read::has_stored_outcome(&shard.tables(), shard.group_id(), (project, participant, &request_id[..]))
+        }
+        _ => Ok(false),
+    })?;
     leading.proposer.propose(Command { origin, operation }).await.map_err(|unproposed| shard.unproposed(unproposed))
 }

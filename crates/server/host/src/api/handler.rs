@@ -15,6 +15,7 @@ use crate::events::hub::Listener;
 use crate::faults::{self, Fault};
 use crate::presence::LeaseKeepAliveGuard;
 use crate::scope;
+use crate::wall_times::convert_response;
 
 /// Handler of an API method that has a single response. The method's request type implements this trait. The same
 /// handler serves unary calls and requests in session frames.
@@ -120,12 +121,30 @@ pub fn authorize(ctx: &Context, method: &Method, target: &impl Target) -> Result
 pub async fn admit<R: Handler>(ctx: &Context, request: R, target: R::Target) -> Admission<R> {
     let is_resent_write = R::METHOD.kind == Kind::Write && ctx.frame.is_some_and(|frame| frame.is_repeated);
     match authorize(ctx, &R::METHOD, &target) {
-        Ok(()) => request.admit(ctx, target).await,
+        Ok(()) => request.admit(ctx, target).await.map(|work| with_wall_times::<R>(ctx, work)),
         // The client has resent a write that the feature level known to this host does not allow yet. The previous
         // leader may have known a higher level and applied the first attempt. So report an unknown outcome instead of a
         // refusal.
         Err(fault) if is_resent_write && fault.reason == ErrorReason::NotYetAvailable => Ok(Admitted::OutcomeUnknown),
         Err(fault) => Err(fault),
+    }
+}
+
+/// Arranges for the times in the response to be converted, if the shard's time differs from the wall clock.
+fn with_wall_times<R: Call>(ctx: &Context, work: Admitted<R::Response>) -> Admitted<R::Response> {
+    let offset = ctx.leading.time.offset();
+    if offset.is_zero() {
+        return work;
+    }
+    let convert = move |response| convert_response::<R>(offset, response);
+    match work {
+        Admitted::Write(operation, reply) => {
+            Admitted::Write(operation, Box::new(move |ctx, outcome| reply(ctx, outcome).map(convert)))
+        }
+        Admitted::Read(work) => Admitted::Read(Box::pin(async move { work.await.map(convert) })),
+        Admitted::Receive(work) => Admitted::Receive(Box::pin(async move { work.await.map(convert) })),
+        Admitted::Done(response) => Admitted::Done(convert(response)),
+        Admitted::OutcomeUnknown => Admitted::OutcomeUnknown,
     }
 }
 

@@ -13,6 +13,7 @@ use crate::events::feed::Subject;
 use crate::faults::Fault;
 use crate::queues::consume::{ClientStreamIdentity, default_consumer_name};
 use crate::queues::{admission, reads, receive};
+use crate::wall_times;
 use crate::{fields, scope};
 
 impl Handler for v1::CreateQueueRequest {
@@ -72,8 +73,11 @@ impl Handler for v1::SendItemsRequest {
     type Target = QueueName;
 
     async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
-        let (sender, now) = (ctx.claims.participant.clone(), || ctx.leading.time.stamp());
-        write(admission::send_items(ctx.room, queue, sender, self, now)?, |_, outcome| sent(outcome))
+        let offset = ctx.leading.time.offset();
+        let (sender, now) = (ctx.claims.participant.clone(), || offset.to_wall(ctx.leading.time.stamp()));
+        let mut operation = admission::send_items(ctx.room, queue, sender, self, now)?;
+        wall_times::convert_delivery_times(offset, &mut operation);
+        write(operation, |_, outcome| sent(outcome))
     }
 }
 

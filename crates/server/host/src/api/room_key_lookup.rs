@@ -8,7 +8,7 @@ use conclave_proto::internal::v1::{LookUpRoomKeysRequest, LookUpRoomKeysResponse
 use conclave_room::read::{self, RoomKeyView};
 use conclave_room::{RoomKeyState, RoomState, TableError};
 use conclave_types::limits::{MAX_ROOM_KEY_LOOKUPS, SLOTS};
-use conclave_types::{ProjectId, RoomKeyNumber, RoomName, RoomNumber, RoomUid, ShardId, Slot};
+use conclave_types::{ProjectId, RoomKeyNumber, RoomName, RoomNumber, RoomUid, ShardId, Slot, Timestamp};
 use tonic::{Request, Response, Status};
 
 use super::calls::PublicApi;
@@ -24,9 +24,14 @@ impl RoomKeyLookupService for PublicApi {
         self.serving.claims(request.metadata())?;
         let wanted = parse_room_key_ids(&request.get_ref().keys)?;
         let shard = self.serving.shard(common_shard_of_keys(&wanted, self.serving.shard_count()?)?)?;
-        shard.leading()?;
+        let offset = shard.leading()?.time.offset();
         shard.read_barrier().await?;
-        Ok(Response::new(LookUpRoomKeysResponse { keys: read_room_key_grants(&shard, &wanted).map_err(broken)? }))
+        let mut keys = read_room_key_grants(&shard, &wanted).map_err(broken)?;
+        // The gateway compares these times with its wall clock.
+        for expires_ms in keys.iter_mut().flat_map(|key| [&mut key.expires_ms, &mut key.invite_expires_ms]) {
+            *expires_ms = offset.to_wall(Timestamp(*expires_ms)).0;
+        }
+        Ok(Response::new(LookUpRoomKeysResponse { keys }))
     }
 }
 

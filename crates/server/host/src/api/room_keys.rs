@@ -32,7 +32,13 @@ impl Handler for v1::CreateRoomKeyRequest {
     type Target = Room;
 
     async fn admit(self, ctx: &Context, _: Room) -> Admission<Self> {
-        write(build_create_key_operation(ctx.room, self)?, |ctx, outcome| match outcome {
+        let mut operation = build_create_key_operation(ctx.room, self)?;
+        // A shard that is ahead runs slow, which must not prolong a credential.
+        let starts_now = operation.invite.as_mut().map(|invite| &mut invite.ttl_ms).or(operation.ttl_ms.as_mut());
+        if let Some(ttl_ms) = starts_now {
+            *ttl_ms = ctx.leading.time.shard_duration_ms(*ttl_ms);
+        }
+        write(operation, |ctx, outcome| match outcome {
             Outcome::RoomKeyIssued { revision, number, is_invite, format } => Ok(v1::CreateRoomKeyResponse {
                 revision: revision.0,
                 name: resource_name(ctx, number),

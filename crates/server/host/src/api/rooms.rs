@@ -16,6 +16,7 @@ use crate::events::feed::{Subject, Topics};
 use crate::faults::Fault;
 use crate::serving::Serving;
 use crate::shard::Shard;
+use crate::wall_times::convert_response;
 use crate::{fields, rooms, scope};
 
 impl Unary for v1::CreateRoomRequest {
@@ -30,7 +31,8 @@ impl Unary for v1::CreateRoomRequest {
         let operation = CreateRoom { slot, project: claims.project.clone(), room, metadata, annotations };
         match propose(&shard, &leading, &claims, &request_id, operation.into()).await? {
             Outcome::RoomCreated { room, revision } => {
-                Ok(v1::CreateRoomResponse { room: read_current_room(&shard, room)?, revision: revision.0 })
+                let response = v1::CreateRoomResponse { room: read_current_room(&shard, room)?, revision: revision.0 };
+                Ok(convert_response::<Self>(leading.time.offset(), response))
             }
             other => Err(handler::fault_for_outcome(&Self::METHOD, other)),
         }
@@ -45,7 +47,8 @@ impl Unary for v1::ListRoomsRequest {
         }
         let page = RoomsPage::from_page_token(&self.page_token)?;
         let shard = serving.shard(page.shard)?;
-        rooms::list_rooms(&shard, &claims.project, page, self.page_size, serving.shard_count()?).await
+        let response = rooms::list_rooms(&shard, &claims.project, page, self.page_size, serving.shard_count()?).await?;
+        Ok(convert_response::<Self>(shard.leading()?.time.offset(), response))
     }
 }
 

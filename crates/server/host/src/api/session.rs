@@ -248,8 +248,8 @@ impl Session {
             },
         };
         match admitted {
-            Ok(Admitted::Write(operation, reply)) => match self.window.open(sequence, bytes) {
-                Ok(()) => self.gather(sequence, reply, operation, bytes),
+            Ok(Admitted::Write(operation, reply)) => match self.make_room(sequence, &operation, reply, bytes) {
+                Ok(reply) => self.gather(sequence, reply, operation, bytes),
                 Err(fault) => self.known(sequence, Err(fault)).await?,
             },
             Ok(Admitted::Read(read)) => {
@@ -333,6 +333,26 @@ impl Session {
             turns,
         );
         Box::pin(async move { Opened { reserved, feed: opening.await } })
+    }
+
+    /// Takes space for a write on the disks and in the session's window. The returned reply holds the disk space.
+    fn make_room(
+        &mut self,
+        sequence: Sequence,
+        operation: &Operation,
+        reply: Reply<Body>,
+        bytes: usize,
+    ) -> Result<Reply<Body>, Fault> {
+        let (shard, at) = (&self.ctx.shard, &self.at);
+        let last_applied =
+            || conclave_room::read::last_applied_frame(&shard.tables(), shard.group_id(), at.room, at.session);
+        let claim = shard.claim_disk_space(operation, || Ok(sequence <= last_applied()?))?;
+        self.window.open(sequence, bytes)?;
+        let Some(claim) = claim else { return Ok(reply) };
+        Ok(Box::new(move |ctx, outcome| {
+            drop(claim);
+            reply(ctx, outcome)
+        }))
     }
 
     fn gather(&mut self, sequence: Sequence, reply: Reply<Body>, operation: Operation, bytes: usize) {

@@ -43,8 +43,11 @@ async fn run(shard: Arc<Shard>, leading: Arc<LeaderState>, interval: Duration) {
                 shard.edited().noted().await;
                 continue;
             };
-            let left = first.plus_ms(interval_ms).since_ms(leading.time.stamp());
-            tokio::time::sleep(Duration::from_millis(left).max(MIN_INTERVAL)).await;
+            tokio::join!(leading.time.sleep_until(first.plus_ms(interval_ms)), tokio::time::sleep(MIN_INTERVAL));
+            // The versions stay due until the disks have space for them.
+            if shard.check_disk_space().is_err() {
+                continue;
+            }
             for key in
                 shard.edited().take_documents_with_first_edit_at_or_before(leading.time.stamp().minus_ms(interval_ms))
             {

@@ -16,7 +16,6 @@ mod sources;
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use conclave_proto::events::EncodedEvent;
@@ -155,7 +154,7 @@ impl Awareness {
             let next = self.publish_removals_and_expiries(hub);
             let reached = async {
                 match next {
-                    Some(at) => tokio::time::sleep(Duration::from_millis(at.since_ms(self.time.stamp()))).await,
+                    Some(at) => self.time.sleep_until(at).await,
                     None => std::future::pending().await,
                 }
             };

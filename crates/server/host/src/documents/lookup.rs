@@ -23,6 +23,7 @@ pub async fn open(
         return Ok(document);
     }
     if create {
+        shard.check_disk_space()?;
         let operation = Operation::CreateDocument(CreateDocument { room, path: path.clone() });
         let origin = Origin::Call { participant: participant.clone() };
         match leading.proposer.propose_when_queue_has_space(Command { origin, operation }).await {

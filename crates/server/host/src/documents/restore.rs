@@ -32,6 +32,7 @@ use super::versions::{optional, state};
 use crate::faults::{self, Fault};
 use crate::fields;
 use crate::shard::leadership::LeaderState;
+use crate::shard::offset::Offset;
 use crate::shard::{Shard, broken};
 
 /// The version or time to which a document is restored.
@@ -57,10 +58,17 @@ impl RestoreTarget {
     }
 
     /// Returns the version to restore, or `None` if the document has not changed since the requested time.
-    fn find(&self, document: &DocumentView, versions: &[VersionView]) -> Result<Option<Revision>, Fault> {
+    fn find(
+        &self,
+        document: &DocumentView,
+        versions: &[VersionView],
+        offset: Offset,
+    ) -> Result<Option<Revision>, Fault> {
         let found = match self {
-            RestoreTarget::AsOf(time) if document.update_time <= *time => return Ok(None),
-            RestoreTarget::AsOf(time) => versions.iter().rev().find(|version| version.change_time <= *time),
+            RestoreTarget::AsOf(time) if offset.to_wall(document.update_time) <= *time => return Ok(None),
+            RestoreTarget::AsOf(time) => {
+                versions.iter().rev().find(|version| offset.to_wall(version.change_time) <= *time)
+            }
             RestoreTarget::Version(wanted) => versions.iter().find(|version| version.version == *wanted),
         };
         found.map(|found| Some(found.version)).ok_or_else(|| refused(Refusal::VersionNotFound))
@@ -135,7 +143,9 @@ impl RestoreContext<'_> {
     ) -> Result<v1::RestoreDocumentResponse, Fault> {
         let whole = DocumentReader::of(self.shard, self.room, document.number);
         let same = v1::RestoreDocumentResponse { revision: document.revision.0, previous_version: 0 };
-        let Some(version) = wanted.find(document, &whole.versions()?)? else { return Ok(same) };
+        let Some(version) = wanted.find(document, &whole.versions()?, self.leading.time.offset())? else {
+            return Ok(same);
+        };
         let held = whole.header()?.bytes();
         let loaded = held + whole.size_at_saved_version(Some(version))?;
         let parts = self.shard.workers().load(loaded, move || parts(&whole, version, client)).await??;
@@ -145,6 +155,8 @@ impl RestoreContext<'_> {
         }
         let Some((last, others)) = parts.split_last() else { return Ok(same) };
 
+        // Check only once, so that a filling disk does not stop the restore halfway.
+        self.shard.check_disk_space()?;
         let previous_version = self.save(held).await?.0;
         for part in others {
             self.push(part.clone(), self.call()).await?;

@@ -43,6 +43,15 @@ impl AdminService for Admin {
         Ok(Response::new(self.status()))
     }
 
+    async fn get_time(
+        &self,
+        request: Request<wire::GetTimeRequest>,
+    ) -> Result<Response<wire::GetTimeResponse>, Status> {
+        proof::check(&self.token, request.metadata())?;
+        let time = self.serving.majority_time().ok_or_else(|| Status::unavailable("too few hosts report a time"))?;
+        Ok(Response::new(wire::GetTimeResponse { earliest_ms: time.earliest.0, latest_ms: time.latest.0 }))
+    }
+
     async fn transfer_leadership(
         &self,
         request: Request<wire::TransferLeadershipRequest>,
@@ -67,6 +76,7 @@ impl Admin {
             let leading = matches!(*group.leadership().borrow(), Leadership::Leader { .. });
             wire::ShardStatus { leading, ..replica_status(&group) }
         });
+        let not_ready_reason = self.missing.borrow().clone();
         wire::GetHostStatusResponse {
             node_uuid: Bytes::copy_from_slice(&self.node.0),
             shards: self.shards(),
@@ -75,7 +85,8 @@ impl Admin {
             metadata,
             rebuilds: self.serving.rebuilds.load(Ordering::Relaxed),
             table_revision,
-            ready: self.missing.borrow().is_none() && !self.stopping.is_cancelled(),
+            ready: not_ready_reason.is_none() && !self.stopping.is_cancelled(),
+            not_ready_reason,
         }
     }
 

@@ -37,6 +37,11 @@ impl Source for Admin {
             add_queue_metrics(figures, &queues);
         }
         figures.set(&STORE_PRESSURE, (self.engine.pressure() * 100.0).round() as u64);
+        if let Some(space) = self.engine.disk_space() {
+            figures.set(&DISK_FREE, space.free_bytes);
+            figures.set(&DISK_RESERVE, space.reserve_bytes);
+        }
+        crate::maintenance::clocks::add_metrics(figures, &self.serving);
         self.serving.instruments.read(figures);
         process::read(figures);
     }
@@ -159,7 +164,9 @@ mod tests {
         add_host_status_metrics(&mut figures, &status);
         let backlog = Backlog { ready: 31, leased: 32, delayed: 33, dead: 34 };
         add_queue_metrics(&mut figures, &ShardQueueMetrics { shard: 9, tally, takers, backlog });
-        figures.set(&STORE_PRESSURE, 0);
+        for metric in [&STORE_PRESSURE, &DISK_FREE, &DISK_RESERVE] {
+            figures.set(metric, 0);
+        }
         HostInstruments::default().read(&mut figures);
         process::read(&mut figures);
         let page = page::text(&figures);

@@ -1,7 +1,7 @@
 //! Opens, stops and erases this node's shard replicas to match the cluster's table.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use conclave_cluster::membership::listed as listed_members;
@@ -16,6 +16,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, warn};
 
+use crate::cluster_time::{MajorityTime, RECENT};
 use crate::documents::{autosave, compactor};
 use crate::node::registry;
 use crate::serving::{Serving, Unopened};
@@ -178,11 +179,16 @@ impl ReplicaManager {
 
     fn voter_clocks_factory(&self) -> VoterClocksOf {
         let (own, clocks, clock) = (self.node, self.transport.clocks(), self.clock.clone());
+        let serving = Arc::downgrade(&self.serving);
         Arc::new(move |group: &Group| {
             let voters = group.status().voters;
             let voters = voters.values().filter_map(|peer| peer.node).filter(|node| *node != own).collect();
-            Box::new(ReportedVoterClocks { voters, clocks: clocks.clone(), clock: clock.clone() })
-                as Box<dyn VoterClocks>
+            Box::new(ReportedVoterClocks {
+                voters,
+                clocks: clocks.clone(),
+                clock: clock.clone(),
+                serving: serving.clone(),
+            }) as Box<dyn VoterClocks>
         })
     }
 }
@@ -207,11 +213,16 @@ async fn initialize_group(group: Group, members: BTreeMap<ReplicaId, PeerAddress
 /// the report.
 struct ReportedVoterClocks {
     voters: Vec<NodeUuid>,
+    serving: Weak<Serving>,
     clocks: Arc<PeerClocks>,
     clock: Arc<dyn Clock>,
 }
 
 impl VoterClocks for ReportedVoterClocks {
+    fn majority(&self) -> Option<MajorityTime> {
+        self.serving.upgrade()?.majority_time()
+    }
+
     fn others(&self) -> Vec<Timestamp> {
         let now = self.clock.monotonic();
         let heard = self.voters.iter().filter_map(|node| self.clocks.reading(*node));
@@ -233,6 +244,13 @@ impl ReportedHostClocks {
 }
 
 impl VoterClocks for ReportedHostClocks {
+    fn recent(&self) -> Vec<Timestamp> {
+        let now = self.clock.monotonic();
+        let readings = self.clocks.readings().into_iter().map(|(_, reading)| reading);
+        let recent = readings.filter(|reading| now.saturating_sub(reading.heard) <= RECENT);
+        recent.map(|reading| extrapolate(reading, now)).collect()
+    }
+
     fn others(&self) -> Vec<Timestamp> {
         let now = self.clock.monotonic();
         self.clocks.readings().into_iter().map(|(_, reading)| extrapolate(reading, now)).collect()

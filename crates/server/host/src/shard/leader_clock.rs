@@ -8,7 +8,8 @@
 //! - After the start, the leader clock advances with the monotonic clock.
 //! - The leader clock is also corrected gradually toward the voters' median, by at most 1 s per 10 s.
 //!
-//! If only this host's wall clock jumps, the leader clock does not follow the jump.
+//! If only this host's wall clock jumps, the leader clock does not follow the jump. [`super::clock_check`] handles
+//! a jump of a majority of the clocks.
 //!
 //! This module reads no clocks itself: the caller passes in all times.
 
@@ -28,7 +29,7 @@ const SURELY_BEHIND: Duration = Duration::from_secs(60);
 
 /// Limits the speed at which the leader's clock is corrected toward the median of the Raft voters' clocks. A value of
 /// 10 allows a correction of 1 s per 10 s elapsed.
-const SLEW_DIVISOR: i64 = 10;
+pub const SLEW_DIVISOR: i64 = 10;
 
 #[derive(Debug)]
 pub struct LeaderClock {
@@ -62,6 +63,11 @@ impl LeaderClock {
         self.advance(monotonic, |straight| median_us.saturating_sub(straight))
     }
 
+    /// Moves the clock forward at once.
+    pub fn step(&mut self, by_ms: u64) {
+        self.now_us = self.now_us.saturating_add_unsigned(by_ms.saturating_mul(1_000));
+    }
+
     /// Advances the clock by the elapsed monotonic time, plus a correction. `error` receives the uncorrected time in
     /// microseconds and returns the wanted correction. The correction is limited to a tenth of the elapsed time.
     fn advance(&mut self, monotonic: Duration, error: impl FnOnce(i64) -> i64) -> Timestamp {
@@ -69,7 +75,8 @@ impl LeaderClock {
         let straight = self.now_us.saturating_add(passed_us);
         let most = passed_us / SLEW_DIVISOR;
         self.now_us = straight.saturating_add(error(straight).clamp(-most, most));
-        self.read_at = self.read_at.max(monotonic);
+        // Leave the fraction of a microsecond to the next call, or a busy shard's clock would run slow.
+        self.read_at += Duration::from_micros(passed_us as u64);
         Timestamp(self.now_us as u64 / 1_000)
     }
 }
@@ -138,6 +145,15 @@ mod tests {
         let mut clock = LeaderClock::start(Timestamp(0), start, start, secs(10));
         let first = clock.stamp(secs(20), start.plus_ms(10_000));
         assert_eq!(clock.stamp(secs(15), start.plus_ms(10_000)), first);
+    }
+
+    #[test]
+    fn frequent_readings_do_not_slow_the_leader_clock() {
+        let mut clock = LeaderClock::start(Timestamp(0), Timestamp(0), Timestamp(0), secs(0));
+        for reading in 0..10_000 {
+            clock.timestamp_without_peer_clocks(Duration::from_nanos(1_500 * reading));
+        }
+        assert_eq!(clock.timestamp_without_peer_clocks(secs(1)), Timestamp(1_000));
     }
 
     #[test]

@@ -6,7 +6,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use conclave_raft::{Group, LeaderTerm};
 use conclave_room::{Advance, ChangeKind, Command, Effect, Operation, Origin, Outcome};
@@ -159,7 +158,7 @@ async fn run_deadline_timer(leading: Arc<LeaderState>, mut next_advance: watch::
         let due = *next_advance.borrow_and_update();
         let reached = async {
             match due {
-                Some(due) => tokio::time::sleep(Duration::from_millis(due.since_ms(leading.time.stamp()))).await,
+                Some(due) => leading.time.sleep_until(due).await,
                 None => std::future::pending().await,
             }
         };

@@ -1,17 +1,33 @@
 //! Provides a shard's current time on its leader. Reads the local clock and the other voters' clocks, and passes the
-//! readings to the [`LeaderClock`].
+//! readings to the [`LeaderClock`] and the [`ClockCheck`].
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use conclave_types::{Clock, Timestamp};
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 
+use crate::cluster_time::MajorityTime;
+use crate::shard::clock_check::{ClockCheck, Correction};
 use crate::shard::leader_clock::{LeaderClock, MEDIAN_TOLERANCE, lower_median_of_clocks};
+use crate::shard::offset::Offset;
 
 /// The wall clocks of a shard's other voters, extrapolated from their last reports.
 pub trait VoterClocks: Send + Sync {
     fn others(&self) -> Vec<Timestamp>;
+
+    /// Returns only the clocks whose last report is [recent](crate::cluster_time::RECENT).
+    fn recent(&self) -> Vec<Timestamp> {
+        self.others()
+    }
+
+    /// Returns the time according to a majority of the cluster's hosts, if it is known. The voters alone would not do,
+    /// because a shard may have a single replica.
+    fn majority(&self) -> Option<MajorityTime> {
+        None
+    }
 }
 
 pub struct ShardTime {
@@ -19,7 +35,17 @@ pub struct ShardTime {
     voters: Box<dyn VoterClocks>,
     /// Timestamp of the last entry that had been applied when this replica became leader.
     applied: Timestamp,
-    leader: Mutex<LeaderClock>,
+    state: Mutex<State>,
+    /// True if the last check left no offset. Saves requests the lock.
+    is_aligned: AtomicBool,
+    stepped: Notify,
+}
+
+struct State {
+    leader: LeaderClock,
+    check: ClockCheck,
+    /// The latest correction, until [`ShardTime::check`] returns it.
+    unreported: Option<Correction>,
 }
 
 impl ShardTime {
@@ -27,7 +53,42 @@ impl ShardTime {
         let wall = clock.wall();
         let median = lower_median_of_clocks(applied, wall, voters.others());
         let leader = LeaderClock::start(applied, wall, median, clock.monotonic());
-        ShardTime { clock, voters, applied, leader: Mutex::new(leader) }
+        let state = Mutex::new(State { leader, check: ClockCheck::default(), unreported: None });
+        let time = ShardTime { clock, voters, applied, state, is_aligned: false.into(), stepped: Notify::new() };
+        time.run_check(&mut time.state.lock());
+        time
+    }
+
+    /// Compares the shard's time with the hosts' clocks, and returns the correction made since the last call, if any.
+    pub fn check(&self) -> Option<Correction> {
+        let mut state = self.state.lock();
+        self.run_check(&mut state);
+        state.unreported.take()
+    }
+
+    /// Returns the conversion for absolute times that enter or leave the shard.
+    pub fn offset(&self) -> Offset {
+        if self.is_aligned.load(Ordering::Relaxed) {
+            return Offset::default();
+        }
+        let mut state = self.state.lock();
+        if !state.check.has_run() {
+            self.run_check(&mut state);
+        }
+        state.check.offset()
+    }
+
+    /// Returns how far the shard's time advances in the next `ms` of real time; at least 1 and at most `ms`.
+    pub fn shard_duration_ms(&self, ms: u64) -> u64 {
+        let offset = self.offset();
+        let now = self.stamp();
+        offset.to_shard(offset.to_wall(now).plus_ms(ms)).since_ms(now).max(1).min(ms)
+    }
+
+    /// Sleeps until about `deadline`, or until the shard's time steps. The caller must check the time again.
+    pub async fn sleep_until(&self, deadline: Timestamp) {
+        let stepped = self.stepped.notified();
+        let _ = tokio::time::timeout(Duration::from_millis(deadline.since_ms(self.stamp())), stepped).await;
     }
 
     /// Reads this node's monotonic clock. The read is cheaper than [`ShardTime::stamp`], but the result is only useful
@@ -39,12 +100,28 @@ impl ShardTime {
     /// Returns the shard's current time, which is also the timestamp for an entry proposed now.
     ///
     /// If no other voter has reported its wall clock, the time advances with the monotonic clock only. The local wall
-    /// clock alone is not trusted, because it may jump.
+    /// clock alone is not trusted, because it may jump. A correction by [`ShardTime::check`] applies in either case.
     pub fn stamp(&self) -> Timestamp {
         let others = self.voters.others();
+        self.advance(&mut self.state.lock(), others)
+    }
+
+    fn run_check(&self, state: &mut State) {
+        let now = self.advance(state, self.voters.others());
+        let correction = state.check.run(now, self.voters.majority(), self.clock.monotonic());
+        if let Some(Correction::Step { by_ms }) = correction {
+            state.leader.step(by_ms);
+            self.stepped.notify_waiters();
+        }
+        state.unreported = correction.or(state.unreported);
+        self.is_aligned.store(state.check.has_run() && state.check.offset().is_zero(), Ordering::Relaxed);
+    }
+
+    fn advance(&self, State { leader, check, .. }: &mut State, others: Vec<Timestamp>) -> Timestamp {
         let monotonic = self.clock.monotonic();
-        let mut leader = self.leader.lock();
-        if others.is_empty() {
+        if let Some(target) = check.target(monotonic) {
+            leader.stamp(monotonic, target)
+        } else if others.is_empty() {
             leader.timestamp_without_peer_clocks(monotonic)
         } else {
             leader.stamp(monotonic, lower_median_of_clocks(self.applied, self.clock.wall(), others))
@@ -64,7 +141,7 @@ pub fn clock_skew_beyond_tolerance_ms(applied: Timestamp, clock: &dyn Clock, vot
 /// A manually advanced clock for tests.
 #[cfg(test)]
 pub mod moved {
-    use std::sync::atomic::{AtomicU64, Ordering};
+    use std::sync::atomic::AtomicU64;
 
     use super::*;
 

@@ -58,6 +58,12 @@ impl Caller {
         Caller { secret, ..self.clone() }
     }
 
+    /// Builds a request as a gateway does whose clock is as wrong as the host's.
+    pub fn request_with_hosts_clock<T>(&self, message: T) -> Request<T> {
+        let now = conclave_types::Clock::wall(&*self.clock);
+        request_with_signed_claims(message, &sign_claims(&self.secret, &self.claims, now))
+    }
+
     pub fn signed(&self) -> Vec<u8> {
         sign_claims(&self.secret, &self.claims, self.clock.right())
     }

@@ -47,7 +47,7 @@ async fn calls_without_correctly_signed_claims_are_refused() {
         .get_room(request_with_signed_claims(request_for_room_named_lab(), &signed_before))
         .await
         .unwrap_err();
-    assert_eq!(reason(&refused), ErrorReason::TokenExpired);
+    assert_eq!((refused.code(), reason(&refused)), (tonic::Code::Unavailable, ErrorReason::ClockSkew));
     assert!(ada.get_room("lab").await.is_ok());
 }
 

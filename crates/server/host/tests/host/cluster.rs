@@ -54,6 +54,11 @@ impl TestClock {
         self.jumped_ms.fetch_add(by.as_millis() as u64, Ordering::SeqCst);
     }
 
+    /// Sets the wall clock back to the true time.
+    pub fn correct(&self) {
+        self.jumped_ms.store(0, Ordering::SeqCst);
+    }
+
     /// Returns the true time, which is the wall clock's time without the offsets that the test has injected.
     pub fn right(&self) -> Timestamp {
         Timestamp(EPOCH_MS).plus_ms(self.monotonic().as_millis() as u64)

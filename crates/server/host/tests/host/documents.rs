@@ -21,7 +21,7 @@ use tonic::{Status, Streaming};
 use crate::calls::{Caller, refusal};
 use crate::cluster::{Cluster, ONE_HOST, PATIENCE};
 
-const NOTES: &str = "rooms/lab/documents/notes/plan";
+pub(crate) const NOTES: &str = "rooms/lab/documents/notes/plan";
 pub const TEXT: &str = "text";
 
 fn push_request(document: &str, update: impl Into<Bytes>) -> v1::PushUpdateRequest {

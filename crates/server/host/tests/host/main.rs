@@ -10,6 +10,7 @@ mod calls;
 mod claims;
 mod cluster;
 mod commits;
+mod disk_reserve;
 mod documents;
 mod feeds;
 mod leadership;

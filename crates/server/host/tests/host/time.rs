@@ -1,5 +1,7 @@
 //! Tests that a wrong wall clock on one host shifts the time at which a queue lease expires by at most two seconds.
 
+mod corrected;
+
 use std::time::Duration;
 
 use conclave_proto::v1;

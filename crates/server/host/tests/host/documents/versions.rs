@@ -11,7 +11,7 @@ use super::*;
 use crate::cluster::{ClusterConfig, THREE_HOSTS};
 
 impl Caller {
-    async fn save(&self, label: &str) -> Result<u64, Status> {
+    pub(crate) async fn save(&self, label: &str) -> Result<u64, Status> {
         self.create_labeled_version(label, "").await
     }
 
@@ -41,7 +41,11 @@ impl Caller {
         Ok(self.documents().diff_document(self.request(request)).await?.into_inner())
     }
 
-    async fn restore(&self, target: Target, request_id: &str) -> Result<v1::RestoreDocumentResponse, Status> {
+    pub(crate) async fn restore(
+        &self,
+        target: Target,
+        request_id: &str,
+    ) -> Result<v1::RestoreDocumentResponse, Status> {
         let (name, request_id) = (NOTES.into(), request_id.into());
         let request = self.request(v1::RestoreDocumentRequest { name, target: Some(target), request_id });
         Ok(self.documents().restore_document(request).await?.into_inner())
