@@ -241,6 +241,11 @@ impl Cluster {
         self.hosts[index].set_environment(key, value);
     }
 
+    /// Sets the value of a flag in the gateway's command line. Takes effect at the gateway's next start.
+    pub fn set_gateway_flag(&mut self, flag: &str, value: &str) {
+        self.gateway.set_flag(flag, value);
+    }
+
     /// Sets or removes an environment variable of the gateway. Takes effect at the gateway's next start.
     pub fn set_gateway_environment(&mut self, key: &str, value: Option<&str>) {
         self.gateway.set_environment(key, value);

@@ -72,7 +72,8 @@ pub struct Options {
 /// Runs the torture test once. Fails if an invariant is violated, if the run had too few operations or faults, or if
 /// the cluster did not recover.
 pub async fn run(options: Options) -> Result<()> {
-    let site = Site::start(options.layout)?;
+    // Without a reserve, a full disk makes the store's writes fail, which is the fault that the run is meant to try.
+    let site = Site::start_with(options.layout, &[("CONCLAVE_CLUSTER_DISK_RESERVE_MIB", "0")])?;
     let clients = clients(&site).await?;
     let mut workload = Workload::start(clients, Load::new(ROOMS, options.seed)).await?;
     let kinds = Kind::possible(&options.layout);

@@ -19,6 +19,7 @@ mod live_room;
 mod mesh;
 mod mesh_cli;
 mod mesh_team;
+mod mishaps;
 mod mutation_targets;
 mod oidc;
 mod operation;

@@ -10,6 +10,7 @@ use conclave_client::Session;
 use conclave_proto::v1::{NewItem, SendItemsRequest};
 use conclave_tests::claims::{says, within};
 use conclave_tests::cluster::{Cluster, binary, free_address};
+use conclave_workload::patience::eventually;
 use futures::StreamExt;
 use futures::stream::FuturesOrdered;
 use serde_json::Value;
@@ -156,7 +157,8 @@ async fn commands_suggested_by_conclave_dev_run_successfully() -> Result<()> {
         watching.until(&["live"]).await?;
         says(&printed(&typed(post).output().await?)?, &["REVISION", "durable"])?;
         watching.until(&["dev", "durable", "hello, room"]).await?;
-        says(&printed(&typed("conclave status").output().await?)?, &["HOST", "serving"])?;
+        let status = || async { says(&printed(&typed("conclave status").output().await?)?, &["HOST", "serving"]) };
+        eventually("a serving host", status).await?;
         let mut attached = Terminal::open(typed(attach))?;
         attached.until(&["dev", "user"]).await?;
         // If the leader changes, the watcher gets a snapshot of all participants instead of the events that it missed.

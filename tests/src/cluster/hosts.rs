@@ -100,11 +100,11 @@ impl Cluster {
         record.with_context(|| format!("the cluster does not list host {index}"))
     }
 
-    /// Waits until `conclave status` lists a host as serving.
+    /// Waits until `conclave status` lists a host, and the host answers.
     pub async fn wait_until_host_is_listed(&self, index: usize) -> Result<()> {
         eventually("a host that the cluster lists", || async {
             let record = self.fetch_host_status_record(index).await?;
-            ensure!(record["state"] == "serving", "{record}");
+            ensure!(record["stopped"] == 0, "{record}");
             Ok(())
         })
         .await

@@ -6,8 +6,11 @@
 //! The command changes nothing on the machine. The disk check writes to an unnamed temporary file, which disappears
 //! when the process exits.
 //!
-//! Start reading at [`Finding`], then read the checks: [`machine`], [`disk`], [`folder`], [`port`] and [`peers()`].
+//! Start reading at [`Finding`], then read the checks: [`machine`], [`disk`], [`folder`], [`port`],
+//! [`certificates`] and [`peers()`].
 
+mod certificates;
+mod clusters;
 mod disk;
 mod finding;
 mod folder;
@@ -16,13 +19,15 @@ mod peers;
 mod port;
 
 use std::path::Path;
+use std::time::{Duration, SystemTime};
 
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
 use conclave_cluster::{ClusterToken, MetaClient, Origin, arrival};
 use conclave_network::Network;
+use conclave_tls::NodeTls;
 
-use crate::config::{self, Address, ConfigError, GatewayConfig, HostConfig};
+use crate::config::{self, Address, ConfigError};
 use crate::flags::{GatewayFlags, HostFlags, Output};
 use crate::origin;
 use crate::verbs::print;
@@ -50,33 +55,28 @@ pub enum DoctorRole {
 pub async fn run(arguments: DoctorArgs) -> Result<()> {
     let environment = config::process_environment();
     let findings = match &arguments.role {
-        DoctorRole::Host(flags) => match config::load_host(flags, &environment) {
-            Ok(config) => host(&config).await,
-            Err(error) => misconfigured(&error),
-        },
-        DoctorRole::Gateway(flags) => match config::load_gateway(flags, &environment) {
-            Ok(config) => gateway(&config).await,
-            Err(error) => misconfigured(&error),
-        },
+        DoctorRole::Host(flags) => host(flags, &environment).await,
+        DoctorRole::Gateway(flags) => gateway(flags, &environment).await,
     };
+    let findings = findings.unwrap_or_else(|error| misconfigured(&error));
     print::text(&finding::rendered(arguments.output, &findings)?)?;
     let problems = findings.iter().filter(|finding| finding.verdict == Verdict::Problem).count();
     ensure!(problems == 0, "{problems} of {} checks found a problem", findings.len());
     Ok(())
 }
 
-async fn host(config: &HostConfig) -> Vec<Finding> {
+async fn host(flags: &HostFlags, environment: &[(String, String)]) -> Result<Vec<Finding>, ConfigError> {
+    let config = &config::load_host(flags, environment)?.with_resolved_token().await?;
     let token = &config.cluster.token;
     let own = config.own_address();
-    let network = match config.node_tls.as_ref().map(|tls| tls.load_for_host(&own.to_string())).transpose() {
-        Ok(tls) => tls.map(|tls| tls.network()).unwrap_or_default(),
-        Err(error) => return misconfigured(&error),
-    };
+    let tls = config.node_tls.as_ref().map(|tls| tls.load_for_host(&own.to_string())).transpose()?;
+    let network = tls.as_ref().map(NodeTls::network).unwrap_or_default();
     let mut findings = vec![loaded(), machine::processor()];
     findings.extend(machine::memory());
     findings.push(machine::check_own_open_file_limit());
     findings
         .push(port::evaluate(&config.listen, &port::read(&config.listen, port::is_host(&config.listen, token)).await));
+    findings.extend(tls.iter().flat_map(|tls| certificates::evaluate(&tls.status(), SystemTime::now())));
     let client = MetaClient::over(network.clone(), token.clone());
     let is_new = arrival::is_new(&config.data, token);
     let cluster = if is_new { origin::find_cluster(config, &client).await } else { None };
@@ -101,20 +101,22 @@ async fn host(config: &HostConfig) -> Vec<Finding> {
     let must_join = !folder.is_used && folder.origin == Some(Origin::Joined);
     let need = if must_join { Need::AtLeastOneHost } else { Need::NoHosts };
     findings.extend(peers(&network, &others, token, need).await);
-    findings
+    Ok(findings)
 }
 
-async fn gateway(config: &GatewayConfig) -> Vec<Finding> {
-    let client_tls = config.tls.as_ref().map(|tls| tls.load()).transpose();
-    let network = match client_tls.and_then(|_| config::network_to_hosts(config.node_tls.as_ref())) {
-        Ok(network) => network,
-        Err(error) => return misconfigured(&error),
-    };
+async fn gateway(flags: &GatewayFlags, environment: &[(String, String)]) -> Result<Vec<Finding>, ConfigError> {
+    let config = config::load_gateway(flags, environment)?;
+    let client_tls = config.tls.as_ref().map(|tls| tls.load()).transpose()?;
+    let node_tls = config.node_tls.as_ref().map(|tls| tls.load_for_gateway_or_operator()).transpose()?;
+    let network = node_tls.as_ref().map(NodeTls::network).unwrap_or_default();
     let mut findings = vec![loaded(), machine::check_own_open_file_limit()];
     findings.push(port::evaluate(&config.listen, &port::read(&config.listen, port::is_gateway(&config.listen)).await));
+    let statuses = [client_tls.map(|tls| tls.status()), node_tls.map(|tls| tls.status())];
+    findings.extend(statuses.iter().flatten().flat_map(|status| certificates::evaluate(status, SystemTime::now())));
     let hosts: Vec<String> = config.hosts.iter().map(Address::to_string).collect();
-    findings.extend(peers(&network, &hosts, &config.token, Need::AtLeastOneHost).await);
-    findings
+    let token = config.token.resolve(&network, &hosts, Duration::ZERO).await;
+    findings.extend(peers(&network, &hosts, &token, Need::AtLeastOneHost).await);
+    Ok(findings)
 }
 
 /// Returns the findings to report when the configuration fails to load. They are the load error, and the results of the
@@ -146,6 +148,7 @@ async fn check_data_disk(data: &Path) -> Vec<Finding> {
 async fn peers(network: &Network, addresses: &[String], token: &ClusterToken, need: Need) -> Vec<Finding> {
     let greeted = peers::probe_hosts(network, addresses, token).await;
     let mut findings = peers::evaluate(&greeted, need);
+    findings.extend(clusters::check(MetaClient::over(network.clone(), token.clone()), &greeted).await);
     findings.extend(peers::check_clocks(&greeted));
     findings
 }

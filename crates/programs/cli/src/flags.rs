@@ -18,6 +18,7 @@ mod operator;
 mod participants;
 mod project;
 mod queue;
+mod recover;
 mod roles;
 mod room;
 mod room_keys;
@@ -49,6 +50,7 @@ pub use queue::{
     DeliveryIdArgs, ItemStateToPeek, MoveArgs, NackArgs, Overflow, PeekArgs, QueueArgs, QueueCommand, QueueState,
     ReceiveArgs, SendArgs, Settings, SettingsArgs, StatsArgs, TailArgs,
 };
+pub use recover::RecoverArgs;
 pub use roles::{GatewayFlags, HostAndGatewayFlags, HostFlags};
 pub use room::RoomCommand;
 pub use room_keys::{CreateRoomKeyArgs, RoomKeysCommand};
@@ -144,6 +146,8 @@ pub enum Command {
         #[command(subcommand)]
         command: NodeCommand,
     },
+    /// Make a new cluster from the data folder of one stopped host, and report what may be lost
+    Recover(Box<RecoverArgs>),
     /// Check this machine and a host or gateway configuration, and suggest fixes
     Doctor(DoctorArgs),
     /// Print the version, the Git commit and the version of the data format

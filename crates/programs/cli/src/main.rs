@@ -22,7 +22,10 @@ fn main() -> ExitCode {
         Command::Mesh(flags) => return run_mesh(flags.arguments),
         command => command,
     };
-    if matches!(command, Command::Dev(_) | Command::Host(_) | Command::Gateway(_) | Command::Doctor(_)) {
+    if matches!(
+        command,
+        Command::Dev(_) | Command::Host(_) | Command::Gateway(_) | Command::Doctor(_) | Command::Recover(_)
+    ) {
         open_files::raise_limit();
     }
     let done = tokio::runtime::Runtime::new().context("no runtime").and_then(|runtime| {
@@ -74,6 +77,7 @@ async fn run(command: Command) -> Result<()> {
         Command::Leader(leader) => verbs::operator::print_leader(leader).await,
         Command::Status(status) => verbs::status::print_status(status).await,
         Command::Node { command } => verbs::node::run(command).await,
+        Command::Recover(arguments) => verbs::recover::run(&arguments),
         Command::Doctor(arguments) => doctor::run(arguments).await,
         Command::Version => {
             print_version();

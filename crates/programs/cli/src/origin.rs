@@ -72,6 +72,10 @@ pub fn choose(
     used: Option<&DataFolder>,
     is_cluster_found: bool,
 ) -> Result<Origin, OriginError> {
+    // After a recovery, `initial_hosts` may still list the founders of the former cluster.
+    if let Some(recovered) = used.filter(|folder| folder.is_recovered()) {
+        return Ok(recovered.origin().clone());
+    }
     let Bootstrap { initial_hosts, join } = &config.bootstrap;
     let initial_hosts: Vec<String> = initial_hosts.iter().map(ToString::to_string).collect();
     let recorded = used.map(DataFolder::origin);

@@ -9,6 +9,7 @@ mod mesh;
 mod probes;
 #[cfg(feature = "rocksdb")]
 mod store;
+mod tls_metrics;
 
 use anyhow::{Context, Result};
 use conclave_telemetry::{Identity, LogFormat, Settings, Telemetry};
@@ -22,6 +23,8 @@ use memory_store as store;
 pub use dev::run as run_dev;
 pub use gateway::run as run_gateway;
 pub use host::run as run_host;
+#[cfg(feature = "rocksdb")]
+pub(crate) use store::is_locked;
 
 /// Starts logging to standard error, and the export of traces and metrics if the environment names a collector.
 fn start_telemetry(service: &str, log: &str, format: LogFormat) -> Result<(Telemetry, Identity)> {

@@ -5,6 +5,7 @@ pub mod node;
 pub mod operator;
 pub mod projects;
 pub mod providers;
+pub mod recover;
 pub mod revocations;
 pub mod status;
 pub mod token;

@@ -19,7 +19,7 @@ use crate::feature_level::understood;
 use crate::machine::MetaOutcome;
 use crate::proof;
 use crate::starts::StartRecord;
-use crate::table::{TableRevision, wire::node_uuid, wire::uuid};
+use crate::table::{ClusterTable, TableRevision, wire::node_uuid, wire::uuid};
 use crate::token::{ClusterToken, Purpose};
 
 /// gRPC metadata key that carries the leader's address in a "not leader" error.
@@ -103,7 +103,7 @@ impl MetaClient {
 
     /// Returns a copy of this client that puts the id `cluster` into each proposal. Hosts of any other cluster reject
     /// these proposals.
-    pub(crate) fn restricted_to_cluster(&self, cluster: Option<ClusterUuid>) -> Self {
+    pub fn restricted_to_cluster(&self, cluster: Option<ClusterUuid>) -> Self {
         MetaClient { cluster, ..self.clone() }
     }
 
@@ -157,10 +157,25 @@ impl MetaClient {
         Ok(MetaOutcome { revision: TableRevision(answer.revision), changed: answer.changed })
     }
 
+    /// Reads the cluster table with all committed changes. Fails unless the host leads the metadata group.
+    pub async fn read_table(&self, address: &str) -> Result<ClusterTable, MetaClientError> {
+        let request = self.request(wire::ReadTableRequest {}, Some(CALL_TIMEOUT));
+        let answer = self.dial(address).await?.read_table(request).await.map_err(|status| failure(address, &status))?;
+        ClusterTable::from_wire(answer.into_inner().table.unwrap_or_default())
+            .map_err(|error| MetaClientError::Refused { reason: error.to_string() })
+    }
+
     /// Fetches the status of a host and of its replicas.
     pub async fn host_status(&self, address: &str) -> Result<wire::GetHostStatusResponse, MetaClientError> {
         let mut admin = AdminServiceClient::new(self.connect(address).await?);
         let answer = admin.get_host_status(self.request(wire::GetHostStatusRequest {}, Some(CALL_TIMEOUT))).await;
+        Ok(answer.map_err(|status| failure(address, &status))?.into_inner())
+    }
+
+    /// Asks the host at `address` for the time according to a majority of the hosts.
+    pub async fn time(&self, address: &str) -> Result<wire::GetTimeResponse, MetaClientError> {
+        let mut admin = AdminServiceClient::new(self.connect(address).await?);
+        let answer = admin.get_time(self.request(wire::GetTimeRequest {}, Some(CALL_TIMEOUT))).await;
         Ok(answer.map_err(|status| failure(address, &status))?.into_inner())
     }
 

@@ -9,6 +9,7 @@
 
 mod file;
 mod other_hosts;
+mod recovery;
 pub mod store;
 
 use std::fs;
@@ -32,8 +33,8 @@ pub const DATA_FORMAT: u32 = 1;
 const FILE: &str = "conclave-identity";
 const NEW_FILE: &str = "conclave-identity.new";
 
-/// The way in which the node became a member of its cluster. It is set when the data folder is first used, and never
-/// changes.
+/// The way in which the node became a member of its cluster. It is set when the data folder is first used, and only
+/// a recovery changes it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Origin {
     /// One of the initial hosts of a new cluster.
@@ -114,6 +115,8 @@ pub enum FolderError {
         path = path.display()
     )]
     Unknown { path: PathBuf },
+    #[error("the recovery of {path} has not finished: run `conclave recover --confirm` again", path = path.display())]
+    RecoveryInterrupted { path: PathBuf },
     /// The only host of a cluster lost its store, so there is no peer to rebuild from.
     #[error(
         "the store in {store} cannot be used ({reason}), and this host is its whole cluster, so nobody can rebuild what it \
@@ -173,7 +176,10 @@ impl DataFolder {
         let path = path.into();
         let file = path.join(FILE);
         let bytes = match fs::read(&file) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(FolderError::Unknown { path }),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                recovery::check_not_interrupted(&path)?;
+                return Err(FolderError::Unknown { path });
+            }
             read => read.map_err(|source| io_error(&file, "reading", source))?,
         };
         let record = IdentityFileRecord::decode(&bytes, &file)?;

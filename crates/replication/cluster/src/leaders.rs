@@ -27,9 +27,22 @@ pub struct LeaderHints {
     shards: BTreeMap<ShardId, LeaderHint>,
     /// The highest feature level that each host supports, keyed by the host's address.
     levels: BTreeMap<String, FeatureLevel>,
+    generation: u64,
 }
 
 impl LeaderHints {
+    /// Returns a number that rises whenever the cluster may have been restored or replaced. Raft terms and other facts
+    /// learned from hosts in an earlier generation may no longer hold.
+    pub fn generation(&self) -> u64 {
+        self.generation
+    }
+
+    /// Forgets all leaders, and raises the generation.
+    pub(crate) fn begin_generation(&mut self) {
+        self.shards.clear();
+        self.generation += 1;
+    }
+
     pub fn get(&self, shard: ShardId) -> Option<&LeaderHint> {
         self.shards.get(&shard)
     }

@@ -28,6 +28,7 @@ mod meta_replica;
 mod neighbours;
 mod peer_check;
 pub mod proof;
+pub mod recovery;
 pub mod retired;
 pub mod service;
 pub mod starts;

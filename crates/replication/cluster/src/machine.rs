@@ -13,7 +13,7 @@ use crate::table::{ClusterTable, TableRevision};
 use crate::{TableSender, TableWatch};
 
 /// Storage key of the cluster table: group id 0 (two bytes), then the key class byte 0x01.
-const TABLE_KEY: [u8; 3] = [0, 0, 1];
+pub(crate) const TABLE_KEY: [u8; 3] = [0, 0, 1];
 
 /// Result of an applied command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -47,7 +47,7 @@ fn recorded(engine: &dyn Engine) -> Result<Option<ReplicaId>, EngineError> {
 }
 
 /// Returns the write that records the id of the metadata replica.
-fn recording(replica: ReplicaId) -> WriteBatch {
+pub(crate) fn recording(replica: ReplicaId) -> WriteBatch {
     let mut batch = WriteBatch::new();
     batch.put(Family::Node, RECORD, replica.0.to_be_bytes());
     batch

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use conclave_proto::internal::v1::meta_service_server::{MetaService, MetaServiceServer};
 use conclave_proto::internal::v1::{
-    ProbeRequest, ProbeResponse, ProposeRequest, ProposeResponse, WatchLeadersRequest, WatchLeadersResponse,
-    WatchTableRequest, WatchTableResponse,
+    ProbeRequest, ProbeResponse, ProposeRequest, ProposeResponse, ReadTableRequest, ReadTableResponse,
+    WatchLeadersRequest, WatchLeadersResponse, WatchTableRequest, WatchTableResponse,
 };
 use conclave_raft::{Group, ProposeError};
 use conclave_transport::{PeerGate, PeerProcess};
@@ -149,6 +149,14 @@ impl MetaService for MetaEndpoint {
             Some((Ok(response), (watch, table.revision)))
         });
         Ok(Response::new(self.end_stream_when_service_is_cancelled(tables)))
+    }
+
+    async fn read_table(&self, request: Request<ReadTableRequest>) -> Result<Response<ReadTableResponse>, Status> {
+        proof::check(&self.token, request.metadata())?;
+        let group = self.group().ok_or_else(|| status(CommitError::NotLeader { leader: None }))?;
+        group.read_barrier().await.map_err(|error| Status::unavailable(error.to_string()))?;
+        let table = self.table.borrow().clone().ok_or_else(|| Status::unavailable("the cluster does not exist yet"))?;
+        Ok(Response::new(ReadTableResponse { table: Some(table.to_wire()) }))
     }
 
     type WatchLeadersStream = Answers<WatchLeadersResponse>;

@@ -10,29 +10,48 @@
 //!
 //! A leader hint says which host leads a shard. The client streams the hints from every host, because each host reports
 //! only the shards that it leads.
+//!
+//! Two cases need more than a comparison of revisions. If the hosts belong to different clusters, `majority` chooses
+//! one. If the cluster was restored from a backup, `restore` loads its older table.
+
+mod hosts;
+mod majority;
+mod restore;
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use conclave_types::GroupId;
+use conclave_network::WarningRateLimiter;
+use conclave_proto::internal::v1::WatchTableResponse;
+use conclave_types::{ClusterUuid, GroupId};
+use futures::future::join;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
+use tonic::Streaming;
 
-use crate::client::{Backoff, MetaClient, MetaClientError};
-use crate::feature_level::understood;
+use crate::client::{Backoff, MetaClient, MetaClientError, failure};
 use crate::leaders::{LeaderHint, LeaderHints};
-use crate::table::ClusterTable;
+use crate::table::{ClusterTable, TableRevision};
 use crate::token::ClusterToken;
 use crate::{TableSender, TableWatch};
+use majority::Answers;
+pub use majority::ForeignHost;
 
 /// Number of hosts from which the client streams the cluster table at the same time.
 const TABLE_STREAMS: usize = 2;
 /// Maximum time for which the client streams the cluster table from a host that is not in the metadata group.
 /// Afterwards the client tries a host of that group again.
 const NON_MEMBER_STREAM_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum time for which the list of foreign hosts waits for the remaining answers. It is short, because a hung host
+/// delays every command by this time.
+const REMAINING_ANSWERS_TIMEOUT: Duration = Duration::from_millis(150);
 
 /// Client that follows a cluster's table and leader hints. Stops when dropped.
 pub struct TableClient {
@@ -60,10 +79,11 @@ impl TableClient {
     /// Starts to follow the cluster, using the given `client`.
     pub fn start_with_meta_client(seeds: Vec<String>, client: MetaClient) -> TableClient {
         let started = TableClient::idle(seeds, client, watch::Sender::new(None), None);
-        for turn in 0..TABLE_STREAMS {
-            started.follower.spawn(started.follower.clone().stream_table_with_reconnect(turn));
-        }
-        started.follower.spawn(started.follower.clone().stream_leader_hints_from_all_hosts());
+        started.spawn_table_streams();
+        let follower = started.follower.clone();
+        started.follower.spawn(async move {
+            join(follower.watch_all_hosts(), follower.follow_majority()).await;
+        });
         started
     }
 
@@ -72,15 +92,35 @@ impl TableClient {
     /// own replica of the metadata group has published a table.
     pub(crate) fn for_host(host: SubscribingHost, client: MetaClient, table: TableSender) -> TableClient {
         let started = TableClient::idle(host.seeds, client, table, Some(host.address));
-        for turn in 0..TABLE_STREAMS {
-            let (follower, mut table) = (started.follower.clone(), started.table());
+        started.spawn_table_streams();
+        if !host.is_founder {
+            let follower = started.follower.clone();
             started.follower.spawn(async move {
-                if !host.is_founder || table.wait_for(Option::is_some).await.is_ok() {
-                    follower.stream_table_with_reconnect(turn).await;
+                // A host never changes its cluster, so it needs the majority only for its first table.
+                tokio::select! {
+                    biased;
+                    _ = follower.wait_for_cluster(|_| true) => {}
+                    _ = join(follower.watch_all_hosts(), follower.follow_majority()) => {}
                 }
             });
         }
         started
+    }
+
+    fn spawn_table_streams(&self) {
+        for turn in 0..TABLE_STREAMS {
+            let follower = self.follower.clone();
+            self.follower.spawn(async move {
+                loop {
+                    let cluster = follower.wait_for_cluster(|_| true).await;
+                    tokio::select! {
+                        biased;
+                        _ = follower.wait_for_cluster(|followed| followed != cluster) => {}
+                        () = follower.clone().stream_table_with_reconnect(turn) => return,
+                    }
+                }
+            });
+        }
     }
 
     fn idle(seeds: Vec<String>, client: MetaClient, table_sender: TableSender, own: Option<String>) -> TableClient {
@@ -94,6 +134,11 @@ impl TableClient {
             own,
             table: table_sender,
             leaders: leaders_sender,
+            answers: watch::Sender::default(),
+            reports: Mutex::default(),
+            restores: AtomicU64::new(0),
+            stream_warnings: WarningRateLimiter::default(),
+            split_off_errors: WarningRateLimiter::default(),
             tasks: tasks.clone(),
             cancelled: cancelled.clone(),
         });
@@ -124,6 +169,15 @@ impl TableClient {
         self.leaders.clone()
     }
 
+    /// Waits for the first table, and returns the hosts that belong to another cluster.
+    pub async fn foreign_hosts(&self) -> Vec<ForeignHost> {
+        let ours = self.follower.wait_for_cluster(|_| true).await;
+        let mut answers = self.follower.answers.subscribe();
+        let _ = timeout(REMAINING_ANSWERS_TIMEOUT, answers.wait_for(Answers::is_complete)).await;
+        let ours = self.follower.current().map_or(ours, |table| table.cluster);
+        answers.borrow().foreign_hosts(ours)
+    }
+
     pub async fn shutdown(&self) {
         self.cancelled.cancel();
         self.tasks.close();
@@ -138,6 +192,13 @@ struct Follower {
     own: Option<String>,
     table: TableSender,
     leaders: watch::Sender<Arc<LeaderHints>>,
+    answers: watch::Sender<Answers>,
+    /// The latest leader hints of each connected host of the followed cluster.
+    reports: Mutex<BTreeMap<String, Vec<LeaderHint>>>,
+    /// Number of times that the table went back.
+    restores: AtomicU64,
+    stream_warnings: WarningRateLimiter,
+    split_off_errors: WarningRateLimiter,
     tasks: TaskTracker,
     cancelled: CancellationToken,
 }
@@ -148,6 +209,26 @@ impl Follower {
         self.tasks.spawn(async move {
             cancelled.run_until_cancelled(work).await;
         });
+    }
+
+    fn is_host(&self) -> bool {
+        self.own.is_some()
+    }
+
+    fn current(&self) -> Option<Arc<ClusterTable>> {
+        self.table.borrow().clone()
+    }
+
+    /// Waits until the client follows a cluster whose id meets the condition, and returns that id.
+    async fn wait_for_cluster(&self, condition: impl Fn(ClusterUuid) -> bool) -> ClusterUuid {
+        let mut tables = self.table.subscribe();
+        loop {
+            if let Some(table) = self.current().filter(|table| condition(table.cluster)) {
+                return table.cluster;
+            }
+            // `self` owns the sender, so the wait cannot fail.
+            let _ = tables.changed().await;
+        }
     }
 
     async fn stream_table_with_reconnect(self: Arc<Self>, first_turn: usize) {
@@ -200,62 +281,61 @@ impl Follower {
         members.into_iter().filter(is_other_host).map(Source::Member).chain(others).collect()
     }
 
-    /// Receives tables from `address` until the stream ends.
+    /// Receives tables from `address` until the stream ends, or until the host turns out to be a poor source.
     async fn receive_tables(&self, address: &str) -> Received {
-        let known = self.table.borrow().as_ref().map(|table| table.revision).unwrap_or_default();
         let mut heard = Received::Nothing;
         let ended = async {
-            let mut stream = self.client.watch_table(address, known).await?;
-            while let Some(response) =
-                stream.message().await.map_err(|status| crate::client::failure(address, &status))?
-            {
-                let table = ClusterTable::from_wire(response.table.unwrap_or_default())
-                    .map_err(|error| MetaClientError::Refused { reason: error.to_string() })?;
-                self.replace_table_if_newer(Arc::new(table), address);
+            // Ask for any revision, because an older table may reveal a restore or another cluster.
+            let mut stream = self.client.watch_table(address, TableRevision::default()).await?;
+            // After a restore, a higher revision may belong to the lost history. A stream is then trusted only once it
+            // has agreed with the client's table.
+            let mut agreed_after_restores = 0;
+            let mut next = next_table(address, &mut stream).await?;
+            while let Some(offered) = next.take().filter(|offered| self.check_cluster(address, offered)) {
                 heard = Received::Something;
+                let restores = self.restores.load(Ordering::SeqCst);
+                if agreed_after_restores == restores {
+                    self.replace_table_if_newer(&offered);
+                }
+                if self.is_host() || self.current().as_ref() == Some(&offered) {
+                    agreed_after_restores = restores;
+                    next = next_table(address, &mut stream).await?;
+                    continue;
+                }
+                tokio::select! {
+                    biased;
+                    table = next_table(address, &mut stream) => next = table?,
+                    () = self.load_table_from_leader(address, &offered) => {
+                        next = self.current().filter(|current| *current == offered);
+                    }
+                }
             }
             Ok(())
         };
-        log_stream_end(address, ended.await);
+        let ended = ended.await;
+        self.log_stream_end(address, ended);
         heard
     }
 
-    fn replace_table_if_newer(&self, table: Arc<ClusterTable>, address: &str) {
+    /// Returns true if `offered` belongs to the followed cluster. Otherwise a host logs an error here; other clients
+    /// log it when they connect to the foreign host.
+    fn check_cluster(&self, address: &str, offered: &ClusterTable) -> bool {
+        let Some(ours) = self.current().filter(|ours| ours.cluster != offered.cluster) else { return true };
+        if self.is_host() && self.split_off_errors.allows_warning() {
+            let remedy = ForeignHost::REMEDY;
+            tracing::error!(address, ours = %ours.cluster, theirs = %offered.cluster, remedy, "a host serves another cluster");
+        }
+        false
+    }
+
+    fn replace_table_if_newer(&self, table: &Arc<ClusterTable>) {
         self.table.send_if_modified(|current| match current {
-            Some(current) if current.cluster != table.cluster => {
-                tracing::error!(address, ours = %current.cluster, theirs = %table.cluster, "a host serves another cluster");
-                false
-            }
-            Some(current) if current.revision >= table.revision => false,
+            Some(current) if current.cluster != table.cluster || current.revision >= table.revision => false,
             _ => {
-                *current = Some(table);
+                *current = Some(table.clone());
                 true
             }
         });
-    }
-
-    /// Keeps one leader hint stream open to each currently known host.
-    async fn stream_leader_hints_from_all_hosts(self: Arc<Self>) {
-        let mut table = self.table.subscribe();
-        let mut followed: BTreeMap<String, DropGuard> = BTreeMap::new();
-        loop {
-            let wanted = self.hosts(table.borrow_and_update().as_deref());
-            followed.retain(|address, _| wanted.contains(address));
-            for address in wanted {
-                followed.entry(address.clone()).or_insert_with(|| {
-                    let cancelled = self.cancelled.child_token();
-                    let follower = self.clone();
-                    let own = cancelled.clone();
-                    self.tasks.spawn(async move {
-                        own.run_until_cancelled(follower.stream_leader_hints_with_reconnect(&address)).await;
-                    });
-                    cancelled.drop_guard()
-                });
-            }
-            if table.changed().await.is_err() {
-                return;
-            }
-        }
     }
 
     /// Returns the addresses of the hosts in the cluster table, or the seed addresses if there is no table yet.
@@ -266,39 +346,28 @@ impl Follower {
         }
     }
 
-    async fn stream_leader_hints_with_reconnect(&self, address: &str) {
-        let mut pause = Backoff::default();
-        loop {
-            match self.receive_leader_hints(address).await {
-                Received::Something => pause.reset(),
-                Received::Nothing => {}
+    fn log_stream_end(&self, address: &str, ended: Result<(), MetaClientError>) {
+        match ended {
+            // Retrying does not fix these errors: an operator must act.
+            Err(error @ (MetaClientError::Token { .. } | MetaClientError::Refused { .. }))
+                if self.stream_warnings.allows_warning() =>
+            {
+                tracing::warn!(address, %error, "cannot stream updates from a host");
             }
-            pause.wait().await;
+            Err(error) => tracing::debug!(address, %error, "a host is unreachable"),
+            Ok(()) => tracing::debug!(address, "a host ended its stream"),
         }
     }
+}
 
-    async fn receive_leader_hints(&self, address: &str) -> Received {
-        let mut heard = Received::Nothing;
-        let ended = async {
-            let mut stream = self.client.watch_leaders(address).await?;
-            while let Some(response) =
-                stream.message().await.map_err(|status| crate::client::failure(address, &status))?
-            {
-                let hints: Result<Vec<LeaderHint>, _> =
-                    response.leaders.into_iter().map(LeaderHint::from_wire).collect();
-                let hints = hints.map_err(|error| MetaClientError::Refused { reason: error.to_string() })?;
-                let level = understood(response.feature_level);
-                self.leaders.send_if_modified(|known| {
-                    let known = Arc::make_mut(known);
-                    known.record_host_feature_level(address, level) | known.merge(hints)
-                });
-                heard = Received::Something;
-            }
-            Ok(())
-        };
-        log_stream_end(address, ended.await);
-        heard
-    }
+/// Returns the next table of a stream, or `None` at its end. May be dropped without losing a table.
+async fn next_table(
+    address: &str,
+    stream: &mut Streaming<WatchTableResponse>,
+) -> Result<Option<Arc<ClusterTable>>, MetaClientError> {
+    let Some(response) = stream.message().await.map_err(|status| failure(address, &status))? else { return Ok(None) };
+    let table = ClusterTable::from_wire(response.table.unwrap_or_default());
+    Ok(Some(Arc::new(table.map_err(|error| MetaClientError::Refused { reason: error.to_string() })?)))
 }
 
 /// Returns the addresses of the metadata group's members.
@@ -315,15 +384,4 @@ enum Source {
 enum Received {
     Something,
     Nothing,
-}
-
-fn log_stream_end(address: &str, ended: Result<(), MetaClientError>) {
-    match ended {
-        // Retrying does not fix these errors: an operator must act.
-        Err(error @ (MetaClientError::Token { .. } | MetaClientError::Refused { .. })) => {
-            tracing::warn!(address, %error, "cannot stream updates from a host");
-        }
-        Err(error) => tracing::debug!(address, %error, "a host is unreachable"),
-        Ok(()) => tracing::debug!(address, "a host ended its stream"),
-    }
 }

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use conclave_types::Timestamp;
+use conclave_types::{ClusterUuid, Timestamp};
 
 use crate::Identity;
 
@@ -28,6 +28,8 @@ pub(crate) struct Entry {
     pub identity: Arc<Identity>,
     /// The time from which the credential must be verified again.
     pub until: Timestamp,
+    /// The cluster whose keys verified the credential. Another cluster may have other keys under the same ids.
+    pub cluster: ClusterUuid,
 }
 
 impl Cache {
@@ -60,7 +62,8 @@ mod tests {
     #[tokio::test]
     async fn many_new_credentials_neither_overfill_the_cache_nor_evict_a_frequently_used_one() {
         let scene = Scene::new();
-        let entry = Entry { identity: scene.verify(&scene.operator()).await.unwrap(), until: Timestamp(0) };
+        let identity = scene.verify(&scene.operator()).await.unwrap();
+        let entry = Entry { identity, until: Timestamp(0), cluster: ClusterUuid([2; 16]) };
         let mut cache = Cache::default();
         cache.insert("in use", entry.clone());
         cache.insert("idle", entry.clone());

@@ -97,6 +97,16 @@ impl Scene {
 }
 
 #[tokio::test]
+async fn cached_credential_is_refused_in_another_cluster() {
+    let mut scene = Scene::new();
+    let operator = scene.operator();
+    assert_eq!(scene.refusal(&operator).await, None);
+    scene.table.cluster = ClusterUuid([7; 16]);
+    scene.table.secret = Secret::new([7; 32]);
+    assert_eq!(scene.refusal(&operator).await, Some(ErrorReason::TokenInvalid));
+}
+
+#[tokio::test]
 async fn cluster_table_holds_no_api_key_secret_and_the_key_fails_with_another_cluster_token() {
     let mut scene = Scene::new();
     let (_, key) = scene.key(Default::default()).await;

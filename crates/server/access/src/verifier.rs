@@ -72,7 +72,7 @@ impl Verifier {
         }
         // The cache only saves work. Revocations are checked on every call. If a cached credential fails that check, it
         // is verified from scratch, so the answer is the same as on a gateway that has not cached it.
-        let cached = self.cache.lock().get(credential);
+        let cached = self.cache.lock().get(credential).filter(|entry| entry.cluster == table.cluster);
         if let Some(entry) = cached.filter(|entry| now < entry.until && entry.identity.check(table, now).is_ok()) {
             return Ok(Verified::Caller(entry.identity));
         }
@@ -91,7 +91,7 @@ impl Verifier {
         };
         identity.check(table, now)?;
         let identity = Arc::new(identity);
-        self.cache.lock().insert(credential, Entry { identity: identity.clone(), until });
+        self.cache.lock().insert(credential, Entry { identity: identity.clone(), until, cluster: table.cluster });
         Ok(Verified::Caller(identity))
     }
 

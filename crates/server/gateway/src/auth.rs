@@ -46,10 +46,11 @@ impl Authority {
         self.revocations.table.borrow().clone().ok_or_else(ApiError::no_leader)
     }
 
-    /// Waits up to `timeout` for a cluster table that meets the condition.
-    pub async fn wait_for_table(&self, timeout: Duration, condition: impl Fn(&ClusterTable) -> bool) {
+    /// Waits up to `timeout` for a cluster table that meets the condition. Returns false if none has arrived.
+    pub async fn wait_for_table(&self, timeout: Duration, condition: impl Fn(&ClusterTable) -> bool) -> bool {
         let mut table = self.revocations.table.clone();
-        let _ = tokio::time::timeout(timeout, table.wait_for(|table| table.as_deref().is_some_and(&condition))).await;
+        let found = table.wait_for(|table| table.as_deref().is_some_and(&condition));
+        matches!(tokio::time::timeout(timeout, found).await, Ok(Ok(_)))
     }
 
     /// Waits up to `KEYS_TIMEOUT` for a newly started gateway to receive the cluster's keys.
@@ -67,6 +68,7 @@ impl Authority {
     /// Verifies a credential of any kind. A room key is looked up on every call, so that revoking the key takes effect
     /// at once.
     pub async fn authenticate(&self, credential: &str) -> Result<Caller, ApiError> {
+        self.core.clock_offset.check()?;
         let table = self.table()?;
         let identity = match self.verifier.verify(credential, &table, self.core.clock.wall()).await? {
             Verified::Caller(identity) => identity,
@@ -83,6 +85,11 @@ impl Authority {
     /// Periodically checks whether the room keys with which open streams authenticated are still valid. Never returns.
     pub async fn poll_for_revoked_room_keys(&self) {
         self.revocations.room_keys.poll(self).await;
+    }
+
+    /// Looks up all room keys again from now on. A restored cluster may have keys that did not exist before.
+    pub fn forget_nonexistent_room_keys(&self) {
+        self.gone_room_keys.clear();
     }
 
     fn caller(&self, identity: Arc<Identity>, table: &ClusterTable) -> Result<Caller, ApiError> {

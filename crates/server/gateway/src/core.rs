@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_telemetry::instruments::GatewayInstruments;
-use conclave_telemetry::metrics::{RETAINED, SESSIONS, SOCKETS, STREAMS};
+use conclave_telemetry::metrics::{CLOCK_OFFSET, RETAINED, SESSIONS, SOCKETS, STREAMS};
 use conclave_telemetry::{Figures, Source, process};
 use conclave_types::Clock;
 use tokio::sync::Semaphore;
@@ -13,6 +13,7 @@ use tokio_util::task::TaskTracker;
 use tower::retry::budget::TpsBudget;
 
 use crate::GatewayOptions;
+use crate::clock_offset::ClockOffset;
 use crate::jitter::Jitter;
 use crate::levels::Levels;
 use crate::pool::Pool;
@@ -28,6 +29,7 @@ const RETRIED_SHARE: f32 = 0.2;
 pub struct Core {
     pub options: GatewayOptions,
     pub clock: Arc<dyn Clock>,
+    pub clock_offset: ClockOffset,
     pub router: Router,
     pub levels: Arc<Levels>,
     pub pool: Pool,
@@ -54,6 +56,7 @@ impl Core {
     pub fn new(options: GatewayOptions, clock: Arc<dyn Clock>) -> Arc<Self> {
         Arc::new(Core {
             router: Router::new(clock.clone()),
+            clock_offset: ClockOffset::default(),
             levels: Arc::default(),
             pool: Pool::new(options.network.clone()),
             retries: TpsBudget::new(RETRY_WINDOW, RETRIES_PER_SECOND, RETRIED_SHARE),
@@ -78,6 +81,9 @@ impl Source for Core {
         figures.set(&STREAMS, self.streams.len() as u64);
         figures.set(&SOCKETS, self.sockets.len() as u64);
         figures.set(&RETAINED, self.retained.used_bytes() as u64);
+        if let Some(ahead_ms) = self.clock_offset.ahead_ms() {
+            figures.set_milliseconds(&CLOCK_OFFSET, ahead_ms);
+        }
         self.instruments.read(figures);
         process::read(figures);
     }

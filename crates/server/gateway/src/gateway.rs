@@ -16,6 +16,7 @@ use tonic_health::server::HealthReporter;
 
 use crate::GatewayOptions;
 use crate::auth::Authority;
+use crate::clock_offset;
 use crate::core::Core;
 use crate::edge::Edge;
 use crate::in_process::InProcessListener;
@@ -77,6 +78,11 @@ impl Gateway {
         self.in_process.network()
     }
 
+    /// Reports the metrics of `sources` together with the gateway's own.
+    pub fn add_figures(&self, sources: Vec<Arc<dyn Source>>) {
+        self.core.instruments.extra.extend(sources);
+    }
+
     /// Returns the source of the gateway's metrics.
     pub fn figures(&self) -> Arc<dyn Source> {
         self.core.clone()
@@ -112,11 +118,13 @@ impl Gateway {
             core.closing.cancel();
             tokio::time::sleep(SHUTDOWN_GRACE_PERIOD).await;
         };
+        let following = follow(&core, &authority, table, leaders);
         tokio::select! {
             () = server => {}
             () = closing => {}
             () = authority.poll_for_revoked_room_keys() => {}
-            ((), ()) = join(follow(&core, table, leaders), report_ready_once_shard_map_arrives(&core, &health)) => {}
+            () = clock_offset::keep_measuring(&core, &authority) => {}
+            ((), ()) = join(following, report_ready_once_shard_map_arrives(&core, &health)) => {}
         }
     }
 }
@@ -149,9 +157,20 @@ async fn report_ready_once_shard_map_arrives(core: &Core, health: &HealthReporte
 
 /// Updates the router whenever the cluster table or the leader hints change. If the updates stop, the gateway keeps
 /// serving with its last known state.
-async fn follow(core: &Core, mut table: TableWatch, mut leaders: watch::Receiver<Arc<LeaderHints>>) {
+async fn follow(
+    core: &Core,
+    authority: &Authority,
+    mut table: TableWatch,
+    mut leaders: watch::Receiver<Arc<LeaderHints>>,
+) {
+    let mut generation = 0;
     loop {
         let hints = leaders.borrow_and_update().clone();
+        if hints.generation() != generation {
+            generation = hints.generation();
+            core.router.forget_leaders();
+            authority.forget_nonexistent_room_keys();
+        }
         if let Some(table) = &*table.borrow_and_update() {
             core.levels.update(table, &hints);
             core.router.replace_map(ShardMap::from(&**table));

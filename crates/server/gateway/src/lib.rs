@@ -13,6 +13,7 @@
 //! Other protocols are served by services that other crates [mount](Gateway::mount) on the gateway.
 
 mod auth;
+mod clock_offset;
 mod core;
 mod edge;
 mod frames;

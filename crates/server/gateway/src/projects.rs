@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use conclave_access::manage::{self, Context};
-use conclave_cluster::{ClusterTable, MetaClientError, MetaCommand, MetaOutcome};
+use conclave_cluster::apply::apply;
+use conclave_cluster::{Applied, ClusterTable, MetaClientError, MetaCommand, MetaOutcome};
 use conclave_proto::methods::Method;
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::ErrorReason;
@@ -19,6 +20,8 @@ use crate::unary::Call;
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum time to wait until the gateway's copy of the cluster table shows a committed change.
 const VISIBLE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The same wait after a restore, where the gateway must first reconnect and have the older table confirmed.
+const VISIBLE_AFTER_RESTORE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Handles a call that manages projects or credentials. Returns the encoded response, with the five-byte gRPC message
 /// prefix.
@@ -38,18 +41,41 @@ pub async fn answer(authority: &Authority, call: &Call<'_>, method: &Method, req
             }
             _ => tracing::info!(method = method.name, by, revision, "projects changed"),
         }
-        // Wait until this gateway has the new cluster table, so that the caller's next call to this gateway sees the
-        // change.
-        authority.wait_for_table(VISIBLE_TIMEOUT, |table| table.revision >= outcome.revision).await;
+        wait_until_visible(authority, &table, command, outcome).await?;
         response = plan.response_if_unchanged.filter(|_| !outcome.changed).unwrap_or(response);
     }
     let length = u32::try_from(response.len()).map_err(|_| ApiError::internal("the size of a response"))?;
     Ok([&[0], &length.to_be_bytes()[..], &response].concat().into())
 }
 
+/// Waits until this gateway has the new cluster table, so that the caller's next call to this gateway sees the change.
+/// `before` is the table that the gateway had before it committed `command`.
+async fn wait_until_visible(
+    authority: &Authority,
+    before: &ClusterTable,
+    command: &MetaCommand,
+    outcome: MetaOutcome,
+) -> Result<(), ApiError> {
+    let lowest_expected = if outcome.changed { before.revision.next() } else { before.revision };
+    if outcome.revision >= lowest_expected {
+        authority.wait_for_table(VISIBLE_TIMEOUT, |table| table.revision >= outcome.revision).await;
+        return Ok(());
+    }
+    // The hosts' table went back, so a high revision proves nothing.
+    let has_change = |table: &ClusterTable| {
+        table.revision >= outcome.revision && !matches!(apply(Some(table), command), Ok(Applied::Changed(_)))
+    };
+    if authority.wait_for_table(VISIBLE_AFTER_RESTORE_TIMEOUT, has_change).await {
+        return Ok(());
+    }
+    tracing::error!("a change was committed to an older table than this gateway has; after a restore, restart it");
+    Err(ApiError::outcome_unknown())
+}
+
 async fn commit(authority: &Authority, table: &ClusterTable, command: &MetaCommand) -> Result<MetaOutcome, ApiError> {
     let members: Vec<String> = table.members(GroupId::META).map(|(_, node)| node.address.clone()).collect();
-    authority.meta().propose(&members, command, COMMIT_TIMEOUT).await.map_err(|error| match error {
+    let meta = authority.meta().restricted_to_cluster(Some(table.cluster));
+    meta.propose(&members, command, COMMIT_TIMEOUT).await.map_err(|error| match error {
         // The command was valid against this gateway's copy of the cluster table. A refusal therefore means that the
         // table has changed in the meantime.
         MetaClientError::Refused { reason } => ApiError::new(ErrorReason::ConditionFailed, reason),

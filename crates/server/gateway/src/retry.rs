@@ -38,6 +38,14 @@ pub struct ReportedLeader {
     pub term: u64,
 }
 
+impl Refusal {
+    /// True if the host rejected the gateway's signature. A host never sees the client's own credential, so
+    /// `TOKEN_INVALID` means that the host has the secret of another cluster.
+    pub fn is_from_another_cluster(&self) -> bool {
+        self.reason == Some(ErrorReason::TokenInvalid)
+    }
+}
+
 impl From<&Status> for Refusal {
     fn from(status: &Status) -> Self {
         let reason = reason_of(status);
@@ -100,6 +108,7 @@ pub fn may_be_returned_before_duplicate_check(status: &Status) -> bool {
         // A new leader may refuse a method that the old leader accepted, if it has not yet learned that the cluster's
         // feature level allows the method.
         || reason_of(status) == Some(ErrorReason::NotYetAvailable)
+        || reason_of(status) == Some(ErrorReason::ClockSkew)
 }
 
 /// Default delay before retrying an overloaded host that did not request a specific delay.
@@ -120,6 +129,7 @@ fn next_action_after_error_status(refusal: &Refusal, repeat: Repeat) -> Next {
         Some(ErrorReason::NotLeader) if refusal.leader.is_some() => Next::Follow,
         Some(ErrorReason::NotLeader) => Next::WaitForLeader,
         Some(ErrorReason::NoLeader | ErrorReason::Draining) => Next::WaitForLeader,
+        _ if refusal.is_from_another_cluster() => Next::ProbeAnother,
         Some(ErrorReason::StaleEpoch) => Next::AwaitTable,
         Some(ErrorReason::Overloaded) => Next::After(refusal.retry_after.unwrap_or(OVERLOADED_WAIT)),
         Some(ErrorReason::OutcomeUnknown) if repeat == Repeat::Idempotent => Next::WaitForLeader,
@@ -148,6 +158,7 @@ mod tests {
         // Columns: the failure, the action for a call that is safe to resend, and the action for a call that is not.
         let rows = [
             (Failure::NotSent, Next::ProbeAnother, Next::ProbeAnother),
+            (refused(Code::Unauthenticated, Some(Reason::TokenInvalid)), Next::ProbeAnother, Next::ProbeAnother),
             (Failure::Cut, Next::ProbeAnother, Next::Unknown),
             (refused(Code::Unavailable, None), Next::ProbeAnother, Next::Unknown),
             (refused(Code::Unavailable, Some(Reason::NotLeader)), Next::WaitForLeader, Next::WaitForLeader),

@@ -173,7 +173,10 @@ impl<'a> RetryLoop<'a> {
             self.core.instruments.attempts_failed.add(1);
         }
         tracing::debug!(shard = self.shard.0, failure = ?failed.failure, ?next, "attempt failed");
-        let final_verdict = || failed.status.clone().map_or(Verdict::NoHostAnswered, Verdict::Pass);
+        let final_verdict = || match &failed.failure {
+            Failure::Refused(refusal) if refusal.is_from_another_cluster() => Verdict::NoHostAnswered,
+            _ => failed.status.clone().map_or(Verdict::NoHostAnswered, Verdict::Pass),
+        };
         match next {
             Next::Pass => return ControlFlow::Break(final_verdict()),
             Next::Unknown => return ControlFlow::Break(Verdict::Unknown),

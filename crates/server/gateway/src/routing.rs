@@ -101,15 +101,14 @@ impl Router {
         Router { map, hints: Mutex::default(), news, suspects: Mutex::default(), clock }
     }
 
-    /// Replaces the shard map, unless `map` is older than the current map.
+    /// Replaces the shard map. Its revision may be lower than the current one if the cluster was restored.
     pub fn replace_map(&self, map: ShardMap) {
-        self.map.send_if_modified(|present| {
-            let newer = present.as_ref().is_none_or(|present| present.revision <= map.revision);
-            if newer {
-                *present = Some(Arc::new(map));
-            }
-            newer
-        });
+        self.map.send_replace(Some(Arc::new(map)));
+    }
+
+    /// Forgets all leaders, so that the router accepts the lower Raft terms of a restored cluster.
+    pub fn forget_leaders(&self) {
+        self.hints.lock().clear();
     }
 
     pub fn map(&self) -> Option<Arc<ShardMap>> {
@@ -399,9 +398,12 @@ mod tests {
     }
 
     #[test]
-    fn an_older_map_does_not_replace_a_newer_one() {
+    fn restored_cluster_replaces_the_map_and_leaders_of_higher_terms() {
         let (router, _) = router();
-        router.replace_map(ShardMap { revision: 2, shards: Vec::new() });
-        assert_eq!(router.map().unwrap().revision, 3);
+        router.learn(SHARD, LeaderHint { node: node(1), term: 9 });
+        router.forget_leaders();
+        router.replace_map(ShardMap { revision: 2, shards: router.map().unwrap().shards.clone() });
+        router.learn(SHARD, LeaderHint { node: node(2), term: 1 });
+        assert_eq!((router.map().unwrap().revision, asked(router.first(SHARD))), (2, 2));
     }
 }

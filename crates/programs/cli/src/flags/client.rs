@@ -10,6 +10,7 @@ use conclave_network::Network;
 use conclave_tls::{ClientTls, FileKind, TlsError};
 use conclave_types::RoomName;
 use conclave_types::limits::{MAX_LOG_BYTES_RANGE, MAX_MESSAGES_RANGE};
+use conclave_types::text::trim_invisible;
 
 use super::duration;
 use super::events::FollowArgs;
@@ -41,7 +42,7 @@ impl ClientFlags {
     /// Connects to the gateway.
     pub async fn connect(&self) -> Result<Client> {
         let token = self.token.as_deref().context("no token: give --token or set CONCLAVE_TOKEN")?;
-        Ok(Client::connect_over(&self.network()?, &self.address, token).await?.with_request_ids())
+        Ok(Client::connect_over(&self.network()?, &self.address, trim_invisible(token)).await?.with_request_ids())
     }
 
     /// Returns the means of connecting to the configured address: plain text or TLS. The address's scheme decides

@@ -1,14 +1,18 @@
 //! Flags of the operator commands, which call hosts directly and authenticate with the cluster token.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::Args;
-use conclave_cluster::{ClusterToken, MetaClient};
+use conclave_cluster::MetaClient;
 use conclave_tls::NodeTlsMode;
 use conclave_types::{ProjectId, RoomName};
 
 use super::Output;
-use crate::config::{Address, ConfigError, NodeTlsConfig, network_to_hosts, parse_hosts, read_token_file};
+use crate::config::{Address, ConfigError, GivenToken, NodeTlsConfig, network_to_hosts, parse_hosts, read_token_file};
+
+/// Time for which a command asks hosts that may still be starting which form of the cluster token they accept.
+const TOKEN_PATIENCE: Duration = Duration::from_secs(10);
 
 /// Host addresses and credentials for operator commands.
 #[derive(Debug, Clone, Args)]
@@ -18,7 +22,7 @@ pub struct OperatorFlags {
     hosts: String,
     /// Secret that the nodes of the cluster share
     #[arg(long, value_name = "SECRET", env = "CONCLAVE_CLUSTER_TOKEN", hide_env_values = true)]
-    cluster_token: Option<ClusterToken>,
+    cluster_token: Option<GivenToken>,
     /// File that contains the cluster token
     #[arg(long, value_name = "FILE", env = "CONCLAVE_CLUSTER_TOKEN_FILE", conflicts_with = "cluster_token")]
     cluster_token_file: Option<String>,
@@ -43,13 +47,16 @@ impl OperatorFlags {
     }
 
     /// Returns a client that calls hosts with the cluster token, and with TLS if a certificate is given.
-    pub fn meta_client(&self) -> Result<MetaClient, ConfigError> {
+    pub async fn meta_client(&self) -> Result<MetaClient, ConfigError> {
         let [cert, key, ca] = [&self.node_tls_cert, &self.node_tls_key, &self.node_tls_ca].map(Option::clone);
         let tls = NodeTlsConfig::from_options(cert, key, ca, self.node_tls_mode)?;
-        Ok(MetaClient::over(network_to_hosts(tls.as_ref())?, self.token()?))
+        let network = network_to_hosts(tls.as_ref())?;
+        let hosts: Vec<String> = self.hosts()?.iter().map(Address::to_string).collect();
+        let token = self.token()?.resolve(&network, &hosts, TOKEN_PATIENCE).await;
+        Ok(MetaClient::over(network, token))
     }
 
-    pub fn token(&self) -> Result<ClusterToken, ConfigError> {
+    pub fn token(&self) -> Result<GivenToken, ConfigError> {
         match (&self.cluster_token, &self.cluster_token_file) {
             (Some(token), _) => Ok(token.clone()),
             (None, Some(path)) => read_token_file(path),

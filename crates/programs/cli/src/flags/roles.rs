@@ -101,6 +101,9 @@ pub struct HostFlags {
     /// Rate at which this host sends snapshots to new and lagging replicas, in MiB per second: 1 to 4096
     #[arg(long, value_name = "MIB")]
     pub copy_mib_per_second: Option<String>,
+    /// Disk space that this host keeps free by refusing new data, in MiB; 0 for none
+    #[arg(long, value_name = "MIB")]
+    pub disk_reserve_mib: Option<String>,
 }
 
 #[derive(Debug, Clone, Default, Args)]
@@ -159,6 +162,7 @@ impl HostFlags {
             (&options::CLUSTER_REPLACE_AFTER, &self.replace_after),
             (&options::CLUSTER_BALANCE_LEADERS_AFTER, &self.balance_leaders_after),
             (&options::CLUSTER_COPY_MIB_PER_SECOND, &self.copy_mib_per_second),
+            (&options::CLUSTER_DISK_RESERVE_MIB, &self.disk_reserve_mib),
             (&options::CLUSTER_NODE_TLS_CERT, &self.common.node_tls_cert),
             (&options::CLUSTER_NODE_TLS_KEY, &self.common.node_tls_key),
             (&options::CLUSTER_NODE_TLS_CA, &self.common.node_tls_ca),

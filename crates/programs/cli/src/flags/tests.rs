@@ -40,7 +40,7 @@ fn every_host_and_gateway_flag_sets_an_option() {
                 --heartbeat-ms=a --election-min-ms=a --election-max-ms=a --version-interval-s=a --listen=a --advertise=a \
                 --data=a --join=a --zone=a --insecure --log=a --log-format=a --compact-after-entries=a --keep-log-entries=a \
                 --node-tls-cert=a --node-tls-key=a --node-tls-ca=a --node-tls-mode=a --probe-listen=a \
-                --replace-after=a --balance-leaders-after=a --copy-mib-per-second=a";
+                --replace-after=a --balance-leaders-after=a --copy-mib-per-second=a --disk-reserve-mib=a";
     let Command::Host(host) = parse(&line.split_whitespace().collect::<Vec<_>>().join(" ")).unwrap().command else {
         panic!("another command")
     };

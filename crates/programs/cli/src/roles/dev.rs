@@ -117,6 +117,7 @@ fn cluster_config(config: &DevConfig, token: &ClusterToken) -> ClusterConfig {
         replace_after: balance.replace_after,
         balance_leaders_after: balance.balance_leaders_after,
         copy_bytes_per_second: RaftOptions::default().snapshot_bytes_per_second,
+        disk_reserve_bytes: None,
     }
 }
 
@@ -130,8 +131,7 @@ async fn listen_for_clients(
     let listeners = listen_on_both_loopback_addresses(listener, address).await;
     let tls = certificates.map(Certificates::gateway);
     let scheme = if tls.is_some() { "https" } else { "http" };
-    let clients = gateway::incoming(listeners, tls.as_ref())?;
-    Ok((format!("{scheme}://{address}"), gateway::Listeners { clients, probes: None }))
+    Ok((format!("{scheme}://{address}"), gateway::Listeners::new(listeners, tls.as_ref())?))
 }
 
 /// Given a listener on 127.0.0.1, adds a listener on `::1` with the same port, and vice versa. Clients resolve

@@ -1,30 +1,38 @@
 //! Starts and stops a gateway process.
 
+use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::Result;
 use conclave_cluster::{ClusterToken, MetaClient, TableClient};
 use conclave_gateway::{Gateway, GatewayOptions};
 use conclave_network::Incoming;
 use conclave_telemetry::Source;
+use conclave_tls::NodeTls;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
 use super::mesh::{self, ProjectTokenCache};
-use super::{bind, probes, shutdown_signal, start_telemetry};
-use crate::config::{Address, GatewayConfig, GatewayTlsConfig, network_to_hosts};
+use super::{bind, probes, shutdown_signal, start_telemetry, tls_metrics};
+use crate::config::{Address, GatewayConfig, GatewayTlsConfig};
 use crate::system_clock::SystemClock;
 
 /// Runs a gateway until SIGTERM or SIGINT, then asks its sessions to reconnect and exits.
 pub async fn run(config: GatewayConfig) -> Result<()> {
     let (telemetry, identity) = start_telemetry("conclave-gateway", &config.log, config.log_format)?;
-    let network = network_to_hosts(config.node_tls.as_ref())?;
-    let listeners = Listeners {
-        clients: incoming(vec![bind(&config.listen).await?], config.tls.as_ref())?,
-        probes: probes::bind(config.probe_listen.as_ref()).await?,
+    let mut told = pin!(shutdown_signal());
+    let node_tls = config.node_tls.as_ref().map(|tls| tls.load_for_gateway_or_operator()).transpose()?;
+    let network = node_tls.as_ref().map(NodeTls::network).unwrap_or_default();
+    let hosts: Vec<String> = config.hosts.iter().map(Address::to_string).collect();
+    let token = tokio::select! {
+        token = config.token.resolve(&network, &hosts, Duration::MAX) => token,
+        told = &mut told => return told,
     };
-    let hosts = config.hosts.iter().map(Address::to_string).collect();
+    let mut listeners = Listeners::new(vec![bind(&config.listen).await?], config.tls.as_ref())?;
+    listeners.probes = probes::bind(config.probe_listen.as_ref()).await?;
+    listeners.tls_metrics.extend(node_tls.map(tls_metrics::for_nodes));
     let stop = CancellationToken::new();
     let options = GatewayOptions {
         reflection: config.reflection,
@@ -37,9 +45,9 @@ pub async fn run(config: GatewayConfig) -> Result<()> {
     let mesh =
         conclave_mesh::Options { claim_ttl: config.mesh_claim_ttl, tls: config.tls.is_some(), ..Default::default() };
     let export = |figures| telemetry.export(identity, figures);
-    let serving = serve(hosts, config.token, options, mesh, listeners, export, stop.clone());
+    let serving = serve(hosts, token, options, mesh, listeners, export, stop.clone());
     let stopping = async {
-        let told = shutdown_signal().await;
+        let told = told.await;
         stop.cancel();
         told
     };
@@ -50,16 +58,21 @@ pub async fn run(config: GatewayConfig) -> Result<()> {
 
 /// The ports of a gateway.
 pub(super) struct Listeners {
-    pub clients: Incoming,
-    pub probes: Option<TcpListener>,
+    clients: Incoming,
+    probes: Option<TcpListener>,
+    tls_metrics: Vec<Arc<dyn Source>>,
 }
 
-/// Returns the clients' connections to `listeners`, with TLS if it is configured.
-pub(super) fn incoming(listeners: Vec<TcpListener>, tls: Option<&GatewayTlsConfig>) -> Result<Incoming> {
-    Ok(match tls {
-        Some(tls) => tls.load()?.incoming(listeners, tls.plain_text),
-        None => listeners.into(),
-    })
+impl Listeners {
+    /// Accepts clients on `listeners`, with TLS if it is configured.
+    pub fn new(listeners: Vec<TcpListener>, tls: Option<&GatewayTlsConfig>) -> Result<Listeners> {
+        let Some(config) = tls else {
+            return Ok(Listeners { clients: listeners.into(), probes: None, tls_metrics: Vec::new() });
+        };
+        let tls = config.load()?;
+        let clients = tls.incoming(listeners, config.plain_text);
+        Ok(Listeners { clients, probes: None, tls_metrics: vec![tls_metrics::for_clients(tls)] })
+    }
 }
 
 /// Runs a gateway until `stop` is cancelled. Also used by the `dev` role.
@@ -81,6 +94,7 @@ pub(super) async fn serve(
     let mut gateway = Gateway::new(options, table.meta_client(), table.table(), table.leaders(), clock.clone());
     let mesh_tokens = ProjectTokenCache::new(table.table(), token, clock);
     mesh::mount(&mut gateway, mesh_tokens.clone(), mesh_options, stop.clone());
+    gateway.add_figures(listeners.tls_metrics);
     export(gateway.figures());
     let probes = listeners.probes.map(|listener| {
         let pages = if serves_metrics { probes::metrics_page(gateway.figures()) } else { Routes::default() };

@@ -12,11 +12,12 @@ use conclave_host::{Blocking, Host, HostOptions, HostResources};
 use conclave_network::{Incoming, Network};
 use conclave_raft::RaftOptions;
 use conclave_storage::Engine;
+use conclave_telemetry::Source;
 use conclave_telemetry::instruments::HostInstruments;
 use tokio::net::TcpListener;
 use tracing::info;
 
-use super::{bind, probes, shutdown_signal, start_telemetry, store};
+use super::{bind, probes, shutdown_signal, start_telemetry, store, tls_metrics};
 use crate::config::{Address, ClusterConfig, HostConfig, LogBounds, NodeTlsConfig, network_to_hosts};
 use crate::log_thread::LogThread;
 use crate::origin;
@@ -31,6 +32,10 @@ pub async fn run(config: HostConfig) -> Result<()> {
     );
     let (telemetry, identity) = start_telemetry("conclave-host", &config.log, config.log_format)?;
     let mut told = pin!(shutdown_signal());
+    let config = tokio::select! {
+        config = Box::pin(config.with_resolved_token()) => config?,
+        stop = &mut told => return stop,
+    };
     let found = tokio::select! {
         found = Box::pin(find_cluster_for_new_folder(&config)) => found?,
         stop = &mut told => {
@@ -158,14 +163,21 @@ async fn close_store(engine: Arc<dyn Engine>) -> Result<()> {
 pub(super) struct Connections {
     incoming: Incoming,
     network: Network,
+    tls_metrics: Option<Arc<dyn Source>>,
 }
 
 impl Connections {
     /// Uses TLS if it is configured. Fails if the certificate is not valid for the `advertised` address.
     pub fn new(listener: TcpListener, tls: Option<&NodeTlsConfig>, advertised: &str) -> Result<Connections> {
-        let Some(tls) = tls else { return Ok(Connections { incoming: listener.into(), network: Network::System }) };
+        let Some(tls) = tls else {
+            return Ok(Connections { incoming: listener.into(), network: Network::System, tls_metrics: None });
+        };
         let tls = tls.load_for_host(advertised)?;
-        Ok(Connections { incoming: tls.incoming(listener), network: tls.network() })
+        Ok(Connections {
+            incoming: tls.incoming(listener),
+            network: tls.network(),
+            tls_metrics: Some(tls_metrics::for_nodes(tls)),
+        })
     }
 }
 
@@ -181,7 +193,11 @@ pub(super) async fn start(
 ) -> Result<RunningHost> {
     store::wait_until_unlocked(&folder).await?;
     let engine: Arc<dyn Engine> = Arc::new(store::open(&folder)?);
+    if let Some(bytes) = cluster.disk_reserve_bytes {
+        engine.set_disk_reserve(bytes);
+    }
     let instruments: Arc<HostInstruments> = Arc::default();
+    instruments.extra.extend(connections.tls_metrics);
     let options = HostOptions {
         cluster: ClusterOptions {
             advertise,

@@ -2,9 +2,8 @@
 
 use anyhow::{Context, Result, ensure};
 use conclave_client::Client;
-use conclave_cluster::ClusterToken;
 use conclave_proto::v1;
-use conclave_types::{Clock, ProjectId};
+use conclave_types::{Clock, ProjectId, text};
 
 use super::operator::{start_operator_client, table};
 use super::payload;
@@ -32,8 +31,8 @@ impl ProjectClient {
             return ProjectClient::connect_with_api_key(&flags.client, &key.0, project).await;
         }
         match flags.operator.token() {
-            Ok(cluster_token) => {
-                let client = connect(&flags.client, &operator_token(&flags.operator, &cluster_token).await?).await?;
+            Ok(_) => {
+                let client = connect(&flags.client, &operator_token(&flags.operator).await?).await?;
                 Ok(ProjectClient { client, name: project.map_or(DEFAULT_PROJECT.to_owned(), project_name) })
             }
             Err(ConfigError::Missing { .. }) => {
@@ -72,13 +71,15 @@ pub async fn caller(client: &Client) -> Result<v1::Caller> {
     client.get_caller(v1::GetCallerRequest {}).await?.caller.context("the answer has no caller")
 }
 
-/// Returns the credential from the argument or the file, or `None` if neither is given. Ignores a byte order mark and
-/// surrounding white space in the file.
+/// Returns the credential from the argument or the file, or `None` if neither is given. Ignores invisible characters
+/// around the credential.
 pub fn read(source: &CredentialArgs) -> Result<Option<String>> {
-    let Some(path) = &source.file else { return Ok(source.credential.as_ref().map(|text| text.0.clone())) };
+    let Some(path) = &source.file else {
+        return Ok(source.credential.as_ref().map(|given| text::trim_invisible(&given.0).to_owned()));
+    };
     let bytes = payload::read_file(path).with_context(|| path.display().to_string())?;
-    let text = String::from_utf8_lossy(&bytes);
-    let credential = text.trim_start_matches('\u{feff}').trim();
+    let text = text::decode(&bytes).with_context(|| path.display().to_string())?;
+    let credential = text::trim_invisible(&text);
     let is_one_word = !credential.is_empty() && credential.bytes().all(|byte| byte.is_ascii_graphic());
     ensure!(is_one_word, "{} must contain exactly one token, key or invite, saved as UTF-8", path.display());
     Ok(Some(credential.to_owned()))
@@ -88,9 +89,9 @@ pub fn project_name(project: &ProjectId) -> String {
     format!("projects/{project}")
 }
 
-async fn operator_token(flags: &OperatorFlags, cluster_token: &ClusterToken) -> Result<String> {
-    let hosts = start_operator_client(flags)?;
+async fn operator_token(flags: &OperatorFlags) -> Result<String> {
+    let hosts = start_operator_client(flags).await?;
     let table = table(&hosts).await?;
     hosts.shutdown().await;
-    Ok(conclave_access::operator_token(&table, cluster_token, SystemClock::new().wall()))
+    Ok(conclave_access::operator_token(&table, hosts.meta_client().cluster_token(), SystemClock::new().wall()))
 }

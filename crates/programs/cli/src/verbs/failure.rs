@@ -78,6 +78,7 @@ fn remedy(reason: ErrorReason) -> Option<&'static str> {
         }
         ErrorReason::TokenExpired => "make a new token with `conclave token create`",
         ErrorReason::ScopeMissing => "use a token that grants this, as `conclave token create --scope` makes them",
+        ErrorReason::ClockSkew => "use another gateway, and synchronise the clocks of gateways and hosts",
         ErrorReason::ProviderUnavailable => "try again, and check the issuer in `conclave providers list`",
         ErrorReason::ProjectNotFound => "check --project, or create the project with `conclave projects create`",
         ErrorReason::ProjectFull => {

@@ -46,7 +46,7 @@ pub async fn run(command: NodeCommand) -> Result<()> {
         NodeCommand::Remove(nodes) => (Action::Remove, nodes),
         NodeCommand::Resume(nodes) => (Action::Resume, nodes),
     };
-    let client = start_operator_client(&arguments.operator)?;
+    let client = start_operator_client(&arguments.operator).await?;
     let work = Box::pin(change_nodes(&client, action, &arguments));
     let done = match arguments.timeout {
         Some(limit) => tokio::time::timeout(limit, work).await.unwrap_or_else(|_| Err(timeout_error(limit))),
@@ -171,7 +171,8 @@ async fn propose(client: &OperatorClient, command: &MetaCommand) -> Result<Table
     for _ in 0..PROPOSE_ATTEMPTS {
         let table = newest_table(client)?;
         let members: Vec<String> = table.members(GroupId::META).map(|(_, node)| node.address.clone()).collect();
-        match client.meta_client().propose(&members, command, PROPOSE_WITHIN).await {
+        let meta_client = client.meta_client().restricted_to_cluster(Some(table.cluster));
+        match meta_client.propose(&members, command, PROPOSE_WITHIN).await {
             Ok(outcome) => return Ok(outcome.revision),
             Err(error @ (MetaClientError::Refused { .. } | MetaClientError::Token { .. })) => return Err(error.into()),
             Err(error) => last = error,

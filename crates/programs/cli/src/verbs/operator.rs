@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use conclave_cluster::table_client::ForeignHost;
 use conclave_cluster::{ClusterTable, LeaderHints, TableClient};
 use futures::future::join_all;
 
@@ -19,7 +20,7 @@ const DIAGNOSE_AFTER: Duration = Duration::from_millis(500);
 /// Runs `conclave leader`.
 #[expect(clippy::print_stdout, reason = "the address is what this command is for")]
 pub async fn print_leader(leader: LeaderArgs) -> Result<()> {
-    let client = start_operator_client(&leader.operator)?;
+    let client = start_operator_client(&leader.operator).await?;
     let table = table(&client).await?;
     let slot = conclave_placement::slot(&leader.project, &leader.room);
     let shard = conclave_placement::shard_of(slot, table.shard_count());
@@ -47,21 +48,23 @@ impl Deref for OperatorClient {
     }
 }
 
-pub(super) fn start_operator_client(flags: &OperatorFlags) -> Result<OperatorClient> {
+pub(super) async fn start_operator_client(flags: &OperatorFlags) -> Result<OperatorClient> {
     let hosts: Vec<String> = flags.hosts()?.iter().map(Address::to_string).collect();
-    Ok(OperatorClient { client: TableClient::start_with_meta_client(hosts.clone(), flags.meta_client()?), hosts })
+    Ok(OperatorClient { client: TableClient::start_with_meta_client(hosts.clone(), flags.meta_client().await?), hosts })
 }
 
+/// Waits for the table of the cluster that most hosts belong to, and names the other hosts on standard error.
 pub(super) async fn table(client: &OperatorClient) -> Result<Arc<ClusterTable>> {
-    let mut table = client.table();
-    let found = async { table.wait_for(Option::is_some).await.map(|table| table.clone()) };
-    let found = tokio::select! {
-        found = tokio::time::timeout(ANSWER_WITHIN, found) => found,
+    let foreign = tokio::select! {
+        foreign = tokio::time::timeout(ANSWER_WITHIN, client.foreign_hosts()) => foreign,
         Some(failure) = diagnose_tls_failure(client) => bail!(failure),
     };
-    let found =
-        found.context("no host answered with the cluster's table: are --hosts and the cluster token right?")??;
-    found.context("the table went away")
+    for host in
+        foreign.context("no host answered with the cluster's table: are --hosts and the cluster token right?")?
+    {
+        eprintln!("notice: {host}: {}", ForeignHost::REMEDY);
+    }
+    client.table().borrow().clone().context("the table went away")
 }
 
 /// Checks whether a TLS problem keeps the cluster table from arriving. The check is needed because the client that

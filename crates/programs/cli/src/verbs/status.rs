@@ -2,18 +2,20 @@
 //! of replicas. The output also shows which replicas have stopped, and why.
 
 mod moves;
+mod reports;
+mod state;
 
 use anyhow::Result;
 use conclave_cluster::{ClusterTable, Node};
-use conclave_proto::internal::v1::{GetHostStatusResponse, ShardStatus};
+use conclave_proto::internal::v1::ShardStatus;
 use conclave_types::{ReplicaId, ShardId};
-use futures::future::join_all;
 use serde_json::{Value, json};
 
 use super::node::{membership, zone};
 use super::operator::{start_operator_client, table};
 use super::print;
 use crate::flags::{Output, StatusArgs};
+use reports::{HostReport, Reports};
 
 const HOST_COLUMNS: [&str; 7] = ["host", "store", "replicas", "leading", "metadata", "stopped", "state"];
 /// Fields of a host that appear only in the JSON output. They cannot be appended to the table, because `state` must
@@ -22,37 +24,40 @@ const HOST_COLUMNS: [&str; 7] = ["host", "store", "replicas", "leading", "metada
 const HOST_JSON_KEYS: [&str; 3] = ["zone", "membership", "node"];
 const SHARD_COLUMNS: [&str; 9] =
     ["shard", "epoch", "leader", "voters", "learners", "stopped", "caught_up", "behind", "moving"];
-/// Maximum lag, in log entries, at which a replica counts as caught up. Even healthy replicas appear to lag, because
-/// the hosts report their status at different moments while writes continue.
+/// Maximum lag, in log entries, at which a replica counts as caught up, provided that the lag does not last. Even
+/// healthy replicas appear to lag, because the hosts report their status at different moments while writes continue.
 const MAX_CAUGHT_UP_LAG: u64 = 1_000;
-
-/// A host from the cluster table and its reported status.
-struct HostReport {
-    address: String,
-    status: Result<GetHostStatusResponse, String>,
-}
 
 /// Runs `conclave status`.
 pub async fn print_status(arguments: StatusArgs) -> Result<()> {
-    let client = start_operator_client(&arguments.operator)?;
+    let client = start_operator_client(&arguments.operator).await?;
     let table = table(&client).await?;
     let hosts = client.meta_client();
     client.shutdown().await;
     if arguments.moves {
         return moves::print_moves(&hosts, &table, arguments.output).await;
     }
-    let asked = join_all(table.nodes_not_removed().map(|node| async {
-        let status = hosts.host_status(&node.address).await.map_err(|error| error.to_string());
-        HostReport { address: node.address.clone(), status }
-    }));
-    let asked = asked.await;
-    match arguments.shards {
-        true => {
-            let shards: Vec<_> = table.shards().map(|(id, _)| shard(&table, id, &asked)).collect();
-            print::records(arguments.output, &SHARD_COLUMNS, &shards)
-        }
-        false => print::text(&rendered_hosts(&table, &asked, arguments.output)?),
+    let nodes: Vec<&Node> = table.nodes_not_removed().collect();
+    let ask = |node| reports::ask(&hosts, node);
+    if arguments.shards {
+        let reports = reports::collect(&nodes, ask, |reports| small_lags_have_ended(&table, reports)).await;
+        let record = |(id, _)| shard(&table, id, &reports.last, highest_applied_index(id, &reports.first));
+        return print::records(arguments.output, &SHARD_COLUMNS, &table.shards().map(record).collect::<Vec<_>>());
     }
+    let reports = reports::collect(&nodes, ask, state::is_settled).await;
+    print::text(&rendered_hosts(&table, &reports.last, arguments.output)?)
+}
+
+/// True if no replica is behind merely because it lacks entries that another one had applied in the first reports.
+fn small_lags_have_ended(table: &ClusterTable, reports: &Reports) -> bool {
+    table.shards().all(|(id, _)| {
+        let record = |required_index| shard(table, id, &reports.last, required_index);
+        record(highest_applied_index(id, &reports.first)) == record(0)
+    })
+}
+
+fn highest_applied_index(id: ShardId, asked: &[HostReport]) -> u64 {
+    replicas(id, asked).iter().filter_map(|(_, replica)| replica.applied_index).max().unwrap_or_default()
 }
 
 /// Renders one output record per host. `asked` must have one report for each node of `table.nodes_not_removed()`, in
@@ -62,14 +67,14 @@ fn rendered_hosts(table: &ClusterTable, asked: &[HostReport], output: Output) ->
         Output::Table => HOST_COLUMNS.to_vec(),
         Output::Json => [HOST_COLUMNS.as_slice(), &HOST_JSON_KEYS].concat(),
     };
-    let record = |(node, asked): (&Node, &HostReport)| {
+    let record = |(node, report): (&Node, &HostReport)| {
         let more = [json!(zone(node)), json!(membership(table, node)), json!(node.node.to_string())];
-        host(asked).into_iter().chain(more).take(columns.len()).collect()
+        host(report, asked).into_iter().chain(more).take(columns.len()).collect()
     };
     print::rendered(output, &columns, &table.nodes_not_removed().zip(asked).map(record).collect::<Vec<_>>())
 }
 
-fn host(asked: &HostReport) -> Vec<Value> {
+fn host(asked: &HostReport, all: &[HostReport]) -> Vec<Value> {
     let status = match &asked.status {
         Ok(status) => status,
         Err(reason) => {
@@ -78,22 +83,15 @@ fn host(asked: &HostReport) -> Vec<Value> {
         }
     };
     let leading = status.shards.iter().filter(|replica| replica.leading).count();
-    let stopped: Vec<&ShardStatus> = status.shards.iter().filter(|replica| replica.stopped_reason.is_some()).collect();
-    let reasons = stopped
-        .iter()
-        .map(|replica| format!("shard {}: {}", replica.shard, replica.stopped_reason.as_deref().unwrap_or_default()));
-    let state = match stopped.is_empty() {
-        true => "serving".to_owned(),
-        false => reasons.collect::<Vec<_>>().join("; "),
-    };
+    let stopped = status.shards.iter().filter(|replica| replica.stopped_reason.is_some()).count();
     vec![
         json!(asked.address),
         json!(status.store),
         json!(status.shards.len()),
         json!(leading),
         json!(role_in_metadata_group(status.metadata.as_ref())),
-        json!(stopped.len()),
-        json!(state),
+        json!(stopped),
+        json!(state::describe(status, all)),
     ]
 }
 
@@ -108,15 +106,20 @@ fn role_in_metadata_group(replica: Option<&ShardStatus>) -> Option<&'static str>
     })
 }
 
-fn shard(table: &ClusterTable, id: ShardId, asked: &[HostReport]) -> Vec<Value> {
-    let replicas: Vec<(&str, &ShardStatus)> = asked
+/// Returns the reported replicas of a shard, each with its host's address.
+fn replicas(id: ShardId, asked: &[HostReport]) -> Vec<(&str, &ShardStatus)> {
+    asked
         .iter()
         .filter_map(|asked| {
             let status = asked.status.as_ref().ok()?;
             let replica = status.shards.iter().find(|replica| replica.shard == u32::from(id.0))?;
             Some((asked.address.as_str(), replica))
         })
-        .collect();
+        .collect()
+}
+
+fn shard(table: &ClusterTable, id: ShardId, asked: &[HostReport], required_index: u64) -> Vec<Value> {
+    let replicas = replicas(id, asked);
     // If two replicas claim to be leader, choose the replica with the higher term. The replica with the lower term has
     // not yet learned of the newer election.
     let leader = replicas.iter().filter(|(_, replica)| replica.leading).max_by_key(|(_, replica)| replica.term);
@@ -124,7 +127,7 @@ fn shard(table: &ClusterTable, id: ShardId, asked: &[HostReport]) -> Vec<Value> 
         replicas.iter().filter(|(_, replica)| replica.stopped_reason.is_some()).map(|(address, _)| *address).collect();
     let members: Vec<(ReplicaId, &str)> =
         table.members(id.group()).map(|(listed, node)| (listed.replica, node.address.as_str())).collect();
-    let behind_of = |members| behind(members, &replicas, leader.map(|(_, replica)| *replica));
+    let behind_of = |members| behind(members, &replicas, leader.map(|(_, replica)| *replica), required_index);
     let running = table.moves.running.get(&id.group());
     let address = |node| table.node(node).map(|node| node.address.as_str());
     let from = running.and_then(|running| running.from).and_then(|from| Some((from.replica, address(from.node)?)));
@@ -155,10 +158,12 @@ fn shard(table: &ClusterTable, id: ShardId, asked: &[HostReport]) -> Vec<Value> 
 /// - It is unreachable, missing or stopped.
 /// - It is not a voter.
 /// - It lags more than [`MAX_CAUGHT_UP_LAG`] entries behind the leader.
+/// - It has not applied the entry at `required_index`, which another replica had applied when the command began.
 fn behind<'a>(
     members: &[(ReplicaId, &'a str)],
     replicas: &[(&str, &ShardStatus)],
     leader: Option<&ShardStatus>,
+    required_index: u64,
 ) -> Vec<&'a str> {
     // If the shard has no leader, measure each replica's lag against the replica with the highest applied index.
     let furthest = || replicas.iter().map(|(_, replica)| *replica).max_by_key(|replica| replica.applied_index);
@@ -169,6 +174,7 @@ fn behind<'a>(
             let applied = replica.applied_index.unwrap_or_default();
             replica.stopped_reason.is_none()
                 && reference.voters.contains(&id.0)
+                && applied >= required_index
                 && applied + MAX_CAUGHT_UP_LAG >= reference.applied_index.unwrap_or_default()
         })
     };
@@ -178,6 +184,7 @@ fn behind<'a>(
 #[cfg(test)]
 mod tests {
     use conclave_cluster::{Move, NodeState, TableRevision};
+    use conclave_proto::internal::v1::GetHostStatusResponse;
 
     use super::*;
     use crate::verbs::node::tests::{cluster_table_with_hosts, id, replica_on_node};
@@ -212,10 +219,38 @@ mod tests {
         };
         let last_columns = |leaving| {
             let asked = [report(1, "a:1"), report(2, "b:1"), report(3, "c:1"), leaving];
-            json!(shard(&table, ShardId(0), &asked)[6..])
+            json!(shard(&table, ShardId(0), &asked, 0)[6..])
         };
         assert_eq!(last_columns(report(4, "d:1")), json!([3, null, "d:1->c:1"]));
         assert_eq!(last_columns(silent("d:1")), json!([2, "c:1", "d:1->c:1"]));
+    }
+
+    #[test]
+    fn small_lag_counts_as_behind_only_if_it_lasts() {
+        let hosts = ["a:1", "b:1", "c:1"];
+        let table = cluster_table_with_hosts(&hosts);
+        let round = |applied: [u64; 3]| -> Vec<HostReport> {
+            let report = |((replica_id, address), applied): ((u64, &str), u64)| {
+                let replica = ShardStatus {
+                    replica_id,
+                    leading: replica_id == 1,
+                    applied_index: Some(applied),
+                    voters: vec![1, 2, 3],
+                    ..Default::default()
+                };
+                let status = GetHostStatusResponse { shards: vec![replica], ..Default::default() };
+                HostReport { address: address.to_owned(), status: Ok(status) }
+            };
+            (1..).zip(hosts).zip(applied).map(report).collect()
+        };
+        for (last, behind) in
+            [([50, 50, 50], None), ([90, 70, 60], None), ([50, 50, 40], Some("c:1")), ([90, 49, 45], Some("b:1,c:1"))]
+        {
+            let reports = Reports { first: round([50, 49, 40]), last: round(last) };
+            let record = shard(&table, ShardId(0), &reports.last, highest_applied_index(ShardId(0), &reports.first));
+            assert_eq!(record[7], json!(behind), "{last:?}");
+            assert_eq!(small_lags_have_ended(&table, &reports), behind.is_none(), "{last:?}");
+        }
     }
 
     #[test]
@@ -229,12 +264,12 @@ mod tests {
         let shards = vec![replica(0, true, None), replica(5, false, Some("it broke"))];
         let metadata = Some(ShardStatus { replica_id: 7, voters: vec![1, 2], ..ShardStatus::default() });
         let status = GetHostStatusResponse { shards, store: 2, metadata, ..GetHostStatusResponse::default() };
-        let well = host(&HostReport { address: "a:1".into(), status: Ok(status) });
+        let well = host(&HostReport { address: "a:1".into(), status: Ok(status) }, &[]);
         assert_eq!(
             well,
             [json!("a:1"), json!(2), json!(2), json!(1), json!("learns"), json!(1), json!("shard 5: it broke")]
         );
-        let silent = host(&HostReport { address: "b:1".into(), status: Err("refused".into()) });
+        let silent = host(&HostReport { address: "b:1".into(), status: Err("refused".into()) }, &[]);
         assert_eq!(silent.len(), HOST_COLUMNS.len());
         assert_eq!(silent[6], json!("no answer: refused"));
     }
@@ -251,7 +286,7 @@ mod tests {
         let members = [(ReplicaId(1), "a:1"), (ReplicaId(2), "b:1"), (ReplicaId(3), "c:1")];
         let hosts_behind = |members: &[(ReplicaId, &'static str)], third: &ShardStatus| {
             let second = replica(2, 90_000 - MAX_CAUGHT_UP_LAG);
-            behind(members, &[("a:1", &leader), ("b:1", &second), ("c:1", third)], Some(&leader))
+            behind(members, &[("a:1", &leader), ("b:1", &second), ("c:1", third)], Some(&leader), 0)
         };
         assert!(hosts_behind(&members, &replica(3, 90_000)).is_empty());
         assert_eq!(hosts_behind(&members, &replica(3, 10)), ["c:1"], "it lacks entries");
@@ -261,7 +296,7 @@ mod tests {
         assert_eq!(hosts_behind(&rebuilt, &replica(9, 90_000)), ["c:1"], "the lost replica has the vote still");
 
         let second = replica(2, 89_000);
-        assert_eq!(behind(&members, &[("b:1", &second)], None), ["a:1", "c:1"], "two hosts are silent");
-        assert_eq!(behind(&members, &[], None), ["a:1", "b:1", "c:1"]);
+        assert_eq!(behind(&members, &[("b:1", &second)], None, 0), ["a:1", "c:1"], "two hosts are silent");
+        assert_eq!(behind(&members, &[], None, 0), ["a:1", "b:1", "c:1"]);
     }
 }

@@ -110,6 +110,10 @@ impl Member {
     /// Checks that the data folder belongs to the same cluster as the other hosts in the configuration. If the folder
     /// has no cluster id yet, waits for the host's first cluster table and checks that table's id instead.
     async fn check_folder_matches_cluster(&self, folder: &DataFolder) -> Result<(), ClusterError> {
+        // Hosts of the former cluster that return must not stop the host from which a cluster was recovered.
+        if folder.is_recovered() {
+            return Ok(());
+        }
         let mut tables = self.endpoint.table.clone();
         let first_table = async { Some(tables.wait_for(Option::is_some).await.ok()?.as_ref()?.cluster) };
         let found = match folder.cluster() {

@@ -9,7 +9,7 @@ use conclave_cluster::{
 };
 use conclave_network::Network;
 use conclave_raft::{RaftNode, RaftOptions, Step};
-use conclave_storage::{Engine, Family, KeyRange, MemoryEngine, WriteBatch};
+use conclave_storage::{Engine, EngineView, Family, KeyRange, MemoryEngine, WriteBatch};
 use conclave_transport::{GrpcTransport, LocalIdentity, PeerTransportOptions, peer_service};
 use conclave_types::{Clock, NodeUuid, Timestamp};
 use parking_lot::Mutex;

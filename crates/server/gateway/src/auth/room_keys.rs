@@ -101,13 +101,17 @@ impl RoomKeysInUse {
     }
 }
 
-/// Cache of the room keys that are known not to exist any more. Key numbers are never reused, so an entry never becomes
-/// outdated. A revoked key still has a valid signature, so without this cache its holder could flood a host with key
-/// lookups.
+/// Cache of the room keys that are known not to exist any more. Key numbers are never reused, so only a restore
+/// outdates an entry. A revoked key still has a valid signature, so without this cache its holder could flood a host
+/// with key lookups.
 #[derive(Default)]
 pub(super) struct NonexistentRoomKeyCache(Mutex<BTreeSet<RoomKeyId>>);
 
 impl NonexistentRoomKeyCache {
+    pub fn clear(&self) {
+        self.0.lock().clear();
+    }
+
     /// Returns the permissions of a room key, which it requests from the host that serves the key's room. Sends no
     /// request if an earlier lookup found that the key does not exist.
     pub async fn look_up(

@@ -5,16 +5,16 @@
 
 use anyhow::{Context, Result};
 use conclave_proto::v1;
+use conclave_types::text;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-/// Parses UTF-8 text, with or without a byte order mark: as JSON if the text starts with `{`, and otherwise as TOML.
+/// Parses text in UTF-8 or UTF-16: as JSON if the text starts with `{`, and otherwise as TOML.
 pub fn parse(bytes: &[u8]) -> Result<v1::IdentityProvider> {
-    let text = std::str::from_utf8(bytes).ok().context("is not UTF-8; save the file as UTF-8")?;
-    let text = text.trim_start_matches('\u{feff}');
+    let text = text::decode(bytes)?;
     let provider: Provider = match text.trim_start().starts_with('{') {
-        true => serde_json::from_str(text).context("is not a provider in JSON")?,
-        false => toml::from_str(text).context("is not a provider in TOML")?,
+        true => serde_json::from_str(&text).context("is not a provider in JSON")?,
+        false => toml::from_str(&text).context("is not a provider in TOML")?,
     };
     Ok(v1::IdentityProvider {
         name: provider.name,

@@ -3,39 +3,19 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
+use conclave_types::text;
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::Value;
 
-const BYTE_ORDER_MARK: char = '\u{feff}';
-
 /// Parses JSON in UTF-8 or UTF-16, with or without a byte order mark.
 pub fn json(bytes: &[u8]) -> Result<Value> {
-    let text = text(bytes)?;
-    let text = text.trim_start_matches(BYTE_ORDER_MARK);
+    let text = text::decode(bytes)?;
     ensure!(!text.trim().is_empty(), "is empty; `conclave room commit --help` has an example");
-    let value = serde_json::from_str(text).context("is not valid JSON")?;
+    let value = serde_json::from_str(&text).context("is not valid JSON")?;
     // `Value` keeps only the last of two equal keys, which would silently drop a condition or a write.
-    serde_json::from_str::<JsonWithoutDuplicateKeys>(text)?;
+    serde_json::from_str::<JsonWithoutDuplicateKeys>(&text)?;
     Ok(value)
-}
-
-/// Detects the encoding from the first bytes. JSON starts with an ASCII character, so zero bytes reveal UTF-16 and
-/// UTF-32 even without a byte order mark.
-fn text(bytes: &[u8]) -> Result<String> {
-    match bytes {
-        [0, 0, ..] | [_, _, 0, 0, ..] => bail!("is UTF-32 or binary; save the file as UTF-8"),
-        [0xff, 0xfe, ..] | [_, 0, ..] => utf16(bytes, u16::from_le_bytes),
-        [0xfe, 0xff, ..] | [0, ..] => utf16(bytes, u16::from_be_bytes),
-        _ => String::from_utf8(bytes.to_vec()).context("is neither UTF-8 nor UTF-16; save the file as UTF-8"),
-    }
-}
-
-fn utf16(bytes: &[u8], code_unit: fn([u8; 2]) -> u16) -> Result<String> {
-    let (pairs, rest) = bytes.as_chunks();
-    let units: Vec<u16> = pairs.iter().copied().map(code_unit).collect();
-    let text = String::from_utf16(&units).ok().filter(|_| rest.is_empty());
-    text.context("starts as UTF-16, but is not valid UTF-16; save the file as UTF-8")
 }
 
 /// Deserialization target that only checks a JSON value. Deserializing fails if any object has the same key twice.
