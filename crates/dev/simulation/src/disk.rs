@@ -16,7 +16,7 @@ const BATCHES_ON_A_FULL_DISK: usize = 100;
 
 /// One machine's disk. It outlives the processes that use it.
 pub struct Disk {
-    engine: Arc<MemoryEngine>,
+    engine: Mutex<Arc<MemoryEngine>>,
     faults: Arc<DiskFaults>,
     dice: Mutex<Dice>,
     pace: watch::Sender<Pace>,
@@ -33,18 +33,28 @@ pub struct Pace {
 
 impl Disk {
     pub fn new(pace: Pace, dice: Dice) -> Disk {
-        Disk { engine: Arc::default(), faults: Arc::default(), dice: Mutex::new(dice), pace: watch::channel(pace).0 }
+        Disk { engine: Mutex::default(), faults: Arc::default(), dice: Mutex::new(dice), pace: watch::channel(pace).0 }
     }
 
     /// Returns the disk's contents, for invariant checks from outside the host.
     pub fn engine(&self) -> Arc<dyn Engine> {
-        self.engine.clone()
+        self.engine.lock().clone()
+    }
+
+    /// Replaces all data on the disk. No host process may be running.
+    pub fn replace_contents(&self, contents: Arc<MemoryEngine>) {
+        *self.engine.lock() = contents;
+    }
+
+    /// Returns the reason for which a host has reported the store as damaged, if one has.
+    pub fn damage(&self) -> Option<String> {
+        self.engine.lock().damage().reported().map(str::to_owned)
     }
 
     /// Returns the storage engine for a newly started host process.
     pub fn engine_for_new_process(&self) -> Arc<dyn Engine> {
         self.faults.simulate_restart();
-        Arc::new(FaultyEngine { engine: self.engine.clone(), faults: self.faults.clone() })
+        Arc::new(FaultyEngine { engine: self.engine.lock().clone(), faults: self.faults.clone() })
     }
 
     /// Makes the disk full. A few more write batches still succeed, to simulate the space that the write-ahead log has
@@ -68,15 +78,15 @@ impl Disk {
 
     /// Simulates a power cut: a random prefix of the unsynced writes survives, often none.
     pub fn lose_power(&self) {
-        let unsynced = self.engine.unsynced_batches();
+        let unsynced = self.engine.lock().unsynced_batches();
         let mut dice = self.dice.lock();
         let kept = if dice.roll(2) == 0 { 0 } else { dice.roll(unsynced + 1) };
-        self.engine.crash_keeping(kept);
+        self.engine.lock().crash_keeping(kept);
     }
 
     /// Simulates a process crash: the operating system still writes out all unsynced data.
     pub fn simulate_process_crash(&self) {
-        self.engine.crash_keeping(usize::MAX);
+        self.engine.lock().crash_keeping(usize::MAX);
     }
 
     /// Spawns the log writer and the log syncer as tasks, which end with the simulated process.

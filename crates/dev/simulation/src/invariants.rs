@@ -41,7 +41,9 @@ impl Invariants {
     /// Checks the status of every replica and returns the violations.
     pub fn look(&mut self, machines: &[Arc<Machine>]) -> Vec<String> {
         let mut found = Vec::new();
-        for machine in machines {
+        // A host that has given up a copied disk is about to be stopped.
+        for machine in machines.iter().filter(|machine| machine.refusal_of_image().is_none()) {
+            found.extend(machine.disk.damage().map(|reason| format!("{} gave up its store: {reason}", machine.name)));
             for replica in machine.replicas() {
                 let observation =
                     Observation { machine: &machine.name, incarnation: machine.incarnation(), replica: &replica };

@@ -5,6 +5,7 @@
 //! a network ([`wire`]), runs a workload ([`client`]), injects faults ([`nemesis`]), and checks the results. A sweep
 //! ([`sweep`]) runs many seeds, each in a separate process, because libraries keep per-process random state.
 //! The growth scenario ([`growth`]) also adds and removes hosts during the run.
+//! Another scenario clones a host and resets a disk to an earlier state.
 //!
 //! This crate must not link RocksDB, whose threads do not follow simulated time. `cargo xtask sim` builds this crate
 //! with special flags that seed the async runtime and route all randomness through the seeded generator.

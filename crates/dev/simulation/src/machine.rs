@@ -1,5 +1,7 @@
 //! A simulated machine: a disk, a clock and a data folder that survive restarts of its host process.
 
+mod image;
+
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -19,6 +21,8 @@ use crate::clock::MachineClock;
 use crate::disk::Disk;
 use crate::trace::Trace;
 use crate::wire;
+use image::Data;
+pub use image::Image;
 
 /// Capacity of the channel through which the fault injector sends instructions to a host.
 const MAX_ORDERS: usize = 16;
@@ -60,6 +64,8 @@ pub struct Machine {
     /// Addresses through which the host joins the cluster. They stay the same at each restart. Empty for one of the
     /// cluster's initial hosts.
     join: Mutex<Vec<String>>,
+    advertised: Mutex<String>,
+    data: Mutex<Data>,
     in_service: AtomicBool,
     /// True once the operator removes the host. The host may then exit with [`REMOVAL_MESSAGE`].
     expects_removal: AtomicBool,
@@ -80,6 +86,8 @@ impl Machine {
         settings: Arc<Settings>,
     ) -> Arc<Machine> {
         Arc::new(Machine {
+            advertised: Mutex::new(wire::address(&name)),
+            data: Mutex::new(Data::Own),
             name,
             clock,
             disk,
@@ -102,6 +110,11 @@ impl Machine {
         self.in_service.store(true, Ordering::Relaxed);
         let machine = self.clone();
         sim.host(self.name.as_str(), move || machine.clone().run());
+    }
+
+    /// Makes the host advertise `address` instead of this machine's address, from its next start on.
+    pub fn advertise(&self, address: String) {
+        *self.advertised.lock() = address;
     }
 
     /// Records that the host process has ended permanently.
@@ -169,9 +182,11 @@ impl Machine {
     }
 
     /// Returns the error with which the host exits, which fails the run. Never returns if the host's disk is full or
-    /// the operator has removed the host: the fault injector notices both cases and stops the process.
+    /// a copy, or if the operator has removed the host: the simulation notices these cases and stops the process.
     async fn fail(&self, reason: String) -> turmoil::Result {
-        if self.expects_removal.load(Ordering::Relaxed) && reason.contains(REMOVAL_MESSAGE) {
+        if let Data::Copied { exit } = &mut *self.data.lock() {
+            *exit = Some(reason);
+        } else if self.expects_removal.load(Ordering::Relaxed) && reason.contains(REMOVAL_MESSAGE) {
             self.noticed_removal.store(true, Ordering::Relaxed);
         } else if !self.disk.has_failed_a_write() {
             return Err(format!("{} ends itself: {reason}", self.name).into());
@@ -181,10 +196,15 @@ impl Machine {
 
     async fn start(&self) -> turmoil::Result<Host> {
         let settings = &self.settings;
-        let advertise = wire::address(&self.name);
+        let advertise = self.advertised.lock().clone();
         let join = self.join.lock().clone();
-        let origin =
-            if join.is_empty() { Origin::founder(settings.founders.clone(), &advertise)? } else { Origin::Joined };
+        let folder = if matches!(*self.data.lock(), Data::Copied { .. }) {
+            DataFolder::open_existing_node_folder(&self.folder, &settings.token)?
+        } else if join.is_empty() {
+            DataFolder::open(&self.folder, &settings.token, Origin::founder(settings.founders.clone(), &advertise)?)?
+        } else {
+            DataFolder::open(&self.folder, &settings.token, Origin::Joined)?
+        };
         let options = HostOptions {
             cluster: ClusterOptions {
                 advertise,
@@ -200,7 +220,7 @@ impl Machine {
             instruments: Arc::default(),
         };
         let parts = HostResources {
-            folder: DataFolder::open(&self.folder, &settings.token, origin)?,
+            folder,
             engine: self.disk.engine_for_new_process(),
             clock: Arc::new(self.clock.clone()),
             incoming: wire::listen(settings.trace.clone()).await?,

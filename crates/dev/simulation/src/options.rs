@@ -8,15 +8,15 @@ use anyhow::{Context, Result, bail};
 use crate::plan::Plan;
 
 pub const USAGE: &str = "\
-conclave-simulation --seed N [--seconds 60] [--expiries N] [--grow] [--hosts N] [--history FILE]
+conclave-simulation --seed N [--seconds 60] [--expiries N] [--grow] [--copies] [--hosts N] [--history FILE]
                     [--timeline FILE] [--log FILTER]
 conclave-sweep [--mutations] [--seeds FROM..TO] [--minutes N] [--seconds 60] [--expiries N] [--grow] [--hosts N]
-               [--jobs N] [--twice] [--ledger FILE]
+               [--copies] [--jobs N] [--twice] [--ledger FILE]
 
 The first plays one seed and prints what came of it as one line of JSON; the second plays many, each in a process of its
 own, and sums up. With --expiries a seed takes as long as it takes to let so many leases end under kills of leaders; one
 seed, unless --seeds says more. With --grow the cluster grows from three to five hosts and then replaces the
-first three.
+first three. With --copies a short run clones one host and resets one disk to an earlier state.
 ";
 
 /// Options of the command line.
@@ -29,6 +29,8 @@ pub struct Options {
     pub expiries: Option<u64>,
     /// Run the growth scenario: the cluster grows from three to five hosts, and then replaces the three original hosts.
     pub grow: bool,
+    /// Run the scenario that clones a host and resets a disk. It ignores `seconds`.
+    pub copies: bool,
     pub hosts: Option<usize>,
     pub minutes: Option<u64>,
     pub jobs: usize,
@@ -50,6 +52,7 @@ impl Options {
             seconds: 60,
             expiries: None,
             grow: false,
+            copies: false,
             hosts: None,
             minutes: None,
             jobs: std::thread::available_parallelism().map_or(1, usize::from),
@@ -76,6 +79,7 @@ impl Options {
                 "--seconds" => options.seconds = value()?.parse()?,
                 "--expiries" => options.expiries = Some(value()?.parse()?),
                 "--grow" => options.grow = true,
+                "--copies" => options.copies = true,
                 "--hosts" => options.hosts = Some(value()?.parse()?),
                 "--minutes" => options.minutes = Some(value()?.parse()?),
                 "--jobs" => options.jobs = value()?.parse()?,
@@ -97,6 +101,10 @@ impl Options {
             !options.grow || (options.hosts.is_none() && options.expiries.is_none()),
             "--grow has its own hosts and workload: leave out --hosts and --expiries"
         );
+        anyhow::ensure!(
+            !options.copies || (options.hosts.is_none() && options.expiries.is_none() && !options.grow),
+            "--copies has its own hosts and workload: leave out --hosts, --expiries and --grow"
+        );
         Ok(options)
     }
 }
@@ -107,6 +115,7 @@ impl Options {
         match self.expiries {
             Some(expiries) => Plan::for_lease_expiry_test(seed, expiries, self.hosts),
             None if self.grow => Plan::for_growth(seed, Duration::from_secs(self.seconds)),
+            None if self.copies => Plan::for_copies(seed),
             None => Plan::new(seed, Duration::from_secs(self.seconds), self.hosts),
         }
     }

@@ -32,7 +32,7 @@ const KINDS: (usize, usize) = (3, 10);
 /// do not change the runs that those tests reproduce.
 const LARGE_SENDS: usize = 15;
 
-/// Number of hosts that create the cluster in the growth scenario.
+/// Number of hosts that create the cluster in the growth scenario and in the scenario with copied disks.
 pub const FOUNDERS: usize = 3;
 /// Number of hosts to which the cluster grows before its founders are replaced.
 pub const GROWN_HOSTS: usize = 5;
@@ -76,6 +76,8 @@ pub struct Plan {
     /// The way in which each of the cluster's initial hosts leaves it. Empty except in the growth scenario, which adds
     /// hosts and then replaces the initial ones.
     pub departures: Vec<Departure>,
+    /// True if the run clones a host and resets a disk. It then injects faults twice, each time for `harm`.
+    pub copies: bool,
     /// Duration of the phase in which faults are injected. The phase starts at the workload's first write. A run that
     /// tests lease expiry ends the phase earlier, once enough leases have expired. A run that adds and replaces hosts
     /// divides this duration among its stages.
@@ -117,6 +119,7 @@ impl Plan {
             quiet: Duration::from_millis(500 + dice.roll(4_000) as u64),
             expiries: None,
             departures: Vec::new(),
+            copies: false,
             harm: lasts.saturating_sub(HEAL),
             heal: HEAL,
             raft: raft(&mut dice),
@@ -167,6 +170,29 @@ impl Plan {
             pace: Duration::from_millis(500),
             large_sends: 0,
             quiet: plan.quiet.min(Duration::from_secs(3)),
+            ..plan
+        }
+    }
+
+    /// Returns a plan for a short run on a small cluster, in which a host is cloned and a disk is reset.
+    pub fn for_copies(seed: u64) -> Plan {
+        let mut plan = Plan::new(seed, HEAL, Some(FOUNDERS));
+        // A flood is slow to simulate, and a gateway needs longer than `heal` to notice that a cut has ended.
+        plan.kinds.retain(|kind| !matches!(kind, Kind::Flood | Kind::GatewayCut));
+        plan.kinds.push(Kind::Crash);
+        // Only the leader to which a follower has acknowledged an entry can miss that entry.
+        plan.balance.balance_leaders_after = None;
+        Plan {
+            copies: true,
+            gateways: 1,
+            shards: plan.shards.min(2),
+            rooms: 1,
+            tick: Duration::from_millis(5),
+            pace: Duration::from_millis(400),
+            large_sends: 0,
+            quiet: Duration::from_secs(2),
+            harm: Duration::from_secs(3),
+            heal: Duration::from_secs(6),
             ..plan
         }
     }

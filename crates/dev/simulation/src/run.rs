@@ -6,6 +6,7 @@
 //! The replicas' internal invariants ([`crate::invariants`]) are checked periodically between ticks.
 
 mod check;
+mod copies;
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -73,6 +74,8 @@ struct World {
     invariants: Invariants,
     /// The scenario that adds and removes hosts. Set only once that scenario is complete.
     growth: Option<Growth>,
+    /// For each copy of a disk that was started: its kind, and how it was refused.
+    refused_copies: Vec<String>,
     stage: Arc<WorkloadSharedState>,
     trace: Arc<Trace>,
     ticks: u64,
@@ -166,6 +169,7 @@ impl World {
             nemesis,
             invariants: Invariants::default(),
             growth: None,
+            refused_copies: Vec::new(),
             stage,
             trace,
             ticks: 0,
@@ -182,19 +186,12 @@ impl World {
         };
         if plan.grows() {
             self.grow(plan, &faults)?;
+        } else if plan.copies {
+            copies::play(self, plan, &faults)?;
         } else {
             self.inject_faults(plan, &faults)?;
         }
-        let now = self.sim.elapsed();
-        self.nemesis.heal(&mut self.sim, now, &faults);
-        let drained = self.until(STARTUP_TIMEOUT, |world| {
-            let now = world.sim.elapsed();
-            world.nemesis.heal(&mut world.sim, now, &faults);
-            world.nemesis.has_no_active_fault().then_some(())
-        })?;
-        if drained.is_none() {
-            return Err(anyhow!("the nemesis could not heal what it did"));
-        }
+        self.heal_all_faults(&faults)?;
         let healed = faults.now();
         let calm_ends = self.sim.elapsed() + plan.heal;
         while self.sim.elapsed() < calm_ends {
@@ -219,6 +216,20 @@ impl World {
             let now = self.sim.elapsed();
             self.nemesis.act(&mut self.sim, now, faults);
             self.tick()?;
+        }
+        Ok(())
+    }
+
+    fn heal_all_faults(&mut self, faults: &Faults) -> Result<()> {
+        let now = self.sim.elapsed();
+        self.nemesis.heal(&mut self.sim, now, faults);
+        let drained = self.until(STARTUP_TIMEOUT, |world| {
+            let now = world.sim.elapsed();
+            world.nemesis.heal(&mut world.sim, now, faults);
+            world.nemesis.has_no_active_fault().then_some(())
+        })?;
+        if drained.is_none() {
+            return Err(anyhow!("the nemesis could not heal what it did"));
         }
         Ok(())
     }
@@ -270,6 +281,7 @@ impl World {
         outcome.writes = self.trace.writes();
         outcome.bytes = self.trace.bytes();
         outcome.faults = self.nemesis.counts.iter().map(|(kind, count)| (kind.name().to_owned(), *count)).collect();
+        outcome.faults.extend(self.refused_copies.drain(..).map(|refused| (refused, 1)));
         outcome.expired = self.expired;
         outcome.growth_events = self.growth.as_ref().map(Growth::events).unwrap_or_default();
         if let Some(history) = self.history.take() {

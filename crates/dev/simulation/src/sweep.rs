@@ -110,7 +110,11 @@ fn explain(options: &Options, outcome: &Outcome) -> Result<()> {
     let hosts = options.hosts.map(|hosts| format!(" --hosts {hosts}")).unwrap_or_default();
     let expiries = options.expiries.map(|expiries| format!(" --expiries {expiries}")).unwrap_or_default();
     let grow = if options.grow { " --grow" } else { "" };
-    println!("  replay: cargo xtask sim --seed {} --seconds {}{expiries}{grow}{hosts}", outcome.seed, options.seconds);
+    let copies = if options.copies { " --copies" } else { "" };
+    println!(
+        "  replay: cargo xtask sim --seed {} --seconds {}{expiries}{grow}{copies}{hosts}",
+        outcome.seed, options.seconds
+    );
     let timeline = child::timeline(options, outcome.seed)?;
     println!("  timeline: {}", timeline.display());
     Ok(())

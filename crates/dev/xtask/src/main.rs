@@ -67,10 +67,11 @@ Long runs, which `test` leaves out or runs in a small form:
   torture [--minutes N] [--seed S]
                         inject random faults for N minutes and write a report
   chain [--items N]     pass N items through three stages of workers while processes are killed, and write a report
-  sim [--seeds FROM..TO] [--minutes M] [--seed N] [--mutations] [--expiries N] [--grow]
+  sim [--seeds FROM..TO] [--minutes M] [--seed N] [--mutations] [--expiries N] [--grow] [--copies]
                         simulate many seeds and write a report; --seed prints the timeline of one; --mutations counts
                         the seeds that catch each planted bug; --expiries lets leases expire while leaders are killed;
-                        --grow grows a cluster from three to five hosts and then replaces the first three
+                        --grow grows a cluster from three to five hosts and then replaces the first three;
+                        --copies clones a host and resets a disk to an earlier state
   fuzz [--minutes N] [--seed S]
                         fuzz updates, messages, frames and log entries for N minutes and write a report
   kube --cluster FOLDER [--steps A,B] [--keep]

@@ -6,7 +6,7 @@ use anyhow::Result;
 use conclave_workload::checks::{Demand, Verdict, overlaps, soonest, verify_history, violations};
 use conclave_workload::history::History;
 
-use super::{LOOK_EVERY, World};
+use super::{LOOK_EVERY, World, copies};
 use crate::invariants::{applied, placement};
 use crate::outcome::{Expired, Finding};
 use crate::plan::{HEAL, Plan};
@@ -22,7 +22,7 @@ impl World {
     /// Checks the replicas and the workload's history. `healed` is the time at which the last fault ended, on the clock
     /// that the history uses.
     pub(super) fn check(&mut self, plan: &Plan, history: History, healed: u64) -> Result<Finding> {
-        let mut found = if plan.grows() { self.wait_until_replicas_match_table()? } else { Vec::new() };
+        let mut found = if plan.grows() || plan.copies { self.wait_until_replicas_match_table()? } else { Vec::new() };
         found.extend(self.invariants.compare_logs(&self.machines)?);
         found.extend(self.compare_replica_states()?);
         found.extend(stalled(&history, healed));
@@ -91,7 +91,13 @@ impl World {
     fn check_general_workload_run(&mut self, plan: &Plan, history: History, mut found: Vec<String>) -> Finding {
         // A run passes only if it had a minimum number of operations and faults. A normal run has far more, so the
         // minimums fail only a run that barely made progress.
-        let demand = Demand::new(plan.harm.as_secs() / 4).require_minimum_fault_count(plan.harm.as_secs() / 10);
+        let demand = if plan.copies {
+            // Such a run is too short for every rare operation. Its steps wait for writes, and the sweep checks that
+            // each kind of operation occurs in some run.
+            Demand::new(0).and(copies::CLONE, 1).and(copies::RESET, 1)
+        } else {
+            Demand::new(plan.harm.as_secs() / 4).require_minimum_fault_count(plan.harm.as_secs() / 10)
+        };
         let verdict = verify_history(&history, &demand);
         let missing = match &verdict {
             Verdict::Ok(_) => Vec::new(),

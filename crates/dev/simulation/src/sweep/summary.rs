@@ -113,7 +113,11 @@ impl Summary {
             }
             return missing;
         }
-        if self.seeds >= SEEDS_FOR_ALL_KINDS {
+        if options.copies && self.seeds < SEEDS_FOR_ALL_KINDS {
+            // A few short runs may lack a rare operation. Each run checks that its two copies were refused.
+            return missing;
+        }
+        if self.seeds >= SEEDS_FOR_ALL_KINDS && !options.copies {
             let kinds = Kind::ALL.iter().filter(|kind| !self.faults.contains_key(kind.name()));
             missing.extend(kinds.map(|kind| format!("no fault of kind {:?}", kind.name())));
             for event in Tally::state_and_commit_event_names() {

@@ -20,9 +20,11 @@ const EXPIRIES: &str = "2000";
 /// Seeds of the simulation runs in which the cluster grows and replaces its founding hosts. Each seed runs twice, to
 /// check that the run is deterministic.
 const GROWTH_SEEDS: &str = "0..2";
+/// Seeds of the runs that clone a host and reset a disk. Even and odd seeds reset the disk in different ways.
+const COPY_SEEDS: &str = "0..3";
 
-/// Runs the program `sweep` for the seeds [`SEEDS`], the determinism check, the lease expiry scenario and the cluster
-/// growth scenario. Lowers the calling thread's scheduling priority, and does not restore it.
+/// Runs the program `sweep` for the seeds [`SEEDS`], the determinism check, and the scenarios with lease expiries,
+/// growth and copied disks. Lowers the calling thread's scheduling priority, and does not restore it.
 pub fn run(sweep: &Path, mut steps: Steps) -> Result<Steps> {
     if let Err(error) = use_only_idle_cpu_time() {
         eprintln!("the simulation runs at normal priority and may slow down the other tests: {error:#}");
@@ -32,6 +34,7 @@ pub fn run(sweep: &Path, mut steps: Steps) -> Result<Steps> {
         ("seeds, each twice", &["--twice", "--seeds", SEEDS_TWICE]),
         ("leases that end", &["--expiries", EXPIRIES]),
         ("a cluster that grows", &["--grow", "--twice", "--seeds", GROWTH_SEEDS]),
+        ("a clone and a reset disk", &["--copies", "--seeds", COPY_SEEDS]),
     ] {
         let mut command = Command::new(sweep);
         command.args(arguments);
