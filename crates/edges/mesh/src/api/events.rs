@@ -56,7 +56,7 @@ pub(super) async fn open(caller: Arc<Caller>, name: &str, request: &Parts) -> Re
     let watch = WatchRoomRequest { name: meshwork.room.path(), after_revision, topics };
     let stream = match shared.client(&shared.token(&caller.project)?)?.watch_room(watch).await {
         Err(error) if error.reason == Some(ErrorReason::CursorAhead) => {
-            return Err(Error::invalid("after", "is higher than the meshwork's revision; start again with 0"));
+            return Err(Error::invalid("after", "is not a revision of this meshwork; start again with 0"));
         }
         stream => stream?,
     };
