@@ -12,6 +12,9 @@ use crate::tombstones::{Files, FullCompaction, LAST_LEVEL, SstFile};
 /// value is RocksDB's default. A manual compaction would do the same work, but the host could not stop before its end.
 const FULL_COMPACTION_TTL: u64 = 1;
 const USUAL_TTL: u64 = 30 * 24 * 60 * 60;
+/// The L0 trigger and `ttl` while disk space is short. `ttl` alone would not do, because it skips the last level that
+/// has files, which in a young store is L0.
+const HURRIED: (i32, u64) = (1, FULL_COMPACTION_TTL);
 
 /// The compaction settings that the engine made last.
 #[derive(Debug, Clone, Copy)]
@@ -46,21 +49,25 @@ impl RocksEngine {
         let should_hurry = self.space.lock().should_hurry();
         let is_hurried = should_hurry && self.has_files_above_last_level().map_err(|error| self.failed(&error))?;
         if is_hurried || settings.is_hurried {
-            let ttl = if is_hurried { FULL_COMPACTION_TTL } else { USUAL_TTL };
+            let (l0_trigger, ttl) = if is_hurried { HURRIED } else { (self.options.l0_compaction_trigger, USUAL_TTL) };
             (settings.is_hurried, settings.are_applied) = (true, false);
-            let result = self.db.set_options_cf(self.family(Family::Log), &[("ttl", &*ttl.to_string())]);
-            result.map_err(|error| self.failed(&error))?;
+            self.set_compaction(Family::Log, l0_trigger, ttl)?;
         }
         // An idle RocksDB looks at the age of its files only when an option is set. So repeat the options during a full
         // compaction, for the files that were too young at its start.
         if settings.are_applied && (l0_trigger, full) == (settings.l0_trigger, settings.full) && !full.is_on() {
             return Ok(());
         }
-        let ttl = if full.is_on() || is_hurried { FULL_COMPACTION_TTL } else { USUAL_TTL };
-        let options = [("level0_file_num_compaction_trigger", &*l0_trigger.to_string()), ("ttl", &*ttl.to_string())];
-        let result = self.db.set_options_cf(self.family(Family::State), &options);
+        let ttl = if full.is_on() { FULL_COMPACTION_TTL } else { USUAL_TTL };
+        let (current_trigger, ttl) = if is_hurried { HURRIED } else { (l0_trigger, ttl) };
+        let result = self.set_compaction(Family::State, current_trigger, ttl);
         *settings = CompactionSettings { l0_trigger, full, is_hurried, are_applied: result.is_ok() };
-        result.map_err(|error| self.failed(&error))
+        result
+    }
+
+    fn set_compaction(&self, family: Family, l0_trigger: i32, ttl: u64) -> Result<(), EngineError> {
+        let options = [("level0_file_num_compaction_trigger", &*l0_trigger.to_string()), ("ttl", &*ttl.to_string())];
+        self.db.set_options_cf(self.family(family), &options).map_err(|error| self.failed(&error))
     }
 
     fn has_files_above_last_level(&self) -> Result<bool, rocksdb::Error> {

@@ -32,7 +32,8 @@ fn store_below_its_reserve_frees_even_a_few_deleted_values_and_the_purged_log() 
     let mut batch = WriteBatch::new();
     batch.delete(Family::State, b"large");
     batch.delete_range(Family::Log, KeyRange { from: b"a".to_vec(), to: b"z".to_vec() });
-    (0..9u8).for_each(|key| batch.put(Family::State, [key], b"kept"));
+    // The files overlap, as on a host. RocksDB would move files that only touch, without merging them.
+    (0..9u8).for_each(|key| batch.put(Family::State, [key * 30], b"kept"));
     engine.write(batch).unwrap();
     let begun = Instant::now();
     while files(folder.path()).filter_map(|file| Some(file.metadata().ok()?.len())).sum::<u64>() > 1 << 20 {
@@ -40,7 +41,7 @@ fn store_below_its_reserve_frees_even_a_few_deleted_values_and_the_purged_log() 
         assert!(engine.check_disk_space().unwrap());
         engine.collect_garbage().unwrap();
     }
-    assert_eq!(engine.get(Family::State, &[8]).unwrap().unwrap(), "kept");
+    assert_eq!(engine.get(Family::State, &[240]).unwrap().unwrap(), "kept");
 }
 
 #[test]
