@@ -94,7 +94,8 @@ impl Replica {
     }
 
     /// Returns another voter among `targets` that responded recently and lacks at most `max_missing` log entries.
-    /// Prefers the voter that responded last.
+    /// Prefers the voter that responded last. Among equals it takes the next higher id, or else the lowest, so that
+    /// repeated transfers reach every voter.
     fn find_leadership_transfer_target(
         &self,
         metrics: &RaftMetrics<Raft>,
@@ -112,7 +113,8 @@ impl Replica {
             let is_responsive = heard_at.elapsed() < self.node.options.election_timeout_max;
             (missing <= max_missing && is_responsive).then_some((heard_at, voter))
         });
-        suitable.max().map(|(_, voter)| ReplicaId(voter))
+        let best = suitable.max_by_key(|&(heard_at, voter)| (heard_at, metrics.id.wrapping_sub(voter)));
+        best.map(|(_, voter)| ReplicaId(voter))
     }
 
     async fn wait_for_new_leader(&self, deadline: Instant) -> Result<ReplicaId, LeadershipTransferError> {
