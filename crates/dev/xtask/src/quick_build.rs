@@ -35,6 +35,8 @@ const SIMULATION_FLAGS: [&str; 2] = ["--cfg=tokio_unstable", "--cfg=getrandom_ba
 const WRAPPER: &str = r#"#!/usr/bin/env bash
 compiler=$1
 shift
+# The property tests of this crate compute for longer than they compile.
+[ "$CARGO_PKG_NAME" = conclave-placement ] && exec "$compiler" "$@"
 for argument; do
     [ "$argument" = --test ] && exec "$compiler" -C debug-assertions=off "$@" -C opt-level=0
 done

@@ -1,7 +1,8 @@
 //! `cargo xtask test`: runs every check and every test, and counts them.
 //!
 //! The checks come first, and a failed check ends the run before the build. cargo-nextest runs the Rust tests, as
-//! `.config/nextest.toml` schedules them. The simulation runs beside them and the acceptance kit `released`.
+//! `.config/nextest.toml` schedules them. Most of them wait more than they compute, so the simulation and the build
+//! of the latest release run beside them. The tests that need that release come last.
 
 mod simulation;
 
@@ -20,9 +21,6 @@ use crate::steps::Steps;
 use crate::tally::Tally;
 use crate::{bounded, checks, clients, packages};
 
-/// The file in which cargo-nextest reports each test with its output, relative to the workspace root.
-const REPORT: &str = "target/nextest/default/junit.xml";
-
 /// Environment variables that tell the suites where their dependencies are.
 type Environment = Vec<(&'static str, OsString)>;
 
@@ -31,30 +29,37 @@ pub fn everything(build: &QuickBuild, steps: &mut Steps) -> Result<()> {
     if steps.have_failed() {
         return Ok(());
     }
-    let (artifacts, environment) = prepare(build, steps, released::LATEST)?;
+    let (artifacts, mut environment) = prepare(build, steps)?;
     let mut doctests = build.command("test");
     doctests.args([WITH_FAULTS, "--doc", "--quiet"]);
     steps.counted("examples in the documentation", doctests)?;
 
-    let (sweep, simulated) = (artifacts.binary("conclave-sweep")?, steps.parallel("simulation: "));
-    thread::scope(|scope| {
-        let simulation = scope.spawn(|| simulation::run(&sweep, simulated));
-        nextest(build, steps, environment, &[])?;
+    let (sweep, idle_steps) = (artifacts.binary("conclave-sweep")?, steps.parallel("in idle time: "));
+    let (idle_steps, release) = thread::scope(|scope| {
+        let idle = scope.spawn(|| -> Result<_> {
+            // The simulation comes first, because a build would lock the build folder while cargo-nextest starts.
+            let mut idle_steps = simulation::run(&sweep, idle_steps)?;
+            let release = build_release(build, &mut idle_steps, released::LATEST);
+            Ok((idle_steps, release))
+        });
+        nextest(build, steps, &environment, "current", &[])?;
         steps.counted("acceptance kit released", released_kit(build.cargo.root(), &artifacts.binary("conclave")?))?;
-        let simulated = steps.timed("waiting for the simulation", || join(simulation))?;
-        steps.add_results_of(simulated);
-        Ok(())
-    })
+        steps.timed("waiting for the steps in idle time", || join(idle))
+    })?;
+    steps.add_results_of(idle_steps);
+    environment.extend(release);
+    nextest(build, steps, &environment, "upgrade", &[])
 }
 
 /// Runs only cargo-nextest, with `arguments`. The suite `upgrade` starts from `release`.
 pub fn selection(build: &QuickBuild, steps: &mut Steps, release: &Release, arguments: &[String]) -> Result<()> {
-    let (_, environment) = prepare(build, steps, release)?;
-    nextest(build, steps, environment, arguments)
+    let (_, mut environment) = prepare(build, steps)?;
+    environment.extend(build_release(build, steps, release));
+    nextest(build, steps, &environment, "default", arguments)
 }
 
 /// Builds and installs what the tests need. A dependency that stays missing makes its tests report a skip.
-fn prepare(build: &QuickBuild, steps: &mut Steps, release: &Release) -> Result<(Artifacts, Environment)> {
+fn prepare(build: &QuickBuild, steps: &mut Steps) -> Result<(Artifacts, Environment)> {
     let (artifacts, mut environment) = thread::scope(|scope| {
         // Installing mostly waits for downloads.
         let installing = scope.spawn(|| install_suite_dependencies(&build.cargo));
@@ -63,12 +68,17 @@ fn prepare(build: &QuickBuild, steps: &mut Steps, release: &Release) -> Result<(
     });
     let artifacts = artifacts?;
     environment.push(("CONCLAVE_BIN", artifacts.binary("conclave")?.into()));
-    environment.push(("CONCLAVE_RELEASED_LEVEL", release.feature_level.to_string().into()));
+    Ok((artifacts, environment))
+}
+
+/// Builds `release`, and returns the variables that describe it to the suite `upgrade`.
+fn build_release(build: &QuickBuild, steps: &mut Steps, release: &Release) -> Environment {
+    let mut environment = vec![("CONCLAVE_RELEASED_LEVEL", release.feature_level.to_string().into())];
     match steps.timed(&format!("building version {}", release.version), || release.quick_binary(build)) {
         Ok(binary) => environment.push(("CONCLAVE_RELEASED_BIN", binary.into())),
         Err(error) => eprintln!("version {} cannot be built: {error:#}", release.version),
     }
-    Ok((artifacts, environment))
+    environment
 }
 
 fn join<T>(thread: thread::ScopedJoinHandle<'_, T>) -> T {
@@ -91,20 +101,29 @@ fn install_suite_dependencies(cargo: &Cargo) -> Environment {
     environment
 }
 
-fn nextest(build: &QuickBuild, steps: &mut Steps, environment: Environment, arguments: &[String]) -> Result<()> {
-    steps.announce("tests");
-    let path = build.cargo.root().join(REPORT);
+/// Runs the tests that `profile` of `.config/nextest.toml` selects.
+fn nextest(
+    build: &QuickBuild,
+    steps: &mut Steps,
+    environment: &Environment,
+    profile: &str,
+    arguments: &[String],
+) -> Result<()> {
+    let (step, report_name) = (format!("tests ({profile})"), format!("target/nextest/{profile}/junit.xml"));
+    steps.announce(&step);
+    let path = build.cargo.root().join(&report_name);
     if path.exists() {
-        fs::remove_file(&path).with_context(|| format!("cannot remove {REPORT}"))?;
+        fs::remove_file(&path).with_context(|| format!("cannot remove {report_name}"))?;
     }
     let mut command = build.nextest()?;
     // `#[ignore]` must not hide a test.
-    command.arg("--run-ignored=all").args(arguments).envs(environment).env("RUST_BACKTRACE", "1");
+    command.args(["--run-ignored=all", "--profile", profile]).args(arguments);
+    command.envs(environment.iter().cloned()).env("RUST_BACKTRACE", "1");
     let end = bounded::run(command, steps.time_left(), |line| println!("{line}"))?;
     let report = fs::read_to_string(&path).unwrap_or_default();
-    ensure!(!report.is_empty() || !end.is_success(), "cargo-nextest did not write {REPORT}");
+    ensure!(!report.is_empty() || !end.is_success(), "cargo-nextest did not write {report_name}");
     report.lines().filter(|line| Tally::reports_skipped_test(line)).for_each(|line| println!("{line}"));
-    steps.record_process("tests", Tally::from_junit(&report), end);
+    steps.record_process(&step, Tally::from_junit(&report), end);
     Ok(())
 }
 

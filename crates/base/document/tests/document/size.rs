@@ -15,6 +15,8 @@ use crate::author::{Author, GcMode, session};
 
 /// Number of updates that the test merges into the document's previous snapshot in each compaction.
 const TAIL: usize = 16 << 10;
+/// Number of recorded edits to replay. Typing them takes quadratic time, because yrs searches for each position.
+const RECORDED_EDITS: usize = 4 * TAIL;
 
 /// Returns the updates of an editing session, and one of its authors. If `CONCLAVE_TRACES` is set, the session is a
 /// recorded trace of a single author. Otherwise it consists of random edits by four authors.
@@ -42,7 +44,7 @@ fn recorded(path: &Path) -> (Vec<Bytes>, Author) {
         }
         Bytes::from(txn.encode_update_v1())
     };
-    let log = trace["txns"].as_array().expect("transactions").iter().map(type_in).collect();
+    let log = trace["txns"].as_array().expect("transactions").iter().take(RECORDED_EDITS).map(type_in).collect();
     (log, author)
 }
 
