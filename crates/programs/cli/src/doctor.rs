@@ -82,7 +82,7 @@ async fn host(flags: &HostFlags, environment: &[(String, String)]) -> Result<Vec
     let cluster = if is_new { origin::find_cluster(config, &client).await } else { None };
     let folder = folder::look(config, cluster.as_ref());
     findings.push(folder.finding);
-    findings.extend(check_data_disk(&config.data).await);
+    findings.extend(check_data_disk(&config.data, config.cluster.disk_reserve_bytes).await);
     // Check that the address is free, but only for a new data folder. With a used folder, this host may already be
     // running, and the check would find the host itself at the address.
     if !folder.is_used
@@ -134,13 +134,15 @@ fn loaded() -> Finding {
     Finding::ok("configuration", "is complete and valid")
 }
 
-async fn check_data_disk(data: &Path) -> Vec<Finding> {
+async fn check_data_disk(data: &Path, reserve_bytes: Option<u64>) -> Vec<Finding> {
     let folder = disk::existing(data).to_owned();
     // Use a blocking thread, because measuring the disk waits for several dozen syncs.
     let readings =
         tokio::task::spawn_blocking(move || (disk::space(&folder), disk::measure_median_sync_time(&folder))).await;
     match readings {
-        Ok((space, sync)) => vec![disk::check_free_disk_space(&space), disk::check_disk_sync_time(&sync)],
+        Ok((space, sync)) => {
+            vec![disk::check_free_disk_space(&space, reserve_bytes), disk::check_disk_sync_time(&sync)]
+        }
         Err(error) => vec![Finding::problem("disk", format!("cannot be looked at: {error}"), "report this as a bug")],
     }
 }

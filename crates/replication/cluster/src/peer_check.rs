@@ -43,8 +43,8 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 pub enum CopyError {
     #[error(
         "the data folder is a copy of that of node {node}, which runs at {address}: to add a host, start it with an \
-         empty folder and an address of its own; to move the node, stop it first; to try a backup, use a network that \
-         cannot reach the cluster"
+         empty folder and an address of its own; to move the node, stop it first; to try a backup, run \
+         `conclave recover` on it first"
     )]
     OriginalRuns { node: NodeUuid, address: String },
     #[error(

@@ -73,7 +73,7 @@ pub fn check_disk_sync_time(median: &io::Result<Duration>) -> Finding {
     Finding::ok("disk sync", found)
 }
 
-pub fn check_free_disk_space(free_bytes: &io::Result<u64>) -> Finding {
+pub fn check_free_disk_space(free_bytes: &io::Result<u64>, reserve_bytes: Option<u64>) -> Finding {
     let free_bytes = match free_bytes {
         Ok(bytes) => *bytes,
         Err(error) => {
@@ -86,6 +86,9 @@ pub fn check_free_disk_space(free_bytes: &io::Result<u64>) -> Finding {
     };
     let found = format!("{:.1} GiB are free", free_bytes as f64 / GIB as f64);
     match free_bytes {
+        _ if Some(free_bytes) < reserve_bytes => {
+            Finding::problem("disk space", found, "make room, or lower cluster.disk_reserve_mib: new data is refused")
+        }
         ..MIN_FREE_BYTES => Finding::problem("disk space", found, "make room: a nearly full disk takes no new data"),
         MIN_FREE_BYTES..GOOD_FREE_BYTES => Finding::warning("disk space", found, "make room, or watch it closely"),
         _ => Finding::ok("disk space", found),
@@ -109,7 +112,8 @@ mod tests {
 
     #[test]
     fn nearly_full_disk_is_reported() {
-        let verdicts = [GIB / 2, 5 * GIB, 50 * GIB].map(|free| check_free_disk_space(&Ok(free)).verdict);
+        assert_eq!(check_free_disk_space(&Ok(50 * GIB), Some(51 * GIB)).verdict, Verdict::Problem);
+        let verdicts = [GIB / 2, 5 * GIB, 50 * GIB].map(|free| check_free_disk_space(&Ok(free), None).verdict);
         assert_eq!(verdicts, [Verdict::Problem, Verdict::Warning, Verdict::Ok]);
     }
 

@@ -60,7 +60,7 @@ pub(super) async fn table(client: &OperatorClient) -> Result<Arc<ClusterTable>> 
         Some(failure) = diagnose_tls_failure(client) => bail!(failure),
     };
     for host in
-        foreign.context("no host answered with the cluster's table: are --hosts and the cluster token right?")?
+        foreign.context("no host answered with the cluster's table: are the hosts running, and are --hosts and the cluster token right?")?
     {
         eprintln!("notice: {host}: {}", ForeignHost::REMEDY);
     }

@@ -116,7 +116,9 @@ fn read_token_id_and_expiry(
     };
     match belongs {
         true => Ok((TokenId::of(token), read.expires)),
-        false => Err(ApiError::field_invalid("token", "must be a token of this project")),
+        false => {
+            Err(ApiError::field_invalid("token", "must be a token of this project; name the project that issued it"))
+        }
     }
 }
 
