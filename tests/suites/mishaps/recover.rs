@@ -43,7 +43,7 @@ async fn folder_of_one_host_becomes_a_separate_cluster_that_repeats_nothing_and_
         let mut cluster = Cluster::start(3, 1).await?;
         cluster.client_with_room("ada", "lab").await?;
         cluster.wait_for_latest_feature_level().await?;
-        let create = ["token", "create", "--name", "ada", "--scope", "admin", "--scope", "secrets"];
+        let create = ["token", "create", "--name", "ada", "--scope", "admin", "--scope", "secrets", "--scope", "keys"];
         let ada = cluster.run_as_operator(&create).await?.trim().to_owned();
         says(&refusal(recover(&cluster, &["--confirm"]))?, &["in use by another process"])?;
 

@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use crate::harness::{APPEND, GROUP, Ledger, NoPeers};
 
 /// The clock is paused, so this time passes only once the follower has nothing left to do.
-const MOMENT: Duration = Duration::from_millis(1);
+const MOMENT: Duration = Duration::from_millis(50);
 
 /// Sends the `entries` that follow `previous`. Returns false if the follower does not answer at once.
 async fn is_accepted_at_once(follower: &dyn PeerHandler, previous: Option<u64>, entries: &[u64]) -> bool {

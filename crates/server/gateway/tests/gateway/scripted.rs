@@ -47,6 +47,10 @@ impl ScriptedHost {
             async move {
                 let (response, parts) = mpsc::channel(1);
                 let path = request.uri().path().to_owned();
+                if path.ends_with("/GetTime") {
+                    // The gateway compares clocks in the background, which is no part of any script.
+                    return Ok(Status::unimplemented("no clock").into_http());
+                }
                 let name = request.headers().get(STREAM_HEADER);
                 let stream = name.map(|name| name.to_str().unwrap().to_owned());
                 let request = request.into_body();

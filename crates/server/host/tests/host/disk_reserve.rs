@@ -38,7 +38,7 @@ async fn nearly_full_disk_refuses_new_data_of_each_kind_and_serves_the_rest() {
         refusal(ada.call(add("count", 1)).await),
         refusal(ada.send(items(JOBS, &["new"])).await),
         refusal(ada.call(push(2)).await),
-        refusal(ada.call(secret).await),
+        refusal(ada.claiming(cluster.claims_with_scopes("ada", &["secrets"])).call(secret).await),
         refusal(ada.commit(commit([writes::delete("state/old"), writes::post(LAB, "new")])).await),
     ];
     assert_eq!(refusals, [DiskFull; 6]);

@@ -35,7 +35,8 @@ async fn deleting_a_room_ends_its_streams_and_frees_its_name() {
     assert_eq!(refusal(ada.resume("lab", idle.token(), 0).await), ErrorReason::ResumeTokenInvalid);
     let mut session = ada.begin("lab").await.unwrap();
     session.ask(1, send(JOBS, "of the new room"));
-    assert_eq!(session.sent(1).await.first_item, 1);
+    session.sent(1).await;
+    assert_eq!(ada.queue(JOBS).await.unwrap().totals.unwrap().sent, 1);
 }
 
 #[tokio::test]

@@ -12,8 +12,10 @@ use conclave_types::Timestamp;
 use super::{JOBS, LEASE, TWO_HOURS};
 use crate::calls::{Caller, bodies, items, receive_request};
 use crate::cluster::{Cluster, ClusterConfig, ONE_HOST, PATIENCE};
+use crate::commits::requests::{commit, post};
 
 const LAB: &str = "rooms/lab";
+const WAKE: &str = "rooms/lab/queues/wake";
 const MINUTE_MS: u64 = 60_000;
 
 async fn start_with_shard_two_hours_ahead() -> (Cluster, Caller) {
@@ -47,11 +49,12 @@ async fn item_is_delivered_at_its_wall_clock_time() {
     request.items[1].deliver_time = Some(timestamp(sent.plus_ms(30 * MINUTE_MS)));
     ada.send(request).await.unwrap();
     for (minutes, expected) in [(0, &["past"][..]), (29, &[]), (2, &["later"])] {
-        cluster.clock(0).advance(Duration::from_millis(minutes * MINUTE_MS));
-        // The test clock does not move the leader's timer. A write with an earlier deadline sets that timer again.
-        let mut wake = items("rooms/lab/queues/wake", &["now"]);
-        wake.items[0].delay = Some(duration_of_ms(1));
+        // The test clock does not move the leader's timer. A short delay makes that timer fire after the move.
+        let mut wake = items(WAKE, &["soon"]);
+        wake.items[0].delay = Some(duration_of_ms(2_000));
         ada.send(wake).await.unwrap();
+        cluster.clock(0).advance(Duration::from_millis(minutes * MINUTE_MS));
+        assert_eq!(ada.receive(receive_request(WAKE, PATIENCE, LEASE)).await.unwrap().len(), 1);
         let wait = if expected.is_empty() { Duration::ZERO } else { PATIENCE };
         let received = ada.receive(receive_request(JOBS, wait, LEASE)).await.unwrap();
         assert_eq!(bodies(&received), expected);
@@ -88,12 +91,14 @@ async fn responses_and_events_show_wall_clock_times() {
     let watch = v1::WatchRoomRequest { name: LAB.into(), ..Default::default() };
     let mut events = ada.rooms().watch_room(ada.request(watch)).await.unwrap().into_inner();
     loop {
-        match tokio::time::timeout(PATIENCE, events.message()).await.unwrap().unwrap().unwrap().body {
-            Some(v1::watch_room_response::Body::EventBatch(batch)) => {
-                return assert_near(batch.events().unwrap()[0].time, now);
-            }
-            _ => drop(ada.send(items(JOBS, &["work"])).await.unwrap()),
+        let body = tokio::time::timeout(PATIENCE, events.message()).await.unwrap().unwrap().unwrap().body;
+        // The events of the first snapshot have no time.
+        if let Some(v1::watch_room_response::Body::EventBatch(batch)) = body
+            && let Some(time) = batch.events().unwrap().iter().find_map(|event| event.time)
+        {
+            return assert_near(Some(time), now);
         }
+        ada.commit(commit([post(LAB, "hello")])).await.unwrap();
     }
 }
 
