@@ -646,6 +646,8 @@ spec:
               value: "off"
             - name: CONCLAVE_CLUSTER_COPY_MIB_PER_SECOND
               value: "128"
+            - name: CONCLAVE_CLUSTER_DISK_RESERVE_MIB
+              value: "2048"
             - name: CONCLAVE_CLUSTER_ELECTION_MAX_MS
               value: "1500"
             - name: CONCLAVE_CLUSTER_ELECTION_MIN_MS

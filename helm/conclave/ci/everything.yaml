@@ -21,6 +21,7 @@ config:
     version_interval_s: 0
     replace_after: 10m
     balance_leaders_after: off
+    disk_reserve_mib: 2048
     copy_mib_per_second: 128
   host: {compact_after_entries: 10000000, keep_log_entries: 1000000, log: "info,conclave_raft=debug", log_format: json}
   gateway: {reflection: true, page: true, metrics: true, token_audience: studio, mesh_claim_ttl: 45m, log: debug, log_format: json}
