@@ -100,7 +100,7 @@ async fn old_snapshot_is_refused_by_a_restarted_peer_without_a_leader_and_the_ne
 #[tokio::test]
 async fn hosts_that_all_moved_find_each_other_through_one_host_without_a_metadata_replica() {
     let mut moved: Vec<_> = stopped_cluster(4).await.iter().map(TestHostSetup::moved).collect();
-    let join = vec![moved[3].address.clone(), moved[0].address.clone()];
+    let join = [moved[3].address.clone(), moved[0].address.clone()];
     for setup in &mut moved {
         setup.join = join.iter().filter(|host| **host != setup.address).take(1).cloned().collect();
     }
