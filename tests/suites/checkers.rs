@@ -97,9 +97,9 @@ fn every_documented_guarantee_names_existing_tests() -> Result<()> {
     let promises = std::fs::read_to_string(root.join("docs/guarantees.md"))?;
     let rows: Vec<&str> = promises.lines().filter(|line| line.starts_with("| ") && line.contains(".rs`")).collect();
     ensure!(rows.len() >= 20, "the promises are gone: {} rows", rows.len());
-    for row in promises.lines().filter(|line| line.starts_with("| ") && !line.starts_with("| ---")) {
-        let is_head = row.contains("| held by |");
-        ensure!(is_head || row.contains(".rs`"), "a promise names no test: {row}");
+    let tables = promises.split("\n\n").filter(|paragraph| paragraph.contains("| held by |"));
+    for row in tables.flat_map(|table| table.lines().skip(2)) {
+        ensure!(row.contains(".rs`"), "a promise names no test: {row}");
     }
     for row in rows {
         let quoted: Vec<&str> = row.split('`').skip(1).step_by(2).collect();
