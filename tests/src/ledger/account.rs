@@ -189,9 +189,11 @@ async fn read_room_messages(client: &Client, room: &str) -> Result<Log> {
     }
 }
 
-/// Receives and acks all waiting items.
+/// Receives and acks all items that were sent before this call. On a slow machine the queue may never be empty, because
+/// the writer goes on.
 async fn drain(client: &Client, book: &SharedBook, account: &mut Account) -> Result<()> {
     let queue = lock(book).queue();
+    let last_earlier_write = lock(book).asked();
     loop {
         let receive = || async {
             let request = ReceiveItemsRequest {
@@ -215,6 +217,9 @@ async fn drain(client: &Client, book: &SharedBook, account: &mut Account) -> Res
         let answer = eventually("an acknowledgement", ack).await?;
         let done = answer.results().zip(&ids).filter(|(result, _)| *result != Acked::Stale);
         lock(book).done.extend(done.map(|(_, id)| id.item));
+        if lock(book).received.last_key_value().is_some_and(|(_, number)| *number > last_earlier_write) {
+            return Ok(());
+        }
     }
 }
 
