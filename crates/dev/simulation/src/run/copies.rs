@@ -74,18 +74,31 @@ impl Script<'_> {
         let disk = Arc::new(Disk::new(self.plan.disk(), self.dice.fork()));
         let folder = original.folder.with_file_name(name);
         let clone = Machine::new(name.into(), original.clock.clone(), disk, folder, original.settings.clone());
-        if self.dice.roll(2) == 0 {
+        let shares_address = self.dice.roll(2) == 0;
+        if shares_address {
             clone.advertise(wire::address(&original.name));
         }
         clone.restore_image(image)?;
         clone.add_to_simulation_and_start(&mut self.world.sim, Vec::new());
         self.until_refused(CLONE, &clone)?;
+        // A host can probe its own address only once it serves, and by then it has opened its replicas.
+        let took_part = if shares_address { self.replicates(&clone)? } else { !clone.replicas().is_empty() };
         let table = newest_table(&self.world.machines).context("no host has a table")?;
-        if original.node_uuid_in_table(&table).is_none() || !clone.replicas().is_empty() {
+        if original.node_uuid_in_table(&table).is_none() || took_part {
             return Err(anyhow!(Violated(format!("the clone of {} took part in the cluster", original.name))));
         }
         self.kill(&clone);
         Ok(())
+    }
+
+    /// Lets `host` run on for a moment. Returns true if it learns of a commit, or a peer acknowledges an entry to it.
+    fn replicates(&mut self, host: &Machine) -> Result<bool> {
+        let before = host.replicas();
+        let has_contact = |now: &GroupStatus| {
+            before.iter().any(|earlier| earlier.group == now.group && earlier.committed < now.committed)
+                || now.matched.iter().any(|(peer, index)| *peer != now.replica && index.is_some())
+        };
+        Ok(self.world.until(LONGEST_PAUSE, |_| host.replicas().into_iter().find(has_contact))?.is_some())
     }
 
     /// Resets a follower by a few entries. It has not restarted in between, so usually only its leader can notice.

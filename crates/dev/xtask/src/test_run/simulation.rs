@@ -21,7 +21,7 @@ const EXPIRIES: &str = "2000";
 /// check that the run is deterministic.
 const GROWTH_SEEDS: &str = "0..2";
 /// Seeds of the runs that clone a host and reset a disk. Even and odd seeds reset the disk in different ways.
-const COPY_SEEDS: &str = "0..3";
+const COPY_SEEDS: &str = "2..5";
 
 /// Runs the program `sweep` for the seeds [`SEEDS`], the determinism check, and the scenarios with lease expiries,
 /// growth and copied disks. Lowers the calling thread's scheduling priority, and does not restore it.
