@@ -1,5 +1,8 @@
-//! Accepts client connections and serves HTTP/2 for gRPC and HTTP/1 for WebSockets. The first bytes select the
-//! protocol.
+//! Accepts client connections and serves HTTP/2 for gRPC and HTTP/1 for WebSockets and edges. The first bytes select
+//! the protocol.
+
+mod lenient;
+mod request_lines;
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -19,6 +22,7 @@ use tokio_util::task::TaskTracker;
 use tonic::body::Body;
 use tower::{Service, ServiceExt};
 
+use self::lenient::LenientQueries;
 use crate::pool::{CONNECTION_WINDOW_BYTES, STREAM_WINDOW_BYTES};
 
 /// Maximum number of concurrent HTTP/2 streams per client connection, shared by sessions, server streams and waiting
@@ -72,7 +76,7 @@ where
         });
         let heard = Arc::new(AtomicUsize::new(0));
         let counted = heard.clone();
-        let connection = InspectReader::new(connection, move |bytes: &[u8]| {
+        let connection = InspectReader::new(LenientQueries::new(connection), move |bytes: &[u8]| {
             counted.fetch_add(bytes.len(), Ordering::Relaxed);
         });
         let served =
@@ -155,6 +159,7 @@ fn builder() -> Builder<TokioExecutor> {
 mod tests {
     use conclave_network::Connection;
     use http::StatusCode;
+    use http_body_util::BodyExt;
     use hyper::client::conn::http2;
     use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
     use tokio::task::JoinHandle;
@@ -211,6 +216,31 @@ mod tests {
         for (agent, expected) in rows {
             assert_eq!(measure_time_until_connection_closes(agent).await.as_secs(), expected.as_secs(), "{agent}");
         }
+    }
+
+    #[tokio::test]
+    async fn unencoded_queries_are_served_on_one_connection_and_bodies_arrive_unchanged() {
+        let (near, mut far) = duplex(64 << 10);
+        let connection: std::io::Result<Box<dyn Connection>> = Ok(Box::new(near));
+        let connections = futures::stream::iter([connection]).chain(futures::stream::pending());
+        let echo = tower::service_fn(async |request: Request<Body>| {
+            let (head, body) = request.into_parts();
+            let body = body.collect().await.unwrap().to_bytes();
+            Ok(Response::new(Body::new(format!("|{} {}|", head.uri, String::from_utf8_lossy(&body)))))
+        });
+        let serving =
+            tokio::spawn(serve(echo, Incoming::Other(connections.boxed()), || MAX_AGE, CancellationToken::new()));
+        let requests = [
+            "POST /a?x>1 HTTP/1.1\r\ncontent-length: 8\r\n\r\nGET /?<>",
+            "POST /b?x<1 HTTP/1.1\r\ntransfer-encoding: chunked\r\n\r\n8\r\nGET /?<>\r\n0\r\n\r\n",
+            "GET /c?x==\"y\" HTTP/1.1\r\nconnection: close\r\n\r\n",
+        ];
+        far.write_all(requests.concat().as_bytes()).await.unwrap();
+        let mut answers = String::new();
+        far.read_to_string(&mut answers).await.unwrap();
+        serving.abort();
+        let echoed: Vec<&str> = answers.split('|').skip(1).step_by(2).collect();
+        assert_eq!(echoed, ["/a?x%3E1 GET /?<>", "/b?x%3C1 GET /?<>", "/c?x==%22y%22 "]);
     }
 
     #[tokio::test(start_paused = true)]
