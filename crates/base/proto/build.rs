@@ -38,8 +38,9 @@ fn main() -> Result<(), Box<dyn Error>> {
     fs::write(out.join("methods.rs"), methods::generate(&services))?;
     fs::write(out.join("codes.rs"), codes::generate(&public.descriptor_pool())?)?;
     fs::write(out.join("confidential.rs"), confidential::generate())?;
+    // The conversion below drops custom options, which the HTTP API needs.
+    fs::write(out.join("public_with_comments.binpb"), public.encode_file_descriptor_set())?;
     let public = public.file_descriptor_set();
-    fs::write(out.join("public_with_comments.binpb"), public.encode_to_vec())?;
     fs::write(out.join("public.binpb"), without_source_info(public.clone()).encode_to_vec())?;
 
     let boxed = services.iter().flat_map(|service| &service.methods).filter(|method| method.has_large_response);

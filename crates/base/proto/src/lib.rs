@@ -47,3 +47,6 @@ pub mod google {
 
 /// Descriptors of the public package and all it imports, for reflection. An encoded `FileDescriptorSet`.
 pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/public.binpb"));
+
+/// [`FILE_DESCRIPTOR_SET`] with the comments and the custom options of the proto files.
+pub static ANNOTATED_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/public_with_comments.binpb"));
