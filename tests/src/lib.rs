@@ -28,3 +28,4 @@ pub mod torture;
 pub mod trace;
 pub mod typist;
 pub mod violation;
+pub mod web;

@@ -1,4 +1,4 @@
-//! Runs the commands of the README, the quick start, `docs/state.md` and `docs/commits.md`, exactly as written, against
+//! Runs the commands of the README, the quick start, and the pages on state, commits and HTTP, as written, against
 //! a real cluster. Also runs the quick start with the packaged binary, and tests what `conclave doctor` reports for a
 //! wrong setup.
 //!
@@ -175,6 +175,7 @@ async fn run_commands_against_cluster(path: &str, program: &Path, cluster: &Clus
     symlink(program, bin.path().join("conclave"))?;
     let environment = [
         ("PATH", format!("{}:{}", bin.path().display(), std::env::var("PATH")?)),
+        ("no_proxy", "*".to_owned()),
         // Set the environment variables that `conclave dev` tells the user to export.
         ("CONCLAVE_GATEWAY_HOSTS", cluster.host_address(0).to_owned()),
         ("CONCLAVE_CLUSTER_TOKEN", CLUSTER_TOKEN.to_owned()),
@@ -186,7 +187,7 @@ async fn run_commands_against_cluster(path: &str, program: &Path, cluster: &Clus
         let mut printed = Vec::new();
         for command in &step.typed() {
             let is_block = command.contains('\n');
-            if !is_block && !command.starts_with("conclave ") {
+            if !is_block && !command.starts_with("conclave ") && !command.starts_with("curl ") {
                 let is_known = BUILDS.iter().any(|known| command.starts_with(known));
                 ensure!(is_known, "{path}: `{command}` is neither typed nor known to build");
                 continue;
@@ -224,6 +225,11 @@ async fn commands_in_the_room_state_docs_print_the_documented_output() -> Result
 #[tokio::test]
 async fn commands_in_the_commit_docs_print_the_documented_output() -> Result<()> {
     within(run_doc_commands_in_room("docs/commits.md")).await
+}
+
+#[tokio::test]
+async fn curl_commands_in_the_http_docs_print_the_documented_output() -> Result<()> {
+    within(run_commands_of_docs_page("docs/http.md", &binary()?)).await
 }
 
 #[tokio::test]

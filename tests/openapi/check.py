@@ -1,0 +1,123 @@
+"""Checks a gateway's HTTP API with requests that schemathesis generates from its OpenAPI document.
+
+The suite `http_api` runs this on a cluster of its own. The argument is the number of requests per operation and mode.
+Every run generates the same requests.
+"""
+
+import os
+import sys
+from collections import Counter
+
+import requests
+import schemathesis
+from hypothesis import HealthCheck, Phase, given, settings
+from schemathesis.checks import not_a_server_error
+from schemathesis.specs.openapi.checks import (
+    content_type_conformance,
+    response_schema_conformance,
+    status_code_conformance,
+)
+
+ADDRESS = os.environ["CONCLAVE_ADDRESS"]
+EXAMPLES = int(sys.argv[1]) if len(sys.argv) > 1 else 4
+CHECKS = [not_a_server_error, status_code_conformance, content_type_conformance, response_schema_conformance]
+# The names of existing resources. With generated names alone, hardly any request would get past a 404.
+NAMES = {"project": "default", "queue": "jobs", "path": "notes", "key": "count", "secret": "password", "item": "1"}
+CONTENT = [
+    ("POST", "", {"metadata": {"team": "a"}}),
+    ("PUT", "/state/count", {"json": 1, "ttl": "3600s", "headers": {"a": "b"}}),
+    ("PUT", "/secrets/password", {"value": "/wA="}),
+    ("POST", "/queues/jobs/items", {"items": [{"text": "a"}, {"json": [1]}]}),
+    ("POST", "/messages", {"message": {"type": "chat", "text": "hello"}}),
+    ("POST", "/documents/notes:edit", {"root": "text", "edits": [{"insert": "hello"}]}),
+    ("POST", "/documents/notes:versions", {"label": "first"}),
+    ("POST", "/participants", {}),
+    ("POST", "/keys", {"participant": "bob", "scopes": ["messaging.read"]}),
+]
+
+session = requests.Session()
+statuses = Counter()
+succeeded = set()
+
+
+def authorization(variable):
+    return {"Authorization": f"Bearer {os.environ[variable]}"}
+
+
+def create_room(room):
+    for method, path, body in CONTENT:
+        url = f"{ADDRESS}/v1/rooms/{room}{path}"
+        response = session.request(method, url, json=body, headers=authorization("CONCLAVE_TOKEN"))
+        assert response.ok, response.text
+
+
+def close_objects(schema):
+    """Makes undocumented members of an answer an error. The document allows them, for the sake of later versions."""
+    for component in schema["components"]["schemas"].values():
+        component["additionalProperties"] = False
+    for operation in (operation for path in schema["paths"].values() for operation in path.values()):
+        if stream := operation["responses"]["200"]["content"].get("text/event-stream"):
+            data = stream["schema"]["properties"]["data"]
+            data["contentSchema"] = {"anyOf": [data["contentSchema"], {"$ref": "#/components/schemas/Problem"}]}
+    return schema
+
+
+def confine(case):
+    """Keeps a request from waiting, and from naming another server."""
+    if "text/event-stream" in case.operation.definition.raw["responses"]["200"]["content"]:
+        case.query["until"] = "live"
+    for fields in (case.query, case.body):
+        if isinstance(fields, dict):
+            if "wait" in fields:
+                fields["wait"] = "0.01s"
+            if isinstance(fields.get("identityProvider"), dict):
+                fields["identityProvider"].update(issuer=ADDRESS, jwksUri=ADDRESS)
+
+
+def send(case):
+    confine(case)
+    credential = "OPERATOR_KEY" if case.path.startswith("/v1/projects") else "CONCLAVE_TOKEN"
+    response = case.call(base_url=ADDRESS, session=session, headers=authorization(credential), timeout=60)
+    case.validate_response(response, checks=CHECKS)
+    statuses[response.status_code] += 1
+    if response.status_code == 200:
+        succeeded.add(case.operation.label)
+
+
+def check(operation, mode, room):
+    @settings(
+        max_examples=EXAMPLES,
+        derandomize=True,
+        deadline=None,
+        phases=[Phase.generate],
+        suppress_health_check=list(HealthCheck),
+    )
+    @given(operation.as_strategy(generation_mode=mode))
+    def run(case):
+        send(case)
+        if case.path_parameters:
+            names = NAMES | {"room": room}
+            case.path_parameters = {name: names.get(name, value) for name, value in case.path_parameters.items()}
+            send(case)
+
+    run()
+
+
+def main():
+    schema = schemathesis.openapi.from_dict(close_objects(session.get(f"{ADDRESS}/v1/openapi.json").json()))
+    schema.validate()
+    schema.config.generation.update(with_security_parameters=False)
+    operations = [result.ok() for result in schema.get_all_operations()]
+    create_room("shared")
+    for number, operation in enumerate(operations):
+        room = "shared"
+        if operation.method.upper() == "DELETE" or operation.path.endswith((":purge", ":rename")):
+            create_room(room := f"room-{number}")
+        for mode in schemathesis.GenerationMode:
+            check(operation, mode, room)
+    print(f"{len(operations)} operations, {len(succeeded)} with a success; statuses: {dict(sorted(statuses.items()))}")
+    assert len(succeeded) > len(operations) / 2, "too few requests succeed to check the schemas of the answers"
+
+
+if __name__ == "__main__":
+    main()
