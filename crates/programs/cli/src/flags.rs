@@ -15,6 +15,7 @@ mod messaging;
 mod moment;
 mod node;
 mod operator;
+mod parc;
 mod participants;
 mod project;
 mod queue;
@@ -41,6 +42,7 @@ pub use messaging::{MessageArgs, MessagingCommand};
 pub use moment::moment as parse_timestamp;
 pub use node::{NodeCommand, NodesArgs};
 pub use operator::{LeaderArgs, OperatorFlags, StatusArgs};
+pub use parc::{ImportArgs, ParcCommand};
 pub use participants::{AttachArgs, ParticipantsCommand};
 pub use project::{
     ApiKeyFormat, ApiKeysCommand, CreateApiKeyArgs, ParticipantAccessCommand, ProjectFlags, ProjectsCommand,
@@ -137,6 +139,13 @@ pub enum Command {
     },
     /// Let AI agents in editors work as a team, through MCP
     Mesh(Box<MeshFlags>),
+    /// Import rooms from other parc servers
+    Parc {
+        #[command(flatten)]
+        client: ClientFlags,
+        #[command(subcommand)]
+        command: ParcCommand,
+    },
     /// Print the internal address of the host that leads a room's shard (needs the cluster token)
     Leader(LeaderArgs),
     /// Print the hosts, the status of their storage, and any problems of their replicas (needs the cluster token)

@@ -74,6 +74,7 @@ async fn run(command: Command) -> Result<()> {
         Command::Revocations { flags } => verbs::revocations::list(&flags).await,
         Command::Providers { flags, command } => verbs::providers::run(&flags, command).await,
         Command::Mesh(_) => unreachable!("`main` runs this command outside of the runtime"),
+        Command::Parc { client, command } => verbs::parc::run(&client, command).await,
         Command::Leader(leader) => verbs::operator::print_leader(leader).await,
         Command::Status(status) => verbs::status::print_status(status).await,
         Command::Node { command } => verbs::node::run(command).await,

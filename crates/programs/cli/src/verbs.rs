@@ -3,6 +3,7 @@
 pub mod api_keys;
 pub mod node;
 pub mod operator;
+pub mod parc;
 pub mod projects;
 pub mod providers;
 pub mod recover;
