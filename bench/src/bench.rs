@@ -84,7 +84,8 @@ impl Bench {
         Bench::on(cluster).await
     }
 
-    async fn on(cluster: Cluster) -> Result<Bench> {
+    /// Measures a cluster of [`HOSTS`] hosts and [`SHARDS`] shards that the caller has started.
+    pub async fn on(cluster: Cluster) -> Result<Bench> {
         let token = cluster.token(PARTICIPANT).await?;
         let status_client = |host| HostStatusClient::over(cluster.network_to_hosts(), cluster.host_address(host));
         let hosts = (0..HOSTS).map(status_client).collect::<Result<_>>()?;

@@ -20,6 +20,7 @@ pub mod load;
 pub mod mesh;
 pub mod moves;
 pub mod open_loop;
+pub mod parc;
 pub mod plot;
 pub mod probe;
 pub mod ratio;

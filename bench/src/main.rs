@@ -16,8 +16,8 @@ use conclave_bench::bench::Bench;
 use conclave_bench::fan_out::Lane;
 use conclave_bench::report::Row;
 use conclave_bench::{
-    RESULTS, availability, commit, curves, document, fan_out, idle, mesh, moves, open_loop, receive, report, restart,
-    send, stop, summary, sustained, tls, waiting, wipe,
+    RESULTS, availability, commit, curves, document, fan_out, idle, mesh, moves, open_loop, parc, receive, report,
+    restart, send, stop, summary, sustained, tls, waiting, wipe,
 };
 
 const USAGE: &str = "\
@@ -48,6 +48,8 @@ cargo xtask bench [what]
   tls        `send` at window 256 with and without TLS, in turns; the time to verify a token
   mesh [--meshworks 1000] [--agents 10] [--seconds 30]
              agents that wait over MCP on one gateway: its memory and processor, and the time to wake one of them
+  parc [--waits 1000] [--entries 10000] [--seconds 25]
+             parc's waits and invocations, and puts by HTTP beside puts by gRPC; about three minutes
   sustained [work] [--long]
              eight clients that each send one batch at a time, for minutes, with a plot in bench/results; one work can be
              named, as 64KiBx8 or backlog; --long sends each for ten minutes, and one for an hour
@@ -93,6 +95,7 @@ async fn run(what: &str) -> Result<()> {
         "sustained",
         "tls",
         "mesh",
+        "parc",
     ];
     if !known.contains(&what) && !apart.contains(&what) {
         bail!("there is no bench `{what}`\n\n{USAGE}");
@@ -105,6 +108,9 @@ async fn run(what: &str) -> Result<()> {
     }
     if what == "mesh" {
         return publish(what, &mesh::run(&std::env::args().skip(2).collect::<Vec<_>>()).await?);
+    }
+    if what == "parc" {
+        return publish(what, &parc::run(&std::env::args().skip(2).collect::<Vec<_>>()).await?);
     }
     if what == "moves" {
         return publish(what, &moves::run(&std::env::args().skip(2).collect::<Vec<_>>()).await?);

@@ -10,11 +10,10 @@ mod waiters;
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use conclave_tests::mesh::{Window, create_account_key, wait_until_gateway_lists_meshworks};
 use futures::{StreamExt, TryStreamExt, stream};
 use hdrhistogram::Histogram;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -22,7 +21,7 @@ use self::options::Options;
 use self::waiters::Waiters;
 use crate::bench::Bench;
 use crate::report::{Row, Target};
-use crate::usage::{cpu_seconds, resident_mib};
+use crate::usage::{CpuMeter, raise_open_files_limit, resident_mib};
 
 /// Name of the agent that sends all messages in each meshwork (a team of agents).
 const SENDER: &str = "sender";
@@ -93,14 +92,6 @@ pub async fn run(arguments: &[String]) -> Result<Vec<Row>> {
     ])
 }
 
-/// Raises this process's limit on open files to the hard limit. The gateways that it starts inherit the limit.
-fn raise_open_files_limit(needed: u64) -> Result<()> {
-    let maximum = getrlimit(Resource::Nofile).maximum;
-    let is_enough = maximum.is_none_or(|maximum| maximum >= needed);
-    ensure!(is_enough, "the run needs {needed} open files; raise `ulimit -Hn`, or use fewer --meshworks");
-    setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).context("cannot raise the limit of open files")
-}
-
 /// Creates a meshwork (a team of agents) with `waiting_agents` agents that wait for messages, one sender and one
 /// offline agent. Returns the sender's client, which is already live.
 async fn create_meshwork(owner: &Window, mesh: usize, waiting_agents: usize) -> Result<Window> {
@@ -139,24 +130,6 @@ async fn measure_agent_wake_up_latency(
         wake_us.record(woken.duration_since(begun).as_micros() as u64)?;
     }
     Ok(wake_us)
-}
-
-/// A reading of a process's CPU time, to be compared with a later reading.
-struct CpuMeter {
-    pid: u32,
-    begun: Instant,
-    cpu_seconds: f64,
-}
-
-impl CpuMeter {
-    fn begin(pid: u32) -> Result<CpuMeter> {
-        Ok(CpuMeter { pid, begun: Instant::now(), cpu_seconds: cpu_seconds(pid)? })
-    }
-
-    /// Returns the process's CPU usage since this value was created, in percent of one core.
-    fn percent(&self) -> Result<f64> {
-        Ok((cpu_seconds(self.pid)? - self.cpu_seconds) / self.begun.elapsed().as_secs_f64() * 100.0)
-    }
 }
 
 fn mesh_name(number: usize) -> String {

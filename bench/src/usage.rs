@@ -3,8 +3,10 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::time::Instant;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// Unit of the kernel's CPU times (`getconf CLK_TCK`), the same on all supported Linux systems.
 const TICKS_PER_SECOND: f64 = 100.0;
@@ -148,4 +150,30 @@ pub fn free_disk_bytes(path: &Path) -> Result<u64> {
     let output = output.context("cannot run df")?;
     let text = String::from_utf8_lossy(&output.stdout);
     text.lines().nth(1).and_then(|line| line.trim().parse().ok()).context("cannot read what df wrote")
+}
+
+/// A reading of a process's CPU time, to be compared with a later reading.
+pub struct CpuMeter {
+    pid: u32,
+    begun: Instant,
+    cpu_seconds: f64,
+}
+
+impl CpuMeter {
+    pub fn begin(pid: u32) -> Result<CpuMeter> {
+        Ok(CpuMeter { pid, begun: Instant::now(), cpu_seconds: cpu_seconds(pid)? })
+    }
+
+    /// Returns the process's CPU usage since this value was created, in percent of one core.
+    pub fn percent(&self) -> Result<f64> {
+        Ok((cpu_seconds(self.pid)? - self.cpu_seconds) / self.begun.elapsed().as_secs_f64() * 100.0)
+    }
+}
+
+/// Raises this process's limit on open files to the hard limit. The gateways that it starts inherit the limit.
+pub fn raise_open_files_limit(needed: u64) -> Result<()> {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    let is_enough = maximum.is_none_or(|maximum| maximum >= needed);
+    ensure!(is_enough, "the run needs {needed} open files; raise `ulimit -Hn`, or use fewer agents");
+    setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).context("cannot raise the limit of open files")
 }

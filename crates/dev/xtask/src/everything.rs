@@ -8,12 +8,13 @@ use anyhow::{Context, Result};
 use crate::bounded;
 
 /// All benchmarks in the order in which they run. Those that leave the machine's state unchanged come first.
-const RUNS: [&str; 17] = [
+const RUNS: [&str; 18] = [
     "all",
     "curves",
     "commit",
     "tls",
     "mesh",
+    "parc",
     "yjs",
     "nats",
     "nats sustained",
