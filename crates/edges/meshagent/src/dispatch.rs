@@ -1,0 +1,84 @@
+//! Chooses the handler of a request.
+
+use conclave_edge::Outcome;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use http::HeaderMap;
+use tracing::Instrument;
+
+use crate::call::Call;
+use crate::content::Content;
+use crate::error::{Code, Error, Result, quoted};
+use crate::{developer, messaging, queues, secrets, storage, sync, toolkits};
+
+/// Returns a call's answer. If the handler has opened the output as a stream, its result ends the stream.
+type Handler = for<'a> fn(&'a mut Call) -> BoxFuture<'a, Result<Content>>;
+/// A handler with its name, which is also the label of its metrics.
+type Route = (&'static str, Handler);
+
+/// The built-in toolkits. Participants cannot register these names.
+const TOOLKITS: &[Route] = &[
+    ("messaging", |call| messaging::invoke(call).boxed()),
+    ("queues", |call| queues::invoke(call).boxed()),
+    ("sync", |call| sync::invoke(call).boxed()),
+    ("developer", |call| developer::invoke(call).boxed()),
+    ("secrets", |call| secrets::invoke(call).boxed()),
+    ("storage", |call| storage::invoke(call).boxed()),
+    ("dataset", unsupported),
+    ("database", unsupported),
+    ("sqlite", unsupported),
+    ("memory", unsupported),
+    ("containers", unsupported),
+    ("services", unsupported),
+    ("mounts", unsupported),
+    ("livekit", unsupported),
+];
+const HOSTED_TOOLKIT: Route = ("hosted_toolkit", |call| toolkits::invoke(call).boxed());
+
+/// The types of messages that are requests, but not tool calls.
+const REQUESTS: &[Route] = &[
+    ("set_attributes", |call| messaging::set_attributes(call).boxed()),
+    ("room.list_toolkits", |call| toolkits::request(call).boxed()),
+    ("room.register_toolkit", |call| toolkits::request(call).boxed()),
+    ("room.unregister_toolkit", |call| toolkits::request(call).boxed()),
+    ("room.call", |call| toolkits::request(call).boxed()),
+];
+const UNKNOWN_REQUEST: Route = ("unknown", unknown);
+
+pub fn is_built_in(toolkit: &str) -> bool {
+    find(TOOLKITS, toolkit).is_some()
+}
+
+/// Runs the handler of a call, and sends its result.
+pub async fn run(mut call: Call) {
+    let (name, handler) = match call.toolkit.as_str() {
+        "" => find(REQUESTS, &call.tool).unwrap_or(UNKNOWN_REQUEST),
+        toolkit => find(TOOLKITS, toolkit).unwrap_or(HOSTED_TOOLKIT),
+    };
+    let operation = call.connection.shared.edge.operation(name, &HeaderMap::new());
+    let result = handler(&mut call).instrument(operation.span()).await;
+    operation.finish(match &result {
+        Ok(_) => Outcome::Ok,
+        Err(_) if call.connection.closed.is_cancelled() => Outcome::Cancelled,
+        Err(Error { code: Code::OperationFailed, .. }) => Outcome::Failed,
+        Err(_) => Outcome::Refused,
+    });
+    drop(call.input);
+    // This fails only if the client is gone.
+    let _ = call.output.finish(result).await;
+}
+
+/// Refuses a tool of MeshAgent that Conclave does not have.
+pub fn unsupported(call: &mut Call) -> BoxFuture<'_, Result<Content>> {
+    let text = format!("this server does not support the tool {} of {}", quoted(&call.tool), call.toolkit);
+    std::future::ready(Err(Error::new(Code::DependencyMissing, text))).boxed()
+}
+
+fn unknown(call: &mut Call) -> BoxFuture<'_, Result<Content>> {
+    let text = format!("the request {} is unknown: use an SDK of version 0.31 or later", quoted(&call.tool));
+    std::future::ready(Err(Error::invalid(text))).boxed()
+}
+
+fn find(routes: &[Route], wanted: &str) -> Option<Route> {
+    routes.iter().copied().find(|(name, _)| *name == wanted)
+}

@@ -1,0 +1,83 @@
+//! Answers the request that opens a connection. Its URL may hold a token, and must never be logged.
+//!
+//! The SDKs react to refusals in ways that dictate the answers:
+//!
+//! | refusal | Python | TypeScript |
+//! | --- | --- | --- |
+//! | final | 403, because it retries 401 for ever | upgrade and close with 1000, because any HTTP error ends the program |
+//! | temporary | upgrade and close with 1013 | the same |
+
+use std::sync::Arc;
+
+use axum::extract::{Request, State};
+use conclave_edge::websocket::{Upgrade, offered_protocols};
+use conclave_edge::{Body, Outcome, web};
+use http::header::SEC_WEBSOCKET_PROTOCOL;
+use http::request::Parts;
+use http::{Response, StatusCode};
+use percent_encoding::percent_decode_str;
+use serde_json::json;
+use tracing::Instrument;
+
+use crate::Shared;
+use crate::join::{Refusal, join};
+use crate::limits::PACKET_BYTES;
+use crate::serve::{CLOSE_FINAL, CLOSE_TRY_AGAIN, serve};
+
+const ROOMS_PATH: &str = "/meshagent/rooms/";
+/// Start of the subprotocol in which a browser sends its token.
+const TOKEN_PROTOCOL: &str = "meshagent-room.";
+
+pub async fn answer(State(shared): State<Arc<Shared>>, mut request: Request) -> Response<Body> {
+    let (mut response, upgrade) = match shared.edge.upgrade(&mut request) {
+        Ok(accepted) => accepted,
+        Err(refused) => return refused.into_response(),
+    };
+    let (head, _) = request.into_parts();
+    if let Some(Ok(protocol)) = token_protocol(&head).map(str::parse) {
+        response.headers_mut().insert(SEC_WEBSOCKET_PROTOCOL, protocol);
+    }
+    let path = head.uri.path();
+    let room = percent_decode_str(path.strip_prefix(ROOMS_PATH).unwrap_or_default()).decode_utf8_lossy();
+    let url = web::base_url(&head, shared.edge.tls()).replacen("http", "ws", 1) + path;
+    let operation = shared.edge.operation("connect", &head.headers);
+    let joined = Box::pin(join(&shared, &token(&head), &room, url)).instrument(operation.span()).await;
+    match joined {
+        Ok(joined) => {
+            operation.finish(Outcome::Ok);
+            tokio::spawn(serve(joined, upgrade));
+        }
+        Err(Refusal::Temporary(reason)) => {
+            operation.finish(Outcome::Failed);
+            tokio::spawn(close(upgrade, CLOSE_TRY_AGAIN, reason));
+        }
+        Err(Refusal::Final(reason)) => {
+            operation.finish(Outcome::Refused);
+            if !is_typescript(&head) {
+                return web::json(StatusCode::FORBIDDEN, &json!({"error": reason}));
+            }
+            tokio::spawn(close(upgrade, CLOSE_FINAL, reason));
+        }
+    }
+    response
+}
+
+fn token(head: &Parts) -> String {
+    let in_header = web::bearer(&head.headers).or_else(|| token_protocol(head)?.strip_prefix(TOKEN_PROTOCOL));
+    in_header.map(str::to_owned).or_else(|| web::query(&head.uri, "token")).unwrap_or_default()
+}
+
+fn token_protocol(head: &Parts) -> Option<&str> {
+    offered_protocols(&head.headers).find(|protocol| protocol.starts_with(TOKEN_PROTOCOL))
+}
+
+/// True if the request has neither an authorization header nor the version that every Python SDK sends.
+fn is_typescript(head: &Parts) -> bool {
+    web::bearer(&head.headers).is_none() && web::query(&head.uri, "v").is_none()
+}
+
+async fn close(upgrade: Upgrade, code: u16, reason: String) {
+    if let Some(socket) = upgrade.socket(PACKET_BYTES).await {
+        socket.close(code, &reason).await;
+    }
+}
