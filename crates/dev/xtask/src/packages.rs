@@ -14,12 +14,15 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 
 use crate::bounded;
+use crate::programs::PYTHON;
 use crate::setup::is_program_installed;
 
 /// Time limit for one download. Most downloads are a few megabytes, but the Node.js release for the benchmark against
 /// other Yjs servers is 50 MB.
 const DOWNLOAD_LIMIT: Duration = Duration::from_secs(10 * 60);
 const REQUIREMENTS: &str = "requirements.txt";
+/// A file `NAME.requirements.txt` defines the virtual environment `NAME`, which uses the pinned [`PYTHON`].
+const NAMED_REQUIREMENTS: &str = ".requirements.txt";
 
 /// A set of packages, defined by the files that pin their versions.
 #[derive(Debug)]
@@ -61,6 +64,16 @@ pub const MCP: Pins = Pins {
     folder: "tests/mesh",
     files: &["package.json", "package-lock.json", REQUIREMENTS],
 };
+/// schemathesis, for the suite `http_api`.
+pub const OPENAPI: Pins =
+    Pins { name: "openapi", variable: "CONCLAVE_OPENAPI", folder: "tests/openapi", files: &[REQUIREMENTS] };
+/// MeshAgent's SDK for TypeScript, and the newest and the oldest supported one for Python, for the `meshagent` suite.
+pub const MESHAGENT: Pins = Pins {
+    name: "meshagent",
+    variable: "CONCLAVE_MESHAGENT",
+    folder: "tests/meshagent",
+    files: &["package.json", "package-lock.json", "newest.requirements.txt", "oldest.requirements.txt"],
+};
 /// The linters and type checkers for Python, TypeScript and JavaScript.
 pub const LINTERS: Pins = Pins {
     name: "linters",
@@ -93,7 +106,7 @@ pub const CHART: Pins = Pins {
 };
 
 /// The sets of pinned packages that tests use. The tests are told the folder in which each set is installed.
-pub const FOR_TESTS: [&Pins; 6] = [&EDITORS, &BROWSER, &IDENTITY, &MCP, &PAGE, &CHART];
+pub const FOR_TESTS: [&Pins; 8] = [&EDITORS, &BROWSER, &IDENTITY, &MCP, &MESHAGENT, &OPENAPI, &PAGE, &CHART];
 
 impl Pins {
     /// Installs the packages for tests and returns their folder, or `None` if the installation fails. After a failed
@@ -119,15 +132,23 @@ impl Pins {
             fs::copy(pins.join(file), folder.join(file))?;
         }
         // npm writes this file last, so its presence means that an earlier installation completed.
-        if !folder.join("node_modules/.package-lock.json").is_file() {
+        if self.files.contains(&"package.json") && !folder.join("node_modules/.package-lock.json").is_file() {
             download(&folder, "npm", &["ci", "--ignore-scripts", "--no-audit", "--no-fund"])?;
         }
         if self.files.contains(&REQUIREMENTS)
             && is_program_installed("python3")
             && !folder.join("venv").is_dir()
-            && let Err(error) = install_python_packages(&folder)
+            && let Err(error) = install_python_packages(&folder, "python3", REQUIREMENTS, "venv")
         {
             eprintln!("Python packages cannot be installed: {error:#}");
+        }
+        for file in self.files {
+            if let Some(name) = file.strip_suffix(NAMED_REQUIREMENTS) {
+                let python = PYTHON.installed(tools)?.join("bin/python3");
+                if !folder.join(name).is_dir() {
+                    install_python_packages(&folder, &python.display().to_string(), file, name)?;
+                }
+            }
         }
         Ok(folder)
     }
@@ -137,11 +158,11 @@ pub fn has_node() -> bool {
     is_program_installed("node") && is_program_installed("npm")
 }
 
-fn install_python_packages(folder: &Path) -> Result<()> {
-    download(folder, "python3", &["-m", "venv", "--clear", "venv.next"])?;
+fn install_python_packages(folder: &Path, interpreter: &str, requirements: &str, name: &str) -> Result<()> {
+    download(folder, interpreter, &["-m", "venv", "--clear", "venv.next"])?;
     let python = folder.join("venv.next/bin/python3").display().to_string();
-    download(folder, &python, &["-m", "pip", "install", "--disable-pip-version-check", "-r", REQUIREMENTS])?;
-    fs::rename(folder.join("venv.next"), folder.join("venv")).context("cannot keep the environment")
+    download(folder, &python, &["-m", "pip", "install", "--disable-pip-version-check", "-r", requirements])?;
+    fs::rename(folder.join("venv.next"), folder.join(name)).context("cannot keep the environment")
 }
 
 fn download(folder: &Path, program: &str, arguments: &[&str]) -> Result<()> {

@@ -1,4 +1,4 @@
-//! Installs pinned versions of what Debian does not package: cargo-nextest, cargo-deny, grpcurl and RocksDB's library.
+//! Installs pinned versions of what Debian does not package: cargo-nextest, cargo-deny, grpcurl, Python and RocksDB.
 //!
 //! micromamba installs each prebuilt package in its own folder next to the target directory. On a machine without
 //! micromamba, a program on `PATH` is used, whatever its version. If there is none, cargo builds the programs that are
@@ -37,6 +37,8 @@ pub struct Program(Package);
 /// RocksDB as a shared library, in the version whose source the crate `librocksdb-sys` contains. It lacks the fast
 /// CRC-32C, so nothing that ships or is measured uses it.
 pub const ROCKSDB: Package = Package { name: "rocksdb", version: "11.8.1", build: "*default" };
+/// The interpreter that MeshAgent's SDKs need.
+pub const PYTHON: Package = Package { name: "python", version: "3.13.16", build: "*cp313" };
 /// Runs the tests.
 pub const NEXTEST: Program = Program(Package { name: "cargo-nextest", version: "0.9.132", build: "*" });
 /// Checks third-party crates against `deny.toml`.
