@@ -8,8 +8,8 @@
 //! namespaces itself. A process cannot enter another PID namespace, and moving one thread into the other namespaces
 //! needs unsafe code.
 //!
-//! If privileges or tools are missing, the test prints a notice and counts as skipped. A test that needs no disk
-//! images, virtual network or fake clocks runs directly, without namespaces.
+//! If privileges or tools are missing, the test prints a notice and counts as skipped. A test without any
+//! [`Need`] runs directly, without namespaces.
 
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -34,6 +34,8 @@ pub enum Need {
     Wires,
     /// libfaketime, which changes the time that a process sees.
     Clocks,
+    /// Only the namespaces, which keep another maker's program from reaching any other machine.
+    Isolation,
 }
 
 /// Runs `test` in new network, mount and PID namespaces. Panics if the test fails or times out.
@@ -98,6 +100,7 @@ fn check(needs: &[Need]) -> Result<()> {
                 inside("ip link add bridge-test type bridge && iptables --list")
                     .context("no right to bridges or firewalls")?;
             }
+            Need::Isolation => {}
             Need::Clocks => {
                 clock::library()?;
             }
