@@ -3,7 +3,7 @@
 //! A *meshwork* is a team of agents. A *window* is one running editor that acts as an agent. The *bridge* is the
 //! editor's local MCP server. The *journal* records what `setup` has changed on this machine.
 //!
-//! This crate runs on laptops. It must not depend on another Conclave crate, and it reaches a gateway only over HTTP.
+//! This crate runs on laptops. Of the Conclave crates it uses only `outgoing`, and it reaches a gateway only over HTTP.
 //! Start reading at [`Verb`]. Then read [`login`], which finds the key, and [`api`], which calls the gateway.
 
 mod api;
@@ -15,7 +15,6 @@ mod headers;
 mod hook;
 mod launch;
 mod login;
-mod proxy;
 mod setup;
 mod slot;
 mod verbs;
@@ -28,6 +27,7 @@ use std::sync::OnceLock;
 
 use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
+use conclave_outgoing::proxy;
 
 use crate::api::Refusal;
 use crate::verbs::{board, invites, join, members, messages, print, projects, status};

@@ -11,7 +11,6 @@ mod fetch;
 pub mod guard;
 mod key_cache;
 mod key_set;
-mod proxy;
 mod rules;
 mod settings;
 mod token;

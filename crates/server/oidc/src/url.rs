@@ -1,7 +1,6 @@
 //! Decides which URLs a gateway may fetch keys from.
 
-use std::net::IpAddr;
-
+use conclave_outgoing::proxy::is_loopback;
 use http::Uri;
 use http::uri::Scheme;
 
@@ -26,9 +25,4 @@ pub fn parse_url(text: &str) -> Option<Uri> {
 
 pub fn is_https(url: &Uri) -> bool {
     url.scheme() == Some(&Scheme::HTTPS)
-}
-
-pub fn is_loopback(host: &str) -> bool {
-    let address = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>();
-    host.eq_ignore_ascii_case("localhost") || address.is_ok_and(|address| address.is_loopback())
 }

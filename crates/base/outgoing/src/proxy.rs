@@ -1,4 +1,4 @@
-//! Chooses the HTTP proxy for connecting to a gateway.
+//! Chooses the HTTP proxy for a request.
 
 use http::Uri;
 use hyper_util::client::legacy::connect::HttpConnector;
@@ -7,7 +7,7 @@ use hyper_util::client::proxy::matcher::{Intercept, Matcher};
 
 /// The values of `HTTPS_PROXY` and `NO_PROXY`. Does not implement `Debug`, because the URL may hold a password.
 #[derive(Default)]
-pub(crate) struct ProxySettings {
+pub struct ProxySettings {
     pub url: String,
     pub exceptions: String,
 }
@@ -37,7 +37,7 @@ impl ProxySettings {
             .ok_or("HTTPS_PROXY must be http://[USER:PASSWORD@]HOST:PORT; correct it, or add the host to NO_PROXY")
     }
 
-    /// True if connections to the gateway at `address` go through the proxy.
+    /// True if connections to `address` go through the proxy.
     pub fn applies_to(&self, address: &str) -> bool {
         address.parse::<Uri>().is_ok_and(|target| matches!(self.proxy_for(&target), Ok(Some(_))))
     }
@@ -48,7 +48,7 @@ impl ProxySettings {
 }
 
 /// Returns a connector that opens each connection with a CONNECT request to `proxy`.
-pub(crate) fn tunnel(proxy: &Intercept, tcp: HttpConnector) -> Tunnel<HttpConnector> {
+pub fn tunnel(proxy: &Intercept, tcp: HttpConnector) -> Tunnel<HttpConnector> {
     let tunnel = Tunnel::new(proxy.uri().clone(), tcp);
     match proxy.basic_auth() {
         Some(credentials) => tunnel.with_auth(credentials.clone()),
@@ -56,7 +56,8 @@ pub(crate) fn tunnel(proxy: &Intercept, tcp: HttpConnector) -> Tunnel<HttpConnec
     }
 }
 
-fn is_loopback(host: &str) -> bool {
+/// True if the host of a URL is `localhost` or a loopback address.
+pub fn is_loopback(host: &str) -> bool {
     let address = host.trim_matches(['[', ']']).parse::<std::net::IpAddr>();
     host.eq_ignore_ascii_case("localhost") || address.is_ok_and(|address| address.is_loopback())
 }
