@@ -15,26 +15,21 @@ mod closing;
 mod document;
 mod handshake;
 mod hocuspocus;
-mod line;
-mod link;
+pub mod link;
 mod socket;
 mod y_websocket;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use conclave_types::{DocumentPath, RoomName};
+use conclave_websocket::{Refused, Upgrade};
 use conclave_y_protocols::Close;
 use http::{Request, Response};
-use hyper_util::rt::TokioIo;
 use tonic::body::Body;
 
 use crate::auth::{Authority, Caller};
 use crate::core::Core;
-use handshake::{Address, Refused};
-
-/// Timeout from the handshake response until the connection is upgraded.
-const UPGRADE_TIMEOUT: Duration = Duration::from_secs(10);
+use handshake::Address;
 
 /// True if the path is a WebSocket endpoint for editors.
 pub fn is_editor_endpoint(path: &str) -> bool {
@@ -47,7 +42,7 @@ pub fn accept(core: &Arc<Core>, authority: &Arc<Authority>, mut request: Request
         let text = "the gateway holds as many sockets as it may";
         return Refused { status: http::StatusCode::SERVICE_UNAVAILABLE, text }.into_response();
     }
-    let upgrade = hyper::upgrade::on(&mut request);
+    let upgrade = Upgrade::of(&mut request);
     let (head, _) = request.into_parts();
     let (answer, address) = match handshake::answer(&head) {
         Ok(accepted) => accepted,
@@ -55,9 +50,8 @@ pub fn accept(core: &Arc<Core>, authority: &Arc<Authority>, mut request: Request
     };
     let (serving, authority) = (core.clone(), authority.clone());
     core.sockets.spawn(async move {
-        // The upgrade fails if the client disconnected before it received the handshake response.
-        let Ok(Ok(upgraded)) = tokio::time::timeout(UPGRADE_TIMEOUT, upgrade).await else { return };
-        let socket = socket::Socket::new(TokioIo::new(upgraded));
+        let Some(connection) = upgrade.connection().await else { return };
+        let socket = socket::Socket::new(connection);
         authority.wait_for_token_verification_keys().await;
         let ctx = SocketContext { core: serving, authority, headers: head.headers };
         match address {

@@ -1,12 +1,9 @@
-//! Implements the server side of the WebSocket opening handshake (RFC 6455, section 4.2).
+//! Reads the room, the document and the token from an editor's WebSocket handshake.
 
-use http::header::{
-    CONNECTION, HeaderMap, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_PROTOCOL, SEC_WEBSOCKET_VERSION,
-    UPGRADE,
-};
-use http::{HeaderValue, Method, Response, StatusCode, Uri, request};
+use conclave_websocket::{Refused, accept, offered_protocols};
+use http::header::{HeaderMap, SEC_WEBSOCKET_PROTOCOL};
+use http::{HeaderValue, Response, Uri, request};
 use percent_encoding::percent_decode_str;
-use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use tonic::body::Body;
 
 /// The WebSocket subprotocol that this gateway speaks. A client may also offer `bearer.<token>`, to send its token
@@ -42,52 +39,13 @@ pub struct Asked {
     pub create: Option<bool>,
 }
 
-/// The reason why a WebSocket handshake was rejected.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Refused {
-    pub status: StatusCode,
-    pub text: &'static str,
-}
-
-impl Refused {
-    fn bad(text: &'static str) -> Refused {
-        Refused { status: StatusCode::BAD_REQUEST, text }
-    }
-
-    /// Builds the error response, with headers that name the supported protocol and version.
-    pub fn into_response(self) -> Response<Body> {
-        let text = bytes::Bytes::from_static(self.text.as_bytes());
-        let mut response = Response::new(Body::new(http_body_util::Full::new(text)));
-        *response.status_mut() = self.status;
-        response.headers_mut().insert(UPGRADE, HeaderValue::from_static("websocket"));
-        response.headers_mut().insert(SEC_WEBSOCKET_VERSION, HeaderValue::from_static("13"));
-        response
-    }
-}
-
 /// Validates the handshake. Returns the upgrade response and the parameters of the URL.
 pub fn answer(head: &request::Parts) -> Result<(Response<Body>, Address), Refused> {
-    if head.method != Method::GET || !holds(&head.headers, UPGRADE, "websocket") {
-        return Err(Refused { status: StatusCode::UPGRADE_REQUIRED, text: "this address is for WebSockets" });
-    }
-    if !holds(&head.headers, CONNECTION, "upgrade") {
-        return Err(Refused::bad("connection: upgrade is missing"));
-    }
-    if head.headers.get(SEC_WEBSOCKET_VERSION).is_none_or(|version| version != "13") {
-        return Err(Refused::bad("sec-websocket-version must be 13"));
-    }
-    let key = head.headers.get(SEC_WEBSOCKET_KEY).ok_or(Refused::bad("sec-websocket-key is missing"))?;
-    let offered: Vec<&str> = values(&head.headers, SEC_WEBSOCKET_PROTOCOL).collect();
+    let mut response = accept(&head.method, &head.headers)?;
+    let offered: Vec<&str> = offered_protocols(&head.headers).collect();
     let address = read(&head.uri, &head.headers, &offered).ok_or(Refused::bad("the address is not UTF-8"))?;
-    let accept = derive_accept_key(key.as_bytes());
-    let mut response = Response::new(Body::empty());
-    *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
-    let headers = response.headers_mut();
-    headers.insert(UPGRADE, HeaderValue::from_static("websocket"));
-    headers.insert(CONNECTION, HeaderValue::from_static("upgrade"));
-    headers.insert(SEC_WEBSOCKET_ACCEPT, HeaderValue::try_from(accept).expect("base64 is a header value"));
     if offered.contains(&OUR_PROTOCOL) {
-        headers.insert(SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(OUR_PROTOCOL));
+        response.headers_mut().insert(SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(OUR_PROTOCOL));
     }
     Ok((response, address))
 }
@@ -115,19 +73,10 @@ fn read(uri: &Uri, headers: &HeaderMap, offered: &[&str]) -> Option<Address> {
     }
 }
 
-/// True if the comma-separated header `name` contains `wanted`, ignoring case.
-fn holds(headers: &HeaderMap, name: http::HeaderName, wanted: &str) -> bool {
-    values(headers, name).any(|value| value.eq_ignore_ascii_case(wanted))
-}
-
-fn values(headers: &HeaderMap, name: http::HeaderName) -> impl Iterator<Item = &str> {
-    let texts = headers.get_all(name).into_iter().filter_map(|value| value.to_str().ok());
-    texts.flat_map(|text| text.split(',')).map(str::trim)
-}
-
 #[cfg(test)]
 mod tests {
-    use http::Request;
+    use http::header::SEC_WEBSOCKET_ACCEPT;
+    use http::{Request, StatusCode};
 
     use super::*;
 

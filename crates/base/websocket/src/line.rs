@@ -20,30 +20,33 @@ pub struct Line {
     connection: Box<dyn Connection>,
     reading: IdleTimeout,
     writing: IdleTimeout,
+    /// Number of bytes that were read from the connection.
+    pub read_bytes: u64,
+    /// Number of attempts to write or flush.
+    pub writes: u64,
 }
 
 impl Line {
     pub fn new(connection: impl Connection) -> Line {
         let (reading, writing) = (IdleTimeout::new(READ_IDLE_TIMEOUT), IdleTimeout::new(WRITE_IDLE_TIMEOUT));
-        Line { connection: Box::new(connection), reading, writing }
+        Line { connection: Box::new(connection), reading, writing, read_bytes: 0, writes: 0 }
     }
 
-    /// Retries `attempt` until it no longer returns `WouldBlock`. Cancel-safe if `attempt` is.
-    pub async fn retry_while_would_block<T>(
+    /// Runs `attempt` on the connection. If it returns `WouldBlock`, the task is woken when the connection is ready.
+    pub fn poll<T>(
         &mut self,
-        mut attempt: impl FnMut(&mut Now<'_, '_>) -> Result<T, Error>,
-    ) -> Result<T, Error> {
-        std::future::poll_fn(|context| match attempt(&mut Now { line: self, context }) {
+        context: &mut Context<'_>,
+        attempt: impl FnOnce(&mut Now<'_, '_>) -> Result<T, Error>,
+    ) -> Poll<Result<T, Error>> {
+        match attempt(&mut Now { line: self, context }) {
             Err(Error::Io(error)) if error.kind() == io::ErrorKind::WouldBlock => Poll::Pending,
             done => Poll::Ready(done),
-        })
-        .await
+        }
     }
 
-    /// Reads and discards all remaining input.
-    pub async fn drain(&mut self) {
-        // An error and the end of input both mean that draining is done.
-        let _ = tokio::io::copy(&mut self.connection, &mut tokio::io::sink()).await;
+    /// True if the last write could not go through.
+    pub fn is_write_blocked(&self) -> bool {
+        self.writing.end.is_some()
     }
 }
 
@@ -59,12 +62,14 @@ impl Read for Now<'_, '_> {
         let mut bytes = ReadBuf::new(bytes);
         let read = Pin::new(&mut self.line.connection).poll_read(self.context, &mut bytes);
         now(self.line.reading.with(read, self.context))?;
+        self.line.read_bytes += bytes.filled().len() as u64;
         Ok(bytes.filled().len())
     }
 }
 
 impl Write for Now<'_, '_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.line.writes += 1;
         let written = Pin::new(&mut self.line.connection).poll_write(self.context, bytes);
         if written.is_ready() && self.line.writing.end.is_some() {
             // This write was blocked and has now gone through, which proves that the peer is alive. So reset the read
@@ -75,6 +80,7 @@ impl Write for Now<'_, '_> {
     }
 
     fn flush(&mut self) -> io::Result<()> {
+        self.line.writes += 1;
         now(Pin::new(&mut self.line.connection).poll_flush(self.context))
     }
 }
