@@ -8,6 +8,7 @@
 
 pub mod api_key;
 pub mod claims;
+mod edge_key;
 pub mod resume;
 pub mod room_key;
 pub mod root_key;
@@ -21,6 +22,7 @@ pub use claims::{
     AccessibleRooms, Claims, GrantedPath, MessagingRights, NEVER, PathPattern, PathRights, QueueRights, Queues, Rights,
     Role, RoomRights, ToolCallRights,
 };
+pub use edge_key::{EdgeGrant, EdgeKey};
 pub use resume::{ResumeToken, ResumeTokenError};
 pub use room_key::{KeyLength, RoomKeyId};
 pub use root_key::{RootKey, SecretIdentity};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use conclave_auth::{AccessibleRooms, Claims, NEVER, Rights, RoomKeyId, TokenId};
+use conclave_auth::{AccessibleRooms, Claims, NEVER, Rights, Role, RoomKeyId, TokenId};
 use conclave_cluster::ClusterTable;
 use conclave_cluster::access::is_revoked_or_expired;
 use conclave_proto::internal::v1::RoomKeyGrant;
@@ -11,7 +11,8 @@ use conclave_proto::status::ApiError;
 use conclave_proto::v1::{GetCallerRequest, IdentityProvider, RedeemInviteRequest};
 use conclave_types::Timestamp;
 
-use crate::signing_keys::is_operator_signing_key;
+use crate::manage::parse_name_field;
+use crate::signing_keys::{check_project_exists, is_operator_signing_key};
 
 /// A caller whose credential was verified.
 #[derive(Debug, Clone)]
@@ -44,6 +45,8 @@ pub enum Credential {
     RoomKey(RoomKeyId),
     /// A token from [`operator_token`](crate::operator_token). Its claims have no meaning, apart from the expiry.
     OperatorToken,
+    /// The word of one of the gateway's edges, which has authenticated the participant itself. It cannot be revoked.
+    Edge,
 }
 
 impl Identity {
@@ -76,6 +79,27 @@ impl Identity {
         Ok(Identity { claims: claims.ok_or_else(ApiError::token_invalid)?.into(), credential: Credential::RoomKey(id) })
     }
 
+    /// Builds the identity for [`EdgeGrant::Owner`](conclave_auth::EdgeGrant::Owner).
+    pub fn of_edge(project: &str, participant: &str, table: &ClusterTable) -> Result<Identity, ApiError> {
+        let claims = Claims {
+            project: parse_name_field("project", project)?,
+            participant: parse_name_field("participant", participant)?,
+            role: Role::default(),
+            rooms: AccessibleRooms::All,
+            rights: Rights::owner(),
+            expires: NEVER,
+        };
+        check_project_exists(table, &claims.project)?;
+        Ok(Identity { claims: claims.into(), credential: Credential::Edge })
+    }
+
+    /// Returns the same identity with `scopes` in place of its permissions.
+    pub fn with_scopes(&self, scopes: &[String]) -> Result<Identity, ApiError> {
+        let rights =
+            Rights::from_scopes(scopes).map_err(|error| ApiError::field_invalid("scopes", &error.to_string()))?;
+        Ok(Identity { claims: Claims { rights, ..(*self.claims).clone() }.into(), credential: self.credential.clone() })
+    }
+
     /// Checks that the credential has neither expired nor been revoked in the cluster table.
     pub fn check(&self, table: &ClusterTable, now: Timestamp) -> Result<(), ApiError> {
         if now >= self.claims.expires {
@@ -96,7 +120,7 @@ impl Identity {
             _ => Err(ApiError::token_revoked("key")),
         };
         let (end, token) = match &self.credential {
-            Credential::OperatorToken => return Ok(None),
+            Credential::OperatorToken | Credential::Edge => return Ok(None),
             Credential::ApiKey { kid, .. } => return key_end(kid),
             Credential::Token { kid, id } => (key_end(kid)?, Some(id)),
             Credential::ProviderToken { provider, settings, id } => match access.providers.get(provider) {

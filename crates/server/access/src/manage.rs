@@ -176,7 +176,10 @@ fn parse_project_name(field: &'static str, name: &str) -> Result<ProjectId, ApiE
 }
 
 /// Parses a name. An error names `field`, the request field that held the text.
-fn parse_name_field<T: std::str::FromStr<Err = NameError>>(field: &'static str, text: &str) -> Result<T, ApiError> {
+pub(crate) fn parse_name_field<T: std::str::FromStr<Err = NameError>>(
+    field: &'static str,
+    text: &str,
+) -> Result<T, ApiError> {
     text.parse().map_err(|error| ApiError::name_invalid(&NameError { field, ..error }))
 }
 

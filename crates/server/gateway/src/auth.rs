@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_access::{Identity, Verified, Verifier};
+use conclave_auth::EdgeGrant;
 use conclave_cluster::{ClusterTable, MetaClient, TableWatch};
 use conclave_proto::status::ApiError;
 use conclave_types::FeatureLevel;
@@ -70,16 +71,28 @@ impl Authority {
     pub async fn authenticate(&self, credential: &str) -> Result<Caller, ApiError> {
         self.core.clock_offset.check()?;
         let table = self.table()?;
-        let identity = match self.verifier.verify(credential, &table, self.core.clock.wall()).await? {
-            Verified::Caller(identity) => identity,
-            Verified::RoomKey(id) => {
-                let grant = Box::pin(self.gone_room_keys.look_up(self, &table, id)).await?;
-                let identity = Identity::of_room_key(id, &grant)?;
-                identity.check(&table, self.core.clock.wall())?;
-                Arc::new(identity)
+        let identity = match self.core.options.edge_key.as_ref().and_then(|key| key.verify(credential)) {
+            None => self.identify(credential, &table).await?,
+            Some(EdgeGrant::Owner { project, participant }) => {
+                Identity::of_edge(&project, &participant, &table)?.into()
+            }
+            Some(EdgeGrant::Caller { credential, scopes }) => {
+                self.identify(&credential, &table).await?.with_scopes(&scopes)?.into()
             }
         };
         self.caller(identity, &table)
+    }
+
+    async fn identify(&self, credential: &str, table: &ClusterTable) -> Result<Arc<Identity>, ApiError> {
+        match self.verifier.verify(credential, table, self.core.clock.wall()).await? {
+            Verified::Caller(identity) => Ok(identity),
+            Verified::RoomKey(id) => {
+                let grant = Box::pin(self.gone_room_keys.look_up(self, table, id)).await?;
+                let identity = Identity::of_room_key(id, &grant)?;
+                identity.check(table, self.core.clock.wall())?;
+                Ok(Arc::new(identity))
+            }
+        }
     }
 
     /// Periodically checks whether the room keys with which open streams authenticated are still valid. Never returns.

@@ -43,6 +43,8 @@ pub struct GatewayOptions {
     /// `aud` does not include this name, but accepts a token without `aud`. By default no name is set, and the gateway
     /// ignores `aud`.
     pub token_audience: Option<String>,
+    /// Key with which the mounted services sign credentials. It must be random. Default none.
+    pub edge_key: Option<conclave_auth::EdgeKey>,
     /// Enables the gRPC reflection service. Default false.
     pub reflection: bool,
     /// Serves the web page at `/`. Default false.
@@ -67,6 +69,7 @@ impl Default for GatewayOptions {
             first_token_within: Duration::from_secs(60),
             min_socket_age: Duration::from_secs(5),
             token_audience: None,
+            edge_key: None,
             reflection: false,
             page: false,
             metrics: false,

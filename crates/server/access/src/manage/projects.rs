@@ -46,6 +46,7 @@ pub(super) fn get_caller(ctx: &Context<'_>, _: v1::GetCallerRequest) -> Result<P
             let kind = if key.is_invite { CredentialKind::Invite } else { CredentialKind::RoomKey };
             (kind, format!("{room}/keys/{}", key.number), None)
         }
+        Credential::Edge => (CredentialKind::Token, String::new(), None),
         Credential::OperatorToken => (CredentialKind::OperatorToken, String::new(), None),
     };
     let key_end = ctx.caller.check_revocation(ctx.table, ctx.now)?;
