@@ -18,7 +18,7 @@ use crate::GatewayOptions;
 use crate::auth::Authority;
 use crate::clock_offset;
 use crate::core::Core;
-use crate::edge::Edge;
+use crate::entrance::{Entrance, guarded_api};
 use crate::in_process::InProcessListener;
 use crate::mounts::{HttpService, Mounts};
 use crate::routing::{LeaderHint, ShardMap};
@@ -38,6 +38,7 @@ pub struct Gateway {
     authority: Arc<Authority>,
     table: TableWatch,
     leaders: watch::Receiver<Arc<LeaderHints>>,
+    api: HttpService,
     mounts: Mounts,
     in_process: InProcessListener,
 }
@@ -54,12 +55,20 @@ impl Gateway {
     ) -> Self {
         let core = Core::new(options, clock);
         let authority = Arc::new(Authority::new(core.clone(), meta, table.clone()));
-        Gateway { core, authority, table, leaders, mounts: Mounts::default(), in_process: InProcessListener::new() }
+        let api = guarded_api(&core, &authority);
+        Gateway {
+            core,
+            authority,
+            table,
+            leaders,
+            api,
+            mounts: Mounts::default(),
+            in_process: InProcessListener::new(),
+        }
     }
 
     /// Passes requests for the path `prefix`, and for all paths below it, to `service`. `prefix` starts with a slash
-    /// and does not end with one. The service sees the whole path. If several prefixes match, the first one mounted
-    /// wins.
+    /// and does not end with one. The service sees the whole path. If several prefixes match, the longest wins.
     ///
     /// The gateway neither authenticates nor limits these requests. If a client disconnects, the gateway drops the
     /// service's future or response body. When the gateway stops, the service should end its open responses.
@@ -78,6 +87,12 @@ impl Gateway {
         self.in_process.network()
     }
 
+    /// Returns the gRPC API as a service, which a mounted service can call without a connection. Calls need a
+    /// credential as usual.
+    pub fn api(&self) -> HttpService {
+        self.api.clone()
+    }
+
     /// Reports the metrics of `sources` together with the gateway's own.
     pub fn add_figures(&self, sources: Vec<Arc<dyn Source>>) {
         self.core.instruments.extra.extend(sources);
@@ -90,9 +105,9 @@ impl Gateway {
 
     /// Serves until `cancel` fires, then closes sessions and streams and gives in-flight calls a grace period.
     pub async fn serve(self, incoming: impl Into<Incoming>, cancel: CancellationToken) {
-        let Gateway { core, authority, table, leaders, mounts, in_process } = self;
+        let Gateway { core, authority, table, leaders, api, mounts, in_process } = self;
         let (health, beside) = beside(&core.options).await;
-        let edge = Edge::new(core.clone(), authority.clone(), mounts, beside);
+        let entrance = Entrance::new(core.clone(), authority.clone(), api, mounts, beside);
         // Randomize each connection's maximum age, so that clients that connected at the same time do not all reconnect
         // at the same time.
         let max_age = || {
@@ -102,8 +117,8 @@ impl Gateway {
         let server = async {
             tokio::select! {
                 biased;
-                () = server::serve(edge.clone(), incoming.into(), max_age, cancel.clone()) => {}
-                () = in_process.serve(edge) => {}
+                () = server::serve(entrance.clone(), incoming.into(), max_age, cancel.clone()) => {}
+                () = in_process.serve(entrance) => {}
             }
             // Upgraded WebSockets outlive their HTTP connections, so wait for them separately.
             core.sockets.wait().await;

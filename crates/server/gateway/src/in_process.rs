@@ -15,13 +15,17 @@ use tokio::task::JoinSet;
 use tonic::body::Body;
 use tower::ServiceExt;
 
-use crate::edge::Edge;
-use crate::pool::{CONNECTION_WINDOW_BYTES, STREAM_WINDOW_BYTES};
+use crate::entrance::Entrance;
+use crate::pool::STREAM_WINDOW_BYTES;
 
 /// Number of connections that can wait to be accepted. A further dial waits until the gateway accepts one.
 const BACKLOG: usize = 16;
 /// Maximum number of unread bytes in each direction of a connection.
 const BUFFER_BYTES: usize = 256 << 10;
+/// The largest window of HTTP/2, so that a few stalled sessions cannot block the others on their connection.
+const CONNECTION_WINDOW_BYTES: u32 = u32::MAX / 2;
+/// Maximum size of a call's headers. An edge's credential can contain its caller's, and a list of scopes.
+const MAX_HEADER_BYTES: u32 = 64 << 10;
 
 /// Accepts the in-memory connections that are dialed through [`InProcessListener::network`].
 pub struct InProcessListener {
@@ -44,13 +48,14 @@ impl InProcessListener {
     }
 
     /// Serves connections, and never returns. Dropping the future closes all connections at once.
-    pub async fn serve(mut self, edge: Edge) {
+    pub async fn serve(mut self, entrance: Entrance) {
         let builder = builder();
         let mut connections = JoinSet::new();
         // The channel never closes, because `self` holds a sender.
         while let Some(connection) = self.dialed.recv().await {
             while connections.try_join_next().is_some() {}
-            let service = edge.clone().map_request(|request: Request<hyper::body::Incoming>| request.map(Body::new));
+            let service =
+                entrance.clone().map_request(|request: Request<hyper::body::Incoming>| request.map(Body::new));
             let served = builder.serve_connection(TokioIo::new(connection), TowerToHyperService::new(service));
             connections.spawn(async move {
                 if let Err(error) = served.await {
@@ -82,6 +87,7 @@ fn builder() -> Builder<TokioExecutor> {
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .max_frame_size(HTTP2_FRAME_BYTES)
+        .max_header_list_size(MAX_HEADER_BYTES)
         .max_concurrent_streams(u32::MAX)
         .max_pending_accept_reset_streams(usize::MAX)
         .max_local_error_reset_streams(None);

@@ -8,14 +8,15 @@
 //!
 //! There are three request paths: [`unary`] for unary calls, [`stream`] for server streams and [`session`] for
 //! sessions. Streams and sessions survive a host failure. All three paths use [`retry_loop`] to pick a host, following
-//! the rules in [`retry`]. Start reading at [`edge`], where calls come in.
+//! the rules in [`retry`]. Start reading at [`entrance`], where calls come in.
 //!
 //! Other protocols are served by services that other crates [mount](Gateway::mount) on the gateway.
 
 mod auth;
+mod calls;
 mod clock_offset;
 mod core;
-mod edge;
+mod entrance;
 mod frames;
 mod gateway;
 mod in_process;

@@ -4,10 +4,11 @@
 use std::convert::Infallible;
 
 use bytes::Bytes;
+use conclave_auth::{EdgeGrant, EdgeKey};
 use conclave_client::Client;
 use conclave_gateway::{Gateway, GatewayOptions};
 use conclave_network::Network;
-use conclave_proto::v1::{ErrorReason, GetRoomRequest};
+use conclave_proto::v1::{ErrorReason, GetCallerRequest, GetRoomRequest};
 use http::{Request, Response};
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
@@ -20,8 +21,10 @@ use tower::service_fn;
 use tower::util::BoxCloneSyncService;
 
 use crate::cluster::{Cluster, Host};
-use crate::front::{Front, token};
+use crate::front::{Front, signed, token};
 use crate::{await_with_timeout, reason};
+
+const EDGE_SECRET: [u8; 32] = [3; 32];
 
 /// Writes the body of a response. The body ends when this sender is dropped.
 type BodyWriter = mpsc::Sender<Result<Frame<Bytes>, Infallible>>;
@@ -56,7 +59,8 @@ impl Scene {
             gateway.mount("/mounted", BoxCloneSyncService::new(service));
             network = gateway.in_process_network();
         };
-        let front = Front::start_with_gateway_setup(mount, vec![host.address.clone()], GatewayOptions::default()).await;
+        let options = GatewayOptions { edge_key: Some(EdgeKey::new(EDGE_SECRET)), ..GatewayOptions::default() };
+        let front = Front::start_with_gateway_setup(mount, vec![host.address.clone()], options).await;
         front.answer();
         Scene { front, client: Client::connect_lazy_over(&network, "gateway").unwrap(), requests, _host: host }
     }
@@ -85,7 +89,8 @@ fn get_room() -> GetRoomRequest {
 #[tokio::test]
 async fn mounted_service_gets_only_requests_below_its_prefix_and_sees_the_whole_path() {
     let mut scene = Scene::start().await;
-    scene.post("/mounted-elsewhere", "close").await;
+    let (_, head) = scene.post("/mounted-elsewhere", "close").await;
+    assert!(head.starts_with("http/1.1 404"), "{head}");
     assert!(scene.requests.is_empty());
     for (target, path) in [("/mounted?a=b", "/mounted"), ("/mounted/v1/me", "/mounted/v1/me")] {
         let (_connection, head) = scene.post(target, "close").await;
@@ -136,4 +141,26 @@ async fn gateway_keeps_serving_in_process_calls_during_shutdown_until_external_r
     let stopped = tokio::time::timeout(std::time::Duration::from_secs(4), scene.front.served).await;
     stopped.expect("the open in-process connection does not delay the shutdown").unwrap();
     assert!(await_with_timeout(client.get_room(get_room())).await.is_err());
+}
+
+#[tokio::test]
+async fn edge_acts_under_a_name_or_with_other_scopes_for_a_valid_caller() {
+    let scene = Scene::start().await;
+    let identify = async |credential: String| {
+        let client = scene.client.with_token(&credential).unwrap();
+        await_with_timeout(client.get_caller(GetCallerRequest {})).await.map(|response| response.caller.unwrap())
+    };
+    let key = EdgeKey::new(EDGE_SECRET);
+    let owner = |project: &str| EdgeGrant::Owner { project: project.into(), participant: "zoe".into() };
+    assert_eq!(identify(key.sign(&owner("demo"))).await.unwrap().participant, "zoe");
+    assert_eq!(reason(identify(key.sign(&owner("other"))).await), Some(ErrorReason::ProjectNotFound));
+    assert_eq!(reason(identify(EdgeKey::new([4; 32]).sign(&owner("demo"))).await), Some(ErrorReason::TokenInvalid));
+
+    let with_sync = |credential| key.sign(&EdgeGrant::Caller { credential, scopes: vec!["sync".into()] });
+    let token = token();
+    let mut expected = identify(token.clone()).await.unwrap();
+    expected.scopes = vec!["sync".into()];
+    assert_eq!(identify(with_sync(token)).await.unwrap(), expected);
+    let expired = signed(6, std::time::Duration::from_secs(1));
+    assert_eq!(reason(identify(with_sync(expired)).await), Some(ErrorReason::TokenExpired));
 }

@@ -36,6 +36,8 @@ use crate::{projects, websocket, wire};
 
 type Handled = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> + Send>>;
 
+/// Prefix of all gRPC content types.
+const GRPC: &[u8] = b"application/grpc";
 /// Prefix of the gRPC-Web content types.
 const GRPC_WEB: &[u8] = b"application/grpc-web";
 /// Time for which a browser may cache a CORS preflight response.
@@ -53,7 +55,7 @@ const OVERLOADED_FOR: Duration = Duration::from_millis(250);
 /// - the web page;
 /// - health checks and reflection, without load shedding, so that an overloaded gateway still reports that it is alive.
 #[derive(Clone)]
-pub struct Edge {
+pub struct Entrance {
     core: Arc<Core>,
     authority: Arc<Authority>,
     guarded: HttpService,
@@ -63,41 +65,20 @@ pub struct Edge {
     beside: Routes,
 }
 
-impl Edge {
-    pub fn new(core: Arc<Core>, authority: Arc<Authority>, mounts: Mounts, beside: Routes) -> Self {
-        let max_calls = core.options.max_calls;
-        let (called, admitting) = ((core.clone(), authority.clone()), authority.clone());
-        let calls = service_fn(move |request| {
-            let (core, authority) = called.clone();
-            async move { Ok::<_, Infallible>(handle(core, &authority, request).await) }
-        });
-        let guarded = ServiceBuilder::new()
-            // Load shedding is outermost, so that a rejection is cheap. A call over the concurrency limit fails at once
-            // instead of queueing until its caller times out.
-            .load_shed()
-            // The time spent verifying a call's token already counts towards the concurrency limit. A session or server
-            // stream stops counting once the gateway has spawned its task. `max_sessions` and `max_streams` limit how
-            // many sessions and streams stay open.
-            .concurrency_limit(max_calls)
-            // Authentication is the last layer before the handler, so the handler receives only calls with a verified
-            // token.
-            .layer_fn(move |inner| Admit::new(admitting.clone(), inner))
-            .service(calls);
-        let guarded = HttpService::new(service_fn(move |request: Request<Body>| {
-            let guarded = guarded.clone();
-            async move {
-                Ok(match guarded.oneshot(request).await {
-                    Ok(reply) => reply.response().await,
-                    Err(error) => middleware_error_response(error),
-                })
-            }
-        }));
+impl Entrance {
+    pub fn new(
+        core: Arc<Core>,
+        authority: Arc<Authority>,
+        guarded: HttpService,
+        mounts: Mounts,
+        beside: Routes,
+    ) -> Self {
         let web = HttpService::new(with_grpc_web_and_cors(guarded.clone()));
-        Edge { core, authority, guarded, web, mounts: Arc::new(mounts), beside }
+        Entrance { core, authority, guarded, web, mounts: Arc::new(mounts), beside }
     }
 }
 
-impl Service<Request<Body>> for Edge {
+impl Service<Request<Body>> for Entrance {
     type Response = Response<Body>;
     type Error = Infallible;
     type Future = Handled;
@@ -121,10 +102,43 @@ impl Service<Request<Body>> for Edge {
         } else if self.core.options.metrics && request.uri().path() == page::PATH {
             let answer = page::response(&Figures::of(&*self.core));
             Box::pin(ready(Ok(answer.map(Body::new))))
-        } else {
+        } else if request.headers().get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(GRPC)) {
             Box::pin(self.beside.clone().oneshot(request))
+        } else {
+            Box::pin(ready(Ok(not_found())))
         }
     }
+}
+
+/// Returns the service for `conclave.v1` over gRPC, with load shedding and authentication.
+pub fn guarded_api(core: &Arc<Core>, authority: &Arc<Authority>) -> HttpService {
+    let max_calls = core.options.max_calls;
+    let (called, admitting) = ((core.clone(), authority.clone()), authority.clone());
+    let calls = service_fn(move |request| {
+        let (core, authority) = called.clone();
+        async move { Ok::<_, Infallible>(handle(core, &authority, request).await) }
+    });
+    let guarded = ServiceBuilder::new()
+        // Load shedding is outermost, so that a rejection is cheap. A call over the concurrency limit fails at once
+        // instead of queueing until its caller times out.
+        .load_shed()
+        // The time spent verifying a call's token already counts towards the concurrency limit. A session or server
+        // stream stops counting once the gateway has spawned its task. `max_sessions` and `max_streams` limit how
+        // many sessions and streams stay open.
+        .concurrency_limit(max_calls)
+        // Authentication is the last layer before the handler, so the handler receives only calls with a verified
+        // token.
+        .layer_fn(move |inner| Admit::new(admitting.clone(), inner))
+        .service(calls);
+    HttpService::new(service_fn(move |request: Request<Body>| {
+        let guarded = guarded.clone();
+        async move {
+            Ok(match guarded.oneshot(request).await {
+                Ok(reply) => reply.response().await,
+                Err(error) => middleware_error_response(error),
+            })
+        }
+    }))
 }
 
 async fn handle(core: Arc<Core>, authority: &Authority, request: Request<Body>) -> Reply {
@@ -144,6 +158,7 @@ async fn handle(core: Arc<Core>, authority: &Authority, request: Request<Body>) 
     match method.kind {
         Kind::Session => return session::connect(&core, caller, &parts.headers, body).into(),
         Kind::Stream => return stream::open(&core, caller, method, &parts.headers, body),
+        Kind::Call | Kind::CallStream => return crate::calls::open(&core, caller, method, parts.headers, body),
         _ => {}
     }
     let path = method.path;
@@ -185,10 +200,19 @@ async fn answer(authority: &Authority, call: &Call<'_>, method: &Method, body: B
             Ok(wire::answered(framed(&page)))
         }
         Kind::Limits => Ok(wire::answered(framed(&limits::told()))),
-        Kind::Session | Kind::Stream | Kind::Unspecified => {
+        Kind::Session | Kind::Stream | Kind::Call | Kind::CallStream | Kind::Unspecified => {
             Err(ApiError::unimplemented("a stream as a unary call").into())
         }
     }
+}
+
+/// Returns the problem details (RFC 9457) for a path that nothing serves.
+fn not_found() -> Response<Body> {
+    let problem = r#"{"type":"about:blank","title":"Not Found","status":404,"detail":"there is nothing at this path"}"#;
+    let mut response = Response::new(Body::new(problem.to_owned()));
+    *response.status_mut() = http::StatusCode::NOT_FOUND;
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/problem+json"));
+    response
 }
 
 /// True if the request is native gRPC over HTTP/2, and not gRPC-Web.
@@ -222,5 +246,5 @@ fn middleware_error_response(error: tower::BoxError) -> Response<Body> {
         return wire::refused(&ApiError::overloaded(OVERLOADED_FOR).into());
     }
     tracing::error!(%error, "gateway middleware failed");
-    wire::refused(&ApiError::internal("edge").into())
+    wire::refused(&ApiError::internal("entrance").into())
 }
