@@ -49,6 +49,8 @@ pub enum Values {
     OneOf(&'static [&'static str]),
     /// Names of the API methods, such as `QueueService/SendItems`.
     Methods,
+    /// Names that are constants in the code of another crate, at most this many.
+    Constants(usize),
 }
 
 impl Metric {
@@ -116,6 +118,7 @@ impl Values {
         match (self, value) {
             (Values::Below(bound), LabelValue::Number(number)) => number < *bound,
             (Values::OneOf(names), LabelValue::Name(name)) => names.contains(&name),
+            (Values::Constants(_), LabelValue::Name(_)) => true,
             (Values::Methods, LabelValue::Name(name)) => name.contains('/'),
             (Values::Below(_), LabelValue::Name(_)) | (_, LabelValue::Number(_)) => false,
         }

@@ -31,8 +31,8 @@ macro_rules! section {
 }
 
 /// All sections, in the order in which `docs/telemetry.md` lists them.
-pub static SECTIONS: [&Section; 9] =
-    [&CLUSTER, &REPLICAS_OF_A_HOST, &WRITES, &STORE, &QUEUES, &GATEWAY, &CLOCKS, &TLS, &PROCESS];
+pub static SECTIONS: [&Section; 10] =
+    [&CLUSTER, &REPLICAS_OF_A_HOST, &WRITES, &STORE, &QUEUES, &GATEWAY, &EDGES, &CLOCKS, &TLS, &PROCESS];
 
 /// The `shard` label. A cluster has at most 4,096 shards, fixed when it is created.
 const BY_SHARD: &[Label] = &[Label { name: "shard", values: Values::Below(4_096) }];
@@ -43,6 +43,15 @@ const PORT: Label = Label { name: "port", values: Values::OneOf(&["client", "nod
 const BY_TLS_FILE: &[Label] = &[PORT, Label { name: "file", values: Values::OneOf(&["certificate", "ca"]) }];
 const BY_CALL: &[Label] =
     &[Label { name: "method", values: Values::Methods }, Label { name: "code", values: Values::OneOf(&CODES) }];
+const EDGE: Label = Label { name: "edge", values: Values::Constants(6) };
+const BY_OPERATION: &[Label] = &[
+    EDGE,
+    Label { name: "operation", values: Values::Constants(160) },
+    Label { name: "outcome", values: Values::OneOf(&EDGE_OUTCOMES) },
+];
+
+/// The ways in which an operation of an edge can end.
+pub const EDGE_OUTCOMES: [&str; 4] = ["ok", "refused", "failed", "cancelled"];
 
 /// Names of the gRPC status codes, indexed by number.
 pub const CODES: [&str; 17] = [
@@ -222,6 +231,18 @@ section! { TLS "Hosts and gateways with TLS":
          port that requires TLS.";
 }
 
+section! { EDGES "Edges of a gateway":
+    EDGE_DURATION "conclave.edge.operation.duration" Histogram(TIMES), Seconds, BY_OPERATION,
+        "Duration of the operations of an edge, including those that wait on purpose. The outcome is `ok`, `refused` \
+         (the client's mistake), `failed` (the cluster's) or `cancelled`.";
+    EDGE_WAITS "conclave.edge.waits" Gauge, Count("wait"), &[EDGE],
+        "Waiting calls, event streams and WebSockets of an edge.";
+    EDGE_MIRRORED "conclave.edge.mirrored" Gauge, Bytes, &[EDGE],
+        "Size of the state entries that an edge keeps in memory; at most `gateway.mirror_mib`.";
+    EDGE_CONFLICTS "conclave.edge.conflicts" Counter, Count("commit"), &[EDGE],
+        "Commits that an edge planned again because another writer came first.";
+}
+
 section! { CLOCKS "Clocks":
     CLOCK_OFFSET "conclave.clock.offset" Gauge, Seconds, &[],
         "Time by which the clock of this host or gateway is ahead of a majority of the hosts; negative if it is \
@@ -325,6 +346,7 @@ mod tests {
                 Values::OneOf(names) => names.len(),
                 // An upper bound on the number of API methods.
                 Values::Methods => 100,
+                Values::Constants(most) => most,
             };
             metric.labels.iter().map(values).product()
         };

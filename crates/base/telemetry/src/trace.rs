@@ -116,6 +116,37 @@ pub fn host_call_span(path: &str, headers: &impl Headers) -> Span {
     caller.map_or_else(Span::none, |caller| with_parent_context(caller, call!(TARGET, path)))
 }
 
+/// Creates the span of an operation of an edge, named `EDGE/OPERATION`. Without trace context it may begin a new trace.
+pub fn edge_span(edge: &str, operation: &str, headers: &impl Headers) -> Span {
+    macro_rules! span {
+        ($target:expr) => {
+            tracing::info_span!(
+                target: $target,
+                parent: None,
+                "operation",
+                otel.name = format!("{edge}/{operation}"),
+                otel.kind = "server",
+                otel.status_code = Empty,
+                conclave.outcome = Empty,
+                conclave.room = Empty,
+            )
+        };
+    }
+    match caller(headers) {
+        None => span!(BEGINNING),
+        Some(caller) if is_sampled_context(&caller) => with_parent_context(caller, span!(TARGET)),
+        Some(_) => Span::none(),
+    }
+}
+
+/// Records one of [`EDGE_OUTCOMES`](crate::metrics::EDGE_OUTCOMES) on the span.
+pub fn edge_span_ended(span: &Span, outcome: &str) {
+    span.record("conclave.outcome", outcome);
+    if outcome == "failed" {
+        span.record("otel.status_code", "error");
+    }
+}
+
 /// Records the call's room on the span.
 pub fn record_room_on_span(span: &Span, room: &str) {
     span.record("conclave.room", room);

@@ -61,7 +61,19 @@ fn metric_label_names_match_the_documented_list() {
     names.dedup();
     assert_eq!(
         names,
-        ["code", "direction", "family", "file", "membership", "method", "port", "shard"],
+        [
+            "code",
+            "direction",
+            "edge",
+            "family",
+            "file",
+            "membership",
+            "method",
+            "operation",
+            "outcome",
+            "port",
+            "shard"
+        ],
         "as docs/telemetry.md lists them"
     );
 }

@@ -1,0 +1,54 @@
+//! Makes calls under a participant's name, so that hosts record the right writer.
+
+use std::sync::Arc;
+
+use conclave_auth::EdgeGrant;
+use conclave_client::{Client, ClientError};
+use conclave_proto::methods::Call;
+
+use crate::{Edge, Room};
+
+/// An edge together with the credential for its calls. Clones are cheap.
+#[derive(Clone)]
+pub struct Actor {
+    pub edge: Edge,
+    pub project: Arc<str>,
+    pub(crate) credential: Arc<str>,
+}
+
+impl Edge {
+    /// Acts as `participant`, with every permission in every room of the project. The edge must itself authenticate
+    /// that participant and check its permissions: the credential neither expires nor can be revoked.
+    ///
+    /// Calls fail if the project does not exist, or if the name is not 1 to 128 bytes without `/` and control
+    /// characters.
+    pub fn actor(&self, project: &str, participant: &str) -> Actor {
+        self.actor_with(project, &EdgeGrant::Owner { project: project.into(), participant: participant.into() })
+    }
+
+    /// Acts as `conclave-EDGE`, for work that no single caller has asked for.
+    pub fn own_actor(&self, project: &str) -> Actor {
+        self.actor(project, &format!("conclave-{}", self.0.name))
+    }
+
+    pub(crate) fn actor_with(&self, project: &str, grant: &EdgeGrant) -> Actor {
+        Actor { edge: self.clone(), project: project.into(), credential: self.0.environment.key.sign(grant).into() }
+    }
+}
+
+impl Actor {
+    /// Returns a client for streams and sessions.
+    pub fn client(&self) -> Result<Client, ClientError> {
+        self.edge.client(&self.credential)
+    }
+
+    /// Makes one unary call; see [`Edge::call`].
+    pub async fn call<R: Call>(&self, request: R) -> Result<R::Response, ClientError> {
+        self.edge.call(&self.credential, request).await
+    }
+
+    /// Returns a handle for a room of the project, which need not exist. `name` has no prefix `rooms/`.
+    pub fn room(&self, name: &str) -> Room {
+        Room { actor: self.clone(), name: name.into() }
+    }
+}

@@ -1,0 +1,172 @@
+//! Holds what all requests to one edge share, and makes the edge's calls to its gateway.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use conclave_auth::EdgeKey;
+use conclave_client::{Client, ClientError};
+use conclave_network::Network;
+use conclave_outgoing::Outgoing;
+use conclave_proto::methods::Call;
+use conclave_telemetry::trace;
+use conclave_websocket::{Refused, Upgrade};
+use http::{HeaderMap, Request, Response};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+use tracing::Span;
+
+use crate::metrics::Instruments;
+use crate::mirror::Budget;
+use crate::{Body, HttpService, unavailable};
+
+/// Number of connections to the gateway. One task serves each connection, so several use more cores.
+const CONNECTIONS: usize = 16;
+/// Maximum number of concurrent calls from one edge to the gateway. The gateway has its own limit on the concurrent
+/// calls of all its clients. This number leaves most of that capacity to other clients.
+const MAX_CALLS: usize = 512;
+/// Time after which an unanswered call stops counting against `MAX_CALLS`. Otherwise, calls that wait for a shard
+/// without a leader could use up the limit and block all other calls.
+const COUNTED_FOR: Duration = Duration::from_millis(500);
+/// Time limit of one call to the gateway. It includes the time that the call waits while `MAX_CALLS` other calls are
+/// running. The limit exceeds the 10 s for which the gateway itself retries.
+const CALL_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The things that a gateway's process gives to all its edges.
+#[derive(Clone)]
+pub struct Environment {
+    /// A network in which every address leads to the gateway.
+    pub network: Network,
+    /// The gateway's gRPC API without a connection.
+    pub api: HttpService,
+    /// Signs credentials that the gateway accepts.
+    pub key: EdgeKey,
+    /// Changes whenever a key or token may have been revoked.
+    pub revocations: watch::Receiver<()>,
+    /// Cancelled when the gateway begins to stop.
+    pub closing: CancellationToken,
+    /// True if the gateway's port uses TLS.
+    pub tls: bool,
+    pub outgoing: Arc<Outgoing>,
+}
+
+/// The budgets of one edge at one gateway. Edges share no budget, so the clients of one cannot shut out another's.
+#[derive(Debug, Clone, Copy)]
+pub struct Limits {
+    /// Maximum number of waiting calls, event streams and WebSockets, counted together. Default 50,000.
+    pub max_waits: usize,
+    /// Maximum size of the entries in all mirrors. Default 256 MiB.
+    pub mirror_bytes: usize,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Limits { max_waits: 50_000, mirror_bytes: 256 << 20 }
+    }
+}
+
+/// One edge at one gateway. Clones are cheap and share everything.
+#[derive(Clone)]
+pub struct Edge(pub(crate) Arc<Shared>);
+
+pub(crate) struct Shared {
+    pub name: &'static str,
+    pub environment: Environment,
+    pub limits: Limits,
+    pub instruments: Instruments,
+    pub waits: Arc<Semaphore>,
+    pub mirror_budget: Arc<Budget>,
+    clients: Vec<Client>,
+    next_client: AtomicUsize,
+    calls: Arc<Semaphore>,
+}
+
+impl Edge {
+    /// Creates the edge `name`, which connects at its first call. Must be called inside a tokio runtime.
+    pub fn new(name: &'static str, environment: Environment, limits: Limits) -> Edge {
+        let connect = |_| Client::connect_lazy_over(&environment.network, "gateway:80").expect("the address is valid");
+        let limits = Limits { max_waits: limits.max_waits.min(Semaphore::MAX_PERMITS), ..limits };
+        Edge(Arc::new(Shared {
+            clients: (0..CONNECTIONS).map(connect).map(Client::with_request_ids).collect(),
+            next_client: AtomicUsize::new(0),
+            calls: Arc::new(Semaphore::new(MAX_CALLS)),
+            waits: Arc::new(Semaphore::new(limits.max_waits)),
+            mirror_budget: Budget::new(limits.mirror_bytes),
+            instruments: Instruments::default(),
+            name,
+            environment,
+            limits,
+        }))
+    }
+
+    /// Returns the token that is cancelled when the gateway begins to stop. The edge must then end its open responses.
+    pub fn closing(&self) -> &CancellationToken {
+        &self.0.environment.closing
+    }
+
+    /// True if the gateway's port uses TLS.
+    pub fn tls(&self) -> bool {
+        self.0.environment.tls
+    }
+
+    /// Returns the client for all requests whose address a tenant chooses.
+    pub fn outgoing(&self) -> &Outgoing {
+        &self.0.environment.outgoing
+    }
+
+    /// Returns a permit for one waiting call, event stream or WebSocket. Fails if [`Limits::max_waits`] are open.
+    pub fn acquire_wait_permit(&self) -> Result<OwnedSemaphorePermit, ClientError> {
+        self.0.waits.clone().try_acquire_owned().map_err(|_| unavailable("too many calls wait at this gateway"))
+    }
+
+    /// Accepts a WebSocket handshake. Return the response, and await [`Upgrade::socket`] in a task that holds a
+    /// [wait permit](Self::acquire_wait_permit).
+    pub fn upgrade<B>(&self, request: &mut Request<B>) -> Result<(Response<Body>, Upgrade), Refused> {
+        Ok((conclave_websocket::accept(request.method(), request.headers())?, Upgrade::of(request)))
+    }
+
+    /// Returns the gateway's gRPC API, for requests that are already encoded and carry their own credential.
+    pub fn api(&self) -> HttpService {
+        self.0.environment.api.clone()
+    }
+
+    /// Returns a client for streams and sessions.
+    pub fn client(&self, credential: &str) -> Result<Client, ClientError> {
+        self.next_client().with_token(credential)
+    }
+
+    /// Makes one unary call within the edge's budget of calls, and within 15 s. A write gets a request id.
+    pub async fn call<R: Call>(&self, credential: &str, request: R) -> Result<R::Response, ClientError> {
+        let client = self.client_in_current_trace(credential)?;
+        let calls = self.0.calls.clone();
+        let call = async move {
+            let permit = calls.acquire().await;
+            let mut call = pin!(client.call(request));
+            if let Ok(answer) = timeout(COUNTED_FOR, &mut call).await {
+                return answer;
+            }
+            drop(permit);
+            call.await
+        };
+        // Run the call in its own task, so that it progresses even if this future is not polled. That happens when this
+        // future runs inside an HTTP response body whose client has stopped reading. A stalled call would never release
+        // its semaphore permit.
+        match AbortOnDropHandle::new(tokio::spawn(timeout(CALL_TIMEOUT, call))).await {
+            Ok(Ok(answer)) => answer,
+            _ => Err(unavailable("the cluster did not answer in time")),
+        }
+    }
+
+    fn client_in_current_trace(&self, credential: &str) -> Result<Client, ClientError> {
+        let mut headers = HeaderMap::new();
+        trace::inject(&Span::current(), &mut headers);
+        Ok(self.client(credential)?.with_headers(headers))
+    }
+
+    fn next_client(&self) -> &Client {
+        &self.0.clients[self.0.next_client.fetch_add(1, Ordering::Relaxed) % CONNECTIONS]
+    }
+}
