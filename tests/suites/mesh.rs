@@ -12,6 +12,7 @@ macro_rules! run_checks {
 
 mod bad_input;
 mod claims;
+mod edge;
 mod failures;
 mod fixture;
 mod keys;

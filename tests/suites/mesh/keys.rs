@@ -17,6 +17,10 @@ use prost::Message;
 use serde_json::{Value, json};
 use tonic::Code;
 
+use crate::mesh::edge::{
+    hosts_record_the_caller_and_revoking_the_name_of_the_edge_stops_nothing,
+    meshwork_over_the_mirror_budget_is_refused_and_counted_as_failed,
+};
 use crate::mesh::fixture::{Fixture, PendingWaitCall, history, list, text};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -31,6 +35,8 @@ async fn keys_and_invites_grant_only_their_own_rights_and_stop_working_when_revo
             guest_who_names_another_agent_gets_403,
             concurrent_redemptions_create_one_key,
             join_page_shows_markup_in_a_role_as_text,
+            hosts_record_the_caller_and_revoking_the_name_of_the_edge_stops_nothing,
+            meshwork_over_the_mirror_budget_is_refused_and_counted_as_failed,
         ]
     )
 }
@@ -113,13 +119,18 @@ async fn account_token_revoked_during_a_wait_ends_the_wait(fixture: &Fixture) ->
     let alice = fixture.copy_using_second_gateway(&alice);
     let wait = PendingWaitCall::begin(&alice).await?;
 
+    let request = RevokeTokenRequest { parent: "projects/default".to_owned(), token, ..Default::default() };
+    operator(fixture).await?.revoke_token(request).await?;
+    wait.assert_ends_with_error("revoked").await?;
+    alice.call_tool_without_checking_status("status", json!({})).await?.expect_status(401).map(drop)
+}
+
+/// Returns a client that may manage projects.
+pub async fn operator(fixture: &Fixture) -> Result<conclave_client::Client> {
     let table = fixture.cluster.table().await?;
     let now = Timestamp(SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis() as u64);
     let operator_token = conclave_access::operator_token(&table, &CLUSTER_TOKEN.parse()?, now);
-    let request = RevokeTokenRequest { parent: "projects/default".to_owned(), token, ..Default::default() };
-    fixture.cluster.connect(&operator_token).await?.revoke_token(request).await?;
-    wait.assert_ends_with_error("revoked").await?;
-    alice.call_tool_without_checking_status("status", json!({})).await?.expect_status(401).map(drop)
+    fixture.cluster.connect(&operator_token).await
 }
 
 async fn guest_who_names_another_agent_gets_403(fixture: &Fixture) -> Result<()> {

@@ -10,8 +10,13 @@ mod meshworks;
 
 use std::sync::Arc;
 
+use axum::Router;
+use bytes::Bytes;
+use conclave_edge::HttpService;
+use conclave_edge::web::{Refuse, limit_body, same_origin};
+use futures::future::BoxFuture;
 use http::request::Parts;
-use http::{Request, Response, StatusCode};
+use http::{Response, StatusCode};
 use serde_json::{Value, json};
 
 use crate::caller::Caller;
@@ -22,46 +27,85 @@ use crate::web::{self, Body};
 
 pub(crate) const PREFIX: &str = "/mesh/v1/";
 
-pub(crate) async fn handle(shared: Arc<Shared>, request: Request<Body>) -> Response<Body> {
-    let (request, body) = request.into_parts();
-    route(shared, &request, body).await.unwrap_or_else(|error| web::error(&error))
+pub(crate) fn service(shared: &Arc<Shared>) -> HttpService {
+    let shared = shared.clone();
+    let handle = move |request: Parts, body: Bytes| async move {
+        let path = request.uri.path().strip_prefix(PREFIX).unwrap_or_default();
+        let path: Vec<&str> = path.trim_end_matches('/').split('/').collect();
+        let (name, answer) = route(&shared, &request, &path, &body);
+        let response = async { answer.await.unwrap_or_else(|error| web::error(&error)) };
+        shared.edge.observe(name, &request.headers, response).await
+    };
+    let refuse: Refuse = |refusal| web::error(&refusal.into());
+    let router = limit_body(Router::new().fallback(handle), web::MAX_BODY_BYTES, refuse);
+    conclave_edge::web::service(same_origin(router, refuse))
 }
 
-async fn route(shared: Arc<Shared>, request: &Parts, body: Body) -> Result<Response<Body>> {
-    web::check_origin(request)?;
-    let path = request.uri.path().strip_prefix(PREFIX).unwrap_or_default();
-    let path: Vec<&str> = path.trim_end_matches('/').split('/').collect();
-    let (method, base_url) = (request.method.as_str(), web::base_url(request, shared.options.tls));
-    // Read the body before authenticating. Otherwise a client could authenticate, delay the body, and have the request
-    // run after its key was revoked.
-    let body = web::read_body(body).await?;
-    if (method, &path[..]) == ("POST", &["join"]) {
-        return Ok(created(Box::pin(invites::join(&shared, body::parse(&body)?, &base_url)).await?));
-    }
-    let caller = Arc::new(Caller::authenticate(shared, web::bearer(&request.headers)?).await?);
-    let answer = match (method, &path[..]) {
-        ("GET", ["me"]) => meshworks::me(&caller).await?,
-        ("GET", ["meshworks"]) => Box::pin(meshworks::list(&caller)).await?,
-        ("GET", ["meshworks", name, "board"]) => Box::pin(meshworks::board(&caller, name)).await?,
-        ("GET", ["meshworks", name, "events"]) => return Box::pin(events::open(caller, name, request)).await,
-        ("GET", ["meshworks", name, "agents", agent]) => agents::describe(caller, name, agent).await?,
+/// Returns the name of the request's operation, and the future that answers it.
+fn route<'a>(
+    shared: &'a Arc<Shared>,
+    request: &'a Parts,
+    path: &'a [&'a str],
+    body: &'a Bytes,
+) -> (&'static str, BoxFuture<'a, Result<Response<Body>>>) {
+    let caller =
+        async move { Caller::authenticate(shared.clone(), web::bearer(&request.headers)?).await.map(Arc::new) };
+    let base_url = web::base_url(request, shared.edge.tls());
+    match (request.method.as_str(), path) {
+        ("POST", ["join"]) => (
+            "api.join",
+            Box::pin(async move { invites::join(shared, body::parse(body)?, &base_url).await.map(created) }),
+        ),
+        ("GET", ["me"]) => ("api.me", Box::pin(async move { meshworks::me(&*caller.await?).await.map(ok) })),
+        ("GET", ["meshworks"]) => {
+            ("api.list_meshworks", Box::pin(async move { meshworks::list(&*caller.await?).await.map(ok) }))
+        }
+        ("GET", ["meshworks", name, "board"]) => {
+            ("api.board", Box::pin(async move { meshworks::board(&*caller.await?, name).await.map(ok) }))
+        }
+        ("GET", ["meshworks", name, "events"]) => {
+            ("api.events", Box::pin(async move { events::open(caller.await?, name, request).await }))
+        }
+        ("GET", ["meshworks", name, "agents", agent]) => {
+            ("api.get_agent", Box::pin(async move { agents::describe(caller.await?, name, agent).await.map(ok) }))
+        }
         ("GET", ["meshworks", name, "agents", agent, "messages"]) => {
-            agents::read(caller, name, agent, &request.uri).await?
+            ("api.read", Box::pin(async move { agents::read(caller.await?, name, agent, &request.uri).await.map(ok) }))
         }
-        ("DELETE", ["meshworks", name, "agents", agent, "window"]) => agents::free(caller, name, agent).await?,
-        ("POST", ["meshworks", name, "messages"]) => {
-            return Ok(created(Box::pin(agents::send(caller, name, body::parse(&body)?)).await?));
+        ("DELETE", ["meshworks", name, "agents", agent, "window"]) => {
+            ("api.free_agent", Box::pin(async move { agents::free(caller.await?, name, agent).await.map(ok) }))
         }
-        ("POST", ["meshworks", name, "invites"]) => {
-            return Ok(created(Box::pin(invites::create(&caller, name, body::parse(&body)?, &base_url)).await?));
+        ("POST", ["meshworks", name, "messages"]) => (
+            "api.send",
+            Box::pin(async move { agents::send(caller.await?, name, body::parse(body)?).await.map(created) }),
+        ),
+        ("POST", ["meshworks", name, "invites"]) => (
+            "api.create_invite",
+            Box::pin(async move {
+                invites::create(&*caller.await?, name, body::parse(body)?, &base_url).await.map(created)
+            }),
+        ),
+        ("GET", ["meshworks", name, "invites"]) => {
+            ("api.list_invites", Box::pin(async move { invites::list(&*caller.await?, name).await.map(ok) }))
         }
-        ("GET", ["meshworks", name, "invites"]) => invites::list(&caller, name).await?,
-        ("DELETE", ["invites", id]) => Box::pin(invites::revoke(&caller, id)).await?,
-        ("GET", ["meshworks", name, "members"]) => members::list(&caller, name).await?,
-        ("DELETE", ["meshworks", name, "members", id]) => Box::pin(members::revoke(&caller, name, id)).await?,
-        _ => return Err(Error::new(Code::NotFound, "the management API has no such method and path")),
-    };
-    Ok(web::json(StatusCode::OK, &Value::Object(answer)))
+        ("DELETE", ["invites", id]) => {
+            ("api.revoke_invite", Box::pin(async move { invites::revoke(&*caller.await?, id).await.map(ok) }))
+        }
+        ("GET", ["meshworks", name, "members"]) => {
+            ("api.list_members", Box::pin(async move { members::list(&*caller.await?, name).await.map(ok) }))
+        }
+        ("DELETE", ["meshworks", name, "members", id]) => {
+            ("api.revoke_member", Box::pin(async move { members::revoke(&*caller.await?, name, id).await.map(ok) }))
+        }
+        _ => {
+            let unknown = Error::new(Code::NotFound, "the management API has no such method and path");
+            ("api.unknown", Box::pin(async move { caller.await.and(Err(unknown)) }))
+        }
+    }
+}
+
+fn ok(answer: Answer) -> Response<Body> {
+    web::json(StatusCode::OK, &Value::Object(answer))
 }
 
 fn created(answer: Answer) -> Response<Body> {

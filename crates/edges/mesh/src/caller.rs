@@ -3,9 +3,8 @@
 use std::sync::Arc;
 
 use conclave_client::ClientError;
-use conclave_proto::v1::{self, CredentialKind, GetCallerRequest};
-use prost_types::Timestamp;
-use tokio::sync::watch;
+pub(crate) use conclave_edge::last_path_segment;
+use conclave_proto::v1::CredentialKind;
 
 use crate::error::{Code, Error, Result};
 use crate::meshwork::{self, Meshwork};
@@ -14,28 +13,14 @@ use crate::shared::Shared;
 
 pub(crate) struct Caller {
     pub shared: Arc<Shared>,
-    key: String,
-    pub project: String,
+    pub verified: conclave_edge::Caller,
+    /// Accesses rooms under the caller's name, with every permission.
+    pub access: conclave_edge::Actor,
     /// The participant's name. If the caller has an account and is not a guest, this is also the owner name of the
     /// caller's meshworks.
     pub name: String,
-    /// The only meshwork that the key covers, if it is limited to one.
-    pub only: Option<String>,
     /// The id of the caller's `Member` record, if the caller is an invited guest. `None` if the caller is an account.
     pub member: Option<String>,
-    pub expires: Option<Timestamp>,
-    /// Notified whenever a key or token may have been revoked. The caller's key must then be verified again.
-    pub revocations: watch::Receiver<()>,
-}
-
-/// Asks the gateway to identify the owner of the credential `key`.
-pub(crate) async fn identify(shared: &Shared, key: &str) -> std::result::Result<v1::Caller, ClientError> {
-    Ok(shared.call(key, GetCallerRequest {}).await?.caller.unwrap_or_default())
-}
-
-/// Returns the last part of a resource name.
-pub(crate) fn last_path_segment(resource: &str) -> String {
-    resource.rsplit('/').next().unwrap_or_default().to_owned()
 }
 
 fn refusal(error: ClientError) -> Error {
@@ -49,11 +34,9 @@ fn refusal(error: ClientError) -> Error {
 
 impl Caller {
     pub async fn authenticate(shared: Arc<Shared>, key: String) -> Result<Caller> {
-        let mut revocations = shared.credentials.revocations();
-        revocations.mark_unchanged();
-        let caller = identify(&shared, &key).await.map_err(refusal)?;
+        let caller = shared.edge.authenticate(&key).await.map_err(refusal)?;
         let is_account = caller.scopes.iter().any(|scope| scope == "mesh" || scope == "admin");
-        let member = match caller.credential() {
+        let member = match caller.kind {
             CredentialKind::Invite => {
                 return Err(Error::new(Code::Unauthorized, "this is an invite; redeem it with `conclave mesh join`"));
             }
@@ -64,21 +47,13 @@ impl Caller {
                 return Err(Error::new(Code::Forbidden, remedy));
             }
         };
-        Ok(Caller {
-            shared,
-            key,
-            project: last_path_segment(&caller.project),
-            name: caller.participant,
-            only: (!caller.room.is_empty()).then(|| last_path_segment(&caller.room)),
-            member,
-            expires: caller.expire_time,
-            revocations,
-        })
+        let access = shared.edge.actor(&caller.project, &caller.name);
+        Ok(Caller { shared, access, name: caller.name.clone(), member, verified: caller })
     }
 
     /// Verifies the caller's key again, because the key may be revoked during a long-running call.
     pub async fn check_key(&self) -> Result<()> {
-        match identify(&self.shared, &self.key).await.map_err(refusal) {
+        match self.verified.check().await.map_err(refusal) {
             Err(error) if error.code == Code::Unauthorized => Err(Error::revoked()),
             other => other.map(drop),
         }
@@ -101,11 +76,11 @@ impl Caller {
     }
 
     pub fn covers(&self, meshwork: &str) -> bool {
-        self.only.as_ref().is_none_or(|only| only == meshwork)
+        self.verified.covers(meshwork)
     }
 
     pub fn room(&self, name: &str) -> Room {
-        Room::new(&self.shared, &self.project, name)
+        Room::new(&self.shared, self.access.room(name))
     }
 
     /// Opens a meshwork, if the caller is its owner or one of its guests.

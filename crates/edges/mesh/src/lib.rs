@@ -36,29 +36,24 @@ mod records;
 mod room;
 mod session;
 mod shared;
-mod slots;
 mod tools;
 mod transaction;
 mod upkeep;
 mod web;
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use conclave_network::Network;
-use http::{Request, Response};
-use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
-use tower::service_fn;
-use tower::util::BoxCloneSyncService;
+use conclave_edge::{Edge, HttpService};
+use http::Request;
+use tower::{ServiceExt, service_fn};
 
 use crate::error::{Code, Error};
 use crate::shared::Shared;
 use crate::web::Body;
 
 /// The HTTP path prefixes that this crate serves. It serves `/.well-known` only to answer 404 with a JSON body. Editors
-/// look for an OAuth login there, and some fail if the 404 is not JSON.
+/// look for an OAuth login there, and some fail if the 404 is not JSON. Another edge can mount a path below it.
 pub const PATHS: [&str; 4] = ["/mcp", "/mesh", "/join", "/.well-known"];
 
 /// Settings of the HTTP service that AI agents connect to.
@@ -66,47 +61,29 @@ pub const PATHS: [&str; 4] = ["/mcp", "/mesh", "/join", "/.well-known"];
 pub struct Options {
     /// Time after an agent's last sign of life at which its claims on tasks end. Default 30 min.
     pub claim_ttl: Duration,
-    /// Maximum number of waiting calls and open event streams, counted together. Further calls and streams are refused
-    /// as `unavailable`. Default 50,000.
-    pub max_waits: usize,
-    /// True if clients reach the gateway by TLS. Decides the scheme of the addresses in invites. Default false.
-    pub tls: bool,
 }
 
 impl Default for Options {
     fn default() -> Self {
-        Options { claim_ttl: Duration::from_secs(30 * 60), max_waits: 50_000, tls: false }
+        Options { claim_ttl: Duration::from_secs(30 * 60) }
     }
 }
 
-/// Supplies the tokens with which this service accesses rooms. An agent's own key gives no direct access to a room, so
-/// an agent cannot bypass this service.
-pub trait Credentials: Send + Sync + 'static {
-    /// Returns a token with all permissions in the project, or `None` while the cluster's keys are unknown.
-    fn token(&self, project: &str) -> Option<String>;
-    /// Returns a channel that changes whenever a key or token may have been revoked.
-    fn revocations(&self) -> watch::Receiver<()>;
-}
-
-/// Returns the HTTP service for [`PATHS`]. Connections made through `network` must reach a gateway. Once `closing` is
-/// cancelled, the service immediately answers all calls that are still waiting.
-pub fn service(
-    network: &Network,
-    credentials: Arc<dyn Credentials>,
-    options: Options,
-    closing: CancellationToken,
-) -> BoxCloneSyncService<Request<Body>, Response<Body>, Infallible> {
-    let shared = Arc::new(Shared::new(network, credentials, options, closing));
-    BoxCloneSyncService::new(service_fn(move |request: Request<Body>| {
-        let shared = shared.clone();
+/// Returns the HTTP service for [`PATHS`]. When the gateway begins to stop, the service answers all waiting calls.
+pub fn service(edge: Edge, options: Options) -> HttpService {
+    let shared = Arc::new(Shared { edge, options, mirrors: Default::default() });
+    let api = Arc::new(api::service(&shared));
+    HttpService::new(service_fn(move |request: Request<Body>| {
+        let (shared, api) = (shared.clone(), api.clone());
         async move {
             let path = request.uri().path();
             Ok(if path.trim_end_matches('/') == "/mcp" {
                 Box::pin(mcp::handle(shared, request)).await
             } else if path.starts_with(api::PREFIX) {
-                Box::pin(api::handle(shared, request)).await
+                Box::pin(HttpService::clone(&api).oneshot(request)).await?
             } else if path.starts_with(api::join_page::PREFIX) {
-                Box::pin(api::join_page::handle(shared, request)).await
+                let operation = shared.edge.operation("join_page", request.headers());
+                Box::pin(operation.answer(api::join_page::handle(shared, request))).await
             } else {
                 web::error(&Error::new(Code::NotFound, "there is nothing at this path; the MCP endpoint is /mcp"))
             })

@@ -1,25 +1,14 @@
 //! Opens a meshwork and changes it with optimistic transactions.
 
 use std::sync::Arc;
-use std::time::Duration;
-
-use tokio::time::{Instant, sleep};
 
 use crate::board::Board;
 use crate::error::{Code, Error, Result};
 use crate::mirror::Mirror;
 use crate::names;
-use crate::records::Identity;
+use crate::records::{BOARD, Identity};
 use crate::room::Room;
 use crate::transaction::{Committed, Transaction};
-
-/// Time for which a change is retried while it conflicts with concurrent writes. Afterwards the change fails as
-/// `unavailable`.
-const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
-/// Increment of the backoff between attempts of a transaction. After each failed attempt, the next pause is twice the
-/// previous pause plus `PAUSE_STEP`, up to `MAX_PAUSE`.
-const PAUSE_STEP: Duration = Duration::from_millis(2);
-const MAX_PAUSE: Duration = Duration::from_millis(100);
 
 #[derive(Clone)]
 pub(crate) struct Meshwork {
@@ -35,9 +24,11 @@ impl Meshwork {
             if !names::is_valid_name(&room.name) {
                 return Err(unknown(&room.name));
             }
-            let mirror = room.shared.mirrors.get(&room).await?;
-            mirror.barrier(&room).await?;
-            Ok((mirror.read(|board| board.identity.clone()).ok_or_else(|| unknown(&room.name))?, mirror))
+            let mirror = room.shared.mirrors.get(&room).await?.ok_or_else(|| unknown(&room.name))?;
+            let _ = mirror.shared.set(room.shared.clone());
+            mirror.barrier().await?;
+            check_complete(&mirror)?;
+            Ok((mirror.read(|view| view.board.identity.clone()).ok_or_else(|| unknown(&room.name))?, mirror))
         };
         match opened.await {
             Ok((identity, mirror)) => Ok((Meshwork { room, mirror }, identity)),
@@ -51,7 +42,7 @@ impl Meshwork {
     }
 
     pub fn read<T>(&self, read: impl FnOnce(&Board) -> T) -> T {
-        self.mirror.read(read)
+        self.mirror.read(|view| read(&view.board))
     }
 
     pub fn identity(&self) -> Result<Identity> {
@@ -64,23 +55,25 @@ impl Meshwork {
     where
         F: Future<Output = Result<(Transaction, T)>>,
     {
-        let deadline = Instant::now() + CHANGE_TIMEOUT;
-        let mut pause = Duration::ZERO;
-        while Instant::now() < deadline {
-            let (transaction, result) = plan().await?;
-            if let Some(committed) = transaction.commit(&self.room).await? {
-                // Ignore a failure to update the board. The change is already durable, so it must be reported as a
-                // success.
-                let _ = self.mirror.catch_up(committed.board_revision, &self.room).await;
-                return Ok((result, committed));
+        let mut has_planned = false;
+        let attempt = || {
+            let is_retry = std::mem::replace(&mut has_planned, true);
+            let plan = &plan;
+            async move {
+                // A plan also reads records from the host, and compares them with the board.
+                if is_retry {
+                    self.mirror.barrier().await?;
+                }
+                check_complete(&self.mirror)?;
+                let (transaction, result) = plan().await?;
+                let has_post = transaction.has_post();
+                Ok::<_, Error>((transaction.into_ordered(), (result, has_post)))
             }
-            // Pause before the retry. Conditions treat an expired record as absent at once, but the board keeps the
-            // record until the host removes it. Until then, each retry is based on the outdated board and fails again.
-            sleep(pause).await;
-            pause = (2 * pause + PAUSE_STEP).min(MAX_PAUSE);
-            self.mirror.barrier(&self.room).await?;
-        }
-        Err(Error::unavailable("other agents keep changing the same records"))
+        };
+        // Each agent has a lock of its own, so that agents write side by side.
+        let ((result, has_post), committed) = self.mirror.change_without_turn(&self.room, attempt).await?;
+        let posted = has_post.then_some(committed.response.first_revision);
+        Ok((result, Committed { posted, board_revision: committed.last_change_under(BOARD) }))
     }
 
     /// Like [`Meshwork::change`], for a synchronous `plan` closure that reads only the board.
@@ -90,6 +83,13 @@ impl Meshwork {
             std::future::ready(self.read(|board| plan(board, &mut transaction)).map(|result| (transaction, result)))
         };
         Ok(self.change(plan).await?.0)
+    }
+}
+
+fn check_complete(mirror: &Mirror) -> Result<()> {
+    match mirror.is_complete() {
+        true => Ok(()),
+        false => Err(Error::unavailable("the meshwork does not fit into this gateway's memory (gateway.mirror_mib)")),
     }
 }
 

@@ -62,7 +62,7 @@ impl Receipts {
             }
             if let Some(name) = envelope {
                 let meshwork = &actor.meshwork;
-                meshwork.mirror.barrier(&meshwork.room).await?;
+                meshwork.mirror.barrier().await?;
                 // If the message has been dropped from the history, its id is no longer known. Return the revision at
                 // which the earlier call's answer was stored instead. That number sorts among the other message ids
                 // just as the real id would.

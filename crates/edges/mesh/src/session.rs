@@ -5,8 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
+use http::{HeaderMap, StatusCode};
 use serde_json::{Map, Value};
 use tokio::time::Instant;
+use tracing::Instrument;
 
 use crate::actor::{Actor, end_lease};
 use crate::caller::Caller;
@@ -44,6 +46,8 @@ pub(crate) struct Opening {
     pub client: String,
     /// Longest time that a tool call may block before the editor would give up on it.
     pub hold: Duration,
+    /// The client's trace context.
+    pub trace: HeaderMap,
 }
 
 /// The ids by which a client can later cancel or repeat a tool call.
@@ -60,18 +64,19 @@ pub(crate) struct Session {
     /// The agent that the caller acts as. `None` if the caller uses an account's key without naming an agent.
     actor: Option<Arc<Actor>>,
     hold: Duration,
+    trace: HeaderMap,
 }
 
 impl Session {
     pub async fn open(shared: Arc<Shared>, opening: Opening) -> Result<Session> {
-        let Opening { key, mesh, agent, window, client, hold } = opening;
+        let Opening { key, mesh, agent, window, client, hold, trace } = opening;
         // If the call does not say which editor window it comes from, derive a window name from the caller's key. All
         // such calls with the same key then count as one window.
         let window = if window.is_empty() { digest(&[&key]) } else { window };
         let caller = Arc::new(Caller::authenticate(shared, key).await?);
-        let Some(mesh) = mesh.or_else(|| caller.only.clone().filter(|_| caller.is_guest())) else {
+        let Some(mesh) = mesh.or_else(|| caller.verified.room.clone().filter(|_| caller.is_guest())) else {
             return match agent {
-                None => Ok(Session { caller, actor: None, hold }),
+                None => Ok(Session { caller, actor: None, hold, trace }),
                 Some(_) => Err(Error::invalid("mesh", "is missing; the address needs ?mesh=M&agent=A")),
             };
         };
@@ -80,7 +85,7 @@ impl Session {
         let member = caller.member.clone();
         let window = digest(&[&caller.name, member.as_deref().unwrap_or_default(), &window]);
         match Actor::new(caller.clone(), &mesh, agent.as_deref(), Some(Live { window, client, member })).await {
-            Ok(actor) => Ok(Session { caller, actor: Some(Arc::new(actor)), hold }),
+            Ok(actor) => Ok(Session { caller, actor: Some(Arc::new(actor)), hold, trace }),
             // Report an unknown meshwork or agent as `Forbidden`, because an MCP client takes the status 404 to mean
             // that its session has ended.
             Err(mut error) if matches!(error.code, Code::MeshworkUnknown | Code::AgentUnknown) => {
@@ -107,7 +112,13 @@ impl Session {
     /// Runs a tool. The arguments must already match the tool's schema. Dropping the future cancels only the tool
     /// `wait`; any other tool runs to its end.
     pub async fn call(self, tool: &'static str, arguments: Map<String, Value>, ids: CallIds) -> Result<Answer> {
-        let arguments = Arguments::new(arguments);
+        let operation = self.caller.shared.edge.operation(tool, &self.trace);
+        let answer = self.run(tool, Arguments::new(arguments), ids).instrument(operation.span()).await;
+        operation.finish(answer.as_ref().map_or_else(Error::status, |_| StatusCode::OK));
+        answer
+    }
+
+    async fn run(self, tool: &'static str, arguments: Arguments, ids: CallIds) -> Result<Answer> {
         let Some(actor) = self.actor else {
             return run_in_own_task(
                 async move { tools::call_tool_without_agent(&self.caller, tool, &arguments).await },
@@ -177,5 +188,6 @@ impl Session {
 fn run_in_own_task(
     call: impl Future<Output = Result<Answer>> + Send + 'static,
 ) -> impl Future<Output = Result<Answer>> {
-    tokio::spawn(call).map(|ended| ended.unwrap_or_else(|_| Err(Error::unavailable("the call was interrupted"))))
+    tokio::spawn(call.in_current_span())
+        .map(|ended| ended.unwrap_or_else(|_| Err(Error::unavailable("the call was interrupted"))))
 }

@@ -103,7 +103,7 @@ async fn write(actor: &Actor, tool: &str, arguments: &Arguments, call_id: Option
     let receipts = Receipts::new(&actor.agent, tool, arguments, call_id);
     let turn = actor.calls.turn.lock().await;
     let team_turn = match tool {
-        "add_task" | "claim_task" => Some(meshwork.mirror.team_turn.lock().await),
+        "add_task" | "claim_task" => Some(meshwork.mirror.turn().await?),
         _ => None,
     };
     let attempt = || async {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use conclave_edge::slots::pause;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::sync::Notify;
@@ -16,9 +17,8 @@ use crate::actor::{RENEWALS_PER_LEASE, add_agent_lease_writes};
 use crate::error::Code;
 use crate::links;
 use crate::meshwork::Meshwork;
-use crate::mirror::Mirror;
+use crate::mirror::{BoardView, Mirror};
 use crate::room::Room;
-use crate::slots::pause;
 use crate::transaction::{Transaction, to_json};
 
 /// Maximum number of leases that one commit renews. A commit may have 128 writes, and each renewal needs up to two: one
@@ -71,7 +71,7 @@ async fn renew_leases_of_waiting_editors(room: &Room, mirror: &Mirror) {
         let agents = mirror.agents_where(|calls| calls.waits.load(Ordering::Relaxed) > 0);
         for agents in agents.chunks(RENEWALS_PER_COMMIT) {
             let mut transaction = Transaction::default();
-            mirror.read(|board| {
+            mirror.read(|BoardView { board, .. }| {
                 let leases = || agents.iter().filter_map(|agent| Some((agent, board.live.get(agent)?)));
                 // Renew all of these agents' leases as soon as the oldest lease needs renewal. From then on they need
                 // renewal at the same time, so one commit renews them all.
@@ -88,8 +88,8 @@ async fn renew_leases_of_waiting_editors(room: &Room, mirror: &Mirror) {
 
 async fn poll_outboxes_of_linked_teams(room: &Room, mirror: &Arc<Mirror>) {
     loop {
-        mirror.wait_until(|board| !board.links.is_empty()).await;
-        for source in mirror.read(|board| board.links.keys().cloned().collect::<Vec<_>>()) {
+        mirror.wait_until(|BoardView { board, .. }| !board.links.is_empty()).await;
+        for source in mirror.read(|BoardView { board, .. }| board.links.keys().cloned().collect::<Vec<_>>()) {
             let target = Meshwork { room: room.clone(), mirror: mirror.clone() };
             let _ = Box::pin(links::deliver(&source, &target)).await;
         }

@@ -51,10 +51,10 @@ pub(super) async fn open(caller: Arc<Caller>, name: &str, request: &Parts) -> Re
     let too_many = format!("a meshwork has at most {MAX_EVENT_STREAMS} event streams at one gateway; close one");
     let feed =
         meshwork.mirror.feeds.clone().try_acquire_owned().map_err(|_| Error::new(Code::LimitReached, too_many))?;
-    let _permits = [feed, shared.acquire_wait_permit()?];
+    let _permits = [feed, shared.edge.acquire_wait_permit()?];
     let topics = vec![Topic::Messages.into(), Topic::State.into()];
     let watch = WatchRoomRequest { name: meshwork.room.path(), after_revision, topics };
-    let stream = match shared.client(&shared.token(&caller.project)?)?.watch_room(watch).await {
+    let stream = match caller.access.client()?.watch_room(watch).await {
         Err(error) if error.reason == Some(ErrorReason::CursorAhead) => {
             return Err(Error::invalid("after", "is not a revision of this meshwork; start again with 0"));
         }
@@ -77,7 +77,7 @@ impl Feed {
         loop {
             tokio::select! {
                 biased;
-                () = self.caller.shared.closing.cancelled() => return None,
+                () = self.caller.shared.edge.closing().cancelled() => return None,
                 _ = self.checks.tick() => {
                     self.caller.check_key().await.ok()?;
                     if self.last_sent.elapsed() >= COMMENT_INTERVAL {

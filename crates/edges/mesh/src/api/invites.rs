@@ -14,7 +14,7 @@ use serde_json::json;
 use super::body::Fields;
 use super::join_page;
 use super::members::revoke_room_key;
-use crate::caller::{Caller, identify, last_path_segment};
+use crate::caller::{Caller, last_path_segment};
 use crate::error::{Code, Error, Result};
 use crate::limits::MAX_ROLE_BYTES;
 use crate::meshwork::Meshwork;
@@ -135,7 +135,7 @@ pub(super) async fn join(shared: &Arc<Shared>, mut body: Fields, base_url: &str)
     body.finish("invite, display_name and request_id")?;
     let (room, number, _) = find(shared, text.trim()).await?;
     let request = RedeemInviteRequest { parent: room.path(), invite: text.trim().to_owned(), request_id };
-    let redeemed = shared.call(text.trim(), request).await.map_err(refusal)?;
+    let redeemed = shared.edge.call(text.trim(), request).await.map_err(refusal)?;
     let (meshwork, _) = Meshwork::open(room).await?;
     let attempt = || async {
         let Stored { value: invite, revision, .. } =
@@ -168,14 +168,13 @@ pub(super) async fn join(shared: &Arc<Shared>, mut body: Fields, base_url: &str)
 /// Looks up the invite whose secret is `text`. Returns the invite's room, number and record. Fails if the invite was
 /// revoked.
 pub(super) async fn find(shared: &Arc<Shared>, text: &str) -> Result<(Room, u32, Invite)> {
-    let caller = identify(shared, text).await.map_err(refusal)?;
-    if caller.credential() != CredentialKind::Invite {
+    let caller = shared.edge.authenticate(text).await.map_err(refusal)?;
+    if caller.kind != CredentialKind::Invite {
         return Err(unknown_invite_error());
     }
-    let (room, number) = (
-        Room::new(shared, &last_path_segment(&caller.project), &last_path_segment(&caller.room)),
-        parse_room_key_number(&caller.source)?,
-    );
+    let name = caller.room.as_deref().ok_or_else(unknown_invite_error)?;
+    let room = Room::new(shared, shared.edge.actor(&caller.project, &caller.name).room(name));
+    let number = parse_room_key_number(&caller.source)?;
     match room.get::<Invite>(&key::invite(number)).await?.ok_or_else(unknown_invite_error)?.value {
         Invite { state: InviteState::Revoked, .. } => Err(gone()),
         invite => Ok((room, number, invite)),

@@ -18,7 +18,7 @@ const HEAD: &str = include_str!("join_page.html");
 pub(crate) async fn handle(shared: Arc<Shared>, request: Request<Body>) -> Response<Body> {
     let (request, _) = request.into_parts();
     let invite = request.uri.path().strip_prefix(PREFIX).unwrap_or_default().trim_end_matches('/');
-    let (status, content) = match describe(&shared, invite, &web::base_url(&request, shared.options.tls)).await {
+    let (status, content) = match describe(&shared, invite, &web::base_url(&request, shared.edge.tls())).await {
         Ok(content) => (StatusCode::OK, content),
         Err(error) => (error.status(), format!("<h1>You cannot join</h1>\n<p>Reason: {}.</p>", escape(&error.message))),
     };

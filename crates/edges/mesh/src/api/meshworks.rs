@@ -6,7 +6,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use serde_json::{Value, json};
 
 use crate::caller::{Caller, last_path_segment};
-use crate::error::{Code, Result};
+use crate::error::{Code, Error, Result};
 use crate::limits::MAX_AGENTS;
 use crate::records::{ANNOTATION, key};
 use crate::room::{Room, format_time, now};
@@ -17,7 +17,7 @@ const ROOMS_PER_PAGE: u32 = 1_000;
 const CONCURRENT_LISTINGS: usize = 16;
 
 pub(super) async fn me(caller: &Caller) -> Result<Answer> {
-    let meshwork = caller.only.as_ref().filter(|_| caller.is_guest());
+    let meshwork = caller.verified.room.as_ref().filter(|_| caller.is_guest());
     let agent = match meshwork {
         Some(name) => caller.agent_assigned_to_guest(&caller.open(name).await?)?,
         None => None,
@@ -25,17 +25,17 @@ pub(super) async fn me(caller: &Caller) -> Result<Answer> {
     Ok(fields(json!({
         "account": caller.kind(),
         "name": caller.name,
-        "project": caller.project,
+        "project": caller.verified.project,
         "version": env!("CARGO_PKG_VERSION"),
         "time": format_time(now()),
-        "expires": caller.expires.map(format_time),
+        "expires": caller.verified.expires.map(format_time),
         "meshwork": meshwork,
         "agent": agent,
     })))
 }
 
 pub(super) async fn list(caller: &Caller) -> Result<Answer> {
-    let names = match &caller.only {
+    let names = match &caller.verified.room {
         Some(only) => match caller.open(only).await {
             Err(error) if error.code == Code::MeshworkUnknown => Vec::new(),
             opened => opened.map(|_| vec![only.clone()])?,
@@ -51,10 +51,10 @@ pub(super) async fn list(caller: &Caller) -> Result<Answer> {
 /// Returns the sorted names of the meshworks that the caller owns. Each meshwork is a room of the project, with an
 /// annotation that names its owner.
 async fn meshworks_owned_by_caller(caller: &Caller) -> Result<Vec<String>> {
-    let (shared, mut names, mut page_token) = (&caller.shared, Vec::new(), String::new());
+    let (mut names, mut page_token) = (Vec::new(), String::new());
     loop {
         let request = ListRoomsRequest { page_size: ROOMS_PER_PAGE, page_token, ..Default::default() };
-        let page = shared.call(&shared.token(&caller.project)?, request).await?;
+        let page = caller.access.call(request).await?;
         let owned = page.rooms.iter().filter(|room| room.annotations.get(ANNOTATION) == Some(&caller.name));
         names.extend(owned.map(|room| last_path_segment(&room.name)));
         page_token = page.next_page_token;
@@ -67,7 +67,7 @@ async fn meshworks_owned_by_caller(caller: &Caller) -> Result<Vec<String>> {
 
 /// Returns the room's name and its agents as JSON, or `None` if the room has been deleted.
 async fn describe(room: Room) -> Result<Option<Value>> {
-    let agents = match room.list(&key::agent(""), true, MAX_AGENTS).await {
+    let agents = match room.list(&key::agent(""), true, MAX_AGENTS).await.map_err(Error::from) {
         Err(error) if error.code == Code::MeshworkUnknown => return Ok(None),
         agents => agents?,
     };

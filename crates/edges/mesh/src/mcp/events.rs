@@ -5,6 +5,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_edge::slots::round_up_to_timer_slot;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{Stream, StreamExt};
@@ -12,7 +13,6 @@ use http::{Response, StatusCode};
 use serde_json::{Value, json};
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
-use crate::slots::round_up_to_timer_slot;
 use crate::web::{self, Body};
 
 /// Time, counted from a request's arrival, within which a call must finish to be answered with plain JSON. If the call

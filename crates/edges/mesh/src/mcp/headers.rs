@@ -78,6 +78,7 @@ pub(super) fn opening(
         .or_else(|| name_in(request.headers.get(USER_AGENT)?));
     Ok(Opening {
         key,
+        trace: conclave_edge::web::trace_context(&request.headers),
         mesh: web::query(&request.uri, "mesh"),
         agent: web::query(&request.uri, "agent"),
         window: window.or_else(|| Some(session_id?.window.clone())).unwrap_or_default(),

@@ -81,7 +81,7 @@ pub(crate) fn add_agent_if_missing(
 
 async fn add_agent(meshwork: &Meshwork, arguments: &Arguments) -> Result<Answer> {
     let (name, role) = (arguments.required("name")?, arguments.bounded("role", MAX_ROLE_BYTES)?.unwrap_or_default());
-    let _turn = meshwork.mirror.team_turn.lock().await;
+    let _turn = meshwork.mirror.turn().await?;
     let created =
         meshwork.change_board(|board, transaction| add_agent_if_missing(board, name, role, transaction)).await?;
     let next = format!("conclave mesh go {name} --mesh {}", meshwork.name());

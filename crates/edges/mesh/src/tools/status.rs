@@ -72,7 +72,7 @@ pub(crate) async fn status(meshwork: &Meshwork, you: Option<&str>, is_guest: boo
 /// Returns `linked` if the meshwork `target` has also requested a link to this meshwork, and otherwise `pending`.
 pub(super) async fn link_state(meshwork: &Meshwork, target: &str) -> Result<&'static str> {
     let id = meshwork.identity()?.id;
-    match meshwork.room.sibling(target).get::<String>(&key::link(meshwork.name())).await {
+    match meshwork.room.sibling(target).get::<String>(&key::link(meshwork.name())).await.map_err(Error::from) {
         Ok(Some(link)) if link.value == id => Ok("linked"),
         Err(error) if error.code != Code::MeshworkUnknown => Err(error),
         _ => Ok("pending"),

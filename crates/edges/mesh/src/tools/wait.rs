@@ -58,8 +58,8 @@ pub(crate) async fn wait(
     if (1..after).contains(&actor.meshwork.mirror.revision()) {
         return Err(Error::invalid("after", "is higher than any message's id; pass the `after` of the last answer"));
     }
-    let _permit = actor.caller.shared.acquire_wait_permit()?;
-    let key_lasts = actor.caller.expires.and_then(|end| SystemTime::try_from(end).ok());
+    let _permit = actor.caller.shared.edge.acquire_wait_permit()?;
+    let key_lasts = actor.caller.verified.expires.and_then(|end| SystemTime::try_from(end).ok());
     let key_lasts = key_lasts.map(|end| end.duration_since(SystemTime::now()).unwrap_or_default());
     let duration = duration.min(key_lasts.unwrap_or(duration));
     let deadline = Instant::now() + duration;
@@ -99,7 +99,7 @@ impl Waiting {
         if answer.is_none() {
             // Wait until the board includes the record of this `wait` call. Without that record, `block` would conclude
             // that a newer call has replaced this one.
-            meshwork.mirror.catch_up(committed.board_revision, &meshwork.room).await?;
+            meshwork.mirror.catch_up(committed.board_revision).await?;
         }
         Ok(answer)
     }
@@ -155,7 +155,7 @@ impl Waiting {
 
     async fn block(&self, deadline: Instant) -> Result<Woken> {
         let Actor { caller, meshwork, calls, .. } = &*self.actor;
-        let mut revocations = caller.revocations.clone();
+        let mut revocations = caller.verified.revocations.clone();
         let mut time_is_over = pin!(sleep_until(deadline));
         loop {
             let changed = calls.changed.notified();
@@ -165,7 +165,7 @@ impl Waiting {
             tokio::select! {
                 () = changed => {}
                 () = &mut time_is_over => return Ok(Woken::ToAnswer),
-                () = caller.shared.closing.cancelled() => return Ok(Woken::Interrupted),
+                () = caller.shared.edge.closing().cancelled() => return Ok(Woken::Interrupted),
                 Ok(()) = revocations.changed() => match Box::pin(caller.check_key()).await {
                     Err(error) if error.code == Code::Revoked => return Err(error),
                     Err(_) => return Ok(Woken::Interrupted),
@@ -201,7 +201,7 @@ impl Drop for Waiting {
         self.actor.calls.waits.fetch_sub(1, Ordering::Relaxed);
         // A blocked `wait` call has a record that shows the agent as waiting. Do not delete it while the gateway
         // is stopping: the agent's next `wait` call replaces it.
-        if !self.is_recorded || self.actor.caller.shared.closing.is_cancelled() {
+        if !self.is_recorded || self.actor.caller.shared.edge.closing().is_cancelled() {
             return;
         }
         let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };

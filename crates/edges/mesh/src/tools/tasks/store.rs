@@ -30,7 +30,7 @@ pub(super) async fn load(meshwork: &Meshwork, id: &str) -> Result<Option<Stored<
     let Some(task) = meshwork.room.get::<Task>(&key::task(id)).await? else { return Ok(None) };
     // Bring the board up to the task's revision. If an agent has just claimed the task, older records could lack that
     // agent's `claims` record. The claim would then look expired.
-    meshwork.mirror.catch_up(task.revision, &meshwork.room).await?;
+    meshwork.mirror.catch_up(task.revision).await?;
     Ok(Some(task))
 }
 
