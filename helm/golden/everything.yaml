@@ -383,10 +383,24 @@ spec:
               value: "json"
             - name: CONCLAVE_GATEWAY_MESH_CLAIM_TTL
               value: "45m"
+            - name: CONCLAVE_GATEWAY_MESHAGENT_TOOL_TIMEOUT
+              value: "5m"
             - name: CONCLAVE_GATEWAY_METRICS
               value: "true"
+            - name: CONCLAVE_GATEWAY_MIRROR_MIB
+              value: "128"
+            - name: CONCLAVE_GATEWAY_OUTGOING_ALLOW
+              value: "10.20.0.0/16,10.30.0.1"
             - name: CONCLAVE_GATEWAY_PAGE
               value: "true"
+            - name: CONCLAVE_GATEWAY_PARC_ANYONE_CREATES
+              value: "true"
+            - name: CONCLAVE_GATEWAY_PARC_ANYONE_READS
+              value: "true"
+            - name: CONCLAVE_GATEWAY_PARC_PROJECT
+              value: "studio"
+            - name: CONCLAVE_GATEWAY_PARC_ROOMS_PER_MINUTE
+              value: "10"
             - name: CONCLAVE_GATEWAY_REFLECTION
               value: "true"
             - name: CONCLAVE_GATEWAY_TOKEN_AUDIENCE

@@ -24,7 +24,21 @@ config:
     disk_reserve_mib: 2048
     copy_mib_per_second: 128
   host: {compact_after_entries: 10000000, keep_log_entries: 1000000, log: "info,conclave_raft=debug", log_format: json}
-  gateway: {reflection: true, page: true, metrics: true, token_audience: studio, mesh_claim_ttl: 45m, log: debug, log_format: json}
+  gateway:
+    reflection: true
+    page: true
+    metrics: true
+    token_audience: studio
+    mesh_claim_ttl: 45m
+    log: debug
+    log_format: json
+    outgoing_allow: [10.20.0.0/16, 10.30.0.1]
+    mirror_mib: 128
+    meshagent_tool_timeout: 5m
+    parc_project: studio
+    parc_anyone_creates: true
+    parc_anyone_reads: true
+    parc_rooms_per_minute: 10
 hosts:
   count: 5
   founders: 1

@@ -61,6 +61,7 @@ securityContext:
 {{- range $name, $value := .options }}
 {{- /* YAML reads an unquoted `off` as false. */}}
 {{- if and (hasSuffix "_after" $name) (kindIs "bool" $value) }}{{ $value = "off" }}{{ end }}
+{{- if kindIs "slice" $value }}{{ $value = join "," $value }}{{ end }}
 - name: CONCLAVE_{{ upper $section }}_{{ upper $name }}
   value: {{ kindIs "float64" $value | ternary (int64 $value) $value | toString | quote }}
 {{- end }}

@@ -10,6 +10,7 @@
 
 mod address;
 mod dev;
+mod edges;
 mod error;
 mod layers;
 pub(crate) mod options;
@@ -29,6 +30,7 @@ use conclave_types::ProjectId;
 use crate::flags::{GatewayFlags, HostFlags};
 pub use address::Address;
 pub use dev::{DevConfig, DevDataLocation, load_dev};
+pub use edges::EdgesConfig;
 pub use error::{ConfigError, Source};
 use layers::Layers;
 pub use sample::sample;
@@ -166,8 +168,7 @@ pub struct GatewayConfig {
     pub metrics: bool,
     /// Cluster name expected in the `aud` claim of tokens; `None` if `aud` is ignored.
     pub token_audience: Option<String>,
-    /// Time after an MCP agent's last sign of life at which its claims on tasks end.
-    pub mesh_claim_ttl: Duration,
+    pub edges: EdgesConfig,
     /// Log filter in `tracing` syntax.
     pub log: String,
     pub log_format: LogFormat,
@@ -257,7 +258,7 @@ pub fn load_gateway(flags: &GatewayFlags, environment: &[(String, String)]) -> R
         page: layers.required(&options::GATEWAY_PAGE, parse::boolean)?,
         metrics: layers.required(&options::GATEWAY_METRICS, parse::boolean)?,
         token_audience: layers.optional(&options::GATEWAY_TOKEN_AUDIENCE, parse::audience)?,
-        mesh_claim_ttl: layers.required(&options::GATEWAY_MESH_CLAIM_TTL, parse::mesh_claim_ttl)?,
+        edges: EdgesConfig::from_layers(&layers)?,
         log: layers.required(&options::GATEWAY_LOG, parse::log_filter)?,
         log_format: layers.required(&options::GATEWAY_LOG_FORMAT, parse::log_format)?,
         token: token(&layers)?,

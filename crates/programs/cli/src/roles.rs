@@ -1,11 +1,11 @@
 //! Runs a process as a host, a gateway or a development cluster.
 
 mod dev;
+mod edges;
 mod gateway;
 mod host;
 #[cfg(not(feature = "rocksdb"))]
 mod memory_store;
-mod mesh;
 mod probes;
 #[cfg(feature = "rocksdb")]
 mod store;

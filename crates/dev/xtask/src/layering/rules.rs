@@ -22,8 +22,11 @@ pub const STORE: &str = "librocksdb-sys";
 
 /// Crates that run in the simulation. They must not link RocksDB, because the simulation cannot control the threads of
 /// a C++ library.
-pub const SIMULATED: [&str; 25] = [
+pub const SIMULATED: [&str; 28] = [
     "conclave-types",
+    "conclave-calls",
+    "conclave-outgoing",
+    "conclave-websocket",
     "conclave-network",
     "conclave-faults",
     "conclave-telemetry",
@@ -60,17 +63,20 @@ pub const WITHOUT_STATE_MACHINE: [&str; 2] = ["conclave-client", "conclave-gatew
 
 /// Each crate with the workspace crates that it may depend on, lowest layer first. Every crate must be listed here or
 /// in `UNSHIPPED`.
-pub const EDGES: [(&str, &[&str]); 27] = [
+pub const EDGES: [(&str, &[&str]); 34] = [
     ("conclave-types", &[]),
     ("conclave-network", &[]),
     ("conclave-faults", &[]),
     ("conclave-page", &[]),
+    ("conclave-outgoing", &[]),
+    ("conclave-websocket", &["conclave-network"]),
     ("conclave-room", &["conclave-types"]),
     ("conclave-document", &["conclave-types"]),
     ("conclave-placement", &["conclave-types"]),
     ("conclave-storage", &["conclave-types"]),
     ("conclave-storage-rocksdb", &["conclave-storage", "conclave-types", "conclave-faults"]),
     ("conclave-proto", &["conclave-types"]),
+    ("conclave-calls", &["conclave-proto", "conclave-types"]),
     ("conclave-room-wire", &["conclave-types", "conclave-room", "conclave-proto"]),
     ("conclave-auth", &["conclave-types", "conclave-proto"]),
     ("conclave-y-protocols", &["conclave-types", "conclave-document", "conclave-proto"]),
@@ -78,10 +84,28 @@ pub const EDGES: [(&str, &[&str]); 27] = [
     ("conclave-transport", &["conclave-types", "conclave-network", "conclave-proto", "conclave-raft"]),
     ("conclave-tls", &["conclave-types", "conclave-network"]),
     ("conclave-telemetry", &["conclave-tls"]),
-    ("conclave-oidc", &["conclave-types", "conclave-proto", "conclave-auth"]),
-    ("conclave-client", &["conclave-types", "conclave-network", "conclave-tls", "conclave-proto"]),
-    ("conclave-mesh", &["conclave-types", "conclave-network", "conclave-proto", "conclave-client"]),
-    ("conclave-mesh-cli", &[]),
+    ("conclave-oidc", &["conclave-types", "conclave-proto", "conclave-auth", "conclave-outgoing"]),
+    ("conclave-client", &["conclave-types", "conclave-network", "conclave-tls", "conclave-proto", "conclave-calls"]),
+    (
+        "conclave-edge",
+        &[
+            "conclave-auth",
+            "conclave-client",
+            "conclave-network",
+            "conclave-outgoing",
+            "conclave-proto",
+            "conclave-telemetry",
+            "conclave-websocket",
+        ],
+    ),
+    ("conclave-mesh", &["conclave-client", "conclave-edge", "conclave-proto"]),
+    ("conclave-http", &["conclave-edge", "conclave-proto", "conclave-types"]),
+    (
+        "conclave-meshagent",
+        &["conclave-client", "conclave-document", "conclave-edge", "conclave-proto", "conclave-types"],
+    ),
+    ("conclave-parc", &[]),
+    ("conclave-mesh-cli", &["conclave-outgoing"]),
     (
         "conclave-cluster",
         &[
@@ -113,6 +137,7 @@ pub const EDGES: [(&str, &[&str]); 27] = [
             "conclave-auth",
             "conclave-cluster",
             "conclave-telemetry",
+            "conclave-calls",
         ],
     ),
     (
@@ -128,6 +153,7 @@ pub const EDGES: [(&str, &[&str]); 27] = [
             "conclave-y-protocols",
             "conclave-page",
             "conclave-telemetry",
+            "conclave-websocket",
         ],
     ),
     (
@@ -153,6 +179,9 @@ pub const EDGES: [(&str, &[&str]); 27] = [
             "conclave-mesh",
             "conclave-mesh-cli",
             "conclave-telemetry",
+            "conclave-edge",
+            "conclave-http",
+            "conclave-meshagent",
         ],
     ),
     ("conclave-xtask", &[]),
@@ -180,8 +209,8 @@ pub const OWNED: [(&str, &[&str]); 24] = [
     ("hashring", &["conclave-placement"]),
     // The tests of `conclave-access` and the suites need `jsonwebtoken` to sign tokens without using `conclave-auth`.
     ("jsonwebtoken", &["conclave-auth", "conclave-oidc", "conclave-access", "conclave-tests"]),
-    ("rustls", &["conclave-tls", "conclave-oidc", "conclave-mesh-cli"]),
-    ("hyper-rustls", &["conclave-oidc", "conclave-mesh-cli"]),
+    ("rustls", &["conclave-tls", "conclave-mesh-cli", "conclave-outgoing"]),
+    ("hyper-rustls", &["conclave-mesh-cli", "conclave-outgoing"]),
     ("prost-build", &["conclave-proto"]),
     ("tonic-prost-build", &["conclave-proto"]),
     ("protox", &["conclave-proto"]),
@@ -193,7 +222,7 @@ pub const OWNED: [(&str, &[&str]); 24] = [
     ("opentelemetry_sdk", &["conclave-telemetry"]),
     ("tracing-opentelemetry", &["conclave-telemetry"]),
     ("clap", &["conclave-cli", "conclave-mesh-cli", "conclave-tests", "conclave-bench"]),
-    ("tokio-tungstenite", &["conclave-gateway", "conclave-bench-compare"]),
+    ("tokio-tungstenite", &["conclave-gateway", "conclave-bench-compare", "conclave-websocket", "conclave-tests"]),
     ("turmoil", &["conclave-simulation"]),
     ("mad-turmoil", &["conclave-simulation"]),
     // Client libraries of the systems that the benchmarks compare with.

@@ -2,12 +2,11 @@
 //! because a local cluster shares no settings with other nodes.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use conclave_types::ProjectId;
 
 use super::error::{ConfigError, Source};
-use super::{Address, parse};
+use super::{Address, EdgesConfig, parse};
 use crate::flags::DevFlags;
 
 /// Data folder used when `--data` is not given.
@@ -25,8 +24,7 @@ pub struct DevConfig {
     /// True if all connections use TLS, with certificates that the cluster creates.
     pub tls: bool,
     pub project: ProjectId,
-    /// Time after an MCP agent's last sign of life at which its claims on tasks end.
-    pub mesh_claim_ttl: Duration,
+    pub edges: EdgesConfig,
     /// Log filter in `tracing` syntax.
     pub log: String,
 }
@@ -52,13 +50,15 @@ pub fn load_dev(flags: &DevFlags) -> Result<DevConfig, ConfigError> {
             });
         }
     };
+    let project = value("project", &flags.project, parse::project)?;
+    let mesh_claim_ttl = value("mesh-claim-ttl", &flags.mesh_claim_ttl, parse::mesh_claim_ttl)?;
     Ok(DevConfig {
         hosts: value("hosts", &flags.hosts, hosts)?,
         shards: value("shards", &flags.shards, parse::shards)?,
         listen: value("listen", &flags.listen, if flags.tls { localhost } else { loopback })?,
         tls: flags.tls,
-        project: value("project", &flags.project, parse::project)?,
-        mesh_claim_ttl: value("mesh-claim-ttl", &flags.mesh_claim_ttl, parse::mesh_claim_ttl)?,
+        edges: EdgesConfig::for_dev(project.clone(), mesh_claim_ttl),
+        project,
         log: value("log", &flags.log, parse::log_filter)?,
         data,
     })

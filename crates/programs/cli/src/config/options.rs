@@ -8,6 +8,7 @@
 
 mod cluster;
 mod disk;
+mod edges;
 mod gateway;
 mod host;
 mod moves;
@@ -15,6 +16,7 @@ mod tls;
 
 pub use cluster::*;
 pub use disk::*;
+pub use edges::*;
 pub use gateway::*;
 pub use host::*;
 pub use moves::*;
@@ -90,7 +92,7 @@ impl Spec {
 }
 
 /// All options, in the order of the sample configuration.
-pub static ALL: [&Spec; 43] = [
+pub static ALL: [&Spec; 50] = [
     &CLUSTER_TOKEN,
     &CLUSTER_TOKEN_FILE,
     &CLUSTER_INITIAL_HOSTS,
@@ -132,6 +134,13 @@ pub static ALL: [&Spec; 43] = [
     &GATEWAY_METRICS,
     &GATEWAY_TOKEN_AUDIENCE,
     &GATEWAY_MESH_CLAIM_TTL,
+    &GATEWAY_OUTGOING_ALLOW,
+    &GATEWAY_MIRROR_MIB,
+    &GATEWAY_MESHAGENT_TOOL_TIMEOUT,
+    &GATEWAY_PARC_PROJECT,
+    &GATEWAY_PARC_ANYONE_CREATES,
+    &GATEWAY_PARC_ANYONE_READS,
+    &GATEWAY_PARC_ROOMS_PER_MINUTE,
     &GATEWAY_LOG,
     &GATEWAY_LOG_FORMAT,
 ];

@@ -119,7 +119,7 @@ pub fn parse_move_delay(text: &str) -> Result<Option<Duration>, Rule> {
     }
 }
 
-fn duration(text: &str, range_ms: std::ops::RangeInclusive<u64>) -> Result<Duration, Rule> {
+pub fn duration(text: &str, range_ms: std::ops::RangeInclusive<u64>) -> Result<Duration, Rule> {
     let (least, most) = range_ms.into_inner();
     let range = Duration::from_millis(least)..=Duration::from_millis(most);
     let (least, most) = (written_duration(least), written_duration(most));

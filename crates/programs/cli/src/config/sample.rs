@@ -29,7 +29,7 @@ fn title(section: Section) -> &'static str {
             "The same on every node, except its certificate. Gateways read only the token and the TLS options."
         }
         Section::Host => "One host: it holds replicas.",
-        Section::Gateway => "One gateway: the stateless edge that clients connect to.",
+        Section::Gateway => "One gateway: the stateless node that clients connect to.",
     }
 }
 

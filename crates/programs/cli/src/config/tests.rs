@@ -274,16 +274,35 @@ fn dev_config_requires_one_or_three_hosts_and_a_loopback_address() {
 }
 
 #[test]
+fn edges_are_open_to_anyone_and_call_loopback_only_in_dev_or_if_configured() {
+    let gateway = |environment: &[(&str, &str)]| {
+        load_gateway(&GatewayFlags::default(), &[variables(&GATEWAY), variables(environment)].concat())
+    };
+    let openings = |edges: EdgesConfig| {
+        [edges.outgoing.allows([127, 0, 0, 1].into()), edges.parc_anyone_creates, edges.parc_anyone_reads]
+    };
+    assert_eq!(openings(gateway(&[]).unwrap().edges), [false; 3]);
+    assert_eq!(openings(load_dev(&dev_flags()).unwrap().edges), [true; 3]);
+    let set =
+        [("CONCLAVE_GATEWAY_OUTGOING_ALLOW", "private, loopback"), ("CONCLAVE_GATEWAY_PARC_ANYONE_READS", "true")];
+    assert_eq!(openings(gateway(&set).unwrap().edges), [true, false, true]);
+    for (name, value) in [("outgoing_allow", "all"), ("mirror_mib", "0"), ("parc_rooms_per_minute", "-1")] {
+        let error = gateway(&[(&format!("CONCLAVE_GATEWAY_{}", name.to_uppercase()), value)]).unwrap_err();
+        assert!(error.to_string().contains(name), "{error}");
+    }
+}
+
+#[test]
 fn mesh_claim_ttl_defaults_to_30_minutes_and_must_be_2_seconds_to_24_hours() {
     let gateway = |environment: &[(&str, &str)]| {
         let environment = [variables(&GATEWAY), variables(environment)].concat();
-        load_gateway(&GatewayFlags::default(), &environment).map(|config| config.mesh_claim_ttl.as_secs())
+        load_gateway(&GatewayFlags::default(), &environment).map(|config| config.edges.mesh_claim_ttl.as_secs())
     };
     let both_roles = |text: &str| {
         let dev = load_dev(&crate::flags::DevFlags { mesh_claim_ttl: text.to_owned(), ..dev_flags() });
-        [gateway(&[("CONCLAVE_GATEWAY_MESH_CLAIM_TTL", text)]), dev.map(|config| config.mesh_claim_ttl.as_secs())]
+        [gateway(&[("CONCLAVE_GATEWAY_MESH_CLAIM_TTL", text)]), dev.map(|config| config.edges.mesh_claim_ttl.as_secs())]
     };
-    assert_eq!((gateway(&[]), load_dev(&dev_flags()).unwrap().mesh_claim_ttl.as_secs()), (Ok(1_800), 1_800));
+    assert_eq!((gateway(&[]), load_dev(&dev_flags()).unwrap().edges.mesh_claim_ttl.as_secs()), (Ok(1_800), 1_800));
     assert_eq!(both_roles("2s"), [Ok(2), Ok(2)]);
     assert_eq!(both_roles("24h"), [Ok(86_400), Ok(86_400)]);
     for refused in ["1999ms", "86401s", "30", ""].into_iter().flat_map(both_roles) {

@@ -141,6 +141,28 @@ pub struct GatewayFlags {
     /// Time after an MCP agent's last sign of life at which its claims on tasks end: 2s to 24h
     #[arg(long, value_name = "DURATION")]
     pub mesh_claim_ttl: Option<String>,
+    /// Addresses, beside public ones, that a gateway may call on behalf of a tenant: `loopback`, `private`, IP
+    /// addresses or CIDR ranges
+    #[arg(long, value_name = "RANGES")]
+    pub outgoing_allow: Option<String>,
+    /// Memory in which each edge keeps copies of room state, in MiB: 1 to 1048576
+    #[arg(long, value_name = "MIB")]
+    pub mirror_mib: Option<String>,
+    /// Time after which a MeshAgent program's call of a silent tool fails: 1s to 24h
+    #[arg(long, value_name = "DURATION")]
+    pub meshagent_tool_timeout: Option<String>,
+    /// Project that holds the rooms of the parc API
+    #[arg(long, value_name = "PROJECT")]
+    pub parc_project: Option<String>,
+    /// Let clients of the parc API create and join rooms without a credential
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub parc_anyone_creates: Option<String>,
+    /// Let clients of the parc API read and join rooms without a token
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub parc_anyone_reads: Option<String>,
+    /// Number of rooms that the parc API of one gateway creates per minute: 1 to 1000000
+    #[arg(long, value_name = "COUNT")]
+    pub parc_rooms_per_minute: Option<String>,
 }
 
 /// A configuration option, paired with the value that the command line gives for the option, if any.
@@ -205,6 +227,13 @@ impl GatewayFlags {
             (&options::GATEWAY_METRICS, &self.metrics),
             (&options::GATEWAY_TOKEN_AUDIENCE, &self.token_audience),
             (&options::GATEWAY_MESH_CLAIM_TTL, &self.mesh_claim_ttl),
+            (&options::GATEWAY_OUTGOING_ALLOW, &self.outgoing_allow),
+            (&options::GATEWAY_MIRROR_MIB, &self.mirror_mib),
+            (&options::GATEWAY_MESHAGENT_TOOL_TIMEOUT, &self.meshagent_tool_timeout),
+            (&options::GATEWAY_PARC_PROJECT, &self.parc_project),
+            (&options::GATEWAY_PARC_ANYONE_CREATES, &self.parc_anyone_creates),
+            (&options::GATEWAY_PARC_ANYONE_READS, &self.parc_anyone_reads),
+            (&options::GATEWAY_PARC_ROOMS_PER_MINUTE, &self.parc_rooms_per_minute),
             (&options::GATEWAY_LOG, &self.common.log),
             (&options::GATEWAY_LOG_FORMAT, &self.common.log_format),
         ])

@@ -49,7 +49,9 @@ fn every_host_and_gateway_flag_sets_an_option() {
     let line = "conclave gateway --cluster-token=a --cluster-token-file=a --listen=a --hosts=a --insecure=false \
                 --reflection --page --metrics --token-audience=a --log=a --log-format=a \
                 --node-tls-cert=a --node-tls-key=a --node-tls-ca=a --node-tls-mode=a --probe-listen=a \
-                --tls-cert=a --tls-key=a --tls-client-ca=a --tls-accept-plain --mesh-claim-ttl=a";
+                --tls-cert=a --tls-key=a --tls-client-ca=a --tls-accept-plain --mesh-claim-ttl=a --outgoing-allow=a \
+                --mirror-mib=a --parc-project=a --parc-anyone-creates --parc-anyone-reads --parc-rooms-per-minute=a \
+                --meshagent-tool-timeout=a";
     let Command::Gateway(gateway) = parse(&line.split_whitespace().collect::<Vec<_>>().join(" ")).unwrap().command
     else {
         panic!("another command")

@@ -64,7 +64,7 @@ pub async fn run(config: DevConfig) -> Result<()> {
     let token: ClusterToken = plan.cluster_token.parse()?;
     let certificates = config.tls.then(|| Certificates::open_or_create(&folder)).transpose()?;
     let node_tls = certificates.as_ref().map(Certificates::node);
-    let (url, edges) = listen_for_clients(&config, certificates.as_ref()).await?;
+    let (url, ports) = listen_for_clients(&config, certificates.as_ref()).await?;
 
     let cluster = cluster_config(&config, &token);
     let mut hosts = Vec::new();
@@ -81,11 +81,11 @@ pub async fn run(config: DevConfig) -> Result<()> {
     let stop = CancellationToken::new();
     let network = network_to_hosts(node_tls.as_ref())?;
     let options = GatewayOptions { reflection: true, page: true, metrics: true, network, ..GatewayOptions::default() };
-    let mesh = conclave_mesh::Options { claim_ttl: config.mesh_claim_ttl, tls: config.tls, ..Default::default() };
+    let edges = config.edges.clone();
     let (exporting, gateway_named) = (telemetry.clone(), named("gateway".to_owned()));
     let export = move |figures| exporting.export(gateway_named, figures);
     let serving =
-        tokio::spawn(gateway::serve(plan.hosts.clone(), token.clone(), options, mesh, edges, export, stop.clone()));
+        tokio::spawn(gateway::serve(plan.hosts.clone(), token.clone(), options, edges, ports, export, stop.clone()));
 
     let participant_token = create_dev_admin_token(&hosts[0].host, &token, &config).await?;
     let greeting = greeting(&folder, &plan, &url, &config, &participant_token, certificates.as_ref());
@@ -235,7 +235,9 @@ fn greeting(
         "Conclave: {hosts} hosts and a gateway, data in {data}
 
   address  {address}
+  api      {address}/v1
   mcp      {address}/mcp
+  parc     {address}/parc
   project  {project}
   token    {token}
 {ca}
@@ -251,6 +253,10 @@ In other terminals, each after the first line: watch a room, write into its log,
   conclave room messaging post my-room --text 'hello, room'
   conclave room participants attach my-room
 
+A MeshAgent program joins that room with these variables.
+
+  {meshagent_ca}MESHAGENT_API_URL={address}/meshagent MESHAGENT_ROOM_URL={sockets}/meshagent MESHAGENT_ROOM=my-room MESHAGENT_TOKEN={token}
+
 Ctrl-C ends the cluster; {end}
 ",
         hosts = config.hosts,
@@ -261,6 +267,8 @@ Ctrl-C ends the cluster; {end}
             format!("  ca       {} (a browser warns until it trusts this CA)\n", certificates.ca().display())
         }),
         tls = certificates.map_or(String::new(), Certificates::tls_variables_as_shell_assignments),
+        meshagent_ca = certificates.map_or(String::new(), Certificates::meshagent_variables_as_shell_assignments),
+        sockets = address.replacen("http", "ws", 1),
         internal = plan.hosts.join(","),
         secret = plan.cluster_token,
         end = match config.data {

@@ -5,18 +5,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
+use conclave_auth::EdgeKey;
 use conclave_cluster::{ClusterToken, MetaClient, TableClient};
+use conclave_edge::Environment;
+use conclave_edge::outgoing::Outgoing;
 use conclave_gateway::{Gateway, GatewayOptions};
 use conclave_network::Incoming;
 use conclave_telemetry::Source;
 use conclave_tls::NodeTls;
 use tokio::net::TcpListener;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
-use super::mesh::{self, ProjectTokenCache};
-use super::{bind, probes, shutdown_signal, start_telemetry, tls_metrics};
-use crate::config::{Address, GatewayConfig, GatewayTlsConfig};
+use super::{bind, edges, probes, shutdown_signal, start_telemetry, tls_metrics};
+use crate::config::{Address, EdgesConfig, GatewayConfig, GatewayTlsConfig};
 use crate::system_clock::SystemClock;
 
 /// Runs a gateway until SIGTERM or SIGINT, then asks its sessions to reconnect and exits.
@@ -42,10 +45,8 @@ pub async fn run(config: GatewayConfig) -> Result<()> {
         network,
         ..GatewayOptions::default()
     };
-    let mesh =
-        conclave_mesh::Options { claim_ttl: config.mesh_claim_ttl, tls: config.tls.is_some(), ..Default::default() };
     let export = |figures| telemetry.export(identity, figures);
-    let serving = serve(hosts, token, options, mesh, listeners, export, stop.clone());
+    let serving = serve(hosts, token, options, config.edges, listeners, export, stop.clone());
     let stopping = async {
         let told = told.await;
         stop.cancel();
@@ -59,6 +60,7 @@ pub async fn run(config: GatewayConfig) -> Result<()> {
 /// The ports of a gateway.
 pub(super) struct Listeners {
     clients: Incoming,
+    tls: bool,
     probes: Option<TcpListener>,
     tls_metrics: Vec<Arc<dyn Source>>,
 }
@@ -67,11 +69,11 @@ impl Listeners {
     /// Accepts clients on `listeners`, with TLS if it is configured.
     pub fn new(listeners: Vec<TcpListener>, tls: Option<&GatewayTlsConfig>) -> Result<Listeners> {
         let Some(config) = tls else {
-            return Ok(Listeners { clients: listeners.into(), probes: None, tls_metrics: Vec::new() });
+            return Ok(Listeners { clients: listeners.into(), tls: false, probes: None, tls_metrics: Vec::new() });
         };
         let tls = config.load()?;
         let clients = tls.incoming(listeners, config.plain_text);
-        Ok(Listeners { clients, probes: None, tls_metrics: vec![tls_metrics::for_clients(tls)] })
+        Ok(Listeners { clients, tls: true, probes: None, tls_metrics: vec![tls_metrics::for_clients(tls)] })
     }
 }
 
@@ -80,20 +82,32 @@ pub(super) async fn serve(
     hosts: Vec<String>,
     token: ClusterToken,
     options: GatewayOptions,
-    mesh_options: conclave_mesh::Options,
+    edges_config: EdgesConfig,
     listeners: Listeners,
     export: impl FnOnce(Arc<dyn Source>),
     stop: CancellationToken,
 ) -> Result<()> {
-    let table = TableClient::start_with_meta_client(hosts, MetaClient::over(options.network.clone(), token.clone()));
+    let table = TableClient::start_with_meta_client(hosts, MetaClient::over(options.network.clone(), token));
     let serves_metrics = options.metrics;
     let mut seed = [0; 8];
     getrandom::fill(&mut seed)?;
-    let options = GatewayOptions { seed: u64::from_le_bytes(seed), ..options };
+    let mut secret = [0; 32];
+    getrandom::fill(&mut secret)?;
+    let key = EdgeKey::new(secret);
+    let options = GatewayOptions { seed: u64::from_le_bytes(seed), edge_key: Some(key.clone()), ..options };
     let clock = Arc::new(SystemClock::new());
-    let mut gateway = Gateway::new(options, table.meta_client(), table.table(), table.leaders(), clock.clone());
-    let mesh_tokens = ProjectTokenCache::new(table.table(), token, clock);
-    mesh::mount(&mut gateway, mesh_tokens.clone(), mesh_options, stop.clone());
+    let mut gateway = Gateway::new(options, table.meta_client(), table.table(), table.leaders(), clock);
+    let revocations = watch::Sender::new(());
+    let environment = Environment {
+        network: gateway.in_process_network(),
+        api: gateway.api(),
+        key,
+        revocations: revocations.subscribe(),
+        closing: stop.clone(),
+        tls: listeners.tls,
+        outgoing: Arc::new(Outgoing::new(edges_config.outgoing.clone())),
+    };
+    edges::mount(&mut gateway, &environment, &edges_config);
     gateway.add_figures(listeners.tls_metrics);
     export(gateway.figures());
     let probes = listeners.probes.map(|listener| {
@@ -110,7 +124,7 @@ pub(super) async fn serve(
     tokio::select! {
         () = gateway.serve(listeners.clients, stop.clone()) => {}
         () = close_probes => {}
-        () = mesh_tokens.follow_table() => {}
+        () = edges::signal_revocations(table.table(), revocations) => {}
     }
     table.shutdown().await;
     Ok(())

@@ -62,6 +62,12 @@ impl Certificates {
         ];
         variables.map(|(variable, name)| format!("{variable}={} ", quote_for_shell(&self.folder.join(name)))).concat()
     }
+
+    /// Returns the assignments that make MeshAgent's libraries for Python and Node trust the CA.
+    pub fn meshagent_variables_as_shell_assignments(&self) -> String {
+        let ca = quote_for_shell(&self.folder.join(CA));
+        format!("MESHAGENT_EXTRA_CA_FILE={ca} NODE_EXTRA_CA_CERTS={ca} ")
+    }
 }
 
 fn create(folder: &Path) -> Result<()> {
