@@ -37,6 +37,9 @@ pub mod body {
     pub const PONG: u32 = 16;
     pub const SUBSCRIBED: u32 = 17;
 
+    /// Has the same number in both directions.
+    pub const CALL_BATCH: u32 = 18;
+
     // Field numbers, within a session frame, of the few requests that gateways or hosts inspect without decoding the
     // whole frame. `crate::methods` has the field numbers of all requests.
     pub const SEND_ITEMS: u32 = 21;

@@ -6,13 +6,14 @@
 //! [`ReceivedFrame`]s.
 
 use bytes::{Buf, Bytes};
+use conclave_types::limits::MAX_CALL_BATCH_FRAMES;
 use prost::{DecodeError, Message};
 
 use crate::codec::FromMessage;
-use crate::envelope::body::SEND_ITEMS;
+use crate::envelope::body::{CALL_BATCH, SEND_ITEMS};
 use crate::items::SendWithoutOptions;
 use crate::v1::{ClientFrame, client_frame};
-use crate::wire::Fields;
+use crate::wire::{Fields, Value};
 
 include!(concat!(env!("OUT_DIR"), "/received/conclave.v1.rs"));
 
@@ -31,6 +32,8 @@ pub struct ReceivedFrame {
 pub enum ReceivedBody {
     SendWithoutOptions(SendWithoutOptions),
     Asked(Box<client_frame::Body>),
+    /// A `CallBatch` with this many frames, which is over the limit. Decoding it could take a hundred times its size.
+    OversizedCallBatch(usize),
 }
 
 impl ReceivedFrame {
@@ -52,6 +55,14 @@ impl ReceivedFrame {
     }
 }
 
+fn count_call_frames(frame: &[u8]) -> usize {
+    let count = |field| match field {
+        Ok((CALL_BATCH, Value::Bytes(batch))) => Fields::of(batch).count(),
+        _ => 0,
+    };
+    Fields::of(frame).map(count).sum()
+}
+
 impl FromMessage for ReceivedFrame {
     fn from_message(mut message: impl Buf) -> Result<Self, DecodeError> {
         let frame = message.copy_to_bytes(message.remaining());
@@ -59,6 +70,11 @@ impl FromMessage for ReceivedFrame {
             return Ok(send);
         }
         let bytes = frame.len();
+        let call_frames = count_call_frames(&frame);
+        if call_frames > MAX_CALL_BATCH_FRAMES {
+            let body = Some(ReceivedBody::OversizedCallBatch(call_frames));
+            return Ok(ReceivedFrame { sequence: 0, acknowledged: 0, subscription: 0, body, bytes });
+        }
         let ClientFrame { sequence, acknowledged, subscription, body } = ClientFrame::decode(frame)?;
         let body = body.map(|body| ReceivedBody::Asked(Box::new(body)));
         Ok(ReceivedFrame { sequence, acknowledged, subscription, body, bytes })

@@ -207,3 +207,41 @@ pub const MAX_IDENTITY_PROVIDERS: usize = 8;
 /// size: in addition from feature level 3 on, and as a part of it at level 2. The limit exists because this data is
 /// part of the cluster table, which hosts send to gateways in one message.
 pub const MAX_ACCESS_BYTES: usize = 2 << 20;
+
+/// Maximum length of the name of a toolkit or tool, and of a call item's content type.
+pub const MAX_TOOL_NAME_BYTES: usize = 256;
+/// Maximum number of tools in a toolkit.
+pub const MAX_TOOLS: usize = 1_024;
+/// Maximum encoded size of a toolkit's description.
+pub const MAX_TOOLKIT_BYTES: usize = 512 << 10;
+/// Maximum number of toolkits that one session offers.
+pub const MAX_SESSION_TOOLKITS: usize = 256;
+/// Maximum encoded size of all toolkits of a room, which its leader keeps in memory.
+pub const MAX_ROOM_TOOLKIT_BYTES: usize = 32 << 20;
+/// Maximum time for which a request waits for a toolkit to be registered.
+pub const MAX_TOOLKIT_WAIT_MS: u64 = 60_000;
+/// Maximum size of a call item's data. The reader holds a whole item in memory.
+pub const MAX_CALL_ITEM_BYTES: usize = 16 << 20;
+/// Maximum size of the data in one call frame. Larger items travel in parts, between which other calls get a turn.
+pub const CALL_PART_BYTES: usize = 256 << 10;
+/// Maximum size of the metadata of a call or of one item.
+pub const MAX_CALL_METADATA_BYTES: usize = 64 << 10;
+/// Maximum length of a tool's error message.
+pub const MAX_CALL_ERROR_BYTES: usize = 4 << 10;
+/// Maximum number of call frames in one frame of a session.
+pub const MAX_CALL_BATCH_FRAMES: usize = 1_024;
+/// Credit of each direction of a call: the writer waits while this much is unread.
+pub const CALL_WINDOW_BYTES: u64 = 512 << 10;
+/// Maximum size of the unread items of all calls of a session.
+pub const MAX_UNREAD_CALL_BYTES: usize = 256 << 20;
+/// Maximum number of calls that a session makes at once.
+pub const MAX_MADE_CALLS: usize = 1_024;
+/// Maximum number of calls that a session serves at once.
+pub const MAX_SERVED_CALLS: usize = 4_096;
+/// Number of lost callers that a provider remembers, in order to refuse their resent calls.
+pub const MAX_LOST_CALLERS: usize = 65_536;
+/// Time for which a session's calls and toolkits outlive its stream. Equals the time for which clients reconnect.
+pub const CALL_RECONNECT_MS: u64 = 30_000;
+/// Default timeout of a call with one result, and the allowed range of the timeouts in requests.
+pub const DEFAULT_CALL_TIMEOUT_MS: u64 = 60_000;
+pub const CALL_TIMEOUT_RANGE_MS: std::ops::RangeInclusive<u64> = 1..=24 * 60 * 60 * 1_000;

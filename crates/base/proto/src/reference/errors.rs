@@ -23,6 +23,7 @@ A write that fails in this way may or may not have been applied.
 
 The *retry* column says whether and when the same request may be sent again unchanged.
 A failed request had no effect, except that `OUTCOME_UNKNOWN`, `SESSION_EXPIRED` and `INTERNAL` leave the outcome unknown.
+A tool may also have run after `TOOL_FAILED`, `CALL_TIMEOUT` and `CALL_CANCELLED`.
 
 A gRPC retry policy considers only the code, not the reason.
 It also obeys `grpc-retry-pushback-ms`, which a rejected call carries: the delay from `RetryInfo`, or -1 if a retry \
@@ -89,6 +90,7 @@ fn repeat(reason: ErrorReason) -> &'static str {
         | ErrorReason::NoLeader
         | ErrorReason::StaleEpoch
         | ErrorReason::Draining
+        | ErrorReason::ToolUnavailable
         | ErrorReason::ProviderUnavailable => "yes, after a moment",
         ErrorReason::Overloaded => "yes, after the time in `RetryInfo`",
         ErrorReason::OutcomeUnknown | ErrorReason::Internal => "only with the same `request_id`",
@@ -111,8 +113,9 @@ fn repeat(reason: ErrorReason) -> &'static str {
         | ErrorReason::ProjectFull
         | ErrorReason::RoomKeyLimit
         | ErrorReason::SecretLimit
+        | ErrorReason::CallLimit
         | ErrorReason::ParticipantLimit => "yes, once below the limit",
-        ErrorReason::ParticipantNameHeld => "yes, once the name is free",
+        ErrorReason::ParticipantNameHeld | ErrorReason::ToolkitNameHeld => "yes, once the name is free",
         ErrorReason::NotYetAvailable => "yes, after the upgrade",
         _ => "no",
     }

@@ -1,6 +1,8 @@
 //! Generates `docs/limits.md`. For each constant of `conclave_types::limits`, the page names the component that
 //! enforces the limit and the effect of exceeding the limit.
 
+mod calls;
+
 use std::ops::RangeInclusive;
 
 use conclave_types::limits::*;
@@ -76,7 +78,7 @@ pub fn page() -> String {
     page
 }
 
-fn groups() -> [(&'static str, Vec<Limit>); 12] {
+fn groups() -> [(&'static str, Vec<Limit>); 13] {
     [
         ("Sessions", sessions()),
         ("Calls", calls()),
@@ -87,6 +89,7 @@ fn groups() -> [(&'static str, Vec<Limit>); 12] {
         ("State", state()),
         ("Commits", commits()),
         ("Messages and participants", message_and_participant_limits()),
+        ("Tools", calls::limits()),
         ("Secrets and room keys", secret_and_room_key_limits()),
         ("Projects", projects()),
         ("The cluster", cluster()),
