@@ -88,7 +88,7 @@ impl fmt::Debug for ExtraSources {
     }
 }
 
-/// Counters and histograms of a host's write path.
+/// Counters and histograms of a host's write path, and of the calls that it forwards.
 #[derive(Debug)]
 pub struct HostInstruments {
     pub entry_duration: Histogram,
@@ -96,6 +96,10 @@ pub struct HostInstruments {
     pub sync_duration: Histogram,
     pub writes_slowed: Histogram,
     pub writes_refused: Counter,
+    pub tool_calls_opened: Counter,
+    pub tool_calls_failed: Counter,
+    pub tool_call_data: Counter,
+    pub tool_call_frames_dropped: Counter,
     pub traced: trace::Entries,
     pub extra: ExtraSources,
 }
@@ -108,6 +112,10 @@ impl Default for HostInstruments {
             sync_duration: Histogram::new(&metrics::SYNC_DURATION),
             writes_slowed: Histogram::new(&metrics::WRITES_SLOWED),
             writes_refused: Counter::default(),
+            tool_calls_opened: Counter::default(),
+            tool_calls_failed: Counter::default(),
+            tool_call_data: Counter::default(),
+            tool_call_frames_dropped: Counter::default(),
             traced: trace::Entries::default(),
             extra: ExtraSources::default(),
         }
@@ -126,6 +134,10 @@ impl HostInstruments {
             figures.put(metric, &[], Figure::HistogramData(histogram.spread()));
         }
         figures.set(&metrics::WRITES_REFUSED, self.writes_refused.count());
+        figures.set(&metrics::TOOL_CALLS_OPENED, self.tool_calls_opened.count());
+        figures.set(&metrics::TOOL_CALLS_FAILED, self.tool_calls_failed.count());
+        figures.set(&metrics::TOOL_CALL_DATA, self.tool_call_data.count());
+        figures.set(&metrics::TOOL_CALL_FRAMES_DROPPED, self.tool_call_frames_dropped.count());
         self.extra.read(figures);
     }
 }

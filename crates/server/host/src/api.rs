@@ -27,6 +27,7 @@ mod rooms;
 mod secrets;
 mod sessions;
 mod state;
+mod toolkits;
 
 mod cancel_as_error;
 mod shed;

@@ -14,6 +14,7 @@ pub mod recovery;
 mod api;
 
 // One module for each kind of data that a room holds.
+mod calls;
 mod documents;
 mod events;
 mod presence;

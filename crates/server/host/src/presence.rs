@@ -32,6 +32,7 @@ use conclave_types::{ParticipantName, Revision, RoomName, RoomUid, SessionId, Ti
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 
+use crate::calls::{self, Calls};
 use crate::events::hub::{Audience, Channel, EventSubject, Holder, Hub, Listener, ParticipantUid, PublishedEvent};
 use crate::faults::Fault;
 use crate::fields;
@@ -53,6 +54,8 @@ pub struct Presence {
     /// Wakes the background task if a lease must be checked, or a presence change must be published, before the task's
     /// timer fires.
     due: Notify,
+    /// Learns of each participant that leaves, because a toolkit lasts only as long as its participant.
+    calls: Option<Arc<Calls>>,
 }
 
 struct SessionLease {
@@ -78,7 +81,16 @@ struct RoomPresenceEntry {
 
 impl Presence {
     pub fn new(time: Arc<ShardTime>) -> Self {
-        Presence { time, rooms: Mutex::default(), sessions: RwLock::default(), due: Notify::new() }
+        Presence { time, rooms: Mutex::default(), sessions: RwLock::default(), due: Notify::new(), calls: None }
+    }
+
+    pub fn reporting_to(self, calls: Arc<Calls>) -> Self {
+        Presence { calls: Some(calls), ..self }
+    }
+
+    /// Returns the name of a session's participant.
+    pub fn name_of_session(&self, room: RoomUid, session: SessionId) -> Option<ParticipantName> {
+        self.rooms.lock().rooms.get(&room)?.presence.name_of_session(session).cloned()
     }
 
     /// Attaches the caller as a participant. If the caller is already attached, updates the participant's role and
@@ -290,6 +302,11 @@ impl Presence {
             let mut sessions = self.sessions.write();
             for session in departed {
                 sessions.remove(&session);
+                // A session that replaces an expired one takes over the participant, and keeps the calls.
+                let succeeds = |new: SessionId| new != session && calls::address(new) == calls::address(session);
+                if let Some(calls) = self.calls.as_ref().filter(|_| !arrived.iter().any(|(new, _)| succeeds(*new))) {
+                    calls.participant_left(room, session);
+                }
             }
             for (session, lease) in arrived {
                 sessions.insert(session, SessionLease { room, lease });

@@ -39,6 +39,8 @@ pub fn check(claims: &Claims, scope: Scope, resource: Resource<'_>) -> Result<()
         (Scope::SecretsRead, Resource::Secret(name)) => need(claims.may_read_secret(name), "secrets"),
         (Scope::SecretsWrite, Resource::Secret(name)) => need(claims.may_write_secret(name), "secrets, not read-only"),
         (Scope::Keys, _) => need(claims.may_manage_room_keys(), "keys"),
+        (Scope::CallsCall, _) => need(claims.may_call_any_toolkit(), "calls.call"),
+        (Scope::CallsServe, _) => need(claims.may_serve_calls(), "calls.serve"),
         (
             Scope::QueuesSend
             | Scope::QueuesReceive
@@ -126,6 +128,10 @@ pub fn check_may_read_key_or_prefix(claims: &Claims, selector: &KeySelector) -> 
 
 pub fn check_may_read_any_entry(claims: &Claims) -> Result<(), Fault> {
     need(claims.may_read_any_state_entry(), "state")
+}
+
+pub fn check_may_call_toolkit(claims: &Claims, toolkit: &str) -> Result<(), Fault> {
+    need(claims.may_call_toolkit(toolkit), "calls.call")
 }
 
 pub fn check_may_read_any_secret(claims: &Claims) -> Result<(), Fault> {

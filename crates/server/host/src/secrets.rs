@@ -48,7 +48,12 @@ const PREFIX_BYTES: usize = 8;
 /// Returns the first bytes of a session id, in hexadecimal. These bytes identify the client across sessions, because a
 /// session that replaces an earlier one copies them into its own id.
 pub fn line(session: SessionId) -> String {
-    session.0[..PREFIX_BYTES].iter().map(|byte| format!("{byte:02x}")).collect()
+    format!("{:016x}", prefix(session))
+}
+
+/// Returns the same bytes as [`line()`], as a number.
+pub fn prefix(session: SessionId) -> u64 {
+    u64::from_be_bytes(std::array::from_fn::<_, PREFIX_BYTES, _>(|index| session.0[index]))
 }
 
 #[cfg(test)]

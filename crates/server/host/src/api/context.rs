@@ -63,6 +63,12 @@ impl Context {
         self.frame.map(|frame| frame.session)
     }
 
+    /// Returns the name of the session's participant, or the name in the token if the session has no participant.
+    pub fn participant_name(&self, session: SessionId) -> String {
+        let attached = self.leading.presence.name_of_session(self.room, session);
+        attached.as_ref().unwrap_or(&self.claims.participant).to_string()
+    }
+
     /// Returns an error if `named` is not this context's room.
     pub fn check_is_same_room(&self, named: &RoomName) -> Result<(), Fault> {
         if *named == self.room_name { Ok(()) } else { Err(Fault::other_room()) }

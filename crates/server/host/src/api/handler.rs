@@ -59,8 +59,8 @@ pub enum Admitted<T> {
     /// A read. In a session, the read starts after all earlier frames are answered, so that it sees the session's own
     /// writes.
     Read(BoxFuture<'static, Result<T, Fault>>),
-    /// A request to receive queue items. In a session it runs concurrently with later frames, because it may wait up to
-    /// a minute for an item.
+    /// A request that may wait up to a minute, for queue items or for a toolkit. In a session it runs concurrently with
+    /// later frames.
     Receive(BoxFuture<'static, Result<T, Fault>>),
     /// The handler has already produced the result.
     Done(T),

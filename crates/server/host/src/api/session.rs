@@ -20,6 +20,7 @@
 
 mod admission;
 mod attach;
+mod call_port;
 mod outbound;
 mod replies;
 mod sending;
@@ -38,7 +39,7 @@ use conclave_proto::v1::server_frame::Body;
 use conclave_proto::wire::Malformed;
 use conclave_room::{Command, Operation, Origin, Outcome, Refusal, SessionFrame};
 use conclave_telemetry::trace::Passage;
-use conclave_types::limits::{MAX_BATCH_BYTES, MAX_UNACKNOWLEDGED_FRAMES};
+use conclave_types::limits::{MAX_BATCH_BYTES, MAX_CALL_BATCH_FRAMES, MAX_UNACKNOWLEDGED_FRAMES};
 use conclave_types::{QueueName, Revision, Sequence};
 use futures::stream::{FuturesUnordered, StreamExt};
 use futures::{FutureExt, Stream};
@@ -53,6 +54,7 @@ use crate::faults::{self, Fault};
 
 use attach::Attachment;
 pub use attach::{Handshake, attach};
+pub use call_port::CallPort;
 pub use outbound::{Outbound, outbound};
 use replies::{Answer, PendingReplies, ReadFuture, frame};
 use subscriptions::{Opened, Reserved, Subscriptions};
@@ -76,6 +78,7 @@ pub struct Session {
     ctx: Context,
     at: Attachment,
     outbound: Outbound,
+    calls: CallPort,
     termination: Termination,
     pending_replies: PendingReplies,
     receives: FuturesUnordered<ReceiveFuture>,
@@ -113,6 +116,10 @@ impl From<Fault> for End {
     }
 }
 
+fn oversized_call_batch(frames: usize) -> Fault {
+    Fault::too_large("call_batch.frames", MAX_CALL_BATCH_FRAMES, frames)
+}
+
 async fn reached(time: Option<Instant>) {
     if let Some(time) = time {
         sleep_until(time).await;
@@ -120,12 +127,13 @@ async fn reached(time: Option<Instant>) {
 }
 
 impl Session {
-    pub fn new(ctx: Context, at: Attachment, out: Outbound) -> Self {
+    pub fn new(ctx: Context, at: Attachment, out: Outbound, calls: CallPort) -> Self {
         let termination = Termination::begin(&ctx, &at);
         Session {
             ctx,
             at,
             outbound: out,
+            calls,
             termination,
             pending_replies: PendingReplies::default(),
             receives: FuturesUnordered::new(),
@@ -144,6 +152,10 @@ impl Session {
     /// Serves the stream until it ends, then sends the final status.
     pub async fn run(mut self, mut inbound: Inbound) {
         let end = self.serve(&mut inbound).await;
+        match end {
+            Ok(()) => self.calls.leave(),
+            Err(_) => self.calls.disconnect(&self.ctx),
+        }
         self.ctx.leading.streams.leave(self.at.session, self.at.attachment, || {
             if end.is_ok() {
                 // The client left explicitly, so remove its participant now. A client that only disconnects may return,
@@ -213,7 +225,11 @@ impl Session {
     async fn handle_available_frames(&mut self, first: ReceivedFrame, inbound: &mut Inbound) -> Result<(), End> {
         self.ctx.leading.presence.renew(self.at.session);
         self.take(first).await?;
-        while self.gathered_frames.len() < GATHER_FRAMES && self.gathered_bytes < MAX_BATCH_BYTES {
+        // Frames of calls gather nothing, so the count of all frames must also end the loop.
+        for _ in 0..MAX_UNANSWERED {
+            if self.gathered_frames.len() >= GATHER_FRAMES || self.gathered_bytes >= MAX_BATCH_BYTES {
+                break;
+            }
             match inbound.next().now_or_never() {
                 Some(Some(Ok(next))) => self.take(next).await?,
                 Some(Some(Err(status))) => return Err(End::Inbound(faults::inbound(&status))),
@@ -236,12 +252,13 @@ impl Session {
             };
         };
         if frame.sequence == 0 {
-            return self.handle_frame_without_sequence_number(frame.subscription, body).await;
+            return self.handle_frame_without_sequence_number(frame.subscription, body, bytes).await;
         }
         let sequence = Sequence(frame.sequence);
         self.window.number(sequence)?;
         let admitted = match body {
             ReceivedBody::SendWithoutOptions(send) => self.validate_send_of_items_without_options(send),
+            ReceivedBody::OversizedCallBatch(frames) => Err(oversized_call_batch(frames)),
             ReceivedBody::Asked(body) => match *body {
                 Asked::Subscribe(request) => return self.subscribe(sequence, frame.subscription, request).await,
                 body => self.admit(sequence, body).await,
@@ -288,10 +305,23 @@ impl Session {
         }
     }
 
-    async fn handle_frame_without_sequence_number(&mut self, subscription: u64, body: ReceivedBody) -> Result<(), End> {
+    async fn handle_frame_without_sequence_number(
+        &mut self,
+        subscription: u64,
+        body: ReceivedBody,
+        bytes: usize,
+    ) -> Result<(), End> {
         let unnumbered = || Fault::field_invalid("sequence", "must be set on a frame that wants a reply");
-        let ReceivedBody::Asked(body) = body else { return Err(unnumbered().into()) };
+        let body = match body {
+            ReceivedBody::Asked(body) => body,
+            ReceivedBody::SendWithoutOptions(_) => return Err(unnumbered().into()),
+            ReceivedBody::OversizedCallBatch(frames) => return Err(oversized_call_batch(frames).into()),
+        };
         match *body {
+            Asked::CallBatch(batch) => {
+                self.calls.forward(&self.ctx, batch, bytes);
+                Ok(())
+            }
             Asked::Ping(_) => self.send(frame(Sequence(0), 0, Body::Pong(v1::Pong {}))).await,
             Asked::Hello(_) => Err(Fault::hello_expected().into()),
             Asked::Credit(credit) => {

@@ -15,7 +15,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::calls::PublicApi;
 use super::context::Context;
-use super::session::{Handshake, Session, attach, outbound};
+use super::session::{CallPort, Handshake, Session, attach, outbound};
 use crate::faults::{self, Fault};
 
 #[tonic::async_trait]
@@ -43,7 +43,9 @@ impl SessionService for PublicApi {
         if outbound.try_send(welcome).is_err() {
             return Err(Fault::internal("welcome").into());
         }
-        let session = Session::new(ctx.clone(), attachment, outbound);
+        let calls = CallPort::new(&ctx, attachment.session);
+        let replies = calls.merge(replies);
+        let session = Session::new(ctx.clone(), attachment, outbound, calls);
         drop(resuming);
         ctx.shard.spawn(session.run(Box::pin(inbound)));
         Ok(Response::new(Box::pin(replies)))

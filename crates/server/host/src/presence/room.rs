@@ -332,6 +332,10 @@ impl RoomPresence {
         (!attached.lease.is_over(now)).then_some(attached)
     }
 
+    pub fn name_of_session(&self, session: SessionId) -> Option<&ParticipantName> {
+        self.by_session.get(&session)
+    }
+
     pub fn participant_by_uid(&self, now: Timestamp, uid: ParticipantUid) -> Option<&Arc<Attached>> {
         self.participant_by_name(now, self.by_uid.get(&uid)?)
     }

@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::debug;
 
+use crate::calls::Calls;
 use crate::documents::awareness::Awareness;
 use crate::documents::paths::Documents;
 use crate::events::changes;
@@ -51,6 +52,7 @@ pub struct LeaderState {
     pub streams: Streams,
     pub hub: Hub,
     pub presence: Presence,
+    pub calls: Arc<Calls>,
     pub awareness: Awareness,
     pub documents: Documents,
     pub turns: Turns,
@@ -83,6 +85,8 @@ impl LeaderState {
         let waiters = Arc::new(Waiters::default());
         let (proposer, proposing) = Proposer::new(write_throttle, waiters.clone());
         let time = Arc::new(time);
+        let ended = CancellationToken::new();
+        let calls = Arc::new(Calls::new(instruments.clone(), tasks.clone(), ended.clone()));
         let leading = Arc::new(LeaderState {
             term,
             proposer,
@@ -92,12 +96,13 @@ impl LeaderState {
             delivery_streams: AtomicU64::new(0),
             streams: Streams::default(),
             hub: Hub::default(),
-            presence: Presence::new(time.clone()),
+            presence: Presence::new(time.clone()).reporting_to(calls.clone()),
+            calls,
             awareness: Awareness::new(time),
             documents: Documents::default(),
             turns: Turns::default(),
             server_streams: Arc::new(Semaphore::new(MAX_STREAMS)),
-            ended: CancellationToken::new(),
+            ended,
         });
         tasks.spawn(proposing.run(group, term, leading.time.clone(), level, instruments, leading.ended.clone()));
         tasks.spawn(run_deadline_timer(leading.clone(), next_advance));

@@ -35,7 +35,12 @@ macro_rules! frames {
         async fn validate_request_in_frame(ctx: &Context, body: Asked) -> Result<Admitted<Body>, Fault> {
             match body {
                 $(Asked::$variant(request) => admit_request(ctx, request).await,)*
-                Asked::Hello(_) | Asked::Ping(_) | Asked::Subscribe(_) | Asked::Unsubscribe(_) | Asked::Credit(_) => {
+                Asked::Hello(_)
+                | Asked::Ping(_)
+                | Asked::Subscribe(_)
+                | Asked::Unsubscribe(_)
+                | Asked::Credit(_)
+                | Asked::CallBatch(_) => {
                     Err(Fault::field_invalid("sequence", "must be 0 on this frame"))
                 }
             }
@@ -65,6 +70,11 @@ impl Session {
     /// Validates a frame's request. An error becomes the frame's reply and does not end the stream.
     pub(super) async fn admit(&mut self, sequence: Sequence, body: Asked) -> Result<Admitted<Body>, Fault> {
         self.ctx.frame = Some(Frame { session: self.at.session, sequence, is_repeated: sequence <= self.at.sent });
+        match &body {
+            Asked::RegisterToolkit(_) => self.calls.connect(&self.ctx),
+            Asked::AttachParticipant(_) | Asked::DetachParticipant(_) => self.calls.participant_changed(),
+            _ => {}
+        }
         // A frame has no gRPC headers of its own. For a send, take the trace context from the headers of its first
         // queue item instead.
         let span = match &body {
