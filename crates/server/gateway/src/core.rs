@@ -45,7 +45,7 @@ pub struct Core {
     pub streams: TaskTracker,
     /// Owns the task of each WebSocket.
     pub sockets: TaskTracker,
-    /// Tracks the tasks that close a document's session after the WebSocket editor has disconnected.
+    /// Tracks the tasks that close a session after its WebSocket editor has disconnected or its call has ended.
     pub leaving: TaskTracker,
     /// Has one permit, so that the gateway processes only one large editor message at a time. A message is large if it
     /// does not fit in one `PushUpdate` request.

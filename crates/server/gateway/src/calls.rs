@@ -1,0 +1,146 @@
+//! Serves `CallTool` and `StreamTool` for clients without a session.
+//!
+//! The gateway is the calling end of such a call, so the call continues when the room's leader changes.
+
+mod running;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use conclave_calls::ToolCall;
+use conclave_proto::methods::{Kind, Method};
+use conclave_proto::status::ApiError;
+use conclave_proto::v1::{CallItem, CallToolRequest, CallToolResponse, StreamToolResponse};
+use conclave_telemetry::trace;
+use conclave_types::limits::{CALL_TIMEOUT_RANGE_MS, DEFAULT_CALL_TIMEOUT_MS};
+use http::HeaderMap;
+use prost::Message;
+use tokio::sync::{mpsc, oneshot};
+use tonic::body::Body;
+use tonic::{Code, Status};
+
+use crate::auth::Caller;
+use crate::core::Core;
+use crate::frames::framed;
+use crate::reply::{PendingStream, Reply};
+use crate::unary;
+use crate::wire::{self, Part};
+use running::RunningCall;
+
+/// Retry delay suggested to a client whose call was rejected because of overload.
+const OVERLOADED_FOR: Duration = Duration::from_secs(1);
+
+/// Starts a call. Like a stream, it has its own task, so that slow tools do not use up the limit on unary calls.
+pub fn open(core: &Arc<Core>, caller: Caller, method: &'static Method, headers: HeaderMap, body: Body) -> Reply {
+    if core.streams.len() >= core.options.max_streams {
+        return wire::refused(&ApiError::overloaded(OVERLOADED_FOR).into()).into();
+    }
+    let (parts, response_body) = wire::written();
+    let (refuse, refused) = oneshot::channel();
+    let client = Client { parts, refuse: Some(refuse) };
+    core.streams.spawn(serve(core.clone(), caller, method, headers, body, client));
+    Reply::Pending(PendingStream { refused, body: response_body })
+}
+
+/// The response to the client. Its headers are sent with the first message.
+struct Client {
+    parts: mpsc::Sender<Part>,
+    refuse: Option<oneshot::Sender<Status>>,
+}
+
+impl Client {
+    async fn send(&mut self, message: impl Message) -> Result<(), Status> {
+        self.refuse = None;
+        self.parts.send(Part::Data(framed(&message))).await.map_err(|_| client_gone())
+    }
+
+    async fn end(self, status: Status) {
+        // Sending fails only if the client has disconnected.
+        let _ = match self.refuse {
+            Some(refuse) => refuse.send(status).is_ok(),
+            None => self.parts.send(Part::Trailers(wire::trailers(&status))).await.is_ok(),
+        };
+    }
+}
+
+async fn serve(core: Arc<Core>, caller: Caller, method: &Method, headers: HeaderMap, body: Body, mut client: Client) {
+    let span = trace::gateway_call_span(method.path, &headers);
+    let began = core.clock.monotonic();
+    let parts = client.parts.clone();
+    let mut running = None;
+    let work = async {
+        let (room, call, input) = read_request(method, body).await?;
+        let call = running.insert(RunningCall::start(&core, &caller, &headers, room, call, input)?);
+        match method.kind {
+            Kind::CallStream => send_all(call, &mut client, core.options.max_stream_idle).await,
+            _ => send_last(call, &mut client).await,
+        }
+    };
+    let finished = tokio::select! {
+        biased;
+        () = parts.closed() => Ok(Err(client_gone())),
+        () = core.closing.cancelled() => Err(ApiError::draining()),
+        error = caller.wait_for_end_of_access() => Err(error),
+        result = work => Ok(result),
+    };
+    let status = match (finished, &mut running) {
+        (Ok(result), _) => result.err().unwrap_or_else(|| Status::new(Code::Ok, "")),
+        (Err(error), Some(call)) => call.interrupt(error),
+        (Err(error), None) => error.into(),
+    };
+    trace::ended(&span, status.code() as i32);
+    let took = core.clock.monotonic().saturating_sub(began);
+    core.instruments.record_finished_call(method.path, status.code() as i32, took);
+    if let Some(call) = running {
+        core.leaving.spawn(call.close());
+    }
+    client.end(status).await;
+}
+
+async fn send_last(call: &mut RunningCall, client: &mut Client) -> Result<(), Status> {
+    let mut output = None;
+    while let Some(item) = call.next().await? {
+        output = Some(item);
+    }
+    client.send(CallToolResponse { output }).await
+}
+
+async fn send_all(call: &mut RunningCall, client: &mut Client, max_idle: Duration) -> Result<(), Status> {
+    loop {
+        let output = match tokio::time::timeout(max_idle, call.next()).await {
+            Ok(Ok(None)) => {
+                client.refuse = None;
+                return Ok(());
+            }
+            Ok(item) => item?,
+            Err(_idle) => None,
+        };
+        tokio::select! {
+            biased;
+            sent = client.send(StreamToolResponse { output }) => sent?,
+            never = call.keep_connected() => match never {},
+        }
+    }
+}
+
+/// Returns the room, the call and its input. The requests of both methods have the same fields.
+async fn read_request(method: &Method, body: Body) -> Result<(String, ToolCall, CallItem), Status> {
+    let request = CallToolRequest::decode(unary::collect(body).await?.single());
+    let CallToolRequest { parent, toolkit, tool, provider, input, metadata, timeout, wait } =
+        request.map_err(|_| unary::malformed("the request is not a call of a tool"))?;
+    // A negative duration is refused like one that is too long.
+    let duration = |duration: prost_types::Duration| Duration::try_from(duration).unwrap_or(Duration::MAX);
+    let timeout = timeout.map(duration);
+    let is_allowed =
+        |time: Duration| u64::try_from(time.as_millis()).is_ok_and(|ms| CALL_TIMEOUT_RANGE_MS.contains(&ms));
+    if !timeout.is_none_or(is_allowed) {
+        return Err(ApiError::field_invalid("timeout", "must be 1 millisecond to 24 hours").into());
+    }
+    let timeout = timeout.or((method.kind == Kind::Call).then_some(Duration::from_millis(DEFAULT_CALL_TIMEOUT_MS)));
+    let wait = wait.map(duration).unwrap_or_default();
+    Ok((parent, ToolCall { toolkit, tool, provider, metadata, timeout, wait }, input.unwrap_or_default()))
+}
+
+fn client_gone() -> Status {
+    Status::cancelled("the client has gone")
+}
