@@ -1,14 +1,16 @@
 //! The error type for failed calls and session frames.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use conclave_proto::google::rpc;
 use conclave_proto::status::{
-    error_metadata_of_frame_status, metadata_of, reason_of, reason_of_frame, requested_retry_delay,
+    DOMAIN, error_metadata_of_frame_status, metadata_of, reason_of, reason_of_frame, requested_retry_delay,
+    to_session_frame_status,
 };
 use conclave_proto::v1::ErrorReason;
 use tonic::{Code, Status};
+use tonic_types::{ErrorDetails, StatusExt};
 
 /// An error reported by the cluster or by the connection.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -40,6 +42,15 @@ impl ClientError {
     pub(crate) fn outcome_unknown(ended: &ClientError) -> Self {
         let message = format!("the session ended before the reply came: {ended}");
         ClientError::new(Code::Unavailable, Some(ErrorReason::OutcomeUnknown), message)
+    }
+
+    /// Converts the error back to the status of a frame.
+    pub(crate) fn to_frame_status(&self) -> rpc::Status {
+        let details = self.reason.map_or_else(ErrorDetails::new, |reason| {
+            let metadata: HashMap<_, _> = self.metadata.clone().into_iter().collect();
+            ErrorDetails::with_error_info(reason.as_str_name().trim_start_matches("ERROR_REASON_"), DOMAIN, metadata)
+        });
+        to_session_frame_status(&Status::with_error_details(self.code, &self.message, details))
     }
 
     /// True if reopening the stream may succeed after this error. False if the error is permanent.

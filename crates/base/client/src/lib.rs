@@ -8,6 +8,7 @@
 //! - the newest resume token, which identifies the session to the server;
 //! - the request that added its participant to the room;
 //! - its subscriptions, each with the last revision received;
+//! - its toolkits, and the unconfirmed frames of its calls;
 //! - the frames that have no reply yet.
 //!
 //! The gateway finds shards and leaders and retries requests to hosts, so this crate does none of that.
@@ -20,10 +21,15 @@ mod error;
 mod event_stream;
 mod reconnect;
 mod session;
+mod tool_output;
 mod update;
 
 pub use client::Client;
+pub use conclave_calls::ToolCall;
 pub use error::ClientError;
 pub use event_stream::{EventStream, Resumable, StreamRequest};
-pub use session::{FromResponse, Reply, Session, SessionOptions, Subscription};
+pub use session::{
+    CallReceiver, CallSender, FromResponse, IncomingCall, Offer, Reply, Session, SessionOptions, Subscription,
+};
+pub use tool_output::ToolOutput;
 pub use update::{Update, UpdateKind};

@@ -9,8 +9,10 @@
 //! Calling a method queues its frame immediately, so frames are sent in call order. The returned future resolves to the
 //! reply, and may be awaited later, in any order, or dropped.
 
+mod calls;
 mod codec;
 mod driver;
+mod offer;
 mod presence;
 mod shared;
 mod subscription;
@@ -34,6 +36,8 @@ use tokio::task::{JoinHandle, unconstrained};
 use tonic::Code;
 
 use crate::{Client, ClientError};
+pub use calls::{CallReceiver, CallSender};
+pub use offer::{IncomingCall, Offer};
 use presence::Change;
 use shared::{Purpose, Shared, Waiting};
 pub use subscription::Subscription;
@@ -113,6 +117,7 @@ macro_rules! frame_methods {
         /// - `attach_participant` adds the session's one participant to the room, or changes the participant's role and
         ///   attributes. The session renews the participant's lease, and adds the participant again after every
         ///   reconnect; see [`Session::detached`].
+        /// - To serve a toolkit, use [`Session::offer`], which sends `register_toolkit` and `unregister_toolkit`.
         impl Session {
             $(pub fn $method(&self, request: $request) -> Reply<$response> {
                 self.call(request)
@@ -194,7 +199,9 @@ impl Session {
     }
 
     /// Waits for the outstanding replies, acknowledges them, and ends the stream. Subscriptions end immediately.
+    /// Unfinished calls are aborted, and the outputs that tools have finished get five seconds to reach their callers.
     pub async fn close(mut self) {
+        self.shared.close_calls().await;
         self.shared.close();
         if let Some(driver) = self.driver.take() {
             // Awaiting the background task fails if the runtime cancelled that task. The task has ended either way, so

@@ -5,9 +5,10 @@
 //! writes these two fields in front of the encoded body. Protobuf parses the concatenated bytes as one message.
 
 use bytes::BufMut;
-use conclave_proto::v1::ServerFrame;
+use conclave_proto::envelope::body::CALL_BATCH;
+use conclave_proto::v1::{CallBatch, ServerFrame};
 use prost::Message;
-use prost::encoding::uint64;
+use prost::encoding::{message, uint64};
 use tonic::Status;
 use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
@@ -22,6 +23,8 @@ const BUFFERS: (usize, usize) = (2 << 10, 32 << 10);
 #[derive(Debug)]
 pub enum Sent {
     Frame(Outgoing),
+    /// Frames of calls. Their payloads are copied only once, into the connection's buffer.
+    Calls(CallBatch),
     /// Tells the encoder to reset this stream, because the session continues on a newer stream. Ending the stream
     /// cleanly would tell the server that the client is leaving the room.
     Abandoned,
@@ -58,6 +61,10 @@ impl Encoder for FrameEncoder {
     fn encode(&mut self, sent: Sent, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
         match sent {
             Sent::Frame(frame) => write(&frame, buffer),
+            Sent::Calls(batch) => {
+                buffer.reserve(message::encoded_len(CALL_BATCH, &batch));
+                message::encode(CALL_BATCH, &batch, buffer);
+            }
             // Returning an error from the encoder makes tonic reset the stream.
             Sent::Abandoned => return Err(Status::cancelled("the session goes on with another stream")),
         }

@@ -192,12 +192,16 @@ fn take(shared: &Shared, frame: ServerFrame) -> Handled {
         Response::EventBatch(batch) => UpdateKind::Events(batch),
         Response::Gap(gap) => UpdateKind::Gap(gap),
         Response::Live(live) => UpdateKind::Live(live),
+        Response::CallBatch(batch) => {
+            shared.with_calls(|calls| calls.receive(batch));
+            return Handled::Event;
+        }
         Response::GoAway(farewell) => {
             let after = farewell.reconnect_after.and_then(|after| Duration::try_from(after).ok());
             return Handled::Farewell(after.unwrap_or_default());
         }
         Response::Welcome(welcome) => {
-            shared.store_resume_token(welcome.resume_token);
+            shared.welcome_after_failover(welcome);
             return Handled::Answer;
         }
         Response::Status(status) if frame.reply_to > 0 => {

@@ -12,6 +12,8 @@
 //! The subscriptions are restored before any request is resent. So even across a reconnect, the client receives the
 //! reply to a request only after the events that happened before that request.
 
+mod calls;
+
 use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -19,6 +21,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_calls::{Endpoint, Ticket};
 use conclave_proto::v1::client_frame::Body as Request;
 use conclave_proto::v1::server_frame::Body as Response;
 use conclave_proto::v1::{ClientFrame, Hello, Limits, Ping, Subscribe, Welcome};
@@ -54,6 +57,8 @@ pub enum Purpose {
     Subscribe(u64),
     /// The reply confirms that the session's participant was attached or detached.
     Present(Change),
+    /// The reply is for the session's calls.
+    Calls(Ticket),
 }
 
 #[derive(Debug)]
@@ -73,6 +78,9 @@ struct State {
     limits: WindowLimits,
     subscriptions: Subscriptions,
     presence: Presence,
+    calls: Option<Box<Endpoint>>,
+    /// `rooms/{room}`.
+    room: String,
     /// The ping waiting to be sent, if any.
     ping: Option<Outgoing>,
     /// Queue of frames that expect no reply, such as Unsubscribe. The queue stays small, because each subscription adds
@@ -100,6 +108,8 @@ impl Shared {
             limits,
             subscriptions: Subscriptions::default(),
             presence: Presence::default(),
+            calls: None,
+            room: String::new(),
             ping: None,
             control_frames: VecDeque::new(),
             stream: None,
@@ -222,6 +232,7 @@ impl Shared {
     pub fn begin(self: &Arc<Self>, room: &str) -> FrameStream {
         let mut state = self.state.lock();
         state.streams += 1;
+        room.clone_into(&mut state.room);
         state.stream = None;
         state.ping = None;
         state.control_frames.clear();
@@ -255,6 +266,15 @@ impl Shared {
         // subscription to ephemeral messages depends on the participant being in the room.
         let renewals = state.presence.renewal().into_iter().chain(state.subscriptions.renewals());
         state.control_frames = renewals.collect();
+        state.update_calls(Endpoint::resume);
+        wake(state);
+    }
+
+    /// Handles a further Welcome on the same stream. The gateway has then restored everything but toolkits and calls.
+    pub fn welcome_after_failover(&self, welcome: Welcome) {
+        let mut state = self.state.lock();
+        state.resume_token = welcome.resume_token;
+        state.update_calls(Endpoint::resume);
         wake(state);
     }
 
@@ -267,6 +287,11 @@ impl Shared {
         let reply = state.window.answer(sequence).map(|waiting| {
             let aside = match waiting.purpose {
                 Purpose::Ask => None,
+                Purpose::Calls(ticket) => {
+                    let reply = result.clone().map_err(|error| error.to_frame_status());
+                    state.update_calls(|calls| calls.answered(ticket, reply));
+                    None
+                }
                 Purpose::Present(change) => state.presence.answered(change, &result),
                 Purpose::Subscribe(number) if result.is_ok() => state.subscriptions.begin(number),
                 Purpose::Subscribe(number) => {
@@ -293,7 +318,10 @@ impl Shared {
 
     /// Records that the server refused to put the session's participant back into the room after a reconnect.
     pub fn record_failed_participant_reattach(&self, why: ClientError) {
-        self.state.lock().presence.lose(why);
+        let mut state = self.state.lock();
+        state.update_calls(|calls| calls.end_offers(&why.to_frame_status()));
+        state.presence.lose(why);
+        wake(state);
         self.changed.notify_waiters();
     }
 
@@ -308,6 +336,7 @@ impl Shared {
         let acknowledged = state.window.acknowledged();
         state.window.take_unsent_ack();
         state.ping.get_or_insert_with(|| bare(acknowledged, encoded(Request::Ping(Ping {}))));
+        state.update_calls(Endpoint::flush);
         wake(state);
     }
 
@@ -332,6 +361,7 @@ impl Shared {
         let mut state = self.state.lock();
         state.over = Some(error.clone());
         state.stream = None;
+        state.update_calls(|calls| calls.end(&error.to_frame_status()));
         let abandoned = state.window.abandon();
         state.subscriptions.clear();
         wake(state);
@@ -410,6 +440,9 @@ impl Stream for FrameStream {
         if state.stream == Some(self.number) {
             if let Some(frame) = state.next() {
                 return Poll::Ready(Some(Sent::Frame(frame)));
+            }
+            if let Some(batch) = state.calls.as_mut().and_then(|calls| calls.next_batch()) {
+                return Poll::Ready(Some(Sent::Calls(batch)));
             }
             if state.closing && state.window.is_idle() {
                 // If the last replies are not acknowledged yet, send a frame that acknowledges them. With nothing left
