@@ -6,8 +6,11 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use conclave_cluster::{ClusterToken, Replica, proof};
 use conclave_proto::internal::v1::admin_service_client::AdminServiceClient;
-use conclave_proto::internal::v1::{GetHostStatusRequest, GetHostStatusResponse, ShardStatus};
+use conclave_proto::internal::v1::{
+    GetHostStatusRequest, GetHostStatusResponse, ShardStatus, TransferLeadershipRequest,
+};
 use conclave_types::NodeUuid;
+use conclave_workload::patience::eventually;
 use tokio::time::Instant;
 use tonic::Request;
 use tonic::transport::Endpoint;
@@ -31,6 +34,24 @@ pub async fn fetch_host_status(cluster: &Cluster, host: usize) -> Result<GetHost
         Ok(AdminServiceClient::new(channel).get_host_status(request).await?.into_inner())
     };
     tokio::time::timeout(ANSWER_WITHIN, ask).await.context("no answer")?
+}
+
+/// Makes the leader hand over to the host `to`, and waits until it leads. The cluster must have exactly one shard.
+pub async fn transfer_leadership(cluster: &Cluster, to: usize) -> Result<()> {
+    let token: ClusterToken = CLUSTER_TOKEN.parse().context("the cluster token")?;
+    eventually("a leader transfer", || async {
+        let replica = fetch_host_status(cluster, to).await?.shards.pop().context("the host has no replica")?;
+        if replica.leading {
+            return Ok(());
+        }
+        let leader = cluster.host_address(cluster.leader_of("any").await?);
+        let channel = cluster.network_to_hosts().connect(&Endpoint::from_shared(format!("http://{leader}"))?).await?;
+        let mut request = Request::new(TransferLeadershipRequest { shard: 0, to_replica_id: replica.replica_id });
+        request.metadata_mut().insert(proof::METADATA_KEY, proof::token_proof_header_value(&token));
+        AdminServiceClient::new(channel).transfer_leadership(request).await?;
+        bail!("host {to} does not lead yet")
+    })
+    .await
 }
 
 /// Checks that all Raft groups, including the metadata group, are fully replicated. The error names the failed

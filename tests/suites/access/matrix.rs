@@ -141,6 +141,8 @@ impl Credentials {
         // RedeemInvite is refused in this test, because the sample request names a room other than the invite's room.
         let describes_caller = method.kind == Kind::Project && method.scope == Scope::None;
         let operator_reason = (method.kind != Kind::Project).then_some(ScopeMissing);
+        let valid = Cell::new(valid, None);
+        let needs_session = method.scope == Scope::CallsServe;
 
         let always_refused = self.always_refused.iter();
         let mut row: Vec<_> = always_refused
@@ -154,7 +156,7 @@ impl Credentials {
             ("one scope short, frame", short_frame),
             ("invite", Some(Cell::new(&self.invite, (!describes_caller).then_some(ScopeMissing)))),
             ("operator token", operator_reason.map(|reason| Cell::new(&fixture.operator_token, Some(reason)))),
-            ("valid", Some(Cell::new(valid, None))),
+            ("valid", Some(if needs_session { valid.sent_in_session(room) } else { valid })),
         ]);
         Ok(row)
     }
@@ -184,6 +186,8 @@ impl Credentials {
             Scope::SecretsRead => ("secrets", Some("admin")),
             Scope::SecretsWrite => ("secrets", Some("secrets.read=*")),
             Scope::Keys => ("keys", Some("admin")),
+            Scope::CallsCall => ("calls.call", None),
+            Scope::CallsServe => ("calls.serve", None),
         };
         let scopes: Vec<&str> = ALL_SCOPES.split(' ').filter(|scope| *scope != removed).chain(added).collect();
         self.signer.sign_with_scopes(AccessibleRooms::All, &scopes).map(Some)

@@ -2,7 +2,7 @@
 //! Each host leads one room, and clients use each room through both an old and a new gateway.
 
 use anyhow::{Context, Result, ensure};
-use conclave_client::{Client, ClientError, EventStream, Session, StreamRequest};
+use conclave_client::{Client, ClientError, EventStream, Session, StreamRequest, ToolCall};
 use conclave_proto::methods::{Call, METHODS};
 use conclave_proto::v1::{self, ErrorReason};
 use conclave_tests::cluster::Cluster;
@@ -49,6 +49,7 @@ pub async fn serve(site: &mut Site, released: &Release, old: usize) -> Result<()
         let mut refusals = call_methods_added_after_release(&new_client, &room, released.level).await;
         refusals.extend(try_newly_added_streaming_methods(&new_client, &room, released.level).await);
         refusals.extend(send_frames_old_release_lacks(&new_client, &room, released.level).await?);
+        refusals.extend(try_tools(&new_client, &room).await?);
         for method in METHODS.iter().filter(|method| method.feature_level > released.level) {
             ensure!(refusals.iter().any(|(name, _)| *name == method.name), "{} was not tried", method.name);
         }
@@ -152,6 +153,17 @@ conclave_proto::for_each_stream!(streams);
 
 async fn open_stream<R: StreamRequest>(client: &Client, request: R) -> Refusal {
     (R::METHOD.name, EventStream::open(client, request).await.err())
+}
+
+/// Tries to stream a tool's output, and to offer and call a tool on a session.
+async fn try_tools(client: &Client, room: &str) -> Result<[Refusal; 3]> {
+    let session = Session::open(client, room).await?;
+    let stream = v1::StreamToolRequest { parent: room.to_owned(), ..Default::default() };
+    Ok([
+        ("StreamTool", client.stream_tool(stream).await.err()),
+        ("RegisterToolkit", session.offer(v1::Toolkit { name: "kit".into(), ..Default::default() }).await.err()),
+        ("GetToolkit", session.call_tool(ToolCall::new("kit", "tool"), v1::CallItem::default()).await.err()),
+    ])
 }
 
 /// Tries to subscribe to a room's key-value state in a session. Returns the error paired with the method name
