@@ -1,0 +1,113 @@
+//! Keeps OAuth tokens in a secret, and refreshes them.
+//!
+//! Providers revoke an authorization whose refresh token is used twice. A gateway therefore writes a lease into the
+//! secret before it refreshes, and other requests wait for its result.
+
+use std::collections::HashSet;
+use std::time::{Duration, UNIX_EPOCH};
+
+use conclave_edge::outgoing::Outgoing;
+use conclave_edge::to_json;
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep};
+
+use super::client::{Client, Tokens};
+use crate::error::{Code, Error, Result};
+use crate::secrets::store::{Secret, Store};
+
+/// Time before its expiry at which a token is replaced, so that its receiver can still use it.
+const EXPIRY_MARGIN_SECONDS: u64 = 60;
+/// Length of the lease, which covers two requests to the provider.
+const LEASE_SECONDS: u64 = 30;
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The value of a secret of the type `oauth`. Times are seconds since 1970.
+#[derive(Serialize, Deserialize)]
+pub struct Credential {
+    /// The settings of the authorization, so that a delegate cannot send the refresh token elsewhere.
+    client: Client,
+    pub access_token: String,
+    refresh_token: Option<String>,
+    usable_until: Option<u64>,
+    refreshing_until: Option<u64>,
+}
+
+/// A search for a stored token.
+pub struct Lookup<'a> {
+    pub store: &'a Store,
+    pub id: String,
+    /// If set, this participant must have given the authorization.
+    pub provided_by: Option<&'a str>,
+    pub scopes: &'a [String],
+}
+
+impl Credential {
+    pub fn new(client: Client, Tokens { access_token, refresh_token, lifetime_seconds }: Tokens) -> Credential {
+        let usable = lifetime_seconds.map(|lifetime| lifetime - EXPIRY_MARGIN_SECONDS.min(lifetime / 2));
+        let usable_until = usable.map(|usable| now().saturating_add(usable));
+        Credential { client, access_token, refresh_token, usable_until, refreshing_until: None }
+    }
+}
+
+impl Lookup<'_> {
+    /// Returns a valid token, or `None` if a new authorization is needed.
+    pub async fn access_token(&self, outgoing: &Outgoing) -> Result<Option<String>> {
+        let deadline = Instant::now() + Duration::from_secs(2 * LEASE_SECONDS);
+        while Instant::now() < deadline {
+            let Some((secret, mut credential)) = self.read().await? else { return Ok(None) };
+            if credential.usable_until.is_none_or(|end| now() < end) {
+                return Ok(Some(credential.access_token));
+            }
+            if credential.refresh_token.is_none() {
+                return Ok(None);
+            }
+            if credential.refreshing_until.is_none_or(|end| end <= now()) {
+                credential.refreshing_until = Some(now() + LEASE_SECONDS);
+                if let Some(version) = self.replace(&secret, &credential).await? {
+                    return self.refresh(outgoing, Secret { version, ..secret }, credential).await;
+                }
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        Err(Error::new(Code::Timeout, "another request is still refreshing the token: try again"))
+    }
+
+    async fn read(&self) -> Result<Option<(Secret, Credential)>> {
+        let Some(secret) = self.store.get(&self.id).await? else { return Ok(None) };
+        let Ok(credential) = serde_json::from_slice::<Credential>(&secret.value) else { return Ok(None) };
+        let has_provider = self.provided_by.is_none() || self.provided_by == secret.label.provided_by.as_deref();
+        let granted: HashSet<_> = credential.client.scopes().iter().collect();
+        let has_scopes = self.scopes.iter().all(|scope| granted.contains(scope));
+        Ok((has_provider && has_scopes).then_some((secret, credential)))
+    }
+
+    /// Refreshes the token, and ends the lease. Forgets a refresh token that the provider has revoked.
+    async fn refresh(&self, outgoing: &Outgoing, secret: Secret, mut credential: Credential) -> Result<Option<String>> {
+        let refresh_token = credential.refresh_token.clone().unwrap_or_default();
+        let grant = [("grant_type", "refresh_token"), ("refresh_token", &refresh_token)];
+        credential.refreshing_until = None;
+        let result = match credential.client.redeem(outgoing, &grant).await {
+            Ok(Some(mut tokens)) => {
+                tokens.refresh_token.get_or_insert(refresh_token);
+                credential = Credential::new(credential.client, tokens);
+                Ok(Some(credential.access_token.clone()))
+            }
+            Ok(None) => {
+                credential.refresh_token = None;
+                Ok(None)
+            }
+            Err(error) => Err(error),
+        };
+        self.replace(&secret, &credential).await?;
+        result
+    }
+
+    /// Writes the credential unless the secret was changed or deleted meanwhile. Returns the new version.
+    async fn replace(&self, secret: &Secret, credential: &Credential) -> Result<Option<u64>> {
+        self.store.put(&self.id, &secret.label, &to_json(credential), Some(secret.version)).await
+    }
+}
+
+fn now() -> u64 {
+    UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()
+}
