@@ -5,6 +5,7 @@ use clap::Subcommand;
 use super::commit::{self, CommitArgs};
 use super::{
     MessagingCommand, ParticipantsCommand, QueueCommand, RoomKeysCommand, SecretsCommand, StateCommand, SyncCommand,
+    ToolsCommand,
 };
 
 #[derive(Debug, Clone, Subcommand)]
@@ -38,6 +39,11 @@ pub enum RoomCommand {
     Participants {
         #[command(subcommand)]
         command: ParticipantsCommand,
+    },
+    /// List and call the tools that participants offer
+    Tools {
+        #[command(subcommand)]
+        command: ToolsCommand,
     },
     /// Write and read the room's encrypted values (needs the scope `secrets`)
     Secrets {
