@@ -5,10 +5,11 @@
 //! servers exit whenever this program exits.
 //!
 //! Start with [`comparison`]. [`work`] defines the workloads and their targets, and [`cluster`] the trait that each
-//! system implements. [`yjs`] and [`state`] have their own workloads.
+//! system implements. [`yjs`], [`state`] and [`calls`] have their own workloads.
 #![expect(clippy::print_stdout, reason = "a command line tool talks to its terminal")]
 
 mod before;
+mod calls;
 mod cluster;
 mod comparison;
 mod nats;
@@ -41,6 +42,7 @@ cargo xtask bench nats sustained
 cargo xtask bench rabbitmq   ours beside a quorum queue of RabbitMQ
 cargo xtask bench yjs        ours beside Hocuspocus and y-websocket; of all works those of the groups that are named
 cargo xtask bench etcd       key-value state beside etcd; all groups, or those named: put cas get watch increment size
+cargo xtask bench calls      calls beside NATS request-reply, and idle SDK connections; both, or one of: rate idle
 
 With CONCLAVE_BENCH_BEFORE=<binary>, `nats` and `yjs` do their works beside that earlier build of ours instead.
 ";
@@ -61,7 +63,7 @@ async fn main() -> ExitCode {
 async fn run(what: &str) -> Result<()> {
     let groups: Vec<String> = std::env::args().skip(2).collect();
     let is_sustained = what == "nats" && groups == ["sustained"];
-    let takes_groups = is_sustained || matches!(what, "yjs" | "etcd");
+    let takes_groups = is_sustained || matches!(what, "yjs" | "etcd" | "calls");
     ensure!(takes_groups || groups.is_empty(), "there is no comparison `{what} {}`\n\n{USAGE}", groups.join(" "));
     if before::is_comparing_with_earlier_build() {
         before::binary()?;
@@ -82,6 +84,7 @@ async fn run(what: &str) -> Result<()> {
         "rabbitmq" => comparison::run(&[System::RabbitMq]).await?,
         "yjs" => yjs::run(&groups).await?,
         "etcd" => state::run(&groups).await?,
+        "calls" => calls::run(&groups).await?,
         _ => bail!("there is no comparison `{what}`\n\n{USAGE}"),
     };
     let name = if before::is_comparing_with_earlier_build() { format!("{what}-before") } else { what.to_owned() };

@@ -1,5 +1,5 @@
-//! `cargo xtask bench nats`, `bench rabbitmq`, `bench yjs` and `bench etcd`: installs the other system, then compares
-//! Conclave with it.
+//! `cargo xtask bench nats`, `bench rabbitmq`, `bench yjs`, `bench etcd` and `bench calls`: installs the other system,
+//! then compares Conclave with it.
 //!
 //! RabbitMQ and etcd are Debian packages (see [`setup`]), and the Yjs servers are npm packages (see [`packages`]). NATS
 //! has no up-to-date package, so this command builds it with Go, at the release pinned in `bench/compare/nats/go.mod`.
@@ -36,7 +36,7 @@ impl Peer {
     /// Returns the system to compare with, if the arguments of `bench` name one.
     pub fn named(arguments: &[String]) -> Option<Peer> {
         let all = [Peer::Nats, Peer::RabbitMq, Peer::Yjs, Peer::Etcd];
-        all.into_iter().find(|peer| arguments.first().is_some_and(|name| name == peer.name()))
+        all.into_iter().find(|peer| arguments.first().is_some_and(|name| peer.benchmarks().contains(&name.as_str())))
     }
 
     pub fn purpose(self) -> Purpose {
@@ -49,12 +49,12 @@ impl Peer {
         }
     }
 
-    fn name(self) -> &'static str {
+    fn benchmarks(self) -> &'static [&'static str] {
         match self {
-            Peer::Nats => "nats",
-            Peer::RabbitMq => "rabbitmq",
-            Peer::Yjs => "yjs",
-            Peer::Etcd => "etcd",
+            Peer::Nats => &["nats", "calls"],
+            Peer::RabbitMq => &["rabbitmq"],
+            Peer::Yjs => &["yjs"],
+            Peer::Etcd => &["etcd"],
         }
     }
 }
@@ -149,6 +149,6 @@ mod tests {
         let named = |name: &str| Peer::named(&[name.to_owned()]);
         assert_eq!((named("nats"), named("rabbitmq"), named("send")), (Some(Peer::Nats), Some(Peer::RabbitMq), None));
         assert_eq!((named("yjs"), Peer::named(&[])), (Some(Peer::Yjs), None));
-        assert_eq!(named("etcd"), Some(Peer::Etcd));
+        assert_eq!((named("etcd"), named("calls")), (Some(Peer::Etcd), Some(Peer::Nats)));
     }
 }

@@ -81,7 +81,7 @@ Benchmarks, packages and tools:
 
   advisories            check third-party crates for known vulnerabilities; needs the internet
   bench [what]          build, then run the load generator; bench/README.md lists the benchmarks
-  bench nats, bench rabbitmq, bench yjs [group…], bench etcd [group…]
+  bench nats, bench rabbitmq, bench yjs [group…], bench etcd [group…], bench calls [group…]
                         build or install that system, then compare Conclave with it
   bench commit [group…] compare commits with single writes, and commit into a document in which editors type
   bench sustained [work] [--long]
