@@ -6,6 +6,7 @@ mod commit;
 mod every_method;
 mod large_items;
 mod many_clients;
+mod messages;
 mod mixed;
 mod state;
 
@@ -122,6 +123,7 @@ fn run_on_mixed_versions(old: usize, test: impl AsyncFnOnce(&mut Site, &Release,
 async fn upgrade(site: &mut Site, released: &Release) -> Result<()> {
     let seed = choose_and_print_seed("upgrade");
     let client = site.cluster().client_with_room("writer", "before").await?;
+    let posted = messages::post_two(&client, "rooms/before").await?;
     let workload = Workload::start(vec![client.clone()], Load::new(ROOMS, seed)).await?;
     for host in 0..HOSTS {
         site.wait_until_replicated(REPLICATED_WITHIN).await.with_context(|| format!("with {host} new hosts"))?;
@@ -133,6 +135,7 @@ async fn upgrade(site: &mut Site, released: &Release) -> Result<()> {
     site.wait_until_replicated(REPLICATED_WITHIN).await.context("with new hosts alone")?;
     site.cluster().wait_for_latest_feature_level().await?;
     state::check_state_works(&client, "rooms/before").await.context("state after the upgrade")?;
+    messages::check_numbers(&client, "rooms/before", posted).await.context("messages after the upgrade")?;
     commit::check_commit_works(&client, "rooms/before").await.context("a commit after the upgrade")?;
     tokio::time::sleep(MIXED_FOR).await;
     let history = workload.finish().await?;

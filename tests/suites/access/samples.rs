@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
-use conclave_client::Client;
+use conclave_client::{Client, Session};
 use conclave_proto::methods::{Call, Method, Scope};
 use conclave_proto::v1::restore_document_request::Target;
 use conclave_proto::v1::*;
@@ -38,6 +38,7 @@ pub async fn prepare(fixture: &Fixture, client: &Client, method: &Method, room: 
         "DocumentService" => documents(client, room).await?,
         "ParticipantService" => participants(client, room).await?,
         "SecretService" => secrets(client, room).await?,
+        "CallService" => calls(client, room).await?,
         "RoomKeyService" => room_key_samples(client, room).await?,
         "ProjectService" => projects(fixture).await?,
         service => bail!("add sample requests for {service} to samples.rs"),
@@ -87,6 +88,7 @@ fn messages(room: &str) -> Vec<Sample> {
     let message = request!(NewMessage { body: "hello" });
     vec![
         sample(request!(PostMessageRequest { parent: room, message: message.clone() })),
+        sample(request!(ListMessagesRequest { parent: room })),
         sample(request!(FollowMessagesRequest { parent: room })),
         sample(request!(SendEphemeralRequest { parent: room, message: message })).needing(Scope::MessagingBroadcast),
         sample(request!(ReceiveEphemeralRequest { parent: room })),
@@ -202,6 +204,24 @@ async fn room_key_samples(client: &Client, room: &str) -> Result<Vec<Sample>> {
         sample(request!(RedeemInviteRequest { parent: room, invite: invite.key })),
         sample(request!(RevokeRoomKeyRequest { name: invite.name })),
         sample(request!(ListRoomKeysRequest { parent: room })),
+    ])
+}
+
+async fn calls(client: &Client, room: &str) -> Result<Vec<Sample>> {
+    let session = Session::open(client, room).await?;
+    let mut offer = session.offer(request!(Toolkit { name: "kit" })).await?;
+    // The task serves the toolkit until the test ends.
+    tokio::spawn(async move {
+        while offer.next().await.and_then(|call| call.output.finish_with(CallItem::default())).is_ok() {}
+        drop(session);
+    });
+    Ok(vec![
+        sample(request!(RegisterToolkitRequest { parent: room, toolkit: request!(Toolkit { name: "other" }) })),
+        sample(request!(UnregisterToolkitRequest { parent: room, toolkit: "other" })),
+        sample(request!(GetToolkitRequest { parent: room, toolkit: "kit" })),
+        sample(request!(ListToolkitsRequest { parent: room })),
+        sample(request!(CallToolRequest { parent: room, toolkit: "kit", tool: "any" })),
+        sample(request!(StreamToolRequest { parent: room, toolkit: "kit", tool: "any" })),
     ])
 }
 

@@ -92,4 +92,4 @@ pub use room_key::create::InviteSettings;
 pub use room_key::{RoomKey, RoomKeyFormat, RoomKeyState};
 pub use secret::{EncryptedSecret, SecretDescription};
 pub use state::Warm;
-pub use tables::{Pairs, TableError, TableReads, Tables};
+pub use tables::{Pairs, ReverseReads, TableError, TableReads, Tables};

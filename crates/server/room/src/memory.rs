@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::{Pairs, TableError, TableReads, Tables, Writes};
+use crate::{Pairs, ReverseReads, TableError, TableReads, Tables, Writes};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct MemoryTables {
@@ -33,6 +33,13 @@ impl TableReads for MemoryTables {
 
     fn scan(&self, from: &[u8], to: &[u8]) -> Pairs<'_> {
         let pairs = self.pairs.range(from.to_vec()..to.to_vec());
+        Box::new(pairs.map(|(key, value)| Ok((Bytes::copy_from_slice(key), value.clone()))))
+    }
+}
+
+impl ReverseReads for MemoryTables {
+    fn scan_back(&self, from: &[u8], to: &[u8]) -> Pairs<'_> {
+        let pairs = self.pairs.range(from.to_vec()..to.to_vec()).rev();
         Box::new(pairs.map(|(key, value)| Ok((Bytes::copy_from_slice(key), value.clone()))))
     }
 }

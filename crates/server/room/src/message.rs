@@ -7,12 +7,16 @@
 //! A timer deletes the messages that exceed the room's retention limits. Each log has at most one timer. The timer
 //! fires shortly after the log becomes too large, or when the oldest message expires. The log records in `trimmed_to`
 //! how far it has been deleted. Invariant: every message with a higher revision is stored.
+//!
+//! A message's **number** is its position in the log, where trimmed messages count too. From feature level 3, the log
+//! counts the trimmed messages and each message stores its number. Readers find the number of an older message by
+//! counting.
 
 pub(crate) mod post;
 pub(crate) mod trim;
 
 use bytes::Bytes;
-use conclave_types::{ParticipantName, Revision, RoomUid, SessionId, Timestamp};
+use conclave_types::{FeatureLevel, ParticipantName, Revision, RoomUid, SessionId, Timestamp};
 
 use crate::codec::{Reader, Record, Writer};
 use crate::keys::Due;
@@ -22,6 +26,8 @@ use crate::{MessageRetention, TableError};
 /// Time for which a message log may exceed its retention limits before it is trimmed. Without this delay, a full log
 /// would be trimmed after every message. The delay is acceptable because retention is not guaranteed to the second.
 const SPACING_MS: u64 = 1_000;
+/// Feature level from which messages are numbered.
+const NUMBERING_LEVEL: FeatureLevel = FeatureLevel(3);
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct MessageLogSummary {
@@ -37,9 +43,19 @@ pub(crate) struct MessageLogSummary {
     pub retention: MessageRetention,
     /// Deadline of the timer that removes old messages from the room's message log.
     pub due: Option<Timestamp>,
+    /// Number of messages trimmed since numbering began; `None` before that.
+    pub trimmed_count: Option<u64>,
 }
 
 impl MessageLogSummary {
+    /// Begins numbering if `level` allows it. Numbering then continues at any level, because a new leader may learn of
+    /// the cluster's level late.
+    fn begin_numbering(&mut self, level: FeatureLevel) {
+        if level >= NUMBERING_LEVEL {
+            self.trimmed_count.get_or_insert(0);
+        }
+    }
+
     /// True if the log exceeds its count or size limit.
     fn exceeds_count_or_size_limit(&self) -> bool {
         self.count > self.retention.max_messages || self.bytes > self.retention.max_bytes
@@ -113,6 +129,9 @@ impl Record for MessageLogSummary {
         writer.varint(self.retention.max_bytes);
         writer.optional_time(self.retention.max_age_ms.map(Timestamp));
         writer.optional_time(self.due);
+        if let Some(count) = self.trimmed_count {
+            writer.varint(count);
+        }
     }
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
@@ -128,6 +147,7 @@ impl Record for MessageLogSummary {
                 max_age_ms: reader.optional_time()?.map(|age| age.0),
             },
             due: reader.optional_time()?,
+            trimmed_count: if reader.is_at_end() { None } else { Some(reader.varint()?) },
         })
     }
 }
@@ -135,10 +155,17 @@ impl Record for MessageLogSummary {
 /// Stored message. The revision is part of the key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct MessageRecord {
+    /// `None` if the message was posted before numbering began.
+    pub number: Option<u64>,
     pub time: Timestamp,
     pub sender: ParticipantName,
     pub session: Option<SessionId>,
     pub message: Bytes,
+}
+
+impl MessageRecord {
+    /// Version of the encoding that has the number in front of the other fields.
+    const NUMBERED_VERSION: u8 = 2;
 }
 
 impl Record for MessageRecord {
@@ -153,6 +180,7 @@ impl Record for MessageRecord {
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
         Ok(MessageRecord {
+            number: None,
             time: reader.time()?,
             sender: reader.participant()?,
             session: reader.optional_session()?,
@@ -161,10 +189,26 @@ impl Record for MessageRecord {
     }
 
     fn encode(&self) -> Bytes {
-        let mut writer = Writer::with_capacity(self.message.len() + self.sender.as_bytes().len() + 32);
-        writer.u8(Self::VERSION);
+        let mut writer = Writer::with_capacity(self.message.len() + self.sender.as_bytes().len() + 40);
+        match self.number {
+            None => writer.u8(Self::VERSION),
+            Some(number) => {
+                writer.u8(Self::NUMBERED_VERSION);
+                writer.varint(number);
+            }
+        }
         self.write(&mut writer);
         writer.finish()
+    }
+
+    fn decode(bytes: Bytes) -> Result<Self, TableError> {
+        let mut reader = Reader::inner(bytes, Self::NAME);
+        let number = match reader.u8()? {
+            Self::VERSION => None,
+            Self::NUMBERED_VERSION => Some(reader.varint()?),
+            _ => return Err(reader.damaged("unknown version")),
+        };
+        Ok(MessageRecord { number, ..Self::read(&mut reader)? })
     }
 }
 
@@ -182,11 +226,16 @@ mod tests {
             last: Revision(5),
             retention: MessageRetention { max_messages: 6, max_bytes: 7, max_age_ms: Some(8) },
             due: None,
+            trimmed_count: None,
         };
         assert_eq!(&log.encode()[..], [1, 1, 2, 3, 4, 5, 6, 7, 9, 0]);
         assert_eq!(MessageLogSummary::decode(log.encode()), Ok(log));
+        let numbered = MessageLogSummary { trimmed_count: Some(10), ..log };
+        assert_eq!(&numbered.encode()[..], [1, 1, 2, 3, 4, 5, 6, 7, 9, 0, 10]);
+        assert_eq!(MessageLogSummary::decode(numbered.encode()), Ok(numbered));
 
         let with = |session| MessageRecord {
+            number: None,
             time: Timestamp(1),
             sender: "ann".parse().unwrap(),
             session,
@@ -195,7 +244,9 @@ mod tests {
         assert_eq!(&with(None).encode()[..], b"\x01\x01\x03ann\x00hello");
         let session = with(Some(SessionId([7; 16])));
         assert_eq!(&session.encode()[..], [b"\x01\x01\x03ann\x10", &[7; 16][..], b"hello"].concat());
-        for record in [with(None), session] {
+        let numbered = MessageRecord { number: Some(9), ..with(None) };
+        assert_eq!(&numbered.encode()[..], b"\x02\x09\x01\x03ann\x00hello");
+        for record in [with(None), session, numbered] {
             assert_eq!(MessageRecord::decode(record.encode()), Ok(record));
         }
     }

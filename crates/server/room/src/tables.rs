@@ -18,6 +18,12 @@ pub trait TableReads {
     fn scan(&self, from: &[u8], to: &[u8]) -> Pairs<'_>;
 }
 
+/// A view that can also be read backwards. The state machine never needs this.
+pub trait ReverseReads: TableReads {
+    /// Iterates over the key-value pairs with `from <= key < to`, in descending key order.
+    fn scan_back(&self, from: &[u8], to: &[u8]) -> Pairs<'_>;
+}
+
 /// Read and write access within a transaction. Reads see the transaction's own writes.
 pub trait Tables: TableReads {
     fn put(&mut self, key: Vec<u8>, value: Vec<u8>);

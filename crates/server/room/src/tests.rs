@@ -9,6 +9,7 @@ mod documents;
 mod entries;
 mod former_documents;
 mod local;
+mod message_pages;
 mod messages;
 mod next_advance;
 mod queues;

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use conclave_proto::v1::ErrorReason as Reason;
 use conclave_proto::v1::{
-    FollowMessagesRequest, MessageRetention, NewMessage, PostMessageRequest, ReceiveEphemeralRequest,
-    SendEphemeralRequest, UpdateRoomRequest, WatchRoomRequest,
+    FollowMessagesRequest, ListMessagesRequest, MessageRetention, NewMessage, PostMessageRequest,
+    ReceiveEphemeralRequest, SendEphemeralRequest, UpdateRoomRequest, WatchRoomRequest,
 };
 use conclave_types::limits::{
     MAX_LABEL_KEY_BYTES, MAX_LABEL_VALUE_BYTES, MAX_LABELS, MAX_MESSAGE_BYTES, MAX_MESSAGE_TYPE_BYTES, MAX_RECEIVERS,
@@ -19,6 +19,7 @@ use crate::bad_input::expected::{Expected, ahead, invalid, invalid_name_error, n
 use crate::bad_input::place::{DOCUMENT, ROOM};
 
 pub const POST: &str = "MessagingService/PostMessage";
+const LIST: &str = "MessagingService/ListMessages";
 pub const FOLLOW: &str = "MessagingService/FollowMessages";
 pub const SEND_EPHEMERAL: &str = "MessagingService/SendEphemeral";
 pub const RECEIVE_EPHEMERAL: &str = "MessagingService/ReceiveEphemeral";
@@ -119,7 +120,28 @@ pub fn limits() -> Vec<Call> {
 
 pub fn cursors() -> Vec<Call> {
     let later = 1 << 40;
+    let list = || ListMessagesRequest { parent: ROOM.into(), ..Default::default() };
+    let of_types = |types| ListMessagesRequest { types, ..list() };
     vec![
+        call(
+            "a page of 1,001 messages",
+            LIST,
+            ListMessagesRequest { page_size: 1_001, ..list() },
+            invalid("page_size"),
+        ),
+        call(
+            "a bad page token of messages",
+            LIST,
+            ListMessagesRequest { page_token: "7".into(), ..list() },
+            invalid("page_token"),
+        ),
+        call("messages of 65 types", LIST, of_types(vec![String::new(); 65]), too_large("types", 64, 65)),
+        call(
+            "messages of a long type",
+            LIST,
+            of_types(vec!["t".repeat(TYPE + 1)]),
+            too_large("types[0]", TYPE, TYPE + 1),
+        ),
         call("the log after a later revision", FOLLOW, follow(ROOM, later), ahead(later)),
         call("the log after the last revision", FOLLOW, follow(ROOM, u64::MAX), ahead(u64::MAX)),
         call("a room after a later revision", WATCH, watch(ROOM, later, &[]), ahead(later)),

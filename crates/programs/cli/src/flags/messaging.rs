@@ -14,6 +14,25 @@ pub enum MessagingCommand {
         #[command(flatten)]
         message: MessageArgs,
     },
+    /// List the room's durable messages with their numbers, the newest first
+    History {
+        room: RoomName,
+        /// Start with the oldest message
+        #[arg(long)]
+        oldest_first: bool,
+        /// List only messages of this type; may be repeated
+        #[arg(long = "type", value_name = "TYPE")]
+        types: Vec<String>,
+        /// List only messages with a higher number
+        #[arg(long, value_name = "NUMBER")]
+        after: Option<u64>,
+        /// List only messages with a lower number
+        #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..))]
+        before: Option<u64>,
+        /// Maximum number of messages to list
+        #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
+        limit: u32,
+    },
     /// Print the room's durable messages, and keep printing new ones
     Follow {
         room: RoomName,

@@ -6,17 +6,29 @@ use anyhow::{Context, Result};
 use conclave_client::{Client, Session};
 use conclave_proto::v1;
 use conclave_types::RoomName;
-use serde_json::json;
+use conclave_types::limits::MAX_PAGE_SIZE;
+use serde_json::{Value, json};
 
 use super::events::{self, RECONNECT_FOR};
 use super::payload::{self, Content};
-use super::{participants, print, rooms};
+use super::{body, participants, print, rooms};
 use crate::flags::{FollowArgs, MessageArgs, MessagingCommand, Output, StopConditionArgs};
 use crate::roles::shutdown_signal;
 
 pub async fn run(client: &Client, output: Output, command: MessagingCommand) -> Result<()> {
     match command {
         MessagingCommand::Post { room, message } => post(client, output, &room, message).await,
+        MessagingCommand::History { room, oldest_first, types, after, before, limit } => {
+            let request = v1::ListMessagesRequest {
+                parent: rooms::name(&room),
+                newest_first: !oldest_first,
+                types,
+                after_number: after.unwrap_or_default(),
+                before_number: before.unwrap_or_default(),
+                ..Default::default()
+            };
+            history(client, output, request, limit).await
+        }
         MessagingCommand::Follow { room, follow } => run_follow(client, output, &room, &follow).await,
         MessagingCommand::Send { room, to, message } => send(client, output, &room, to, message).await,
         MessagingCommand::Broadcast { room, message } => send(client, output, &room, Vec::new(), message).await,
@@ -36,6 +48,38 @@ async fn post(client: &Client, output: Output, room: &RoomName, message: Message
         posted.push(vec![json!(response.revision), json!(events::lane(response.lane()))]);
     }
     print::records(output, &["revision", "lane"], &posted)
+}
+
+async fn history(client: &Client, output: Output, mut request: v1::ListMessagesRequest, limit: u32) -> Result<()> {
+    let mut records = Vec::new();
+    while records.len() < limit as usize {
+        request.page_size = MAX_PAGE_SIZE.min(limit - records.len() as u32);
+        let page = client.list_messages(request.clone()).await?;
+        records.extend(page.messages.into_iter().map(|listed| history_record(output, listed)));
+        request.page_token = page.next_page_token;
+        if request.page_token.is_empty() {
+            break;
+        }
+    }
+    let mut columns = vec!["number", "revision", "time", "sender", "type", "body"];
+    if matches!(output, Output::Json) {
+        columns.extend(["encoding", "content_type", "headers"]);
+    }
+    print::records(output, &columns, &records)
+}
+
+fn history_record(output: Output, listed: v1::ListedMessage) -> Vec<Value> {
+    let (message, time) = (listed.message.unwrap_or_default(), listed.time.map(|time| time.to_string()));
+    let mut record =
+        vec![json!(listed.number), json!(listed.revision), json!(time), json!(listed.sender), json!(message.r#type)];
+    match output {
+        Output::Table => record.push(json!(body::excerpt(&message.body))),
+        Output::Json => {
+            let (body, encoding) = body::text_or_base64(&message.body);
+            record.extend([json!(body), json!(encoding), json!(message.content_type), json!(message.headers)]);
+        }
+    }
+    record
 }
 
 async fn run_follow(client: &Client, output: Output, room: &RoomName, follow: &FollowArgs) -> Result<()> {

@@ -1,5 +1,7 @@
 //! Handlers of `MessagingService`.
 
+mod list;
+
 use conclave_proto::messages::encode_required_message;
 use conclave_proto::v1;
 use conclave_room::Outcome;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use conclave_room::{Pairs, TableError, TableReads};
+use conclave_room::{Pairs, ReverseReads, TableError, TableReads};
 use conclave_storage::{EngineError, EngineView, Family, KeyRange};
 
 /// Lets `conclave-room` read its tables from the `State` column family of the engine or of an engine snapshot.
@@ -30,6 +30,13 @@ impl TableReads for SnapshotTables {
 
     fn scan(&self, from: &[u8], to: &[u8]) -> Pairs<'_> {
         scan(&*self.0, from, to)
+    }
+}
+
+impl ReverseReads for SnapshotTables {
+    fn scan_back(&self, from: &[u8], to: &[u8]) -> Pairs<'_> {
+        let range = KeyRange { from: from.to_vec(), to: to.to_vec() };
+        Box::new(self.0.scan_back(Family::State, range).map(|pair| pair.map_err(table_error)))
     }
 }
 

@@ -281,3 +281,29 @@ async fn every_method_needs_its_scope() {
     broadcaster.put(post_request("x")).await.unwrap();
     assert_eq!(refusal(broadcaster.say(ephemeral(&["ada"], "x")).await), missing);
 }
+
+#[tokio::test]
+async fn messages_are_listed_by_type_in_pages_that_fit_a_response() {
+    let (_cluster, ada) = crate::state::start_host_with_lab_room().await;
+    for number in 1..=20 {
+        let r#type = if number % 5 == 0 { "note" } else { "chat" }.into();
+        let message =
+            Some(v1::NewMessage { r#type, body: vec![number; MAX_MESSAGE_BYTES].into(), ..Default::default() });
+        ada.call(v1::PostMessageRequest { message, ..post_request("") }).await.unwrap();
+    }
+    let all = v1::ListMessagesRequest { parent: LAB.into(), ..Default::default() };
+    let numbers = |page: &v1::ListMessagesResponse| Vec::from_iter(page.messages.iter().map(|listed| listed.number));
+    let first = ada.call(all.clone()).await.unwrap();
+    assert_eq!((numbers(&first), first.stored_count, first.last_number), ((1..=15).collect(), 20, 20));
+    let rest = v1::ListMessagesRequest { page_token: first.next_page_token, ..all.clone() };
+    let second = ada.call(rest.clone()).await.unwrap();
+    assert_eq!((numbers(&second), second.next_page_token.as_str()), ((16..=20).collect(), ""));
+    let reversed = ada.call(v1::ListMessagesRequest { newest_first: true, ..rest }).await;
+    assert_eq!(refusal(reversed), ErrorReason::FieldInvalid);
+
+    let notes = v1::ListMessagesRequest { newest_first: true, types: vec!["note".into()], before_number: 20, ..all };
+    let notes = ada.call(notes).await.unwrap();
+    assert_eq!(numbers(&notes), [15, 10, 5]);
+    let newest = &notes.messages[0];
+    assert_eq!((newest.sender.as_str(), newest.message.as_ref().unwrap().body[0]), ("ada", 15));
+}

@@ -38,13 +38,15 @@ impl Apply for PostMessage {
         if log.count == 0 {
             log.oldest = time;
         }
+        log.begin_numbering(state.level);
         log.count += 1;
         log.bytes += message.len() as u64;
         log.last = revision;
         log.watch(state, room);
         state.set_message_log(room, log);
 
-        let record = MessageRecord { time, sender, session: state.actor().session, message };
+        let number = log.trimmed_count.map(|trimmed| trimmed + log.count);
+        let record = MessageRecord { number, time, sender, session: state.actor().session, message };
         state.overlay.put(state.keys.message(room, revision), record.encode());
         state.emit_change(room, revision, ChangeKind::MessagePosted { message: record.message });
         Ok(Outcome::Posted { revision })

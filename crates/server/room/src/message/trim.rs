@@ -30,6 +30,8 @@ pub(crate) fn trim(
         return Err(damaged("due index", "a message log is due at another time"));
     }
     let to_delete = next_messages_to_trim(state, room, &mut log, budget.left().min(STEP_MESSAGES))?;
+    log.begin_numbering(state.level);
+    log.trimmed_count = log.trimmed_count.map(|count| count + to_delete.len() as u64);
     budget.spend(to_delete.len().max(1));
     to_delete.into_iter().for_each(|key| state.overlay.delete(key));
 

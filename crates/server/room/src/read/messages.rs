@@ -55,8 +55,7 @@ pub fn messages(
         if bytes > max_bytes && !messages.is_empty() {
             break;
         }
-        let MessageRecord { time, sender, session, message } = MessageRecord::decode(value)?;
-        messages.push(StoredMessage { revision: Keys::parse_trailing_revision(&key)?, time, sender, session, message });
+        messages.push(decode_message(&key, value)?.1);
     }
     Ok(messages)
 }
@@ -71,6 +70,16 @@ pub fn message_log(
     Ok(MessageLogView { count, bytes, trimmed_to, last, retention })
 }
 
-fn log(reads: &(impl TableReads + ?Sized), keys: &Keys, room: RoomUid) -> Result<MessageLogSummary, TableError> {
+/// Decodes a message, together with its number if that is stored.
+pub(super) fn decode_message(key: &[u8], value: Bytes) -> Result<(Option<u64>, StoredMessage), TableError> {
+    let MessageRecord { number, time, sender, session, message } = MessageRecord::decode(value)?;
+    Ok((number, StoredMessage { revision: Keys::parse_trailing_revision(key)?, time, sender, session, message }))
+}
+
+pub(super) fn log(
+    reads: &(impl TableReads + ?Sized),
+    keys: &Keys,
+    room: RoomUid,
+) -> Result<MessageLogSummary, TableError> {
     Ok(load(reads, &keys.message_log(room))?.unwrap_or_default())
 }

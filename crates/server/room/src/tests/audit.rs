@@ -231,6 +231,8 @@ fn audit_message_log(seen: &Seen, room: RoomUid, header: &RoomHeader, clock: Tim
     assert_eq!((log.count, log.bytes), (messages.len() as u64, bytes));
     assert!(messages.iter().all(|(revision, _)| *revision > log.trimmed_to && *revision <= log.last));
     assert!(log.trimmed_to <= log.last && log.last <= header.revision);
+    let mut numbered = messages.iter().zip(log.trimmed_count.unwrap_or(0) + 1..);
+    assert!(numbered.all(|((_, record), position)| record.number.is_none_or(|number| number == position)));
     if let Some((_, oldest)) = messages.first() {
         assert_eq!(log.oldest, oldest.time);
     }
