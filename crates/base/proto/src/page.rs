@@ -1,4 +1,4 @@
-//! Page tokens of `ListRooms`. A token holds the shard to list next and the position within that shard.
+//! Page tokens and filters of `ListRooms`. A token holds the shard to list next and the position within that shard.
 //!
 //! Rooms are spread over shards, so a listing visits the shards in order. A token has the form `shard` or
 //! `shard.slot.room`. Clients must treat tokens as opaque.
@@ -6,9 +6,47 @@
 use std::fmt;
 use std::str::FromStr;
 
+use conclave_types::limits::{MAX_LABEL_KEY_BYTES, MAX_LABEL_VALUE_BYTES, MAX_LABELS};
 use conclave_types::{RoomName, ShardId, Slot};
 
+use crate::items::{check, check_field_size_limit};
 use crate::status::ApiError;
+use crate::v1::{ListRoomsRequest, Room};
+
+/// Maximum size of a name filter, which is that of a room's name.
+const MAX_NAME_FILTER_BYTES: usize = 63;
+/// Maximum size of `key=value`.
+const MAX_ANNOTATION_FILTER_BYTES: usize = MAX_LABEL_KEY_BYTES + 1 + MAX_LABEL_VALUE_BYTES;
+
+impl ListRoomsRequest {
+    /// Checks the filters against their limits.
+    pub fn check_filters(&self) -> Result<(), ApiError> {
+        for (field, text) in [("name_prefix", &self.name_prefix), ("name_contains", &self.name_contains)] {
+            check_field_size_limit(field, MAX_NAME_FILTER_BYTES, text.len())?;
+            if text.contains('/') {
+                return Err(ApiError::field_invalid(field, "must be a part of a room's name, without rooms/"));
+            }
+        }
+        check_field_size_limit("annotations", MAX_LABELS, self.annotations.len())?;
+        for (index, filter) in self.annotations.iter().enumerate() {
+            check(filter.len(), MAX_ANNOTATION_FILTER_BYTES, || format!("annotations[{index}]"))?;
+        }
+        Ok(())
+    }
+
+    /// Returns true if the room passes all filters.
+    pub fn selects(&self, room: &Room) -> bool {
+        let name = room.name.strip_prefix("rooms/").unwrap_or(&room.name);
+        // A filter is not split at its first `=`, because a key may contain that character.
+        let has = |filter: &String| {
+            room.annotations.iter().any(|(key, value)| {
+                let rest = filter.strip_prefix(key.as_str());
+                rest.is_some_and(|rest| rest.is_empty() || rest.strip_prefix('=') == Some(value))
+            })
+        };
+        name.starts_with(&self.name_prefix) && name.contains(&self.name_contains) && self.annotations.iter().all(has)
+    }
+}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RoomsPage {

@@ -1,14 +1,15 @@
 //! Implements ListRooms, the only call that queries every shard.
 //!
-//! The gateway queries the shards one after another. A page token holds a shard number and a position among that
-//! shard's rooms. Both shard leaders and gateways can decode the token. When a shard's leader has listed the shard's
-//! last room, it returns a token that points to the next shard. The gateway keeps querying until the page has the
-//! requested number of rooms or reaches the message size limit.
+//! A page token holds a shard number and a position among that shard's rooms. When a shard's leader has listed the
+//! shard's last room, it returns a token that points to the next shard. The gateway queries one shard first, and then as
+//! many shards at once as the page is likely to need. It joins their answers in the order of the shards.
 
 use conclave_proto::page::RoomsPage;
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{ListRoomsRequest, ListRoomsResponse};
+use conclave_types::ShardId;
 use conclave_types::limits::{DEFAULT_PAGE_SIZE, MAX_PAGE_BYTES, MAX_PAGE_SIZE};
+use futures::future::join_all;
 use prost::Message;
 use tonic::Status;
 
@@ -18,6 +19,8 @@ use crate::unary::{Call, malformed};
 /// Maximum number of shards queried for one page of rooms. In a nearly empty cluster, a call would otherwise query
 /// every shard while trying to fill its page. At the limit, the caller gets a short page and a next page token.
 const SHARDS_PER_PAGE: usize = 128;
+/// Maximum number of shards queried at once. Each answer can be as large as a page.
+const CONCURRENT_SHARDS: usize = 16;
 
 /// Returns one page of rooms.
 pub async fn list_rooms(call: &Call<'_>, request: Run) -> Result<ListRoomsResponse, Status> {
@@ -30,30 +33,70 @@ pub async fn list_rooms(call: &Call<'_>, request: Run) -> Result<ListRoomsRespon
         size if size <= MAX_PAGE_SIZE => size,
         _ => return Err(ApiError::field_invalid("page_size", "must be 1 to 1000").into()),
     };
+    request.check_filters()?;
     let shards = call.core.router.map().ok_or_else(ApiError::no_leader)?.shards.len();
-    let mut token = request.page_token;
-    let mut page = ListRoomsResponse::default();
-    let mut bytes = 0;
-    for _ in 0..SHARDS_PER_PAGE {
-        let shard = RoomsPage::from_page_token(&token)?.shard;
-        if usize::from(shard.0) >= shards {
+    let mut page = ListRoomsResponse { rooms: Vec::new(), next_page_token: request.page_token.clone() };
+    let (page_size, mut bytes, mut asked) = (page_size as usize, 0, 0);
+    while asked < SHARDS_PER_PAGE {
+        let first = RoomsPage::from_page_token(&page.next_page_token)?.shard.0;
+        if usize::from(first) >= shards {
             return Err(ApiError::field_invalid("page_token", "must be one that a list returned").into());
         }
-        let wanted = page_size.saturating_sub(page.rooms.len() as u32);
-        let part = ListRoomsRequest { parent: String::new(), page_size: wanted, page_token: token.clone() };
-        let answer = call.forward_read_to_shard(shard, framed(&part)).await?;
-        bytes += answer.message().len();
-        if bytes > MAX_PAGE_BYTES && !page.rooms.is_empty() {
-            // This shard's rooms would make the page too large. Leave them for the next page.
-            break;
-        }
-        let part = ListRoomsResponse::decode(answer.message()).map_err(|_| ApiError::internal("list rooms"))?;
-        page.rooms.extend(part.rooms);
-        token = part.next_page_token;
-        if token.is_empty() || page.rooms.len() >= page_size as usize {
-            break;
+        let width =
+            shards_to_fill(page_size, page.rooms.len(), asked).min(shards_to_fill(MAX_PAGE_BYTES, bytes, asked));
+        let later =
+            (first + 1..shards as u16).map(|shard| RoomsPage { shard: ShardId(shard), after: None }.to_string());
+        let tokens: Vec<_> = [page.next_page_token.clone()].into_iter().chain(later).take(width).collect();
+        let wanted = page_size - page.rooms.len();
+        let parts = join_all(tokens.iter().map(|token| list_shard(call, &request, token, wanted))).await;
+        for (token, part) in tokens.iter().zip(parts) {
+            if *token != page.next_page_token {
+                // The previous shard has more rooms than one answer could hold or examine.
+                return Ok(page);
+            }
+            let part = part?;
+            asked += 1;
+            if page.rooms.len() + part.rooms.len() > page_size {
+                // Only a host can make a token that points into its shard, so ask it again for fewer rooms.
+                break;
+            }
+            bytes += part.encoded_len();
+            if bytes > MAX_PAGE_BYTES && !page.rooms.is_empty() {
+                // This shard's rooms would make the page too large. Leave them for the next page.
+                return Ok(page);
+            }
+            page.rooms.extend(part.rooms);
+            page.next_page_token = part.next_page_token;
+            if page.next_page_token.is_empty() || page.rooms.len() == page_size {
+                return Ok(page);
+            }
         }
     }
-    page.next_page_token = token;
     Ok(page)
+}
+
+/// Estimates the number of further shards that fill `capacity`, given that `asked` shards have filled `used` of it.
+fn shards_to_fill(capacity: usize, used: usize, asked: usize) -> usize {
+    let estimate = match (asked, used) {
+        (0, _) => 1,
+        (_, 0) => CONCURRENT_SHARDS,
+        _ => capacity.saturating_sub(used) * asked / used,
+    };
+    estimate.clamp(1, CONCURRENT_SHARDS).min(SHARDS_PER_PAGE - asked)
+}
+
+/// Returns up to `wanted` rooms of the shard that `token` points to.
+async fn list_shard(
+    call: &Call<'_>,
+    request: &ListRoomsRequest,
+    token: &str,
+    wanted: usize,
+) -> Result<ListRoomsResponse, Status> {
+    let shard = RoomsPage::from_page_token(token)?.shard;
+    let request = ListRoomsRequest { page_size: wanted as u32, page_token: token.to_owned(), ..request.clone() };
+    let answer = call.forward_read_to_shard(shard, framed(&request)).await?;
+    let mut part = ListRoomsResponse::decode(answer.message()).map_err(|_| ApiError::internal("list rooms"))?;
+    // Hosts before version 0.3.0 ignore the filters.
+    part.rooms.retain(|room| request.selects(room));
+    Ok(part)
 }

@@ -6,8 +6,9 @@ use conclave_proto::v1;
 use conclave_room::Operation;
 use conclave_room::operation::UpdateRoom;
 use conclave_room::{MessageRetention, RoomRecord, RoomState};
-use conclave_types::limits::{LOG_AGE_RANGE_MS, MAX_LOG_BYTES_RANGE, MAX_MESSAGES_RANGE};
+use conclave_types::limits::{LOG_AGE_RANGE_MS, MAX_LOG_BYTES_RANGE, MAX_MESSAGES_RANGE, MAX_PAGE_BYTES};
 use conclave_types::{ProjectId, RoomName, RoomUid, ShardId};
+use prost::Message;
 
 use crate::faults::{self, Fault};
 use crate::fields;
@@ -17,6 +18,8 @@ use crate::shard::{Shard, broken};
 /// Number of rooms that are read from the store at once while a list page is filled. The number is small, because one
 /// room may have half a megabyte of metadata and annotations.
 const LIST_STEP: usize = 16;
+/// Maximum number of rooms that the filters may reject before a page ends.
+const MAX_SKIPPED_ROOMS: usize = 2_000;
 
 pub async fn get_room(
     shard: &Shard,
@@ -36,11 +39,12 @@ pub async fn list_rooms(
     shard: &Shard,
     project: &ProjectId,
     page: RoomsPage,
-    page_size: u32,
+    request: &v1::ListRoomsRequest,
     shard_count: u16,
 ) -> Result<v1::ListRoomsResponse, Fault> {
     shard.read_barrier().await?;
-    let mut listed = Page::new(fields::page_size(page_size)?);
+    let mut listed = Page::new(fields::page_size(request.page_size)?);
+    let (mut skipped, mut skipped_bytes) = (0, 0);
     let RoomsPage { shard: number, mut after } = page;
     let more = 'listing: loop {
         let step = conclave_room::read::list_rooms(
@@ -52,7 +56,11 @@ pub async fn list_rooms(
         )
         .map_err(broken)?;
         for record in &step {
-            if !listed.add(room(record)) {
+            let room = room(record);
+            if !request.selects(&room) {
+                skipped += 1;
+                skipped_bytes += room.encoded_len();
+            } else if !listed.add(room) {
                 break 'listing true;
             }
             after = Some((record.uid.slot, record.name.clone()));
@@ -60,6 +68,10 @@ pub async fn list_rooms(
         if step.len() < LIST_STEP {
             break false;
         }
+        if skipped >= MAX_SKIPPED_ROOMS || skipped_bytes >= MAX_PAGE_BYTES {
+            break true;
+        }
+        tokio::task::coop::consume_budget().await;
     };
     let next = match more {
         true => Some(RoomsPage { shard: number, after }),

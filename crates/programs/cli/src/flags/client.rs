@@ -93,6 +93,15 @@ pub enum RoomsCommand {
         /// Number of rooms to fetch per request, 1 to 1000; the command still lists all rooms
         #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1_000))]
         page_size: u32,
+        /// List only rooms whose name starts with this text
+        #[arg(long, value_name = "TEXT")]
+        prefix: Option<String>,
+        /// List only rooms whose name contains this text
+        #[arg(long, value_name = "TEXT")]
+        contains: Option<String>,
+        /// List only rooms that have this annotation; may be repeated
+        #[arg(long = "annotation", value_name = "KEY[=VALUE]")]
+        annotations: Vec<String>,
     },
     /// Replace a room's metadata, annotations or message retention
     Update {

@@ -22,7 +22,12 @@ pub async fn run(client: &Client, output: Output, command: RoomsCommand) -> Resu
             let request = v1::GetRoomRequest { name: name(&room), ..Default::default() };
             vec![client.get_room(request).await?.room.context("the answer has no room")?]
         }
-        RoomsCommand::List { page_size } => list(client, page_size).await?,
+        RoomsCommand::List { page_size, prefix, contains, annotations } => {
+            let (name_prefix, name_contains) = (prefix.unwrap_or_default(), contains.unwrap_or_default());
+            let request =
+                v1::ListRoomsRequest { page_size, name_prefix, name_contains, annotations, ..Default::default() };
+            list(client, request).await?
+        }
         RoomsCommand::Update { room, labels, retention, etag } => {
             vec![update(client, &room, labels, &retention, etag).await?]
         }
@@ -46,15 +51,14 @@ async fn create(client: &Client, room: &RoomName, labels: Labels) -> Result<v1::
     client.create_room(request).await?.room.context("the answer has no room")
 }
 
-async fn list(client: &Client, page_size: u32) -> Result<Vec<v1::Room>> {
+async fn list(client: &Client, mut request: v1::ListRoomsRequest) -> Result<Vec<v1::Room>> {
     let mut rooms = Vec::new();
-    let mut page_token = String::new();
     loop {
-        let request = v1::ListRoomsRequest { page_size, page_token, ..Default::default() };
-        let page = client.list_rooms(request).await?;
-        rooms.extend(page.rooms);
-        page_token = page.next_page_token;
-        if page_token.is_empty() {
+        let page = client.list_rooms(request.clone()).await?;
+        // Gateways before version 0.3.0 ignore the filters.
+        rooms.extend(page.rooms.into_iter().filter(|room| request.selects(room)));
+        request.page_token = page.next_page_token;
+        if request.page_token.is_empty() {
             return Ok(rooms);
         }
     }

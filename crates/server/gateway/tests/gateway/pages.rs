@@ -37,3 +37,32 @@ async fn list_rooms_returns_two_pages_if_two_shards_together_exceed_the_message_
         assert_eq!((names, page.next_page_token.as_str()), (vec![format!("rooms/{page_token}")], asked[1]));
     }
 }
+
+#[tokio::test]
+async fn list_rooms_asks_shards_concurrently_and_filters_for_hosts_that_do_not() {
+    let mut host = ScriptedHost::start().await;
+    let front = Front::start(vec![host.address.clone()], GatewayOptions::default()).await;
+    let mut rooms = RoomServiceClient::new(front.channel().await);
+    let request = ListRoomsRequest { name_prefix: "team-".to_owned(), ..Default::default() };
+    let listing = tokio::spawn(async move { rooms.list_rooms(request_with_valid_token(request)).await });
+    for at_once in [1, 3] {
+        let mut calls = Vec::new();
+        for _ in 0..at_once {
+            calls.push(host.call().await);
+        }
+        for mut call in calls.into_iter().rev() {
+            let request = call.read::<ListRoomsRequest>().await;
+            assert_eq!(request.name_prefix, "team-");
+            let shard: u16 = request.page_token.parse().unwrap_or(0);
+            let rooms =
+                ["team", "other"].map(|name| Room { name: format!("rooms/{name}-{shard}"), ..Default::default() });
+            let next_page_token = if shard < 3 { (shard + 1).to_string() } else { String::new() };
+            call.send(&ListRoomsResponse { rooms: rooms.into(), next_page_token }).await;
+            call.end(Status::ok("")).await;
+        }
+    }
+    let page = await_with_timeout(listing).await.unwrap().unwrap().into_inner();
+    let names: Vec<_> = page.rooms.into_iter().map(|room| room.name).collect();
+    assert_eq!(names, ["rooms/team-0", "rooms/team-1", "rooms/team-2", "rooms/team-3"]);
+    assert_eq!(page.next_page_token, "");
+}

@@ -45,9 +45,10 @@ impl Unary for v1::ListRoomsRequest {
         if !self.parent.is_empty() {
             return Err(Fault::field_invalid("parent", "must be empty: rooms belong to the token's project"));
         }
+        self.check_filters()?;
         let page = RoomsPage::from_page_token(&self.page_token)?;
         let shard = serving.shard(page.shard)?;
-        let response = rooms::list_rooms(&shard, &claims.project, page, self.page_size, serving.shard_count()?).await?;
+        let response = rooms::list_rooms(&shard, &claims.project, page, &self, serving.shard_count()?).await?;
         Ok(convert_response::<Self>(shard.leading()?.time.offset(), response))
     }
 }

@@ -96,3 +96,43 @@ async fn etag_of_a_deleted_room_does_not_match_a_new_room_of_the_same_name() {
     assert_eq!(refusal(ada.delete_room_if_etag_matches("lab", &old.etag).await), ErrorReason::EtagMismatch);
     ada.delete_room_if_etag_matches("lab", &new.etag).await.unwrap();
 }
+
+#[tokio::test]
+async fn hosts_filter_rooms_by_name_and_annotations() {
+    let cluster = Cluster::start(ONE_HOST).await;
+    for (room, key, value) in [("team-a", "kind", "chat"), ("team-b", "kind", ""), ("my-team", "a=b", "c")] {
+        let annotations = BTreeMap::from([(key.to_owned(), value.to_owned())]);
+        let request = CreateRoomRequest { name: format!("rooms/{room}"), annotations, ..Default::default() };
+        cluster.caller_at_leader(room, "ada").await.call(request).await.unwrap();
+    }
+    let ada = cluster.caller_at_leader("team-a", "ada").await;
+    for (prefix, part, annotations, expected) in [
+        ("team", "", "", "team-a team-b"),
+        ("", "team", "", "my-team team-a team-b"),
+        ("", "room", "", ""),
+        ("", "", "kind", "team-a team-b"),
+        ("", "", "kind=", "team-b"),
+        ("", "", "a=b=c", "my-team"),
+        ("team", "-", "kind kind=chat", "team-a"),
+        ("", "", "kind a=b", ""),
+    ] {
+        let mut request = ListRoomsRequest {
+            name_prefix: prefix.into(),
+            name_contains: part.into(),
+            annotations: annotations.split_whitespace().map(String::from).collect(),
+            page_size: 1,
+            ..Default::default()
+        };
+        let mut names = Vec::new();
+        loop {
+            let page = ada.call(request.clone()).await.unwrap();
+            names.extend(page.rooms.iter().map(|room| room.name.replace("rooms/", "")));
+            request.page_token = page.next_page_token;
+            if request.page_token.is_empty() {
+                break;
+            }
+        }
+        names.sort();
+        assert_eq!(names.join(" "), expected, "{request:?}");
+    }
+}
