@@ -11,6 +11,7 @@
 //!
 //! Start with [`admission`], which defines a valid update. [`structure`] parses the update format.
 //! [`accept`](mod@accept) extracts the parts of an editor's update that the server can store.
+//! [`tree`] handles documents that are trees of XML elements with a schema.
 
 pub mod accept;
 pub mod admission;
@@ -24,6 +25,7 @@ pub mod replica;
 pub mod restore;
 pub mod split;
 pub mod state_vector;
+pub mod tree;
 pub mod view;
 
 mod emptied;

@@ -41,6 +41,8 @@ pub enum DocumentError {
     Inapplicable(String),
     #[error("the document's updates build on something that is not there")]
     Incomplete,
+    #[error("the document is nested deeper than {limit} levels; read it with a Yjs library")]
+    TooDeep { limit: usize },
     #[error(transparent)]
     Panicked(#[from] Panicked),
 }
@@ -178,7 +180,7 @@ pub struct Pieces<'a> {
     bytes: Vec<Cow<'a, [u8]>>,
     pub surveys: Vec<Survey>,
     /// Nesting depth of the document's types.
-    levels: usize,
+    pub levels: usize,
 }
 
 impl<'a> Pieces<'a> {

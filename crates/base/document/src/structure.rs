@@ -7,6 +7,7 @@
 mod content;
 pub mod cursor;
 pub mod cut;
+pub mod parts;
 
 use conclave_types::YjsClient;
 use conclave_types::limits::{MAX_DOCUMENT_BYTES, MAX_UPDATE_BYTES, MAX_UPDATE_CLIENTS};

@@ -10,11 +10,15 @@ pub const DELETED: u8 = 1;
 const JSON: u8 = 2;
 const BINARY: u8 = 3;
 pub const STRING: u8 = 4;
-const EMBED: u8 = 5;
-const FORMAT: u8 = 6;
-const TYPE: u8 = 7;
+pub const EMBED: u8 = 5;
+pub const FORMAT: u8 = 6;
+pub const TYPE: u8 = 7;
 pub const VALUES: u8 = 8;
 const SUBDOCUMENT: u8 = 9;
+
+/// Kinds of nested types.
+pub const XML_ELEMENT: u8 = 3;
+pub const XML_TEXT: u8 = 6;
 
 /// The result of parsing a block's content.
 pub struct Read {
@@ -89,7 +93,6 @@ pub fn utf16_len(text: &str) -> u64 {
 
 /// Parses a nested type. Returns the reason, if any, why it must not be stored.
 fn parse_nested_type(cursor: &mut Cursor<'_>) -> Result<Option<UpdateError>, UpdateError> {
-    const XML_ELEMENT: u8 = 3;
     const XML_HOOK: u8 = 5;
     match cursor.byte()? {
         // The type codes of array, map, text, XML fragment and XML text. No further bytes follow these codes.
