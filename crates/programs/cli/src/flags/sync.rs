@@ -24,6 +24,32 @@ pub enum SyncCommand {
         #[arg(long)]
         version: Option<u64>,
     },
+    /// Check a document against a schema, and list the violations
+    #[command(after_help = "Exit status: 0 if the document is valid, 2 for invalid arguments, and 1 otherwise.")]
+    Validate {
+        #[command(flatten)]
+        target: DocumentArgs,
+        /// A schema in MeshAgent's JSON format, or - for standard input; defaults to the document's own schema
+        #[arg(long, value_name = "FILE")]
+        schema: Option<PathBuf>,
+        /// Name of the Yjs root type that holds the XML elements; defaults to xml
+        #[arg(long)]
+        root: Option<String>,
+    },
+    /// Search a document's tags, keys, values and lines of text
+    #[command(after_help = "Exit status: 0 if something matches, 2 for invalid arguments, and 1 otherwise.")]
+    Grep {
+        #[command(flatten)]
+        target: DocumentArgs,
+        /// A regular expression
+        pattern: String,
+        /// Match capital and small letters alike
+        #[arg(long, short)]
+        ignore_case: bool,
+        /// Take the pattern as plain text
+        #[arg(long, short = 'F')]
+        fixed_strings: bool,
+    },
     /// Create an empty document, unless one exists at this path
     Create(DocumentArgs),
     /// Push Yjs updates (v1) into a document

@@ -1,6 +1,6 @@
 //! Implements `conclave room commit`, which applies the writes in a JSON file as one transaction.
 
-mod file;
+pub(super) mod file;
 mod format;
 
 use std::path::Path;

@@ -1,15 +1,18 @@
 //! Implements `conclave room sync …`.
 
+mod grep;
+mod validate;
 mod versions;
 
 use anyhow::{Context, Result, bail};
-use conclave_client::{Client, ClientError, UpdateKind};
+use conclave_client::{Client, ClientError, DocumentReader, UpdateKind};
+use conclave_document::tree::{Schema, Snapshot};
 use conclave_proto::v1;
 use conclave_types::RoomName;
 use serde_json::{Value, json};
 
 use super::events::{self, RECONNECT_FOR};
-use super::{print, rooms};
+use super::{body, print, rooms};
 use crate::flags::{DocumentArgs, FollowArgs, Output, SyncCommand};
 
 pub async fn run(client: &Client, output: Output, command: SyncCommand) -> Result<()> {
@@ -17,6 +20,14 @@ pub async fn run(client: &Client, output: Output, command: SyncCommand) -> Resul
         SyncCommand::List { room } => list(client, output, &room).await,
         SyncCommand::Show { target, pointer, version } => {
             show(client, output, &target, pointer, version.unwrap_or_default()).await
+        }
+        SyncCommand::Validate { target, schema, root } => {
+            validate::run(client, output, &target, schema.as_deref(), root.as_deref()).await
+        }
+        SyncCommand::Grep { target, pattern, ignore_case, fixed_strings } => {
+            let pattern = if fixed_strings { regex_lite::escape(&pattern) } else { pattern };
+            let pattern = if ignore_case { grep::Pattern::of_any_case(&pattern) } else { grep::Pattern::new(&pattern) };
+            grep::run(client, output, &target, &pattern?).await
         }
         SyncCommand::Create(target) => create(client, output, &target).await,
         SyncCommand::Push { target, update_file, no_create } => {
@@ -130,6 +141,25 @@ async fn describe(
         described = v1::DescribeDocumentResponse { json: described.json + &page.json, ..page };
     }
     Ok(described)
+}
+
+async fn load(client: &Client, target: &DocumentArgs) -> Result<Snapshot> {
+    let (_, updates) = DocumentReader::open(client, &name(target), RECONNECT_FOR).await?;
+    Ok(Snapshot::load(&updates)?)
+}
+
+fn stored_schema(snapshot: &Snapshot) -> Result<Option<Schema>> {
+    snapshot.schema_text()?.map(|text| Schema::from_text(&text)).transpose().context("the document's own schema")
+}
+
+/// Prints a value for each JSON Pointer. A table shows no control characters of the document.
+fn print_findings(output: Output, column: &str, findings: Vec<(String, Value)>) -> Result<()> {
+    let cell = |value: Value| match value {
+        Value::String(text) if output == Output::Table => json!(body::line(text.as_bytes())),
+        value => value,
+    };
+    let records = findings.into_iter().map(|(pointer, value)| vec![cell(pointer.into()), cell(value)]);
+    print::records(output, &["pointer", column], &records.collect::<Vec<_>>())
 }
 
 fn print_documents(output: Output, documents: &[v1::Document]) -> Result<()> {

@@ -5,7 +5,7 @@
 //! `12.1`. Checking names and limits is left to the server.
 
 mod conditions;
-mod decode;
+pub(in crate::verbs) mod decode;
 mod field;
 mod writes;
 
