@@ -1,0 +1,141 @@
+//! Runs a job where it delays no other request, and fetches what its snapshot lacks.
+
+use std::pin::Pin;
+use std::sync::Arc;
+
+use conclave_edge::Transaction;
+use tokio::time::timeout;
+
+use super::{Job, Visit};
+use crate::draft::Draft;
+use crate::error::{Error, Result};
+use crate::identity::{Credential, Identity};
+use crate::limits::{MAX_JOB_STEPS, MAX_QUEUE_TIME, MAX_ROOM_BYTES, QUICK_STEPS};
+use crate::logs::Listing;
+use crate::records::ROOT;
+use crate::snapshot::{Reads, Snapshot};
+use crate::time::Time;
+
+/// Number of runs after which a job that still misses records gets the whole room.
+const MAX_FETCH_ROUNDS: usize = 12;
+
+/// The queue in which a long job waits for a thread.
+#[derive(Clone, Copy)]
+pub enum Lane {
+    /// Behind the room's other long reads.
+    Read,
+    /// Ahead of them, because the room's other writers wait for this job.
+    Change,
+}
+
+pub struct Run {
+    pub result: Result,
+    pub reads: Reads,
+    pub transaction: Transaction,
+}
+
+impl Visit {
+    /// Runs a job, again and again until it has had everything that it reads. The future is boxed, so that it adds
+    /// nothing to the memory of a parked wait.
+    pub fn run<'a>(
+        &'a self,
+        mut snapshot: Snapshot,
+        job: &'a Job,
+        lane: Lane,
+    ) -> Pin<Box<dyn Future<Output = Result<Run>> + Send + 'a>> {
+        Box::pin(async move {
+            let mut fetched = Reads::default();
+            let mut permit = None;
+            let mut rounds = 0;
+            loop {
+                let run = self.run_once(&snapshot, job, lane).await?;
+                let is_missing =
+                    |key: &&String| snapshot.is_partial && !snapshot.records.contains_key(*key) && !fetched.covers(key);
+                let missing: Vec<String> = run.reads.keys.iter().filter(is_missing).cloned().collect();
+                if missing.is_empty() && run.reads.missing_logs.is_empty() {
+                    return Ok(run);
+                }
+                rounds += 1;
+                for key in if snapshot.is_partial && rounds > MAX_FETCH_ROUNDS { vec![ROOT.into()] } else { missing } {
+                    if key.ends_with('/') && permit.is_none() {
+                        permit = timeout(MAX_QUEUE_TIME, self.shared.fetching_jobs.acquire())
+                            .await
+                            .map_err(|_| busy())?
+                            .ok();
+                    }
+                    if !fetched.covers(&key) {
+                        self.fetch(&mut snapshot, &key).await?;
+                        fetched.keys.insert(key);
+                    }
+                }
+                for log in run.reads.missing_logs {
+                    let last = snapshot.records.get(log.counter()).and_then(|json| serde_json::from_slice(json).ok());
+                    snapshot.logs.push((log, Arc::new(log.read_as_scope(&self.room, last.unwrap_or(0)).await?)));
+                }
+            }
+        })
+    }
+
+    /// Tries the job on this thread. If it turns out to be long, starts it again on a blocking thread.
+    async fn run_once(&self, snapshot: &Snapshot, job: &Job, lane: Lane) -> Result<Run> {
+        if let Some(run) = attempt(snapshot.clone(), job, &self.credential, QUICK_STEPS) {
+            return Ok(run);
+        }
+        let permits = async {
+            let of_room = match lane {
+                Lane::Read => Some(self.mirror.long_read.clone().lock_owned().await),
+                Lane::Change => None,
+            };
+            (of_room, self.shared.long_jobs.clone().acquire_owned().await)
+        };
+        let permits = timeout(MAX_QUEUE_TIME, permits).await.map_err(|_| busy())?;
+        let (snapshot, job, credential) = (snapshot.clone(), job.clone(), self.credential.clone());
+        let running = tokio::task::spawn_blocking(move || {
+            let _permits = permits;
+            attempt(snapshot, &job, &credential, MAX_JOB_STEPS)
+        });
+        running
+            .await
+            .map_err(|_| Error::unavailable("the request was interrupted"))?
+            .ok_or_else(|| too_much(MAX_JOB_STEPS, "steps"))
+    }
+
+    /// Adds a record, or the records of a folder, from the host.
+    async fn fetch(&self, snapshot: &mut Snapshot, key: &str) -> Result<()> {
+        if !key.ends_with('/') {
+            if let Some(entry) = self.room.entry(key).await? {
+                snapshot.records.insert_mut(entry.key, entry.value[..].into());
+            }
+            return Ok(());
+        }
+        let mut listing = Listing::new(&self.room, key.into());
+        let mut bytes = 0;
+        while let Some(entries) = listing.next_page().await? {
+            for entry in entries {
+                bytes += entry.key.len() + entry.value.len();
+                snapshot.records.insert_mut(entry.key, entry.value[..].into());
+            }
+            if bytes > MAX_ROOM_BYTES as usize {
+                return Err(too_much(MAX_ROOM_BYTES as usize, "bytes"));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns `None` if the job needs more than `max_steps`.
+fn attempt(snapshot: Snapshot, job: &Job, credential: &Credential, max_steps: usize) -> Option<Run> {
+    let draft = Draft::new(snapshot, Time::now(), max_steps);
+    let result = Identity::of(&draft, credential).and_then(|identity| job(&draft, &identity));
+    let (reads, transaction) = draft.finish();
+    (!draft.meter.is_exhausted()).then_some(Run { result, reads, transaction })
+}
+
+fn busy() -> Error {
+    Error::unavailable("too many costly requests wait at this gateway; try again")
+}
+
+fn too_much(limit: usize, unit: &str) -> Error {
+    let message = format!("the request exceeds the limit of {limit} {unit}; read parts of the room with ?only=");
+    Error::too_large("request", limit, unit).message(message)
+}
