@@ -58,6 +58,8 @@ cargo xtask bench [what]
              the same batches as in `sustained`, 30 s for each size, on both
   rabbitmq   ours beside three nodes of RabbitMQ, in turn, five rounds; installs Debian's package
   yjs        documents beside Hocuspocus and y-websocket, in turn, five rounds; installs both from npm
+  calls [rate|idle]
+             calls beside NATS request-reply, and the memory of idle MeshAgent connections
   etcd [group…]
              key-value state beside three members of etcd, in turn, five rounds; installs etcd
   everything all of these, one after the other, and the summary; some three hours

@@ -11,13 +11,14 @@ use crate::report::Row;
 
 /// Names and titles of the benchmarks in the summary, in order. The benchmark `all` runs several others, such as
 /// `send`, and those have no entry of their own.
-const RUNS: [(&str, &str); 18] = [
+const RUNS: [(&str, &str); 19] = [
     ("all", "A cluster of three hosts and a gateway"),
     ("curves", "Over load, listeners, documents and rooms"),
     ("nats", "Queues beside NATS JetStream"),
     ("rabbitmq", "Queues beside RabbitMQ"),
     ("yjs", "Documents beside Hocuspocus and y-websocket"),
     ("etcd", "Key-value state beside etcd"),
+    ("calls", "Calls beside NATS request-reply"),
     ("commit", "Commits"),
     ("tls", "TLS and token verification"),
     ("mesh", "Agents that wait over MCP"),

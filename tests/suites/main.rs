@@ -4,6 +4,7 @@
 
 mod access;
 mod bad_input;
+mod calls;
 mod chart;
 mod checkers;
 mod clients;
@@ -15,15 +16,19 @@ mod editors;
 mod faults;
 mod folders;
 mod hosts;
+mod http_api;
 mod live_room;
 mod mesh;
 mod mesh_cli;
 mod mesh_team;
+mod meshagent;
 mod mishaps;
 mod mutation_targets;
 mod oidc;
 mod operation;
 mod page;
+mod parc;
+mod parc_import;
 mod power;
 mod queues;
 mod quickstart;

@@ -56,7 +56,7 @@ pub struct Rights {
     pub state: PathRights,
     /// Access to files, by their paths. Tokens can already carry this permission; no method needs it yet.
     pub files: PathRights,
-    /// Permissions for calls between participants. Tokens can already carry them; no method needs them yet.
+    /// Permissions for calls between participants.
     pub calls: ToolCallRights,
     /// Access to a room's secrets, by their names.
     pub secrets: PathRights,
@@ -272,6 +272,21 @@ impl Claims {
     /// True if the claims allow reading at least one key of a room's key-value store (scope `state`).
     pub fn may_read_any_state_entry(&self) -> bool {
         self.rights.admin || self.rights.state.grants_any_path()
+    }
+
+    /// True if the claims allow calling the tools of this toolkit (scope `calls.call`).
+    pub fn may_call_toolkit(&self, toolkit: &str) -> bool {
+        self.rights.admin || self.rights.calls.call.access(toolkit).is_some()
+    }
+
+    /// True if the claims allow calling at least one toolkit.
+    pub fn may_call_any_toolkit(&self) -> bool {
+        self.rights.admin || self.rights.calls.call.grants_any_path()
+    }
+
+    /// True if the claims allow offering toolkits (scope `calls.serve`).
+    pub fn may_serve_calls(&self) -> bool {
+        self.rights.admin || self.rights.calls.serve
     }
 
     /// True if the claims allow reading the secret with this name (scope `secrets`).

@@ -23,6 +23,8 @@ const PING_TIMEOUT: Duration = Duration::from_secs(5);
 /// Flow-control windows large enough for many replies in flight; the HTTP/2 default is 64 KiB.
 const STREAM_WINDOW_BYTES: u32 = 1 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
+/// The largest window of HTTP/2. An edge's clients share its connections, so a few unread streams must not fill one.
+const SHARED_CONNECTION_WINDOW_BYTES: u32 = u32::MAX / 2;
 /// Maximum size of one response or session frame. The limit is only a safeguard: servers of this version send at most 4
 /// MiB.
 pub(crate) const MAX_ANSWER_BYTES: usize = 40 << 20;
@@ -33,6 +35,7 @@ pub(crate) const MAX_ANSWER_BYTES: usize = 40 << 20;
 pub struct Client {
     channel: Channel,
     authorization: Option<MetadataValue<Ascii>>,
+    headers: Option<Box<http::HeaderMap>>,
     gives_request_ids: bool,
 }
 
@@ -51,7 +54,7 @@ impl Client {
         let channel = network.connect(&with_keepalive(endpoint)).await;
         let channel = channel
             .map_err(|error| ClientError::new(Code::Unavailable, None, format!("{address}: {}", chain(&error))))?;
-        Ok(Client { channel, authorization, gives_request_ids: false })
+        Ok(Client { channel, authorization, headers: None, gives_request_ids: false })
     }
 
     /// Returns a client that connects on its first call and has no token; see [`Client::with_token`]. Must be called
@@ -61,8 +64,12 @@ impl Client {
     /// process.
     pub fn connect_lazy_over(network: &Network, address: &str) -> Result<Client, ClientError> {
         let (network, endpoint) = network_and_endpoint(network, address)?;
-        let endpoint = if matches!(network, Network::Other(_)) { endpoint } else { with_keepalive(endpoint) };
-        Ok(Client { channel: network.connect_lazy(&endpoint), authorization: None, gives_request_ids: false })
+        let endpoint = match network {
+            Network::Other(_) => endpoint.initial_connection_window_size(SHARED_CONNECTION_WINDOW_BYTES),
+            _ => with_keepalive(endpoint),
+        };
+        let channel = network.connect_lazy(&endpoint);
+        Ok(Client { channel, authorization: None, headers: None, gives_request_ids: false })
     }
 
     /// Returns a client that shares this client's connection and makes its calls with `token`.
@@ -77,6 +84,12 @@ impl Client {
         Client { gives_request_ids: true, ..self }
     }
 
+    /// Returns a client that sends `headers`, such as a trace context, with each call.
+    #[must_use]
+    pub fn with_headers(self, headers: http::HeaderMap) -> Client {
+        Client { headers: (!headers.is_empty()).then(|| Box::new(headers)), ..self }
+    }
+
     fn identify(&self, request_id: &mut String) {
         let mut random = [0; 16];
         // If no random bytes are available, send the write without an id instead of failing it.
@@ -85,12 +98,16 @@ impl Client {
         }
     }
 
-    pub(crate) fn channel(&self) -> Channel {
+    /// Returns the HTTP/2 connection to the gateway. It adds no credential to requests.
+    pub fn channel(&self) -> Channel {
         self.channel.clone()
     }
 
     pub(crate) fn request<M>(&self, message: M) -> Request<M> {
         let mut request = Request::new(message);
+        if let Some(headers) = &self.headers {
+            *request.metadata_mut() = tonic::metadata::MetadataMap::from_headers((**headers).clone());
+        }
         if let Some(authorization) = &self.authorization {
             request.metadata_mut().insert("authorization", authorization.clone());
         }

@@ -17,6 +17,7 @@
 //! `session/subscription.rs`, and its reconnect loop in `session/driver.rs`.
 
 mod client;
+mod document_reader;
 mod error;
 mod event_stream;
 mod reconnect;
@@ -26,6 +27,7 @@ mod update;
 
 pub use client::Client;
 pub use conclave_calls::ToolCall;
+pub use document_reader::DocumentReader;
 pub use error::ClientError;
 pub use event_stream::{EventStream, Resumable, StreamRequest};
 pub use session::{

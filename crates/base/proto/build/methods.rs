@@ -103,12 +103,14 @@ fn list(name: &str, content: &str, entries: &str) -> String {
 }
 
 fn service(service: &Service) -> String {
-    let (name, unary, streams) = (&service.name, unary(&service.methods), streams(&service.methods));
+    // Gateways call tools through sessions, so hosts have no handler for such a method.
+    let handled = service.methods.iter().filter(|method| method.kind != "CALL");
+    let (name, unary, streams) = (&service.name, unary(handled), streams(&service.methods));
     format!("{}_server::{name} as {name}Server {{ unary {{ {unary} }} streams {{ {streams} }} }}", snake_case(name))
 }
 
 fn unary<'a>(methods: impl IntoIterator<Item = &'a Method>) -> String {
-    let unary = methods.into_iter().filter(|method| !matches!(method.kind.as_str(), "STREAM" | "SESSION"));
+    let unary = methods.into_iter().filter(|method| !matches!(method.kind.as_str(), "STREAM" | "SESSION" | "CALL_STREAM"));
     lines(unary, |method| signature(method) + ";")
 }
 

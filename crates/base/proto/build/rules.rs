@@ -102,7 +102,7 @@ fn check(method: &Method, descriptor: &MethodDescriptor) -> Result<(), &'static 
         ),
         (method.at_most_once.is_none() || kind == "RECEIVE", "only a receive may have FIELD_ROLE_AT_MOST_ONCE"),
         (
-            descriptor.is_server_streaming() == matches!(kind, "STREAM" | "SESSION"),
+            descriptor.is_server_streaming() == matches!(kind, "STREAM" | "SESSION" | "CALL_STREAM"),
             "it must return a stream if, and only if, it has KIND_STREAM",
         ),
         ((kind == "STREAM") == (resume != "UNSPECIFIED"), "streams, and only they, need `resume`"),

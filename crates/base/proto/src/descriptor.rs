@@ -159,7 +159,8 @@ fn server_streams_have_the_fields_needed_to_resume() {
     };
     let methods = files.iter().flat_map(|file| &file.service).flat_map(|service| &service.method);
     let mut resumable = Vec::new();
-    for method in methods.filter(|method| method.server_streaming() && !method.client_streaming()) {
+    let streams_events = |name: &str| METHODS.iter().any(|rules| rules.name == name && rules.kind == Kind::Stream);
+    for method in methods.filter(|method| streams_events(method.name())) {
         let (request, response) = (find(method.input_type()), find(method.output_type()));
         assert_eq!(field(response, "revision"), Some((2, Type::Uint64, false)), "{}", response.name());
         let body = [("event_batch", 12), ("gap", 13), ("live", 14)];
@@ -201,6 +202,7 @@ fn frame_header_fields_are_below_10_and_body_field_numbers_match_the_constants()
         ("subscribe", body::SUBSCRIBE),
         ("unsubscribe", body::UNSUBSCRIBE),
         ("credit", body::CREDIT),
+        ("call_batch", body::CALL_BATCH),
     ];
     let server = [
         ("welcome", body::WELCOME),
@@ -211,6 +213,7 @@ fn frame_header_fields_are_below_10_and_body_field_numbers_match_the_constants()
         ("go_away", body::GO_AWAY),
         ("pong", body::PONG),
         ("subscribed", body::SUBSCRIBED),
+        ("call_batch", body::CALL_BATCH),
     ];
     let both = [
         ("send_items", body::SEND_ITEMS),

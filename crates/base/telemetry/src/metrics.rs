@@ -31,8 +31,8 @@ macro_rules! section {
 }
 
 /// All sections, in the order in which `docs/telemetry.md` lists them.
-pub static SECTIONS: [&Section; 10] =
-    [&CLUSTER, &REPLICAS_OF_A_HOST, &WRITES, &STORE, &QUEUES, &GATEWAY, &EDGES, &CLOCKS, &TLS, &PROCESS];
+pub static SECTIONS: [&Section; 11] =
+    [&CLUSTER, &REPLICAS_OF_A_HOST, &WRITES, &STORE, &QUEUES, &TOOLS, &GATEWAY, &EDGES, &CLOCKS, &TLS, &PROCESS];
 
 /// The `shard` label. A cluster has at most 4,096 shards, fixed when it is created.
 const BY_SHARD: &[Label] = &[Label { name: "shard", values: Values::Below(4_096) }];
@@ -200,6 +200,17 @@ section! { QUEUES "Queues of a host":
         "Items that wait for their time, or behind another of their group; 0 where the shard is not led.";
     BACKLOG_DEAD "conclave.queue.backlog.dead" Gauge, Count("item"), BY_SHARD,
         "Dead letters in queues with the default name, which count in none of the other three; 0 where the shard is not led.";
+}
+
+section! { TOOLS "Calls of tools on a host":
+    TOOL_CALLS_OPENED "conclave.tool.calls.opened" Counter, Count("call"), &[],
+        "Calls passed on to a provider. A call that is resent after a failover counts again.";
+    TOOL_CALLS_FAILED "conclave.tool.calls.failed" Counter, Count("call"), &[],
+        "Calls that their provider refused or ended with an error.";
+    TOOL_CALL_DATA "conclave.tool.data" Counter, Bytes, &[],
+        "Data of the items of calls, in both directions.";
+    TOOL_CALL_FRAMES_DROPPED "conclave.tool.frames.dropped" Counter, Count("frame"), &[],
+        "Frames of calls that must be sent again, because the receiver's connection was too slow.";
 }
 
 section! { GATEWAY "Gateway":

@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use crate::bounded;
 
 /// All benchmarks in the order in which they run. Those that leave the machine's state unchanged come first.
-const RUNS: [&str; 18] = [
+const RUNS: [&str; 19] = [
     "all",
     "curves",
     "commit",
@@ -20,6 +20,7 @@ const RUNS: [&str; 18] = [
     "nats sustained",
     "rabbitmq",
     "etcd",
+    "calls",
     "transfer",
     "failover",
     "restart",

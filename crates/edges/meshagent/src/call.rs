@@ -103,6 +103,10 @@ impl Output {
         self.connection.push("room.tool_call_response_chunk", header, content.data).await
     }
 
+    pub fn is_streaming(&self) -> bool {
+        self.state == State::Streaming
+    }
+
     /// Marks a message that gets no answer.
     pub fn omit_answer(&mut self) {
         self.state = State::Finished;

@@ -126,7 +126,8 @@ impl Grants {
     }
 }
 
-fn matches(pattern: &str, name: &str) -> bool {
+/// True if `name` is `pattern`, or starts with the text before a final `*`.
+pub fn matches(pattern: &str, name: &str) -> bool {
     pattern.strip_suffix('*').map_or(pattern == name, |prefix| name.starts_with(prefix))
 }
 

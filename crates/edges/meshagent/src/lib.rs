@@ -34,6 +34,7 @@ mod toolkits;
 mod wire;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Router;
 use axum::routing::any;
@@ -44,19 +45,29 @@ use http::StatusCode;
 pub const PATHS: [&str; 1] = ["/meshagent"];
 
 /// Settings of the edge.
-#[derive(Debug, Clone, Default)]
-pub struct Options {}
+#[derive(Debug, Clone)]
+pub struct Options {
+    /// Time after which an SDK's call fails if the tool has neither answered nor sent an event.
+    pub tool_timeout: Duration,
+}
+
+impl Default for Options {
+    fn default() -> Options {
+        Options { tool_timeout: Duration::from_secs(600) }
+    }
+}
 
 /// The state that all connections at one gateway share.
 struct Shared {
     edge: Edge,
+    options: Options,
     rooms: rooms::Rooms,
     sync: sync::Shared,
 }
 
 /// Returns the edge's HTTP service.
-pub fn service(edge: Edge, _: Options) -> HttpService {
-    let shared = Arc::new(Shared { edge, rooms: Default::default(), sync: Default::default() });
+pub fn service(edge: Edge, options: Options) -> HttpService {
+    let shared = Arc::new(Shared { edge, options, rooms: Default::default(), sync: Default::default() });
     let not_found = (StatusCode::NOT_FOUND, "not found: MeshAgent's rooms are WebSockets at /meshagent/rooms/ROOM");
     let router = Router::new().route("/meshagent/rooms/{*room}", any(handshake::answer)).fallback(not_found);
     web::service(router.with_state(shared))

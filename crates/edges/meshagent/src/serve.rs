@@ -15,7 +15,7 @@ use crate::error::Result;
 use crate::join::{Joined, Refusal};
 use crate::limits::{FINISH_TIMEOUT, MAX_MESSAGE_BYTES, PACKET_BYTES};
 use crate::outbox::{self, Unwritten};
-use crate::requests;
+use crate::{requests, toolkits};
 use crate::wire::{Assembled, Assembler, BrokenFraming};
 
 pub const CLOSE_FINAL: u16 = 1000;
@@ -42,6 +42,7 @@ pub async fn serve(mut joined: Joined, upgrade: Upgrade) {
     {
         let (messages, received) = mpsc::channel(READ_AHEAD);
         tokio::join!(run_socket(connection, socket, messages, unwritten), requests::run(connection, received));
+        toolkits::finish(connection).await;
     }
     let name = format!("{}/participants/{}", connection.room, connection.id);
     let detached = connection.session.detach_participant(DetachParticipantRequest { name, ..Default::default() });

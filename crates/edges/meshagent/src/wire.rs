@@ -156,7 +156,7 @@ fn decode_and_measure(mut body: Bytes) -> Result<(Map<String, Value>, Bytes, usi
 }
 
 /// Estimates the number of values in JSON text without parsing it.
-fn count_values(json: &[u8]) -> usize {
+pub fn count_values(json: &[u8]) -> usize {
     let mut values = 0;
     let mut in_string = false;
     let mut rest = json;

@@ -27,6 +27,7 @@ mod secrets;
 mod state;
 mod sync;
 mod token;
+mod tools;
 
 use clap::{Parser, Subcommand};
 
@@ -63,6 +64,7 @@ pub use state::{
 };
 pub use sync::{DocumentArgs, RestoreTargetArgs, SyncCommand};
 pub use token::{CreateToken, InspectToken, RestoreToken, RevokeToken, TokenCommand};
+pub use tools::{CallToolArgs, ToolsCommand};
 
 /// A self-hosted cluster of rooms.
 #[derive(Debug, Parser)]
@@ -87,7 +89,7 @@ pub enum Command {
         #[command(subcommand)]
         command: RoomsCommand,
     },
-    /// Use a room's queues, messages, documents, state, participants, secrets and keys
+    /// Use a room's queues, messages, documents, state, participants, tools, secrets and keys
     Room {
         #[command(flatten)]
         client: ClientFlags,

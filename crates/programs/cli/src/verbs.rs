@@ -28,6 +28,7 @@ mod room_keys;
 mod rooms;
 mod secrets;
 mod state;
+mod tools;
 
 use anyhow::Result;
 
@@ -49,6 +50,7 @@ pub async fn run_room(flags: &ClientFlags, command: RoomCommand) -> Result<()> {
         RoomCommand::State { command } => state::run(&flags.connect().await?, output, command).await,
         RoomCommand::Commit(arguments) => commit::run(&flags.connect().await?, output, &arguments).await,
         RoomCommand::Participants { command } => participants::run(&flags.connect().await?, output, command).await,
+        RoomCommand::Tools { command } => tools::run(&flags.connect().await?, output, command).await,
         RoomCommand::Secrets { command } => secrets::run(&flags.connect().await?, output, command).await,
         RoomCommand::Keys { command } => room_keys::run(flags, command).await,
     }

@@ -104,7 +104,7 @@ pub const EDGES: [(&str, &[&str]); 34] = [
         "conclave-meshagent",
         &["conclave-client", "conclave-document", "conclave-edge", "conclave-proto", "conclave-types"],
     ),
-    ("conclave-parc", &[]),
+    ("conclave-parc", &["conclave-client", "conclave-edge", "conclave-proto", "conclave-types"]),
     ("conclave-mesh-cli", &["conclave-outgoing"]),
     (
         "conclave-cluster",
@@ -154,11 +154,13 @@ pub const EDGES: [(&str, &[&str]); 34] = [
             "conclave-page",
             "conclave-telemetry",
             "conclave-websocket",
+            "conclave-calls",
         ],
     ),
     (
         "conclave-cli",
         &[
+            "conclave-document",
             "conclave-access",
             "conclave-tls",
             "conclave-types",
@@ -182,6 +184,7 @@ pub const EDGES: [(&str, &[&str]); 34] = [
             "conclave-edge",
             "conclave-http",
             "conclave-meshagent",
+            "conclave-parc",
         ],
     ),
     ("conclave-xtask", &[]),
@@ -215,6 +218,7 @@ pub const OWNED: [(&str, &[&str]); 24] = [
     ("tonic-prost-build", &["conclave-proto"]),
     ("protox", &["conclave-proto"]),
     ("yrs", &["conclave-document"]),
+    ("cel", &["conclave-parc"]),
     ("opentelemetry", &["conclave-telemetry"]),
     ("opentelemetry-otlp", &["conclave-telemetry"]),
     // `conclave-tests` needs this library to run a fake collector that checks the exported telemetry.
