@@ -1,6 +1,4 @@
-//! Finds out whose credential a request carries, and notices when that credential ends.
-
-use std::time::{Duration, SystemTime};
+//! Finds out whose credential a request carries.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -10,16 +8,8 @@ use conclave_proto::v1::{CredentialKind, GetCallerRequest};
 use prost_types::Timestamp;
 use serde_json::Value;
 use tokio::sync::watch;
-use tonic::Code;
 
-use crate::slots::pause;
 use crate::{Actor, Edge};
-
-/// Interval between the checks of a room key. Only its room knows of its revocation, so no signal arrives.
-const ROOM_KEY_INTERVAL: Duration = Duration::from_secs(5);
-/// Shortest interval between two timed checks, which applies after a check without a result.
-const MIN_INTERVAL: Duration = Duration::from_secs(1);
-const MAX_INTERVAL: Duration = Duration::from_secs(60 * 60);
 
 /// The owner of a credential that the gateway has verified.
 #[derive(Clone)]
@@ -92,33 +82,10 @@ impl Caller {
         serde_json::from_slice(&URL_SAFE_NO_PAD.decode(payload).ok()?).ok()
     }
 
-    /// Verifies the credential again. Returns its expiry, which the rotation of a key can bring forward.
-    pub async fn check(&self) -> Result<Option<Timestamp>, ClientError> {
-        Ok(self.actor.call(GetCallerRequest {}).await?.caller.and_then(|caller| caller.expire_time))
-    }
-
-    /// Waits until the credential has expired or is revoked, and returns the gateway's refusal. Create the future once,
-    /// outside any loop. A stream or session of the caller's [actors](Self::actor) ends by itself.
-    pub async fn ended(&self) -> ClientError {
-        let mut revocations = self.revocations.clone();
-        let mut interval = self.time_to_next_check(self.expires);
-        loop {
-            tokio::select! {
-                Ok(()) = revocations.changed() => {}
-                () = pause(interval) => {}
-            }
-            interval = match Box::pin(self.check()).await {
-                Ok(expires) => self.time_to_next_check(expires),
-                Err(error) if error.code == Code::Unauthenticated => return error,
-                Err(_) => MIN_INTERVAL,
-            };
-        }
-    }
-
-    fn time_to_next_check(&self, expires: Option<Timestamp>) -> Duration {
-        let longest = if self.kind == CredentialKind::RoomKey { ROOM_KEY_INTERVAL } else { MAX_INTERVAL };
-        let Some(Ok(expires)) = expires.map(SystemTime::try_from) else { return longest };
-        expires.duration_since(SystemTime::now()).unwrap_or_default().clamp(MIN_INTERVAL, longest)
+    /// Verifies the credential again. A long call does this when `revocations` changes. Only its room knows that a room
+    /// key was revoked, so no signal arrives for such a key.
+    pub async fn check(&self) -> Result<(), ClientError> {
+        self.actor.call(GetCallerRequest {}).await.map(drop)
     }
 }
 

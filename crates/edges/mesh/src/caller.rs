@@ -55,7 +55,7 @@ impl Caller {
     pub async fn check_key(&self) -> Result<()> {
         match self.verified.check().await.map_err(refusal) {
             Err(error) if error.code == Code::Unauthorized => Err(Error::revoked()),
-            other => other.map(drop),
+            other => other,
         }
     }
 

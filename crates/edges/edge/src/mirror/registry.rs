@@ -63,7 +63,7 @@ impl<V: View> Mirrors<V> {
             return Err(unavailable(format!("this gateway already serves {MAX_MIRRORS} rooms")));
         }
         let mirror = open.entry(key_of(&room)).or_insert_with(|| {
-            let mirror = Arc::new(Mirror::new(room));
+            let mirror = Arc::new(Mirror::<V>::new(room));
             tokio::spawn(self.0.clone().run(mirror.clone()));
             mirror
         });
