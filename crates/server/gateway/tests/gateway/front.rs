@@ -81,6 +81,14 @@ impl Front {
         Front { address, stop, served, hosts, table, leaders }
     }
 
+    /// Gives the gateway a cluster table of the latest feature level, and waits until it serves that level's methods.
+    pub async fn raise_feature_level(&self) {
+        let feature_level = conclave_types::FeatureLevel::LATEST;
+        self.table.send_replace(Some(Arc::new(ClusterTable { feature_level, ..table(&self.hosts) })));
+        let client = conclave_client::Client::connect(&self.address, &token()).await.unwrap();
+        crate::await_with_timeout(async { while client.get_caller(Default::default()).await.is_err() {} }).await;
+    }
+
     /// Makes the cluster table available to the gateway under test.
     pub fn answer(&self) {
         self.table.send_replace(Some(Arc::new(table(&self.hosts))));

@@ -146,6 +146,7 @@ async fn gateway_keeps_serving_in_process_calls_during_shutdown_until_external_r
 #[tokio::test]
 async fn edge_acts_under_a_name_or_with_other_scopes_for_a_valid_caller() {
     let scene = Scene::start().await;
+    scene.front.raise_feature_level().await;
     let identify = async |credential: String| {
         let client = scene.client.with_token(&credential).unwrap();
         await_with_timeout(client.get_caller(GetCallerRequest {})).await.map(|response| response.caller.unwrap())
