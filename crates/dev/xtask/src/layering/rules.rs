@@ -203,7 +203,7 @@ pub const UNSHIPPED: [&str; 7] = [
 
 /// Third-party libraries, each paired with the workspace crates that may depend on it directly. Upgrading a library
 /// therefore affects only the listed crates.
-pub const OWNED: [(&str, &[&str]); 24] = [
+pub const OWNED: [(&str, &[&str]); 25] = [
     ("rocksdb", &["conclave-storage-rocksdb"]),
     ("openraft", &["conclave-raft"]),
     ("openraft-macros", &["conclave-raft"]),
