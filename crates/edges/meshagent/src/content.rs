@@ -109,14 +109,4 @@ impl Content {
         let present = fields.iter().filter(|(_, value)| !value.is_null());
         Ok(Value::Object(present.map(|(name, value)| (name.clone(), value.clone())).collect()))
     }
-
-    /// Encodes the content as the body of a message.
-    pub fn encode(&self) -> Bytes {
-        wire::encode_body(&Value::Object(self.header.clone()), &self.data)
-    }
-
-    /// Decodes the result of [`Content::encode`].
-    pub fn decode(body: Bytes) -> Result<Content> {
-        wire::decode_body(body).map(|(header, data)| Content { header, data })
-    }
 }

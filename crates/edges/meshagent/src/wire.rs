@@ -134,11 +134,7 @@ pub fn encode_body(header: &Value, data: &[u8]) -> Bytes {
     [&(header.len() as u64).to_be_bytes(), header.as_bytes(), data].concat().into()
 }
 
-/// Splits a body into its header and its data.
-pub fn decode_body(body: Bytes) -> Result<(Map<String, Value>, Bytes)> {
-    decode_and_measure(body).map(|(header, data, _)| (header, data))
-}
-
+/// Splits a body into its header and its data, and estimates their memory.
 fn decode_and_measure(mut body: Bytes) -> Result<(Map<String, Value>, Bytes, usize)> {
     let bytes = body.len();
     let length = body.try_get_u64().ok().filter(|length| *length <= body.len() as u64);
