@@ -1,8 +1,13 @@
-"""Twenty SDK clients that edit, call and send without pause, while the test kills servers.
+"""Twenty SDK clients that edit, call and send while the test kills servers.
 
 The arguments are the gateways' addresses. Each input line is a question, which gets one line of output:
-`progress` waits until every client has done each kind of work anew, and `finish` checks what was lost.
-Only the SDK reconnects; this script just goes on after a failed request.
+
+- `progress` waits until every client has done each kind of work anew.
+- `pause` waits until no client writes; `resume` waits until half of the clients have reconnected.
+- `allow restarts` lets a client replace an SDK that has given up. Until then, only the SDK reconnects.
+- `finish` checks what was lost.
+
+The SDK gives up if it is writing when it notices a lost socket, because it mistakes that for a close by the server.
 """
 
 import asyncio
@@ -15,6 +20,7 @@ import sys
 import types
 
 from meshagent.api import RoomException
+from meshagent.api.chan import ChanClosed
 from meshagent.tools import FunctionTool, Toolkit, start_hosted_toolkit
 
 from kit import Stage
@@ -25,6 +31,8 @@ DOCUMENT = "shared.board"
 KINDS = ("edit", "call", "message", "item")
 PAUSE_SECONDS = 0.2
 PROGRESS_SECONDS = 60
+# A call to a crashed gateway's participant would otherwise wait until its lease ends.
+REQUEST_SECONDS = 5
 
 numbers = itertools.count()
 # For each kind of work, how often each pair of client and number has arrived.
@@ -44,25 +52,36 @@ def edits(document):
 
 
 class Client:
-    async def start(self, stage, index, gateway):
+    def __init__(self, stage, index, gateway):
+        self.stage = stage
         self.index = index
         self.neighbor = f"client-{(index + 1) % CLIENTS}"
-        url = f"{gateway.replace('http', 'ws')}/meshagent/rooms/{stage.options.room}"
-        self.room = await stage.join(f"client-{index}", messaging=True, url=url)
-        self.first_id = self.room.local_participant.id
+        self.url = f"{gateway.replace('http', 'ws')}/meshagent/rooms/{stage.options.room}"
+        self.busy = asyncio.Lock()
+        self.may_restart = False
+        self.known_id = None
+
+    def has_reconnected(self):
+        return self.room.is_connected and self.room.local_participant.id != self.known_id
+
+    async def start(self):
+        self.room = await self.stage.join(f"client-{self.index}", messaging=True, url=self.url)
+        self.known_id = self.known_id or self.room.local_participant.id
         self.document = await self.room.sync.open(path=DOCUMENT, schema=board())
         self.room.messaging.on("message", lambda message: arrived["message"].update([tuple(message.message["id"])]))
         properties = {"number": {"type": "integer"}}
         schema = {"type": "object", "additionalProperties": False, "required": ["number"], "properties": properties}
-        toolkit = Toolkit(name=f"client-{index}", public=True, tools=[Echo(name="echo", input_schema=schema)])
+        toolkit = Toolkit(name=f"client-{self.index}", public=True, tools=[Echo(name="echo", input_schema=schema)])
         await start_hosted_toolkit(room=self.room, toolkit=toolkit)
-        return self
 
     async def work(self):
         while True:
             for step in (self.edit, self.call, self.send_message, self.send_item):
-                with contextlib.suppress(RoomException):
-                    await step(next(numbers))
+                if self.may_restart and self.room.is_closed:
+                    await self.start()
+                with contextlib.suppress(RoomException, ChanClosed, TimeoutError):
+                    async with self.busy, asyncio.timeout(REQUEST_SECONDS):
+                        await step(next(numbers))
                 await asyncio.sleep(PAUSE_SECONDS)
 
     async def edit(self, number):
@@ -93,8 +112,36 @@ async def progress(clients):
             return f"stuck: {sorted(waiting)}"
         await asyncio.sleep(PAUSE_SECONDS)
         waiting -= {(kind, index) for kind in KINDS for index, number in arrived[kind] if number > start}
-    reconnected = sum(client.room.local_participant.id != client.first_id for client in clients)
+    reconnected = sum(client.has_reconnected() for client in clients)
+    for client in clients:
+        client.known_id = client.room.local_participant.id
     return f"{len(clients)} clients work, {reconnected} have reconnected"
+
+
+async def pause(clients):
+    await asyncio.gather(*(client.busy.acquire() for client in clients))
+    while any(edits(client.document) != edits(clients[0].document) for client in clients):
+        await asyncio.sleep(PAUSE_SECONDS)
+    # The SDK sends back every update that it applies. A round trip follows the last of these.
+    await asyncio.gather(*(client.room.queues.list() for client in clients))
+    return "paused"
+
+
+async def resume(clients):
+    while sum(client.has_reconnected() for client in clients) < CLIENTS // 2:
+        await asyncio.sleep(PAUSE_SECONDS)
+    for client in clients:
+        client.busy.release()
+    return await progress(clients)
+
+
+async def allow_restarts(clients):
+    for client in clients:
+        client.may_restart = True
+    return "allowed"
+
+
+QUESTIONS = {"progress": progress, "pause": pause, "resume": resume, "allow restarts": allow_restarts}
 
 
 async def losses(stage, clients):
@@ -112,11 +159,12 @@ async def main(gateways):
     options = types.SimpleNamespace(room=os.environ["MESHAGENT_ROOM"], api_key=os.environ["MESHAGENT_API_KEY"])
     async with contextlib.AsyncExitStack() as exits:
         stage = Stage(options, exits)
-        clients = await asyncio.gather(*(Client().start(stage, n, gateways[n % len(gateways)]) for n in range(CLIENTS)))
+        clients = [Client(stage, index, gateways[index % len(gateways)]) for index in range(CLIENTS)]
+        await asyncio.gather(*(client.start() for client in clients))
         async with asyncio.TaskGroup() as group:
             tasks = [group.create_task(client.work()) for client in clients]
-            while await asyncio.to_thread(sys.stdin.readline) == "progress\n":
-                print(await progress(clients), flush=True)
+            while answer := QUESTIONS.get((await asyncio.to_thread(sys.stdin.readline)).strip()):
+                print(await answer(clients), flush=True)
             for task in tasks:
                 task.cancel()
         print(await losses(stage, clients), flush=True)

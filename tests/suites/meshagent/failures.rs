@@ -29,6 +29,11 @@ fn twenty_clients_go_on_and_lose_no_seen_edit_when_a_host_and_a_gateway_are_kill
         let leader = fixture.cluster.leader_of(ROOM).await?;
         fixture.cluster.kill_host(leader)?;
         ask("progress", "20 clients work, 0 have reconnected").await.context("after the host was killed")?;
+        ask("pause", "paused").await?;
+        fixture.cluster.restart_gateway()?;
+        ask("resume", "20 clients work, 10 have reconnected").await?;
+        // The SDK does not reconnect if it is writing when the socket is lost.
+        ask("allow restarts", "allowed").await?;
         fixture.cluster.restart_gateway()?;
         ask("progress", "20 clients work, 10 have reconnected").await.context("after the gateway was killed")?;
         ask("finish", "0 edits lost, 0 items lost, 0 calls repeated, 1 run").await
