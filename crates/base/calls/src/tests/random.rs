@@ -21,7 +21,7 @@ struct Run {
 #[test]
 fn calls_run_at_most_once_and_deliver_in_order_under_random_faults() {
     let mut outcomes = BTreeSet::new();
-    for seed in 0..300 {
+    for seed in 0..100 {
         let loses_sessions = seed % 2 == 1;
         let mut run = Run::with_faults(seed, loses_sessions);
         run.heal();

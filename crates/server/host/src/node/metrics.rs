@@ -201,7 +201,7 @@ mod tests {
         shows("conclave_queue_backlog_leased{shard=\"9\"} 32");
         shows("conclave_queue_backlog_delayed{shard=\"9\"} 33");
         shows("conclave_queue_backlog_dead{shard=\"9\"} 34");
-        let sections = [&REPLICAS_OF_A_HOST, &WRITES, &STORE, &QUEUES, &PROCESS];
+        let sections = [&REPLICAS_OF_A_HOST, &WRITES, &STORE, &QUEUES, &TOOLS, &PROCESS];
         let promised: Vec<_> = sections.iter().flat_map(|section| section.metrics).map(|metric| metric.name).collect();
         let shown: Vec<_> = figures.families().map(|family| family.metric.name).collect();
         assert!(promised.iter().all(|name| shown.contains(name)) && shown.len() == promised.len(), "{shown:?}");
