@@ -60,7 +60,7 @@ pub fn mend(
     let Some(&lost) = writer.deleted.first() else { return Ok(None) };
 
     // Yjs orders blocks without neighbours by client id.
-    let (first, last) = (outline.unused_client_below(lost.client, random), highest_client(outline, random));
+    let (first, last) = outermost_clients(outline, random);
     for list in recent_lists(outline, author) {
         writer.push(first, list.position(None), Payload::Deleted(1));
         if matches!(node(outline, list), Some(Node::Text)) {
@@ -80,15 +80,16 @@ pub fn mend(
     Ok(Some(writer.finish()))
 }
 
-/// Returns an id above those of all clients with 32 bits. It uses little of the room that is left above them.
-fn highest_client(outline: &Outline, random: u32) -> YjsClient {
+/// Returns an id below and an id above those of all clients with 32 bits. Both use little of the room that is left.
+fn outermost_clients(outline: &Outline, random: u32) -> (YjsClient, YjsClient) {
     const SHARE_OF_ROOM: u64 = 64;
-    let end = u64::from(u32::MAX);
-    let highest = outline.clocks().range(..=YjsClient(end)).next_back().map_or(0, |(client, _)| client.0);
-    match end - highest {
-        0 => outline.unused_client_below(YjsClient(end), random),
-        room => YjsClient(highest + 1 + u64::from(random) % room.div_ceil(SHARE_OF_ROOM)),
-    }
+    let end = YjsClient(u32::MAX.into());
+    let clients = || outline.clocks().range(..=end).map(|(client, _)| client.0);
+    let (lowest, highest) = (clients().next().unwrap_or(0), clients().next_back().unwrap_or(0));
+    let step = |room: u64| Some(1 + u64::from(random).checked_rem(room.div_ceil(SHARE_OF_ROOM))?);
+    let any = outline.unused_client_below(end, random);
+    let below = step(lowest).map_or(any, |step| YjsClient(lowest - step));
+    (below, step(end.0 - highest).map_or(any, |step| YjsClient(highest + step)))
 }
 
 fn recent_lists(outline: &Outline, author: &Author) -> BTreeSet<Parent> {
