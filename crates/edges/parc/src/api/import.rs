@@ -74,7 +74,8 @@ fn store_agent(draft: &Draft, row: &Value, number: u64) -> Result<()> {
     if draft.get::<Agent>(&key(AGENTS, &id)).is_some() {
         return Err(agents::exists(&id));
     }
-    let request = json!({"name": row["name"], "role": row["role"], "meta": embedded(row, "meta")?, "grants": embedded(row, "grants")?});
+    let [meta, grants] = ["meta", "grants"].map(|field| embedded(row, field));
+    let request = json!({"name": row["name"], "role": row["role"], "meta": meta?, "grants": grants?});
     let agent = Agent {
         joined_at: time(row, "joined_at").unwrap_or(draft.now),
         grants: agents::grants_of(&request)?,

@@ -43,7 +43,8 @@ pub async fn wait(visit: &Visit, query: &Query, token: Option<&str>) -> Result {
             json!({"triggered": true, "condition": condition, "value": sections.as_ref().map(|_| value)})
         }
         End::TimedOut(error) => {
-            json!({"triggered": false, "timeout": true, "elapsed_ms": started.elapsed().as_millis() as u64, "error": error})
+            let elapsed_ms = started.elapsed().as_millis() as u64;
+            json!({"triggered": false, "timeout": true, "elapsed_ms": elapsed_ms, "error": error})
         }
     };
     let content = Box::pin(async {
