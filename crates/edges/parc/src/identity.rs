@@ -15,8 +15,8 @@ use crate::records::{AGENTS, Agent, ROOM, Room, SHARED, key};
 pub const ALL_SCOPES: &str = "*";
 /// The name of the room token's holder, for hosts and in the audit log.
 pub const ADMIN: &str = "admin";
-/// A Conclave credential needs these scopes to count as a room token. They let it change every record anyway.
-const OWNER_SCOPES: [&str; 4] = ["rooms.write", "state", "messaging.read", "messaging.broadcast"];
+/// A Conclave credential with this scope counts as a room token. It could change every record anyway.
+const OWNER_SCOPE: &str = "admin";
 
 /// A verified token, before it is compared with the room's records.
 #[derive(Debug, Clone)]
@@ -145,7 +145,7 @@ impl Identity {
 }
 
 pub fn is_owner(caller: &Caller) -> bool {
-    OWNER_SCOPES.iter().all(|needed| caller.scopes.iter().any(|scope| scope == needed))
+    caller.scopes.iter().any(|scope| scope == OWNER_SCOPE)
 }
 
 pub async fn authenticate(edge: &Edge, token: Option<&str>) -> Result<Option<Caller>> {
