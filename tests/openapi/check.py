@@ -12,6 +12,7 @@ import requests
 import schemathesis
 from hypothesis import HealthCheck, Phase, given, settings
 from schemathesis.checks import not_a_server_error
+from schemathesis.errors import FailureGroup
 from schemathesis.specs.openapi.checks import (
     content_type_conformance,
     response_schema_conformance,
@@ -38,6 +39,7 @@ CONTENT = [
 session = requests.Session()
 statuses = Counter()
 succeeded = set()
+failures = {}
 
 
 def authorization(variable):
@@ -78,7 +80,10 @@ def send(case):
     confine(case)
     credential = "OPERATOR_KEY" if case.path.startswith("/v1/projects") else "CONCLAVE_TOKEN"
     response = case.call(base_url=ADDRESS, session=session, headers=authorization(credential), timeout=60)
-    case.validate_response(response, checks=CHECKS)
+    try:
+        case.validate_response(response, checks=CHECKS)
+    except FailureGroup as failure:
+        failures.setdefault(case.operation.label, failure.message)
     statuses[response.status_code] += 1
     if response.status_code == 200:
         succeeded.add(case.operation.label)
@@ -116,6 +121,7 @@ def main():
         for mode in schemathesis.GenerationMode:
             check(operation, mode, room)
     print(f"{len(operations)} operations, {len(succeeded)} with a success; statuses: {dict(sorted(statuses.items()))}")
+    assert not failures, "\n".join(failures.values())
     assert len(succeeded) > len(operations) / 2, "too few requests succeed to check the schemas of the answers"
 
 

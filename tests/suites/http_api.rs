@@ -4,10 +4,11 @@ mod bad_input;
 mod openapi;
 mod streams;
 
+use std::process::Command;
+
 use anyhow::{Result, ensure};
 use conclave_tests::claims::within;
 use conclave_tests::cluster::Cluster;
-use conclave_tests::site::tool;
 use conclave_tests::web::Web;
 use conclave_workload::patience::eventually;
 use serde_json::json;
@@ -57,7 +58,9 @@ async fn curl_sends_unencoded_queries_on_one_tls_connection() -> Result<()> {
     let ca = certificates.ca.file.display().to_string();
     let curl = |arguments: &[&str]| {
         let common = ["-sSg", "--noproxy", "*", "--max-time", "60", "--cacert", &ca, "-H", &authorization];
-        tool("curl", &[&common, arguments].concat())
+        let output = Command::new("curl").args(common).args(arguments).output()?;
+        ensure!(output.status.success(), "{output:?}");
+        Ok(String::from_utf8(output.stdout)?)
     };
     let url = |room| format!("{}/v1/rooms/{room}?metadata[if]=1<2>\"3\"", cluster.address());
     let body = r#"{"annotations": {"line": "GET /?a>b"}}"#;
