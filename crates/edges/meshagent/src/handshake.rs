@@ -4,7 +4,7 @@
 //!
 //! | refusal | Python | TypeScript |
 //! | --- | --- | --- |
-//! | final | 403, because it retries 401 for ever | upgrade and close with 1000, because any HTTP error ends the program |
+//! | final | 403, because it retries 401 for ever | upgrade and close with 1000, because HTTP errors crash it |
 //! | temporary | upgrade and close with 1013 | the same |
 
 use std::sync::Arc;
