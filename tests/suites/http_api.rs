@@ -8,16 +8,18 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 use conclave_tests::claims::within;
-use conclave_tests::cluster::Cluster;
+use conclave_tests::cluster::{CLUSTER_TOKEN, Cluster};
 use conclave_tests::web::Web;
 use conclave_workload::patience::eventually;
 use serde_json::json;
 
-/// Starts a cluster with the room `lab`, and returns it with a token once the gateway serves every method.
-async fn start() -> Result<(Cluster, String)> {
+/// Starts a cluster with the room `lab`, and returns it with an admin's token once the gateway serves every method.
+pub async fn start() -> Result<(Cluster, String)> {
     let cluster = Cluster::start(1, 2).await?;
     cluster.client_with_room("ada", "lab").await?;
-    let token = cluster.token("ada").await?;
+    let create = ["token", "create", "--name", "ada", "--scope", "admin"];
+    let operator = ["--hosts", cluster.host_address(0), "--cluster-token", CLUSTER_TOKEN];
+    let token = cluster.run(&[&create[..], &operator[..]].concat())?.trim().to_owned();
     let web = Web::new(&cluster.address(), &token);
     eventually("the latest feature level", || web.get("/v1/rooms/lab/messages")).await?;
     Ok((cluster, token))

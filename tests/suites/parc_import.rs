@@ -6,7 +6,6 @@ use anyhow::{Context, Result};
 use conclave_tests::claims::{says, within};
 use conclave_tests::cluster::Cluster;
 use conclave_tests::web::Web;
-use conclave_workload::patience::eventually;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
@@ -124,11 +123,7 @@ async fn serve_like_the_original(listener: TcpListener, value: Value) -> Result<
 
 impl Server {
     async fn start() -> Result<Server> {
-        let cluster = Cluster::start(1, 1).await?;
-        cluster.client_with_room("admin", "probe").await?;
-        let admin_token = cluster.token("admin").await?;
-        let web = Web::new(&cluster.address(), &admin_token);
-        eventually("the latest feature level", || web.get("/v1/rooms/probe/messages")).await?;
+        let (cluster, admin_token) = crate::http_api::start().await?;
         Ok(Server { cluster, admin_token })
     }
 
