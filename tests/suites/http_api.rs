@@ -17,7 +17,7 @@ use serde_json::json;
 pub async fn start() -> Result<(Cluster, String)> {
     let cluster = Cluster::start(1, 2).await?;
     cluster.client_with_room("ada", "lab").await?;
-    let create = ["token", "create", "--name", "ada", "--scope", "admin"];
+    let create = ["token", "create", "--name", "ada", "--scope", "admin", "--scope", "keys", "--scope", "secrets"];
     let operator = ["--hosts", cluster.host_address(0), "--cluster-token", CLUSTER_TOKEN];
     let token = cluster.run(&[&create[..], &operator[..]].concat())?.trim().to_owned();
     let web = Web::new(&cluster.address(), &token);
