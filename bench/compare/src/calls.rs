@@ -67,7 +67,9 @@ pub async fn run(groups: &[String]) -> Result<Vec<Row>> {
 
 async fn compare() -> Result<Vec<Row>> {
     let version = crate::nats::version()?;
-    let turn = async |system| if system == NATS { Box::pin(nats::turn()).await } else { Box::pin(ours::turn()).await };
+    let turn = async |system: &'static str| {
+        if system == NATS { Box::pin(nats::turn()).await } else { Box::pin(ours::turn()).await }
+    };
     let all = run_systems_alternately(ROUNDS, &[NATS, OURS], |system| system, turn).await?;
     let mut ratio_rows = Vec::new();
     let mut rows = Vec::new();

@@ -26,7 +26,7 @@ pub async fn turn() -> Result<Vec<Round>> {
     let mut rounds = Vec::new();
     for (index, work) in WORKS.into_iter().enumerate() {
         let mut responders = JoinSet::new();
-        let mut callers = Vec::new();
+        let mut callers: Vec<Session> = Vec::new();
         for room in 0..work.rooms {
             callers.extend(bench.sessions(&format!("calls-{index}-{room}"), CALLERS / work.rooms + 1).await?);
             let session = callers.pop().context("no session")?;
