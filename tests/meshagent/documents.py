@@ -1,10 +1,14 @@
 """Scenarios for documents that the acceptance kit lacks: enforced schemas, and edits around a lost connection."""
 
+import asyncio
+
 import kit
 from kit import equal, scenario
 from scenarios.sync import START, board, same
 
 kit.SCENARIOS.clear()
+# Turns of the event loop within which the SDK writes a few queued edits to its socket.
+TURNS_TO_WRITE = 1_000
 
 
 class Pair:
@@ -28,7 +32,15 @@ class Pair:
         todo = (await same(self.stage, self.mine, self.theirs))["board"]["lists"][0]["list"]
         return [todo["title"], *(card["card"]["title"] for card in todo["cards"])]
 
+    def drop_writes(self):
+        """Makes the relay discard what Alice sends on her current connection."""
+        for _, to_server in self.relay.pairs:
+            to_server.write = lambda data: None
+
     async def disconnect(self):
+        # The SDK can fail to reconnect if the cut interrupts its writes.
+        for _ in range(TURNS_TO_WRITE):
+            await asyncio.sleep(0)
         self.relay.refuse = True
         self.relay.cut()
         await self.stage.until(lambda: not self.alice.is_connected, "Alice notices the cut")
@@ -75,7 +87,7 @@ async def _(stage):
     text.insert(0, "hello")
     pair.todo.append_child("card", {"title": "two"})
     await pair.titles()
-    # The SDK has not sent these yet when the connection is cut.
+    pair.drop_writes()
     pair.todo["title"] = "lost"
     pair.todo.append_child("card", {"title": "lost"})
     text.insert(5, " lost")
