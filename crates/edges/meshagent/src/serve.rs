@@ -15,8 +15,8 @@ use crate::error::Result;
 use crate::join::{Joined, Refusal};
 use crate::limits::{FINISH_TIMEOUT, MAX_MESSAGE_BYTES, PACKET_BYTES};
 use crate::outbox::{self, Unwritten};
-use crate::{requests, toolkits};
 use crate::wire::{Assembled, Assembler, BrokenFraming};
+use crate::{requests, toolkits};
 
 pub const CLOSE_FINAL: u16 = 1000;
 const CLOSE_PROTOCOL_ERROR: u16 = 1002;
