@@ -90,7 +90,7 @@ impl Client {
         Client { headers: (!headers.is_empty()).then(|| Box::new(headers)), ..self }
     }
 
-    fn identify(&self, request_id: &mut String) {
+    pub(crate) fn identify(&self, request_id: &mut String) {
         let mut random = [0; 16];
         // If no random bytes are available, send the write without an id instead of failing it.
         if self.gives_request_ids && request_id.is_empty() && getrandom::fill(&mut random).is_ok() {

@@ -187,6 +187,7 @@ conclave_proto::for_each_stream!(stream_requests);
 
 impl Resumable for FollowMessagesRequest {}
 impl Resumable for WatchRoomRequest {}
+impl Resumable for WatchFilesRequest {}
 /// The server sends the initial list of entries in parts. If the connection is lost before the last part, the resumed
 /// stream sends a new list, starting from part 0.
 impl Resumable for WatchEntriesRequest {}

@@ -1,6 +1,7 @@
 //! The Rust client: unary calls, event streams and resumable sessions.
 //!
 //! [`Client`] is one connection with one token. A client makes unary calls and opens [`EventStream`]s.
+//! [`FileWriter`] and [`FileReader`] transfer files of any size.
 //!
 //! [`Session`] is an ordered stream in one room. A session survives the loss of hosts, gateways and connections. After
 //! reconnecting, the session resends:
@@ -20,7 +21,9 @@ mod client;
 mod document_reader;
 mod error;
 mod event_stream;
+mod files;
 mod reconnect;
+mod retry;
 mod session;
 mod tool_output;
 mod update;
@@ -30,6 +33,7 @@ pub use conclave_calls::ToolCall;
 pub use document_reader::DocumentReader;
 pub use error::ClientError;
 pub use event_stream::{EventStream, Resumable, StreamRequest};
+pub use files::{Checksums, FileReader, FileWriter, UploadOptions, content_type_of};
 pub use session::{
     CallReceiver, CallSender, FromResponse, IncomingCall, Offer, Reply, Session, SessionOptions, Subscription,
 };
