@@ -1,7 +1,7 @@
 //! Keeps keys, tokens and secrets out of the `Debug` output of the generated messages, and so out of logs.
 
 /// The public messages that carry a key, a token or the value of a secret.
-const MESSAGES: [&str; 9] = [
+const MESSAGES: [&str; 10] = [
     "CreateApiKeyResponse",
     "RotateApiKeyResponse",
     "CreateTokenResponse",
@@ -11,6 +11,7 @@ const MESSAGES: [&str; 9] = [
     "CreateRoomKeyResponse",
     "RedeemInviteRequest",
     "RedeemInviteResponse",
+    "SignFileUrlResponse",
 ];
 
 /// Returns the protobuf paths of the messages in `MESSAGES`. prost must not derive `Debug` for these messages.

@@ -2,6 +2,7 @@
 
 mod admit;
 mod caller;
+mod file_urls;
 mod room_keys;
 
 use std::sync::Arc;
@@ -14,6 +15,7 @@ use conclave_proto::status::ApiError;
 use conclave_types::FeatureLevel;
 
 use crate::core::Core;
+use crate::files::FileObjects;
 pub use admit::{Admit, bearer};
 use caller::Revocations;
 pub use caller::{Caller, ClaimsSigner};
@@ -28,13 +30,16 @@ pub struct Authority {
     verifier: Verifier,
     revocations: Arc<Revocations>,
     gone_room_keys: room_keys::NonexistentRoomKeyCache,
+    /// `None` if the gateway has no object store.
+    pub file_objects: Option<FileObjects>,
 }
 
 impl Authority {
     pub fn new(core: Arc<Core>, meta: MetaClient, table: TableWatch) -> Self {
         let verifier = Verifier::new(meta.cluster_token().clone(), core.options.token_audience.clone());
+        let file_objects = FileObjects::new(&core, &table);
         let revocations = Arc::new(Revocations { table, room_keys: Default::default() });
-        Authority { core, meta, verifier, revocations, gone_room_keys: Default::default() }
+        Authority { core, meta, verifier, revocations, gone_room_keys: Default::default(), file_objects }
     }
 
     /// Returns the client that proposes changes of the cluster table to the metadata Raft group.
@@ -73,8 +78,14 @@ impl Authority {
         let table = self.table()?;
         let identity = match self.core.options.edge_key.as_ref().and_then(|key| key.verify(credential)) {
             None => self.identify(credential, &table).await?,
+            Some(EdgeGrant::System { project, participant }) => {
+                Identity::of_system(&project, &participant, &table)?.into()
+            }
             Some(EdgeGrant::Owner { project, participant }) => {
                 Identity::of_edge(&project, &participant, &table)?.into()
+            }
+            Some(EdgeGrant::CallerInRoom { credential, scopes, room }) => {
+                self.identify(&credential, &table).await?.with_scopes(&scopes)?.in_room(&room)?.into()
             }
             Some(EdgeGrant::Caller { credential, scopes }) => {
                 self.identify(&credential, &table).await?.with_scopes(&scopes)?.into()

@@ -19,6 +19,7 @@ use crate::levels::Levels;
 use crate::pool::Pool;
 use crate::retained::ResendMemoryBudget;
 use crate::routing::Router;
+use crate::services::Services;
 
 /// Settings of the retry budget that all calls of a gateway share. The budget allows 10 retries per second, plus 20% of
 /// the number of calls in the last 10 s. Unlimited retries could keep an overloaded cluster from recovering.
@@ -33,6 +34,7 @@ pub struct Core {
     pub router: Router,
     pub levels: Arc<Levels>,
     pub pool: Pool,
+    pub services: Services,
     pub retries: TpsBudget,
     pub retained: Arc<ResendMemoryBudget>,
     pub instruments: Arc<GatewayInstruments>,
@@ -45,7 +47,8 @@ pub struct Core {
     pub streams: TaskTracker,
     /// Owns the task of each WebSocket.
     pub sockets: TaskTracker,
-    /// Tracks the tasks that close a session after its WebSocket editor has disconnected or its call has ended.
+    /// Tracks the tasks that close a session after its WebSocket editor has disconnected or its call has ended, and
+    /// those that store a part of a file.
     pub leaving: TaskTracker,
     /// Has one permit, so that the gateway processes only one large editor message at a time. A message is large if it
     /// does not fit in one `PushUpdate` request.
@@ -58,6 +61,7 @@ impl Core {
             router: Router::new(clock.clone()),
             clock_offset: ClockOffset::default(),
             levels: Arc::default(),
+            services: Services::default(),
             pool: Pool::new(options.network.clone()),
             retries: TpsBudget::new(RETRY_WINDOW, RETRIES_PER_SECOND, RETRIED_SHARE),
             retained: ResendMemoryBudget::new(options.retained_bytes),

@@ -24,12 +24,14 @@ use tracing::Instrument;
 
 use crate::auth::{Admit, Authority, Caller};
 use crate::core::Core;
+use crate::files::FileMethod;
 use crate::frames::framed;
 use crate::inflate::{Messages, inflate};
 use crate::list_rooms::list_rooms;
 use crate::mounts::{HttpService, Mounts};
 use crate::reply::Reply;
 use crate::session;
+use crate::socket_calls;
 use crate::stream;
 use crate::unary::{Call, collect};
 use crate::{projects, websocket, wire};
@@ -49,7 +51,7 @@ const LATE_BODY: Duration = Duration::from_millis(100);
 const OVERLOADED_FOR: Duration = Duration::from_millis(250);
 
 /// The gateway's HTTP service. It serves:
-/// - `conclave.v1` over gRPC and gRPC-Web, with load shedding and authentication;
+/// - `conclave.v1` over gRPC, gRPC-Web and WebSockets, with load shedding and authentication;
 /// - other HTTP services that are mounted under their own paths, and have their own limits and authentication;
 /// - Yjs editors over WebSockets, which have their own limits;
 /// - the web page;
@@ -92,6 +94,8 @@ impl Service<Request<Body>> for Entrance {
         if request.uri().path().starts_with("/conclave.v1.") {
             let calls = if is_native_grpc_request(&request) { &self.guarded } else { &self.web };
             Box::pin(calls.clone().oneshot(request))
+        } else if let Some(method) = socket_calls::method_at(request.uri().path()) {
+            Box::pin(ready(Ok(socket_calls::accept(&self.core, self.guarded.clone(), method, request))))
         } else if let Some(mounted) = self.mounts.find(request.uri().path()) {
             Box::pin(mounted.clone().oneshot(request))
         } else if websocket::is_editor_endpoint(request.uri().path()) {
@@ -185,6 +189,9 @@ async fn answer(authority: &Authority, call: &Call<'_>, method: &Method, body: B
         request = collect(body) => request?,
         error = end_of_access => return Err(error.into()),
     };
+    if let Some(file_method) = FileMethod::of(method) {
+        return Box::pin(file_method.answer(authority, call, request)).await;
+    }
     match method.kind {
         Kind::Read | Kind::Ephemeral | Kind::Write => Ok(call.forward_to_room(request, method).await?.into_response()),
         // A receive call may wait a long time for items. End the call if the caller's credential is revoked in the
@@ -195,6 +202,8 @@ async fn answer(authority: &Authority, call: &Call<'_>, method: &Method, body: B
             error = call.caller.wait_for_revocation() => Err(error.into()),
         },
         Kind::Project => Ok(wire::answered(Box::pin(projects::answer(authority, call, method, request)).await?)),
+        Kind::Service => Ok(wire::answered(crate::services::answer(call, method, request).await?)),
+        Kind::Shard => Ok(crate::services::forward_to_shard(call, request).await?.into_response()),
         Kind::ReadAllShards => {
             let page = list_rooms(call, request).await?;
             Ok(wire::answered(framed(&page)))

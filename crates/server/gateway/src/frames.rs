@@ -86,6 +86,16 @@ impl Deframer {
 pub struct Run(Bytes);
 
 impl Run {
+    /// Returns a run of one encoded message.
+    pub fn of_message(message: &[u8]) -> Run {
+        Run(prefixed(message))
+    }
+
+    /// Returns all messages with their prefixes.
+    pub fn bytes(&self) -> &Bytes {
+        &self.0
+    }
+
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

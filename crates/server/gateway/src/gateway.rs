@@ -76,6 +76,11 @@ impl Gateway {
         self.mounts.add(prefix, service);
     }
 
+    /// Passes the methods with `KIND_SERVICE` to `handler`, for as long as the caller keeps the handler alive.
+    pub fn mount_services(&self, handler: &Arc<crate::ServiceHandler>) {
+        self.core.services.set(handler);
+    }
+
     /// Returns a network in which every address leads to this gateway's gRPC API, without a socket. Calls need a
     /// credential as usual.
     ///
@@ -91,6 +96,11 @@ impl Gateway {
     /// credential as usual.
     pub fn api(&self) -> HttpService {
         self.api.clone()
+    }
+
+    /// Returns the objects of the cluster's files, for the worker that deletes them. `None` without an object store.
+    pub fn file_objects(&self) -> Option<crate::FileObjects> {
+        self.authority.file_objects.clone()
     }
 
     /// Reports the metrics of `sources` together with the gateway's own.

@@ -4,7 +4,7 @@
 //! known leaders, the unanswered frames of sessions and the progress of subscriptions. The gateway's code must not
 //! depend on what a request does. The gateway decodes only a request's resource name and a few routing fields of each
 //! frame. Everything else is forwarded as raw bytes, because re-encoding would drop fields that only newer clients
-//! know.
+//! know. The exception is [`files`], whose content may be in an object store that hosts never reach.
 //!
 //! There are three request paths: [`unary`] for unary calls, [`stream`] for server streams and [`session`] for
 //! sessions. Streams and sessions survive a host failure. All three paths use [`retry_loop`] to pick a host, following
@@ -17,6 +17,7 @@ mod calls;
 mod clock_offset;
 mod core;
 mod entrance;
+mod files;
 mod frames;
 mod gateway;
 mod in_process;
@@ -34,7 +35,9 @@ mod retry;
 mod retry_loop;
 mod routing;
 mod server;
+mod services;
 mod session;
+mod socket_calls;
 mod stream;
 #[cfg(test)]
 mod testing;
@@ -42,8 +45,10 @@ mod unary;
 mod websocket;
 mod wire;
 
+pub use files::FileObjects;
 pub use gateway::Gateway;
 pub use mounts::HttpService;
 pub use options::GatewayOptions;
 pub use routing::{LeaderHint, ShardHost, ShardMap};
+pub use services::ServiceHandler;
 pub use session::RESUME_TOKEN_TRAILER;

@@ -45,6 +45,8 @@ pub struct GatewayOptions {
     pub token_audience: Option<String>,
     /// Key with which the mounted services sign credentials. It must be random. Default none.
     pub edge_key: Option<conclave_auth::EdgeKey>,
+    /// Store for the content of large files. By default there is none, and rooms embed all content.
+    pub objects: Option<conclave_objects::Objects>,
     /// Enables the gRPC reflection service. Default false.
     pub reflection: bool,
     /// Serves the web page at `/`. Default false.
@@ -70,6 +72,7 @@ impl Default for GatewayOptions {
             min_socket_age: Duration::from_secs(5),
             token_audience: None,
             edge_key: None,
+            objects: None,
             reflection: false,
             page: false,
             metrics: false,

@@ -59,6 +59,11 @@ impl Answer {
         response
     }
 
+    /// Returns the response message with its gRPC prefix.
+    pub fn bytes(&self) -> &Bytes {
+        &self.data
+    }
+
     /// Returns the response message without its gRPC prefix.
     pub fn message(&self) -> &[u8] {
         self.data.get(PREFIX_BYTES..).unwrap_or_default()
@@ -295,7 +300,8 @@ fn last(mut message: &[u8], field: u32) -> Option<(WireType, &[u8])> {
     found
 }
 
-fn joined(mut parts: Vec<Bytes>) -> Bytes {
+/// Joins chunks of bytes. A single chunk is not copied.
+pub fn joined(mut parts: Vec<Bytes>) -> Bytes {
     if parts.len() == 1 { parts.swap_remove(0) } else { parts.concat().into() }
 }
 

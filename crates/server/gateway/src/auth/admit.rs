@@ -4,7 +4,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use conclave_auth::TokenError;
+use conclave_auth::{TokenError, file_url};
 use conclave_proto::status::ApiError;
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, Request};
@@ -63,7 +63,13 @@ where
         Box::pin(async move {
             authority.wait_for_token_verification_keys().await;
             let (mut head, body) = request.into_parts();
-            let caller = async { authority.authenticate(bearer(&head.headers)?).await };
+            let caller = async {
+                let credential = bearer(&head.headers)?;
+                if credential.starts_with(file_url::PREFIX) {
+                    return Box::pin(authority.authenticate_file_url(credential, head.uri.path())).await;
+                }
+                authority.authenticate(credential).await
+            };
             match caller.await {
                 Ok(caller) => {
                     head.extensions.insert(caller);

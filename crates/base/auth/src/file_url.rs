@@ -1,0 +1,81 @@
+//! Signs and verifies the signature of a file's URL. Its holder can read it, so it contains no secret.
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use serde::{Deserialize, Serialize};
+
+use crate::{RootKey, seal};
+
+/// The start of every signature, and of no other credential.
+pub const PREFIX: &str = "file.";
+const LABEL: &[u8] = b"conclave file url 1";
+
+/// The access that a signed URL gives.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FileGrant {
+    pub project: String,
+    pub participant: String,
+    /// `rooms/{room}/files/{path}`.
+    pub name: String,
+    pub write: bool,
+    pub expires_ms: u64,
+    pub signer: Signer,
+}
+
+/// Identifies the credential that asked for the URL, so that revoking it also ends the URL.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Signer {
+    Token {
+        kid: String,
+        id: [u8; 16],
+    },
+    ApiKey {
+        kid: String,
+    },
+    /// `settings` is a checksum of the identity provider's settings.
+    ProviderToken {
+        provider: String,
+        settings: u32,
+        id: [u8; 16],
+    },
+    RoomKey {
+        room_uid: String,
+        number: u32,
+    },
+    Edge,
+}
+
+impl FileGrant {
+    pub fn sign(&self, root: &RootKey) -> String {
+        let body = serde_json::to_vec(self).expect("a grant is plain JSON");
+        format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(seal::seal(&root.0, LABEL, body)))
+    }
+
+    /// Returns the grant of a signature of this cluster. The caller must check expiry and revocation.
+    pub fn verify(signature: &str, root: &RootKey) -> Option<FileGrant> {
+        let sealed = URL_SAFE_NO_PAD.decode(signature.strip_prefix(PREFIX)?).ok()?;
+        serde_json::from_slice(seal::open(&root.0, LABEL, &sealed)?).ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn signature_verifies_only_whole_and_in_its_own_cluster() {
+        let grant = FileGrant {
+            project: "shop".into(),
+            participant: "Zoë".into(),
+            name: "rooms/a/files/b".into(),
+            write: false,
+            expires_ms: 7,
+            signer: Signer::Token { kid: "k".into(), id: [3; 16] },
+        };
+        let root = RootKey::new([1; 32]);
+        let signature = grant.sign(&root);
+        assert_eq!(FileGrant::verify(&signature, &root), Some(grant));
+        assert_eq!(FileGrant::verify(&signature, &RootKey::new([2; 32])), None);
+        assert!((0..signature.len()).all(|length| FileGrant::verify(&signature[..length], &root).is_none()));
+    }
+}

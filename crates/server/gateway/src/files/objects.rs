@@ -1,0 +1,111 @@
+//! Names the objects of files, bounds the requests for them, and reports the store's failures.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use conclave_cluster::TableWatch;
+use conclave_network::WarningRateLimiter;
+use conclave_objects::{ObjectError, Objects};
+use conclave_proto::status::ApiError;
+use conclave_proto::v1::{ErrorReason, StoredPart};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use crate::core::Core;
+
+/// The name under which rooms record the configured store.
+pub const STORE: &str = "default";
+/// Maximum number of calls that wait for the store. Each holds up to 2 MiB, and a slow store must leave the gateway's
+/// memory and its limit on calls to other work.
+const MAX_TRANSFERS: usize = 128;
+const RETRY_AFTER: Duration = Duration::from_millis(250);
+
+/// The objects that hold the files of this cluster. Clones are cheap.
+#[derive(Clone)]
+pub struct FileObjects {
+    pub(super) core: Arc<Core>,
+    store: Objects,
+    table: TableWatch,
+    transfers: Arc<Semaphore>,
+    warnings: Arc<WarningRateLimiter>,
+}
+
+impl FileObjects {
+    /// Deletes all objects below an `ObjectLocation.prefix` that a room has released. Repeating this is harmless.
+    pub async fn delete(&self, prefix: &str) -> Result<(), ApiError> {
+        if prefix.trim_matches('/').is_empty() {
+            return Err(ApiError::field_invalid("prefix", "must not be empty"));
+        }
+        self.store.delete_prefix(&self.folder(prefix)?).await.map(drop).map_err(|error| self.report(&error))
+    }
+
+    /// Returns `None` if the gateway has no object store.
+    pub(crate) fn new(core: &Arc<Core>, table: &TableWatch) -> Option<FileObjects> {
+        Some(FileObjects {
+            store: core.options.objects.clone()?,
+            core: core.clone(),
+            table: table.clone(),
+            transfers: Arc::new(Semaphore::new(MAX_TRANSFERS)),
+            warnings: Arc::default(),
+        })
+    }
+
+    pub(super) fn admit(&self) -> Result<OwnedSemaphorePermit, ApiError> {
+        self.transfers.clone().try_acquire_owned().map_err(|_| ApiError::overloaded(RETRY_AFTER))
+    }
+
+    /// Writes a part under a new name, so that no other attempt can change or delete its object.
+    pub(super) async fn put_part(&self, prefix: &str, offset: u64, data: Bytes) -> Result<StoredPart, ApiError> {
+        let object = format!("{offset:016}-{:016x}", self.core.jitter.number());
+        let part = StoredPart { object, size_bytes: data.len() as u32, crc32c: crc32c::crc32c(&data), offset };
+        self.store.put(&self.key(prefix, &part)?, data).await.map_err(|error| self.report(&error))?;
+        Ok(part)
+    }
+
+    /// Reads a range of a part. Verifies the checksum if the range is the whole part.
+    pub(super) async fn get_part(&self, prefix: &str, part: &StoredPart, range: Range<u64>) -> Result<Bytes, ApiError> {
+        let key = self.key(prefix, part)?;
+        let length = range.end - range.start;
+        let data = self.store.get(&key, range).await.map_err(|error| self.report(&error))?;
+        let is_whole = length == u64::from(part.size_bytes);
+        if data.len() as u64 != length || (is_whole && crc32c::crc32c(&data) != part.crc32c) {
+            return Err(self.report(&ObjectError::Failed(format!("the object {key} is damaged"))));
+        }
+        Ok(data)
+    }
+
+    /// Deletes a part that the room has not recorded. After a failure, the part is deleted with its prefix.
+    pub(super) async fn discard_part(&self, prefix: &str, part: &StoredPart) {
+        let Ok(key) = self.key(prefix, part) else { return };
+        if let Err(error) = self.store.delete(&key).await {
+            self.report(&error);
+        }
+    }
+
+    fn key(&self, prefix: &str, part: &StoredPart) -> Result<String, ApiError> {
+        Ok(format!("{}/{}", self.folder(prefix)?, part.object))
+    }
+
+    /// Adds the cluster's id, because the rooms of two clusters that share a bucket choose the same prefixes.
+    fn folder(&self, prefix: &str) -> Result<String, ApiError> {
+        let cluster = self.table.borrow().as_ref().map(|table| table.cluster);
+        Ok(format!("{}/{prefix}", cluster.ok_or_else(ApiError::no_leader)?))
+    }
+
+    /// Logs a failure, and returns the error for the client, which does not reveal the store's address.
+    fn report(&self, error: &ObjectError) -> ApiError {
+        if self.warnings.allows_warning() {
+            tracing::warn!(%error, "a request to the object store failed");
+        }
+        let problem = if *error == ObjectError::Timeout { "is too slow" } else { "has failed" };
+        let message = format!("the object store {problem}; try again, or look for the cause in the gateway's log");
+        ApiError::new(ErrorReason::ObjectStoreUnavailable, message).retry_after(RETRY_AFTER)
+    }
+}
+
+/// Returns the error for content in a store that this gateway does not know.
+pub fn not_configured() -> ApiError {
+    let message = "the content is in an object store that this gateway does not have; set cluster.object_store";
+    ApiError::new(ErrorReason::ObjectStoreUnavailable, message)
+}
