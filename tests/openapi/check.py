@@ -32,6 +32,7 @@ CONTENT = [
     ("POST", "/messages", {"message": {"type": "chat", "text": "hello"}}),
     ("POST", "/documents/notes:edit", {"root": "text", "edits": [{"insert": "hello"}]}),
     ("POST", "/documents/notes:versions", {"label": "first"}),
+    ("PUT", "/files/report.json", {"a": 1}),
     ("POST", "/participants", {}),
     ("POST", "/keys", {"participant": "bob", "scopes": ["messaging.read"]}),
 ]
@@ -101,7 +102,7 @@ def check(operation, mode, room):
     def run(case):
         send(case)
         if case.path_parameters:
-            names = NAMES | {"room": room}
+            names = NAMES | {"room": room} | ({"path": "report.json"} if "/files/" in operation.path else {})
             case.path_parameters = {name: names.get(name, value) for name, value in case.path_parameters.items()}
             send(case)
 
@@ -116,7 +117,7 @@ def main():
     create_room("shared")
     for number, operation in enumerate(operations):
         room = "shared"
-        if operation.method.upper() == "DELETE" or operation.path.endswith((":purge", ":rename")):
+        if operation.method.upper() == "DELETE" or operation.path.endswith((":purge", ":rename", "{path}:move")):
             create_room(room := f"room-{number}")
         for mode in schemathesis.GenerationMode:
             check(operation, mode, room)

@@ -2,10 +2,12 @@
 //!
 //! This crate must not know any single method: routes, conversions and the OpenAPI document all come from the API's
 //! descriptor. It checks no credential either. Each request becomes one gRPC call with the client's own token.
+//! The one exception is [`content`], which transfers the bytes of files.
 //!
 //! Start reading at [`serve`]. `docs/design/http.md` explains the design.
 
 mod call;
+mod content;
 mod events;
 mod json;
 mod openapi;
@@ -33,7 +35,13 @@ pub fn service(edge: Edge, _: Options) -> HttpService {
     HttpService::new(tower::service_fn(move |request: Request<Body>| {
         let target = Target::of(&request);
         let operation = edge.operation(target.name(), request.headers());
-        let answer = Box::pin(serve::answer(edge.api(), target, request));
+        let clients = edge.clone();
+        let answer = Box::pin(serve::answer(
+            edge.api(),
+            Box::new(move |credential: &str| clients.client(credential)),
+            target,
+            request,
+        ));
         async move { Ok(operation.answer(answer).await) }
     }))
 }

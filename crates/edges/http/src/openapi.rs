@@ -1,5 +1,6 @@
 //! Describes the routes in an OpenAPI 3.1 document, with the comments of the proto files.
 
+mod content;
 mod schemas;
 
 use http::{Method, StatusCode};
@@ -25,6 +26,7 @@ pub fn document(routes: &Routes) -> Value {
     for route in &routes.documented {
         paths[route.template.to_openapi()][route.http_method.as_str().to_lowercase()] = operation(route, &mut schemas);
     }
+    content::add(&mut paths, routes, &mut schemas);
     let mut schemas = schemas.into_components();
     schemas.insert("Problem".to_owned(), problem_schema());
     json!({
@@ -45,6 +47,7 @@ pub fn document(routes: &Routes) -> Value {
             "securitySchemes": {
                 "bearer": {"type": "http", "scheme": "bearer"},
                 "accessToken": {"type": "apiKey", "in": "query", "name": "access_token"},
+                "signature": {"type": "apiKey", "in": "query", "name": "signature"},
             },
         },
     })

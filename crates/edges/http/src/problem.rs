@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use conclave_client::ClientError;
 use conclave_edge::web::Refusal;
 use conclave_proto::status::{ApiError, requested_retry_delay};
 use conclave_proto::v1::ErrorReason;
@@ -94,6 +95,19 @@ impl From<Status> for Problem {
 impl From<ApiError> for Problem {
     fn from(error: ApiError) -> Problem {
         Status::from(error).into()
+    }
+}
+
+/// Converts the error of a file's transfer, whose only conditions are HTTP's own.
+impl From<ClientError> for Problem {
+    fn from(error: ClientError) -> Problem {
+        let reason = error.reason.unwrap_or_default().as_str_name().trim_start_matches("ERROR_REASON_");
+        let status = match error.reason {
+            Some(ErrorReason::ConditionFailed) => StatusCode::PRECONDITION_FAILED,
+            _ => http_status(reason, error.code),
+        };
+        let ClientError { message: detail, metadata, retry_after, .. } = error;
+        Problem { status, reason: reason.to_owned(), detail, metadata, retry_after }
     }
 }
 

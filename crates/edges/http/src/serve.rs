@@ -16,7 +16,7 @@ use crate::json::write;
 use crate::problem::Problem;
 use crate::request::{self, LAST_EVENT_ID, Query};
 use crate::routes::{ROUTES, Route};
-use crate::{call, events, openapi};
+use crate::{call, content, events, openapi};
 
 /// Maximum size of a body: the largest gRPC request, with room for base64 and the names of fields.
 pub const MAX_BODY_BYTES: usize = MAX_UNARY_BYTES / 2 * 3;
@@ -30,6 +30,8 @@ pub enum Target {
     Preflight,
     OpenApi,
     Call(&'static Route),
+    Download(&'static Route),
+    Upload(&'static Route),
     Unknown(Problem),
 }
 
@@ -39,7 +41,14 @@ impl Target {
             (&Method::OPTIONS, _) => Target::Preflight,
             (&Method::GET, openapi::PATH) => Target::OpenApi,
             (_, openapi::PATH) => Target::Unknown(Problem::method_not_allowed("GET")),
-            (method, path) => ROUTES.find(method, path).map_or_else(Target::Unknown, Target::Call),
+            (method, path) => match (method, content::route(&ROUTES, path)) {
+                (&Method::DELETE, _) | (_, None) => {
+                    ROUTES.find(method, path).map_or_else(Target::Unknown, Target::Call)
+                }
+                (&Method::GET | &Method::HEAD, Some(route)) => Target::Download(route),
+                (&Method::PUT, Some(route)) => Target::Upload(route),
+                _ => Target::Unknown(Problem::method_not_allowed("GET, HEAD, PUT, DELETE")),
+            },
         }
     }
 
@@ -49,17 +58,27 @@ impl Target {
             Target::Preflight => "preflight",
             Target::OpenApi => "openapi",
             Target::Call(route) => route.method.name,
+            Target::Download(_) => "DownloadFile",
+            Target::Upload(_) => "UploadFile",
             Target::Unknown(_) => "unknown",
         }
     }
 }
 
-pub async fn answer(api: HttpService, target: Target, request: Request<Body>) -> Response<Body> {
+pub async fn answer(
+    api: HttpService,
+    connect: content::Connect,
+    target: Target,
+    request: Request<Body>,
+) -> Response<Body> {
     let (head, mut body) = request.into_parts();
     let answer = match target {
         Target::Preflight => Ok(preflight(&head)),
         Target::OpenApi => Ok(json_response(OPENAPI.clone())),
         Target::Call(route) => call_method(api, route, &head, &mut body).await,
+        Target::Download(route) | Target::Upload(route) => {
+            Box::pin(content::answer(connect, route, &head, &mut body)).await
+        }
         Target::Unknown(problem) => Err(problem),
     };
     // Discard an unread body, or the connection would be reset before the client has read the refusal. A client that
@@ -117,7 +136,7 @@ fn preflight(head: &Parts) -> Response<Body> {
     response
 }
 
-fn json_response(json: Bytes) -> Response<Body> {
+pub fn json_response(json: Bytes) -> Response<Body> {
     let mut response = Response::new(Body::new(Full::new(json)));
     response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
     response

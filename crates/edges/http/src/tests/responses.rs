@@ -24,7 +24,8 @@ async fn answer(request: http::request::Builder, messages: &[Bytes], status: Sta
         std::future::ready(Ok(if bytes.is_empty() { status.clone().into_http() } else { response }))
     });
     let request = request.body(Body::empty()).unwrap();
-    let (head, body) = serve::answer(HttpService::new(api), Target::of(&request), request).await.into_parts();
+    let connect: crate::content::Connect = Box::new(|_: &str| Err(Status::unimplemented("a transfer").into()));
+    let (head, body) = serve::answer(HttpService::new(api), connect, Target::of(&request), request).await.into_parts();
     Response::from_parts(head, String::from_utf8(body.collect().await.unwrap().to_bytes().into()).unwrap())
 }
 
