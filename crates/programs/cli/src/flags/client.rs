@@ -121,7 +121,7 @@ pub enum RoomsCommand {
         #[arg(long, value_parser = parse_etag)]
         etag: Option<String>,
     },
-    /// Follow what happens in a room: documents, messages, queues, state and participants
+    /// Follow what happens in a room: documents, messages, queues, state, files and participants
     Watch {
         room: RoomName,
         /// Topic to watch; may be repeated; defaults to all topics that the token allows
@@ -138,6 +138,7 @@ pub enum WatchTopic {
     Messages,
     Queues,
     State,
+    Files,
     Participants,
 }
 

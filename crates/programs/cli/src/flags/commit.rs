@@ -18,6 +18,7 @@ This example has every kind of condition and write:
     {"unchanged": {"prefix": "config/", "sinceRevision": 7}},
     {"delivery": {"parent": "queues/jobs", "id": "12.1"}},
     {"document": {"name": "documents/notes", "revision": 0}},
+    {"file": {"name": "files/report.txt", "revision": 0}},
     {"etag": "the etag that `conclave rooms get` prints"}
   ],
   "writes": [
@@ -28,14 +29,18 @@ This example has every kind of condition and write:
     {"ackDeliveries": {"parent": "queues/jobs", "deliveries": ["12.1"]}},
     {"nackDeliveries": {"parent": "queues/jobs", "deliveries": ["13.2"], "delay": "30s", "reason": "busy"}},
     {"postMessage": {"message": {"type": "chat", "text": "report 12 is ready"}}},
+    {"putFile": {"name": "files/report.txt", "text": "ready"}},
+    {"finishUpload": {"name": "files/film.mp4", "upload": "1f", "sizeBytes": 9000000}},
+    {"moveFile": {"name": "files/draft.txt", "newPath": "old/draft.txt"}},
+    {"deleteFile": {"name": "files/todo.txt", "condition": {"etag": "1e"}}},
     {"pushUpdate": {"name": "documents/notes", "update": "AQEBAAQBBHRleHQCaGkA"}}
   ]
 }
 
-Give the content of an entry, item or message as "text" or as "json".
-The fields "value", "body" and "update" take base64, for binary content.
+Give the content of an entry, item, message or file as "text" or as "json".
+The fields "value", "body", "data" and "update" take base64, for binary content.
 A delivery is its id in quotes, or the whole object that `conclave room queue receive --output json` prints.
-In a condition, revision 0 requires that the entry or document does not exist.
+In a condition, revision 0 requires that the entry, document or file does not exist.
 
 Exit status: 3 if a condition does not hold or a delivery is no longer in flight, 2 for invalid arguments,
 and 1 for other failures."#;

@@ -4,8 +4,8 @@ use clap::Subcommand;
 
 use super::commit::{self, CommitArgs};
 use super::{
-    MessagingCommand, ParticipantsCommand, QueueCommand, RoomKeysCommand, SecretsCommand, StateCommand, SyncCommand,
-    ToolsCommand,
+    FilesCommand, MessagingCommand, ParticipantsCommand, QueueCommand, RoomKeysCommand, SecretsCommand, StateCommand,
+    SyncCommand, ToolsCommand,
 };
 
 #[derive(Debug, Clone, Subcommand)]
@@ -32,7 +32,14 @@ pub enum RoomCommand {
         #[command(subcommand)]
         command: StateCommand,
     },
-    /// Apply several writes to the room's state, queues, messages and documents: all of them, or none
+    /// Upload, download, list, move, delete, watch and sync the room's files
+    #[command(after_help = "Exit status: 3 if a condition does not hold, 4 if there is no such file, \
+                            2 for invalid arguments, and 1 for other failures.")]
+    Files {
+        #[command(subcommand)]
+        command: FilesCommand,
+    },
+    /// Apply several writes to the room's state, queues, messages, documents and files: all of them, or none
     #[command(after_help = commit::FILE_HELP)]
     Commit(CommitArgs),
     /// List or watch the room's participants, or join the room as a participant

@@ -206,6 +206,7 @@ fn contents(kind: Kind) -> (&'static str, String, Value) {
             ("entry_change", state::format_entry_change_summary(&change), state::entry_change_to_json(&change))
         }
         Kind::EntrySnapshot(snapshot) => describe_state_snapshot_event(&snapshot),
+        Kind::FileChange(change) => super::files::describe_change(&change),
         Kind::Progress(_) => ("progress", "all changes up to this revision were sent".to_owned(), json!({})),
     }
 }

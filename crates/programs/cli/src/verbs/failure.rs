@@ -29,7 +29,7 @@ pub fn explain(error: &anyhow::Error) -> String {
 /// Returns the exit status of a failed command.
 ///
 /// - 3: the condition of a conditional write was not met.
-/// - 4: the requested state entry or secret does not exist.
+/// - 4: the requested state entry, secret or file does not exist.
 /// - 1: any other failure.
 ///
 /// Statuses 3 and 4 are normal outcomes for a script, which must be able to tell them from real errors. clap uses
@@ -37,7 +37,7 @@ pub fn explain(error: &anyhow::Error) -> String {
 pub fn exit_status(error: &anyhow::Error) -> u8 {
     match reason_of(error) {
         Some(ErrorReason::ConditionFailed) => 3,
-        Some(ErrorReason::EntryNotFound | ErrorReason::SecretNotFound) => 4,
+        Some(ErrorReason::EntryNotFound | ErrorReason::SecretNotFound | ErrorReason::FileNotFound) => 4,
         _ => 1,
     }
 }
@@ -121,6 +121,11 @@ fn remedy(reason: ErrorReason) -> Option<&'static str> {
         ErrorReason::NotAnInteger | ErrorReason::IntegerOverflow => {
             "look at the value with `conclave room state get`, or replace it with `conclave room state put`"
         }
+        ErrorReason::FileNotFound => "look for the path in `conclave room files list`",
+        ErrorReason::FileVersionGone => "the file was replaced or deleted meanwhile; download it again",
+        ErrorReason::PathConflict => "choose another path; `conclave room files move --overwrite` replaces a file",
+        ErrorReason::FilesFull => "see `conclave room files limits` and `conclave room files uploads`",
+        ErrorReason::UploadNotFound | ErrorReason::UploadMismatch => "upload the file again, while it does not change",
         ErrorReason::CursorAhead => "begin again without --after-revision",
         ErrorReason::ParticipantNotFound => "see who is attached with `conclave room participants list`",
         ErrorReason::ParticipantNameHeld => {

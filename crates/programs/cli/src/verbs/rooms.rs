@@ -115,6 +115,7 @@ async fn watch(
         WatchTopic::Messages => v1::Topic::Messages.into(),
         WatchTopic::Queues => v1::Topic::Queues.into(),
         WatchTopic::State => v1::Topic::State.into(),
+        WatchTopic::Files => v1::Topic::Files.into(),
         WatchTopic::Participants => v1::Topic::Participants.into(),
     };
     let request = v1::WatchRoomRequest {

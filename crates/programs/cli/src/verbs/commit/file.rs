@@ -7,6 +7,7 @@
 mod conditions;
 pub(in crate::verbs) mod decode;
 mod field;
+mod files;
 mod writes;
 
 use anyhow::Result;

@@ -72,6 +72,10 @@ fn kind_and_name(write: &v1::CommitWrite) -> (&'static str, Option<&str>) {
         Some(Kind::NackDeliveries(nack)) => ("nack_deliveries", &nack.parent),
         Some(Kind::PostMessage(post)) => ("post_message", &post.parent),
         Some(Kind::PushUpdate(push)) => ("push_update", &push.name),
+        Some(Kind::PutFile(put)) => ("put_file", &put.name),
+        Some(Kind::FinishUpload(finish)) => ("finish_upload", &finish.name),
+        Some(Kind::MoveFile(moved)) => ("move_file", &moved.name),
+        Some(Kind::DeleteFile(delete)) => ("delete_file", &delete.name),
         None => return ("unknown", None),
     };
     (kind, Some(name.as_str()).filter(|name| !name.is_empty()))

@@ -53,6 +53,7 @@ fn example_in_help_has_every_kind_of_condition() {
         Condition::Unchanged(v1::UnchangedPrefix { prefix: "config/".into(), since_revision: 7 }),
         Condition::Delivery(v1::CurrentDelivery { parent: "queues/jobs".into(), id }),
         Condition::Document(v1::DocumentRevision { name: "documents/notes".into(), revision: 0 }),
+        Condition::File(v1::FileRevision { name: "files/report.txt".into(), revision: 0 }),
         Condition::Etag("the etag that `conclave rooms get` prints".into()),
     ];
     assert_eq!(parse_example_from_help().conditions, expected.map(|kind| v1::CommitCondition { kind: Some(kind) }));
@@ -93,6 +94,28 @@ fn example_in_help_has_every_kind_of_write() {
             ..Default::default()
         }),
         Write::PostMessage(v1::PostMessageRequest { message, ..Default::default() }),
+        Write::PutFile(v1::PutFileRequest {
+            name: "files/report.txt".into(),
+            data: "ready".into(),
+            content_type: "text/plain".into(),
+            ..Default::default()
+        }),
+        Write::FinishUpload(v1::FinishUploadRequest {
+            name: "files/film.mp4".into(),
+            upload: "1f".into(),
+            size_bytes: 9_000_000,
+            ..Default::default()
+        }),
+        Write::MoveFile(v1::MoveFileRequest {
+            name: "files/draft.txt".into(),
+            new_path: "old/draft.txt".into(),
+            ..Default::default()
+        }),
+        Write::DeleteFile(v1::DeleteFileRequest {
+            name: "files/todo.txt".into(),
+            condition: Some(v1::FileCondition { kind: Some(v1::file_condition::Kind::Etag("1e".into())) }),
+            ..Default::default()
+        }),
         Write::PushUpdate(v1::PushUpdateRequest {
             name: "documents/notes".into(),
             update: "\x01\x01\x01\x00\x04\x01\x04text\x02hi\x00".into(),
@@ -152,8 +175,8 @@ fn delivery_is_read_from_its_id_its_protobuf_form_or_the_output_of_receive() {
 
 #[test]
 fn write_that_commits_do_not_allow_is_refused_with_its_index_and_the_allowed_writes() {
-    let allowed =
-        "putEntry, addToEntry, deleteEntry, sendItems, ackDeliveries, nackDeliveries, postMessage, pushUpdate";
+    let allowed = "putEntry, addToEntry, deleteEntry, sendItems, ackDeliveries, nackDeliveries, postMessage, \
+                   pushUpdate, putFile, finishUpload, moveFile, deleteFile";
     for kind in ["receiveItems", "purgeItems", "createQueue", "editText", "putEntyr"] {
         let expected = format!("writes[1].{kind}: is not allowed here; allowed fields: {allowed}");
         assert_eq!(error_of_second_write(json!({kind: {}})), expected);

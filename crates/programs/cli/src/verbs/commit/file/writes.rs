@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::conditions::entry_condition;
 use super::field::Field;
+use super::files;
 use crate::verbs::payload::{self, Content};
 
 pub fn write(write: &Field<'_>) -> Result<v1::CommitWrite> {
@@ -20,6 +21,10 @@ pub fn write(write: &Field<'_>) -> Result<v1::CommitWrite> {
         ("nackDeliveries", parse_nack_deliveries_write),
         ("postMessage", parse_post_message_write),
         ("pushUpdate", parse_push_update),
+        ("putFile", files::put),
+        ("finishUpload", files::finish_upload),
+        ("moveFile", files::move_file),
+        ("deleteFile", files::delete),
     ])?;
     Ok(v1::CommitWrite { kind: Some(kind) })
 }
@@ -149,7 +154,7 @@ fn parse_push_update(push: &Field<'_>) -> Result<Kind> {
 
 /// Reads the content of an entry, item or message from whichever of `text`, `json` and `base64` is set. If none is set,
 /// the content is empty. The three fields get the same media types as the flags `--text`, `--json` and `--file`.
-fn content(text: &Field<'_>, json: &Field<'_>, base64: &Field<'_>) -> Result<Content> {
+pub fn content(text: &Field<'_>, json: &Field<'_>, base64: &Field<'_>) -> Result<Content> {
     const ADVICE: &str = r#"for plain text, use the field "text" instead"#;
     const CONFLICT: &str = "the content is given twice; use only one of text, JSON and base64";
     match (text.is_set(), json.json(), base64.is_set()) {

@@ -1,0 +1,92 @@
+//! Implements `conclave room files put`.
+
+use std::fs::File;
+use std::io::Read;
+use std::path::Path;
+
+use anyhow::{Context, Result, bail};
+use conclave_proto::v1;
+use conclave_proto::v1::file_condition::Kind;
+use indicatif::ProgressBar;
+
+use super::local::{Folder, report_skipped};
+use super::print_files;
+use super::progress::{self, Batch};
+use super::remote::{Remote, send};
+use crate::flags::{Output, Place, PutFilesArgs};
+
+struct Uploader<'a> {
+    remote: &'a Remote,
+    arguments: &'a PutFilesArgs,
+    bar: ProgressBar,
+}
+
+pub async fn run(remote: &Remote, output: Output, arguments: &PutFilesArgs) -> Result<()> {
+    let source = arguments.source.as_path();
+    let (path, size, content): (String, Option<u64>, Box<dyn Read>) = if source == Path::new("-") {
+        let Some(Place::FileOrFolder(path)) = &arguments.path else { bail!("standard input has no name: give PATH") };
+        (path.to_string(), None, Box::new(std::io::stdin()))
+    } else if source.is_dir() {
+        return put_folder(remote, output, arguments).await;
+    } else {
+        let file = File::open(source).with_context(|| format!("cannot read {source:?}"))?;
+        let path = match arguments.path.as_ref().unwrap_or(&Place::Root) {
+            Place::FileOrFolder(path) => path.to_string(),
+            folder => folder.path_for(own_name(source)?),
+        };
+        // Pipes and the files of /proc report a size of 0.
+        (path, Some(file.metadata()?.len()).filter(|size| *size > 0), Box::new(file))
+    };
+    let uploader = Uploader { remote, arguments, bar: progress::bar(size) };
+    let file = uploader.put(&path, size, content).await?;
+    drop(uploader);
+    print_files(output, &[], &[file])
+}
+
+async fn put_folder(remote: &Remote, output: Output, arguments: &PutFilesArgs) -> Result<()> {
+    let prefix = match &arguments.path {
+        Some(place) => place.prefix(),
+        None if arguments.source.file_name().is_none() => String::new(),
+        None => format!("{}/", own_name(&arguments.source)?),
+    };
+    let folder = Folder::create(&arguments.source)?;
+    let (files, skipped) = folder.scan()?;
+    report_skipped(&skipped);
+    let bar = progress::bar(Some(files.values().map(|stamp| stamp.size_bytes).sum()));
+    let uploader = Uploader { remote, arguments, bar };
+    let paths: Vec<String> = files.into_keys().collect();
+    let mut batch = Batch::run(&paths, &uploader.bar, async |path: &str| {
+        let file = folder.open(path)?.context("the local file is gone")?;
+        uploader.put(&format!("{prefix}{path}"), Some(file.metadata()?.len()), Box::new(file)).await
+    })
+    .await;
+    drop(uploader);
+    batch.done.sort_by(|one, other| one.path.cmp(&other.path));
+    print_files(output, &[], &batch.done)?;
+    batch.check()
+}
+
+impl Uploader<'_> {
+    async fn put(&self, path: &str, size: Option<u64>, content: Box<dyn Read>) -> Result<v1::File> {
+        let Uploader { remote, arguments, bar } = self;
+        let etag = arguments.if_etag.map(|etag| Kind::Etag(etag.to_string()));
+        let condition = etag.or(arguments.if_absent.then_some(Kind::Absent(true)));
+        let mut options = remote.upload_options(path, size);
+        options.condition = condition.map(|kind| v1::FileCondition { kind: Some(kind) });
+        options.metadata = arguments.metadata.iter().cloned().collect();
+        if let Some(content_type) = &arguments.content_type {
+            options.content_type.clone_from(content_type);
+        }
+        let unfinished = if arguments.resume { remote.uploads(path).await? } else { Vec::new() };
+        let mut writer = match unfinished.into_iter().rfind(|upload| upload.path == path && upload.size_bytes == size) {
+            Some(upload) => remote.client.resume_upload(options, upload),
+            None => remote.client.upload(options),
+        };
+        send(content, &mut writer, bar).await?;
+        Ok(writer.finish().await?)
+    }
+}
+
+fn own_name(source: &Path) -> Result<&str> {
+    source.file_name().and_then(|name| name.to_str()).context("the source's name is not UTF-8: give PATH")
+}
