@@ -8,6 +8,7 @@ use anyhow::{Context, Result, bail, ensure};
 
 use crate::cargo::{SUITES, SUITES_TARGET};
 use crate::long_run::{self, LongTestRunOptions};
+use crate::programs::{SEAWEEDFS_VARIABLE, seaweedfs};
 use crate::quick_build::QuickBuild;
 
 /// A test suite whose amount of work, such as the number of power cuts, is given on the command line.
@@ -97,6 +98,26 @@ pub fn chain(build: &QuickBuild, arguments: &[String]) -> Result<ExitCode> {
         environment: vec![("CONCLAVE_CHAIN_ITEMS", items.to_string())],
         limit: AROUND_CHAIN + EACH_CHAIN_ITEM * u32::try_from(items)?,
         command: format!("cargo xtask chain --items {items}"),
+    };
+    long_run::run(build, &run)
+}
+
+/// Default size of the large file.
+const FILES_MIB: u64 = 1_024;
+const FILES_LIMIT: Duration = Duration::from_secs(60 * 60);
+
+/// Runs the suite `files` in its full form, for the command `cargo xtask files --mib N`.
+pub fn files(build: &QuickBuild, arguments: &[String]) -> Result<ExitCode> {
+    let mib = number("--mib", FILES_MIB, arguments)?;
+    let server = seaweedfs(&build.cargo.tools())?.display().to_string();
+    let run = LongTestRunOptions {
+        title: "files",
+        package: SUITES,
+        target: SUITES_TARGET,
+        test: "files::both_homes_keep_every_byte_under_faults_and_leave_nothing_behind",
+        environment: vec![("CONCLAVE_FILES_MIB", mib.to_string()), (SEAWEEDFS_VARIABLE, server)],
+        limit: FILES_LIMIT,
+        command: format!("cargo xtask files --mib {mib}"),
     };
     long_run::run(build, &run)
 }
