@@ -11,7 +11,7 @@ use crate::report::Row;
 
 /// Names and titles of the benchmarks in the summary, in order. The benchmark `all` runs several others, such as
 /// `send`, and those have no entry of their own.
-const RUNS: [(&str, &str); 19] = [
+const RUNS: [(&str, &str); 20] = [
     ("all", "A cluster of three hosts and a gateway"),
     ("curves", "Over load, listeners, documents and rooms"),
     ("nats", "Queues beside NATS JetStream"),
@@ -19,6 +19,7 @@ const RUNS: [(&str, &str); 19] = [
     ("yjs", "Documents beside Hocuspocus and y-websocket"),
     ("etcd", "Key-value state beside etcd"),
     ("calls", "Calls beside NATS request-reply"),
+    ("files", "Files beside the object store of NATS"),
     ("commit", "Commits"),
     ("tls", "TLS and token verification"),
     ("mesh", "Agents that wait over MCP"),

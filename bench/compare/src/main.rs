@@ -12,6 +12,7 @@ mod before;
 mod calls;
 mod cluster;
 mod comparison;
+mod files;
 mod nats;
 mod ours;
 mod rabbitmq;
@@ -43,6 +44,7 @@ cargo xtask bench rabbitmq   ours beside a quorum queue of RabbitMQ
 cargo xtask bench yjs        ours beside Hocuspocus and y-websocket; of all works those of the groups that are named
 cargo xtask bench etcd       key-value state beside etcd; all groups, or those named: put cas get watch increment size
 cargo xtask bench calls      calls beside NATS request-reply, and idle SDK connections; both, or one of: rate idle
+cargo xtask bench files      files beside the object store of NATS, and beside small writes; or one of: rate latency
 
 With CONCLAVE_BENCH_BEFORE=<binary>, `nats` and `yjs` do their works beside that earlier build of ours instead.
 ";
@@ -63,7 +65,7 @@ async fn main() -> ExitCode {
 async fn run(what: &str) -> Result<()> {
     let groups: Vec<String> = std::env::args().skip(2).collect();
     let is_sustained = what == "nats" && groups == ["sustained"];
-    let takes_groups = is_sustained || matches!(what, "yjs" | "etcd" | "calls");
+    let takes_groups = is_sustained || matches!(what, "files" | "yjs" | "etcd" | "calls");
     ensure!(takes_groups || groups.is_empty(), "there is no comparison `{what} {}`\n\n{USAGE}", groups.join(" "));
     if before::is_comparing_with_earlier_build() {
         before::binary()?;
@@ -84,6 +86,7 @@ async fn run(what: &str) -> Result<()> {
         "rabbitmq" => comparison::run(&[System::RabbitMq]).await?,
         "yjs" => yjs::run(&groups).await?,
         "etcd" => state::run(&groups).await?,
+        "files" => files::run(&groups).await?,
         "calls" => calls::run(&groups).await?,
         _ => bail!("there is no comparison `{what}`\n\n{USAGE}"),
     };

@@ -145,7 +145,7 @@ fn configuration(name: &str, address: &str, index: usize, routes: &[String], sto
 }
 
 /// Returns the index of the leader. Fails unless both followers have caught up.
-fn leader(group: Option<&ClusterInfo>) -> Result<usize> {
+pub fn leader(group: Option<&ClusterInfo>) -> Result<usize> {
     let group = group.context("not replicated")?;
     let current = group.replicas.iter().filter(|replica| replica.current && !replica.offline).count();
     ensure!(current == SERVERS - 1, "{current} of {} followers are current", SERVERS - 1);

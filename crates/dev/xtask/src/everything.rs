@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use crate::bounded;
 
 /// All benchmarks in the order in which they run. Those that leave the machine's state unchanged come first.
-const RUNS: [&str; 19] = [
+const RUNS: [&str; 20] = [
     "all",
     "curves",
     "commit",
@@ -21,6 +21,7 @@ const RUNS: [&str; 19] = [
     "rabbitmq",
     "etcd",
     "calls",
+    "files",
     "transfer",
     "failover",
     "restart",
