@@ -3,7 +3,9 @@
 use std::fmt;
 use std::str::FromStr;
 
-use conclave_types::{DocumentPath, EntryKey, NameError, ParticipantName, QueueName, RoomKeyNumber, RoomName};
+use conclave_types::{
+    DocumentPath, EntryKey, FilePath, NameError, ParticipantName, QueueName, RoomKeyNumber, RoomName,
+};
 
 /// `rooms/{room}`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -31,6 +33,13 @@ pub struct DocumentResource {
 pub struct EntryPath {
     pub room: RoomName,
     pub key: EntryKey,
+}
+
+/// Parsed resource name of a file: `rooms/{room}/files/{path}`. The path may contain slashes.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct FileResource {
+    pub room: RoomName,
+    pub path: FilePath,
 }
 
 /// Parsed resource name of a secret: `rooms/{room}/secrets/{secret}`. The secret's name may contain slashes.
@@ -86,6 +95,7 @@ const ROOM_FORM: &str = "rooms/{room}";
 const QUEUE_FORM: &str = "rooms/{room}/queues/{queue}";
 const DOCUMENT_FORM: &str = "rooms/{room}/documents/{path}";
 const ENTRY_FORM: &str = "rooms/{room}/state/{key}";
+const FILE_FORM: &str = "rooms/{room}/files/{path}";
 const SECRET_FORM: &str = "rooms/{room}/secrets/{secret}";
 const ROOM_KEY_FORM: &str = "rooms/{room}/keys/{number}";
 const PARTICIPANT_FORM: &str = "rooms/{room}/participants/{participant}";
@@ -132,6 +142,15 @@ impl FromStr for EntryPath {
     fn from_str(text: &str) -> Result<Self, ResourceError> {
         let (room, key) = split_room_and_child_name(text, "state/", ENTRY_FORM)?;
         Ok(EntryPath { room, key: key.parse()? })
+    }
+}
+
+impl FromStr for FileResource {
+    type Err = ResourceError;
+
+    fn from_str(text: &str) -> Result<Self, ResourceError> {
+        let (room, path) = split_room_and_child_name(text, "files/", FILE_FORM)?;
+        Ok(FileResource { room, path: path.parse()? })
     }
 }
 
@@ -245,6 +264,12 @@ impl fmt::Display for DocumentResource {
 impl fmt::Display for EntryPath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "rooms/{}/state/{}", self.room, self.key)
+    }
+}
+
+impl fmt::Display for FileResource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "rooms/{}/files/{}", self.room, self.path)
     }
 }
 

@@ -91,6 +91,7 @@ fn repeat(reason: ErrorReason) -> &'static str {
         | ErrorReason::StaleEpoch
         | ErrorReason::Draining
         | ErrorReason::ToolUnavailable
+        | ErrorReason::ObjectStoreUnavailable
         | ErrorReason::ProviderUnavailable => "yes, after a moment",
         ErrorReason::Overloaded => "yes, after the time in `RetryInfo`",
         ErrorReason::OutcomeUnknown | ErrorReason::Internal => "only with the same `request_id`",
@@ -110,6 +111,7 @@ fn repeat(reason: ErrorReason) -> &'static str {
         | ErrorReason::DocumentLimit
         | ErrorReason::VersionLimit
         | ErrorReason::StateFull
+        | ErrorReason::FilesFull
         | ErrorReason::ProjectFull
         | ErrorReason::RoomKeyLimit
         | ErrorReason::SecretLimit

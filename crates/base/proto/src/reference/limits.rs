@@ -2,6 +2,7 @@
 //! enforces the limit and the effect of exceeding the limit.
 
 mod calls;
+mod files;
 
 use std::ops::RangeInclusive;
 
@@ -13,7 +14,7 @@ use crate::v1::ErrorReason;
 const INTRODUCTION: &str = "\
 # Limits
 
-Generated from [limits.rs](../crates/base/types/src/limits.rs) by a test; edit the constants there.
+Generated from [limits.rs](../crates/base/types/src/limits.rs) and [file.rs](../crates/base/types/src/file.rs) by a test; edit the constants there.
 
 A session gets its limits from `Welcome`, and other clients from `GetLimits`. Use those values instead of hard-coding them.
 The configured limits of a queue or a room are fields of that resource.
@@ -78,7 +79,7 @@ pub fn page() -> String {
     page
 }
 
-fn groups() -> [(&'static str, Vec<Limit>); 13] {
+fn groups() -> [(&'static str, Vec<Limit>); 14] {
     [
         ("Sessions", sessions()),
         ("Calls", calls()),
@@ -87,6 +88,7 @@ fn groups() -> [(&'static str, Vec<Limit>); 13] {
         ("Items", items()),
         ("Documents", documents()),
         ("State", state()),
+        ("Files", files::limits()),
         ("Commits", commits()),
         ("Messages and participants", message_and_participant_limits()),
         ("Tools", calls::limits()),
@@ -434,7 +436,8 @@ mod tests {
     #[test]
     fn every_limit_constant_is_on_the_limits_page() {
         let package = std::env::var("CARGO_MANIFEST_DIR").expect("the folder of the package");
-        let source = std::fs::read_to_string(package + "/../types/src/limits.rs").expect("the constants");
+        let read = |file| std::fs::read_to_string(format!("{package}/../types/src/{file}")).expect("the constants");
+        let source = ["limits.rs", "file.rs"].map(read).concat();
         let declared = source.lines().filter_map(|line| line.strip_prefix("pub const ")?.split(':').next());
         let declared: BTreeSet<&str> = declared.collect();
         let groups = groups();
