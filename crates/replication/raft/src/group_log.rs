@@ -15,6 +15,7 @@ use conclave_types::GroupId;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use crate::catch_up::CatchingUp;
 use crate::disk_claims::DiskReports;
 use crate::keys;
 use crate::limits::{MAX_APPLY_BYTES, MAX_APPLY_ENTRIES, MAX_POINT_DELETES};
@@ -35,6 +36,7 @@ pub(crate) struct GroupLog {
     held_by_all: AtomicU64,
     /// How much space the followers have for further entries.
     pub(crate) disk_reports: DiskReports,
+    pub(crate) catching_up: CatchingUp,
     state: Mutex<LogState>,
 }
 
@@ -89,6 +91,7 @@ impl GroupLog {
             written_end,
             held_by_all: AtomicU64::new(0),
             disk_reports: DiskReports::default(),
+            catching_up: CatchingUp::default(),
             state: Mutex::new(state),
         }))
     }

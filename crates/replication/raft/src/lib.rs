@@ -18,6 +18,7 @@ mod acknowledged;
 mod append_answer;
 mod apply;
 mod apply_lane;
+mod catch_up;
 mod commit_notice;
 mod disk_claims;
 mod group_log;

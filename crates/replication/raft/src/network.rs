@@ -35,7 +35,8 @@ use crate::group_log::GroupLog;
 use crate::node::Shared;
 use crate::snapshot::SnapshotState;
 use crate::snapshot::outgoing::{Part, Parts};
-use crate::types::{Raft, Snapshot, SnapshotMeta, Vote};
+use crate::stored_log::index_after;
+use crate::types::{LogId, Raft, Snapshot, SnapshotMeta, Vote};
 use crate::wire::{self, WireError, kind};
 use crate::{Lane, PeerAddress, PeerCall, PeerError};
 
@@ -148,7 +149,13 @@ impl Peer {
         if matches!(self.appends, Appends::Heartbeats) && self.gate.is_closed() {
             return Err(CallError::Peer(PeerError::Refused("this replica is shutting down".into())));
         }
+        self.log.catching_up.record_answer(self.to);
         Ok(A::decode(answer).map_err(WireError::from)?)
+    }
+
+    /// Notes that the peer holds the log up to `last`.
+    fn record_progress(&self, last: Option<LogId>) {
+        self.log.catching_up.record_progress(self.to, index_after(last), index_after(self.log.bounds().1));
     }
 
     /// Turns an answer that shows the loss of acknowledged entries into an error. openraft must not get that answer:
@@ -194,6 +201,7 @@ impl Peer {
         mut parts: Parts,
     ) -> Result<Vote, StreamingError<Raft>> {
         let network = |reason: String| StreamingError::Network(NetworkError::from_string(reason));
+        self.log.catching_up.begin_snapshot(self.to, index_after(meta.last_log_id));
         let Ok(_slot) = self.node.snapshot_sends.acquire().await else {
             return Err(network("the node is stopping".into()));
         };
@@ -225,6 +233,7 @@ impl Peer {
                     let followed = wire::vote_from_wire(Some(followed)).map_err(|error| network(error.to_string()))?;
                     if followed == vote {
                         self.acknowledged.record(vote, self.to, meta.last_log_id);
+                        self.record_progress(meta.last_log_id);
                     }
                     return Ok(followed);
                 }
@@ -273,6 +282,9 @@ impl RaftNetworkV2<Raft> for Peer {
         let answer = answer.inspect(|answer| self.log.disk_reports.record(self.to, answer.disk));
         let answer =
             answer.and_then(|answer| self.check_for_lost_entries(sent, append_answer::from_wire(range, answer)?));
+        if let (Ok(Ok(last)), Appends::Entries) = (&answer, self.appends) {
+            self.record_progress(*last);
+        }
         match (answer, self.appends) {
             (Err(_), Appends::Entries) if planted(Bug::AcknowledgeBeforeQuorum) => Ok(Ok(range.last)),
             (answer, _) => answer.map_err(|error| self.to_openraft_rpc_error(RPCTypes::AppendEntries, error)),

@@ -24,6 +24,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, interval_at};
 use super::{LeaderTerm, Leadership, OpenraftHandle};
 use crate::RaftOptions;
 use crate::apply::ApplyProgress;
+use crate::catch_up::KEPT_LOG_FACTOR;
 use crate::group_log::GroupLog;
 use crate::log_scrub::LogScrub;
 use crate::stored_log::index_after;
@@ -168,7 +169,9 @@ impl Keeper {
         let vote = &metrics.vote;
         let leads = metrics.state == ServerState::Leader && vote.committed && vote.leader_id.node_id == self.replica.0;
         if !leads {
-            self.state.led_since = None;
+            if self.state.led_since.take().is_some() {
+                self.log.catching_up.clear();
+            }
             return None;
         }
         let term = LeaderTerm::from(vote.leader_id);
@@ -237,7 +240,7 @@ impl Keeper {
     }
 
     /// Purges the log, but keeps entries that some replica still lacks. The options `keep_log_entries` and
-    /// `keep_log_bytes` limit how much is kept.
+    /// `keep_log_bytes` limit how much is kept. A follower that [gets a snapshot](crate::catch_up) has a higher limit.
     ///
     /// This function applies both limits, and openraft applies neither. If openraft applied one limit and this function
     /// the other, each would set its own purge index, and one could lower the index that the other had set. openraft's
@@ -247,7 +250,12 @@ impl Keeper {
         let compacted_end = index_after(self.raft.data_metrics().borrow_watched().snapshot);
         let too_many = compacted_end.saturating_sub(self.options.keep_log_entries);
         let too_large = self.log.oldest_index_to_keep(self.options.keep_log_bytes).unwrap_or(0);
-        let keep_from = too_many.max(too_large).max(self.log.held_by_all());
+        let mut keep_from = too_many.max(too_large).max(self.log.held_by_all());
+        if let Some(needed) = self.log.catching_up.first_needed_index() {
+            let most_bytes = self.options.keep_log_bytes.saturating_mul(KEPT_LOG_FACTOR);
+            // openraft ignores a request to purge less than before.
+            keep_from = keep_from.min(needed.max(self.log.oldest_index_to_keep(most_bytes).unwrap_or(0)));
+        }
         if let Some(upto) = keep_from.min(compacted_end).checked_sub(1) {
             let _ = self.raft.trigger().purge_log(upto).await;
         }

@@ -177,6 +177,36 @@ async fn snapshot_of_many_parts_is_transferred_completely() {
     assert!(cluster.network.calls(SNAPSHOT_PART) >= 10, "4 MiB in parts of 256 KiB");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn follower_catches_up_although_the_log_outgrows_its_limit_during_each_snapshot() {
+    let options = RaftOptions {
+        compact_after_entries: 2,
+        keep_log_entries: 1,
+        snapshot_bytes_per_second: 2 << 20,
+        ..options_for_stable_leader()
+    };
+    let mut cluster = Cluster::start(3, options).await;
+    let (leader, _) = cluster.leader().await;
+    let away = cluster.running().into_iter().find(|replica| *replica != leader).expect("two followers");
+    let engine = cluster.kill(away).await;
+    for _ in 0..10 {
+        cluster.propose(&"x".repeat(100 << 10)).await;
+    }
+    cluster.until("a purge", || cluster.group(leader).status().purged > Some(4)).await;
+    cluster.open(away, engine).await;
+    let begun = tokio::time::Instant::now();
+    let mut was_catching_up = false;
+    loop {
+        let last = cluster.propose("meanwhile").await;
+        was_catching_up |= cluster.group(leader).has_follower_catching_up();
+        if cluster.group(away).status().last >= Some(last - 2) {
+            break;
+        }
+        assert!(begun.elapsed() < crate::harness::TIMEOUT, "still behind: {:?}", cluster.statuses());
+    }
+    assert!(was_catching_up);
+}
+
 /// Starts three hosts, kills host 3, and writes until that host needs a snapshot of every group. Returns the cluster
 /// and the engine of host 3.
 async fn cluster_whose_third_host_needs_snapshots(

@@ -1,0 +1,109 @@
+//! Tracks the followers that answer their leader but are far behind it.
+//!
+//! A large snapshot takes minutes. If the leader purged its log as usual meanwhile, the follower would need another
+//! snapshot afterwards, and would never catch up. So the leader keeps more of its log for such a follower, and its host
+//! slows bulk writes. A follower that does not answer causes neither.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use conclave_types::ReplicaId;
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use crate::Group;
+
+/// Factor by which the log that is kept after a snapshot may exceed `keep_log_bytes`.
+pub(crate) const KEPT_LOG_FACTOR: u64 = 32;
+/// Number of missing entries from which a follower is behind. This many full entries are a quarter of the usual log.
+const BEHIND_ENTRIES: u64 = 64;
+/// Time without an answer after which a follower no longer counts.
+const MAX_SILENCE: Duration = Duration::from_secs(5);
+
+#[derive(Default)]
+pub(crate) struct CatchingUp(Mutex<BTreeMap<ReplicaId, Follower>>);
+
+struct Follower {
+    /// The first entry that the follower needs after its snapshot; `None` if it catches up without a snapshot.
+    needs_from: Option<u64>,
+    /// False until the follower has answered anything since its snapshot began.
+    has_answered: bool,
+    expires: Instant,
+}
+
+impl Group {
+    /// True if this leader has a follower that answers, but is far behind.
+    pub fn has_follower_catching_up(&self) -> bool {
+        !self.0.log.catching_up.needs().is_empty()
+    }
+}
+
+impl CatchingUp {
+    /// Notes that `replica` is about to get a snapshot of the entries before `end`.
+    pub(crate) fn begin_snapshot(&self, replica: ReplicaId, end: u64) {
+        let follower = Follower { needs_from: Some(end), has_answered: false, expires: Instant::now() + MAX_SILENCE };
+        self.0.lock().insert(replica, follower);
+    }
+
+    pub(crate) fn record_answer(&self, replica: ReplicaId) {
+        if let Some(follower) = self.0.lock().get_mut(&replica) {
+            follower.has_answered = true;
+            follower.expires = Instant::now() + MAX_SILENCE;
+        }
+    }
+
+    /// Notes that `replica` has the entries before `held_end`, while the leader has those before `log_end`.
+    pub(crate) fn record_progress(&self, replica: ReplicaId, held_end: u64, log_end: u64) {
+        let mut followers = self.0.lock();
+        let needs_from = followers.remove(&replica).and_then(|follower| follower.needs_from).map(|_| held_end);
+        if log_end.saturating_sub(held_end) >= BEHIND_ENTRIES {
+            let expires = Instant::now() + MAX_SILENCE;
+            followers.insert(replica, Follower { needs_from, has_answered: true, expires });
+        }
+    }
+
+    /// Forgets all followers, because this replica no longer leads.
+    pub(crate) fn clear(&self) {
+        self.0.lock().clear();
+    }
+
+    /// Returns the first entry that any follower needs after its snapshot.
+    pub(crate) fn first_needed_index(&self) -> Option<u64> {
+        self.needs().into_iter().flatten().min()
+    }
+
+    fn needs(&self) -> Vec<Option<u64>> {
+        let mut followers = self.0.lock();
+        followers.retain(|_, follower| Instant::now() < follower.expires);
+        followers.values().filter(|follower| follower.has_answered).map(|follower| follower.needs_from).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FOLLOWER: ReplicaId = ReplicaId(2);
+
+    #[tokio::test(start_paused = true)]
+    async fn log_after_a_snapshot_is_needed_until_the_follower_has_caught_up() {
+        let followers = CatchingUp::default();
+        followers.begin_snapshot(FOLLOWER, 100);
+        assert_eq!(followers.first_needed_index(), None, "the follower may be down");
+        followers.record_answer(FOLLOWER);
+        assert_eq!(followers.first_needed_index(), Some(100));
+        followers.record_progress(FOLLOWER, 300, 900);
+        assert_eq!(followers.first_needed_index(), Some(300));
+        followers.record_progress(FOLLOWER, 899, 900);
+        assert!(followers.needs().is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn lagging_follower_counts_until_it_falls_silent() {
+        let followers = CatchingUp::default();
+        followers.record_progress(FOLLOWER, 300, 900);
+        assert_eq!(followers.needs(), [None]);
+        tokio::time::advance(MAX_SILENCE).await;
+        assert!(followers.needs().is_empty());
+    }
+}
