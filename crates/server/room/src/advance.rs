@@ -14,6 +14,7 @@ use conclave_types::{Revision, RoomUid, Timestamp};
 use crate::document::delete::delete_batch_of_clocks_and_versions;
 use crate::document::former;
 use crate::entry::expire::remove_expired_entries;
+use crate::file::expire::expire_content;
 use crate::keys::Due;
 use crate::message::trim::trim;
 use crate::queue::expire as queue;
@@ -129,6 +130,7 @@ fn handle(
         | Due::Session(room, _)
         | Due::Trim(room)
         | Due::Entries(room)
+        | Due::Content(room, _)
         | Due::Dropped(room, _)
             if state.active_room(room)?.is_none() =>
         {
@@ -150,6 +152,7 @@ fn handle(
             budget.spend(1);
             session::expire(state, deadline, room, id, budget)
         }
+        Due::Content(room, id) => expire_content(state, deadline, room, id, budget),
         Due::Trim(room) => trim(state, deadline, room, budget),
         Due::Entries(room) => remove_expired_entries(state, deadline, room, budget),
         Due::Dropped(room, document) => delete_batch_of_clocks_and_versions(state, deadline, room, document, budget),

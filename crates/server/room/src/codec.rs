@@ -10,7 +10,8 @@ use std::str::FromStr;
 
 use bytes::Bytes;
 use conclave_types::{
-    DocumentNumber, DocumentPath, EntryKey, ParticipantName, QueueName, Revision, Sequence, SessionId, Timestamp,
+    DocumentNumber, DocumentPath, EntryKey, FilePath, ParticipantName, QueueName, Revision, Sequence, SessionId,
+    Timestamp,
 };
 
 use crate::TableError;
@@ -245,6 +246,10 @@ impl Reader {
 
     pub fn entry_key(&mut self) -> Result<EntryKey, TableError> {
         self.name("key of a state entry")
+    }
+
+    pub fn file_path(&mut self) -> Result<FilePath, TableError> {
+        self.name("path of a file")
     }
 
     pub fn queue_name(&mut self) -> Result<QueueName, TableError> {

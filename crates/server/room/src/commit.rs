@@ -62,6 +62,10 @@ impl Commit {
                 | Operation::NackDeliveries(_)
                 | Operation::PostMessage(_)
                 | Operation::PushUpdate(_)
+                | Operation::PutFile(_)
+                | Operation::FinishUpload(_)
+                | Operation::MoveFile(_)
+                | Operation::DeleteFile(_)
         )
     }
 }
@@ -112,12 +116,14 @@ fn apply_write(
     if !Commit::allows(&write) || write.room() != Some(room) {
         return Err(TableError("a commit has a write that the leader must refuse".to_owned()).into());
     }
-    let outcome = match write {
+    let mut outcome = match write {
         Operation::SendItems(send) => send.apply_with_drop_budget(state, drops)?,
         write => write.apply(state)?,
     };
-    if let Outcome::Settled { results, .. } = &outcome {
-        require_current_deliveries(results)?;
+    match &mut outcome {
+        Outcome::Settled { results, .. } => require_current_deliveries(results)?,
+        Outcome::FileWritten { file, .. } => *file = None,
+        _ => {}
     }
     Ok(outcome)
 }

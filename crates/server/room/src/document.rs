@@ -26,6 +26,7 @@ use conclave_types::limits::MAX_DOCUMENTS_PER_ROOM;
 use conclave_types::{DocumentNumber, DocumentPath, Revision, RoomUid, Timestamp};
 
 use crate::codec::{Reader, Record, Writer};
+use crate::file::write::check_no_file_at;
 use crate::state::State;
 use crate::transaction::ApplyError;
 use crate::{Refusal, TableError};
@@ -133,6 +134,7 @@ impl Document {
         if header.live_documents >= MAX_DOCUMENTS_PER_ROOM {
             return Err(Refusal::DocumentLimit.into());
         }
+        check_no_file_at(state, room, path)?;
         let (number, now) = (DocumentNumber(header.documents + 1), state.clock());
         let header = DocumentMetadata {
             path: path.clone(),

@@ -14,6 +14,10 @@
 //! group:u16 0x08 slot:u16 esc(project) esc(room)             summary of the former documents
 //! group:u16 0x09                                             floor for the numbers of new rooms in the shard
 //! group:u16 0x09 slot:u16                                    floor for the numbers of new rooms in the slot
+//! group:u16 0x10                                             outbox header
+//! group:u16 0x10 0x01 number:u64                             event in the outbox
+//! group:u16 0x10 0x02 slot:u16 room:u64                      room with such events → its names, and their count
+//! group:u16 0x0a                                             size of the embedded content of all files
 //! ```
 //!
 //! The next table lists the values of the `tag` byte (room data) and of the `kind` byte (replica-local document data).
@@ -49,6 +53,10 @@
 //! 71  secret description  name                 81  room key            number:u32
 //! 72  secret value        name                 82  scopes of room key  number:u32
 //!
+//! 90  header of files                          93  retired content     content:u64
+//! 91  file                path                 94  change of a file    revision:u64
+//! 92  upload              content:u64          95  part of a file      content:u64 index:u64
+//!
 //! kind 0  local header    kind 1  base chunk  index:u32    kind 2  update  revision:u64
 //! kind 3  version archive chunk  upto:u64 index:u32
 //! ```
@@ -70,9 +78,11 @@ mod commits;
 mod documents;
 mod due;
 mod entries;
+mod files;
 mod floors;
 mod local;
 mod messages;
+mod outbox;
 mod queues;
 mod room_keys;
 mod secrets;
@@ -99,6 +109,8 @@ const CLASS_LOCAL: u8 = 0x06;
 const CLASS_FORMER: u8 = 0x07;
 const CLASS_DEPARTURE: u8 = 0x08;
 const CLASS_FLOOR: u8 = 0x09;
+const CLASS_OUTBOX: u8 = 0x10;
+const CLASS_FILE_BYTES: u8 = 0x0a;
 
 /// The byte in a room's storage key that gives the type of the record. The values are stored on disk, so the value of a
 /// removed record type stays listed and is never reused. These values are reserved for future features: 02 for a change
@@ -149,6 +161,12 @@ pub(crate) enum Tag {
     RoomKeyCounts = 0x80,
     RoomKey = 0x81,
     RoomKeyScopes = 0x82,
+    FilesHeader = 0x90,
+    File = 0x91,
+    Upload = 0x92,
+    RetiredContent = 0x93,
+    FileChange = 0x94,
+    FilePart = 0x95,
 }
 
 /// Builds the storage keys of one Raft group.

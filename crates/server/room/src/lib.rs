@@ -29,11 +29,15 @@ pub(crate) mod message;
 
 pub(crate) mod entry;
 
+pub(crate) mod file;
+
 pub(crate) mod commit;
 
 pub(crate) mod secret;
 
 pub(crate) mod room_key;
+
+pub(crate) mod outbox;
 
 pub(crate) mod session;
 
@@ -71,10 +75,19 @@ pub use entry::changes::EntryChange;
 pub use entry::condition::EntryCondition;
 pub use entry::header::{StateHeader, StateLimits};
 pub use entry::write::EntryWrite;
+pub use file::changes::{FileChange, FileChangeKind, StoredFileChange};
+pub use file::header::{FileLimits, FilesHeader};
+pub use file::part::{FilePart, PartBody};
+pub use file::refusal::{FileQuota, FileRefusal, PathHolder, UploadMismatch};
+pub use file::upload::Upload;
+pub use file::write::{FileCondition, FileWrite};
+pub use file::{File, FileAttributes, FileContent, Home, object_prefix};
 pub use jump::{ClockOutOfRange, Jump};
 pub use local::DocumentCompactionState;
 pub use next_advance::{earliest_changed_deadline, next_advance};
 pub use operation::{Advance, Operation};
+pub use outbox::records::{OutboxEvent, OutboxHeader, OutboxRoom};
+pub use outbox::update::PresenceChange;
 pub use outcome::{
     Applied, CancelResult, Change, ChangeKind, DeliveredItem, DeliveryResult, Effect, Endings, Outcome, Refusal,
 };

@@ -1,9 +1,9 @@
 //! Decides when a shard's leader proposes the next `Advance` command, which fires the timers that are due.
 //!
 //! Each `Advance` may cost a log entry and a disk sync on every replica. Most timers must fire on time, because
-//! participants see their effect. A cleanup timer only deletes records that were kept to recognise retries, so it can
-//! wait and share one `Advance` with later timers. Otherwise each call would cause a second log entry when its record
-//! expires.
+//! participants see their effect. A cleanup timer only deletes records that were kept for retries or for transfers of
+//! files, so it can wait and share one `Advance` with later timers. Otherwise each call would cause a second log entry
+//! when its record expires.
 //!
 //! Only the leader chooses the time, and all replicas apply the resulting `Advance` alike. Hosts of different versions
 //! may therefore choose different times.
@@ -47,5 +47,5 @@ pub fn earliest_changed_deadline(group: GroupId, writes: &Writes) -> Result<Opti
 }
 
 fn is_cleanup(due: &Due) -> bool {
-    matches!(due, Due::Request(_) | Due::Queue(QueueTimer::Acked | QueueTimer::Deduplication, ..))
+    matches!(due, Due::Request(_) | Due::Content(..) | Due::Queue(QueueTimer::Acked | QueueTimer::Deduplication, ..))
 }

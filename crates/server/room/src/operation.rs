@@ -94,6 +94,17 @@ operations! {
     CreateRoomKey in room_key::create = Some(27),
     RedeemInvite in room_key::redeem = Some(28),
     RevokeRoomKey in room_key::revoke = Some(29),
+    PutFile in file::put = Some(30),
+    CreateUpload in file::create_upload = Some(31),
+    UploadPart in file::upload_part = Some(32),
+    FinishUpload in file::finish_upload = Some(33),
+    DeleteUpload in file::delete_upload = Some(34),
+    MoveFile in file::move_file = Some(35),
+    DeleteFile in file::delete = Some(36),
+    UpdateFileLimits in file::update_limits = Some(37),
+    KeepFileVersion in file::keep_version = None,
+    UpdateOutbox in outbox::update = None,
+    DeleteEntries in entry::delete_prefix = Some(70),
     Advance in advance = None,
 }
 

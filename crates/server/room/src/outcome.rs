@@ -15,6 +15,7 @@ use crate::entry::Entry;
 use crate::entry::changes::EntryChange;
 use crate::queue::DeadLetter;
 use crate::room_key::RoomKeyFormat;
+use crate::{File, FileChange, FileRefusal, Upload};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
@@ -122,6 +123,13 @@ pub enum Outcome {
         deleted: bool,
         previous: Option<Box<Entry>>,
     },
+    /// `more` is true if entries remain after the key `last`. The copy that is stored for retries omits `last`.
+    EntriesDeleted {
+        revision: Revision,
+        deleted: u64,
+        more: bool,
+        last: Option<conclave_types::EntryKey>,
+    },
     /// The secret was stored at `revision`, which is also the secret's new version.
     SecretPut {
         revision: Revision,
@@ -145,13 +153,33 @@ pub enum Outcome {
         revision: Revision,
         existed: bool,
     },
+    /// A file was written or moved. `file` is `None` in a commit, which reports only revisions.
+    FileWritten {
+        revision: Revision,
+        file: Option<Box<File>>,
+    },
+    /// `deleted` is false if the file or upload was absent.
+    FileDeleted {
+        revision: Revision,
+        deleted: bool,
+    },
+    UploadCreated {
+        revision: Revision,
+        upload: Box<Upload>,
+    },
+    PartStored {
+        revision: Revision,
+        received_bytes: u64,
+        duplicate: bool,
+    },
     Committed(Committed),
     /// The commit had no effect, because one of its conditions or writes was refused.
     CommitRefused {
         part: ConditionOrWriteIndex,
         refusal: Refusal,
     },
-    /// Outcome of running the timers that are due, or of recording an event of a consumer's stream. `more` is true if
+    /// Outcome of running the timers that are due, of a consumer's stream event or of an outbox update.
+    /// `more` is true if
     /// the command reached its work limit before it had finished.
     Advanced {
         more: bool,
@@ -277,6 +305,7 @@ pub enum Refusal {
     /// The invite never existed, has expired, or was revoked with its key.
     InviteNotFound,
     InviteUsed,
+    File(FileRefusal),
     Superseded,
     SessionExpired,
     /// Another participant or room owns this session.
@@ -310,6 +339,8 @@ pub enum Effect {
     SessionAttached { room: RoomUid, session: SessionId, attachment: AttachmentNumber },
     /// The room was deleted, so its session streams must end.
     RoomDeleted { room: RoomUid },
+    /// The shard's outbox has events that no worker holds.
+    OutboxReady,
 }
 
 /// A change that is sent to the watchers of a room.
@@ -355,6 +386,7 @@ pub enum ChangeKind {
         key: EntryKey,
         change: EntryChange,
     },
+    FileChanged(FileChange),
     /// A queue's counts of ready and leased items after a log entry was applied. Each log entry emits this change at
     /// most once per queue, with the revision at which the queue last changed.
     QueueChanged {

@@ -1,8 +1,8 @@
 //! Encodes command outcomes for storage, so that a retry can get the original outcome. An outcome is stored under the
 //! command's session sequence number or request id.
 //!
-//! A stored outcome has only codes, ids and revisions, and never an item body. It takes at most 64 bytes. Only the
-//! outcome of a [`commit`] can be larger: it takes a few bytes for each write in the commit.
+//! A stored outcome has only codes, ids and revisions, and never an item body. It takes at most 64 bytes. Two kinds
+//! can be larger: a [`commit`] takes a few bytes for each write, and a new file or upload has its description.
 
 mod commit;
 mod refusal;
@@ -11,8 +11,8 @@ use bytes::Bytes;
 use conclave_types::limits::MAX_BATCH_ITEMS;
 use conclave_types::{Revision, RoomKeyNumber, RoomNumber, RoomUid, Slot};
 
-use crate::codec::{Reader, Writer};
-use crate::{CancelResult, ConditionOrWriteIndex, DeliveryResult, Outcome, RoomKeyFormat, TableError};
+use crate::codec::{Reader, Record, Writer};
+use crate::{CancelResult, ConditionOrWriteIndex, DeliveryResult, File, Outcome, RoomKeyFormat, TableError, Upload};
 
 use refusal::{read_refusal, write_refusal};
 
@@ -45,6 +45,11 @@ const SECRET_PUT: u8 = 26;
 const SECRET_DELETED: u8 = 27;
 const ROOM_KEY_ISSUED: u8 = 28;
 const ROOM_KEY_REVOKED: u8 = 29;
+const FILE_WRITTEN: u8 = 30;
+const FILE_DELETED: u8 = 31;
+const UPLOAD_CREATED: u8 = 32;
+const PART_STORED: u8 = 33;
+const ENTRIES_DELETED: u8 = 90;
 
 /// Encodes an outcome for storage. Fails for the outcomes of leasing items, resuming a session and running timers.
 /// Those outcomes are never stored, because a retry computes them again.
@@ -106,6 +111,11 @@ pub(crate) fn write(outcome: &Outcome, writer: &mut Writer) -> Result<(), TableE
             writer.varint(*count);
             writer.varint(*left);
         }
+        Outcome::EntriesDeleted { revision, deleted, more, .. } => {
+            write_kind_and_revision(writer, ENTRIES_DELETED, *revision);
+            writer.varint(*deleted);
+            writer.u8((*more).into());
+        }
         Outcome::EntryPut { revision, .. } => write_kind_and_revision(writer, ENTRY_PUT, *revision),
         Outcome::EntryAdded { revision, sum, .. } => {
             write_kind_and_revision(writer, ENTRY_ADDED, *revision);
@@ -129,6 +139,23 @@ pub(crate) fn write(outcome: &Outcome, writer: &mut Writer) -> Result<(), TableE
         Outcome::RoomKeyRevoked { revision, existed } => {
             write_kind_and_revision(writer, ROOM_KEY_REVOKED, *revision);
             writer.u8((*existed).into());
+        }
+        Outcome::FileWritten { revision, file } => {
+            write_kind_and_revision(writer, FILE_WRITTEN, *revision);
+            writer.bytes(&file.as_deref().map(File::encode).unwrap_or_default());
+        }
+        Outcome::FileDeleted { revision, deleted } => {
+            write_kind_and_revision(writer, FILE_DELETED, *revision);
+            writer.u8((*deleted).into());
+        }
+        Outcome::UploadCreated { revision, upload } => {
+            write_kind_and_revision(writer, UPLOAD_CREATED, *revision);
+            writer.bytes(&upload.encode());
+        }
+        Outcome::PartStored { revision, received_bytes, duplicate } => {
+            write_kind_and_revision(writer, PART_STORED, *revision);
+            writer.varint(*received_bytes);
+            writer.u8((*duplicate).into());
         }
         Outcome::Committed(committed) => {
             writer.u8(COMMITTED);
@@ -230,6 +257,10 @@ fn read_non_commit_outcome(kind: u8, reader: &mut Reader) -> Result<Outcome, Tab
             Outcome::EntryDeleted { revision: reader.revision()?, deleted: reader.flag()?, previous: None }
         }
         SECRET_PUT => Outcome::SecretPut { revision: reader.revision()? },
+        ENTRIES_DELETED => {
+            let (revision, deleted, more) = (reader.revision()?, reader.varint()?, reader.flag()?);
+            Outcome::EntriesDeleted { revision, deleted, more, last: None }
+        }
         SECRET_DELETED => Outcome::SecretDeleted { revision: reader.revision()?, existed: reader.flag()? },
         ROOM_KEY_ISSUED => Outcome::RoomKeyIssued {
             revision: reader.revision()?,
@@ -238,6 +269,21 @@ fn read_non_commit_outcome(kind: u8, reader: &mut Reader) -> Result<Outcome, Tab
             format: RoomKeyFormat::read(reader)?,
         },
         ROOM_KEY_REVOKED => Outcome::RoomKeyRevoked { revision: reader.revision()?, existed: reader.flag()? },
+        FILE_WRITTEN => {
+            let revision = reader.revision()?;
+            let file = reader.bytes()?;
+            let file = if file.is_empty() { None } else { Some(Box::new(File::decode(file)?)) };
+            Outcome::FileWritten { revision, file }
+        }
+        FILE_DELETED => Outcome::FileDeleted { revision: reader.revision()?, deleted: reader.flag()? },
+        UPLOAD_CREATED => {
+            Outcome::UploadCreated { revision: reader.revision()?, upload: Box::new(Upload::decode(reader.bytes()?)?) }
+        }
+        PART_STORED => Outcome::PartStored {
+            revision: reader.revision()?,
+            received_bytes: reader.varint()?,
+            duplicate: reader.flag()?,
+        },
         REFUSED => Outcome::Refused(read_refusal(reader)?),
         _ => return Err(reader.damaged("unknown kind")),
     })

@@ -4,6 +4,7 @@ use conclave_types::{DocumentPath, RoomUid};
 
 use super::changes::{self, PathChange};
 use super::{Document, former};
+use crate::file::write::check_no_file_at;
 use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Outcome, Refusal};
@@ -34,6 +35,7 @@ impl Apply for RenameDocument {
         if state.document_number(room, &to)?.is_some() {
             return Err(Refusal::DocumentExists.into());
         }
+        check_no_file_at(state, room, &to)?;
         let number = document.number;
         former::remember(state, room, number, &from)?;
         document.header.path = to.clone();

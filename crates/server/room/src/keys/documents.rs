@@ -65,6 +65,14 @@ impl Keys {
         self.room_key_range_with_tag(room, Tag::DocumentDirectory)
     }
 
+    /// Returns the part of the directory with the paths that start with `prefix`. Paths have no zero byte to escape.
+    pub fn documents_under(&self, room: RoomUid, prefix: &str) -> Range<Vec<u8>> {
+        let mut first = self.document_directory_key_range(room).start;
+        first.extend_from_slice(prefix.as_bytes());
+        let end = [&first[..], &[0xff]].concat();
+        first..end
+    }
+
     /// Parses the document path from a storage key in the range [`Self::document_directory_key_range`].
     pub fn parse_document_path(&self, key: &[u8]) -> Result<DocumentPath, TableError> {
         parse_trailing_name(self, key)?.ok_or_else(|| damaged("document directory", "key"))

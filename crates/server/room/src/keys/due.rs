@@ -1,6 +1,6 @@
 //! Builds the keys of the timer index (the due index), which lists all timers of a shard by deadline.
 
-use conclave_types::{DocumentNumber, RoomNumber, RoomUid, SessionId, Slot, Timestamp};
+use conclave_types::{ContentId, DocumentNumber, RoomNumber, RoomUid, SessionId, Slot, Timestamp};
 
 use super::{CLASS_DUE, Keys, QueueNumber, take};
 use crate::TableError;
@@ -19,6 +19,8 @@ pub(crate) enum Due {
     Trim(RoomUid),
     /// State entries of a room may have expired.
     Entries(RoomUid),
+    /// An upload may have expired, or the retired content of a file has to be removed.
+    Content(RoomUid, ContentId),
     /// The Yjs clocks and versions of a deleted document have to be removed.
     Dropped(RoomUid, DocumentNumber),
     /// Timer for the expiry of a request id that is stored to detect retries. The bytes are the request's storage key
@@ -75,6 +77,7 @@ const DUE_EXPIRY: u8 = 9;
 const DUE_DEDUPLICATION: u8 = 10;
 const DUE_FORMER: u8 = 11;
 const DUE_ENTRIES: u8 = 12;
+const DUE_CONTENT: u8 = 13;
 
 impl Keys {
     pub fn due(&self, deadline: Timestamp, due: &Due) -> Vec<u8> {
@@ -84,6 +87,7 @@ impl Keys {
             Due::Purge(room) => (DUE_PURGE, *room),
             Due::Trim(room) => (DUE_TRIM, *room),
             Due::Entries(room) => (DUE_ENTRIES, *room),
+            Due::Content(room, _) => (DUE_CONTENT, *room),
             Due::Dropped(room, _) => (DUE_DROPPED, *room),
             Due::Request(_) => (DUE_REQUEST, NO_ROOM),
             Due::Former(_) => (DUE_FORMER, NO_ROOM),
@@ -96,6 +100,7 @@ impl Keys {
             Due::Queue(_, _, queue) => key.extend_from_slice(&queue.0.to_be_bytes()),
             Due::Session(_, session) => key.extend_from_slice(&session.0),
             Due::Dropped(_, document) => key.extend_from_slice(&document.0.to_be_bytes()),
+            Due::Content(_, id) => key.extend_from_slice(&id.0.to_be_bytes()),
             Due::Purge(_) | Due::Trim(_) | Due::Entries(_) => {}
             Due::Request(rest) | Due::Former(rest) => key.extend_from_slice(rest),
         }
@@ -126,6 +131,7 @@ impl Keys {
             DUE_PURGE => Due::Purge(room),
             DUE_TRIM => Due::Trim(room),
             DUE_ENTRIES => Due::Entries(room),
+            DUE_CONTENT => Due::Content(room, ContentId(u64::from_be_bytes(take(&mut rest).ok_or_else(broken)?))),
             DUE_DROPPED => Due::Dropped(room, DocumentNumber(u32::from_be_bytes(take(&mut rest).ok_or_else(broken)?))),
             DUE_REQUEST => Due::Request(std::mem::take(&mut rest).to_vec()),
             DUE_FORMER => Due::Former(std::mem::take(&mut rest).to_vec()),

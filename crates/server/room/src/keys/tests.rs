@@ -19,6 +19,7 @@ fn due() -> impl Strategy<Value = Due> {
         uid().prop_map(Due::Purge),
         uid().prop_map(Due::Trim),
         uid().prop_map(Due::Entries),
+        (uid(), any::<u64>()).prop_map(|(room, id)| Due::Content(room, conclave_types::ContentId(id))),
         (uid(), any::<u32>()).prop_map(|(room, number)| Due::Dropped(room, DocumentNumber(number))),
         any::<Vec<u8>>().prop_map(Due::Request),
         any::<Vec<u8>>().prop_map(Due::Former),

@@ -94,9 +94,22 @@ pub fn list_documents(
     after: Option<DocumentPath>,
     limit: usize,
 ) -> Result<Vec<DocumentView>, TableError> {
+    list_documents_under(reads, group, room, "", after, limit)
+}
+
+/// Like [`list_documents`], for the paths that start with `prefix`.
+pub fn list_documents_under(
+    reads: &(impl TableReads + ?Sized),
+    group: GroupId,
+    room: RoomUid,
+    prefix: &str,
+    after: Option<DocumentPath>,
+    limit: usize,
+) -> Result<Vec<DocumentView>, TableError> {
     let keys = Keys::new(group);
-    let all = keys.document_directory_key_range(room);
-    let from = after.as_ref().map_or(all.start, |path| keys.document_path_index_key(room, path));
+    let all = keys.documents_under(room, prefix);
+    let from = after.as_ref().map(|path| keys.document_path_index_key(room, path)).unwrap_or_default();
+    let from = from.clamp(all.start, all.end.clone());
     let mut documents = Vec::new();
     for pair in reads.scan(&from, &all.end) {
         if documents.len() >= limit {

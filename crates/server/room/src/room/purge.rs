@@ -14,6 +14,7 @@ use crate::codec::Record;
 use crate::document::delete::DeletedDocumentMarker;
 use crate::document::{DocumentMetadata, former};
 use crate::entry::StateHeader;
+use crate::file::purge::release_file_record;
 use crate::keys::{Due, Keys, QueueNumber, QueueTimer, Tag, smallest_greater_key};
 use crate::message::MessageLogSummary;
 use crate::queue::{Backlog, QueueHeader};
@@ -46,6 +47,7 @@ pub(crate) fn purge(
         former::store_yjs_client_ids_of_removed_document(state, room, &path, clients)?;
     }
     for (key, due) in to_delete {
+        release_file_record(state, room, &key)?;
         state.overlay.delete(key);
         for (deadline, due) in due {
             state.unschedule(deadline, &due);

@@ -34,6 +34,8 @@ fn toggle_absolute_and_relative_revision(mut outcome: Outcome, last: Revision) -
     let (Outcome::EntryPut { revision, .. }
     | Outcome::EntryAdded { revision, .. }
     | Outcome::EntryDeleted { revision, .. }
+    | Outcome::FileWritten { revision, .. }
+    | Outcome::FileDeleted { revision, .. }
     | Outcome::Sent { revision, .. }
     | Outcome::Settled { revision, .. }
     | Outcome::Posted { revision }

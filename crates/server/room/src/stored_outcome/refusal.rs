@@ -2,7 +2,7 @@
 //! never change or reuse a code.
 
 use crate::codec::{Reader, Writer};
-use crate::{Refusal, TableError};
+use crate::{FileRefusal, Refusal, TableError};
 
 const DELIVERY_UNKNOWN: u8 = 6;
 
@@ -46,6 +46,7 @@ pub(super) fn write_refusal(refusal: Refusal, writer: &mut Writer) {
         Refusal::RoomKeyLimit => 36,
         Refusal::InviteNotFound => 37,
         Refusal::InviteUsed => 38,
+        Refusal::File(_) => 39,
     });
     match refusal {
         Refusal::DeliveryUnknown { index }
@@ -58,6 +59,7 @@ pub(super) fn write_refusal(refusal: Refusal, writer: &mut Writer) {
         | Refusal::RevisionTooOld { kept_after: revision }
         | Refusal::RevisionAhead { revision } => writer.revision(revision),
         Refusal::TooManyEntries { limit } | Refusal::StateTooLarge { limit } => writer.varint(limit),
+        Refusal::File(refusal) => refusal.write(writer),
         _ => {}
     }
 }
@@ -102,6 +104,7 @@ pub(super) fn read_refusal(reader: &mut Reader) -> Result<Refusal, TableError> {
         36 => Refusal::RoomKeyLimit,
         37 => Refusal::InviteNotFound,
         38 => Refusal::InviteUsed,
+        39 => Refusal::File(FileRefusal::read(reader)?),
         _ => return Err(reader.damaged("unknown refusal")),
     })
 }

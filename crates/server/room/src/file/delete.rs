@@ -1,0 +1,34 @@
+//! Deletes a file. Its content stays for the downloads that have begun.
+
+use super::{changes, retired};
+use crate::state::State;
+use crate::transaction::{Apply, ApplyError, Target};
+use crate::{FileChangeKind, FileWrite, FilesHeader, Outcome, Tables};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DeleteFile {
+    pub write: FileWrite,
+}
+
+impl Apply for DeleteFile {
+    fn target(&self) -> Target<'_> {
+        self.write.target()
+    }
+
+    fn payload_bytes(&self) -> usize {
+        self.write.payload_bytes()
+    }
+
+    fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
+        let DeleteFile { write } = self;
+        FilesHeader::update(state, write.room, |state, header| {
+            let Some(file) = write.find(state)? else {
+                return Ok(Outcome::FileDeleted { revision: state.revision(write.room)?, deleted: false });
+            };
+            state.overlay.delete(state.keys.file(write.room, write.path.as_str()));
+            let revision = changes::record(state, header, &write, FileChangeKind::Deleted, &file.content)?;
+            retired::retire_file(state, header, write.room, &write.path, file)?;
+            Ok(Outcome::FileDeleted { revision, deleted: true })
+        })
+    }
+}
