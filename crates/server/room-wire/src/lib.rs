@@ -8,6 +8,7 @@
 pub mod log;
 
 pub mod entries;
+pub mod files;
 pub mod items;
 pub mod refusal;
 pub mod results;

@@ -93,6 +93,7 @@ pub fn refused(refusal: Refusal) -> ApiError {
             (ErrorReason::KeyNotFound, "the room has no such invite, or the invite has ended: ask for a new one")
         }
         Refusal::InviteUsed => (ErrorReason::InviteUsed, "the invite was already exchanged: ask for a new one"),
+        Refusal::File(refusal) => return crate::files::refused(refusal),
         Refusal::Superseded => (ErrorReason::Superseded, "a newer attachment of this session exists"),
         Refusal::SessionExpired => {
             (ErrorReason::SessionExpired, "the session expired with frames whose outcome is not known any more")
@@ -108,7 +109,7 @@ pub fn refused(refusal: Refusal) -> ApiError {
     ApiError::new(reason, message)
 }
 
-fn write_condition_failed_error(found: &str, revision: Revision) -> ApiError {
+pub(crate) fn write_condition_failed_error(found: &str, revision: Revision) -> ApiError {
     let error = ApiError::new(ErrorReason::ConditionFailed, format!("the condition does not hold: {found}"));
     error.with("field", "condition").with("revision", revision)
 }

@@ -5,15 +5,18 @@
 //! the message.
 
 mod entries;
+mod files;
+mod outbox;
 mod room_keys;
 mod secrets;
 
 use conclave_proto::internal::v1 as wire;
 use conclave_proto::wire::{Fields, Malformed};
 use conclave_room::operation::{
-    AddToEntry, CancelItems, CreateDocument, CreateRoomKey, CreateVersion, DeleteDocument, DeleteEntry, DeleteQueue,
-    DeleteSecret, DeleteVersion, MoveItems, PurgeItems, PutEntry, PutSecret, RecordStreamEventCommand, RedeemInvite,
-    RenameDocument, RevokeRoomKey, UpdateStateLimits,
+    AddToEntry, CancelItems, CreateDocument, CreateRoomKey, CreateUpload, CreateVersion, DeleteDocument, DeleteEntries,
+    DeleteEntry, DeleteFile, DeleteQueue, DeleteSecret, DeleteUpload, DeleteVersion, FinishUpload, KeepFileVersion,
+    MoveFile, MoveItems, PurgeItems, PutEntry, PutFile, PutSecret, RecordStreamEventCommand, RedeemInvite,
+    RenameDocument, RevokeRoomKey, UpdateFileLimits, UpdateOutbox, UpdateStateLimits, UploadPart,
 };
 use conclave_room::{ConsumerStreamEvent, Operation};
 use conclave_types::Revision;
@@ -70,12 +73,23 @@ rare_operations! {
     36 => PutEntry,
     37 => AddToEntry,
     38 => DeleteEntry,
+    80 => DeleteEntries,
     39 => UpdateStateLimits,
     41 => PutSecret,
     42 => DeleteSecret,
     43 => CreateRoomKey,
     44 => RedeemInvite,
     45 => RevokeRoomKey,
+    46 => PutFile,
+    47 => CreateUpload,
+    48 => UploadPart,
+    49 => FinishUpload,
+    50 => DeleteUpload,
+    51 => MoveFile,
+    52 => DeleteFile,
+    53 => UpdateFileLimits,
+    54 => KeepFileVersion,
+    90 => UpdateOutbox,
 }
 
 /// Decodes a message, and refuses it if it has an unknown field at any depth.

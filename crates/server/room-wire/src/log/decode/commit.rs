@@ -58,6 +58,10 @@ fn condition(body: &[u8]) -> Decoded<CommitCondition> {
         Kind::Document(document) => {
             CommitCondition::Document { path: document.name.parse()?, revision: Revision(document.revision) }
         }
+        Kind::File(file) => CommitCondition::File { path: file.name.parse()?, revision: Revision(file.revision) },
+        Kind::Created(entry) => {
+            CommitCondition::Created { key: entry.name.parse()?, revision: Revision(entry.revision) }
+        }
         Kind::Etag(etag) => CommitCondition::Etag(etag),
     })
 }

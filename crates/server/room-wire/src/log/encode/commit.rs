@@ -27,6 +27,8 @@ fn condition(out: &mut Vec<u8>, condition: &CommitCondition) {
             uint(out, 3, delivery.attempt.into());
         }),
         CommitCondition::Document { path, revision } => encode_name_and_revision(out, 4, path.as_bytes(), *revision),
+        CommitCondition::File { path, revision } => encode_name_and_revision(out, 6, path.as_bytes(), *revision),
+        CommitCondition::Created { key, revision } => encode_name_and_revision(out, 7, key.as_bytes(), *revision),
         CommitCondition::Etag(etag) => encode_optional_uint(out, 5, Some(*etag)),
     }
 }

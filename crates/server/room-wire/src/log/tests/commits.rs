@@ -140,7 +140,7 @@ fn write_in_a_commit_is_malformed_unless_it_has_exactly_one_operation_and_no_ori
 fn commit_fails_to_decode_if_a_field_or_a_condition_or_a_write_is_unknown() {
     let unknown = |message, field| Err(DecodeBatchError::UnknownField { message, field });
     assert_eq!(decode_commit(&field(6, &[])), unknown("CommitOperation", 6));
-    assert_eq!(decode_commit(&field(CONDITION, &field(6, &[]))), unknown("CommitCondition", 6));
+    assert_eq!(decode_commit(&field(CONDITION, &field(15, &[]))), unknown("CommitCondition", 15));
     assert_eq!(decode_commit(&field(WRITE, &field(2047, &[]))), unknown("Command", 2047));
 
     let condition = |text| decode_commit(&field(CONDITION, &bytes_from_hex(text)));
