@@ -96,6 +96,9 @@ pub struct HostInstruments {
     pub sync_duration: Histogram,
     pub writes_slowed: Histogram,
     pub writes_refused: Counter,
+    pub file_part_wait: Histogram,
+    pub files_written: Counter,
+    pub files_read: Counter,
     pub tool_calls_opened: Counter,
     pub tool_calls_failed: Counter,
     pub tool_call_data: Counter,
@@ -112,6 +115,9 @@ impl Default for HostInstruments {
             sync_duration: Histogram::new(&metrics::SYNC_DURATION),
             writes_slowed: Histogram::new(&metrics::WRITES_SLOWED),
             writes_refused: Counter::default(),
+            file_part_wait: Histogram::new(&metrics::FILE_PART_WAIT),
+            files_written: Counter::default(),
+            files_read: Counter::default(),
             tool_calls_opened: Counter::default(),
             tool_calls_failed: Counter::default(),
             tool_call_data: Counter::default(),
@@ -129,11 +135,14 @@ impl HostInstruments {
             (&metrics::ENTRY_COMMANDS, &self.entry_commands),
             (&metrics::SYNC_DURATION, &self.sync_duration),
             (&metrics::WRITES_SLOWED, &self.writes_slowed),
+            (&metrics::FILE_PART_WAIT, &self.file_part_wait),
         ];
         for (metric, histogram) in spreads {
             figures.put(metric, &[], Figure::HistogramData(histogram.spread()));
         }
         figures.set(&metrics::WRITES_REFUSED, self.writes_refused.count());
+        figures.set(&metrics::FILES_WRITTEN, self.files_written.count());
+        figures.set(&metrics::FILES_READ, self.files_read.count());
         figures.set(&metrics::TOOL_CALLS_OPENED, self.tool_calls_opened.count());
         figures.set(&metrics::TOOL_CALLS_FAILED, self.tool_calls_failed.count());
         figures.set(&metrics::TOOL_CALL_DATA, self.tool_call_data.count());

@@ -31,8 +31,20 @@ macro_rules! section {
 }
 
 /// All sections, in the order in which `docs/telemetry.md` lists them.
-pub static SECTIONS: [&Section; 11] =
-    [&CLUSTER, &REPLICAS_OF_A_HOST, &WRITES, &STORE, &QUEUES, &TOOLS, &GATEWAY, &EDGES, &CLOCKS, &TLS, &PROCESS];
+pub static SECTIONS: [&Section; 12] = [
+    &CLUSTER,
+    &REPLICAS_OF_A_HOST,
+    &WRITES,
+    &STORE,
+    &QUEUES,
+    &TOOLS,
+    &GATEWAY,
+    &EDGES,
+    &WORKERS,
+    &CLOCKS,
+    &TLS,
+    &PROCESS,
+];
 
 /// The `shard` label. A cluster has at most 4,096 shards, fixed when it is created.
 const BY_SHARD: &[Label] = &[Label { name: "shard", values: Values::Below(4_096) }];
@@ -141,12 +153,20 @@ section! { WRITES "Writes of a host":
         "How long clients' writes were held back because the store was behind. Those that were not are not counted.";
     WRITES_REFUSED "conclave.writes.refused" Counter, Count("write"), &[],
         "Clients' writes that were refused with OVERLOADED because the store was behind.";
+    FILE_PART_WAIT "conclave.file.part.wait" Histogram(TIMES), Seconds, &[],
+        "How long embedded parts of files waited behind other parts, other writes or a follower that catches up.";
 }
 
 section! { STORE "Store of a host":
     STORE_NUMBER "conclave.store.number" Gauge, Count("store"), &[],
         "Number of the store in use: 1 for the host's first store, and the creation time in Unix seconds for a later \
          one.";
+    FILES_EMBEDDED "conclave.file.embedded" Gauge, Bytes, BY_SHARD,
+        "Content of files and uploads that a shard holds, until it is removed; 0 where the shard is not led.";
+    FILES_WRITTEN "conclave.file.written" Counter, Bytes, &[],
+        "Embedded content of files that clients sent to this host.";
+    FILES_READ "conclave.file.read" Counter, Bytes, &[],
+        "Embedded content of files that clients read from this host.";
     STORES_CONDEMNED "conclave.stores.condemned" PersistentCounter, Count("store"), &[],
         "1 if this host has ever replaced a damaged or lost store, else 0. Each further replacement changes only the \
          store's number.";
@@ -252,6 +272,18 @@ section! { EDGES "Edges of a gateway":
         "Size of the state entries that an edge keeps in memory; at most `gateway.mirror_mib`.";
     EDGE_CONFLICTS "conclave.edge.conflicts" Counter, Count("commit"), &[EDGE],
         "Commits that an edge planned again because another writer came first.";
+}
+
+section! { WORKERS "Outboxes and workers":
+    OUTBOX_PENDING "conclave.outbox.pending" Gauge, Count("event"), BY_SHARD,
+        "Events that no worker has handled yet. The shard's leader reports them.";
+    OUTBOX_DROPPED "conclave.outbox.dropped" PersistentCounter, Count("event"), BY_SHARD,
+        "Notifications that were lost because the outbox was full.";
+    JOB_DELAY "conclave.job.delay" Histogram(TIMES), Seconds, &[],
+        "From the time at which a job is due until a worker first starts it. The duration of jobs is that of the \
+         operations of the edge `worker`.";
+    JOBS_RUNNING "conclave.jobs.running" Gauge, Count("job"), &[],
+        "Jobs that this worker is running.";
 }
 
 section! { CLOCKS "Clocks":

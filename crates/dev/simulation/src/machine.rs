@@ -217,6 +217,7 @@ impl Machine {
             raft: settings.raft.clone(),
             token: settings.token.clone(),
             version_interval: Some(conclave_host::DEFAULT_VERSION_INTERVAL),
+            max_shard_file_bytes: conclave_types::file::DEFAULT_MAX_SHARD_FILE_BYTES,
             instruments: Arc::default(),
         };
         let parts = HostResources {

@@ -18,7 +18,9 @@ mod session;
 mod commit;
 mod consumers;
 mod documents;
+mod files;
 mod messaging;
+mod outbox;
 mod participants;
 mod queues;
 mod room_key_lookup;
@@ -28,6 +30,7 @@ mod secrets;
 mod sessions;
 mod state;
 mod toolkits;
+mod uploads;
 
 mod cancel_as_error;
 mod shed;

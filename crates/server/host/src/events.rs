@@ -8,5 +8,6 @@ pub mod changes;
 pub mod commits;
 pub mod ephemeral;
 pub mod feed;
+pub mod files;
 pub mod hub;
 pub mod update;

@@ -17,6 +17,8 @@ mod api;
 mod calls;
 mod documents;
 mod events;
+mod files;
+mod outbox;
 mod presence;
 mod queues;
 mod rooms;

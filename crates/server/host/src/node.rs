@@ -87,6 +87,8 @@ pub struct HostOptions {
     /// Time from the first edit of a document until the host automatically saves a version of the document. `None`
     /// disables automatic versions.
     pub version_interval: Option<Duration>,
+    /// Limit on the content of files that is embedded in each shard that this host leads.
+    pub max_shard_file_bytes: u64,
     /// The host's metrics; shared with the thread that drives the log writer.
     pub instruments: Arc<HostInstruments>,
 }
@@ -174,6 +176,7 @@ impl Host {
             engine: engine.clone(),
             workers: Arc::new(Workers::new(blocking)),
             version_interval: options.version_interval,
+            max_shard_file_bytes: options.max_shard_file_bytes,
             raft: raft.clone(),
             transport: transport.clone(),
             identity,

@@ -2,7 +2,7 @@
 
 use conclave_auth::Claims;
 use conclave_proto::methods::Scope;
-use conclave_types::{DocumentPath, EntryKey, KeyPrefix, KeySelector, QueueName, RoomName};
+use conclave_types::{DocumentPath, EntryKey, FilePath, KeyPrefix, KeySelector, QueueName, RoomName};
 
 use crate::faults::Fault;
 
@@ -13,6 +13,7 @@ pub enum Resource<'a> {
     Queue(&'a QueueName),
     Document(&'a DocumentPath),
     Entry(&'a EntryKey),
+    File(&'a FilePath),
     Secret(&'a EntryKey),
 }
 
@@ -36,6 +37,8 @@ pub fn check(claims: &Claims, scope: Scope, resource: Resource<'_>) -> Result<()
             require_scope_for_selected_keys(claims.may_read_state_entry(key), "state", "name")
         }
         (Scope::StateWrite, Resource::Entry(key)) => check_may_write_entry(claims, key),
+        (Scope::FilesRead, Resource::File(path)) => need(claims.may_read_file(path.as_str()), "files"),
+        (Scope::FilesWrite, Resource::File(path)) => check_may_write_file(claims, path),
         (Scope::SecretsRead, Resource::Secret(name)) => need(claims.may_read_secret(name), "secrets"),
         (Scope::SecretsWrite, Resource::Secret(name)) => need(claims.may_write_secret(name), "secrets, not read-only"),
         (Scope::Keys, _) => need(claims.may_manage_room_keys(), "keys"),
@@ -48,9 +51,14 @@ pub fn check(claims: &Claims, scope: Scope, resource: Resource<'_>) -> Result<()
             | Scope::SyncWrite
             | Scope::StateRead
             | Scope::StateWrite
+            | Scope::FilesRead
+            | Scope::FilesWrite
             | Scope::SecretsRead
             | Scope::SecretsWrite
             | Scope::Project
+            | Scope::ManageRead
+            | Scope::ManageWrite
+            | Scope::System
             | Scope::Operator
             | Scope::Unspecified,
             _,
@@ -68,6 +76,9 @@ pub fn check_room_level_scope(claims: &Claims, scope: Scope) -> Result<(), Fault
 }
 
 pub fn check_room_access(claims: &Claims, room: &RoomName) -> Result<(), Fault> {
+    if !claims.covers_room(room) {
+        room.check_not_system()?;
+    }
     need(claims.covers_room(room), "a grant for this room")
 }
 
@@ -115,6 +126,11 @@ pub fn check_may_write_entry(claims: &Claims, key: &EntryKey) -> Result<(), Faul
     require_scope_for_selected_keys(claims.may_write_state_entry(key), "state, not read-only", "name")
 }
 
+pub fn check_may_write_prefix(claims: &Claims, prefix: &KeyPrefix) -> Result<(), Fault> {
+    let is_allowed = claims.may_write_state_entries_with_prefix(prefix);
+    require_scope_for_selected_keys(is_allowed, "state, not read-only", "prefix")
+}
+
 pub fn check_may_read_prefix(claims: &Claims, prefix: &KeyPrefix, field: &str) -> Result<(), Fault> {
     require_scope_for_selected_keys(claims.may_read_state_entries_with_prefix(prefix), "state", field)
 }
@@ -128,6 +144,14 @@ pub fn check_may_read_key_or_prefix(claims: &Claims, selector: &KeySelector) -> 
 
 pub fn check_may_read_any_entry(claims: &Claims) -> Result<(), Fault> {
     need(claims.may_read_any_state_entry(), "state")
+}
+
+pub fn check_may_write_file(claims: &Claims, path: &FilePath) -> Result<(), Fault> {
+    need(claims.may_write_file(path.as_str()), "files, not read-only")
+}
+
+pub fn check_may_read_any_file(claims: &Claims) -> Result<(), Fault> {
+    need(claims.may_read_any_file(), "files")
 }
 
 pub fn check_may_call_toolkit(claims: &Claims, toolkit: &str) -> Result<(), Fault> {

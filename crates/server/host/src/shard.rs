@@ -24,6 +24,7 @@ use conclave_raft::{Group, Leadership, LeadershipTransferError, PeerAddress, Rea
 use conclave_room::{RoomRecord, RoomState, TableError};
 use conclave_storage::{Engine, EngineView};
 use conclave_telemetry::instruments::HostInstruments;
+use conclave_types::file::DEFAULT_MAX_SHARD_FILE_BYTES;
 use conclave_types::{Clock, FeatureLevel, GroupId, ProjectId, Revision, RoomName, RoomUid, ShardId, Slot, Timestamp};
 use futures::future::BoxFuture;
 use tokio::sync::watch;
@@ -61,6 +62,7 @@ pub struct Shard {
     workers: Arc<Workers>,
     leader_tasks: Vec<LeaderTask>,
     level: ClusterFeatureLevel,
+    max_file_bytes: u64,
     signals: Arc<SharedShardState>,
     leadership_changed: watch::Sender<()>,
     tasks: TaskTracker,
@@ -74,6 +76,7 @@ pub struct ShardBuilder {
     workers: Arc<Workers>,
     leader_tasks: Vec<LeaderTask>,
     level: ClusterFeatureLevel,
+    max_file_bytes: u64,
     leadership_changed: watch::Sender<()>,
 }
 
@@ -81,12 +84,25 @@ impl ShardBuilder {
     /// Creates the builder. `leadership_changed` is notified whenever this replica gains or loses leadership.
     pub fn new(engine: Arc<dyn Engine>, workers: Arc<Workers>, leadership_changed: watch::Sender<()>) -> Self {
         let (signals, level) = (Arc::default(), ClusterFeatureLevel::default());
-        ShardBuilder { signals, engine, workers, leader_tasks: Vec::new(), level, leadership_changed }
+        ShardBuilder {
+            signals,
+            engine,
+            workers,
+            leader_tasks: Vec::new(),
+            level,
+            max_file_bytes: DEFAULT_MAX_SHARD_FILE_BYTES,
+            leadership_changed,
+        }
     }
 
     /// Sets the cluster's feature level. The shard proposes only commands that hosts at this level understand.
     pub fn with_feature_level(self, level: ClusterFeatureLevel) -> Self {
         ShardBuilder { level, ..self }
+    }
+
+    /// Sets the limit on the embedded content of the shard's files.
+    pub fn with_max_file_bytes(self, max_file_bytes: u64) -> Self {
+        ShardBuilder { max_file_bytes, ..self }
     }
 
     /// Sets the tasks to run whenever this replica is the leader.
@@ -113,6 +129,7 @@ impl ShardBuilder {
             workers: self.workers,
             leader_tasks: self.leader_tasks,
             level: self.level,
+            max_file_bytes: self.max_file_bytes,
             signals: self.signals,
             leadership_changed: self.leadership_changed,
             tasks: TaskTracker::new(),
@@ -154,6 +171,22 @@ impl Shard {
     /// Returns the maximum size of a document update that all hosts accept.
     pub fn max_update_bytes(&self) -> usize {
         self.level.max_update_bytes()
+    }
+
+    pub fn max_file_bytes(&self) -> u64 {
+        self.max_file_bytes
+    }
+
+    /// Returns the size of the embedded content for the metrics: 0 on a follower, and if it cannot be read.
+    pub fn led_file_bytes(&self) -> u64 {
+        match self.is_led_here() {
+            true => conclave_room::read::shard_file_bytes(&self.tables(), self.group_id()).unwrap_or_default(),
+            false => 0,
+        }
+    }
+
+    pub fn instruments(&self) -> &HostInstruments {
+        &self.signals.instruments
     }
 
     /// Returns a snapshot of the store, unaffected by later writes.

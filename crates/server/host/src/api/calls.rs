@@ -15,6 +15,7 @@ use super::handler::{self, Admitted, Handler, Opening, StreamHandler};
 use crate::events::feed::{self, Element};
 use crate::faults::Fault;
 use crate::fields;
+use crate::files::pace;
 use crate::serving::Serving;
 use crate::shard::Shard;
 use crate::shard::leadership::LeaderState;
@@ -90,6 +91,7 @@ pub async fn propose(
         Some(request_id) => Origin::Request { project: claims.project.clone(), participant, request_id },
         None => Origin::Call { participant },
     };
+    let _turn = pace::wait_for_turn(shard, leading, &operation).await?;
     let _claim = shard.claim_disk_space(&operation, || match &origin {
         Origin::Request { project, participant, request_id } => {
             read::has_stored_outcome(&shard.tables(), shard.group_id(), (project, participant, &request_id[..]))

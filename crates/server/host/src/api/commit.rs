@@ -92,11 +92,14 @@ fn write_result(outcome: Outcome) -> v1::WriteResult {
     let at = |revision: conclave_types::Revision| v1::WriteResult { revision: revision.0, ..Default::default() };
     match outcome {
         Outcome::EntryAdded { revision, sum, .. } => v1::WriteResult { sum: Some(sum), ..at(revision) },
-        Outcome::EntryDeleted { revision, deleted, .. } => v1::WriteResult { deleted: Some(deleted), ..at(revision) },
+        Outcome::EntryDeleted { revision, deleted, .. } | Outcome::FileDeleted { revision, deleted } => {
+            v1::WriteResult { deleted: Some(deleted), ..at(revision) }
+        }
         Outcome::Sent { first_item, revision, duplicates } => {
             v1::WriteResult { first_item: Some(first_item), duplicates, ..at(revision) }
         }
         Outcome::EntryPut { revision, .. }
+        | Outcome::FileWritten { revision, .. }
         | Outcome::Settled { revision, .. }
         | Outcome::Posted { revision }
         | Outcome::Pushed { revision } => at(revision),

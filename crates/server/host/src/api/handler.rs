@@ -120,8 +120,13 @@ pub fn authorize(ctx: &Context, method: &Method, target: &impl Target) -> Result
 /// Authorizes and validates a unary call or a session frame, and returns the work to do for it.
 pub async fn admit<R: Handler>(ctx: &Context, request: R, target: R::Target) -> Admission<R> {
     let is_resent_write = R::METHOD.kind == Kind::Write && ctx.frame.is_some_and(|frame| frame.is_repeated);
-    match authorize(ctx, &R::METHOD, &target) {
-        Ok(()) => request.admit(ctx, target).await.map(|work| with_wall_times::<R>(ctx, work)),
+    let admitted = match authorize(ctx, &R::METHOD, &target) {
+        // A commit checks the feature level again for each of its writes.
+        Ok(()) => request.admit(ctx, target).await,
+        Err(fault) => Err(fault),
+    };
+    match admitted {
+        Ok(work) => Ok(with_wall_times::<R>(ctx, work)),
         // The client has resent a write that the feature level known to this host does not allow yet. The previous
         // leader may have known a higher level and applied the first attempt. So report an unknown outcome instead of a
         // refusal.

@@ -1,9 +1,9 @@
 //! The kinds of resources, such as rooms, queues and documents, that a request can name in its first protobuf field.
 
 use conclave_proto::resource::{
-    DocumentResource, EntryPath, ParticipantPath, QueuePath, RoomKeyPath, RoomPath, SecretPath,
+    DocumentResource, EntryPath, FileResource, ParticipantPath, QueuePath, RoomKeyPath, RoomPath, SecretPath,
 };
-use conclave_types::{DocumentPath, EntryKey, ParticipantName, QueueName, RoomKeyNumber, RoomName};
+use conclave_types::{DocumentPath, EntryKey, FilePath, ParticipantName, QueueName, RoomKeyNumber, RoomName};
 
 use crate::faults::Fault;
 use crate::scope::Resource;
@@ -59,6 +59,17 @@ impl Target for EntryKey {
 
     fn resource(&self) -> Resource<'_> {
         Resource::Entry(self)
+    }
+}
+
+impl Target for FilePath {
+    fn parse(name: &str) -> Result<(RoomName, Self), Fault> {
+        let FileResource { room, path } = name.parse()?;
+        Ok((room, path))
+    }
+
+    fn resource(&self) -> Resource<'_> {
+        Resource::File(self)
     }
 }
 

@@ -82,6 +82,7 @@ pub async fn list(
 ) -> Result<v1::ListDocumentsResponse, Fault> {
     shard.wait_for_read_consistency(request.consistency).await?;
     let size = fields::page_size(request.page_size)?;
+    let prefix: conclave_types::KeyPrefix = request.prefix.parse()?;
     let mut after = match request.page_token.as_str() {
         "" => None,
         token => Some(
@@ -94,7 +95,8 @@ pub async fn list(
     let tables = crate::shard::tables::EngineTables(&*view);
     let mut listed = Vec::new();
     loop {
-        let step = read::list_documents(&tables, shard.group_id(), room, after, LIST_STEP).map_err(broken)?;
+        let step = read::list_documents_under(&tables, shard.group_id(), room, prefix.as_str(), after, LIST_STEP)
+            .map_err(broken)?;
         let is_last = step.len() < LIST_STEP;
         after = step.last().map(|document| document.path.clone());
         listed.extend(step.into_iter().filter(|document| claims.may_open_document(&document.path)));

@@ -16,10 +16,11 @@ use conclave_proto::time::timestamp;
 use conclave_proto::v1;
 use conclave_proto::v1::document_change::Kind as Happened;
 use conclave_proto::v1::event::Kind;
-use conclave_room::{Change, ChangeKind};
-use conclave_room_wire::entries;
+use conclave_room::{Change, ChangeKind, FileChange};
+use conclave_room_wire::{entries, files};
 use conclave_types::{DocumentPath, ParticipantName, Revision, RoomUid, Timestamp};
 
+use crate::events::files::{FileSubject, forms};
 use crate::events::hub::{Audience, Channel, EventSubject, Hub, PublishedEvent};
 use crate::events::update::Update;
 
@@ -69,24 +70,38 @@ fn channel_for_change(kind: &ChangeKind) -> Channel {
         | ChangeKind::DocumentDeleted { document, .. } => Channel::Document(*document),
         ChangeKind::MessagePosted { .. } => Channel::Messages,
         ChangeKind::EntryChanged { .. } => Channel::State,
-        ChangeKind::QueueChanged { .. } | ChangeKind::QueueDeleted { .. } => Channel::Room,
+        ChangeKind::QueueChanged { .. } | ChangeKind::QueueDeleted { .. } | ChangeKind::FileChanged(_) => Channel::Room,
     }
 }
 
 /// Converts a change to the event to publish. A large document update becomes several events, one for each part.
 fn published(change: &Change) -> impl Iterator<Item = Arc<PublishedEvent>> {
-    let about = about(&change.kind);
-    encoded(change).into_iter().map(move |event| {
+    let (events, file_events) = match &change.kind {
+        ChangeKind::FileChanged(file) => (Vec::new(), file_events(change, file)),
+        _ => (encoded(change), Vec::new()),
+    };
+    let events = events.into_iter().map(move |event| (about(&change.kind), event));
+    events.chain(file_events).map(move |(about, event)| {
         Arc::new(PublishedEvent {
             revision: change.revision,
             commit_revision: change.commit_revision,
             origin: change.session,
             audience: Audience::All,
-            about: about.clone(),
+            about,
             ends_channel: matches!(change.kind, ChangeKind::DocumentDeleted { .. }),
             event: event.with_commit_revision(change.commit_revision.0),
         })
     })
+}
+
+/// Encodes each form in which watchers may see the change of a file.
+fn file_events(change: &Change, file: &FileChange) -> Vec<(EventSubject, EncodedEvent)> {
+    let encode = |(subject, form)| {
+        let kind = ChangeKind::FileChanged(form);
+        let event = small(change.revision, Some(change.time), change.participant.as_ref(), &kind)?;
+        Some((EventSubject::File(Arc::new(subject)), event))
+    };
+    forms(file).into_iter().filter_map(encode).collect()
 }
 
 /// Returns what a change affects, such as a document path or an entry key. Subscribers filter events by this value.
@@ -98,6 +113,7 @@ pub fn about(kind: &ChangeKind) -> EventSubject {
         ChangeKind::DocumentRenamed { from, to, .. } => EventSubject::Renamed { from: from.clone(), to: to.clone() },
         ChangeKind::MessagePosted { .. } => EventSubject::Messages,
         ChangeKind::EntryChanged { key, .. } => EventSubject::Entry(key.clone()),
+        ChangeKind::FileChanged(change) => EventSubject::File(Arc::new(FileSubject::of(change))),
         ChangeKind::QueueChanged { .. } | ChangeKind::QueueDeleted { .. } => EventSubject::Queues,
     }
 }
@@ -123,6 +139,7 @@ fn encoded(change: &Change) -> Vec<EncodedEvent> {
         | ChangeKind::DocumentRenamed { .. }
         | ChangeKind::DocumentDeleted { .. }
         | ChangeKind::EntryChanged { .. }
+        | ChangeKind::FileChanged(_)
         | ChangeKind::QueueChanged { .. }
         | ChangeKind::QueueDeleted { .. } => {
             small(*revision, Some(*time), participant.as_ref(), kind).into_iter().collect()
@@ -152,6 +169,7 @@ pub fn small(
             Kind::QueueChange(v1::QueueChange { queue: queue.to_string(), deleted: true, ..Default::default() })
         }
         ChangeKind::EntryChanged { key, change } => entries::change(key, change.clone()),
+        ChangeKind::FileChanged(change) => files::change(change),
         ChangeKind::MessagePosted { .. } | ChangeKind::DocumentUpdated { .. } => return None,
     };
     Some(EncodedEvent::of(&v1::Event {

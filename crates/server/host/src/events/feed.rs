@@ -35,7 +35,7 @@ mod turns;
 use std::sync::Arc;
 
 use conclave_proto::v1;
-use conclave_types::{Clocks, DocumentPath, KeySelector, Revision};
+use conclave_types::{Clocks, DocumentPath, KeyPrefix, KeySelector, Revision};
 use tokio::sync::Notify;
 
 use crate::faults::Fault;
@@ -69,6 +69,10 @@ pub enum Subject {
     },
     /// Deliveries of a queue, for one of its consumers.
     Deliveries(Consume),
+    /// Changes of the files under a prefix.
+    Files {
+        prefix: KeyPrefix,
+    },
     /// Entries of the key-value state.
     Entries {
         selector: KeySelector,
@@ -118,6 +122,11 @@ pub async fn open_with_shared_document_permits(
     let kind = match subject {
         Subject::Room { topics } => {
             let topics = room::Topics::of(&at.claims, &topics)?;
+            at.check_room_had_revision(after).await?;
+            Kind::Room(Box::new(room::RoomFeed::open(at, topics, after, wake)))
+        }
+        Subject::Files { prefix } => {
+            let topics = Topics { file_prefix: Some(prefix), ..Topics::of(&at.claims, &[v1::Topic::Files])? };
             at.check_room_had_revision(after).await?;
             Kind::Room(Box::new(room::RoomFeed::open(at, topics, after, wake)))
         }

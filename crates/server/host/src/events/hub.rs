@@ -35,6 +35,8 @@ use conclave_types::{DocumentNumber, DocumentPath, EntryKey, Revision, RoomUid, 
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 
+use super::files::FileSubject;
+
 use pacer::Pacer;
 
 /// Limits on the number and the total size of the recent events that the hub keeps in memory for slow listeners. The
@@ -69,6 +71,7 @@ pub enum EventSubject {
     Participants,
     Ephemeral,
     Entry(EntryKey),
+    File(Arc<FileSubject>),
     /// A marker that tells state watchers that all entry changes up to the marker's revision have been published.
     Progress,
 }

@@ -1,7 +1,7 @@
 //! Exports a host's metrics: as Prometheus text on the internal listener, and to a collector.
 //!
 //! Values are computed on each request from the host's status, the cluster table and the shard leaders' queue counters.
-//! A request reads only one record from the store for each shard that this host leads. The endpoint exposes only
+//! A request reads only two records from the store for each shard that this host leads. The endpoint exposes only
 //! numbers, so it does not require the cluster token.
 
 mod cluster;
@@ -36,12 +36,16 @@ impl Source for Admin {
         for queues in self.queue_metrics() {
             add_queue_metrics(figures, &queues);
         }
+        for shard in self.serving.shards.read().values() {
+            figures.set_with_label(&FILES_EMBEDDED, LabelValue::Number(shard.id().0.into()), shard.led_file_bytes());
+        }
         figures.set(&STORE_PRESSURE, (self.engine.pressure() * 100.0).round() as u64);
         if let Some(space) = self.engine.disk_space() {
             figures.set(&DISK_FREE, space.free_bytes);
             figures.set(&DISK_RESERVE, space.reserve_bytes);
         }
         crate::maintenance::clocks::add_metrics(figures, &self.serving);
+        crate::outbox::add_metrics(figures, &self.serving);
         self.serving.instruments.read(figures);
         process::read(figures);
     }

@@ -40,6 +40,7 @@ pub struct ReplicaManager {
     pub engine: Arc<dyn Engine>,
     pub workers: Arc<Workers>,
     pub version_interval: Option<Duration>,
+    pub max_shard_file_bytes: u64,
     pub raft: Arc<RaftNode>,
     pub transport: Arc<GrpcTransport>,
     pub identity: Arc<LocalIdentity>,
@@ -160,6 +161,7 @@ impl ReplicaManager {
         let seed =
             ShardBuilder::new(self.engine.clone(), self.workers.clone(), self.serving.leadership_changed.clone())
                 .with_leader_tasks(self.version_interval.map(autosave::task))
+                .with_max_file_bytes(self.max_shard_file_bytes)
                 .with_feature_level(ClusterFeatureLevel::of(self.serving.table.clone()))
                 .with_instruments(self.serving.instruments.clone());
         match self.raft.open(id.group(), replica, seed.machine(id.group())).await {

@@ -48,6 +48,10 @@ fn adds_data(operation: &Operation) -> bool {
         | Operation::PostMessage(_)
         | Operation::PutEntry(_)
         | Operation::AddToEntry(_)
+        | Operation::PutFile(_)
+        | Operation::CreateUpload(_)
+        | Operation::UploadPart(_)
+        | Operation::MoveFile(_)
         | Operation::PutSecret(_)
         | Operation::CreateRoomKey(_)
         | Operation::RedeemInvite(_) => true,
@@ -69,9 +73,16 @@ fn adds_data(operation: &Operation) -> bool {
         | Operation::DeleteDocument(_)
         | Operation::DeleteVersion(_)
         | Operation::DeleteEntry(_)
+        | Operation::DeleteEntries(_)
         | Operation::UpdateStateLimits(_)
+        | Operation::FinishUpload(_)
+        | Operation::DeleteUpload(_)
+        | Operation::DeleteFile(_)
+        | Operation::UpdateFileLimits(_)
+        | Operation::KeepFileVersion(_)
         | Operation::DeleteSecret(_)
         | Operation::RevokeRoomKey(_)
+        | Operation::UpdateOutbox(_)
         | Operation::Advance(_) => false,
     }
 }

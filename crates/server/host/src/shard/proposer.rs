@@ -31,6 +31,7 @@ use tracing::error;
 
 use self::anticipation::Anticipation;
 use crate::faults::{Fault, OVERLOADED_RETRY};
+use crate::files::pace::UploadPace;
 use crate::queues::waiters::Waiters;
 use crate::shard::level::ClusterFeatureLevel;
 use crate::shard::time::ShardTime;
@@ -106,6 +107,7 @@ pub struct Proposer {
     queue: mpsc::UnboundedSender<Proposal>,
     room: Arc<Semaphore>,
     write_throttle: Arc<WriteThrottle>,
+    pub upload_pace: Arc<UploadPace>,
 }
 
 impl Proposer {
@@ -113,7 +115,10 @@ impl Proposer {
         #[expect(clippy::disallowed_methods, reason = "bounded by the room that each proposal holds")]
         let (queue, proposals) = mpsc::unbounded_channel();
         let room = Arc::new(Semaphore::new(MAX_QUEUED_COMMANDS));
-        (Proposer { queue, room: room.clone(), write_throttle }, ProposerLoop { proposals, room, waiters })
+        (
+            Proposer { queue, room: room.clone(), write_throttle, upload_pace: Arc::default() },
+            ProposerLoop { proposals, room, waiters },
+        )
     }
 
     /// Queues commands that must go into the same log entry. Waits while the proposal queue is full. Cancel-safe: if
@@ -156,6 +161,7 @@ impl Proposer {
         room: OwnedSemaphorePermit,
         passage: Passage,
     ) -> Result<Outcomes, ProposalFailure> {
+        self.upload_pace.observe(&commands);
         let (answer, answered) = oneshot::channel();
         let outcomes = commands.iter().map(Command::outcomes).sum();
         let proposal = Proposal { commands, outcomes, room, answer, passage };

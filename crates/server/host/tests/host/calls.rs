@@ -116,6 +116,10 @@ impl Caller {
         StateServiceClient::new(self.channel.clone())
     }
 
+    pub fn files(&self) -> v1::file_service_client::FileServiceClient<Channel> {
+        v1::file_service_client::FileServiceClient::new(self.channel.clone())
+    }
+
     pub fn consumers(&self) -> ConsumerServiceClient<Channel> {
         ConsumerServiceClient::new(self.channel.clone())
     }

@@ -395,6 +395,7 @@ impl HostState {
             raft: RaftOptions::for_tests(),
             token: cluster_token(),
             version_interval: self.version_interval,
+            max_shard_file_bytes: conclave_types::file::DEFAULT_MAX_SHARD_FILE_BYTES,
             instruments: Arc::default(),
         };
         let (engine, clock) = (self.engine.clone(), self.clock.clone());

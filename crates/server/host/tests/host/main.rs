@@ -13,6 +13,7 @@ mod commits;
 mod disk_reserve;
 mod documents;
 mod feeds;
+mod files;
 mod leadership;
 mod messaging;
 mod presence;

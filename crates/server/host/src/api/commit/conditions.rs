@@ -1,13 +1,14 @@
 //! Validates and authorizes the conditions of a commit.
 
-use conclave_proto::methods::Scope;
+use conclave_proto::methods::{Call, Scope};
 use conclave_proto::v1;
 use conclave_proto::v1::commit_condition::Kind;
 use conclave_room::CommitCondition;
-use conclave_types::{DeliveryId, Revision};
+use conclave_types::{DeliveryId, FilePath, Revision};
 
 use super::resolve;
 use crate::api::context::Context;
+use crate::api::handler::authorize;
 use crate::api::target::Target;
 use crate::faults::Fault;
 use crate::rooms;
@@ -15,7 +16,7 @@ use crate::scope::{self, Resource};
 use crate::state::requests::unchanged_prefix;
 
 pub(super) async fn admit(ctx: &Context, asked: v1::CommitCondition) -> Result<CommitCondition, Fault> {
-    let rule = "must set entry, unchanged, delivery, document or etag";
+    let rule = "must set entry, unchanged, delivery, document, file or etag";
     Ok(match asked.kind.ok_or_else(|| Fault::field_invalid("kind", rule))? {
         Kind::Entry(v1::EntryRevision { name, revision }) => CommitCondition::Entry {
             key: readable(ctx, &name, "name", Scope::StateRead)?,
@@ -34,6 +35,12 @@ pub(super) async fn admit(ctx: &Context, asked: v1::CommitCondition) -> Result<C
             path: readable(ctx, &name, "name", Scope::SyncRead)?,
             revision: Revision(revision),
         },
+        Kind::File(v1::FileRevision { name, revision }) => {
+            let path: FilePath = resolve(ctx, &name, "name")?;
+            // This also refuses the condition while some hosts could not apply it.
+            authorize(ctx, &v1::GetFileRequest::METHOD, &path)?;
+            CommitCondition::File { path, revision: Revision(revision) }
+        }
         Kind::Etag(etag) => {
             scope::check(&ctx.claims, Scope::RoomsRead, Resource::Room)?;
             let etag = rooms::etag(ctx.room, &etag)?;

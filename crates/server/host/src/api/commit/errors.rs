@@ -3,7 +3,7 @@
 use base64::prelude::{BASE64_STANDARD, Engine};
 use conclave_proto::v1;
 use conclave_proto::v1::{ErrorReason, commit_condition, commit_write};
-use conclave_room::{CommitCondition, ConditionOrWriteIndex, Refusal};
+use conclave_room::{CommitCondition, ConditionOrWriteIndex, FileRefusal, Refusal};
 use conclave_room_wire::refusal::refused;
 use conclave_types::{EntryKey, Revision};
 
@@ -35,6 +35,7 @@ impl ConditionOrWritePath {
             commit_condition::Kind::Delivery(_) => "delivery",
             commit_condition::Kind::Document(_) => "document",
             commit_condition::Kind::Etag(_) => "etag",
+            commit_condition::Kind::File(_) => "file",
         });
         ConditionOrWritePath { list: "conditions", index, kind }
     }
@@ -49,6 +50,10 @@ impl ConditionOrWritePath {
             commit_write::Kind::NackDeliveries(_) => "nack_deliveries",
             commit_write::Kind::PostMessage(_) => "post_message",
             commit_write::Kind::PushUpdate(_) => "push_update",
+            commit_write::Kind::PutFile(_) => "put_file",
+            commit_write::Kind::FinishUpload(_) => "finish_upload",
+            commit_write::Kind::MoveFile(_) => "move_file",
+            commit_write::Kind::DeleteFile(_) => "delete_file",
         });
         ConditionOrWritePath { list: "writes", index, kind }
     }
@@ -135,7 +140,7 @@ fn fault_for_refused_write(refusal: Refusal) -> Fault {
         | Refusal::DeliveryAlreadyDone { index } => fault.with("field", format!("deliveries[{index}]")),
         // Remove the metadata key `field` from these errors. Here its value is the name of a limit of the room, and not
         // the name of a field of the write.
-        Refusal::TooManyEntries { .. } | Refusal::StateTooLarge { .. } => {
+        Refusal::TooManyEntries { .. } | Refusal::StateTooLarge { .. } | Refusal::File(FileRefusal::Full { .. }) => {
             fault.metadata.remove("field");
             fault
         }

@@ -7,7 +7,7 @@
 //! - the creations, renames and deletions of documents;
 //! - the updates of each document;
 //! - the latest state of each queue;
-//! - the changes of key-value entries.
+//! - the changes of key-value entries and of files.
 //!
 //! The reader works in steps, and each step reads from one snapshot of the store. A document's metadata and its updates
 //! are therefore consistent, even if the document is compacted meanwhile. Between steps, the reader holds only its
@@ -19,6 +19,7 @@
 
 mod documents;
 mod entries;
+mod files;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -44,6 +45,7 @@ use crate::shard::tables::{EngineTables, SnapshotTables};
 
 use documents::Documents;
 use entries::EntryChangeReader;
+use files::FileChangeReader;
 
 pub struct History {
     /// The room's revision when the subscriber began to catch up. The catch-up reads stored events only up to this
@@ -60,6 +62,7 @@ pub struct History {
     queues: VecDeque<(Revision, QueueView)>,
     documents: Documents,
     entries: Option<EntryChangeReader>,
+    files: Option<FileChangeReader>,
 }
 
 struct Messages {
@@ -77,6 +80,7 @@ enum StoredEventSource {
     Message,
     Queue,
     Entry,
+    File,
 }
 
 /// A consistent snapshot of the store, for reading one room's stored events.
@@ -115,6 +119,7 @@ impl History {
             queues: VecDeque::new(),
             documents: Documents::default(),
             entries: topics.state.then(|| EntryChangeReader::after(after)),
+            files: topics.files.then(|| FileChangeReader::after(after)),
         };
         if topics.documents {
             let limit = MAX_DOCUMENT_CHANGES as usize;
@@ -160,6 +165,11 @@ impl History {
             self.read_messages(view, backlog)?;
             if let Some(entries) = &mut self.entries
                 && let Some(lost_to) = entries.refill(view.at, &SnapshotTables(view.view.clone()), self.upto)?
+            {
+                self.queue_missing_events_marker(lost_to, backlog);
+            }
+            if let Some(files) = &mut self.files
+                && let Some(lost_to) = files.refill(view.at, topics, &SnapshotTables(view.view.clone()), self.upto)?
             {
                 self.queue_missing_events_marker(lost_to, backlog);
             }
@@ -211,7 +221,9 @@ impl History {
         let queue = self.queues.front().map(|(revision, _)| (*revision, StoredEventSource::Queue));
         let entry = self.entries.as_ref().and_then(|entries| entries.waiting.front());
         let entry = entry.map(|change| (change.revision, StoredEventSource::Entry));
-        [change, document, message, queue, entry].into_iter().flatten().min()
+        let file = self.files.as_ref().and_then(|files| files.waiting.front());
+        let file = file.map(|(revision, _)| (*revision, StoredEventSource::File));
+        [change, document, message, queue, entry, file].into_iter().flatten().min()
     }
 
     fn take(
@@ -242,6 +254,11 @@ impl History {
             StoredEventSource::Entry => {
                 if let Some(change) = self.entries.as_mut().and_then(|entries| entries.waiting.pop_front()) {
                     backlog.push_event(revision, EncodedEvent::of(&conclave_room_wire::entries::event(change)));
+                }
+            }
+            StoredEventSource::File => {
+                if let Some((_, event)) = self.files.as_mut().and_then(|files| files.waiting.pop_front()) {
+                    backlog.push_event(revision, event);
                 }
             }
             StoredEventSource::Queue => {

@@ -2,12 +2,13 @@
 
 use conclave_auth::Claims;
 use conclave_proto::v1::Topic;
+use conclave_types::{FilePath, KeyPrefix};
 
 use crate::events::hub::EventSubject;
 use crate::faults::Fault;
 use crate::scope;
 
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Topics {
     /// True to include document events, but only for the paths that the caller may open.
     pub documents: bool,
@@ -16,6 +17,10 @@ pub struct Topics {
     pub participants: bool,
     /// True to include changes of the room's key-value state, but only for the keys that the caller may read.
     pub state: bool,
+    /// True to include changes of files, but only for the paths that the caller may read.
+    pub files: bool,
+    /// Limits the changes of files to the paths with this prefix.
+    pub file_prefix: Option<KeyPrefix>,
 }
 
 impl Topics {
@@ -29,6 +34,8 @@ impl Topics {
                 queues: claims.may_list_queues(),
                 participants: claims.may_list_participants(),
                 state: claims.may_read_any_state_entry(),
+                files: claims.may_read_any_file(),
+                file_prefix: None,
             });
         }
         let mut topics = Topics::default();
@@ -54,6 +61,10 @@ impl Topics {
                     scope::check_may_read_any_entry(claims)?;
                     topics.state = true;
                 }
+                Topic::Files => {
+                    scope::check_may_read_any_file(claims)?;
+                    topics.files = true;
+                }
                 Topic::Unspecified => return Err(Fault::field_invalid("topics", "holds a value that is not a Topic")),
             }
         }
@@ -68,6 +79,11 @@ impl Topics {
         topics.iter().map(topic).collect()
     }
 
+    pub fn sees_file(&self, path: &FilePath, claims: &Claims) -> bool {
+        let is_watched = self.file_prefix.as_ref().is_none_or(|prefix| path.as_str().starts_with(prefix.as_str()));
+        self.files && is_watched && claims.may_read_file(path.as_str())
+    }
+
     /// True if the subscriber should receive an event with this subject. Always false for events about participants,
     /// which reach the subscriber through a separate channel.
     pub fn want(&self, about: &EventSubject, claims: &Claims) -> bool {
@@ -79,6 +95,7 @@ impl Topics {
             EventSubject::Messages => self.messages,
             EventSubject::Queues => self.queues,
             EventSubject::Entry(key) => self.state && claims.may_read_state_entry(key),
+            EventSubject::File(subject) => subject.suits(|path| self.sees_file(path, claims)),
             EventSubject::Participants | EventSubject::Ephemeral | EventSubject::Progress => false,
         }
     }

@@ -1,0 +1,8 @@
+//! The leader's part of files: validating requests, pacing uploads, and answering reads.
+
+pub mod requests;
+
+pub mod pace;
+
+pub mod download;
+pub mod reads;
