@@ -35,7 +35,7 @@ async fn record_history_without_faults(clients: Vec<Client>) -> Result<History> 
         let tally = recorder.tally();
         let lacking = demand.describe_operation_count_shortfalls(&tally);
         ensure!(lacking.is_empty(), "{lacking:?}");
-        for event in Tally::state_and_commit_event_names() {
+        for event in Tally::state_and_commit_event_names().chain(Tally::FILE_EVENTS) {
             ensure!(tally.sights.get(event).is_some_and(|count| *count >= RARE_EVENTS), "too rare: {event}");
         }
         Ok(())
@@ -67,6 +67,10 @@ async fn checker_accepts_a_valid_history_and_rejects_each_mutation() {
             let found = violations(&falsified);
             ensure!(found.iter().any(|violation| violation.invariant == invariant), "not caught: {what}: {found:?}");
         }
+        let mut falsified = history.clone();
+        let (_, revision) = history.files.acknowledged().next().context("no file was changed")?;
+        falsified.files.changes.as_mut().context("the files were not read back")?.remove(&revision);
+        ensure!(!violations(&falsified).is_empty(), "not caught: a lost change of a file");
         let alarming = cluster.lock().await.panics();
         ensure!(alarming.is_empty(), "{alarming:?}");
         Ok(())

@@ -19,6 +19,7 @@ mod deliveries;
 mod denied;
 mod documents;
 mod evidence;
+mod files;
 mod followers;
 mod groups;
 mod leases;
@@ -63,7 +64,7 @@ pub enum Verdict {
 type Check = fn(&History, usize) -> Vec<String>;
 
 /// All invariants, with their names and check functions.
-pub const INVARIANTS: [(&str, Check); 29] = [
+pub const INVARIANTS: [(&str, Check); 32] = [
     ("revisions agree with real time", order::check_real_time_order),
     ("one revision for each change", order::unique),
     ("acknowledged messages are in the log", acknowledged::messages),
@@ -105,6 +106,9 @@ pub const INVARIANTS: [(&str, Check); 29] = [
     ("each acknowledged item has one result", |history, room| {
         commits::run(history, room, commits::workers::check_result_counters)
     }),
+    ("each change of a file comes from one write", |history, room| files::run(history, room, files::check_writes)),
+    ("listings show the latest files", |history, room| files::run(history, room, files::check_listings)),
+    ("files keep their bytes", |history, room| files::run(history, room, |files| files.corruptions.clone())),
 ];
 
 /// Checks a run's history. `demand` is the minimum activity required for the run to pass.

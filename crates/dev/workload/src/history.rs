@@ -5,6 +5,7 @@
 //! these types (see `tests/README.md`), so that other tools can check it too.
 
 mod commit;
+mod file;
 mod queue;
 mod rare_call;
 mod state;
@@ -21,6 +22,7 @@ pub use commit::{
     Commit, CommitEvent, CommitEventKind, CommitHistory, CommitReply, CommitWatcherRecord, CommitWrite,
     FinalCommitRoomState, Listing, ReceivedEventBatch, WatchMethod, WorkerDelivery, result_key,
 };
+pub use file::{FileChange, FileHistory, FileListing, FileOutcome, FileWrite};
 pub use queue::{
     Consumption, DeadLetter, DeadLetterReason, Failure, ItemOptions, QueueRules, Received, StreamDelivery, numbered,
 };
@@ -55,6 +57,8 @@ pub struct History {
     pub watches: Vec<Watch>,
     #[serde(default)]
     pub commits: CommitHistory,
+    #[serde(default)]
+    pub files: FileHistory,
     pub faults: Vec<Fault>,
     /// The final state of each room.
     pub endings: Vec<Ending>,
@@ -281,6 +285,7 @@ impl History {
             consumptions: Vec::new(),
             watches: Vec::new(),
             commits: CommitHistory::default(),
+            files: FileHistory::default(),
             faults: Vec::new(),
             endings: Vec::new(),
         }

@@ -1,5 +1,5 @@
 //! The workload that every fault test runs. Several rooms each get clients that write, consume queue items, edit
-//! documents, read, subscribe to messages and use key-value state. One more room gets the clients that send commits.
+//! documents, read, subscribe to messages and use key-value state. Two more rooms get the clients of commits and files.
 //!
 //! Each of these clients is an *actor*: a task that a timer wakes at a fixed interval. One wake-up is called a *turn*.
 //! On each turn the actor makes one request or a small burst of requests, and records the outcome. A request without a
@@ -18,6 +18,7 @@ mod delivery_actions;
 mod editor;
 mod ending;
 pub mod expiries;
+mod files;
 mod listeners;
 mod poster;
 mod queues;
@@ -118,6 +119,7 @@ impl Workload {
         let mut workload = Workload::prepare(clients, load, queues::rules()).await?;
         let first = workload.clients.first().context("a load needs a client")?;
         create(first, RARE_ROOM).await?;
+        create(first, files::ROOM).await?;
         commits::create_room_and_queue(first).await?;
         for room in &workload.load.rooms {
             queues::create_queue_with_few_attempts(first, &format!("rooms/{room}")).await?;
@@ -134,6 +136,7 @@ impl Workload {
             workload.start_state_actors(room, &stopped);
         }
         commits::start_actors(&mut workload);
+        files::start_actors(&mut workload);
         Ok(workload)
     }
 

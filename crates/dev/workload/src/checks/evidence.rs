@@ -36,6 +36,7 @@ pub struct Demand {
     pub faults_in_all: u64,
 }
 
+const MANY_FILE_WRITES: usize = 100;
 /// Name of the activity counter for large queue items whose send was acknowledged.
 const LARGE: &str = "large item";
 /// Names of the activity counters for the events of key-value state.
@@ -118,6 +119,10 @@ impl Demand {
         if history.commits.ending.is_none() && !history.commits.commits.is_empty() {
             missing.push("the room of the commits was not read back".to_owned());
         }
+        // A cluster with old hosts serves no files, so only a run that tried many writes must have succeeded.
+        if history.files.writes.len() >= MANY_FILE_WRITES && history.files.acknowledged().next().is_none() {
+            missing.push("no change of a file was acknowledged".to_owned());
+        }
         let without = |what: &str, room: usize| format!("room {room} was not read back: {what}");
         for room in 0..history.rooms.len() {
             match history.endings.get(room) {
@@ -141,6 +146,9 @@ impl Tally {
     /// Names of the commit-related events that the checker counts. In a short run, some of these events may never
     /// occur.
     pub const COMMIT_EVENTS: [&str; 7] = counts::EVENTS;
+
+    /// Names of the events with files that the checker counts.
+    pub const FILE_EVENTS: [&str; 2] = ["acknowledged change of a file", "verified download"];
 
     /// Returns the names of the [`Tally::STATE_EVENTS`] and the [`Tally::COMMIT_EVENTS`].
     pub fn state_and_commit_event_names() -> impl Iterator<Item = &'static str> {
@@ -169,6 +177,8 @@ impl Tally {
         tally.count_state_events(history);
         tally.operations.insert(counts::COMMIT, counts::outcomes(&history.commits));
         tally.sights.extend(counts::EVENTS.into_iter().zip(counts::events(&history.commits)));
+        let file_events = [history.files.acknowledged().count() as u64, history.files.downloads];
+        tally.sights.extend(Tally::FILE_EVENTS.into_iter().zip(file_events));
         for fault in &history.faults {
             *tally.faults.entry(fault.kind.clone()).or_default() += 1;
         }

@@ -27,7 +27,7 @@ use super::listeners::Copy;
 use super::queues::{QUEUES, dead_letters};
 use super::recorder::Recorder;
 use super::reply::CallResult;
-use super::{DOCUMENTS, commits, document_name, queue_name, state};
+use super::{DOCUMENTS, commits, document_name, files, queue_name, state};
 use crate::dice::Dice;
 use crate::history::{Answer, Call, DeadLetter, Delivery, DocumentCopy, Ending, Transcript};
 use crate::news::root_text_from_json;
@@ -68,6 +68,9 @@ pub async fn read(
     commits::read_back(&actor_for_final_phase(client, recorder, 0, commits::ROOM_NAME))
         .await
         .context("read the commits back")?;
+    files::read_back(&actor_for_final_phase(client, recorder, 0, files::ROOM_NAME))
+        .await
+        .context("read the files back")?;
     Ok((transcripts, endings))
 }
 

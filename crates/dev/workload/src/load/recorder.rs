@@ -13,8 +13,8 @@ use conclave_types::Clock;
 use super::MAX_OPERATIONS;
 use crate::checks::Tally;
 use crate::history::{
-    Call, CommitHistory, Consumption, Fault, History, InfrequentCall, InfrequentOperationRecord, Operation, Outcome,
-    QueueRules, RareOutcome, StreamDelivery, Watch,
+    Call, CommitHistory, Consumption, Fault, FileHistory, History, InfrequentCall, InfrequentOperationRecord,
+    Operation, Outcome, QueueRules, RareOutcome, StreamDelivery, Watch,
 };
 
 pub struct Recorder {
@@ -131,6 +131,11 @@ impl Recorder {
     /// recorder.
     pub fn with_commit_history<T>(&self, update: impl FnOnce(&mut CommitHistory) -> T) -> T {
         update(&mut self.lock().commits)
+    }
+
+    /// Like [`Self::with_commit_history`], for the record of files.
+    pub fn with_file_history<T>(&self, update: impl FnOnce(&mut FileHistory) -> T) -> T {
+        update(&mut self.lock().files)
     }
 
     /// Records the invocation of one of the less frequent operations.
