@@ -2,6 +2,7 @@
 
 pub mod commits;
 pub mod documents;
+mod files;
 mod from_frame;
 mod limits;
 pub mod messages;
@@ -112,6 +113,7 @@ pub fn table(place: &Fixture) -> Vec<Call> {
     all.extend(participants::others());
     all.extend(queues::table());
     all.extend(state::table());
+    all.extend(files::table());
     all.extend(commits::table());
     all.extend(state_scopes::table(place));
     all.extend(scopes::matrix(place));
