@@ -1,7 +1,9 @@
 //! Holds the board of a meshwork: an in-memory copy of its small records, such as agents and inboxes. Applies changes
 //! to the board, and does no I/O.
 
+mod delivery;
 mod mail;
+mod retention;
 mod tasks;
 #[cfg(test)]
 mod tests;
@@ -12,11 +14,14 @@ use conclave_proto::v1::Entry;
 use serde::de::DeserializeOwned;
 
 use crate::error::{Code, Error, Result};
-use crate::records::{Agent, Assignment, BOARD, EVERYBODY, Envelope, Identity, Inbox, Live, Member, Wait, key};
+use crate::records::{
+    Agent, Assignment, BOARD, EVERYBODY, Envelope, Identity, Inbox, Live, Member, OWNER, PERSON, Person, Wait, key,
+};
 use crate::room::{Stored, revision_of};
 use crate::transaction::Transaction;
+pub(crate) use delivery::{Delivery, Reader};
 pub(crate) use mail::{Letter, Page};
-pub(crate) use tasks::MAX_ATTEMPTS;
+pub(crate) use tasks::task_number;
 
 /// Records of one kind, by name.
 pub(crate) type Table<T> = BTreeMap<String, Stored<T>>;
@@ -29,6 +34,7 @@ pub(crate) struct Board {
     /// exists.
     pub identity: Option<Identity>,
     pub agents: Table<Agent>,
+    pub people: Table<Person>,
     pub live: Table<Live>,
     pub dismissed: Table<String>,
     pub claims: Table<String>,
@@ -66,6 +72,7 @@ impl Board {
         match kind {
             "identity" => self.identity = entry.and_then(Stored::decode).map(|stored| stored.value),
             "agents" => set(&mut self.agents, name, entry),
+            "people" => set(&mut self.people, name, entry),
             "live" => set(&mut self.live, name, entry),
             "dismissed" => set(&mut self.dismissed, name, entry),
             "claims" => set(&mut self.claims, name, entry),
@@ -81,6 +88,7 @@ impl Board {
             _ => {}
         }
         match kind {
+            "agents" | "people" if entry.is_none() => Affected::All,
             "agents" | "live" | "waits" => Affected::Agent(name.to_owned()),
             "identity" | "members" => Affected::All,
             _ => Affected::None,
@@ -108,6 +116,36 @@ impl Board {
         })
     }
 
+    /// Returns the name under which an agent or a person gets messages. The error lists all members.
+    pub fn recipient(&self, name: &str) -> Result<String> {
+        match &self.identity {
+            Some(identity) if name == OWNER => Ok(format!("{PERSON}{}", identity.owner)),
+            _ if self.joined_at(name).is_some() => Ok(name.to_owned()),
+            _ => {
+                let message = "the meshwork has no agent of that name; use one of `agents` or `people`";
+                let people: Vec<_> = self.people_and_roles().map(|(name, _)| name).collect();
+                let agents: Vec<_> = self.agents.keys().collect();
+                Err(Error::new(Code::AgentUnknown, message).with("agents", agents).with("people", people))
+            }
+        }
+    }
+
+    /// Returns `@NAME` and the role of each person, the owner first.
+    pub fn people_and_roles(&self) -> impl Iterator<Item = (String, &str)> {
+        let owner = self.identity.iter().map(|identity| (&identity.owner, "owner"));
+        let others = self.people.iter().map(|(name, person)| (name, person.value.role.as_str()));
+        owner.chain(others).map(|(name, role)| (format!("{PERSON}{name}"), role))
+    }
+
+    /// Returns the revision at which an agent or a person joined, or `None` if there is no such member.
+    pub fn joined_at(&self, name: &str) -> Option<u64> {
+        match name.strip_prefix(PERSON) {
+            None => self.agents.get(name).map(|agent| agent.create_revision),
+            Some(account) if self.identity.as_ref().is_some_and(|identity| identity.owner == account) => Some(0),
+            Some(account) => self.people.get(account).map(|person| person.create_revision),
+        }
+    }
+
     pub fn counter(&self, name: &str) -> u64 {
         self.counters.get(name).map_or(0, |counter| counter.value)
     }
@@ -117,6 +155,12 @@ impl Board {
     pub fn set_counter(&self, name: &str, value: u64, transaction: &mut Transaction) {
         transaction.require(&key::counter(name), revision_of(self.counters.get(name)));
         transaction.put(&key::counter(name), &value);
+    }
+
+    /// Deletes a counter, under the same condition as [`Board::set_counter`].
+    pub fn delete_counter(&self, name: &str, transaction: &mut Transaction) {
+        transaction.require(&key::counter(name), revision_of(self.counters.get(name)));
+        transaction.delete(&key::counter(name));
     }
 }
 

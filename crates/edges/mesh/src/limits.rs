@@ -2,6 +2,7 @@
 //! on state entries.
 
 pub(crate) const MAX_AGENTS: usize = 200;
+pub(crate) const MAX_PEOPLE: usize = 50;
 pub(crate) const MAX_LINKS: usize = 50;
 pub(crate) const MAX_OPEN_TASKS: usize = 10_000;
 pub(crate) const MAX_NOTES: u64 = 100;
@@ -16,9 +17,9 @@ pub(crate) const KEPT_TASKS: u64 = 10_000;
 pub(crate) const KEPT_MESSAGES: usize = 1_000;
 /// Maximum number of unconfirmed messages that are addressed to one agent by name. Broadcasts do not count.
 pub(crate) const MAX_INBOX_MESSAGES: usize = 1_000;
-/// Maximum number of broadcasts whose receipt an agent has not confirmed. An agent can reach this limit if, for
-/// example, its editor is never opened. Once any agent does, further broadcasts are refused. The limit is below
-/// `MAX_MESSAGES`, so that space remains for messages to single agents.
+/// Number of recent messages among which unconfirmed broadcasts and news of tasks are kept. An absent agent misses
+/// older ones. If an agent that reads its messages is this far behind, further broadcasts are refused. The limit is
+/// below `MAX_MESSAGES`, so that space remains for messages to single agents.
 pub(crate) const MAX_UNCONFIRMED_BROADCASTS: usize = 5_000;
 /// Maximum number of messages stored for one meshwork.
 pub(crate) const MAX_MESSAGES: usize = 10_000;
@@ -34,5 +35,19 @@ pub(crate) const MAX_KEY_BYTES: usize = 128;
 pub(crate) const MAX_ROLE_BYTES: usize = 1 << 10;
 pub(crate) const MAX_PROMPT_BYTES: usize = 16 << 10;
 
-/// Maximum size, as JSON, of a list in a tool's answer. Editors do not pass larger results on to the language model.
-pub(crate) const MAX_LIST_BYTES: usize = 48 << 10;
+/// The size that a client accepts for one answer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct AnswerSize {
+    /// Maximum size of a list, as JSON.
+    pub bytes: usize,
+    /// True if a single text beyond that size is given in parts. Otherwise it is given whole.
+    pub splits_texts: bool,
+}
+
+impl AnswerSize {
+    /// Codex passes 40,000 bytes to its model. A result holds the answer twice, and escapes can double one copy.
+    pub const EDITOR: AnswerSize = AnswerSize { bytes: 12 << 10, splits_texts: false };
+    pub const API: AnswerSize = AnswerSize { bytes: 48 << 10, splits_texts: false };
+    /// The smallest size that a client may ask for.
+    pub const MIN_BYTES: usize = 2_000;
+}

@@ -21,6 +21,10 @@ pub(crate) const IDENTITY: &str = "board/identity/meshwork";
 pub(crate) const ANNOTATION: &str = "mesh";
 /// Recipient of a broadcast.
 pub(crate) const EVERYBODY: &str = "*";
+/// First character of a person's name in messages and tasks, as in `@ada`. No agent's name contains it.
+pub(crate) const PERSON: char = '@';
+/// As a recipient, the meshwork's owner. Also the sender of the notices that no member has caused.
+pub(crate) const OWNER: &str = "@owner";
 
 macro_rules! keys {
     ($($(#[$doc:meta])* $function:ident $prefix:literal;)*) => {
@@ -37,6 +41,8 @@ macro_rules! keys {
 keys! {
     /// The `Agent` record, keyed by the agent's name.
     agent "board/agents/";
+    /// The `Person` record, keyed by the name of the person's account. The owner has none.
+    person "board/people/";
     /// One `Live` record per agent. The record names the window that acts as the agent, and expires unless that window
     /// renews it.
     live "board/live/";
@@ -53,7 +59,7 @@ keys! {
     report "board/reports/";
     /// `Wait`, by agent.
     wait "board/waits/";
-    /// `Inbox`, by agent.
+    /// `Inbox`, by agent or by `@PERSON`.
     inbox "board/inboxes/";
     /// The `Envelope` record of each message, keyed by a random id.
     envelope "board/envelopes/";
@@ -64,7 +70,7 @@ keys! {
     /// Records that this meshwork wants a link to another meshwork, to exchange messages. The key ends with the other
     /// meshwork's name, and the value is that meshwork's `Identity::id`.
     link "board/links/";
-    /// A counter. The key ends with the counter's name: `agents`, `tasks`, `pad`, `notes/AGENT` or
+    /// A counter. The key ends with the counter's name: `agents`, `tasks`, `pad`, `people`, `dropped`, `notes/AGENT` or
     /// `received/MESHWORK-ID`.
     counter "board/counters/";
     /// Key of a `Message` record. The key ends with the random id of the message's `Envelope` record.
@@ -105,6 +111,12 @@ pub(crate) struct Agent {
     pub role: String,
 }
 
+/// An account that the owner has added to the team.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Person {
+    pub role: String,
+}
+
 /// Stored record that says which editor window currently acts as a given agent.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Live {
@@ -139,22 +151,43 @@ pub(crate) struct Inbox {
     pub window: String,
     pub given_once: u64,
     pub given_twice: u64,
+    /// Number of consecutive answers that held only messages which the window had already been given twice.
+    #[serde(default)]
+    pub repeats: u32,
+    /// The header `Conclave-Call` of the last `wait` that was given messages.
+    pub call: Option<String>,
+    /// Revision of the agent's last report at the time of the last answer.
+    #[serde(default)]
+    pub report: u64,
 }
 
 /// The part of a message that decides who gets it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Envelope {
     /// The sender: an agent's name, `MESHWORK/AGENT` for an agent of another meshwork that is linked to this one, or
-    /// `@owner`.
+    /// `@PERSON`.
     pub from: String,
-    /// The recipient: an agent's name, `MESHWORK/AGENT` for an agent of another meshwork, or [`EVERYBODY`] for a
-    /// broadcast.
+    /// The recipient, named like the sender, or [`EVERYBODY`] for a broadcast.
     pub to: String,
     /// Size of the message's JSON.
     pub bytes: usize,
     pub offset: u64,
     /// For a message from a linked meshwork: the id that the message has in that meshwork's room.
     pub origin: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub news: Option<News>,
+}
+
+/// Marks a message that the gateway wrote because a task changed. Such a message never fills an inbox.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum News {
+    /// The task can be claimed. The message is delivered only while the task is open and has had no further attempt.
+    Offer {
+        task: String,
+        attempt: u32,
+    },
+    Notice,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -187,7 +220,7 @@ pub(crate) struct Outgoing {
     pub message: Message,
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Task {
     pub id: String,
     pub title: String,
@@ -198,16 +231,20 @@ pub(crate) struct Task {
     pub progress: Option<u8>,
     pub report: Option<String>,
     pub assignment: Assignment,
+    /// The member that cancelled the task. The task's state is then `Failed`, which all versions can read.
+    pub cancelled_by: Option<String>,
 }
 
 /// The fields of a task that determine which agent may work on it.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Assignment {
     /// The last state that was written. A stored `Claimed` may be outdated, because an agent's claim on a task can
     /// expire without a write to this record. `Board::state_of` returns the current state.
     pub state: TaskState,
     pub priority: u8,
     pub assignee: Option<String>,
+    /// Copy of `Task::by`. `None` in a task of version 0.2.0.
+    pub author: Option<String>,
     /// The agent that most recently claimed the task.
     pub holder: Option<String>,
     /// Copy of the random text in the `claims` record of the agent `holder`, taken when that agent claimed the task.
@@ -215,11 +252,22 @@ pub(crate) struct Assignment {
     pub claim: Option<String>,
     /// Number of times that an agent has claimed this task.
     pub attempt: u32,
+    /// Number of attempts that do not count as failed, because the task was released, taken back or reopened.
+    #[serde(default)]
+    pub excused: u32,
+    /// The agents that last released the task, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub declined_by: Vec<String>,
+    /// True if the team is told when the claim expires. False for a claim of version 0.2.0, which may have expired long
+    /// before the upgrade.
+    #[serde(default)]
+    pub announces_expiry: bool,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum TaskState {
+    #[default]
     Open,
     Claimed,
     Done,

@@ -1,8 +1,10 @@
+mod delivery;
+mod tasks;
+
 use serde_json::{Value, json};
 
 use super::*;
-use crate::limits::{KEPT_MESSAGES, MAX_INBOX_MESSAGES, MAX_UNCONFIRMED_BROADCASTS};
-use crate::records::TaskState;
+use crate::limits::{AnswerSize, KEPT_MESSAGES, MAX_INBOX_MESSAGES, MAX_UNCONFIRMED_BROADCASTS};
 
 /// A board, and a counter that supplies its revisions. The JSON in these tests is the format of stored records, which
 /// later versions must still be able to read.
@@ -24,7 +26,9 @@ impl Scene {
     fn put(&mut self, key: &str, value: Value) -> Affected {
         self.revision += 1;
         let (revision, value) = (self.revision, value.to_string().into());
-        self.board.apply(key, Some(&Entry { value, revision, create_revision: revision, ..Entry::default() }))
+        let update_time = Some(crate::room::now());
+        self.board
+            .apply(key, Some(&Entry { value, update_time, revision, create_revision: revision, ..Entry::default() }))
     }
 
     /// Stores a message of size `bytes` on the board, and returns the message's id.
@@ -41,12 +45,27 @@ impl Scene {
     }
 
     fn unconfirmed(&self, agent: &str) -> Vec<u64> {
-        self.board.unconfirmed(agent, &self.board.inbox(agent, "w")).letters.iter().map(|letter| letter.id).collect()
+        ids(&self.board.delivery(&reader(agent, None)))
+    }
+
+    /// Answers a call of `wait`.
+    fn wait(&mut self, reader: &Reader<'_>) -> Delivery {
+        let delivery = self.board.delivery(reader);
+        self.put(&key::inbox(reader.agent), json!(delivery.answered));
+        delivery
     }
 
     fn forgettable(&self) -> Vec<u64> {
         self.board.forgettable().iter().map(|letter| letter.id).collect()
     }
+}
+
+fn reader(agent: &str, after: Option<u64>) -> Reader<'_> {
+    Reader { agent, window: "w", after, call: None, max_bytes: AnswerSize::EDITOR.bytes }
+}
+
+fn ids(delivery: &Delivery) -> Vec<u64> {
+    delivery.page.letters.iter().map(|letter| letter.id).collect()
 }
 
 #[test]
@@ -69,33 +88,29 @@ fn changes_wake_only_the_agents_that_they_concern() {
 }
 
 #[test]
-fn unconfirmed_message_stops_ending_an_editors_wait_calls_after_two_deliveries_to_it() {
+fn new_agent_gets_no_messages_of_a_removed_agent_with_the_same_name() {
     let mut scene = Scene::with_agents(&["ann", "bob"]);
-    let id = scene.send("ann", "bob", 1);
-    let mut inbox = scene.board.inbox("bob", "w");
-    let page = scene.board.unconfirmed("bob", &inbox);
-    for _ in 0..2 {
-        assert!(inbox.should_messages_end_wait_call(&page));
-        inbox.give(id);
-    }
-    assert!(!inbox.should_messages_end_wait_call(&page));
-    scene.put("board/inboxes/bob", json!(inbox));
-    assert!(scene.board.inbox("bob", "another window").should_messages_end_wait_call(&page));
+    scene.send("ann", "bob", 1);
+    assert_eq!(scene.board.apply("board/agents/bob", None), Affected::All);
+    scene.put("board/agents/bob", json!({"role": "r"}));
+    assert!(scene.unconfirmed("bob").is_empty());
 }
 
 #[test]
-fn agent_cannot_confirm_messages_beyond_the_last_one_it_was_given() {
-    let mut inbox = Inbox::default();
-    inbox.give(5);
-    inbox.confirm(9);
-    inbox.confirm(2);
-    assert_eq!(inbox.confirmed, 5);
+fn people_get_the_messages_for_their_names_but_no_broadcasts() {
+    let mut scene = Scene::with_agents(&["ann"]);
+    scene.put("board/identity/meshwork", json!({"owner": "ada", "id": "1"}));
+    assert_eq!(scene.board.recipient("@owner").unwrap(), "@ada");
+    assert_eq!(scene.board.recipient("@max").unwrap_err().code, Code::AgentUnknown);
+    scene.put("board/people/max", json!({"role": ""}));
+    let [_, ada, max] = ["*", "@ada", "@max"].map(|to| scene.send("ann", to, 1));
+    assert_eq!(["@ada", "@max"].map(|person| scene.unconfirmed(person)), [vec![ada], vec![max]]);
 }
 
 #[test]
 fn page_of_inbox_messages_stops_at_its_size_limit_but_holds_at_least_one_message() {
     let mut scene = Scene::with_agents(&["ann", "bob"]);
-    let ids = [60 << 10, 30 << 10, 10 << 10, 10 << 10].map(|bytes| scene.send("ann", "bob", bytes));
+    let ids = [60 << 10, 7 << 10, 3 << 10, 3 << 10].map(|bytes| scene.send("ann", "bob", bytes));
     assert_eq!(scene.unconfirmed("bob"), ids[..1]);
     scene.confirm("bob", ids[0]);
     assert_eq!(scene.unconfirmed("bob"), ids[1..3]);
@@ -125,44 +140,22 @@ fn full_inbox_refuses_messages_for_that_agent_only() {
 }
 
 #[test]
-fn agent_with_too_many_unconfirmed_messages_blocks_broadcasts_but_not_direct_messages() {
-    let mut scene = Scene::with_agents(&["ann", "bob", "absent"]);
+fn slow_reader_holds_broadcasts_back_but_an_absent_agent_misses_the_oldest() {
+    let mut scene = Scene::with_agents(&["ann", "bob", "slow"]);
+    scene.put("board/live/slow", json!({"window": "w", "client": "c"}));
+    scene.confirm("slow", 0);
+    scene.send("ann", "slow", 1);
     let ids: Vec<_> = (0..MAX_UNCONFIRMED_BROADCASTS).map(|_| scene.send("ann", "*", 1)).collect();
     scene.confirm("bob", scene.revision);
-    assert!(scene.board.check_inbox_has_space("*").unwrap_err().message.starts_with("absent has 5000 messages"));
+    assert!(scene.board.check_inbox_has_space("*").unwrap_err().message.starts_with("slow has 5000 messages"));
     assert!(scene.board.check_inbox_has_space("bob").is_ok() && scene.forgettable().is_empty());
-    scene.confirm("absent", ids[0]);
+
+    scene.board.apply("board/live/slow", None);
     assert!(scene.board.check_inbox_has_space("*").is_ok());
     assert_eq!(scene.forgettable(), [ids[0]]);
-}
-
-#[test]
-fn agent_that_never_confirms_its_messages_still_gets_new_ones() {
-    let mut scene = Scene::with_agents(&["ann", "bob"]);
-    let [first, second] = [30 << 10; 2].map(|bytes| scene.send("ann", "bob", bytes));
-    let mut inbox = scene.board.inbox("bob", "w");
-    let pages = [(); 5].map(|()| {
-        let page = scene.board.unconfirmed("bob", &inbox);
-        let seen = (page.last_id().unwrap(), page.skips, inbox.should_messages_end_wait_call(&page));
-        inbox.give(seen.0);
-        seen
-    });
-    let (old, new) = ((first, false, true), (second, true, true));
-    assert_eq!(pages, [old, old, new, new, (first, false, false)]);
-}
-
-#[test]
-fn task_whose_claim_ended_is_not_claimed_again_when_its_former_holder_makes_a_new_claim() {
-    let mut scene = Scene::with_agents(&["ann"]);
-    let claimed = |attempt: u32| -> Assignment {
-        let task = json!({"state": "claimed", "priority": 0, "holder": "ann", "claim": "one", "attempt": attempt});
-        serde_json::from_value(task).unwrap()
-    };
-    scene.put("board/claims/ann", json!("one"));
-    assert_eq!(scene.board.state_of(&claimed(MAX_ATTEMPTS)), TaskState::Claimed);
-    scene.board.apply("board/claims/ann", None);
-    assert_eq!(scene.board.state_of(&claimed(1)), TaskState::Open);
-    scene.put("board/claims/ann", json!("two"));
-    assert_eq!(scene.board.state_of(&claimed(1)), TaskState::Open);
-    assert_eq!(scene.board.state_of(&claimed(MAX_ATTEMPTS)), TaskState::Failed);
+    let mut transaction = Transaction::default();
+    scene.board.delete_old_messages(&mut transaction);
+    assert!(format!("{transaction:?}").contains("board/counters/dropped"));
+    scene.put("board/counters/dropped", json!(ids[0]));
+    assert!(scene.board.has_missed_broadcasts("slow", 0) && !scene.board.has_missed_broadcasts("slow", ids[1]));
 }

@@ -13,13 +13,14 @@ use std::time::{Duration, SystemTime};
 use serde_json::json;
 use tokio::time::{Instant, sleep_until};
 
-use super::{Answer, fields, messages};
+use super::{Answer, Arguments, fields, messages, parts};
 use crate::actor::Actor;
-use crate::board::Board;
+use crate::board::{Board, Delivery, Reader};
 use crate::error::{Code, Error, Result};
 use crate::names::random_id;
 use crate::records::{Wait, key};
 use crate::room::revision_of;
+use crate::session::CallIds;
 use crate::transaction::Transaction;
 
 /// Time for which the stored record of a `wait` call outlives the call's deadline. The gateway normally deletes the
@@ -37,38 +38,44 @@ enum Woken {
     Interrupted,
 }
 
+/// The next step of a call, once its commit is applied.
+enum Step {
+    Answer(Answer),
+    /// The call blocks, for at most this long.
+    Block(Duration),
+    Superseded,
+}
+
 /// A running call of the `wait` tool. The room stores a `Wait` record for the call, and dropping this value deletes
 /// that record.
 struct Waiting {
     actor: Arc<Actor>,
     record: Wait,
+    after: Option<u64>,
+    /// The header `Conclave-Call`.
+    call: Option<String>,
     /// True if the room's state may contain `record`, so that dropping this value must delete the record.
     is_recorded: bool,
 }
 
-pub(crate) async fn wait(
-    actor: &Arc<Actor>,
-    after: Option<u64>,
-    duration: Duration,
-    request: String,
-) -> Result<Answer> {
-    let after = after.unwrap_or(0);
+pub(crate) async fn wait(actor: &Arc<Actor>, after: Option<u64>, duration: Duration, ids: CallIds) -> Result<Answer> {
     // Refuse an `after` that is above the revision of the board. Skip the check if that revision is 0, which means that
     // the board is being reloaded.
-    if (1..after).contains(&actor.meshwork.mirror.revision()) {
+    if (1..after.unwrap_or(0)).contains(&actor.meshwork.mirror.revision()) {
         return Err(Error::invalid("after", "is higher than any message's id; pass the `after` of the last answer"));
     }
     let _permit = actor.caller.shared.edge.acquire_wait_permit()?;
     let key_lasts = actor.caller.verified.expires.and_then(|end| SystemTime::try_from(end).ok());
     let key_lasts = key_lasts.map(|end| end.duration_since(SystemTime::now()).unwrap_or_default());
     let duration = duration.min(key_lasts.unwrap_or(duration));
-    let deadline = Instant::now() + duration;
+    let began = Instant::now();
 
-    let mut waiting = Waiting::new(actor, request);
-    let begun = Box::pin(waiting.answer_or_register_wait(after, duration)).await?;
+    let mut waiting = Waiting::new(actor, after, ids);
+    let begun = Box::pin(waiting.answer_or_register_wait(duration)).await?;
     let answer = match begun {
-        Some(answer) => answer,
-        None => match waiting.block(deadline).await? {
+        Step::Answer(answer) => answer,
+        Step::Superseded => waiting.answer_without_messages(true),
+        Step::Block(duration) => match waiting.block(began + duration).await? {
             Woken::ToAnswer => Box::pin(waiting.finish()).await?,
             Woken::Superseded => waiting.answer_without_messages(true),
             Woken::Interrupted => return Ok(waiting.answer_without_messages(false)),
@@ -79,10 +86,16 @@ pub(crate) async fn wait(
 }
 
 impl Waiting {
-    fn new(actor: &Arc<Actor>, request: String) -> Waiting {
+    fn new(actor: &Arc<Actor>, after: Option<u64>, ids: CallIds) -> Waiting {
         actor.calls.waits.fetch_add(1, Ordering::Relaxed);
-        let record = Wait { id: random_id(), window: actor.window_id().to_owned(), request };
-        Waiting { actor: actor.clone(), record, is_recorded: true }
+        let record = Wait { id: random_id(), window: actor.window_id().to_owned(), request: ids.request };
+        Waiting { actor: actor.clone(), record, after, call: ids.call, is_recorded: true }
+    }
+
+    fn reader(&self) -> Reader<'_> {
+        let Actor { agent, size, .. } = &*self.actor;
+        let call = self.call.as_deref();
+        Reader { agent, window: &self.record.window, after: self.after, call, max_bytes: size.bytes }
     }
 
     fn is_agents_newest_wait_call(&self, board: &Board) -> bool {
@@ -90,31 +103,31 @@ impl Waiting {
     }
 
     /// Confirms that the agent has received its messages up to id `after`. Returns an answer if there are messages to
-    /// deliver or `duration` is zero. Otherwise stores a record that the agent is waiting, and returns `None`. Either
+    /// deliver or `duration` is zero. Otherwise stores a record that the agent is waiting. Either
     /// way, any earlier `wait` call of the agent that is still open ends.
-    async fn answer_or_register_wait(&self, after: u64, duration: Duration) -> Result<Option<Answer>> {
+    async fn answer_or_register_wait(&self, duration: Duration) -> Result<Step> {
         let meshwork = &self.actor.meshwork;
-        let attempt = || self.plan(after, duration, false);
-        let (answer, committed) = meshwork.change(attempt).await?;
-        if answer.is_none() {
+        let attempt = || self.plan(duration, false);
+        let (step, committed) = meshwork.change(attempt).await?;
+        if matches!(step, Step::Block(_)) {
             // Wait until the board includes the record of this `wait` call. Without that record, `block` would conclude
             // that a newer call has replaced this one.
             meshwork.mirror.catch_up(committed.board_revision).await?;
         }
-        Ok(answer)
+        Ok(step)
     }
 
     async fn finish(&self) -> Result<Answer> {
         self.actor.caller.check_key().await?;
-        let (answer, _) = self.actor.meshwork.change(|| self.plan(0, Duration::ZERO, true)).await?;
-        Ok(answer.unwrap_or_else(|| self.answer_without_messages(true)))
+        match self.actor.meshwork.change(|| self.plan(Duration::ZERO, true)).await?.0 {
+            Step::Answer(answer) => Ok(answer),
+            Step::Block(_) | Step::Superseded => Ok(self.answer_without_messages(true)),
+        }
     }
 
-    /// Builds the commit that an agent's `wait` call makes before it blocks, or after it has blocked (`has_blocked`).
-    /// Also returns the call's answer. The answer is `None` if the call must block, or if it has blocked and was
-    /// cancelled or replaced by a newer `wait` call.
-    async fn plan(&self, after: u64, duration: Duration, has_blocked: bool) -> Result<(Transaction, Option<Answer>)> {
-        let Actor { meshwork, agent, .. } = &*self.actor;
+    /// Builds the commit that a call makes before it blocks, or after it has blocked (`has_blocked`).
+    async fn plan(&self, duration: Duration, has_blocked: bool) -> Result<(Transaction, Step)> {
+        let Actor { meshwork, agent, size, .. } = &*self.actor;
         let mut transaction = Transaction::default();
         let planned = meshwork.read(|board| {
             self.actor.check(board)?;
@@ -122,40 +135,52 @@ impl Waiting {
                 return Ok(None);
             }
             self.actor.guard(board, &mut transaction)?;
+            let delivery = board.delivery(&self.reader());
+            let duration = duration.min(delivery.pause.unwrap_or(duration));
+            let inbox = if duration.is_zero() { &delivery.answered } else { &delivery.before };
             let stored = board.inboxes.get(agent);
-            let mut inbox = board.inbox(agent, self.actor.window_id());
-            inbox.confirm(after);
-            let (page, given) = (board.unconfirmed(agent, &inbox), inbox.given);
-            let is_woken = inbox.should_messages_end_wait_call(&page);
-            let answers = is_woken || duration.is_zero();
-            if answers {
-                inbox.give(page.last_id().unwrap_or(0));
-            }
             transaction.require(&key::inbox(agent), revision_of(stored));
-            if stored.is_none_or(|stored| stored.value != inbox) {
-                transaction.put(&key::inbox(agent), &inbox);
+            if stored.is_none_or(|stored| stored.value != *inbox) {
+                transaction.put(&key::inbox(agent), inbox);
             }
-            if !answers {
+            if !duration.is_zero() {
                 transaction.put_with_ttl(&key::wait(agent), &self.record, duration + RECORD_GRACE);
-            } else if let Some(wait) = board.waits.get(agent) {
+                return Ok(Some((Step::Block(duration), delivery)));
+            }
+            if let Some(wait) = board.waits.get(agent) {
                 transaction.require(&key::wait(agent), wait.revision);
                 transaction.delete(&key::wait(agent));
             }
-            Ok::<_, Error>(answers.then_some((page, given, inbox.confirmed, is_woken)))
+            Ok::<_, Error>(Some((Step::Answer(self.describe(board, &delivery)), delivery)))
         })?;
-        let Some((page, given, confirmed, is_woken)) = planned else { return Ok((transaction, None)) };
-        let answer = json!({
-            "messages": messages::load(meshwork, &page, given).await?,
-            "after": page.last_id().filter(|_| !page.skips).unwrap_or(confirmed),
-            "timed_out": !is_woken,
+        let Some((mut step, delivery)) = planned else { return Ok((transaction, Step::Superseded)) };
+        if let Step::Answer(answer) = &mut step {
+            let messages = messages::load(meshwork, &delivery.page, delivery.before.given).await?;
+            answer.insert("messages".into(), messages.into());
+            parts::split_long_texts(*size, "wait", &Arguments::default(), answer);
+        }
+        Ok((transaction, step))
+    }
+
+    /// Returns all fields of the answer except the messages.
+    fn describe(&self, board: &Board, delivery: &Delivery) -> Answer {
+        let (agent, page) = (&self.actor.agent, &delivery.page);
+        // Gemini CLI ends a run after five equal calls, so each empty answer has a higher `after`. All later messages
+        // have ids above the revision of the call's record.
+        let idle = revision_of(board.waits.get(agent).filter(|_| page.letters.is_empty()));
+        let has_news = delivery.is_due() || (self.after.is_some() && !page.letters.is_empty());
+        fields(json!({
+            "after": delivery.after().max(idle),
+            "timed_out": !has_news,
             "more": (page.more || page.skips).then_some(true),
-        });
-        Ok((transaction, Some(fields(answer))))
+            "open_tasks": Some(board.offered_tasks(agent)).filter(|count| *count > 0),
+            "missed": board.has_missed_broadcasts(agent, delivery.before.confirmed).then_some(true),
+        }))
     }
 
     async fn block(&self, deadline: Instant) -> Result<Woken> {
         let Actor { caller, meshwork, calls, .. } = &*self.actor;
-        let mut revocations = caller.verified.revocations.clone();
+        let mut key_ends = pin!(caller.key_ends());
         let mut time_is_over = pin!(sleep_until(deadline));
         loop {
             let changed = calls.changed.notified();
@@ -166,31 +191,26 @@ impl Waiting {
                 () = changed => {}
                 () = &mut time_is_over => return Ok(Woken::ToAnswer),
                 () = caller.shared.edge.closing().cancelled() => return Ok(Woken::Interrupted),
-                Ok(()) = revocations.changed() => match Box::pin(caller.check_key()).await {
-                    Err(error) if error.code == Code::Revoked => return Err(error),
-                    Err(_) => return Ok(Woken::Interrupted),
-                    Ok(()) => {}
-                },
+                error = &mut key_ends => {
+                    return if error.code == Code::Revoked { Err(error) } else { Ok(Woken::Interrupted) };
+                }
             }
         }
     }
 
     fn look(&self, board: &Board) -> Result<Option<Woken>> {
         self.actor.check(board)?;
-        let inbox = board.inbox(&self.actor.agent, self.actor.window_id());
         Ok(if self.actor.lease_held_by_this_editor(board).is_none() {
             Some(Woken::Interrupted)
         } else if !self.is_agents_newest_wait_call(board) {
             Some(Woken::Superseded)
         } else {
-            inbox
-                .should_messages_end_wait_call(&board.unconfirmed(&self.actor.agent, &inbox))
-                .then_some(Woken::ToAnswer)
+            board.delivery(&self.reader()).is_due().then_some(Woken::ToAnswer)
         })
     }
 
     fn answer_without_messages(&self, superseded: bool) -> Answer {
-        let after = self.actor.meshwork.read(|board| board.inbox(&self.actor.agent, "").confirmed);
+        let after = self.actor.meshwork.read(|board| board.confirmed(&self.actor.agent));
         let flag = superseded.then_some(true);
         fields(json!({"messages": [], "after": after, "timed_out": !superseded, "superseded": flag}))
     }
