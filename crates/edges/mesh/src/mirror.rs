@@ -25,6 +25,8 @@ pub(crate) struct BoardView {
     /// True once a record was omitted. The board then takes no further change, because an agent that confirmed a later
     /// message would lose an omitted one.
     is_frozen: bool,
+    /// True if the present commit ends claims or removes a member.
+    outdates_tasks: bool,
 }
 
 /// The state that the calls of one meshwork share at this gateway.
@@ -35,6 +37,8 @@ pub(crate) struct TeamCalls {
     pub calls: UnwrittenToolCalls,
     /// Limits the number of event streams that this gateway serves for one meshwork. Each open stream holds one permit.
     pub feeds: Arc<Semaphore>,
+    /// Notified when the records of some tasks may have become outdated.
+    pub tasks_outdated: Notify,
 }
 
 /// State that is shared by all tool calls that one agent makes through this gateway.
@@ -61,18 +65,25 @@ impl View for BoardView {
         match change {
             _ if self.is_frozen => {}
             Change::Written(entry) => self.affected.push(self.board.apply(key, Some(entry))),
-            Change::Removed => self.affected.push(self.board.apply(key, None)),
+            Change::Removed => {
+                self.outdates_tasks |= matches!(key.split('/').nth(1), Some("claims" | "agents" | "people"));
+                self.affected.push(self.board.apply(key, None));
+            }
             Change::Omitted(_) => self.is_frozen = true,
         }
     }
 
     fn committed(&mut self, calls: &TeamCalls, _: u64) {
         self.affected.drain(..).for_each(|affected| calls.wake(affected));
+        if std::mem::take(&mut self.outdates_tasks) {
+            calls.tasks_outdated.notify_one();
+        }
     }
 
     fn loaded(&mut self, calls: &TeamCalls, _: u64) {
         self.affected = Vec::new();
         calls.wake(Affected::All);
+        calls.tasks_outdated.notify_one();
     }
 
     async fn upkeep(mirror: &Arc<Mirror>) {
@@ -88,6 +99,7 @@ impl Default for TeamCalls {
             calls_by_agent: Mutex::default(),
             calls: UnwrittenToolCalls::default(),
             feeds: Arc::new(Semaphore::new(MAX_EVENT_STREAMS)),
+            tasks_outdated: Notify::new(),
         }
     }
 }
@@ -110,7 +122,11 @@ impl TeamCalls {
             Affected::Agent(agent) => {
                 self.calls_by_agent.lock().get(&agent).iter().for_each(|calls| calls.changed.notify_waiters())
             }
-            Affected::All => self.calls_by_agent.lock().values().for_each(|calls| calls.changed.notify_waiters()),
+            // Drop the state that no call uses, so that removed agents leave nothing behind.
+            Affected::All => self.calls_by_agent.lock().retain(|_, calls| {
+                calls.changed.notify_waiters();
+                Arc::strong_count(calls) > 1
+            }),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Orders the writes of a commit so that its records can refer to its message.
+//! Orders the writes of a commit so that its records can refer to its messages.
 
 use std::ops::{Deref, DerefMut};
 
@@ -9,14 +9,16 @@ use serde::Serialize;
 use crate::error::Result;
 use crate::room::Room;
 
-/// A [`conclave_edge::Transaction`] with at most one posted message. The writes are applied in this order: the message,
-/// the puts, the deletions.
+/// A [`conclave_edge::Transaction`] whose writes are applied in this order: each message with the records that refer
+/// to it, the other posts, the puts, the deletions.
 #[derive(Debug, Default)]
 pub(crate) struct Transaction {
     inner: conclave_edge::Transaction,
-    /// Number of records that refer to the posted message. They are the first writes of `inner`.
-    puts_after_post: usize,
-    /// Name of the message that this transaction stores, if any. The message and its envelope are stored under two keys
+    /// The messages, each followed by its records.
+    messages: conclave_edge::Transaction,
+    /// Number of records that refer to the last message.
+    puts_after_post: u64,
+    /// Name of the last message that this transaction stores. The message and its envelope are stored under two keys
     /// that both end with this name.
     pub envelope_name: Option<String>,
 }
@@ -24,7 +26,7 @@ pub(crate) struct Transaction {
 /// The result of a transaction that was applied.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Committed {
-    /// The revision of the message that the transaction posted, if it posted one.
+    /// The revision of the transaction's first message, if it has one.
     pub posted: Option<u64>,
     /// Revision of the transaction's last change to the board, which is the set of records that gateways copy into
     /// memory. 0 if the transaction did not change the board.
@@ -32,13 +34,18 @@ pub(crate) struct Committed {
 }
 
 impl Transaction {
-    /// Writes a record that refers to the message which this transaction posts. The closure `record` builds it from an
+    /// Posts a member's message to the room's log.
+    pub fn post_letter(&mut self, body: Vec<u8>) {
+        self.messages.post("mesh.message", body);
+        self.puts_after_post = 0;
+    }
+
+    /// Writes a record that refers to the message which was posted last. The closure `record` builds it from an
     /// offset: the revision of this write minus the revision of the message. The key must be new. If it held an expired
     /// entry, the write would advance the revision by two, and the offset would be wrong.
     pub fn put_record_referencing_posted_message<T: Serialize>(&mut self, key: &str, record: impl FnOnce(u64) -> T) {
-        self.inner.put(key, &record(self.puts_after_post as u64 + 1));
-        self.inner.writes[self.puts_after_post..].rotate_right(1);
         self.puts_after_post += 1;
+        self.messages.put(key, &record(self.puts_after_post));
     }
 
     /// Commits the transaction once. Returns `None` if a condition does not hold.
@@ -47,7 +54,7 @@ impl Transaction {
     }
 
     pub fn has_post(&self) -> bool {
-        self.writes.iter().any(|write| matches!(write, Write::PostMessage(_)))
+        !self.messages.writes.is_empty()
     }
 
     pub fn into_ordered(mut self) -> conclave_edge::Transaction {
@@ -56,6 +63,8 @@ impl Transaction {
             Write::DeleteEntry(_) => 2,
             _ => 1,
         });
+        self.messages.writes.append(&mut self.inner.writes);
+        self.inner.writes = self.messages.writes;
         self.inner
     }
 }
@@ -83,13 +92,15 @@ mod tests {
         let mut transaction = Transaction::default();
         transaction.delete("gone");
         transaction.put("first", &1);
-        transaction.put_record_referencing_posted_message("second", |offset| offset);
-        transaction.put_record_referencing_posted_message("board/third", |offset| offset);
-        transaction.post("kind", Vec::new());
+        for records in [2, 1] {
+            transaction.post_letter(Vec::new());
+            transaction.put("other", &1);
+            (0..records).for_each(|_| transaction.put_record_referencing_posted_message("record", |offset| offset));
+        }
         let writes = transaction.into_ordered().writes;
-        assert!(matches!(writes[..], [Write::PostMessage(_), _, _, Write::PutEntry(_), Write::DeleteEntry(_)]));
-        for offset in [1, 2] {
-            assert!(matches!(&writes[offset], Write::PutEntry(put) if put.value == offset.to_string()), "{writes:?}");
+        assert!(matches!(writes[..], [Write::PostMessage(_), _, _, Write::PostMessage(_), .., Write::DeleteEntry(_)]));
+        for (index, offset) in [(1, "1"), (2, "2"), (4, "1")] {
+            assert!(matches!(&writes[index], Write::PutEntry(put) if put.value == offset), "{writes:?}");
         }
     }
 }

@@ -1,5 +1,5 @@
 //! Does the periodic work for each meshwork that this gateway has in memory. It renews the leases of waiting agents,
-//! fetches messages that other meshworks sent to this one, and logs tool calls.
+//! fetches messages that other meshworks sent to this one, announces expired claims, and logs tool calls.
 //!
 //! A failure needs no handling here, because the same work is done again after the next interval.
 
@@ -19,6 +19,7 @@ use crate::links;
 use crate::meshwork::Meshwork;
 use crate::mirror::{BoardView, Mirror};
 use crate::room::Room;
+use crate::tools::tasks;
 use crate::transaction::{Transaction, to_json};
 
 /// Maximum number of leases that one commit renews. A commit may have 128 writes, and each renewal needs up to two: one
@@ -27,6 +28,8 @@ const RENEWALS_PER_COMMIT: usize = 50;
 /// Interval at which a gateway fetches the undelivered messages that other meshworks have sent to this one. Normally
 /// the sender's gateway delivers such a message, so fetching matters only if that gateway has failed.
 const FETCH_INTERVAL: Duration = Duration::from_secs(5);
+/// Pause after a failure to update outdated tasks.
+const TASK_RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// Interval at which the tool calls collected so far are written to the room's message log, as one message.
 const CALL_LOG_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum number of tool calls that are logged per `CALL_LOG_INTERVAL`. The calls of one interval are posted to the
@@ -57,6 +60,7 @@ pub(crate) async fn run(room: &Room, mirror: &Arc<Mirror>) {
     tokio::join!(
         renew_leases_of_waiting_editors(room, mirror),
         poll_outboxes_of_linked_teams(room, mirror),
+        update_outdated_tasks(room, mirror),
         log_calls(room, mirror)
     );
 }
@@ -96,6 +100,17 @@ async fn poll_outboxes_of_linked_teams(room: &Room, mirror: &Arc<Mirror>) {
         // Poll the other meshworks' outboxes of undelivered messages periodically. Normally the sender's gateway
         // delivers a message. If that gateway dies first, it tells nobody about the message.
         pause(FETCH_INTERVAL).await;
+    }
+}
+
+async fn update_outdated_tasks(room: &Room, mirror: &Arc<Mirror>) {
+    loop {
+        mirror.tasks_outdated.notified().await;
+        let meshwork = Meshwork { room: room.clone(), mirror: mirror.clone() };
+        if Box::pin(tasks::update_outdated(meshwork)).await.is_err() {
+            sleep(TASK_RETRY_PAUSE).await;
+            mirror.tasks_outdated.notify_one();
+        }
     }
 }
 

@@ -2,31 +2,37 @@
 //!
 //! ```text
 //! open ──claim──► claimed ──done──► done or failed
-//!   ▲                │ released, or the claim ends; failed after the third attempt
+//!   ▲                │ released, taken back, or expired; failed after the third expiry
 //!   └────────────────┘
 //! ```
 
+mod edit;
+mod expiry;
 mod list;
+mod news;
 mod store;
 
 use serde_json::json;
 
 use super::{Answer, Arguments, fields};
 use crate::actor::Actor;
-use crate::board::MAX_ATTEMPTS;
 use crate::error::{Code, Error, Result, check_below_limit, check_length};
 use crate::limits::{MAX_DETAIL_BYTES, MAX_OPEN_TASKS, MAX_REPORT_BYTES};
 use crate::names::random_id;
-use crate::records::{Assignment, Message, MessageKind, Task, TaskState, key};
+use crate::records::{Assignment, EVERYBODY, Message, MessageKind, Task, TaskState, key};
 use crate::room::{format_time, now, revision_of};
 use crate::transaction::{Transaction, to_json};
+pub(super) use edit::edit;
+pub(crate) use expiry::update_outdated;
 pub(crate) use list::list;
 use store::{COUNTER, load_task_for_update, save, show};
 
-pub(super) async fn add(actor: &Actor, arguments: &Arguments, transaction: &mut Transaction) -> Result<Answer> {
+/// Number of agents of which a task remembers that they released it. Gateways keep these names in memory.
+const MAX_DECLINERS: usize = 8;
+
+pub(super) fn add(actor: &Actor, arguments: &Arguments, transaction: &mut Transaction) -> Result<Answer> {
     let (title, detail) = (arguments.required("title")?, arguments.bounded("detail", MAX_DETAIL_BYTES)?);
-    let assignee = arguments.text("assignee").filter(|name| !name.is_empty());
-    store::close_tasks_out_of_attempts(&actor.meshwork).await?;
+    let assignee = arguments.text("assignee").filter(|name| !name.is_empty() && *name != EVERYBODY);
     actor.meshwork.read(|board| {
         check_below_limit("open tasks", board.assignments.len(), MAX_OPEN_TASKS, "finish some first")?;
         let number = board.counter(COUNTER) + 1;
@@ -39,22 +45,22 @@ pub(super) async fn add(actor: &Actor, arguments: &Arguments, transaction: &mut 
             time: format_time(now()),
             progress: None,
             report: None,
+            cancelled_by: None,
             assignment: Assignment {
-                state: TaskState::Open,
                 priority: arguments.number("priority").unwrap_or(0) as u8,
-                assignee: assignee.map(str::to_owned),
-                holder: None,
-                claim: None,
-                attempt: 0,
+                assignee: assignee.map(|name| board.recipient(name)).transpose()?,
+                author: Some(actor.agent.clone()),
+                ..Assignment::default()
             },
         };
-        if let Some(assignee) = assignee {
-            board.agent(assignee)?;
+        if let Some(assignee) = &task.assignment.assignee {
             board.check_inbox_has_space(assignee)?;
             let (from, to, text) = (actor.agent.clone(), [assignee.to_owned()], title.to_owned());
             let message =
                 Message { kind: MessageKind::Task, from, to, text, reply_to: None, task: Some(task.id.clone()) };
             board.store(&message, None, transaction);
+        } else {
+            news::offer(board, &task, &actor.agent, transaction);
         }
         save(board, &task, transaction);
         store::delete_old_task_if_closed(board, number, transaction);
@@ -64,14 +70,11 @@ pub(super) async fn add(actor: &Actor, arguments: &Arguments, transaction: &mut 
 
 pub(super) async fn claim(actor: &Actor, arguments: &Arguments, transaction: &mut Transaction) -> Result<Answer> {
     let Actor { meshwork, agent, .. } = actor;
-    let may_take = |task: &Assignment, state| {
-        state == TaskState::Open && task.assignee.as_ref().is_none_or(|assignee| assignee == agent)
-    };
     let (mut task, state) = match arguments.text("task") {
         Some(id) => load_task_for_update(meshwork, id, transaction).await?,
         None => {
             let most_urgent = meshwork.read(|board| {
-                let id = *board.tasks_by_urgency(may_take).first()?;
+                let id = board.next_task(agent)?;
                 transaction.require(&key::assignment(id), revision_of(board.assignments.get(id)));
                 Some(id.to_owned())
             });
@@ -100,7 +103,12 @@ pub(super) async fn claim(actor: &Actor, arguments: &Arguments, transaction: &mu
         let claim = claims.map_or_else(random_id, |claims| claims.value.clone());
         transaction.require(&key::claims(agent), revision_of(claims));
         transaction.put_with_ttl(&key::claims(agent), &claim, ttl);
+        // This claim can overtake the upkeep, which would have announced that the previous claim expired.
+        if task.assignment.state == TaskState::Claimed {
+            news::claim_expired(board, &task, &format!("{agent} has claimed it"), transaction);
+        }
         task.assignment.state = TaskState::Claimed;
+        task.assignment.announces_expiry = true;
         task.assignment.holder = Some(agent.clone());
         task.assignment.claim = Some(claim);
         task.assignment.attempt += 1;
@@ -121,8 +129,8 @@ pub(super) async fn report(actor: &Actor, arguments: &Arguments, transaction: &m
         let (mut task, state) = load_task_for_update(meshwork, id, transaction).await?;
         let next = match arguments.text("state") {
             Some("working") => TaskState::Claimed,
-            Some("released") if task.assignment.attempt < MAX_ATTEMPTS => TaskState::Open,
-            Some("released" | "failed") => TaskState::Failed,
+            Some("released") => TaskState::Open,
+            Some("failed") => TaskState::Failed,
             _ => TaskState::Done,
         };
         let was_mine = task.assignment.holder.as_ref() == Some(agent);
@@ -141,12 +149,30 @@ pub(super) async fn report(actor: &Actor, arguments: &Arguments, transaction: &m
         task.progress = if next == TaskState::Done { Some(100) } else { progress.or(task.progress) };
         task.assignment.state = next;
         task.assignment.claim.take_if(|_| next != TaskState::Claimed);
-        meshwork.read(|board| save(board, &task, transaction));
+        if next == TaskState::Open {
+            decline(&mut task.assignment, agent);
+        }
+        meshwork.read(|board| {
+            save(board, &task, transaction);
+            news::reported(board, &task, agent, transaction);
+        });
         shown = Some(show(&task, next));
     }
     transaction.put(&key::report(agent), &report);
     let state = shown.as_ref().and_then(|task| task.get("state"));
     let entry = fields(json!({"from": agent, "report": report, "task": id, "state": state}));
     transaction.post("mesh.report", to_json(&entry));
-    Ok(fields(json!({"task": shown})))
+    let open_tasks = Some(meshwork.read(|board| board.offered_tasks(agent))).filter(|count| *count > 0);
+    Ok(fields(json!({"task": shown, "open_tasks": open_tasks})))
+}
+
+/// Records that `agent` has released the task. If the task was meant for that agent, it is now for any agent.
+fn decline(assignment: &mut Assignment, agent: &str) {
+    assignment.excused += 1;
+    assignment.assignee.take_if(|assignee| assignee.as_str() == agent);
+    assignment.declined_by.retain(|name| name != agent);
+    assignment.declined_by.push(agent.to_owned());
+    if assignment.declined_by.len() > MAX_DECLINERS {
+        assignment.declined_by.remove(0);
+    }
 }

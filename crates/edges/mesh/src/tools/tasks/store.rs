@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::board::Board;
+use crate::board::{Board, task_number};
 use crate::error::{Code, Error, Result};
 use crate::limits::KEPT_TASKS;
 use crate::meshwork::Meshwork;
@@ -18,9 +18,6 @@ pub(super) const COUNTER: &str = "tasks";
 /// Time for which a newly closed task is kept if `KEPT_TASKS` newer tasks already exist. Such an old task would
 /// otherwise be deleted as soon as it closes, and a retried call of the `done` tool could not find it.
 const OLD_TASK_TTL: Duration = Duration::from_secs(10 * 60);
-/// Maximum number of tasks that one tool call closes as failed. A task has failed if agents have claimed it the maximum
-/// number of times, and the last claim has ended without a result.
-const CLOSINGS_PER_CALL: usize = 20;
 
 /// Reads a task from the room. Also waits until the board is at least as new as the task.
 pub(super) async fn load(meshwork: &Meshwork, id: &str) -> Result<Option<Stored<Task>>> {
@@ -62,7 +59,7 @@ pub(super) fn save(board: &Board, task: &Task, transaction: &mut Transaction) {
         transaction.put(&key::assignment(id), assignment);
         return;
     }
-    let number = id.trim_start_matches('t').parse().unwrap_or(0);
+    let number = task_number(id);
     let ttl = (number + KEPT_TASKS <= board.counter(COUNTER)).then_some(OLD_TASK_TTL);
     transaction.put_with_ttl(&key::task(id), task, ttl);
     transaction.put_with_ttl(&closed_task_index_key(assignment.state, number), assignment, ttl);
@@ -74,6 +71,8 @@ pub(super) fn save(board: &Board, task: &Task, transaction: &mut Transaction) {
 pub(super) fn delete_old_task_if_closed(board: &Board, number: u64, transaction: &mut Transaction) {
     let oldest = number.saturating_sub(KEPT_TASKS);
     if oldest > 0 && !board.assignments.contains_key(&format!("t{oldest}")) {
+        // The task may be reopened at the same moment.
+        transaction.require(&key::assignment(format!("t{oldest}")), 0);
         transaction.delete(&key::task(format!("t{oldest}")));
         transaction.delete(&closed_task_index_key(TaskState::Done, oldest));
         transaction.delete(&closed_task_index_key(TaskState::Failed, oldest));
@@ -82,33 +81,12 @@ pub(super) fn delete_old_task_if_closed(board: &Board, number: u64, transaction:
 
 /// Returns the key that indexes a closed task. Keys can be listed only in ascending order, so the key contains
 /// `u64::MAX - number` to put the newest task first.
-fn closed_task_index_key(state: TaskState, number: u64) -> String {
+pub(super) fn closed_task_index_key(state: TaskState, number: u64) -> String {
     format!("{}{}/t{number}", closed_task_key_prefix(state), u64::MAX - number)
 }
 
 pub(super) fn closed_task_key_prefix(state: TaskState) -> String {
     key::closed(if state == TaskState::Done { "done/" } else { "failed/" })
-}
-
-/// Closes tasks as failed if they were claimed the maximum number of times and the last claim ended without a result.
-pub(super) async fn close_tasks_out_of_attempts(meshwork: &Meshwork) -> Result<()> {
-    let ids: Vec<String> = meshwork.read(|board| {
-        let failed = board.tasks_by_urgency(|_, state| state == TaskState::Failed);
-        failed.into_iter().take(CLOSINGS_PER_CALL).map(str::to_owned).collect()
-    });
-    for id in &ids {
-        let attempt = || async {
-            let mut transaction = Transaction::default();
-            let (mut task, state) = load_task_for_update(meshwork, id, &mut transaction).await?;
-            if task.assignment.state != state && state == TaskState::Failed {
-                task.assignment.state = state;
-                meshwork.read(|board| save(board, &task, &mut transaction));
-            }
-            Ok((transaction, ()))
-        };
-        Box::pin(meshwork.change(attempt)).await?;
-    }
-    Ok(())
 }
 
 /// Returns a task as agents see it.
@@ -128,6 +106,7 @@ pub(super) fn show(board: &Board, task: &Task, state: TaskState) -> Answer {
         "attempt": assignment.attempt,
         "progress": task.progress,
         "report": task.report,
+        "cancelled_by": task.cancelled_by,
         "by": task.by,
         "time": task.time,
     }))
