@@ -10,11 +10,12 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::board::Board;
-use crate::caller::Caller;
+use crate::caller::{Caller, Membership};
 use crate::error::{Code, Error, Result};
+use crate::limits::AnswerSize;
 use crate::meshwork::Meshwork;
 use crate::mirror::AgentCalls;
-use crate::records::{Live, key};
+use crate::records::{Live, PERSON, key};
 use crate::room::{Stored, format_time, revision_of};
 use crate::shared::Shared;
 use crate::transaction::Transaction;
@@ -26,11 +27,13 @@ pub(crate) const RENEWALS_PER_LEASE: u32 = 5;
 /// recently called a tool other than `wait`.
 const ACTIVITY_INTERVAL: Duration = Duration::from_secs(60);
 
-/// An authenticated caller, together with the agent that it acts as.
+/// An authenticated caller, together with the member that it acts as.
 pub(crate) struct Actor {
     pub caller: Arc<Caller>,
     pub meshwork: Meshwork,
+    /// An agent's name, or `@NAME` for a person.
     pub agent: String,
+    pub size: AnswerSize,
     pub calls: Arc<AgentCalls>,
     /// The record that the room stores for the caller's editor window while that window acts as the agent. `None` for
     /// the command line, which has no window.
@@ -50,7 +53,31 @@ impl Actor {
             (None, None) => return Err(Error::invalid("agent", "is missing; the address needs ?mesh=M&agent=A")),
         };
         meshwork.read(|board| board.agent(&agent).map(drop))?;
-        Ok(Actor { calls: meshwork.mirror.calls_of(&agent), caller, meshwork, agent, window })
+        Ok(Actor { calls: meshwork.mirror.calls_of(&agent), caller, meshwork, agent, window, size: AnswerSize::API })
+    }
+
+    /// Acts under the caller's own name: as a person, or for a guest as the guest's agent.
+    pub async fn in_person(caller: Arc<Caller>, meshwork: &str) -> Result<Actor> {
+        let (meshwork, membership) = caller.open_as_member(meshwork).await?;
+        let agent = match membership {
+            Membership::Owner => format!("{PERSON}{}", meshwork.identity()?.owner),
+            Membership::Person => format!("{PERSON}{}", caller.name),
+            Membership::Guest { agent } => agent,
+        };
+        let calls = meshwork.mirror.calls_of(&agent);
+        Ok(Actor { calls, caller, meshwork, agent, window: None, size: AnswerSize::API })
+    }
+
+    pub fn is_person(&self) -> bool {
+        self.agent.starts_with(PERSON)
+    }
+
+    /// Checks that the actor may see the notes and messages of `agent`: a person may, and so may that agent.
+    pub fn check_may_inspect(&self, agent: &str) -> Result<()> {
+        if !self.is_person() && self.agent != agent {
+            return Err(Error::new(Code::Forbidden, format!("this key is only for the agent {}", self.agent)));
+        }
+        self.meshwork.read(|board| board.agent(agent).map(drop))
     }
 
     pub fn window_id(&self) -> &str {
@@ -85,14 +112,21 @@ impl Actor {
         Err(Error::new(Code::AgentLiveElsewhere, message).with("elsewhere", elsewhere))
     }
 
-    /// If the caller is a guest, makes the transaction conditional on the guest's membership record being unchanged.
-    /// Fails if the meshwork does not exist or the guest was revoked.
+    /// Makes the transaction conditional on the records by which the actor belongs to the meshwork. Fails if the
+    /// meshwork was deleted, the guest was revoked, or the agent or the person was removed.
     pub fn require_membership(&self, board: &Board, transaction: &mut Transaction) -> Result<()> {
         if board.identity.is_none() {
             return Err(crate::meshwork::unknown(self.meshwork.name()));
         }
         if let Some(member) = &self.caller.member {
             transaction.require(&key::member(member), board.members.get(member).ok_or_else(Error::revoked)?.revision);
+        }
+        match self.agent.strip_prefix(PERSON) {
+            Some(account) => {
+                board.joined_at(&self.agent).ok_or_else(|| crate::meshwork::unknown(self.meshwork.name()))?;
+                transaction.require(&key::person(account), revision_of(board.people.get(account)));
+            }
+            None => transaction.require(&key::agent(&self.agent), board.agent(&self.agent)?.revision),
         }
         Ok(())
     }

@@ -3,10 +3,13 @@
 mod agents;
 mod body;
 mod events;
-mod invites;
+mod inbox;
+pub(crate) mod invites;
 pub(crate) mod join_page;
-mod members;
+pub(crate) mod members;
 mod meshworks;
+mod people;
+mod tool_routes;
 
 use std::sync::Arc;
 
@@ -51,6 +54,10 @@ fn route<'a>(
     let caller =
         async move { Caller::authenticate(shared.clone(), web::bearer(&request.headers)?).await.map(Arc::new) };
     let base_url = web::base_url(request, shared.edge.tls());
+    let uri = &request.uri;
+    if let Some(route) = tool_routes::find(request.method.as_str(), path) {
+        return (route.name, Box::pin(async move { route.call(caller.await?, request, body).await }));
+    }
     match (request.method.as_str(), path) {
         ("POST", ["join"]) => (
             "api.join",
@@ -58,10 +65,10 @@ fn route<'a>(
         ),
         ("GET", ["me"]) => ("api.me", Box::pin(async move { meshworks::me(&*caller.await?).await.map(ok) })),
         ("GET", ["meshworks"]) => {
-            ("api.list_meshworks", Box::pin(async move { meshworks::list(&*caller.await?).await.map(ok) }))
+            ("api.list_meshworks", Box::pin(async move { meshworks::list(&*caller.await?, uri).await.map(ok) }))
         }
         ("GET", ["meshworks", name, "board"]) => {
-            ("api.board", Box::pin(async move { meshworks::board(&*caller.await?, name).await.map(ok) }))
+            ("api.board", Box::pin(async move { meshworks::board(caller.await?, name).await.map(ok) }))
         }
         ("GET", ["meshworks", name, "events"]) => {
             ("api.events", Box::pin(async move { events::open(caller.await?, name, request).await }))
@@ -70,7 +77,7 @@ fn route<'a>(
             ("api.get_agent", Box::pin(async move { agents::describe(caller.await?, name, agent).await.map(ok) }))
         }
         ("GET", ["meshworks", name, "agents", agent, "messages"]) => {
-            ("api.read", Box::pin(async move { agents::read(caller.await?, name, agent, &request.uri).await.map(ok) }))
+            ("api.read", Box::pin(async move { agents::read(caller.await?, name, Some(*agent), uri).await.map(ok) }))
         }
         ("DELETE", ["meshworks", name, "agents", agent, "window"]) => {
             ("api.free_agent", Box::pin(async move { agents::free(caller.await?, name, agent).await.map(ok) }))
@@ -96,6 +103,29 @@ fn route<'a>(
         }
         ("DELETE", ["meshworks", name, "members", id]) => {
             ("api.revoke_member", Box::pin(async move { members::revoke(&*caller.await?, name, id).await.map(ok) }))
+        }
+        ("DELETE", ["meshworks", name]) => {
+            ("api.delete_meshwork", Box::pin(async move { meshworks::delete(&*caller.await?, name).await.map(ok) }))
+        }
+        ("GET", ["meshworks", name, "messages"]) => {
+            ("api.read_all", Box::pin(async move { agents::read(caller.await?, name, None, uri).await.map(ok) }))
+        }
+        ("GET", ["meshworks", name, "inbox"]) => {
+            ("api.inbox", Box::pin(async move { inbox::read(caller.await?, name, uri).await.map(ok) }))
+        }
+        ("PUT", ["meshworks", name, "inbox"]) => (
+            "api.mark_read",
+            Box::pin(async move { inbox::mark_read(caller.await?, name, body::parse(body)?).await.map(ok) }),
+        ),
+        ("GET", ["meshworks", name, "people"]) => {
+            ("api.list_people", Box::pin(async move { people::list(&*caller.await?, name).await.map(ok) }))
+        }
+        ("PUT", ["meshworks", name, "people"]) => (
+            "api.add_person",
+            Box::pin(async move { people::add(&*caller.await?, name, body::parse(body)?).await.map(ok) }),
+        ),
+        ("DELETE", ["meshworks", name, "people"]) => {
+            ("api.remove_person", Box::pin(async move { people::remove(&*caller.await?, name, uri).await.map(ok) }))
         }
         _ => {
             let unknown = Error::new(Code::NotFound, "the management API has no such method and path");

@@ -1,15 +1,20 @@
 //! Identifies the account or guest that a key belongs to, and decides which meshworks that caller may open.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use conclave_client::ClientError;
 pub(crate) use conclave_edge::last_path_segment;
 use conclave_proto::v1::CredentialKind;
+use tokio::time::sleep;
 
 use crate::error::{Code, Error, Result};
 use crate::meshwork::{self, Meshwork};
 use crate::room::Room;
 use crate::shared::Shared;
+
+/// Time between two checks of a room key during a long call. No signal arrives when such a key is revoked.
+const ROOM_KEY_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 pub(crate) struct Caller {
     pub shared: Arc<Shared>,
@@ -21,6 +26,21 @@ pub(crate) struct Caller {
     pub name: String,
     /// The id of the caller's `Member` record, if the caller is an invited guest. `None` if the caller is an account.
     pub member: Option<String>,
+}
+
+/// A caller's relation to one meshwork.
+pub(crate) enum Membership {
+    Owner,
+    /// An account that the owner has added.
+    Person,
+    Guest {
+        agent: String,
+    },
+}
+
+/// True if `name` has the form of an API key's participant name: `key-` and the start of the key's id.
+fn is_name_of_api_key(name: &str) -> bool {
+    name.strip_prefix("key-").is_some_and(|id| id.len() == 8)
 }
 
 fn refusal(error: ClientError) -> Error {
@@ -59,6 +79,23 @@ impl Caller {
         }
     }
 
+    /// Runs until the caller's key is revoked, or cannot be checked after a sign that it may have been.
+    pub async fn key_ends(&self) -> Error {
+        let mut revocations = self.verified.revocations.clone();
+        let is_room_key = self.verified.kind == CredentialKind::RoomKey;
+        loop {
+            let is_signalled = tokio::select! {
+                Ok(()) = revocations.changed() => true,
+                () = sleep(ROOM_KEY_CHECK_INTERVAL), if is_room_key => false,
+                else => std::future::pending().await,
+            };
+            match Box::pin(self.check_key()).await {
+                Err(error) if is_signalled || error.code == Code::Revoked => return error,
+                _ => {}
+            }
+        }
+    }
+
     pub fn is_guest(&self) -> bool {
         self.member.is_some()
     }
@@ -83,16 +120,37 @@ impl Caller {
         Room::new(&self.shared, self.access.room(name))
     }
 
+    /// True if the caller is the account `name`. All API keys of a project are one account, so that a meshwork keeps
+    /// its owner when a key is rotated. Each of them may do everything in the project anyway.
+    pub fn is_account(&self, name: &str) -> bool {
+        self.name == name || (self.verified.kind == CredentialKind::ApiKey && is_name_of_api_key(name))
+    }
+
     /// Opens a meshwork, if the caller is its owner or one of its guests.
     pub async fn open(&self, name: &str) -> Result<Meshwork> {
+        match self.open_as_member(name).await? {
+            (_, Membership::Person) => Err(Error::new(Code::Forbidden, "only the meshwork's owner can do this")),
+            (meshwork, _) => Ok(meshwork),
+        }
+    }
+
+    /// Opens a meshwork, if the caller belongs to it in any way.
+    pub async fn open_as_member(&self, name: &str) -> Result<(Meshwork, Membership)> {
         if !self.covers(name) {
             return Err(meshwork::unknown(name));
         }
-        let (meshwork, identity) = Meshwork::open(self.room(name)).await?;
-        match self.member {
-            Some(_) => self.agent_assigned_to_guest(&meshwork).map(|_| meshwork),
-            None if identity.owner == self.name => Ok(meshwork),
-            None => Err(meshwork::unknown(name)),
+        let (meshwork, _) = Meshwork::open(self.room(name)).await?;
+        let membership = self.membership(&meshwork)?;
+        Ok((meshwork, membership))
+    }
+
+    /// Fails if the caller does not belong to the meshwork, or no longer does.
+    pub fn membership(&self, meshwork: &Meshwork) -> Result<Membership> {
+        match self.agent_assigned_to_guest(meshwork)? {
+            Some(agent) => Ok(Membership::Guest { agent }),
+            None if self.is_account(&meshwork.identity()?.owner) => Ok(Membership::Owner),
+            None if meshwork.read(|board| board.people.contains_key(&self.name)) => Ok(Membership::Person),
+            None => Err(meshwork::unknown(meshwork.name())),
         }
     }
 

@@ -44,7 +44,10 @@ pub(crate) async fn send(
     transaction: &mut Transaction,
 ) -> Result<()> {
     let own = &actor.meshwork;
-    target.read(|board| board.agent(agent).and_then(|_| board.check_inbox_has_space(agent)))?;
+    // The error for an unknown name does not list the people of the other team.
+    let agent =
+        target.read(|board| board.recipient(agent).or_else(|_| board.agent(agent).map(|_| agent.to_owned())))?;
+    target.read(|board| board.check_inbox_has_space(&agent))?;
     let outbox = key::outgoing(format!("{}/", target.identity()?.id));
     if own.room.list(&outbox, true, MAX_OUTBOX_MESSAGES).await?.len() >= MAX_OUTBOX_MESSAGES {
         deliver(own.name(), target).await?;
@@ -59,7 +62,7 @@ pub(crate) async fn send(
         let answered = answered.filter(|letter| letter.from.split('/').next() == Some(target.name()));
         let message = Message {
             from: format!("{}/{}", own.name(), actor.agent),
-            to: [agent.to_owned()],
+            to: [agent],
             reply_to: answered.and_then(|letter| letter.origin),
             ..message.clone()
         };

@@ -1,5 +1,5 @@
-//! Lets a person inspect an agent and act in its name, without disturbing the agent. The agent's editor keeps its
-//! lease. Messages that the person reads are not confirmed.
+//! Lets a person inspect agents, and read and send messages. An agent's editor keeps its lease. Messages that the
+//! person reads are not confirmed.
 
 use std::sync::Arc;
 
@@ -7,6 +7,7 @@ use http::Uri;
 use serde_json::json;
 
 use super::body::Fields;
+use super::events::guest_sees_message;
 use super::number_in_query;
 use crate::actor::{Actor, describe as describe_window, end_lease};
 use crate::board::Page;
@@ -16,10 +17,12 @@ use crate::error::{Error, Result};
 use crate::records::key;
 use crate::tools::{self, Answer, Arguments, fields, messages};
 
-const MAX_READ_LIMIT: u64 = 100;
+pub(super) const MAX_READ_LIMIT: u64 = 100;
 
 pub(super) async fn describe(caller: Arc<Caller>, meshwork: &str, agent: &str) -> Result<Answer> {
-    let meshwork = Actor::new(caller, meshwork, Some(agent), None).await?.meshwork;
+    let actor = Actor::in_person(caller, meshwork).await?;
+    actor.check_may_inspect(agent)?;
+    let meshwork = actor.meshwork;
     let prompt = meshwork.room.get::<String>(&key::prompt(agent)).await?;
     meshwork.read(|board| {
         Ok(fields(json!({
@@ -32,26 +35,41 @@ pub(super) async fn describe(caller: Arc<Caller>, meshwork: &str, agent: &str) -
     })
 }
 
-/// Returns the agent's newest messages, or the first ones after the id in the query parameter `after`.
-pub(super) async fn read(caller: Arc<Caller>, meshwork: &str, agent: &str, uri: &Uri) -> Result<Answer> {
+/// Returns messages of one agent or of the whole team: the newest ones below the id `before`, or the first ones above
+/// the id `after`.
+pub(super) async fn read(caller: Arc<Caller>, meshwork: &str, agent: Option<&str>, uri: &Uri) -> Result<Answer> {
     let after = number_in_query(uri, "after")?;
+    let before = number_in_query(uri, "before")?.unwrap_or(u64::MAX);
     let limit = number_in_query(uri, "limit")?.unwrap_or(messages::DEFAULT_READ_LIMIT);
     if !(1..=MAX_READ_LIMIT).contains(&limit) {
         return Err(Error::invalid("limit", format!("must be 1 to {MAX_READ_LIMIT}")));
     }
-    let meshwork = Actor::new(caller, meshwork, Some(agent), None).await?.meshwork;
-    let mut page = meshwork.read(|board| match after {
-        Some(after) => Page::of(board.history(agent).filter(|letter| letter.id > after), limit as usize),
-        None => Page::of(board.history(agent).rev(), limit as usize),
+    let actor = Actor::in_person(caller, meshwork).await?;
+    agent.map_or(Ok(()), |agent| actor.check_may_inspect(agent))?;
+    let mut page = actor.meshwork.read(|board| {
+        let letters = board.letters().filter(|letter| letter.id < before).filter(|letter| match agent {
+            Some(agent) => board.involves(letter, agent),
+            None => actor.is_person() || guest_sees_message(&letter.envelope.from, &letter.envelope.to, &actor.agent),
+        });
+        match after {
+            Some(after) => Page::of(letters.filter(|letter| letter.id > after), limit as usize, actor.size.bytes),
+            None => Page::of(letters.rev(), limit as usize, actor.size.bytes),
+        }
     });
+    let before = page.last_id().filter(|_| page.more && after.is_none());
     page.letters.sort_by_key(|letter| letter.id);
-    Ok(fields(json!({"messages": messages::load(&meshwork, &page, 0).await?})))
+    let messages = messages::load(&actor.meshwork, &page, 0).await?;
+    Ok(fields(json!({"messages": messages, "before": before, "more": page.more.then_some(true)})))
 }
 
+/// Sends a message as the agent `from`, or without that field under the caller's own name.
 pub(super) async fn send(caller: Arc<Caller>, meshwork: &str, mut body: Fields) -> Result<Answer> {
-    let from = body.required_text("from", 63)?;
+    let from = body.text("from", 63)?;
     let arguments = Arguments::new(catalog::check_arguments("send", body.rest())?);
-    let actor = Actor::new(caller, meshwork, Some(&from), None).await?;
+    let actor = match from {
+        Some(from) => Actor::new(caller, meshwork, Some(&from), None).await?,
+        None => Actor::in_person(caller, meshwork).await?,
+    };
     tools::call_as_agent(&actor, "send", &arguments, None).await
 }
 

@@ -31,9 +31,9 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Idle time after which the gateway sends a comment line on the event stream, so that proxies do not close the stream.
 const COMMENT_INTERVAL: Duration = Duration::from_secs(15);
 /// Kinds of a meshwork's records whose changes are sent to guests.
-const FOR_GUESTS: [&str; 7] = ["agents", "live", "activity", "waits", "reports", "tasks", "pad"];
-/// Kinds of records that the owner of a meshwork sees in addition to the kinds in `FOR_GUESTS`.
-const FOR_OWNERS: [&str; 6] = ["claims", "memory", "prompts", "members", "invites", "links"];
+const FOR_GUESTS: [&str; 8] = ["agents", "people", "live", "activity", "waits", "reports", "tasks", "pad"];
+/// Kinds of records that the people of a meshwork see in addition to the kinds in `FOR_GUESTS`.
+const FOR_PEOPLE: [&str; 7] = ["claims", "inboxes", "memory", "prompts", "members", "invites", "links"];
 
 struct Feed {
     caller: Arc<Caller>,
@@ -47,7 +47,7 @@ struct Feed {
 pub(super) async fn open(caller: Arc<Caller>, name: &str, request: &Parts) -> Result<Response<Body>> {
     let resumed = request.headers.get("last-event-id").and_then(|id| id.to_str().ok()?.parse().ok());
     let after_revision = resumed.or(number_in_query(&request.uri, "after")?).unwrap_or(0);
-    let (meshwork, shared) = (caller.open(name).await?, &caller.shared);
+    let (meshwork, shared) = (caller.open_as_member(name).await?.0, &caller.shared);
     let too_many = format!("a meshwork has at most {MAX_EVENT_STREAMS} event streams at one gateway; close one");
     let feed =
         meshwork.mirror.feeds.clone().try_acquire_owned().map_err(|_| Error::new(Code::LimitReached, too_many))?;
@@ -80,6 +80,7 @@ impl Feed {
                 () = self.caller.shared.edge.closing().cancelled() => return None,
                 _ = self.checks.tick() => {
                     self.caller.check_key().await.ok()?;
+                    self.caller.membership(&self.meshwork).ok()?;
                     if self.last_sent.elapsed() >= COMMENT_INTERVAL {
                         return Some(":\n\n".into());
                     }
@@ -117,7 +118,7 @@ fn convert(event: &Event, guest: Option<&str>) -> Vec<(&'static str, Value)> {
     let change = |key: &str, entry: Option<&Entry>| {
         let key = key.strip_prefix(BOARD).unwrap_or(key);
         let (kind, _) = key.split_once('/')?;
-        let is_visible = FOR_GUESTS.contains(&kind) || (guest.is_none() && FOR_OWNERS.contains(&kind));
+        let is_visible = FOR_GUESTS.contains(&kind) || (guest.is_none() && FOR_PEOPLE.contains(&kind));
         let value = |entry: &Entry| match kind {
             "pad" => json!({"text": String::from_utf8_lossy(&entry.value), "by": entry.headers.get("by")}),
             _ => serde_json::from_slice(&entry.value).unwrap_or_default(),
@@ -152,7 +153,11 @@ fn convert(event: &Event, guest: Option<&str>) -> Vec<(&'static str, Value)> {
 /// message between this meshwork and another meshwork is visible only if `agent` is its recipient.
 fn is_visible_to_guest(kind: &str, body: &Value, agent: &str) -> bool {
     let ends = [&body["from"], &body["to"][0]].map(|end| end.as_str().unwrap_or_default());
-    kind == "mesh.report" || (kind == "mesh.message" && (ends[1] == agent || !ends.iter().any(|end| end.contains('/'))))
+    kind == "mesh.report" || (kind == "mesh.message" && guest_sees_message(ends[0], ends[1], agent))
+}
+
+pub(super) fn guest_sees_message(from: &str, to: &str, agent: &str) -> bool {
+    to == agent || !(from.contains('/') || to.contains('/'))
 }
 
 #[cfg(test)]

@@ -105,10 +105,27 @@ pub(super) async fn list(caller: &Caller, meshwork: &str) -> Result<Answer> {
 
 pub(super) async fn revoke(caller: &Caller, id: &str) -> Result<Answer> {
     caller.require_account()?;
-    let unknown = || Error::new(Code::NotFound, "there is no such invite; `conclave mesh invites` lists them");
     let (meshwork, number) = id.split_once('.').ok_or_else(unknown)?;
     let number: u32 = number.parse().map_err(|_| unknown())?;
-    let meshwork = caller.open(meshwork).await?;
+    revoke_number(&caller.open(meshwork).await?, number).await?;
+    Ok(fields(json!({"id": id, "state": "revoked"})))
+}
+
+pub(crate) async fn revoke_open_invites_of(meshwork: &Meshwork, agent: &str) -> Result<()> {
+    for entry in meshwork.room.list(&key::invite(""), false, MAX_LISTED).await? {
+        let invite = Stored::<Invite>::decode(&entry).map(|invite| invite.value);
+        if invite.is_some_and(|invite| invite.agent == agent && invite.state == InviteState::Open) {
+            revoke_number(meshwork, parse_room_key_number(&entry.key)?).await?;
+        }
+    }
+    Ok(())
+}
+
+fn unknown() -> Error {
+    Error::new(Code::NotFound, "there is no such invite; `conclave mesh invites` lists them")
+}
+
+async fn revoke_number(meshwork: &Meshwork, number: u32) -> Result<()> {
     let attempt = || async {
         let Stored { value: invite, revision, .. } =
             meshwork.room.get::<Invite>(&key::invite(number)).await?.ok_or_else(unknown)?;
@@ -122,8 +139,7 @@ pub(super) async fn revoke(caller: &Caller, id: &str) -> Result<Answer> {
         Ok((transaction, ()))
     };
     meshwork.change(attempt).await?;
-    revoke_room_key(&meshwork.room, number).await?;
-    Ok(fields(json!({"id": id, "state": "revoked"})))
+    revoke_room_key(&meshwork.room, number).await
 }
 
 /// Exchanges the invite for a room key, and then adds the guest as a member of the meshwork. If the gateway dies

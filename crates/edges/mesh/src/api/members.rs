@@ -6,6 +6,7 @@ use serde_json::json;
 use crate::actor::end_lease;
 use crate::caller::Caller;
 use crate::error::{Code, Error, Result};
+use crate::meshwork::Meshwork;
 use crate::records::{Invite, InviteState, key};
 use crate::room::{Room, format_time};
 use crate::tools::{Answer, fields, status};
@@ -27,11 +28,14 @@ pub(super) async fn list(caller: &Caller, meshwork: &str) -> Result<Answer> {
     Ok(fields(json!({"members": members})))
 }
 
-/// Removes a member. The same commit ends the lease that lets the member's window act as an agent, and releases that
-/// agent's claims on tasks. The agent itself stays, with its notes and messages.
 pub(super) async fn revoke(caller: &Caller, meshwork: &str, id: &str) -> Result<Answer> {
     caller.require_account()?;
-    let meshwork = caller.open(meshwork).await?;
+    remove(&caller.open(meshwork).await?, id).await
+}
+
+/// Removes a member. The same commit ends the lease that lets the member's window act as an agent, and releases that
+/// agent's claims on tasks. The agent itself stays, with its notes and messages.
+pub(crate) async fn remove(meshwork: &Meshwork, id: &str) -> Result<Answer> {
     let unknown = || Error::new(Code::NotFound, "there is no such member; `conclave mesh members` lists them");
     let number: u32 = id.parse().map_err(|_| unknown())?;
     let id = number.to_string();

@@ -1,16 +1,20 @@
-//! Answers three HTTP requests: for the caller's identity, for the caller's meshworks, and for the status of one
-//! meshwork.
+//! Describes the caller, and lists, shows and deletes the caller's meshworks.
+
+use std::sync::Arc;
 
 use conclave_proto::v1::ListRoomsRequest;
 use futures::{StreamExt, TryStreamExt, stream};
+use http::Uri;
 use serde_json::{Value, json};
 
-use crate::caller::{Caller, last_path_segment};
+use crate::actor::Actor;
+use crate::caller::{Caller, Membership, last_path_segment};
 use crate::error::{Code, Error, Result};
 use crate::limits::MAX_AGENTS;
 use crate::records::{ANNOTATION, key};
 use crate::room::{Room, format_time, now};
-use crate::tools::{Answer, Arguments, fields, status, tasks};
+use crate::tools::{Answer, Arguments, fields, remove, status, tasks};
+use crate::web;
 
 const ROOMS_PER_PAGE: u32 = 1_000;
 /// Number of meshworks whose agent lists are fetched concurrently.
@@ -34,29 +38,37 @@ pub(super) async fn me(caller: &Caller) -> Result<Answer> {
     })))
 }
 
-pub(super) async fn list(caller: &Caller) -> Result<Answer> {
-    let names = match &caller.verified.room {
-        Some(only) => match caller.open(only).await {
+/// Lists the meshworks in which the caller can run agents. With `joined=true`, also lists those to which the caller was
+/// added as a person; that costs one read for each other meshwork of the project.
+pub(super) async fn list(caller: &Caller, uri: &Uri) -> Result<Answer> {
+    let mut names = match &caller.verified.room {
+        Some(only) => match caller.open_as_member(only).await {
             Err(error) if error.code == Code::MeshworkUnknown => Vec::new(),
-            opened => opened.map(|_| vec![only.clone()])?,
+            opened => vec![(only.clone(), !matches!(opened?.1, Membership::Person))],
         },
-        None => meshworks_owned_by_caller(caller).await?,
+        None => meshworks_of_project(caller).await?,
     };
-    let rooms: Vec<Room> = names.iter().map(|name| caller.room(name)).collect();
+    if web::query(uri, "joined").as_deref() != Some("true") {
+        names.retain(|(_, is_own)| *is_own);
+    }
+    let rooms: Vec<(Room, Option<String>)> =
+        names.iter().map(|(name, is_own)| (caller.room(name), (!*is_own).then(|| caller.name.clone()))).collect();
     let described = stream::iter(rooms).map(describe).buffered(CONCURRENT_LISTINGS);
     let meshworks: Vec<Option<Value>> = described.try_collect().await?;
     Ok(fields(json!({"meshworks": meshworks.into_iter().flatten().collect::<Vec<_>>()})))
 }
 
-/// Returns the sorted names of the meshworks that the caller owns. Each meshwork is a room of the project, with an
-/// annotation that names its owner.
-async fn meshworks_owned_by_caller(caller: &Caller) -> Result<Vec<String>> {
+/// Returns the sorted names of the project's meshworks, each with whether the caller owns it. A meshwork is a room with
+/// an annotation that names its owner.
+async fn meshworks_of_project(caller: &Caller) -> Result<Vec<(String, bool)>> {
     let (mut names, mut page_token) = (Vec::new(), String::new());
     loop {
         let request = ListRoomsRequest { page_size: ROOMS_PER_PAGE, page_token, ..Default::default() };
         let page = caller.access.call(request).await?;
-        let owned = page.rooms.iter().filter(|room| room.annotations.get(ANNOTATION) == Some(&caller.name));
-        names.extend(owned.map(|room| last_path_segment(&room.name)));
+        for room in &page.rooms {
+            let owner = room.annotations.get(ANNOTATION);
+            names.extend(owner.map(|owner| (last_path_segment(&room.name), caller.is_account(owner))));
+        }
         page_token = page.next_page_token;
         if page_token.is_empty() {
             names.sort();
@@ -65,18 +77,40 @@ async fn meshworks_owned_by_caller(caller: &Caller) -> Result<Vec<String>> {
     }
 }
 
-/// Returns the room's name and its agents as JSON, or `None` if the room has been deleted.
-async fn describe(room: Room) -> Result<Option<Value>> {
-    let agents = match room.list(&key::agent(""), true, MAX_AGENTS).await.map_err(Error::from) {
-        Err(error) if error.code == Code::MeshworkUnknown => return Ok(None),
-        agents => agents?,
+/// Returns the room's name and its agents as JSON. Returns `None` if the room has been deleted, or if `person` is given
+/// and does not belong to it.
+async fn describe((room, person): (Room, Option<String>)) -> Result<Option<Value>> {
+    let described = async {
+        if let Some(person) = &person
+            && room.entry(&key::person(person)).await?.is_none()
+        {
+            return Ok(None);
+        }
+        let agents = room.list(&key::agent(""), true, MAX_AGENTS).await?;
+        let agents: Vec<_> = agents.iter().map(|agent| &agent.key).collect();
+        let meshwork = json!({"name": &*room.name, "agents": agents, "joined": person.is_some().then_some(true)});
+        Ok::<_, Error>(Some(Value::Object(fields(meshwork))))
     };
-    Ok(Some(json!({"name": &*room.name, "agents": agents.iter().map(|agent| &agent.key).collect::<Vec<_>>()})))
+    match described.await {
+        Err(error) if error.code == Code::MeshworkUnknown => Ok(None),
+        described => described,
+    }
 }
 
-pub(super) async fn board(caller: &Caller, name: &str) -> Result<Answer> {
-    let meshwork = caller.open(name).await?;
-    let mut board = status::status(&meshwork, None, caller.is_guest()).await?;
-    board.extend(tasks::list(&meshwork, None, &Arguments::default()).await?);
+pub(super) async fn board(caller: Arc<Caller>, name: &str) -> Result<Answer> {
+    let actor = Actor::in_person(caller, name).await?;
+    // Read first, so that the events after this revision contain all that the answer lacks.
+    let revision = actor.meshwork.mirror.revision();
+    let mut board = status::status(&actor, &Arguments::default()).await?;
+    board.extend(tasks::list(&actor, &Arguments::default()).await?);
+    // The board holds two lists. Each has a route of its own for further pages.
+    board.remove("next_page");
+    let unread = actor.meshwork.read(|board| board.unread(&actor.agent));
+    board.extend(fields(json!({"you": actor.agent, "unread": unread, "revision": revision})));
     Ok(board)
+}
+
+pub(super) async fn delete(caller: &Caller, name: &str) -> Result<Answer> {
+    caller.require_account()?;
+    remove::meshwork(&caller.open(name).await?).await
 }
