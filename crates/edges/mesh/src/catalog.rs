@@ -17,6 +17,11 @@ const PREFIX: &str = "meshcode_";
 /// Maximum number of characters of an unknown argument's name that an error message quotes.
 const MAX_REPEATED_CHARS: usize = 64;
 
+/// Gemini CLI adds this argument to every tool's schema, and passes it on.
+const EDITORS_OWN_ARGUMENT: &str = "wait_for_previous";
+/// The optional arguments for which 0 means something else than leaving them out.
+const MEANINGFUL_ZEROS: [&str; 3] = ["after", "seconds", "if_version"];
+
 static CATALOG: LazyLock<Catalog> =
     LazyLock::new(|| Catalog::parse(include_str!("tools.json")).expect("tools.json is built in, and a test parses it"));
 
@@ -58,8 +63,23 @@ impl Entry {
         self.name.strip_prefix(PREFIX).unwrap_or(self.name)
     }
 
+    /// Checks the arguments that a model chose. Some models fill the optional arguments that they do not need with `""`
+    /// or 0, so these values count as absent.
+    pub(crate) fn check_from_model(&self, mut arguments: Value) -> Result<Map<String, Value>, Error> {
+        let InputSchema { properties, required } = &self.input_schema;
+        if let Value::Object(given) = &mut arguments {
+            given.remove(EDITORS_OWN_ARGUMENT);
+            given.retain(|name, value| {
+                let is_zero = value.as_f64() == Some(0.0) && !MEANINGFUL_ZEROS.contains(&name.as_str());
+                let is_optional = properties.contains_key(name) && !required.contains(name);
+                !(is_optional && (is_zero || value.as_str() == Some("")))
+            });
+        }
+        self.check(arguments)
+    }
+
     /// Checks the arguments of a call, and returns them without nulls and with every integer as an `i64`.
-    pub(crate) fn check(&self, arguments: Value) -> Result<Map<String, Value>, Error> {
+    fn check(&self, arguments: Value) -> Result<Map<String, Value>, Error> {
         let given = match arguments {
             Value::Object(given) => given,
             Value::Null => Map::new(),
@@ -117,9 +137,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn guests_can_neither_list_nor_look_up_the_five_tools_reserved_for_owners() {
-        assert_eq!(list(false).as_array().unwrap().len(), 20);
-        assert_eq!(list(true).as_array().unwrap().len(), 15);
+    fn guests_can_neither_list_nor_look_up_the_tools_reserved_for_owners() {
+        assert_eq!(list(false).as_array().unwrap().len(), 29);
+        assert_eq!(list(true).as_array().unwrap().len(), 23);
         assert!(list(false).as_array().unwrap().iter().all(|tool| tool.get("guest").is_none()));
         assert_eq!(find("meshcode_link", false).map(Entry::short_name), Some("link"));
         assert!(find("meshcode_link", true).is_none());
@@ -131,6 +151,31 @@ mod tests {
         let checked = check_arguments("wait", json!({"after": null, "seconds": 5.0})).unwrap();
         assert_eq!(Value::Object(checked).to_string(), r#"{"seconds":5}"#);
         assert!(check_arguments("whoami", Value::Null).unwrap().is_empty());
+    }
+
+    #[test]
+    fn empty_optional_arguments_of_a_model_count_as_absent() {
+        for (tool, given, expected) in [
+            ("read", json!({"agent": "", "before": 0, "limit": 0, "wait_for_previous": true}), json!({})),
+            ("edit_agent", json!({"name": "a", "role": "", "meshwork": ""}), json!({"name": "a"})),
+            ("done", json!({"report": "r", "task": "", "state": "", "progress": 0}), json!({"report": "r"})),
+            ("remember", json!({"key": "k", "value": ""}), json!({"key": "k", "value": ""})),
+            ("wait", json!({"after": 0, "seconds": 0}), json!({"after": 0, "seconds": 0})),
+        ] {
+            let checked = find(&format!("{PREFIX}{tool}"), false).unwrap().check_from_model(given).unwrap();
+            assert_eq!(Value::Object(checked), expected, "{tool}");
+        }
+    }
+
+    #[test]
+    fn tools_take_less_than_12_kb_of_a_prompt_and_errors_fit_their_output_schemas() {
+        let mut bytes = 0;
+        for tool in list(false).as_array().unwrap() {
+            let prompt = ["name", "description", "inputSchema"].map(|field| (field, tool[field].clone()));
+            bytes += Value::from_iter(prompt).to_string().len();
+            assert_eq!(tool["outputSchema"]["required"], json!(["ok"]), "{}", tool["name"]);
+        }
+        assert!(bytes < 12_000, "{bytes}");
     }
 
     #[test]

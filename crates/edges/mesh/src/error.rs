@@ -31,6 +31,7 @@ pub(crate) enum Code {
     /// The invite has expired, was revoked or was used.
     InviteGone,
     InviteUsed,
+    KeyReused,
     LimitReached,
     MemoryFull,
     MeshworkUnknown,
@@ -82,8 +83,8 @@ impl Error {
             Unauthorized | Revoked => StatusCode::UNAUTHORIZED,
             Forbidden | NotLinked => StatusCode::FORBIDDEN,
             AgentUnknown | MeshworkUnknown | NotFound | TaskUnknown => StatusCode::NOT_FOUND,
-            AgentLiveElsewhere | ClaimLost | InviteUsed | LimitReached | MemoryFull | NameTaken | TaskClosed
-            | TaskTaken | VersionConflict => StatusCode::CONFLICT,
+            AgentLiveElsewhere | ClaimLost | InviteUsed | KeyReused | LimitReached | MemoryFull | NameTaken
+            | TaskClosed | TaskTaken | VersionConflict => StatusCode::CONFLICT,
             InviteGone => StatusCode::GONE,
             MessageTooLong | TooLarge | ValueTooLong => StatusCode::PAYLOAD_TOO_LARGE,
             InboxFull => StatusCode::TOO_MANY_REQUESTS,

@@ -5,8 +5,9 @@
 //! and notes. A *window* is one running editor that acts as an agent.
 //!
 //! A window is *live* while it has the right to act as its agent. The *bridge* is the editor's local MCP server. An
-//! *account* owns meshworks, and a *guest* joins one by an invite. The *scratchpad* holds notes that all agents of a
-//! meshwork share. A *mirror* keeps a gateway's copy of a meshwork's small records, the *board*, up to date.
+//! *account* owns meshworks, and a *guest* joins one by an invite. A *person* is an account that takes part under its
+//! own name. The *scratchpad* holds notes that all members of a meshwork share.
+//! A *mirror* keeps a gateway's copy of a meshwork's small records, the *board*, up to date.
 //!
 //! This crate is a client of the room API. All state that a later request needs is stored in rooms, so any gateway can
 //! serve any request. A call passes through these modules:

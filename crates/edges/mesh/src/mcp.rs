@@ -24,6 +24,7 @@ use tokio::time::Instant;
 
 use self::events::RunningCall;
 use self::headers::SessionId;
+pub(crate) use self::headers::call_id;
 use self::message::{Fault, Message};
 use self::methods::{Answer, Context};
 use self::version::Protocol;

@@ -7,9 +7,9 @@ use futures::future::try_join_all;
 use serde_json::json;
 
 use crate::actor::Actor;
-use crate::error::Result;
+use crate::error::{Code, Error, Result};
 use crate::names::digest;
-use crate::records::{Receipt, key};
+use crate::records::{PERSON, Receipt, key};
 use crate::room::revision_of;
 use crate::tools::{Answer, Arguments};
 use crate::transaction::Transaction;
@@ -42,8 +42,12 @@ impl Receipts {
         let key_of = |parts: &[&str]| key::receipt(format!("{agent}/{}", digest(parts)));
         let mut keys = Vec::from_iter(call_id.map(|id| (Match::CallId, key_of(&["call", tool, id]))));
         if matches!(tool, "send" | "add_task") {
-            keys.extend(arguments.text("key").map(|key| (Match::Key, key_of(&["key", tool, key]))));
-            keys.push((Match::Words, key::receipt(format!("{agent}/last"))));
+            let chosen = arguments.text("key").filter(|key| !key.is_empty());
+            keys.extend(chosen.map(|key| (Match::Key, key_of(&["key", tool, key]))));
+            // A person who says "yes" twice means it twice.
+            if !agent.starts_with(PERSON) {
+                keys.push((Match::Words, key::receipt(format!("{agent}/last"))));
+            }
         }
         Receipts { words: digest(&[tool, &arguments.to_string()]), keys }
     }
@@ -59,6 +63,10 @@ impl Receipts {
             let Receipt { words, given: given_then, envelope, mut answer } = stored.value;
             if *kind == Match::Words && (words != self.words || given_then != given) {
                 continue;
+            }
+            if *kind == Match::Key && words != self.words {
+                let message = "key was used for a call with other arguments, so nothing was done; leave it out";
+                return Err(Error::new(Code::KeyReused, message).with("field", "key"));
             }
             if let Some(name) = envelope {
                 let meshwork = &actor.meshwork;

@@ -5,9 +5,12 @@
 //! - A stored copy of the call's answer (a receipt), so that a resent call takes effect only once.
 
 mod arguments;
+mod content;
 pub(crate) mod manage;
 mod memory;
 pub(crate) mod messages;
+mod parts;
+pub(crate) mod remove;
 mod scratchpad;
 pub(crate) mod status;
 pub(crate) mod tasks;
@@ -19,7 +22,6 @@ use serde_json::{Map, Value, json};
 use crate::actor::Actor;
 use crate::caller::Caller;
 use crate::error::{Code, Error, Result};
-use crate::limits::MAX_LIST_BYTES;
 use crate::receipts::Receipts;
 use crate::transaction::{Transaction, to_json};
 pub(crate) use arguments::Arguments;
@@ -35,22 +37,24 @@ pub(crate) fn fields(object: Value) -> Answer {
     fields
 }
 
-/// Truncates `items` so that the list, as JSON, fits into the answer of a tool call.
-pub(crate) fn truncate_to_answer_size_limit<T: Serialize>(items: &mut Vec<T>) {
+/// Truncates `items` so that the list, as JSON, has at most `max_bytes`. Keeps the first item in any case.
+pub(crate) fn truncate_to_answer_size_limit<T: Serialize>(items: &mut Vec<T>, max_bytes: usize) {
     let mut bytes = 0;
     let fits = |item: &&T| {
         bytes += to_json(item).len() + 1;
-        bytes <= MAX_LIST_BYTES
+        bytes <= max_bytes
     };
     let count = items.iter().take_while(fits).count();
-    items.truncate(count);
+    items.truncate(count.max(1));
 }
 
 /// Runs a tool for a caller that has connected with an account's key, but without naming an agent.
 pub(crate) async fn call_tool_without_agent(caller: &Caller, tool: &str, arguments: &Arguments) -> Result<Answer> {
     match tool {
         "whoami" => Ok(fields(json!({"live": false, "account": caller.kind()}))),
-        "create_meshwork" | "add_agent" | "edit_agent" => manage::call(caller, None, tool, arguments).await,
+        "create_meshwork" | "add_agent" | "edit_agent" | "remove_agent" => {
+            manage::call(caller, None, tool, arguments).await
+        }
         _ => {
             let remedy = "this tool needs an agent; connect with ?mesh=M&agent=A, or run `conclave mesh go AGENT`";
             Err(Error::new(Code::NoSlot, remedy))
@@ -58,7 +62,7 @@ pub(crate) async fn call_tool_without_agent(caller: &Caller, tool: &str, argumen
     }
 }
 
-/// Runs a tool on behalf of an agent. Handles every tool except `wait`.
+/// Runs a tool on behalf of an agent or a person. Handles every tool except `wait`.
 pub(crate) async fn call_as_agent(
     actor: &Actor,
     tool: &str,
@@ -68,9 +72,10 @@ pub(crate) async fn call_as_agent(
     let mut answer = match tool {
         "whoami" => status::whoami(actor).await?,
         "take_over" | "send" | "done" | "add_task" | "claim_task" | "remember" | "forget" | "scratchpad_set"
-        | "edit_memory" => Box::pin(write(actor, tool, arguments, call_id)).await?,
-        _ => Box::pin(run_tool_after_lease_check(actor, tool, arguments)).await?,
+        | "scratchpad_delete" | "edit_task" | "edit_memory" => Box::pin(write(actor, tool, arguments, call_id)).await?,
+        _ => Box::pin(run_tool_after_lease_check(actor, tool, arguments, call_id)).await?,
     };
+    parts::split_long_texts(actor.size, tool, arguments, &mut answer);
     let unread = actor.meshwork.read(|board| board.unread(&actor.agent));
     if unread > 0 {
         answer.insert("unread".into(), json!(unread));
@@ -78,9 +83,14 @@ pub(crate) async fn call_as_agent(
     Ok(answer)
 }
 
-/// Runs a tool that only reads, or that may write to another meshwork. First checks, in a separate transaction, that
-/// the calling window may act as the agent.
-async fn run_tool_after_lease_check(actor: &Actor, tool: &str, arguments: &Arguments) -> Result<Answer> {
+/// Runs a tool that only reads, or that writes outside the meshwork's records. First checks, in a separate
+/// transaction, that the calling window may act as the agent.
+async fn run_tool_after_lease_check(
+    actor: &Actor,
+    tool: &str,
+    arguments: &Arguments,
+    call_id: Option<&str>,
+) -> Result<Answer> {
     let turn = actor.calls.turn.lock().await;
     actor
         .meshwork
@@ -89,8 +99,13 @@ async fn run_tool_after_lease_check(actor: &Actor, tool: &str, arguments: &Argum
     drop(turn);
     match tool {
         "read" => messages::read(actor, arguments).await,
-        "status" => status::status(&actor.meshwork, Some(&actor.agent), actor.caller.is_guest()).await,
-        "tasks" => tasks::list(&actor.meshwork, Some(&actor.agent), arguments).await,
+        "more" => parts::more(actor, arguments).await,
+        "status" => status::status(actor, arguments).await,
+        "tasks" => tasks::list(actor, arguments).await,
+        "files" | "documents" => Box::pin(content::read(actor, tool, arguments)).await,
+        "write_file" | "edit_document" | "delete_file" => {
+            Box::pin(content::write(actor, tool, arguments, call_id)).await
+        }
         "recall" => memory::recall(actor, arguments).await,
         "scratchpad_get" => scratchpad::get(actor, arguments).await,
         _ => manage::call(&actor.caller, Some(actor), tool, arguments).await,
@@ -132,14 +147,16 @@ async fn plan(actor: &Actor, tool: &str, arguments: &Arguments, transaction: &mu
         "take_over" => status::take_over(actor, transaction),
         "send" => messages::send(actor, arguments, transaction).await,
         "done" => tasks::report(actor, arguments, transaction).await,
-        "add_task" => tasks::add(actor, arguments, transaction).await,
+        "add_task" => tasks::add(actor, arguments, transaction),
+        "edit_task" => tasks::edit(actor, arguments, transaction).await,
         "claim_task" => tasks::claim(actor, arguments, transaction).await,
-        "remember" => memory::remember(actor, &actor.agent, arguments, transaction).await,
+        "remember" => memory::remember(actor, arguments, transaction).await,
         "forget" => memory::forget(actor, arguments, transaction).await,
         "scratchpad_set" => scratchpad::set(actor, arguments, transaction).await,
+        "scratchpad_delete" => scratchpad::delete(actor, arguments, transaction).await,
         "edit_memory" => {
             actor.caller.require_account()?;
-            memory::remember(actor, arguments.required("agent_name")?, arguments, transaction).await
+            memory::remember(actor, arguments, transaction).await
         }
         _ => Err(Error::new(Code::NotFound, format!("there is no tool {tool}"))),
     }

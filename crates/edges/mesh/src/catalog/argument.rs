@@ -16,7 +16,7 @@ pub(super) struct Argument {
     #[serde(rename = "type")]
     kind: Kind,
     #[serde(rename = "description")]
-    _description: String,
+    _description: Option<String>,
     minimum: Option<i64>,
     maximum: Option<i64>,
     min_length: Option<usize>,

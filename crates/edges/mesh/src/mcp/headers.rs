@@ -10,6 +10,7 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderValue};
 
 use crate::error::{Code, Error};
+use crate::limits::AnswerSize;
 use crate::session::Opening;
 use crate::{names, web};
 
@@ -84,11 +85,12 @@ pub(super) fn opening(
         window: window.or_else(|| Some(session_id?.window.clone())).unwrap_or_default(),
         client: client.unwrap_or_else(|| "unknown".to_owned()),
         hold: hold(request)?,
+        size: answer_size(request)?,
     })
 }
 
 /// Returns the value of the `Conclave-Call` header, an id that lets the gateway recognize a retry of a call.
-pub(super) fn call_id(request: &Parts) -> Result<Option<String>, Error> {
+pub(crate) fn call_id(request: &Parts) -> Result<Option<String>, Error> {
     read_visible_ascii_header(&request.headers, CALL, MAX_CALL_CHARS)
 }
 
@@ -107,6 +109,15 @@ fn hold(request: &Parts) -> Result<Duration, Error> {
         None => Ok(DEFAULT_HOLD),
         Some(Ok(seconds @ 1..=MAX_HOLD_SECONDS)) => Ok(Duration::from_secs(seconds)),
         Some(_) => Err(Error::invalid("hold", format!("must be a number of seconds from 1 to {MAX_HOLD_SECONDS}"))),
+    }
+}
+
+fn answer_size(request: &Parts) -> Result<AnswerSize, Error> {
+    let (least, most) = (AnswerSize::MIN_BYTES, AnswerSize::API.bytes);
+    match web::query(&request.uri, "answer_bytes").map(|text| text.parse::<usize>()) {
+        None => Ok(AnswerSize::EDITOR),
+        Some(Ok(bytes)) if (least..=most).contains(&bytes) => Ok(AnswerSize { bytes, splits_texts: true }),
+        Some(_) => Err(Error::invalid("answer_bytes", format!("must be a number from {least} to {most}"))),
     }
 }
 
@@ -172,7 +183,7 @@ mod tests {
 
     #[test]
     fn out_of_range_hold_parameter_editor_window_name_or_call_id_is_refused() {
-        for uri in ["/mcp?hold=0", "/mcp?hold=3601", "/mcp?hold=-1", "/mcp?hold=soon"] {
+        for uri in ["/mcp?hold=0", "/mcp?hold=3601", "/mcp?hold=-1", "/mcp?hold=soon", "/mcp?answer_bytes=1999"] {
             assert!(open(uri, &[], None).is_err(), "{uri}");
         }
         for window in ["", "a b", &"w".repeat(129)] {

@@ -79,7 +79,7 @@ fn call_tool(session: &Session, context: Context, id: Value, mut request: Invoca
     let Some(tool) = name.and_then(|name| catalog::find(name, session.is_guest())) else {
         return refuse(&Fault::unknown_tool(), &id);
     };
-    let arguments = match tool.check(request.params.remove("arguments").unwrap_or_default()) {
+    let arguments = match tool.check_from_model(request.params.remove("arguments").unwrap_or_default()) {
         Ok(arguments) => arguments,
         Err(error) => return Answer::Ready(StatusCode::OK, response(protocol, id, tool_result(Err(error)))),
     };

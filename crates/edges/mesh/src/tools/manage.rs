@@ -4,7 +4,7 @@
 use conclave_proto::v1::{CreateRoomRequest, ErrorReason, GetRoomRequest};
 use serde_json::json;
 
-use super::{Answer, Arguments, fields, status};
+use super::{Answer, Arguments, fields, remove, status};
 use crate::actor::Actor;
 use crate::board::Board;
 use crate::caller::Caller;
@@ -12,13 +12,10 @@ use crate::error::{Code, Error, Result, check_below_limit};
 use crate::limits::{MAX_AGENTS, MAX_LINKS, MAX_PROMPT_BYTES, MAX_ROLE_BYTES};
 use crate::meshwork::Meshwork;
 use crate::names::random_id;
-use crate::records::{ANNOTATION, Agent, IDENTITY, Identity, Message, MessageKind, key};
+use crate::records::{ANNOTATION, Agent, IDENTITY, Identity, Message, MessageKind, OWNER, key};
 use crate::transaction::Transaction;
 
-/// Sender name of the notices that the service itself sends to agents. No agent can have this name.
-const OWNER: &str = "@owner";
-
-pub(super) async fn call(caller: &Caller, actor: Option<&Actor>, tool: &str, arguments: &Arguments) -> Result<Answer> {
+pub(crate) async fn call(caller: &Caller, actor: Option<&Actor>, tool: &str, arguments: &Arguments) -> Result<Answer> {
     caller.require_account()?;
     if tool == "create_meshwork" {
         return create_meshwork(caller, arguments.required("name")?).await;
@@ -31,6 +28,10 @@ pub(super) async fn call(caller: &Caller, actor: Option<&Actor>, tool: &str, arg
     match tool {
         "add_agent" => add_agent(&meshwork, arguments).await,
         "edit_agent" => edit_agent(&meshwork, arguments).await,
+        "remove_agent" => Box::pin(remove::agent(&meshwork, arguments.required("name")?)).await,
+        "link" if arguments.is_argument_true("remove") => {
+            remove::link(&meshwork, arguments.required("target_meshwork")?).await
+        }
         "link" => link(caller, &meshwork, arguments.required("target_meshwork")?).await,
         _ => Err(Error::new(Code::NotFound, format!("there is no tool {tool}"))),
     }
@@ -48,7 +49,7 @@ async fn create_meshwork(caller: &Caller, name: &str) -> Result<Answer> {
         Ok(_) => {}
         Err(error) if error.reason == Some(ErrorReason::RoomExists) => {
             let existing = room.call(GetRoomRequest { name: room.path(), ..Default::default() }).await?.room;
-            if existing.unwrap_or_default().annotations.get(ANNOTATION) != Some(&caller.name) {
+            if !existing.unwrap_or_default().annotations.get(ANNOTATION).is_some_and(|owner| caller.is_account(owner)) {
                 return Err(Error::new(Code::NameTaken, format!("the name {name} is in use; choose another")));
             }
         }
@@ -71,7 +72,7 @@ pub(crate) fn add_agent_if_missing(
     if board.agents.contains_key(name) {
         return Ok(false);
     }
-    check_below_limit("agents", board.agents.len(), MAX_AGENTS, "create another meshwork and link the two")?;
+    check_below_limit("agents", board.agents.len(), MAX_AGENTS, "remove one, or link another meshwork")?;
     // `set_counter` makes the commit fail if the counter has changed since it was read, so only one of two concurrent
     // additions commits. Otherwise both could pass the check above and together exceed the limit.
     board.set_counter("agents", board.agents.len() as u64 + 1, transaction);
@@ -130,7 +131,7 @@ async fn link(caller: &Caller, own: &Meshwork, name: &str) -> Result<Answer> {
     }
     let (target, identity) = Meshwork::open(own.room.sibling(name)).await?;
     store_outgoing_link(own, &target).await?;
-    if identity.owner == caller.name && caller.covers(name) {
+    if caller.is_account(&identity.owner) && caller.covers(name) {
         store_outgoing_link(&target, own).await?;
     }
     let state = status::link_state(own, name).await?;
@@ -144,7 +145,7 @@ async fn store_outgoing_link(from: &Meshwork, to: &Meshwork) -> Result<()> {
         match board.links.get(to.name()) {
             Some(link) if link.value == id => return Ok(()),
             Some(_) => {}
-            None => check_below_limit("links", board.links.len(), MAX_LINKS, "use another meshwork")?,
+            None => check_below_limit("links", board.links.len(), MAX_LINKS, "remove one")?,
         }
         transaction.put(&key::link(to.name()), &id);
         Ok(())

@@ -5,19 +5,21 @@ use serde_json::{Map, json};
 use super::{Answer, Arguments, fields};
 use crate::actor::Actor;
 use crate::error::{Code, Error, Result};
-use crate::limits::{MAX_LIST_BYTES, MAX_NOTE_BYTES, MAX_NOTES};
+use crate::limits::{MAX_NOTE_BYTES, MAX_NOTES};
 use crate::records::key;
 use crate::room::Stored;
 use crate::transaction::Transaction;
 
-/// Adds a write to `transaction` that stores a private note of `agent`.
-pub(super) async fn remember(
-    actor: &Actor,
-    agent: &str,
-    arguments: &Arguments,
-    transaction: &mut Transaction,
-) -> Result<Answer> {
-    actor.meshwork.read(|board| board.agent(agent).map(drop))?;
+/// Returns the agent whose notes a call concerns. Only `edit_memory` and the management API can name another agent.
+fn keeper<'a>(actor: &'a Actor, arguments: &'a Arguments) -> &'a str {
+    arguments.text("agent_name").unwrap_or(&actor.agent)
+}
+
+/// Adds a write to `transaction` that stores a private note.
+pub(super) async fn remember(actor: &Actor, arguments: &Arguments, transaction: &mut Transaction) -> Result<Answer> {
+    let agent = keeper(actor, arguments);
+    let revision = actor.meshwork.read(|board| board.agent(agent).map(|agent| agent.revision))?;
+    transaction.require(&key::agent(agent), revision);
     let value = arguments.bounded("value", MAX_NOTE_BYTES)?.unwrap_or_default();
     let (key, replaced) = add_note_revision_condition(actor, agent, arguments, transaction).await?;
     if !replaced {
@@ -36,9 +38,10 @@ pub(super) async fn remember(
 }
 
 pub(super) async fn forget(actor: &Actor, arguments: &Arguments, transaction: &mut Transaction) -> Result<Answer> {
-    let (key, found) = add_note_revision_condition(actor, &actor.agent, arguments, transaction).await?;
+    let agent = keeper(actor, arguments);
+    let (key, found) = add_note_revision_condition(actor, agent, arguments, transaction).await?;
     if found {
-        let counter = format!("notes/{}", actor.agent);
+        let counter = format!("notes/{agent}");
         actor
             .meshwork
             .read(|board| board.set_counter(&counter, board.counter(&counter).saturating_sub(1), transaction));
@@ -62,7 +65,7 @@ async fn add_note_revision_condition(
 }
 
 pub(super) async fn recall(actor: &Actor, arguments: &Arguments) -> Result<Answer> {
-    let (room, prefix) = (&actor.meshwork.room, key::note(format!("{}/", actor.agent)));
+    let (room, prefix) = (&actor.meshwork.room, key::note(format!("{}/", keeper(actor, arguments))));
     if arguments.text("key").is_some() {
         let note = room.get::<String>(&format!("{prefix}{}", arguments.entry_key()?)).await?;
         return Ok(fields(json!({"found": note.is_some(), "value": note.map(|note| note.value)})));
@@ -73,7 +76,7 @@ pub(super) async fn recall(actor: &Actor, arguments: &Arguments) -> Result<Answe
     // answer's size limit.
     let mut bytes: usize = entries.iter().map(|entry| entry.key.len()).sum();
     for entry in &entries {
-        match Stored::<String>::decode(entry).filter(|_| bytes + entry.value.len() <= MAX_LIST_BYTES) {
+        match Stored::<String>::decode(entry).filter(|_| bytes + entry.value.len() <= actor.size.bytes) {
             Some(note) => {
                 bytes += entry.value.len();
                 memories.insert(entry.key.clone(), note.value.into());

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::{Answer, Arguments, fields};
 use crate::actor::Actor;
-use crate::board::{Letter, Page};
+use crate::board::{Board, Letter, Page};
 use crate::error::{Code, Result, check_length};
 use crate::limits::MAX_TEXT_BYTES;
 use crate::links;
@@ -34,7 +34,7 @@ pub(super) async fn send(actor: &Actor, arguments: &Arguments, transaction: &mut
     let (to, text) = (arguments.required("to")?, arguments.required("text")?);
     check_length(Code::MessageTooLong, "text", text, MAX_TEXT_BYTES)?;
     let (other_meshwork, agent) = split_recipient(actor, to);
-    let message = Message {
+    let mut message = Message {
         kind: MessageKind::Message,
         from: actor.agent.clone(),
         to: [if other_meshwork.is_some() { to } else { agent }.to_owned()],
@@ -46,19 +46,25 @@ pub(super) async fn send(actor: &Actor, arguments: &Arguments, transaction: &mut
         actor.caller.require_account()?;
         let target = links::open_linked_meshwork(&actor.meshwork, name).await?;
         links::send(actor, &target, agent, &message, transaction).await?;
-        let offline = Vec::from_iter(target.read(|board| !board.live.contains_key(agent)).then_some(to));
+        let offline = Vec::from_iter(target.read(|board| is_offline(board, agent)).then_some(to));
         return Ok(fields(json!({"to": [to], "offline": offline, "duplicate": false})));
     }
     actor.meshwork.read(|board| {
-        let to: Vec<&str> = match agent {
-            EVERYBODY => board.agents.keys().map(String::as_str).filter(|name| *name != actor.agent).collect(),
-            _ => board.agent(agent).map(|_| vec![agent])?,
+        let to: Vec<&String> = if agent == EVERYBODY {
+            board.agents.keys().filter(|name| **name != actor.agent).collect()
+        } else {
+            message.to = [board.recipient(agent)?];
+            vec![&message.to[0]]
         };
-        board.check_inbox_has_space(agent)?;
+        board.check_inbox_has_space(&message.to[0])?;
         board.store(&message, None, transaction);
-        let offline: Vec<_> = to.iter().filter(|name| !board.live.contains_key(**name)).collect();
+        let offline: Vec<_> = to.iter().filter(|name| is_offline(board, name)).collect();
         Ok(fields(json!({"to": to, "offline": offline, "duplicate": false})))
     })
+}
+
+fn is_offline(board: &Board, name: &str) -> bool {
+    board.agents.contains_key(name) && !board.live.contains_key(name)
 }
 
 /// If the message just sent is addressed to a linked meshwork, delivers it there. If the delivery fails, the linked
@@ -79,7 +85,10 @@ pub(super) async fn read(actor: &Actor, arguments: &Arguments) -> Result<Answer>
     };
     let wanted =
         |letter: &&Letter| letter.id < before && arguments.text("agent").is_none_or(|agent| involves(letter, agent));
-    let mut page = actor.meshwork.read(|board| Page::of(board.history(&actor.agent).rev().filter(wanted), limit));
+    let mut page = actor.meshwork.read(|board| {
+        let history = board.letters().rev().filter(|letter| board.involves(letter, &actor.agent));
+        Page::of(history.filter(wanted), limit, actor.size.bytes)
+    });
     let before = page.last_id().filter(|_| page.more);
     page.letters.reverse();
     Ok(fields(json!({"messages": load(&actor.meshwork, &page, 0).await?, "before": before})))

@@ -1,5 +1,4 @@
-//! Implements the tools `scratchpad_get` and `scratchpad_set`, which read and write the key-value entries that a
-//! meshwork shares.
+//! Implements the tools for the scratchpad: the key-value entries that a meshwork shares.
 
 use conclave_proto::v1::{Entry, PutEntryRequest};
 use serde_json::json;
@@ -19,12 +18,14 @@ pub(super) async fn get(actor: &Actor, arguments: &Arguments) -> Result<Answer> 
     let room = &actor.meshwork.room;
     let time = |entry: &Entry| entry.update_time.map(format_time);
     if arguments.text("key").is_none() {
-        let entries = room.list(&key::pad(""), true, MAX_PAD_ENTRIES).await?;
+        let mut entries = room.list(&key::pad(""), true, MAX_PAD_ENTRIES).await?;
+        entries.retain(|entry| entry.key.as_str() >= arguments.text("page").unwrap_or_default());
         let describe = |entry: &Entry| json!({"key": entry.key, "version": entry.version, "time": time(entry)});
         let mut keys: Vec<_> = entries.iter().map(describe).collect();
-        truncate_to_answer_size_limit(&mut keys);
+        truncate_to_answer_size_limit(&mut keys, actor.size.bytes);
+        let next_page = entries.get(keys.len()).map(|entry| &entry.key);
         let more = Some(entries.len() - keys.len()).filter(|more| *more > 0);
-        return Ok(fields(json!({"keys": keys, "more": more})));
+        return Ok(fields(json!({"keys": keys, "more": more, "next_page": next_page})));
     }
     Ok(fields(match room.entry(&key::pad(arguments.entry_key()?)).await? {
         Some(entry) => json!({
@@ -49,7 +50,7 @@ pub(super) async fn set(actor: &Actor, arguments: &Arguments, transaction: &mut 
     if version == 0 {
         actor.meshwork.read(|board| {
             let count = board.counter(COUNTER);
-            check_below_limit("scratchpad entries", count as usize, MAX_PAD_ENTRIES, "reuse a key")
+            check_below_limit("scratchpad entries", count as usize, MAX_PAD_ENTRIES, "delete one")
                 .map(|()| board.set_counter(COUNTER, count + 1, transaction))
         })?;
     }
@@ -57,4 +58,15 @@ pub(super) async fn set(actor: &Actor, arguments: &Arguments, transaction: &mut 
     let headers = [("by".to_owned(), actor.agent.clone())].into();
     transaction.put_entry(&key, PutEntryRequest { value: value.to_owned().into(), headers, ..Default::default() });
     Ok(fields(json!({"version": version + 1})))
+}
+
+pub(super) async fn delete(actor: &Actor, arguments: &Arguments, transaction: &mut Transaction) -> Result<Answer> {
+    let key = key::pad(arguments.entry_key()?);
+    let entry = actor.meshwork.room.entry(&key).await?;
+    if let Some(entry) = &entry {
+        transaction.require(&key, entry.revision);
+        transaction.delete(&key);
+        actor.meshwork.read(|board| board.set_counter(COUNTER, board.counter(COUNTER).saturating_sub(1), transaction));
+    }
+    Ok(fields(json!({"found": entry.is_some()})))
 }

@@ -5,11 +5,10 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use serde_json::{Value, json};
 
-use super::{Answer, fields, truncate_to_answer_size_limit};
+use super::{Answer, Arguments, fields, truncate_to_answer_size_limit};
 use crate::actor::{Actor, add_agent_lease_writes, describe};
 use crate::board::Board;
 use crate::error::{Code, Error, Result};
-use crate::limits::MAX_LIST_BYTES;
 use crate::meshwork::Meshwork;
 use crate::names::shorten;
 use crate::records::key;
@@ -21,6 +20,8 @@ const WORKING_FOR: Duration = Duration::from_secs(10 * 60);
 /// Estimated size of one agent's row in the answer of the `status` tool. The estimate assumes short names, and excludes
 /// the agent's role and report.
 const ROW_BYTES: usize = 160;
+/// Size below which roles and reports are not shortened. The list gets further pages instead.
+const MIN_TEXT_BYTES: usize = 40;
 
 pub(super) async fn whoami(actor: &Actor) -> Result<Answer> {
     let Actor { meshwork, agent, caller, .. } = actor;
@@ -49,24 +50,34 @@ pub(super) fn take_over(actor: &Actor, transaction: &mut Transaction) -> Result<
     })
 }
 
-/// Returns the answer of the `status` tool: a row for each agent of the meshwork, and the state of each link to another
-/// meshwork. `you` is the name of the calling agent.
-pub(crate) async fn status(meshwork: &Meshwork, you: Option<&str>, is_guest: bool) -> Result<Answer> {
-    let (mut agents, links) = meshwork.read(|board| {
-        // In a large meshwork, shorten each agent's role and status report, so that the rows of all agents fit into the
-        // answer.
-        let text_bytes = (MAX_LIST_BYTES / board.agents.len().max(1)).saturating_sub(ROW_BYTES) / 2;
-        let agents: Vec<_> = board.agents.keys().map(|name| row(board, name, you, text_bytes)).collect();
-        let links: Vec<_> = board.links.keys().filter(|_| !is_guest).cloned().collect();
-        (agents, links)
+/// Returns the answer of the `status` tool: a page of the meshwork's agents, its people, and the state of each link.
+pub(crate) async fn status(actor: &Actor, arguments: &Arguments) -> Result<Answer> {
+    let (meshwork, is_guest) = (&actor.meshwork, actor.caller.is_guest());
+    let you = actor.window.is_some().then_some(actor.agent.as_str());
+    let (mut answer, links) = meshwork.read(|board| {
+        // In a large meshwork, shorten each agent's role and report, so that more rows fit into the answer.
+        let share = actor.size.bytes / (board.agents.len() + board.people.len()).max(1);
+        let text_bytes = (share.saturating_sub(ROW_BYTES) / 2).max(MIN_TEXT_BYTES);
+        let first = arguments.text("page").unwrap_or_default();
+        let names: Vec<_> = board.agents.keys().filter(|name| name.as_str() >= first).collect();
+        let mut agents: Vec<_> = names.iter().map(|name| row(board, name, you, text_bytes)).collect();
+        truncate_to_answer_size_limit(&mut agents, actor.size.bytes);
+        let people =
+            board.people_and_roles().map(|(name, role)| json!({"name": name, "role": shorten(role, text_bytes)}));
+        let answer = json!({
+            "meshwork": meshwork.name(),
+            "agents": agents,
+            "people": Vec::from_iter(people),
+            "more": Some(names.len() - agents.len()).filter(|more| *more > 0),
+            "next_page": names.get(agents.len()),
+        });
+        (fields(answer), Vec::from_iter(board.links.keys().filter(|_| !is_guest).cloned()))
     });
-    let count = agents.len();
-    truncate_to_answer_size_limit(&mut agents);
-    let more = Some(count - agents.len()).filter(|more| *more > 0);
     let states = try_join_all(links.iter().map(|target| link_state(meshwork, target))).await?;
     let link = |(target, state)| json!({"meshwork": target, "state": state});
     let links = (!is_guest).then(|| links.iter().zip(states).map(link).collect::<Vec<Value>>());
-    Ok(fields(json!({"meshwork": meshwork.name(), "agents": agents, "links": links, "more": more})))
+    answer.extend(fields(json!({"links": links})));
+    Ok(answer)
 }
 
 /// Returns `linked` if the meshwork `target` has also requested a link to this meshwork, and otherwise `pending`.

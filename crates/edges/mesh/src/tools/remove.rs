@@ -1,0 +1,76 @@
+//! Removes agents, links and meshworks. Each removal is harmless to repeat, and a repetition completes it.
+
+use conclave_proto::v1::DeleteRoomRequest;
+use serde_json::json;
+
+use super::{Answer, fields};
+use crate::api::{invites, members};
+use crate::error::Result;
+use crate::limits::MAX_NOTES;
+use crate::meshwork::Meshwork;
+use crate::names;
+use crate::records::key;
+use crate::transaction::Transaction;
+
+/// Removes an agent with its invites, guests, notes and inbox. The upkeep then offers its tasks to the others.
+pub(super) async fn agent(meshwork: &Meshwork, name: &str) -> Result<Answer> {
+    names::check("name", name)?;
+    // The keys end first. Otherwise they would open a later agent of the same name.
+    invites::revoke_open_invites_of(meshwork, name).await?;
+    let guests: Vec<String> = meshwork.read(|board| {
+        board.members.iter().filter(|(_, member)| member.value.agent == name).map(|(id, _)| id.clone()).collect()
+    });
+    for id in &guests {
+        members::remove(meshwork, id).await?;
+    }
+    let (found, _) = meshwork.change(|| plan_removal(meshwork, name)).await?;
+    Ok(fields(json!({"agent": name, "found": found})))
+}
+
+async fn plan_removal(meshwork: &Meshwork, name: &str) -> Result<(Transaction, bool)> {
+    let mut transaction = Transaction::default();
+    let Some(revision) = meshwork.read(|board| board.agents.get(name).map(|agent| agent.revision)) else {
+        return Ok((transaction, false));
+    };
+    transaction.require(&key::agent(name), revision);
+    // The condition on the counter fails if a note is added after the listing.
+    let counter = format!("notes/{name}");
+    meshwork.read(|board| board.delete_counter(&counter, &mut transaction));
+    let notes = key::note(format!("{name}/"));
+    for note in meshwork.room.list(&notes, true, MAX_NOTES as usize).await? {
+        transaction.delete(&format!("{notes}{}", note.key));
+    }
+    for key in [
+        key::prompt(name),
+        key::receipt(format!("{name}/last")),
+        key::live(name),
+        key::dismissed(name),
+        key::claims(name),
+        key::activity(name),
+        key::report(name),
+        key::wait(name),
+        key::inbox(name),
+        key::agent(name),
+    ] {
+        transaction.delete(&key);
+    }
+    Ok((transaction, true))
+}
+
+/// Withdraws this meshwork's consent to a link, which ends messages in both directions.
+pub(super) async fn link(meshwork: &Meshwork, target: &str) -> Result<Answer> {
+    let removed = meshwork.change_board(|board, transaction| {
+        let found = board.links.contains_key(target);
+        if found {
+            transaction.delete(&key::link(target));
+        }
+        Ok(fields(json!({"target": names::shorten(target, 64), "state": "removed", "found": found})))
+    });
+    removed.await
+}
+
+/// Deletes a meshwork's room, and with it all data and the guests' keys.
+pub(crate) async fn meshwork(meshwork: &Meshwork) -> Result<Answer> {
+    meshwork.room.call(DeleteRoomRequest { name: meshwork.room.path(), ..Default::default() }).await?;
+    Ok(fields(json!({"meshwork": meshwork.name(), "found": true})))
+}
