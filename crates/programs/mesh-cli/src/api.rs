@@ -115,6 +115,11 @@ impl Api {
         self.manage(Method::POST, path, body.to_string().into(), repeating).await
     }
 
+    /// Sends a change to a path below `/mesh/v1`. The route must be idempotent, or honour `Conclave-Call`.
+    pub async fn change(&self, method: Method, path: &str, body: Value) -> Result<Value> {
+        self.manage(method, path, body.to_string().into(), Repeating::Harmless).await
+    }
+
     pub async fn delete(&self, path: &str) -> Result<Value> {
         self.manage(Method::DELETE, path, Bytes::new(), Repeating::Harmless).await
     }
@@ -150,6 +155,7 @@ impl Api {
 
     async fn manage(&self, method: Method, path: &str, body: Bytes, repeating: Repeating) -> Result<Value> {
         let mut request = self.request(method, &format!("/mesh/v1{path}")).header(ACCEPT, "application/json");
+        request = request.header("conclave-call", random_id()?);
         if !body.is_empty() {
             request = request.header(CONTENT_TYPE, "application/json");
         }

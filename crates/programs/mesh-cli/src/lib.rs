@@ -30,7 +30,9 @@ use clap::{Args, Subcommand};
 use conclave_outgoing::proxy;
 
 use crate::api::Refusal;
-use crate::verbs::{board, invites, join, members, messages, print, projects, status};
+use crate::verbs::{
+    board, files, invites, join, members, messages, notes, people, print, projects, removal, status, tasks,
+};
 
 const SMALL_BINARY: &str = "conclave-mesh";
 
@@ -41,11 +43,14 @@ static COMMAND: OnceLock<String> = OnceLock::new();
 // The subcommands, and the `--address` flag that they share. This is not a doc comment, because clap would show a doc
 // comment in place of the help text of the enclosing command.
 #[derive(Args)]
-#[command(arg_required_else_help = true)]
+#[command(arg_required_else_help = true, version, disable_version_flag = true)]
 pub struct MeshArgs {
     /// Address of the gateway [default: CONCLAVE_MESH_ADDRESS, else the address of the last login]
     #[arg(long, global = true, value_name = "URL")]
     address: Option<String>,
+    /// Print the version
+    #[arg(long = "version", short = 'V', action = clap::ArgAction::Version)]
+    _version: Option<bool>,
     #[command(subcommand)]
     verb: Verb,
 }
@@ -85,10 +90,32 @@ enum Verb {
     Board(board::BoardArgs),
     /// Show the account, the gateway's address, the versions and the live agents
     Status(verbs::OutputArgs),
-    /// Send a message as one of your agents
+    /// Send a message under your own name, or as one of your agents
     Send(messages::SendArgs),
-    /// Show the messages of one of your agents, without marking them as received
+    /// Show the messages of the team or of one agent, without marking them as received
     Read(messages::ReadArgs),
+    /// Show the unread messages that were sent to you, and mark them as read
+    Inbox(messages::InboxArgs),
+    /// List the tasks of a meshwork
+    Tasks(tasks::ListArgs),
+    /// Add, show or steer a task
+    Task(tasks::TaskArgs),
+    /// List, show, write or delete the notes of an agent
+    Memory(notes::MemoryArgs),
+    /// List, show, write or delete the entries that a team shares
+    Scratchpad(notes::ScratchpadArgs),
+    /// List, show, save, write or delete the files that a team shares
+    Files(files::FilesArgs),
+    /// List or show the documents of a team
+    Documents(files::DocumentsArgs),
+    /// List, add or remove the people of a meshwork
+    People(people::PeopleArgs),
+    /// Remove an agent with its notes, invites and guests
+    RemoveAgent(removal::AgentArgs),
+    /// End the link between two meshworks
+    Unlink(removal::LinkArgs),
+    /// Delete a meshwork with all its data
+    Delete(removal::MeshworkArgs),
     /// List the meshworks (teams of agents) and their agents
     #[command(visible_aliases = ["list", "ls"])]
     Projects(verbs::OutputArgs),
@@ -173,6 +200,17 @@ async fn run_verb(verb: Verb, address: Option<&str>, program: &Program) -> Resul
         Verb::Status(args) => status::run(args, address).await,
         Verb::Send(args) => messages::send(args, address).await,
         Verb::Read(args) => messages::read(args, address).await,
+        Verb::Inbox(args) => messages::inbox(args, address).await,
+        Verb::Tasks(args) => tasks::list(args, address).await,
+        Verb::Task(args) => tasks::run(args, address).await,
+        Verb::Memory(args) => notes::memory(args, address).await,
+        Verb::Scratchpad(args) => notes::scratchpad(args, address).await,
+        Verb::Files(args) => files::files(args, address).await,
+        Verb::Documents(args) => files::documents(args, address).await,
+        Verb::People(args) => people::run(args, address).await,
+        Verb::RemoveAgent(args) => removal::agent(args, address).await,
+        Verb::Unlink(args) => removal::link(args, address).await,
+        Verb::Delete(args) => removal::meshwork(args, address).await,
         Verb::Projects(args) => projects::run(args, address).await,
         Verb::Doctor(args) => doctor::run(args, address, program).await,
         Verb::Serve(args) => bridge::run(args, address).await,
@@ -228,6 +266,15 @@ mod tests {
             "send shop lead:* good morning",
             "read shop lead --follow",
             "ls",
+            "board",
+            "go backend --role writes -- --model small",
+            "send shop @max hello --reply-to 4",
+            "task add shop Add an index --assignee backend --priority 3",
+            "task assign shop t1 *",
+            "memory shop backend style tabs",
+            "scratchpad shop plan --delete",
+            "people shop --add max --role reviews",
+            "files shop logo.png --save logo.png",
         ] {
             assert!(parse(line).is_ok(), "{line}");
         }

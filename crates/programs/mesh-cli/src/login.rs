@@ -4,6 +4,7 @@
 //! keychain. The name of each entry contains the gateway's address, so a key from the keychain is sent only to the
 //! gateway for which it was stored.
 
+mod agent_keys;
 pub(crate) mod keychain;
 pub(crate) mod pasted;
 pub(crate) mod remembered;
@@ -15,6 +16,7 @@ use anyhow::{Context, Result, anyhow, bail};
 use clap::Args;
 use serde_json::Value;
 
+pub(crate) use self::agent_keys::{AgentKeys, for_agent};
 use self::keychain::Entry;
 use self::remembered::Remembered;
 use crate::api::Api;

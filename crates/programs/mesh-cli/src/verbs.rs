@@ -1,13 +1,19 @@
 //! The subcommands that manage and show meshworks through the gateway's management API.
 
 pub(crate) mod board;
+pub(crate) mod files;
 pub(crate) mod invites;
 pub(crate) mod join;
 pub(crate) mod members;
 pub(crate) mod messages;
+pub(crate) mod notes;
+pub(crate) mod people;
 pub(crate) mod print;
 pub(crate) mod projects;
+pub(crate) mod removal;
 pub(crate) mod status;
+pub(crate) mod tasks;
+mod team;
 mod unknown_names;
 
 use std::time::Duration;

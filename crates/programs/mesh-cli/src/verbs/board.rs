@@ -7,29 +7,31 @@ use anyhow::Result;
 use clap::Args;
 use serde_json::Value;
 
-use super::{ListArgs, Output, POLL_INTERVAL, elements, get_when_available, print, unknown_names};
+use super::team::Team;
+use super::{Output, OutputArgs, POLL_INTERVAL, elements, get_when_available, print, tasks};
 use crate::api::Api;
-use crate::login;
+use crate::command;
+use crate::slot::parse_meshwork_name;
 
 const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
 
 #[derive(Args)]
 pub(crate) struct BoardArgs {
+    /// Name of the meshwork (team of agents) [default: your only one]
+    #[arg(value_parser = parse_meshwork_name)]
+    mesh: Option<String>,
     #[command(flatten)]
-    list: ListArgs,
+    format: OutputArgs,
     /// Show the board again whenever it changes; as JSON, each board is one line
     #[arg(long)]
     watch: bool,
 }
 
 pub(crate) async fn run(args: BoardArgs, address: Option<&str>) -> Result<()> {
-    let ListArgs { mesh, format } = args.list;
-    let guest_slot = login::guest_agents_at_gateway(address)?.into_iter().rfind(|slot| slot.mesh == mesh);
-    let api = Api::new(&login::find(address, guest_slot.as_ref())?)?;
-    let path = format!("/meshworks/{mesh}/board");
-    let board = unknown_names::explain(api.get(&path).await, &api, &mesh, &[]).await?;
-    match format.output {
-        output if args.watch => watch(&api, &path, board, output).await,
+    let team = Team::open(address, args.mesh).await?;
+    let board = team.get("board", &[]).await?;
+    match args.format.output {
+        output if args.watch => watch(&team.api, &team.path("board", &[]), board, output).await,
         Output::Json => print::json(&board),
         Output::Table => print::line(&render(&board)),
     }
@@ -59,11 +61,14 @@ fn render(board: &Value) -> String {
         [] => None,
         records => Some(print::table(columns, records)),
     };
-    let task_columns = ["id", "state", "priority", "assignee", "holder", "progress", "title"];
+    let is_person = board["you"].as_str().is_some_and(|you| you.starts_with('@'));
+    let unread = board["unread"].as_u64().filter(|unread| is_person && *unread > 0);
     let sections = [
         Some(format!("Meshwork {}", print::cell(&board["meshwork"]))),
         section("agents", &["name", "status", "client", "seen", "role", "doing"]).or(Some("No agents.".to_owned())),
-        section("tasks", &task_columns).or(Some("No open tasks.".to_owned())),
+        section("tasks", &tasks::COLUMNS).or(Some("No open tasks.".to_owned())),
+        board["more"].as_u64().map(|more| format!("Rows left out: {more}. `{} tasks` lists all tasks.", command())),
+        unread.map(|unread| format!("Unread messages for you: {unread}. `{} inbox` shows them.", command())),
         section("links", &["meshwork", "state"]).map(|links| format!("Links\n{links}")),
     ];
     sections.into_iter().flatten().collect::<Vec<_>>().join("\n\n")

@@ -32,6 +32,14 @@ pub(super) fn json(value: &Value) -> Result<()> {
     line(&serde_json::to_string_pretty(value)?)
 }
 
+/// Prints `answer` as JSON, or else `text`.
+pub(super) fn either(output: Output, answer: &Value, text: &str) -> Result<()> {
+    match output {
+        Output::Json => json(answer),
+        Output::Table => line(text),
+    }
+}
+
 /// Prints `records` as a JSON list, or as a table of the fields in `columns`. If the table would have no rows, prints
 /// `if_empty` instead.
 pub(super) fn records(output: Output, columns: &[&str], records: &[Value], if_empty: &str) -> Result<()> {

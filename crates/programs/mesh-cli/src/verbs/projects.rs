@@ -9,7 +9,7 @@ use crate::{command, login};
 pub(crate) async fn run(args: OutputArgs, address: Option<&str>) -> Result<()> {
     let guest_slots = login::guest_agents_at_gateway(address)?;
     let mut meshworks = match client_with_account_key(address) {
-        Ok(api) => elements(&api.get("/meshworks").await?["meshworks"]).to_vec(),
+        Ok(api) => elements(&api.get("/meshworks?joined=true").await?["meshworks"]).to_vec(),
         Err(error) if guest_slots.is_empty() => return Err(error),
         Err(_) => Vec::new(),
     };

@@ -16,7 +16,7 @@ const MAX_LISTED_NAMES: usize = 20;
 pub(super) async fn explain(answer: Result<Value>, api: &Api, mesh: &str, agents: &[&str]) -> Result<Value> {
     let Err(error) = answer else { return answer };
     if error.downcast_ref::<Refusal>().is_some_and(|refusal| matches!(refusal.status, 400 | 403 | 404))
-        && let Ok(list) = api.get("/meshworks").await
+        && let Ok(list) = api.get("/meshworks?joined=true").await
         && let Some(hint) = hint(elements(&list["meshworks"]), mesh, agents)
     {
         return Err(anyhow!("{error:#}\n{hint}"));
