@@ -31,6 +31,7 @@ use self::gateway::Gateway;
 use self::request::{INVALID_REQUEST, Incoming, PARSE_ERROR, Request, error_response};
 use self::stdio::{Line, MAX_LINE_BYTES, Output};
 use crate::slot::Slot;
+use crate::workspace::sharing;
 
 /// Number of requests that may be open at the gateway at once. Editors run only a handful of tools in parallel.
 const MAX_OPEN_CALLS: usize = 64;
@@ -54,12 +55,16 @@ pub(crate) struct ServeArgs {
     /// Longest time that a call may take, in seconds. Choose a time below the editor's own timeout for tool calls.
     #[arg(long, value_name = "SECONDS", default_value_t = 50, value_parser = clap::value_parser!(u64).range(1..=3600))]
     hold: u64,
+    /// Size of the lists and texts that the editor passes to its model uncut; longer ones are given in parts
+    #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u32).range(2_000..=49_152))]
+    answer_bytes: Option<u32>,
 }
 
 /// Serves the editor until its input ends, its output closes, or a signal stops the process.
 pub(crate) async fn run(args: ServeArgs, address: Option<&str>) -> Result<()> {
     let mut stop = pin!(stop_signal()?);
-    let gateway = Gateway::new(args.slot, Duration::from_secs(args.hold), address)?;
+    let slot = sharing::running_agent(args.slot)?;
+    let gateway = Gateway::new(slot, Duration::from_secs(args.hold), args.answer_bytes, address)?;
     let mut input = stdio::read_lines()?;
     let (output, written) = stdio::start_stdout_writer()?;
     let bridge = Bridge {

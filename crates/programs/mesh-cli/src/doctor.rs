@@ -127,7 +127,7 @@ async fn check_agent(
     program: &Program,
 ) -> Result<String> {
     let recorded = record.editors.last().map(|editor| editor.address.as_str());
-    let login = login::find(recorded.or(address), Some(slot))?;
+    let login = login::for_agent(recorded.or(address), slot).await?;
     lookup::agent(&Api::new(&login)?, slot, program).await?;
     Ok(format!("the agent exists at {}", login.address))
 }
@@ -156,6 +156,7 @@ fn check_editor(
         let exists = machine.find_program(name, folder).is_some();
         ensure!(exists, "{file} names the program {name}, which is missing or not executable; run `{repair}`");
     }
+    ensure!(!entry::is_outdated(editor, &entry), "{file} lacks settings that {} needs; run `{repair}`", editor.title);
     let hold = entry::hold_seconds(editor, &entry).unwrap_or(DEFAULT_HOLD_SECONDS);
     let limit = call_timeout_seconds(editor, &entry);
     let times = format!("{} ends a call after {limit} s and a wait has a hold of {hold} s", editor.title);
@@ -199,7 +200,7 @@ mod tests {
                 request.options.http = http;
                 home.install(&request).unwrap();
                 let finding = check(&home).unwrap();
-                assert!(finding.contains(&format!("hold of {} s", editor.hold_seconds)), "{finding}");
+                assert!(finding.contains(&format!("hold of {} s", editor.hold(request.options))), "{finding}");
             }
         }
     }
@@ -214,6 +215,8 @@ mod tests {
         let problem = || check(&home).unwrap_err().to_string();
         write(&file, read(&file).replace("tool_timeout_sec = 3600", "tool_timeout_sec = 60.0"));
         assert!(problem().contains("after 60 s and a wait has a hold of 3590 s"), "{}", problem());
+        write(&file, read(&file).replace("DBUS_SESSION_BUS_ADDRESS", "OTHER"));
+        assert!(problem().contains("lacks settings that Codex needs"), "{}", problem());
         std::fs::remove_file(&home.program.path).unwrap();
         assert!(problem().contains("is missing or not executable"), "{}", problem());
         write(&file, "");

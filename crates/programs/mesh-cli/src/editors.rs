@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
-use crate::setup::Format;
+use crate::setup::{Format, Options};
 use crate::slot::Slot;
 use crate::workspace::Machine;
 
@@ -24,13 +24,16 @@ pub(crate) struct Editor {
     pub servers_key: &'static str,
     /// Value of `type` in the editor's configuration of an MCP server that uses stdio, if the editor needs that field.
     stdio_type: Option<&'static str>,
-    /// Key in the editor's MCP server configuration that lists the environment variables to pass on to the server.
-    forwarded_variables_key: Option<&'static str>,
+    forwarding: Forwarding,
+    /// Further lists that the entry needs, each with its key.
+    settings: &'static [(&'static str, &'static [&'static str])],
+    /// Size of the lists and texts in an answer, for an editor that cuts long results without telling the server.
+    answer_bytes: Option<u32>,
     /// `None` if the editor speaks only stdio.
     http: Option<Http>,
     /// Seconds after which the server answers a `wait` call even without messages, so that the editor's own timeout
     /// does not abort the call.
-    pub hold_seconds: u64,
+    hold_seconds: u64,
     /// Seconds after which the editor ends a tool call, if the server's entry in the editor's configuration sets no
     /// time limit.
     pub default_limit_seconds: u64,
@@ -41,6 +44,8 @@ pub(crate) struct Editor {
     pub hook_file: Option<&'static str>,
     /// Programs with arguments that start the editor in the current folder. The first that is installed is used.
     pub commands: &'static [&'static [&'static str]],
+    /// `None` unless the editor runs in the terminal, as one process for each start.
+    pub first_prompt: Option<FirstPrompt>,
     /// A step that the user must take after `setup`.
     pub advice: Option<&'static str>,
 }
@@ -53,11 +58,34 @@ enum Location {
     Machine(fn(&Machine) -> PathBuf),
 }
 
+/// The way in which environment variables get from the editor to the bridge.
+#[derive(Debug)]
+enum Forwarding {
+    /// The editor decides by itself.
+    Implicit,
+    /// The entry lists their names in `env_vars`.
+    ByName,
+    /// The editor holds back what looks like a secret, unless the entry's `env` refers to it as `$NAME`.
+    SecretsByReference,
+}
+
+/// The position of the first prompt among an editor's arguments.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum FirstPrompt {
+    /// Before all flags, because some flags take every word that follows.
+    First,
+    /// After the user's words, which may begin with a subcommand.
+    Last,
+    Flag(&'static str),
+}
+
 #[derive(Debug)]
 struct Http {
     entry_type: Option<&'static str>,
     url_key: &'static str,
     credential: Credential,
+    /// Replaces [`Editor::commands`] if only some of the editor's programs can obtain the key.
+    commands: Option<&'static [&'static [&'static str]]>,
 }
 
 /// The way in which an editor obtains the user's key. None of these ways writes the key to the editor's configuration
@@ -66,8 +94,9 @@ struct Http {
 enum Credential {
     /// The editor's setting `headersHelper` names a command that prints the HTTP headers, which include the key.
     HelperCommand,
-    /// The key is in an environment variable. The editor's `headers` setting refers to that variable as `${env:NAME}`.
-    HeaderWithVariable,
+    /// The key is in an environment variable. The editor's `headers` setting refers to that variable as `${NAME}`,
+    /// with this prefix before the name.
+    HeaderWithVariable(&'static str),
     /// The editor's setting `bearer_token_env_var` names the environment variable that holds the key.
     VariableName,
 }
@@ -91,10 +120,19 @@ pub(crate) enum Approval {
     ToolList,
     /// The entry's `default_tools_approval_mode`.
     DefaultMode,
+    /// The entry's `trust`, which covers all tools. The tools that must not be approved are therefore hidden.
+    Trust,
 }
 
+/// Time limit for a call without the bridge. Some editors do not notice a dead gateway before that limit ends the call.
+const DIRECT_LIMIT_SECONDS: u64 = 120;
+const DIRECT_HOLD_SECONDS: u64 = DIRECT_LIMIT_SECONDS - 10;
+/// Size of answers for an editor that cuts results at 40,000 bytes. A result can be three times as large as its answer.
+const WITHIN_40_KB: Option<u32> = Some(12_000);
+
 const CLAUDE_SETTINGS: &str = ".claude/settings.json";
-const PLAIN_HTTP: Http = Http { entry_type: None, url_key: "url", credential: Credential::HeaderWithVariable };
+const PLAIN_HTTP: Http =
+    Http { entry_type: None, url_key: "url", credential: Credential::HeaderWithVariable("env:"), commands: None };
 
 /// The values that most editors share. Where an editor documents no time limit, 60 seconds are assumed.
 const COMMON: Editor = Editor {
@@ -105,7 +143,9 @@ const COMMON: Editor = Editor {
     format: Format::Json,
     servers_key: "mcpServers",
     stdio_type: None,
-    forwarded_variables_key: None,
+    forwarding: Forwarding::Implicit,
+    settings: &[],
+    answer_bytes: None,
     http: Some(PLAIN_HTTP),
     hold_seconds: 50,
     default_limit_seconds: 60,
@@ -113,10 +153,11 @@ const COMMON: Editor = Editor {
     approval: None,
     hook_file: None,
     commands: &[],
+    first_prompt: None,
     advice: None,
 };
 
-pub(crate) static EDITORS: [Editor; 8] = [
+pub(crate) static EDITORS: [Editor; 9] = [
     Editor {
         name: "claude-code",
         aliases: &["claude", "claudecode"],
@@ -129,6 +170,7 @@ pub(crate) static EDITORS: [Editor; 8] = [
         approval: Some(Approval::Rules(CLAUDE_SETTINGS)),
         hook_file: Some(CLAUDE_SETTINGS),
         commands: &[&["claude", "--mcp-config", ".mcp.json"]],
+        first_prompt: Some(FirstPrompt::First),
         ..COMMON
     },
     Editor {
@@ -142,7 +184,10 @@ pub(crate) static EDITORS: [Editor; 8] = [
         name: "cline",
         title: "Cline",
         location: Location::Machine(|machine| machine.cline_settings.clone()),
-        http: Some(Http { entry_type: Some("streamableHttp"), ..PLAIN_HTTP }),
+        // Cline cuts results at 8,000 characters.
+        answer_bytes: Some(2_200),
+        // Only the extension expands variables; the program `cline` does not.
+        http: Some(Http { entry_type: Some("streamableHttp"), commands: Some(&[&["code", "."]]), ..PLAIN_HTTP }),
         hold_seconds: 3590,
         limit: Some(Limit { key: "timeout", value: 3600, units_per_second: 1 }),
         approval: Some(Approval::ToolList),
@@ -184,14 +229,36 @@ pub(crate) static EDITORS: [Editor; 8] = [
         location: Location::Workspace(".codex/config.toml"),
         format: Format::Toml,
         servers_key: "mcp_servers",
-        forwarded_variables_key: Some("env_vars"),
+        forwarding: Forwarding::ByName,
+        // In a script, a wait would return to the model every few seconds.
+        settings: &[("omit_tools_from", &["code_mode", "deferred"])],
+        answer_bytes: WITHIN_40_KB,
         http: Some(Http { credential: Credential::VariableName, ..PLAIN_HTTP }),
         hold_seconds: 3590,
         default_limit_seconds: 120,
         limit: Some(Limit { key: "tool_timeout_sec", value: 3600, units_per_second: 1 }),
         approval: Some(Approval::DefaultMode),
-        commands: &[&["codex"]],
+        // The shared background server would lack this terminal's variables, and keep acting after it is closed.
+        commands: &[&["codex", "--no-daemon"]],
+        first_prompt: Some(FirstPrompt::Last),
         advice: Some("Codex reads this file only in a project that you trust, so trust the folder when Codex asks."),
+        ..COMMON
+    },
+    Editor {
+        name: "gemini",
+        aliases: &["gemini-cli"],
+        title: "Gemini CLI",
+        location: Location::Workspace(".gemini/settings.json"),
+        forwarding: Forwarding::SecretsByReference,
+        answer_bytes: WITHIN_40_KB,
+        http: Some(Http { url_key: "httpUrl", credential: Credential::HeaderWithVariable(""), ..PLAIN_HTTP }),
+        hold_seconds: 3590,
+        default_limit_seconds: 600,
+        limit: Some(Limit { key: "timeout", value: 3_600_000, units_per_second: 1000 }),
+        approval: Some(Approval::Trust),
+        commands: &[&["gemini"]],
+        first_prompt: Some(FirstPrompt::Flag("--prompt-interactive")),
+        advice: Some("Gemini CLI reads this file only in a folder that you trust, so trust the folder when it asks."),
         ..COMMON
     },
     Editor {
@@ -207,7 +274,7 @@ pub(crate) static EDITORS: [Editor; 8] = [
 ];
 
 /// Editor programs to look for, in this order, when the user names no editor. Each is a name or alias in `EDITORS`.
-const DETECTED_PROGRAMS: [&str; 5] = ["claude", "cursor", "code", "windsurf", "codex"];
+const DETECTED_PROGRAMS: [&str; 6] = ["claude", "cursor", "code", "windsurf", "codex", "gemini"];
 
 /// Finds an editor by its name or an alias.
 pub(crate) fn parse(name: &str) -> Result<&'static Editor> {
@@ -236,6 +303,15 @@ fn names() -> String {
 }
 
 impl Editor {
+    /// Returns the longest duration of a `wait` call, in seconds.
+    pub(crate) fn hold(&self, options: Options) -> u64 {
+        if options.http { self.hold_seconds.min(DIRECT_HOLD_SECONDS) } else { self.hold_seconds }
+    }
+
+    pub(crate) fn commands_for(&self, options: Options) -> &'static [&'static [&'static str]] {
+        self.http.as_ref().filter(|_| options.http).and_then(|http| http.commands).unwrap_or(self.commands)
+    }
+
     /// Returns the path of the file that configures the editor's MCP servers for the workspace `folder`.
     pub(crate) fn file(&self, machine: &Machine, folder: &Path) -> PathBuf {
         match self.location {

@@ -16,7 +16,7 @@ use crate::{Program, login};
 pub(crate) struct GoArgs {
     #[command(flatten)]
     run: RunArgs,
-    /// Role of the agent, if the agent has to be created [default: its name]
+    /// Role of the agent; replaces the role of an existing agent [default: its name]
     #[arg(long)]
     role: Option<String>,
     #[command(flatten)]
@@ -29,7 +29,12 @@ pub(crate) async fn run(args: GoArgs, address: Option<&str>, program: &Program) 
     let known = launch::find_agent_and_meshwork(&machine, &args.run)?;
     // If the user is a guest who was invited to run this agent, start the editor at once. Skip the login, because a
     // guest has no account. Skip the creation of the agent, because it already exists.
-    if let Some(slot) = known.clone().filter(|slot| login::guest_slots().contains(slot)) {
+    if let Some(slot) = known.clone().filter(|slot| login::guest_slots().contains(slot))
+        && Api::new(&login::for_agent(address, &slot).await?)?.get("/me").await?["account"] == "guest"
+    {
+        if args.role.is_some() {
+            say("Warning: --role has no effect, because only the meshwork's owner can change a role.");
+        }
         return launch::start(&machine, slot, &args.run, options, address, program).await;
     }
     let login = login::load_or_prompt_for_key(address).await?;
@@ -49,6 +54,9 @@ pub(crate) async fn run(args: GoArgs, address: Option<&str>, program: &Program) 
         let role = args.role.as_ref().unwrap_or(&slot.agent);
         api.tool("add_agent", json!({"meshwork": slot.mesh, "name": slot.agent, "role": role})).await?;
         say(format_args!("Created the agent {slot}."));
+    } else if let Some(role) = args.role.as_ref().filter(|role| !role.is_empty()) {
+        api.tool("edit_agent", json!({"meshwork": slot.mesh, "name": slot.agent, "role": role})).await?;
+        say(format_args!("The role of {slot} is now: {role}"));
     }
     launch::start(&machine, slot, &args.run, options, Some(&login.address), program).await
 }

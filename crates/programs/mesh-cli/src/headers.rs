@@ -32,7 +32,7 @@ pub(crate) struct HeadersArgs {
 }
 
 pub(crate) async fn run(args: HeadersArgs, address: Option<&str>) -> Result<()> {
-    let login = login::find(address, Some(&args.slot))?;
+    let login = login::for_agent(address, &args.slot).await?;
     let host = host_name();
     let editor = parent_id().and_then(|parent| find_editor(parent, describe_process));
     let folder = editor.is_none().then(|| std::env::current_dir().ok());

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use crate::api::Api;
 use crate::login;
 use crate::setup::journal::Journal;
-use crate::workspace::Machine;
+use crate::workspace::{Machine, sharing};
 
 /// Maximum number of bytes that the hook reads from Claude Code. This input contains the AI model's last message.
 const MAX_INPUT_BYTES: u64 = 16 << 20;
@@ -64,8 +64,9 @@ async fn decide(address: Option<&str>) -> Result<Option<Value>> {
     let Some(workspace) = folders.find_map(|folder| journal.workspace(&folder.canonicalize().ok()?)) else {
         return Ok(None);
     };
-    let (slot, recorded_address) = (workspace.slot()?, workspace.editors.last().map(|editor| editor.address.as_str()));
-    let api = Api::new(&login::find(address.or(recorded_address), Some(&slot))?)?;
+    let slot = sharing::running_agent(workspace.slot()?)?;
+    let recorded_address = workspace.editors.last().map(|editor| editor.address.as_str());
+    let api = Api::new(&login::for_agent(address.or(recorded_address), &slot).await?)?;
     let path = format!("/meshworks/{}/agents/{}", slot.mesh, slot.agent);
     let agent = timeout(ANSWER_WITHIN, api.get(&path)).await.context("the gateway did not answer in time")??;
     Ok(block_decision_if_unread_messages(&agent))

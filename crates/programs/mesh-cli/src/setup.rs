@@ -53,8 +53,8 @@ pub(crate) struct SetupArgs {
 // description of those commands.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct Target {
-    /// Editor to use: claude-code, cursor, cline, vscode, windsurf, windsurf-legacy, codex or claude-desktop [default:
-    /// $CONCLAVE_EDITOR, else the editor last used in the workspace, else the first installed editor]
+    /// Editor to use: claude-code, cursor, cline, vscode, windsurf, windsurf-legacy, codex, gemini or claude-desktop
+    /// [default: $CONCLAVE_EDITOR, else the editor last used in the workspace, else the first installed editor]
     #[arg(long, value_parser = editors::parse)]
     pub editor: Option<&'static Editor>,
     /// Folder of the workspace, for an agent that works on existing code [default: ~/conclave/MESH-AGENT]
@@ -71,7 +71,8 @@ pub(crate) struct Options {
     /// Let the editor call the gateway directly over HTTP, instead of starting this program to relay its calls
     #[arg(long)]
     pub http: bool,
-    /// Let the editor call all tools except meshcode_take_over without asking (Claude Code, Cline, Codex)
+    /// Let the editor call all tools except meshcode_take_over and meshcode_remove_agent without asking (Claude Code,
+    /// Cline, Codex, Gemini CLI)
     #[arg(long)]
     pub approve: bool,
     /// Add a hook that keeps the agent from ending its turn while it has unread messages (Claude Code)
@@ -106,7 +107,7 @@ pub(crate) async fn run(args: SetupArgs, address: Option<&str>, program: &Progra
     if args.remove {
         return remove(&machine, &slot, &folder, &args.target, consent);
     }
-    let login = login::find(address, Some(&slot))?;
+    let login = login::for_agent(address, &slot).await?;
     lookup::agent(&Api::new(&login)?, &slot, program).await?;
     let last = Workspace::read(&folder)?.and_then(|workspace| workspace.editor);
     let editor = editors::choose(&machine, args.target.editor, last.as_deref())?;
@@ -196,7 +197,7 @@ fn lock_out_other_commands(machine: &Machine) -> Option<File> {
 
 fn remove(machine: &Machine, slot: &Slot, folder: &Path, target: &Target, consent: Consent) -> Result<()> {
     let journal = Journal::load(machine)?;
-    let of_agent = || journal.workspaces.iter().filter(|record| record.is_for_agent(slot));
+    let of_agent = || journal.workspaces.iter().filter(|record| record.agents().contains(slot));
     let named = of_agent().find(|record| record.folder == folder);
     let Some(record) = named.or_else(|| of_agent().next_back().filter(|_| target.dir.is_none())) else {
         ensure!(
@@ -208,6 +209,14 @@ fn remove(machine: &Machine, slot: &Slot, folder: &Path, target: &Target, consen
         say(format_args!("Nothing to remove: {slot} is not set up in {}.", folder.display()));
         return Ok(());
     };
+    if !record.is_for_agent(slot) {
+        confirm_and_apply_plan(machine, consent, || parts::remove_companion(machine, &record.folder, slot))?;
+        say(format_args!(
+            "{slot} no longer works in {}; the files there stay for its first agent.",
+            record.folder.display()
+        ));
+        return Ok(());
+    }
     match confirm_and_apply_plan(machine, consent, || parts::uninstall(machine, &record.folder, target.editor))? {
         Outcome::Changed => say(format_args!("Removed what `setup` wrote for {slot} in {}.", record.folder.display())),
         Outcome::Unchanged => say(format_args!("Nothing to remove for {slot} in {}.", record.folder.display())),
@@ -233,7 +242,7 @@ fn notes(request: &Request) -> Vec<String> {
     }
     if options.http {
         notes.push(format!("{title} can take the key from {KEY_VARIABLE}, which `run` sets for the editor."));
-    } else if Machine::has_variable(KEY_VARIABLE) {
+    } else if editor.first_prompt.is_none() && Machine::has_variable(KEY_VARIABLE) {
         notes.push(format!(
             "Your key is in {KEY_VARIABLE}, and not every editor passes that variable on to its servers. \
              If {title} finds no key, use `login` or --http."

@@ -1,6 +1,7 @@
 //! The workspace: the folder in which an editor works as one agent.
 
 mod machine;
+pub(crate) mod sharing;
 
 use std::path::Path;
 

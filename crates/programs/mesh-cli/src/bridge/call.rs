@@ -102,7 +102,7 @@ impl<'a> Call<'a> {
             Instant::now() + hold.min(MAX_OUTAGE_AT_START)
         };
         let mut request = self.request.clone();
-        let mut call_id = self.gateway.new_call_id();
+        let call_id = self.gateway.new_call_id();
         let mut outage = None;
         loop {
             let outcome = timeout_at(end + GRACE, self.attempt(&api, &request, &call_id)).await;
@@ -124,10 +124,7 @@ impl<'a> Call<'a> {
             self.attempt_start = Instant::now();
             self.progress.offset_seconds = self.start.elapsed().as_secs();
             if let Some(remaining) = self.remaining_wait() {
-                // Retry with the remaining wait time and a new call id. The gateway would treat the old id as a
-                // repeated call, and could return the answer that it stored for the interrupted call.
                 request = self.request.with_wait_time(remaining);
-                call_id = self.gateway.new_call_id();
             }
         }
     }
@@ -176,7 +173,7 @@ impl<'a> Call<'a> {
     }
 }
 
-/// Tells the editor to list the tools again, if it has only seen the placeholder tool that the bridge offers while the
+/// Tells the editor to list the tools again, if it has only seen the built-in copy that the bridge offers while the
 /// gateway is unusable. Call this once the gateway has answered.
 pub(super) async fn notify_if_tool_list_changed(gateway: &Gateway, output: &Output) {
     // Notify the editor only if it made the `initialize` handshake. The newest MCP version has no handshake, and allows

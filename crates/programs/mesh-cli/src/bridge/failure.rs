@@ -1,11 +1,11 @@
 //! Turns a failed request to the gateway into an answer that the AI model and its user can read.
 //!
 //! If the handshake with an MCP server fails, an editor hides that server and only writes the reason to a log file. So
-//! the bridge completes the handshake even if it cannot use the gateway. It then offers one stand-in tool, whose
-//! description and result state why the gateway cannot be used.
+//! the bridge completes the handshake even if it cannot use the gateway. It then lists the tools from a
+//! built-in copy, because some editors never ask for them again. Each call states why the gateway cannot be used.
 
 use http::StatusCode;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::request::{HANDSHAKE_VERSIONS, INTERNAL_ERROR, Request, STATELESS_VERSION, error_response};
 use crate::command;
@@ -13,6 +13,16 @@ use crate::login::remedy_for_refused_key;
 
 /// Maximum number of characters that the bridge passes on from the error text of an HTTP response.
 const MAX_REASON_CHARS: usize = 500;
+
+const TOOLS: &str = include_str!("../../../../edges/mesh/src/tools.json");
+
+fn built_in_tools() -> Vec<Map<String, Value>> {
+    let mut tools: Vec<Map<String, Value>> = serde_json::from_str(TOOLS).unwrap_or_default();
+    for tool in &mut tools {
+        tool.remove("guest");
+    }
+    tools
+}
 
 /// Reason why a request got no answer from the gateway.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -72,8 +82,8 @@ impl Failure {
     /// Returns the bridge's own response to a request that the gateway did not answer.
     pub(super) fn fallback_response(&self, request: &Request) -> Value {
         let notice = format!(
-            "The connection to your team of agents failed. {} Call meshcode_whoami to try again. If that works and the \
-             other meshcode tools are still missing, ask your user to reconnect this MCP server.",
+            "The connection to your team of agents failed. {} Call meshcode_whoami to try again. Once that works, call \
+             meshcode_wait in a loop, and do what its messages ask.",
             self.message
         );
         let server = json!({"name": "conclave-mesh", "version": env!("CARGO_PKG_VERSION")});
@@ -104,12 +114,7 @@ impl Failure {
                     "_meta": {"io.modelcontextprotocol/serverInfo": server},
                 })
             }
-            "tools/list" => json!({"tools": [{
-                "name": "meshcode_whoami",
-                "description": notice,
-                "inputSchema": {"type": "object", "properties": {}},
-                "annotations": {"readOnlyHint": true},
-            }]}),
+            "tools/list" => json!({"tools": built_in_tools()}),
             _ => return error_response(request.id(), INTERNAL_ERROR, &self.message),
         };
         if request.declared_protocol_version().is_some() && !request.is_tool_call() {
@@ -157,9 +162,9 @@ mod tests {
     }
 
     #[test]
-    fn placeholder_tool_list_is_marked_uncacheable_in_the_stateless_mcp_version() {
+    fn built_in_tool_list_is_marked_uncacheable_in_the_stateless_mcp_version() {
         let response = revoked().fallback_response(&stateless("tools/list", json!({})));
-        assert_eq!(response["result"]["tools"][0]["name"], "meshcode_whoami");
+        assert_eq!(response["result"]["tools"][2]["name"], "meshcode_wait");
         assert_eq!(response["result"]["ttlMs"], 0);
         assert_eq!(response["result"]["resultType"], "complete");
     }

@@ -17,7 +17,7 @@ use super::request::Request;
 use super::stdio::start_thread;
 use crate::api::{Api, random_id};
 use crate::headers::{client_header_value, host_name};
-use crate::login;
+use crate::login::AgentKeys;
 use crate::slot::Slot;
 
 /// Maximum size of a request that a gateway accepts. The gateway may close the connection on a larger request, which
@@ -35,10 +35,11 @@ pub(super) struct Gateway {
     /// The MCP version that `initialize` agreed on. Stays `None` if the editor uses the stateless MCP version, which
     /// has no `initialize`.
     pub(super) negotiated_version: RefCell<Option<String>>,
-    /// True while the editor's tool list has only a placeholder tool. [`Failure::fallback_response`] gives the editor
+    /// True while the editor's tool list is the bridge's built-in copy. [`Failure::fallback_response`] gives the editor
     /// that list when the bridge cannot use the gateway.
     pub(super) has_stand_in_tools: Cell<bool>,
     slot: Slot,
+    answer_bytes: Option<u32>,
     address: Option<String>,
     /// Random name that identifies this editor window to the gateway.
     window: String,
@@ -55,12 +56,13 @@ pub(super) struct Gateway {
 }
 
 impl Gateway {
-    pub(super) fn new(slot: Slot, hold: Duration, address: Option<&str>) -> Result<Gateway> {
+    pub(super) fn new(slot: Slot, hold: Duration, answer_bytes: Option<u32>, address: Option<&str>) -> Result<Gateway> {
         Ok(Gateway {
             hold,
             negotiated_version: RefCell::default(),
             has_stand_in_tools: Cell::new(false),
             slot,
+            answer_bytes,
             address: address.map(str::to_owned),
             window: random_id()?,
             host: host_name(),
@@ -95,8 +97,9 @@ impl Gateway {
         let address = self.address.clone();
         let slot = self.slot.clone();
         // Read the keychain on a separate thread, because the read blocks for as long as the keychain shows a dialog.
-        start_thread("keychain", move || drop(tx.send(login::find(address.as_deref(), Some(&slot)))))?;
-        let api = Api::new(&rx.await.context("reading the keychain failed")??)?;
+        start_thread("keychain", move || drop(tx.send(AgentKeys::read(address.as_deref(), &slot))))?;
+        let keys = rx.await.context("reading the keychain failed")??;
+        let api = Api::new(&keys.choose(&self.slot).await)?;
         self.api.replace(Some(api.clone()));
         Ok(api)
     }
@@ -180,6 +183,7 @@ impl Gateway {
             .append_pair("mesh", &self.slot.mesh)
             .append_pair("agent", &self.slot.agent)
             .append_pair("hold", &self.hold.as_secs().to_string())
+            .extend_pairs(self.answer_bytes.map(|bytes| ("answer_bytes", bytes.to_string())))
             .finish();
         let client = client_header_value(&self.editor.borrow(), &self.host);
         let mut request = api

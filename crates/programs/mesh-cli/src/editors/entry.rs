@@ -5,16 +5,23 @@ use std::path::Path;
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 
-use super::{Approval, Credential, Editor};
+use super::{Approval, Credential, DIRECT_LIMIT_SECONDS, Editor, Forwarding};
 use crate::Program;
 use crate::login::KEY_VARIABLE;
 use crate::setup::{Edit, FileEdits, Format, Request, files};
 use crate::slot::Slot;
 use crate::workspace::Machine;
+use crate::workspace::sharing::AGENT_VARIABLE;
 
+/// The variable in which `run` gives an editor without the bridge a window name, which survives reconnecting.
+pub(crate) const WINDOW_VARIABLE: &str = "CONCLAVE_MESH_WINDOW";
+/// The variables that the bridge needs to find its key and its agent.
+const FORWARDED_VARIABLES: [&str; 4] = [KEY_VARIABLE, AGENT_VARIABLE, "DBUS_SESSION_BUS_ADDRESS", "XDG_RUNTIME_DIR"];
+/// The tools that `--approve` leaves out, because they stop another window or delete an agent.
+const UNAPPROVED_TOOLS: [&str; 2] = ["meshcode_take_over", "meshcode_remove_agent"];
 /// The MCP tools that `--approve` lets the editor call without asking the user. The names are given without their
-/// prefix. `take_over` is left out, because it stops another window from acting as the agent.
-const APPROVED_TOOLS: [&str; 19] = [
+/// prefix.
+const APPROVED_TOOLS: [&str; 27] = [
     "whoami",
     "wait",
     "send",
@@ -34,6 +41,14 @@ const APPROVED_TOOLS: [&str; 19] = [
     "edit_agent",
     "edit_memory",
     "link",
+    "more",
+    "edit_task",
+    "scratchpad_delete",
+    "files",
+    "write_file",
+    "delete_file",
+    "documents",
+    "edit_document",
 ];
 
 /// Returns the edits that connect the editor of `request` to the agent.
@@ -43,7 +58,11 @@ pub(crate) fn edits(machine: &Machine, program: &Program, request: &Request) -> 
     let mut entry =
         if options.http { http_mcp_server_entry(program, request)? } else { stdio_entry(machine, program, request)? };
     if let Some(limit) = &editor.limit {
-        entry[limit.key] = json!(limit.value);
+        entry[limit.key] =
+            json!(if options.http { DIRECT_LIMIT_SECONDS * limit.units_per_second } else { limit.value });
+    }
+    for (key, list) in editor.settings {
+        entry[*key] = json!(list);
     }
     let mut files = Vec::new();
     let tools = APPROVED_TOOLS.iter().map(|tool| format!("meshcode_{tool}"));
@@ -55,7 +74,11 @@ pub(crate) fn edits(machine: &Machine, program: &Program, request: &Request) -> 
         Some(Approval::ToolList) => entry["autoApprove"] = tools.collect(),
         Some(Approval::DefaultMode) => {
             entry["default_tools_approval_mode"] = json!("approve");
-            entry["tools"] = json!({"meshcode_take_over": {"approval_mode": "prompt"}});
+            entry["tools"] = Value::from_iter(UNAPPROVED_TOOLS.map(|tool| (tool, json!({"approval_mode": "prompt"}))));
+        }
+        Some(Approval::Trust) => {
+            entry["trust"] = json!(true);
+            entry["excludeTools"] = json!(UNAPPROVED_TOOLS);
         }
         None => {}
     }
@@ -92,6 +115,16 @@ pub(crate) fn hold_seconds(editor: &Editor, entry: &Value) -> Option<u64> {
     words.iter().flat_map(|word| word.split('=')).skip_while(|word| *word != "--hold").nth(1)?.parse().ok()
 }
 
+/// True if an entry lacks settings that the editor needs, as an entry from an earlier version does.
+pub(crate) fn is_outdated(editor: &Editor, entry: &Value) -> bool {
+    let text = entry.to_string();
+    let lacks_size = editor.answer_bytes.is_some() && !text.replace('-', "_").contains("answer_bytes");
+    let names_window = ["command", "headersHelper"].iter().any(|key| entry.get(*key).is_some());
+    let lacks_variables =
+        entry.get("env_vars").is_some() && !FORWARDED_VARIABLES.iter().all(|name| text.contains(name));
+    lacks_size || lacks_variables || !(names_window || text.contains("Conclave-Window"))
+}
+
 /// Quotes and joins words into a shell command. Editors run such commands as hooks, or to obtain HTTP headers.
 pub(crate) fn quote_and_join_shell_words(words: &[&str]) -> String {
     let is_plain = |character: char| character.is_ascii_alphanumeric() || "/._-:".contains(character);
@@ -110,25 +143,34 @@ fn stdio_entry(machine: &Machine, program: &Program, request: &Request) -> Resul
     let mut arguments = program.first_arguments.clone();
     arguments.extend(["serve".to_owned(), slot.to_string()]);
     arguments.extend(["--hold".to_owned(), editor.hold_seconds.to_string(), "--address".to_owned(), address.clone()]);
+    if let Some(bytes) = editor.answer_bytes {
+        arguments.extend(["--answer-bytes".to_owned(), bytes.to_string()]);
+    }
     let mut entry = json!({"command": path_text(&program.path)?, "args": arguments});
     if let Some(entry_type) = editor.stdio_type {
         entry["type"] = json!(entry_type);
     }
-    if let Some(key) = editor.forwarded_variables_key {
-        entry[key] = json!([KEY_VARIABLE]);
+    match editor.forwarding {
+        Forwarding::Implicit => {}
+        Forwarding::ByName => entry["env_vars"] = json!(FORWARDED_VARIABLES),
+        Forwarding::SecretsByReference => {
+            for name in [KEY_VARIABLE, AGENT_VARIABLE] {
+                entry["env"][name] = json!(format!("${name}"));
+            }
+        }
     }
     // An editor passes few of its environment variables on to the MCP servers that it starts, so `CONCLAVE_TLS_CA` may
     // not reach the server. Set that variable in the server's configuration entry.
     if let Some(file) = machine.tls_ca.as_ref().filter(|_| address.starts_with("https://")) {
-        entry["env"] = json!({"CONCLAVE_TLS_CA": path_text(file)?});
+        entry["env"]["CONCLAVE_TLS_CA"] = json!(path_text(file)?);
     }
     let proxy = &machine.proxy;
     if proxy.applies_to(address) {
         // An editor's file is often committed, so it must not hold the proxy's password.
         if !proxy.has_credentials() {
             entry["env"]["HTTPS_PROXY"] = json!(proxy.url);
-        } else if let Some(key) = editor.forwarded_variables_key {
-            entry[key] = json!([KEY_VARIABLE, "HTTPS_PROXY", "https_proxy"]);
+        } else if let Some(Value::Array(names)) = entry.get_mut("env_vars") {
+            names.extend(["HTTPS_PROXY", "https_proxy"].map(Value::from));
         }
         if !proxy.exceptions.is_empty() {
             entry["env"]["NO_PROXY"] = json!(proxy.exceptions);
@@ -144,12 +186,18 @@ fn http_mcp_server_entry(program: &Program, request: &Request) -> Result<Value> 
         Credential::HelperCommand => {
             json!({"headersHelper": shell_command(program, &["headers", &slot.to_string(), "--address", address])?})
         }
-        Credential::HeaderWithVariable => {
-            json!({"headers": {"Authorization": format!("Bearer ${{env:{KEY_VARIABLE}}}")}})
+        Credential::HeaderWithVariable(prefix) => json!({"headers": {
+            "Authorization": format!("Bearer ${{{prefix}{KEY_VARIABLE}}}"),
+            // The fixed start keeps the header valid if the editor was started without `run`.
+            "Conclave-Window": format!("run-${{{prefix}{WINDOW_VARIABLE}}}"),
+        }}),
+        Credential::VariableName => {
+            json!({"bearer_token_env_var": KEY_VARIABLE, "env_http_headers": {"Conclave-Window": WINDOW_VARIABLE}})
         }
-        Credential::VariableName => json!({"bearer_token_env_var": KEY_VARIABLE}),
     };
-    let url = format!("{address}/mcp?mesh={}&agent={}&hold={}", slot.mesh, slot.agent, editor.hold_seconds);
+    let mut url =
+        format!("{address}/mcp?mesh={}&agent={}&hold={}", slot.mesh, slot.agent, editor.hold(request.options));
+    url.extend(editor.answer_bytes.map(|bytes| format!("&answer_bytes={bytes}")));
     entry[http.url_key] = json!(url);
     if let Some(entry_type) = http.entry_type {
         entry["type"] = json!(entry_type);

@@ -28,6 +28,9 @@ pub(crate) struct WorkspaceRecord {
     pub agent: String,
     /// The editors that are set up; the one that was used last is at the end.
     pub editors: Vec<EditorSetupRecord>,
+    /// The further agents that work in this folder, as `MESH/AGENT`, each with the name of its editor.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub companions: BTreeMap<String, String>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -89,6 +92,11 @@ impl WorkspaceRecord {
 
     pub(crate) fn is_for_agent(&self, slot: &Slot) -> bool {
         self.meshwork == slot.mesh && self.agent == slot.agent
+    }
+
+    /// Returns the folder's first agent and its companions.
+    pub(crate) fn agents(&self) -> Vec<Slot> {
+        self.slot().into_iter().chain(self.companions.keys().filter_map(|slot| slot.parse().ok())).collect()
     }
 
     pub(crate) fn editor(&self, name: &str) -> Option<&EditorSetupRecord> {

@@ -10,7 +10,8 @@ use super::journal::{EditorSetupRecord, Owner, Part, WorkspaceRecord};
 use super::{Edit, FileEdits, Format, Plan, Request};
 use crate::Program;
 use crate::editors::{Editor, entry};
-use crate::workspace::{self, Machine, Workspace};
+use crate::slot::Slot;
+use crate::workspace::{self, Machine, Workspace, sharing};
 
 /// The files in which editors look for instructions.
 const INSTRUCTION_FILES: [&str; 2] = ["AGENTS.md", "CLAUDE.md"];
@@ -25,14 +26,19 @@ pub(crate) fn install(machine: &Machine, program: &Program, request: &Request) -
         meshwork: slot.mesh.clone(),
         agent: slot.agent.clone(),
         editors: Vec::new(),
+        companions: Default::default(),
     });
     let occupant = match Workspace::read(folder)? {
         Some(workspace) if record.is_for_agent(slot) => workspace.slot,
         _ => record.slot()?,
     };
+    if !record.is_for_agent(slot) && sharing::is_possible(&record, request) {
+        return add_companion(machine, program, request, &record);
+    }
     if occupant != *slot {
         bail!(
-            "{} is the workspace of {occupant}; name another folder with --dir, or first run `{} --remove`",
+            "{} is the workspace of {occupant}, and only Claude Code, Codex and Gemini CLI can share one, without \
+             --http and at one gateway; name another folder with --dir, or first run `{} --remove`",
             folder.display(),
             super::command_line(program, &occupant, folder),
         );
@@ -52,6 +58,33 @@ pub(crate) fn install(machine: &Machine, program: &Program, request: &Request) -
         program: program.path.clone(),
     });
     record_last_used_workspace(&mut plan, record)?;
+    Ok(plan)
+}
+
+/// Plans to set up the editor for the folder's first agent, and to record the requested agent as a companion.
+fn add_companion(machine: &Machine, program: &Program, request: &Request, before: &WorkspaceRecord) -> Result<Plan> {
+    let Request { slot, folder, editor, address, .. } = request;
+    // The agents share the entry, so a companion takes no option away.
+    let mut options = before.editor(editor.name).map(|editor| editor.options).unwrap_or_default();
+    options.approve |= request.options.approve;
+    options.hook |= request.options.hook;
+    let first = Request { slot: before.slot()?, address: address.clone(), folder: folder.clone(), options, ..*request };
+    let mut plan = install(machine, program, &first)?;
+    if let Some(mut record) = take_workspace_record(&mut plan, folder) {
+        record.companions.insert(slot.to_string(), editor.name.to_owned());
+        // The first agent keeps its own editor.
+        record.editors.sort_by_key(|editor| before.editors.last().is_some_and(|last| last.name == editor.name));
+        record_last_used_workspace(&mut plan, record)?;
+    }
+    Ok(plan)
+}
+
+/// Plans to forget a companion. The editors' files stay, because they belong to the folder's first agent.
+pub(super) fn remove_companion(machine: &Machine, folder: &Path, slot: &Slot) -> Result<Plan> {
+    let mut plan = Plan::new(machine)?;
+    for record in plan.journal.workspaces.iter_mut().filter(|record| record.folder == folder) {
+        record.companions.remove(&slot.to_string());
+    }
     Ok(plan)
 }
 

@@ -18,7 +18,10 @@ fn with_options(home: &Home, editor: &str, options: Options) -> Request {
 #[test]
 fn each_editors_config_file_gets_the_bridge_command_with_that_editors_timeouts() {
     let shared = "/mcpServers/mesh-shop-backend";
-    let codex = json!({"tool_timeout_sec": 3600, "env_vars": ["CONCLAVE_MESH_KEY"]});
+    let variables = ["CONCLAVE_MESH_KEY", "CONCLAVE_MESH_AGENT", "DBUS_SESSION_BUS_ADDRESS", "XDG_RUNTIME_DIR"];
+    let codex = json!({"tool_timeout_sec": 3600, "env_vars": variables, "omit_tools_from": ["code_mode", "deferred"]});
+    let variables = json!({"CONCLAVE_MESH_KEY": "$CONCLAVE_MESH_KEY", "CONCLAVE_MESH_AGENT": "$CONCLAVE_MESH_AGENT"});
+    let gemini = json!({"timeout": 3_600_000, "env": variables});
     for (editor, file, pointer, hold, mut expected) in [
         ("claude-code", "my project/.mcp.json", "/mcpServers/mesh", "3600", json!({"timeout": 3_700_000})),
         ("cursor", "my project/.cursor/mcp.json", "/mcpServers/mesh", "50", json!({})),
@@ -27,12 +30,19 @@ fn each_editors_config_file_gets_the_bridge_command_with_that_editors_timeouts()
         ("windsurf", "my project/.devin/mcp_config.json", "/mcpServers/mesh", "50", json!({})),
         ("windsurf-legacy", ".codeium/windsurf/mcp_config.json", shared, "50", json!({})),
         ("codex", "my project/.codex/config.toml", "/mcp_servers/mesh", "3590", codex),
+        ("gemini", "my project/.gemini/settings.json", "/mcpServers/mesh", "3590", gemini),
         ("claude-desktop", ".config/Claude/claude_desktop_config.json", shared, "50", json!({})),
     ] {
         let home = Home::new();
         let request = with_options(&home, editor, Options::default());
         expected["command"] = json!(home.program.path);
-        expected["args"] = json!(["mesh", "serve", "shop/backend", "--hold", hold, "--address", ADDRESS]);
+        let mut arguments = vec!["mesh", "serve", "shop/backend", "--hold", hold, "--address", ADDRESS];
+        match editor {
+            "cline" => arguments.extend(["--answer-bytes", "2200"]),
+            "codex" | "gemini" => arguments.extend(["--answer-bytes", "12000"]),
+            _ => {}
+        }
+        expected["args"] = json!(arguments);
         let document = request.editor.format.read(&read(&home.machine.home.join(file))).unwrap();
         assert_eq!(document.pointer(pointer), Some(&expected), "{editor}");
     }
@@ -41,16 +51,27 @@ fn each_editors_config_file_gets_the_bridge_command_with_that_editors_timeouts()
 #[test]
 fn http_entries_contain_the_url_and_an_environment_variable_instead_of_the_key() {
     let url = |hold: u32| format!("{ADDRESS}/mcp?mesh=shop&agent=backend&hold={hold}");
-    let headers = json!({"Authorization": "Bearer ${env:CONCLAVE_MESH_KEY}"});
+    let sized = |bytes: u32| format!("{}&answer_bytes={bytes}", url(110));
+    let headers = json!({
+        "Authorization": "Bearer ${env:CONCLAVE_MESH_KEY}",
+        "Conclave-Window": "run-${env:CONCLAVE_MESH_WINDOW}",
+    });
+    let codex = json!({
+        "url": sized(12_000),
+        "bearer_token_env_var": "CONCLAVE_MESH_KEY",
+        "env_http_headers": {"Conclave-Window": "CONCLAVE_MESH_WINDOW"},
+        "omit_tools_from": ["code_mode", "deferred"],
+        "tool_timeout_sec": 120,
+    });
     let options = Options { http: true, ..Options::default() };
     let home = Home::new();
     for (editor, expected) in [
         ("cursor", json!({"url": url(50), "headers": headers})),
-        ("cline", json!({"type": "streamableHttp", "url": url(3590), "headers": headers, "timeout": 3600})),
+        ("cline", json!({"type": "streamableHttp", "url": sized(2_200), "headers": headers, "timeout": 120})),
         ("vscode", json!({"type": "http", "url": url(50), "headers": headers})),
         ("windsurf", json!({"url": url(50), "headers": headers})),
         ("windsurf-legacy", json!({"serverUrl": url(50), "headers": headers})),
-        ("codex", json!({"url": url(3590), "bearer_token_env_var": "CONCLAVE_MESH_KEY", "tool_timeout_sec": 3600})),
+        ("codex", codex),
     ] {
         assert_eq!(home.entry(&with_options(&home, editor, options)), Some(expected), "{editor}");
     }
@@ -77,7 +98,7 @@ fn helper_and_hook_commands_quote_a_program_path_with_spaces_and_quotes() {
 }
 
 #[test]
-fn approve_flag_auto_approves_every_tool_except_the_take_over_tool() {
+fn approve_flag_auto_approves_every_tool_except_take_over_and_remove_agent() {
     let home = Home::new();
     let options = Options { approve: true, ..Options::default() };
     with_options(&home, "claude-code", options);
@@ -86,7 +107,7 @@ fn approve_flag_auto_approves_every_tool_except_the_take_over_tool() {
     for (list, wait) in
         [(&settings["permissions"]["allow"], "mcp__mesh__meshcode_wait"), (&cline["autoApprove"], "meshcode_wait")]
     {
-        assert_eq!(list.as_array().unwrap().len(), 19);
+        assert_eq!(list.as_array().unwrap().len(), 27);
         assert!(list.as_array().unwrap().contains(&json!(wait)) && !list.to_string().contains("take_over"));
     }
     let codex = home.entry(&with_options(&home, "codex", options)).unwrap();
@@ -123,11 +144,19 @@ fn only_the_agents_own_workspace_gets_instructions() {
 }
 
 #[test]
-fn setup_refuses_a_folder_that_is_already_another_agents_workspace() {
+fn only_a_terminal_editor_with_the_bridge_can_share_another_agents_workspace() {
     let home = Home::new();
     home.install(&home.request("cursor")).unwrap();
     let other = Request { folder: home.project.clone(), ..home.request_for_agent_workspace("codex", "tester") };
-    assert!(home.install(&other).unwrap_err().to_string().contains("is the workspace of shop/backend"));
+    home.install(&other).unwrap();
+    let workspace = Workspace::read(&home.project).unwrap().unwrap();
+    assert_eq!((workspace.slot.agent.as_str(), workspace.editor.as_deref()), ("backend", Some("cursor")));
+
+    let direct = Request { options: Options { http: true, ..Options::default() }, ..other };
+    let graphical = Request { folder: home.project.clone(), ..home.request_for_agent_workspace("vscode", "tester") };
+    for request in [direct, graphical] {
+        assert!(home.install(&request).unwrap_err().to_string().contains("is the workspace of shop/backend"));
+    }
 }
 
 #[test]
