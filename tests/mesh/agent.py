@@ -31,7 +31,7 @@ LIFETIME_SECONDS = 300
 REQUEST_SECONDS = 20
 CALL_SECONDS = 50
 RETRY_PAUSE_SECONDS = 0.1
-# A task without an assignee wakes no agent, so an idle agent lists the tasks this often.
+# An idle agent lists the tasks this often, which keeps calls in flight while the test injects faults.
 IDLE_WAIT_SECONDS = 1
 
 

@@ -12,11 +12,16 @@ macro_rules! run_checks {
 
 mod bad_input;
 mod claims;
+mod content;
 mod edge;
 mod failures;
 mod fixture;
 mod keys;
 mod limits;
+mod pages;
+mod people;
+mod removal;
 mod repeats;
+mod teamwork;
 mod waits;
 mod windows;

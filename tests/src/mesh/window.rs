@@ -71,6 +71,13 @@ impl Window {
         window
     }
 
+    /// Returns a copy that sends the query parameter `answer_bytes`, as for an editor that cuts long results.
+    pub fn with_answer_bytes(&self, bytes: usize) -> Window {
+        let mut window = self.clone();
+        window.query.push(format!("answer_bytes={bytes}"));
+        window
+    }
+
     /// Returns a copy of this test client that sends the given header in every request. `name` must be in lower case.
     pub fn with_header(&self, name: &'static str, value: &str) -> Window {
         let mut window = self.clone();

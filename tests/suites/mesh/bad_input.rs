@@ -39,7 +39,7 @@ async fn every_tool_refuses_an_unknown_argument(fixture: &Fixture) -> Result<()>
     Ok(())
 }
 
-fn valid_calls() -> [(&'static str, Value); 20] {
+fn valid_calls() -> [(&'static str, Value); 29] {
     [
         ("whoami", json!({})),
         ("take_over", json!({})),
@@ -60,6 +60,15 @@ fn valid_calls() -> [(&'static str, Value); 20] {
         ("add_agent", json!({"name": "carol", "role": "reviews"})),
         ("edit_agent", json!({"name": "bob", "role": "reviews"})),
         ("edit_memory", json!({"agent_name": "alice", "key": "k", "value": "v"})),
+        ("more", json!({"rest": "0:0:pad:k"})),
+        ("edit_task", json!({"task": "t1"})),
+        ("scratchpad_delete", json!({"key": "k"})),
+        ("files", json!({})),
+        ("write_file", json!({"path": "a", "text": "t"})),
+        ("documents", json!({})),
+        ("edit_document", json!({"path": "b", "new": "t"})),
+        ("delete_file", json!({"path": "a"})),
+        ("remove_agent", json!({"name": "bob"})),
         ("link", json!({"target_meshwork": "another"})),
     ]
 }
@@ -72,7 +81,7 @@ async fn missing_and_mistyped_arguments_are_refused_with_their_name(fixture: &Fi
         ("send", json!({"to": "alice", "text": "hello", "key": "k".repeat(65)}), "key"),
         ("wait", json!({"after": -1}), "after"),
         ("wait", json!({"seconds": 3601}), "seconds"),
-        ("read", json!({"limit": 0}), "limit"),
+        ("read", json!({"limit": 101}), "limit"),
         ("add_task", json!({"title": "work", "priority": 10}), "priority"),
         ("done", json!({"report": "finished", "state": "perhaps"}), "state"),
         ("remember", json!({"key": "", "value": "v"}), "key"),

@@ -9,19 +9,20 @@ use conclave_tests::mesh::Window;
 use conclave_workload::patience::{POLL, eventually};
 use serde_json::{Value, json};
 
-use crate::mesh::fixture::{Fixture, wait_for_agent_status};
+use crate::mesh::fixture::{Fixture, receive, texts, wait_for_agent_status};
 
 const CLAIM_TTL: Duration = Duration::from_secs(2);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn task_claim_expires_if_the_agent_makes_no_calls_but_not_during_a_long_wait_call() -> Result<()> {
     let fixture = Fixture::with_claim_ttl(CLAIM_TTL).await?;
-    // Both checks mostly wait for time to pass, so they run side by side.
-    let (ending, staying) = tokio::join!(
+    // The checks mostly wait for time to pass, so they run side by side.
+    let (announced, ending, staying) = tokio::join!(
+        within(Box::pin(expired_claim_wakes_the_author_and_the_others_once(&fixture))),
         within(Box::pin(task_fails_after_three_claims_expire_and_late_reports_change_nothing(&fixture))),
         within(Box::pin(long_wait_keeps_leases_alive(&fixture))),
     );
-    fixture.finish([("claims that end", ending), ("a long wait", staying)])
+    fixture.finish([("news", announced), ("claims that end", ending), ("a long wait", staying)])
 }
 
 async fn task_fails_after_three_claims_expire_and_late_reports_change_nothing(fixture: &Fixture) -> Result<()> {
@@ -48,6 +49,17 @@ async fn task_fails_after_three_claims_expire_and_late_reports_change_nothing(fi
     // Bob's old editor window has made no call for longer than the claim timeout, so it no longer acts as Bob. A new
     // window can therefore act as Bob without calling `take_over`.
     fixture.window("ending", "bob").call("status", json!({})).await.map(drop)
+}
+
+async fn expired_claim_wakes_the_author_and_the_others_once(fixture: &Fixture) -> Result<()> {
+    let [lead, worker, spare] = fixture.team("announced", ["lead", "worker", "spare"]).await?;
+    lead.call("add_task", json!({"title": "orphan"})).await?;
+    claim(&worker, 1).await?;
+    let offers = receive(&fixture.copy_using_second_gateway(&spare), 1).await?;
+    ensure!(texts(&offers) == ["orphan"], "{offers:?}");
+    let news = receive(&lead, 2).await?;
+    ensure!(texts(&news)[0].contains("no result from worker"), "{news:?}");
+    Ok(())
 }
 
 async fn long_wait_keeps_leases_alive(fixture: &Fixture) -> Result<()> {

@@ -5,10 +5,11 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use conclave_proto::v1::{
-    GetRoomRequest, ListRoomsRequest, RevokeTokenRequest, WatchRoomResponse, watch_room_response,
+    CreateApiKeyRequest, GetRoomRequest, ListRoomsRequest, RevokeRoomKeyRequest, RevokeTokenRequest,
+    RotateApiKeyRequest, WatchRoomResponse, watch_room_response,
 };
 use conclave_tests::cluster::CLUSTER_TOKEN;
-use conclave_tests::mesh::{Window, create_account_key};
+use conclave_tests::mesh::{Window, create_account_key, wait_until_gateway_lists_meshworks};
 use conclave_tests::raw::RawClient;
 use conclave_types::Timestamp;
 use futures::future::try_join_all;
@@ -32,6 +33,8 @@ async fn keys_and_invites_grant_only_their_own_rights_and_stop_working_when_revo
             guest_key_and_mesh_key_read_nothing_over_grpc,
             revoking_a_guest_via_another_gateway_refuses_its_calls_ends_its_wait_and_frees_its_task,
             account_token_revoked_during_a_wait_ends_the_wait,
+            room_key_revoked_in_its_room_ends_the_wait,
+            meshwork_keeps_its_owner_when_the_api_key_is_rotated,
             guest_who_names_another_agent_gets_403,
             concurrent_redemptions_create_one_key,
             join_page_shows_markup_in_a_role_as_text,
@@ -125,6 +128,37 @@ async fn account_token_revoked_during_a_wait_ends_the_wait(fixture: &Fixture) ->
     alice.call_tool_without_checking_status("status", json!({})).await?.expect_status(401).map(drop)
 }
 
+async fn room_key_revoked_in_its_room_ends_the_wait(fixture: &Fixture) -> Result<()> {
+    fixture.team("room-key", ["alice"]).await?;
+    let joined = join(fixture, "room-key", "designer").await?;
+    let (_, api_key) = create_api_key(fixture).await?;
+    let wait = PendingWaitCall::begin(&Window::new(&fixture.cluster.address(), text(&joined["key"])?)).await?;
+    let name = format!("rooms/room-key/keys/{}", text(&joined["member"])?);
+    fixture.cluster.connect(&api_key).await?.call(RevokeRoomKeyRequest { name, ..Default::default() }).await?;
+    wait.assert_ends_with_error("revoked").await
+}
+
+async fn meshwork_keeps_its_owner_when_the_api_key_is_rotated(fixture: &Fixture) -> Result<()> {
+    let address = fixture.cluster.address();
+    let (name, old) = create_api_key(fixture).await?;
+    Window::new(&address, &old).create_meshwork("rotated", &["alice"]).await?;
+    let new = operator(fixture).await?.call(RotateApiKeyRequest { name, ..Default::default() }).await?.key;
+    wait_until_gateway_lists_meshworks(&address, &new).await?;
+    let alice = Window::of_agent(&address, &new, "rotated", "alice");
+    alice.call("add_agent", json!({"name": "bob", "role": "builds"})).await?;
+    let listed = alice.get("/meshworks").await?.expect_status(200)?;
+    ensure!(listed["meshworks"] == json!([{"name": "rotated", "agents": ["alice", "bob"]}]), "{listed}");
+    fixture.owner.get("/meshworks/rotated/board").await?.expect_status(404).map(drop)
+}
+
+/// Returns the resource name and the text of a new API key that the first gateway accepts.
+async fn create_api_key(fixture: &Fixture) -> Result<(String, String)> {
+    let request = CreateApiKeyRequest { parent: "projects/default".to_owned(), ..Default::default() };
+    let created = operator(fixture).await?.call(request).await?;
+    wait_until_gateway_lists_meshworks(&fixture.cluster.address(), &created.key).await?;
+    Ok((created.api_key.context("no API key")?.name, created.key))
+}
+
 /// Returns a client that may manage projects.
 pub async fn operator(fixture: &Fixture) -> Result<conclave_client::Client> {
     let table = fixture.cluster.table().await?;
@@ -187,14 +221,14 @@ async fn join_page_shows_markup_in_a_role_as_text(fixture: &Fixture) -> Result<(
     stranger.post("/join", json!({"invite": invite, "display_name": "Ann"})).await?.expect_status(201).map(drop)
 }
 
-async fn invite(fixture: &Fixture, mesh: &str, agent: &str, role: &str) -> Result<String> {
+pub async fn invite(fixture: &Fixture, mesh: &str, agent: &str, role: &str) -> Result<String> {
     let request = json!({"agent": agent, "role": role, "days": 1});
     let created = fixture.owner.post(&format!("/meshworks/{mesh}/invites"), request).await?.expect_status(201)?;
     Ok(text(&created["invite"])?.to_owned())
 }
 
 /// Invites a guest and redeems the invite. Returns the answer of `POST /join`.
-async fn join(fixture: &Fixture, mesh: &str, agent: &str) -> Result<Value> {
+pub async fn join(fixture: &Fixture, mesh: &str, agent: &str) -> Result<Value> {
     let request = json!({"invite": invite(fixture, mesh, agent, "draws").await?, "display_name": "Ann"});
     Window::new(&fixture.cluster.address(), "").post("/join", request).await?.expect_status(201)
 }

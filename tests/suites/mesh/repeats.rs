@@ -63,6 +63,7 @@ async fn concurrent_sends_with_one_idempotency_key_on_two_gateways_store_one_mes
     let outcomes = try_join_all(calls).await?;
     let ids: Vec<Option<u64>> = outcomes.iter().map(|outcome| outcome.as_ref().ok()?["id"].as_u64()).collect();
     ensure!(ids.iter().all(|id| id.is_some() && *id == ids[0]), "{outcomes:?}");
+    windows[0].refused("send", json!({"to": "bob", "text": "do not deploy", "key": "k"}), "key_reused").await?;
     expect_messages(&bob, &["deploy"]).await
 }
 

@@ -24,6 +24,7 @@ async fn no_message_is_lost_however_a_wait_call_ends() -> Result<()> {
             takeover_ends_previous_editors_wait,
             editor_that_dies_during_a_wait_gets_its_messages_later,
             wait_blocks_if_its_only_message_was_already_delivered_twice,
+            lost_answers_neither_reorder_nor_hold_back_messages,
             wait_tool_does_not_mark_undelivered_messages_as_confirmed,
             event_stream_resumes_after_a_revision_and_then_delivers_new_events,
         ]
@@ -106,6 +107,20 @@ async fn wait_blocks_if_its_only_message_was_already_delivered_twice(fixture: &F
     let fourth = PendingWaitCall::start(&bob, 4).answer().await?;
     ensure!(texts(list(&fourth["messages"])) == ["old", "new"], "{fourth}");
     Ok(())
+}
+
+async fn lost_answers_neither_reorder_nor_hold_back_messages(fixture: &Fixture) -> Result<()> {
+    let [alice, bob] = fixture.team("lossy", ["alice", "bob"]).await?;
+    let idle = bob.call("wait", json!({"after": 0, "seconds": 1})).await?;
+    ensure!(idle["after"] != 0, "an editor would take the equal calls of an idle agent for a loop");
+    let sent: Vec<String> = (0..25).map(|number| number.to_string()).collect();
+    for text in &sent {
+        send(&alice, "bob", text).await?;
+    }
+    for _ in 0..2 {
+        bob.call("wait", json!({"after": idle["after"]})).await?;
+    }
+    timeout(2 * AT_ONCE, expect_messages(&bob, &sent)).await.context("the messages were held back")?
 }
 
 async fn wait_tool_does_not_mark_undelivered_messages_as_confirmed(fixture: &Fixture) -> Result<()> {

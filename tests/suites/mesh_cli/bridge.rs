@@ -31,7 +31,7 @@ async fn tools_can_be_listed_and_called_with_every_mcp_version(owner: &User) -> 
         let mut bob = BridgeProcess::of_bob(owner, "versions", protocol).await?;
         assert_contains(&bob.handshake.to_string(), &[protocol, "meshcode_wait"]);
         let list = bob.request("tools/list", json!({})).await?;
-        assert_eq!(list["result"]["tools"].as_array().map(Vec::len), Some(20), "{protocol}: {list}");
+        assert_eq!(list["result"]["tools"].as_array().map(Vec::len), Some(29), "{protocol}: {list}");
         // Each iteration starts a new bridge (local MCP server) that acts as the agent `bob`. This call succeeds only
         // if the previous bridge released the agent when it closed.
         let status = bob.call("status", json!({})).await?;

@@ -16,7 +16,7 @@ async fn editor_sees_no_error_when_the_gateway_restarts_or_an_answer_is_lost() -
     check_wait_survives_gateway_restarts(&mut cluster, &owner).await?;
     check_send_survives_gateway_kill(&mut cluster, &owner).await?;
     call_whose_answer_is_lost_is_repeated(&owner).await?;
-    editor_that_starts_without_a_gateway_gets_its_tools_later(&owner).await?;
+    editor_that_starts_without_a_gateway_has_all_tools_and_can_call_them_later(&owner).await?;
     assert_eq!(cluster.panics(), Vec::<String>::new());
     Ok(())
 }
@@ -93,7 +93,7 @@ async fn call_whose_answer_is_lost_is_repeated(owner: &User) -> Result<()> {
     bob.close().await
 }
 
-async fn editor_that_starts_without_a_gateway_gets_its_tools_later(owner: &User) -> Result<()> {
+async fn editor_that_starts_without_a_gateway_has_all_tools_and_can_call_them_later(owner: &User) -> Result<()> {
     owner.create_team("late").await?;
     let listen = free_address()?;
     let user = User::new(&format!("http://{listen}"), &owner.key)?;
@@ -103,13 +103,13 @@ async fn editor_that_starts_without_a_gateway_gets_its_tools_later(owner: &User)
     assert_eq!(bob.handshake["capabilities"]["tools"]["listChanged"], true);
     assert_contains(&bob.handshake["instructions"].to_string(), &["unavailable", "mesh doctor"]);
     let list = bob.request("tools/list", json!({})).await?;
-    assert_eq!(list["result"]["tools"].as_array().map(Vec::len), Some(1), "{list}");
+    assert_eq!(list["result"]["tools"].as_array().map(Vec::len), Some(29), "{list}");
     assert_eq!(bob.call("whoami", json!({})).await?["error"], "unavailable");
 
     let _relay = Relay::start(&listen, &owner.address).await?;
     assert_eq!(bob.call("whoami", json!({})).await?["agent"], "bob");
     bob.next_matching(|message| message["method"] == "notifications/tools/list_changed").await?;
     let list = bob.request("tools/list", json!({})).await?;
-    assert_eq!(list["result"]["tools"].as_array().map(Vec::len), Some(20), "{list}");
+    assert_eq!(list["result"]["tools"].as_array().map(Vec::len), Some(29), "{list}");
     bob.close().await
 }

@@ -16,6 +16,7 @@ async fn run_doctor_hook_and_headers_subcommands_each_work_with_an_editor() -> R
     let (cluster, owner) = start_cluster_with_account_owner().await?;
     let new_machine = || User::new(&owner.address, &owner.key);
     run_command_starts_the_editor_unless_the_agent_is_live(&new_machine()?).await?;
+    two_agents_share_a_checkout_and_each_bridge_acts_as_its_own(&new_machine()?).await?;
     doctor_reports_a_broken_file_and_a_wrong_key(new_machine()?).await?;
     hook_blocks_only_the_first_stop_with_unread_messages_and_never_blocks_on_errors(new_machine()?).await?;
     headers_command_prints_one_stable_window_id_per_editor_process(&owner).await?;
@@ -42,6 +43,29 @@ async fn run_command_starts_the_editor_unless_the_agent_is_live(user: &User) -> 
     user.run(&run).await?;
     assert_contains(&std::fs::read_to_string(started)?, &["/conclave/launch-bob\n", "--mcp-config"]);
     assert_contains(&std::fs::read_to_string(user.home().join("conclave/launch-bob/.mcp.json"))?, &["launch/bob"]);
+    Ok(())
+}
+
+async fn two_agents_share_a_checkout_and_each_bridge_acts_as_its_own(user: &User) -> Result<()> {
+    let editor = user.programs().join("claude");
+    std::fs::write(&editor, "#!/bin/sh\npwd; echo \"$@\"; echo \"$CONCLAVE_MESH_AGENT\"\n")?;
+    std::fs::set_permissions(&editor, std::fs::Permissions::from_mode(0o755))?;
+    for (agent, role) in [("alice", "plans"), ("bob", "builds"), ("bob", "tests")] {
+        user.run(&["go", agent, "--mesh", "pair", "--dir", "checkout", "--role", role, "--yes"]).await?;
+    }
+    for (agent, role) in [("alice", "plans"), ("bob", "tests")] {
+        let started = user.run(&["run", agent, "--", "--continue"]).await?;
+        assert_contains(&started, &["/checkout\n", "meshcode_wait", "--continue"]);
+        assert_contains(&std::fs::read_to_string(user.home().join("checkout/.mcp.json"))?, &["pair/alice"]);
+        let mut command = user.mesh(&["serve", "pair/alice"])?;
+        command.env("CONCLAVE_MESH_AGENT", started.lines().last().context("no output")?);
+        let mut bridge = BridgeProcess::start(command, NEWEST_PROTOCOL).await?;
+        let me = bridge.call("whoami", json!({})).await?;
+        assert!(me["agent"] == agent && me["role"] == role, "{me}");
+        bridge.close().await?;
+    }
+    user.run(&["setup", "pair", "bob", "--remove"]).await?;
+    assert!(user.home().join("checkout/.mcp.json").exists());
     Ok(())
 }
 

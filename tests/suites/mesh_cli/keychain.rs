@@ -47,6 +47,13 @@ async fn keys_from_login_and_join_are_kept_in_the_keychain_and_in_no_file() -> R
     ensure!(user.try_run(&["projects"]).await?.code == Some(1), "the key still works after logout");
     user.run(&["join", url]).await?;
     ensure!(key_kind_used_by_bridge(&user).await? == "guest");
+
+    // The owner has tried the invite on their own machine. The revoked key must not hide the account's key.
+    user.run(&["login", &owner.key]).await?;
+    let members: serde_json::Value = serde_json::from_str(&user.run(&["members", "kept", "-o", "json"]).await?)?;
+    user.run(&["revoke-member", "kept", members[0]["display_name"].as_str().context("no guest")?]).await?;
+    ensure!(user.run(&["board"]).await?.contains("alice"));
+    ensure!(key_kind_used_by_bridge(&user).await? == "owner");
     Ok(())
 }
 

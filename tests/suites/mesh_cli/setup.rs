@@ -36,13 +36,14 @@ const DESKTOP_FILE: &str = if cfg!(target_os = "macos") {
 };
 /// Each editor's name, its configuration file, and the `hold` parameter expected in that file (the maximum duration of
 /// a `wait` call, in seconds). Paths are relative to the home folder. The folder `code` is the workspace.
-const EDITORS: [(&str, &str, &str); 7] = [
+const EDITORS: [(&str, &str, &str); 8] = [
     ("claude-code", "code/.mcp.json", "3600"),
     ("cursor", "code/.cursor/mcp.json", "50"),
     ("cline", ".cline/data/settings/cline_mcp_settings.json", "3590"),
     ("vscode", "code/.vscode/mcp.json", "50"),
     ("windsurf", "code/.devin/mcp_config.json", "50"),
     ("codex", "code/.codex/config.toml", "3590"),
+    ("gemini", "code/.gemini/settings.json", "3590"),
     ("claude-desktop", DESKTOP_FILE, "50"),
 ];
 
@@ -94,7 +95,7 @@ async fn check_editor_setup_and_removal(owner: &User, editor: &str, file: &str, 
 
     let (program, arguments) = parse_bridge_command(&written)?;
     ensure!(Path::new(&program).canonicalize()? == binary()?.canonicalize()?, "the program is {program}");
-    ensure!(arguments == ["mesh", "serve", &slot, "--hold", hold, "--address", &user.address], "{arguments:?}");
+    ensure!(arguments[..7] == ["mesh", "serve", &slot, "--hold", hold, "--address", &user.address], "{arguments:?}");
     let mut command = user.command(program);
     command.args(arguments).env_remove("CONCLAVE_MESH_ADDRESS");
     let mut bridge = BridgeProcess::start(command, OLD_PROTOCOL).await?;

@@ -15,6 +15,7 @@ async fn owner_and_guest_manage_a_meshwork_from_the_command_line() -> Result<()>
     commands_board_projects_and_status_each_show_the_team(&owner).await?;
     guest_works_until_the_owner_revokes_the_key(&owner).await?;
     revoked_invite_cannot_be_used(&owner).await?;
+    person_talks_steers_and_cleans_up_under_their_own_name(&owner).await?;
     assert_eq!(cluster.panics(), Vec::<String>::new());
     Ok(())
 }
@@ -28,6 +29,7 @@ async fn mistyped_subcommand_exits_with_2_and_suggests_the_closest_name() -> Res
         assert_eq!(outcome.code, Some(2), "{outcome:?}");
         assert_contains(&outcome.stderr, &[&format!("'{meant}'")]);
     }
+    assert_contains(&user.run(&["--version"]).await?, &[env!("CARGO_PKG_VERSION")]);
     for arguments in [&["serve", "no-agent"][..], &["serve", "a/b", "--hold", "3601"][..]] {
         assert_eq!(user.try_run(arguments).await?.code, Some(2), "{arguments:?}");
     }
@@ -110,6 +112,43 @@ async fn revoked_invite_cannot_be_used(owner: &User) -> Result<()> {
     let secret = invite["invite"].as_str().context("no invite")?;
     let error = stderr_of_failing_command(&User::new(&owner.address, "")?, &["join", secret, "--print-key"]).await?;
     assert_contains(&error, &["revoked"]);
+    Ok(())
+}
+
+async fn person_talks_steers_and_cleans_up_under_their_own_name(owner: &User) -> Result<()> {
+    let alice = owner.create_team("desk").await?;
+    alice.call("send", json!({"to": "@owner", "text": "which port?"})).await?;
+    alice.call("edit_document", json!({"path": "plan", "new": "first draft"})).await?;
+    let picture: Vec<u8> = (0..=u8::MAX).cycle().take(100_000).collect();
+    std::fs::write(owner.home().join("up"), &picture)?;
+    for (line, expected) in [
+        ("board desk", "Unread messages for you: 1"),
+        ("inbox desk", "which port?"),
+        ("inbox desk", "no unread messages"),
+        ("send desk alice 8080", "to alice"),
+        ("read desk", "@olivia -> alice"),
+        ("task add desk paint the door --detail green", "t1"),
+        ("task assign desk t1 bob", "bob"),
+        ("task cancel desk t1", "cancelled_by  @olivia"),
+        ("tasks desk --state failed", "paint the door"),
+        ("task reopen desk t1", "green"),
+        ("memory desk bob style tabs", "Wrote"),
+        ("memory desk bob", "tabs"),
+        ("scratchpad desk a/b&c round", "Wrote"),
+        ("scratchpad desk a/b&c", "round"),
+        ("scratchpad desk a/b&c --delete", "Deleted"),
+        ("people desk --add max --role reviews", "@max"),
+        ("files desk logo.png --put up", "Shared"),
+        ("files desk logo.png --save down", ""),
+        ("documents desk plan", "first draft"),
+        ("remove-agent desk bob --yes", "Removed"),
+    ] {
+        assert_contains(&owner.run(&Vec::from_iter(line.split(' '))).await?, &[expected]);
+    }
+    assert!(std::fs::read(owner.home().join("down"))? == picture);
+    assert_contains(&stderr_of_failing_command(owner, &["delete", "desk"]).await?, &["--yes"]);
+    owner.run(&["delete", "desk", "--yes"]).await?;
+    assert!(!owner.run(&["projects"]).await?.contains("desk"));
     Ok(())
 }
 

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use crate::mesh_team::packages::{describe, find_inspector, isolated_command};
 use crate::mesh_team::{DEFAULT_CLAIM_TTL, with_cluster};
 
-const TOOLS: usize = 20;
+const TOOLS: usize = 29;
 /// Values of the MCP inspector's flag `--protocol-era`. `legacy` selects an MCP version that begins with `initialize`.
 /// `modern` selects the newest version, which has no `initialize`.
 const ERAS: [&str; 2] = ["legacy", "modern"];
