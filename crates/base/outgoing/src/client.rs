@@ -13,6 +13,7 @@ use bytes::Bytes;
 use http::header::USER_AGENT;
 use http::{HeaderValue, Request, Response, Uri};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
+use hyper::body::Incoming;
 use hyper_rustls::HttpsConnectorBuilder;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::client::legacy::connect::dns::Name;
@@ -93,20 +94,25 @@ impl Outgoing {
         tokio::time::timeout(bounds.timeout, exchange).await.map_err(|_| OutgoingError::Timeout(bounds.timeout))?
     }
 
-    async fn exchange(&self, mut request: Request<Bytes>, limit: usize) -> Result<Response<Bytes>, OutgoingError> {
-        let _permit = self.requests.acquire().await;
+    /// Sends a request, and returns as soon as the response's head has arrived. A response with the status 101 can be
+    /// upgraded. The caller must bound the time, the body, and the number of such requests.
+    pub async fn open(&self, mut request: Request<Bytes>) -> Result<Response<Incoming>, OutgoingError> {
         request.headers_mut().entry(USER_AGENT).or_insert(HeaderValue::from_static("conclave"));
         let proxy = self.proxies.proxy_for(request.uri()).map_err(|rule| OutgoingError::Failed(rule.into()))?;
         let addresses = self.resolve(request.uri(), proxy.as_ref()).await?;
         let response = self.start(request.map(Full::new), addresses, proxy.as_ref()).await?;
-        let response = response.await.map_err(|error| {
+        response.await.map_err(|error| {
             let cause = describe_with_causes(&error);
             OutgoingError::Failed(match &proxy {
                 Some(proxy) => format!("{cause}; the proxy is {}: check HTTPS_PROXY and NO_PROXY", proxy.uri()),
                 None => cause,
             })
-        })?;
-        let (head, body) = response.into_parts();
+        })
+    }
+
+    async fn exchange(&self, request: Request<Bytes>, limit: usize) -> Result<Response<Bytes>, OutgoingError> {
+        let _permit = self.requests.acquire().await;
+        let (head, body) = self.open(request).await?.into_parts();
         match Limited::new(body, limit).collect().await {
             Ok(body) => Ok(Response::from_parts(head, body.to_bytes())),
             Err(error) if error.is::<LengthLimitError>() => Err(OutgoingError::TooLarge { limit }),
