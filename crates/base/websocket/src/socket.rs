@@ -1,4 +1,4 @@
-//! Wraps one WebSocket: binary messages, pings and closing.
+//! Wraps one WebSocket: messages, pings and closing.
 
 #[cfg(test)]
 mod tests;
@@ -30,6 +30,13 @@ const MAX_REASON_BYTES: usize = 123;
 #[derive(Debug)]
 pub struct Gone;
 
+/// The content of a message.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Payload {
+    Binary(Bytes),
+    Text(String),
+}
+
 /// The reason why no message was read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReadError {
@@ -43,12 +50,13 @@ pub enum ReadError {
 
 /// A WebSocket. Dropping it cuts the connection without a close frame.
 ///
-/// One future may read while one other writes, also in another task.
+/// One future may read while one other writes, also in another task. Within one task, several futures may write.
 ///
 /// A peer counts as gone if it sends nothing for 60 s or accepts nothing for 40 s. Call [`Socket::ping`] every
 /// [`PING_INTERVAL`], so that an idle peer has something to answer.
 pub struct Socket {
     opened: Instant,
+    role: Role,
     state: Mutex<State>,
 }
 
@@ -67,17 +75,22 @@ struct State {
 }
 
 impl Socket {
+    /// Returns the server's end of a connection.
     pub fn new(connection: impl Connection, max_message_bytes: usize) -> Socket {
+        Socket::with_role(Role::Server, connection, max_message_bytes)
+    }
+
+    pub(crate) fn with_role(role: Role, connection: impl Connection, max_message_bytes: usize) -> Socket {
         let config = WebSocketConfig::default().read_buffer_size(READ_BUFFER_BYTES);
         let state = State {
             line: Line::new(connection),
-            frames: WebSocketContext::new(Role::Server, Some(config)),
+            frames: WebSocketContext::new(role, Some(config)),
             is_overrun: false,
             parsed_bytes: 0,
             may_have_grown: false,
             blocked_writer: None,
         };
-        let socket = Socket { opened: Instant::now(), state: Mutex::new(state) };
+        let socket = Socket { opened: Instant::now(), role, state: Mutex::new(state) };
         socket.set_max_message_bytes(max_message_bytes);
         socket
     }
@@ -92,6 +105,14 @@ impl Socket {
 
     /// Reads the next message, and answers pings meanwhile. Cancel-safe: dropping the future loses no message.
     pub async fn read(&self) -> Result<Bytes, ReadError> {
+        match self.read_payload().await? {
+            Payload::Binary(bytes) => Ok(bytes),
+            Payload::Text(_) => Err(ReadError::Text),
+        }
+    }
+
+    /// Like [`Socket::read`], but also accepts text.
+    pub async fn read_payload(&self) -> Result<Payload, ReadError> {
         poll_fn(|context| {
             let mut state = self.state.lock();
             let writes = state.line.writes;
@@ -116,12 +137,25 @@ impl Socket {
         self.flush().await
     }
 
-    /// Sends a ping. Also frees the buffers, which otherwise keep the size of the largest message.
+    /// Sends one message of either kind, and waits until the connection has taken it.
+    pub async fn write_payload(&self, payload: Payload) -> Result<(), Gone> {
+        let message = match payload {
+            Payload::Binary(bytes) => Message::Binary(bytes),
+            Payload::Text(text) => Message::Text(text.into()),
+        };
+        self.state.lock().may_have_grown = true;
+        self.put(message).await?;
+        self.flush().await
+    }
+
+    /// Sends a ping. A server also frees the buffers, which otherwise keep the size of the largest message.
     pub async fn ping(&self) -> Result<(), Gone> {
         self.put(Message::Ping(Bytes::new())).await?;
         self.flush().await?;
         let mut state = self.state.lock();
-        if state.may_have_grown && !state.line.is_write_blocked() && state.parsed_bytes == state.line.read_bytes {
+        // `parsed_bytes` assumes the masked frames of a client.
+        let has_parsed_all = self.role == Role::Server && state.parsed_bytes == state.line.read_bytes;
+        if state.may_have_grown && !state.line.is_write_blocked() && has_parsed_all {
             state.frames = WebSocketContext::new(Role::Server, Some(*state.frames.get_config()));
             state.may_have_grown = false;
         }
@@ -203,19 +237,22 @@ impl Socket {
 }
 
 impl State {
-    fn poll_read(&mut self, context: &mut Context<'_>) -> Poll<Result<Bytes, ReadError>> {
+    fn poll_read(&mut self, context: &mut Context<'_>) -> Poll<Result<Payload, ReadError>> {
         loop {
             let read = ready!(self.line.poll(context, |now| self.frames.read(now)));
             self.parsed_bytes += read.as_ref().map_or(0, |message| min_frame_bytes(message.len()));
             return Poll::Ready(match read {
                 Ok(Message::Binary(bytes)) => {
                     self.may_have_grown = true;
-                    Ok(bytes)
+                    Ok(Payload::Binary(bytes))
+                }
+                Ok(Message::Text(text)) => {
+                    self.may_have_grown = true;
+                    Ok(Payload::Text(text.as_str().to_owned()))
                 }
                 // Keep reading after a close frame. The WebSocket library sends its reply to the close frame during the
                 // next read.
                 Ok(Message::Ping(_) | Message::Pong(_) | Message::Frame(_) | Message::Close(_)) => continue,
-                Ok(Message::Text(_)) => Err(ReadError::Text),
                 Err(Error::Capacity(CapacityError::MessageTooLong { size, max_size })) => {
                     self.is_overrun = true;
                     Err(ReadError::TooLarge { size, limit: max_size })

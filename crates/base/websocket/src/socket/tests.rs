@@ -99,3 +99,16 @@ async fn blocked_writer_goes_on_after_another_task_has_answered_a_ping() {
     timeout(STEP, peer.read_exact(&mut [0; STEP_BYTES * STEPS])).await.unwrap().unwrap();
     writing.await.unwrap().unwrap();
 }
+
+#[tokio::test(start_paused = true)]
+async fn client_and_server_exchange_both_kinds_of_message_between_pings() {
+    let (server, far) = pair();
+    let client = Socket::with_role(Role::Client, far, LIMIT);
+    for payload in [Payload::Text("Grüße".into()), Payload::Binary(vec![255].into())] {
+        for (writer, reader) in [(&client, &server), (&server, &client)] {
+            writer.ping().await.unwrap();
+            writer.write_payload(payload.clone()).await.unwrap();
+            assert_eq!(reader.read_payload().await, Ok(payload.clone()));
+        }
+    }
+}
