@@ -1,0 +1,83 @@
+//! Options of the model proxy and of LiveKit.
+
+use super::{Kind, Section, Spec};
+
+pub static GATEWAY_OPENAI_URL: Spec = Spec {
+    section: Section::Gateway,
+    name: "openai_url",
+    flag: "openai-url",
+    kind: Kind::Text,
+    meaning: "Base URL of a server with OpenAI's API, for the model proxy. With only a key, the proxy calls OpenAI.",
+    default: None,
+    example: "http://127.0.0.1:8000/v1",
+    since: "0.3.0",
+};
+
+pub static GATEWAY_OPENAI_KEY: Spec = Spec {
+    section: Section::Gateway,
+    name: "openai_key",
+    flag: "openai-key",
+    kind: Kind::Text,
+    meaning: "Key that the model proxy sends to the server with OpenAI's API.",
+    default: None,
+    example: "change-me",
+    since: "0.3.0",
+};
+
+pub static GATEWAY_ANTHROPIC_URL: Spec = Spec {
+    section: Section::Gateway,
+    name: "anthropic_url",
+    flag: "anthropic-url",
+    kind: Kind::Text,
+    meaning: "Base URL of a server with Anthropic's API, without `/v1`. With only a key, the proxy calls Anthropic.",
+    default: None,
+    example: "http://127.0.0.1:8000",
+    since: "0.3.0",
+};
+
+pub static GATEWAY_ANTHROPIC_KEY: Spec = Spec {
+    section: Section::Gateway,
+    name: "anthropic_key",
+    flag: "anthropic-key",
+    kind: Kind::Text,
+    meaning: "Key that the model proxy sends to the server with Anthropic's API.",
+    default: None,
+    example: "change-me",
+    since: "0.3.0",
+};
+
+pub static GATEWAY_LIVEKIT_URL: Spec = Spec {
+    section: Section::Gateway,
+    name: "livekit_url",
+    flag: "livekit-url",
+    kind: Kind::Text,
+    meaning: "Address at which MeshAgent's programs reach the LiveKit server.",
+    default: None,
+    example: "wss://livekit.example.com",
+    since: "0.3.0",
+};
+
+pub static GATEWAY_LIVEKIT_KEY: Spec = Spec {
+    section: Section::Gateway,
+    name: "livekit_key",
+    flag: "livekit-key",
+    kind: Kind::Text,
+    meaning: "Name of the LiveKit server's API key.",
+    default: None,
+    example: "conclave",
+    since: "0.3.0",
+};
+
+pub static GATEWAY_LIVEKIT_SECRET: Spec = Spec {
+    section: Section::Gateway,
+    name: "livekit_secret",
+    flag: "livekit-secret",
+    kind: Kind::Text,
+    meaning: "Secret of the LiveKit server's API key, which signs its access tokens.",
+    default: None,
+    example: "change-me",
+    since: "0.3.0",
+};
+
+/// The options whose values no message shows.
+pub static PROVIDER_SECRETS: [&Spec; 3] = [&GATEWAY_OPENAI_KEY, &GATEWAY_ANTHROPIC_KEY, &GATEWAY_LIVEKIT_SECRET];
