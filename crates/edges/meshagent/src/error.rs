@@ -17,6 +17,10 @@ pub enum Code {
     DependencyMissing = 1007,
     OperationFailed = 1008,
     Timeout = 1009,
+    FileNotFound = 3001,
+    RecursiveRequired = 3002,
+    InvalidPath = 3004,
+    FileExists = 3005,
     QueueNotFound = 5001,
 }
 
@@ -51,6 +55,8 @@ impl From<ClientError> for Error {
         use tonic::Code as Grpc;
         let code = match (error.reason, error.code) {
             (Some(ErrorReason::QueueNotFound), _) => Code::QueueNotFound,
+            (Some(ErrorReason::FileNotFound), _) => Code::FileNotFound,
+            (Some(ErrorReason::PathConflict), _) => Code::FileExists,
             (Some(ErrorReason::NotYetAvailable), _) | (_, Grpc::Unimplemented) => Code::DependencyMissing,
             (Some(ErrorReason::TooLarge), _) | (_, Grpc::InvalidArgument | Grpc::OutOfRange) => Code::InvalidRequest,
             (_, Grpc::PermissionDenied | Grpc::Unauthenticated) => Code::PermissionDenied,

@@ -45,7 +45,7 @@ pub async fn answer(State(shared): State<Arc<Shared>>, mut request: Request) -> 
     match joined {
         Ok(joined) => {
             operation.finish(Outcome::Ok);
-            tokio::spawn(serve(joined, upgrade));
+            tokio::spawn(serve(joined, upgrade, web::query(&head.uri, "v")));
         }
         Err(Refusal::Temporary(reason)) => {
             operation.finish(Outcome::Failed);

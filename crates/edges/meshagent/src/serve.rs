@@ -16,7 +16,7 @@ use crate::join::{Joined, Refusal};
 use crate::limits::{FINISH_TIMEOUT, MAX_MESSAGE_BYTES, PACKET_BYTES};
 use crate::outbox::{self, Unwritten};
 use crate::wire::{Assembled, Assembler, BrokenFraming};
-use crate::{requests, toolkits};
+use crate::{requests, storage, toolkits};
 
 pub const CLOSE_FINAL: u16 = 1000;
 const CLOSE_PROTOCOL_ERROR: u16 = 1002;
@@ -35,11 +35,12 @@ enum End {
 /// The channel through which messages reach [`requests::run`].
 type Messages = mpsc::Sender<Box<Assembled>>;
 
-pub async fn serve(mut joined: Joined, upgrade: Upgrade) {
+pub async fn serve(mut joined: Joined, upgrade: Upgrade, sdk_version: Option<String>) {
     let Joined { connection, unwritten, .. } = &mut joined;
     if let Some(socket) = upgrade.socket(MAX_MESSAGE_BYTES + PACKET_BYTES).await.map(Box::new)
         && Box::pin(greet(connection)).await.is_ok()
     {
+        Box::pin(storage::events::start(connection, sdk_version)).await;
         let (messages, received) = mpsc::channel(READ_AHEAD);
         tokio::join!(run_socket(connection, socket, messages, unwritten), requests::run(connection, received));
         toolkits::finish(connection).await;
