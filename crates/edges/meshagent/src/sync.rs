@@ -6,11 +6,13 @@
 //! |---|---|
 //! | [`target`] | checks a path, and creates or loads its document |
 //! | [`schemas`] | finds the schema |
+//! | [`built_in`] | holds the schemas of the agents' documents |
 //! | [`open`] | starts a stream, and sends the document's updates to the client |
 //! | [`inbox`] | reads the client's updates, and drops echoes |
 //! | [`writer`] | checks the remaining updates and stores them |
 //! | [`outlines`] | shares the index for those checks between a gateway's clients |
 
+mod built_in;
 mod inbox;
 mod open;
 mod outlines;
@@ -20,7 +22,11 @@ mod writer;
 
 use std::fmt::Display;
 
+use bytes::Bytes;
+use conclave_client::{Client, DocumentReader};
+use conclave_document::split;
 use conclave_document::tree::{ROOT, Snapshot};
+use conclave_types::limits::MAX_UPDATE_BYTES;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -46,6 +52,17 @@ pub async fn invoke(call: &mut Call) -> Result<Content> {
         "open" => open::open(call).await,
         _ => Err(call.unknown_tool()),
     }
+}
+
+/// Returns the content of the document with this resource name, as one Yjs update.
+pub async fn state(shared: &Shared, client: &Client, name: &str) -> Result<Bytes> {
+    let (_, updates) = Box::pin(DocumentReader::open(client, name, target::RECONNECT_FOR)).await?;
+    shared.compute(move || Snapshot::load(&updates).and_then(|snapshot| snapshot.state()).map_err(unreadable)).await
+}
+
+/// Splits a [`state`] into updates that a host takes.
+pub async fn updates_of(shared: &Shared, state: Bytes) -> Result<Vec<Bytes>> {
+    shared.compute(move || split(&state, MAX_UPDATE_BYTES).map_err(unreadable)).await
 }
 
 async fn create(call: &Call) -> Result<Content> {

@@ -19,7 +19,7 @@ use crate::error::{Code, Error, Result, quoted};
 use crate::grants::Access;
 
 /// Time for which a stream waits for the room to get a leader again.
-const RECONNECT_FOR: Duration = Duration::from_secs(60);
+pub const RECONNECT_FOR: Duration = Duration::from_secs(60);
 /// Maximum size of the updates in the commit that creates a document. The rest of a commit is for names.
 const MAX_CREATION_BYTES: usize = MAX_COMMIT_BYTES - (8 << 10);
 
