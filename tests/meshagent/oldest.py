@@ -10,8 +10,8 @@ from meshagent.api.helpers import websocket_room_url
 import kit
 import run
 
-# Words from the titles of scenarios that need participant streams or protocol factories, which came later.
-NEEDS_NEWER_SDK = ("a stream is", "a rejected stream", "a token ")
+# Starts of the titles of scenarios that need participant streams, protocol factories, moves or mounts.
+NEEDS_NEWER_SDK = ("a stream is", "a rejected stream", "a token ", "rooms are made", "others hear of", "services")
 
 
 async def join(stage, who="alice", *, messaging=False):
@@ -27,6 +27,17 @@ async def join(stage, who="alice", *, messaging=False):
 async def start_hosted_toolkit(*, room, toolkit):
     await toolkit.start(room=room)
     return toolkit
+
+
+@kit.scenario("storage", "a move arrives as a deletion and an upload")
+async def _(stage):
+    room, old, new, seen = await stage.join(), stage.name("old"), stage.name("new"), []
+    for event in ("updated", "deleted"):
+        room.storage.on(f"file.{event}", lambda path, event=event, **_: seen.append((event, path)))
+    await room.storage.upload(path=old, data=b"x")
+    await room.invoke(toolkit="storage", tool="move", input={"source_path": old, "destination_path": new})
+    await stage.until(lambda: ("updated", new) in seen, "the last event arrives")
+    kit.equal(seen[-3:], [("updated", old), ("deleted", old), ("updated", new)], "the events")
 
 
 kit.Stage.join = join

@@ -9,7 +9,7 @@ use tracing::Instrument;
 use crate::call::Call;
 use crate::content::Content;
 use crate::error::{Code, Error, Result, quoted};
-use crate::{developer, messaging, queues, secrets, storage, sync, toolkits};
+use crate::{developer, livekit, messaging, queues, secrets, storage, sync, toolkits, workloads};
 
 /// Returns a call's answer. If the handler has opened the output as a stream, its result ends the stream.
 type Handler = for<'a> fn(&'a mut Call) -> BoxFuture<'a, Result<Content>>;
@@ -28,10 +28,10 @@ const TOOLKITS: &[Route] = &[
     ("database", unsupported),
     ("sqlite", unsupported),
     ("memory", unsupported),
-    ("containers", unsupported),
-    ("services", unsupported),
-    ("mounts", unsupported),
-    ("livekit", unsupported),
+    ("containers", |call| workloads::invoke(call).boxed()),
+    ("services", |call| workloads::invoke(call).boxed()),
+    ("mounts", |call| workloads::invoke(call).boxed()),
+    ("livekit", |call| livekit::invoke(call).boxed()),
 ];
 const HOSTED_TOOLKIT: Route = ("hosted_toolkit", |call| toolkits::invoke(call).boxed());
 
