@@ -1,5 +1,7 @@
 //! Defines claims: the caller's identity and permissions. Anything that is not granted is denied.
 
+mod paths;
+
 use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
@@ -40,6 +42,8 @@ pub struct UnknownRole;
 pub enum AccessibleRooms {
     All,
     One(RoomName),
+    /// All rooms, the system rooms and the outboxes. No token or key can express this.
+    System,
 }
 
 /// The participant's permissions in the rooms that it can access.
@@ -54,8 +58,12 @@ pub struct Rights {
     pub sync: PathRights,
     /// Permissions on the entries of a room's key-value store. The path patterns are matched against entry keys.
     pub state: PathRights,
-    /// Access to files, by their paths. Tokens can already carry this permission; no method needs it yet.
+    /// Access to files, by their paths.
     pub files: PathRights,
+    /// Access to the records of native services, by the services' names, such as `runs`. Only gateways check it.
+    pub manage: PathRights,
+    /// The models that the participant may use through the model proxy. Only gateways check it.
+    pub models: PathRights,
     /// Permissions for calls between participants.
     pub calls: ToolCallRights,
     /// Access to a room's secrets, by their names.
@@ -183,9 +191,15 @@ impl Claims {
     /// True if the claims cover this room. Does not check the permissions within the room.
     pub fn covers_room(&self, room: &RoomName) -> bool {
         match &self.rooms {
-            AccessibleRooms::All => true,
-            AccessibleRooms::One(open) => open == room,
+            AccessibleRooms::All => !room.is_system(),
+            AccessibleRooms::One(open) => open == room && !room.is_system(),
+            AccessibleRooms::System => true,
         }
+    }
+
+    /// True if the claims are not limited to one room.
+    pub fn covers_all_rooms(&self) -> bool {
+        !matches!(self.rooms, AccessibleRooms::One(_))
     }
 
     /// Scope `rooms.read`.
@@ -200,7 +214,7 @@ impl Claims {
 
     /// True if scope `rooms.list` is granted. A token limited to one room may never list rooms.
     pub fn may_list_rooms(&self) -> bool {
-        self.rooms == AccessibleRooms::All && (self.rights.admin || self.rights.rooms.list)
+        self.covers_all_rooms() && (self.rights.admin || self.rights.rooms.list)
     }
 
     /// Scope `queues.send`.
@@ -269,6 +283,11 @@ impl Claims {
         self.rights.admin || self.rights.state.grants_all_paths_under(prefix.as_str())
     }
 
+    /// True if the claims allow writing every key that starts with `prefix` (scope `state`).
+    pub fn may_write_state_entries_with_prefix(&self, prefix: &KeyPrefix) -> bool {
+        self.rights.admin || self.rights.state.grants_edits_under(prefix.as_str())
+    }
+
     /// True if the claims allow reading at least one key of a room's key-value store (scope `state`).
     pub fn may_read_any_state_entry(&self) -> bool {
         self.rights.admin || self.rights.state.grants_any_path()
@@ -333,6 +352,20 @@ impl PathRights {
             PathRights::All => true,
             PathRights::Paths(paths) => paths.iter().any(|granted| covers(&granted.pattern)),
         }
+    }
+
+    /// The first matching pattern decides, so no read-only pattern under `prefix` may precede the one that covers it.
+    fn grants_edits_under(&self, prefix: &str) -> bool {
+        let PathRights::Paths(paths) = self else { return matches!(self, PathRights::All) };
+        for GrantedPath { pattern, read_only } in paths {
+            if matches!(pattern, PathPattern::Prefix(_)) && pattern.matches(prefix) {
+                return !read_only;
+            }
+            if *read_only && pattern.to_string().starts_with(prefix) {
+                return false;
+            }
+        }
+        false
     }
 
     fn access(&self, path: &str) -> Option<Access> {

@@ -23,8 +23,12 @@ pub struct EdgeKey([u8; 32]);
 pub enum EdgeGrant {
     /// Every permission in the project's rooms, under a name that the edge vouches for.
     Owner { project: String, participant: String },
+    /// Like `Owner`, and also covers the system rooms and the outboxes.
+    System { project: String, participant: String },
     /// The identity, expiry and revocation of `credential`, with `scopes` in place of its permissions.
     Caller { credential: String, scopes: Vec<String> },
+    /// The same as `Caller`, but for `room` in place of the credential's rooms.
+    CallerInRoom { credential: String, scopes: Vec<String>, room: String },
 }
 
 impl EdgeKey {

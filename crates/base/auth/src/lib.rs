@@ -9,12 +9,15 @@
 pub mod api_key;
 pub mod claims;
 mod edge_key;
+pub mod file_url;
+pub mod free_names;
 pub mod resume;
 pub mod room_key;
 pub mod root_key;
 mod scope;
 pub mod scope_names;
 mod seal;
+mod service_call;
 pub mod signed_claims;
 pub mod token;
 
@@ -26,5 +29,6 @@ pub use edge_key::{EdgeGrant, EdgeKey};
 pub use resume::{ResumeToken, ResumeTokenError};
 pub use room_key::{KeyLength, RoomKeyId};
 pub use root_key::{RootKey, SecretIdentity};
+pub use service_call::{Rank, ServiceCall};
 pub use signed_claims::{CLAIMS_HEADER, ClaimsError, MAX_AGE_MS, claims_header_value, sign_claims, verify_claims};
 pub use token::{KeyKind, KeyLookup, NewTokenContents, TokenError, TokenId, TokenKey, mint, verify};

@@ -10,7 +10,8 @@ use crate::claims::{GrantedPath, PathPattern, PathRights, Queues, Rights};
 pub const SCOPES: &str = "admin, rooms.read, rooms.write, rooms.list, queues.send, queues.send=QUEUE, queues.receive, \
                           queues.receive=QUEUE, queues.list, messaging.broadcast, messaging.send, messaging.read, \
                           messaging.list, sync, sync=PATH, sync.read=PATH, state, state=KEY, state.read=KEY, files, \
-                          files=PATH, files.read=PATH, calls.call, calls.call=TOOLKIT, calls.serve, secrets, \
+                          files=PATH, files.read=PATH, calls.call, calls.call=TOOLKIT, calls.serve, manage, \
+                          manage=SERVICE, manage.read=SERVICE, models, models=MODEL, secrets, \
                           secrets=NAME, secrets.read=NAME, keys, mesh";
 /// Maximum number of scopes in one request field.
 pub const MAX_SCOPES: usize = 64;
@@ -83,7 +84,9 @@ impl Rights {
                 (Some(queue), Queues::Only(names)) => names.extend([queue]),
             }
         } else {
-            let readable = name.strip_suffix(".read").filter(|name| argument.is_some() && *name != "calls.call");
+            let readable = name
+                .strip_suffix(".read")
+                .filter(|name| argument.is_some() && !["calls.call", "models"].contains(name));
             let paths = named(self.path_rights_by_scope_name(), readable.unwrap_or(name))?;
             let granted = |path| GrantedPath { pattern: PathPattern::from(path), read_only: readable.is_some() };
             match (argument.map(granted), &mut *paths) {
@@ -120,11 +123,13 @@ impl Rights {
         [("queues.send", &mut self.queues.send), ("queues.receive", &mut self.queues.receive)]
     }
 
-    fn path_rights_by_scope_name(&mut self) -> [(&'static str, &mut PathRights); 5] {
+    fn path_rights_by_scope_name(&mut self) -> [(&'static str, &mut PathRights); 7] {
         [
             ("sync", &mut self.sync),
             ("state", &mut self.state),
             ("files", &mut self.files),
+            ("manage", &mut self.manage),
+            ("models", &mut self.models),
             ("calls.call", &mut self.calls.call),
             ("secrets", &mut self.secrets),
         ]

@@ -75,13 +75,27 @@ pub fn verify_claims(secret: &[u8; 32], signed: &[u8], now: Timestamp) -> Result
 }
 
 fn to_wire(claims: &Claims, now: Timestamp) -> wire::Claims {
-    // The signed claims for hosts omit the scope `mesh`, because only gateways check it.
-    let Rights { admin, rooms, queues, messaging, sync, state, files, calls, secrets, keys, mesh: _ } = &claims.rights;
+    // The signed claims for hosts omit the scopes that only gateways check.
+    let Rights {
+        admin,
+        rooms,
+        queues,
+        messaging,
+        sync,
+        state,
+        files,
+        manage: _,
+        models: _,
+        calls,
+        secrets,
+        keys,
+        mesh: _,
+    } = &claims.rights;
     wire::Claims {
         project: claims.project.to_string(),
         participant: claims.participant.to_string(),
         room: match &claims.rooms {
-            AccessibleRooms::All => String::new(),
+            AccessibleRooms::All | AccessibleRooms::System => String::new(),
             AccessibleRooms::One(room) => room.to_string(),
         },
         rights: Some(wire::Rights {
@@ -107,6 +121,7 @@ fn to_wire(claims: &Claims, now: Timestamp) -> wire::Claims {
         expires_ms: claims.expires.0,
         signed_ms: now.0,
         role: claims.role.to_string(),
+        system: claims.rooms == AccessibleRooms::System,
     }
 }
 
@@ -140,6 +155,7 @@ fn from_wire(message: wire::Claims) -> Option<Claims> {
             role => role.parse().ok()?,
         },
         rooms: match message.room.as_str() {
+            "" if message.system => AccessibleRooms::System,
             "" => AccessibleRooms::All,
             room => AccessibleRooms::One(room.parse().ok()?),
         },
@@ -160,6 +176,8 @@ fn from_wire(message: wire::Claims) -> Option<Claims> {
             sync: path_rights_from_wire(rights.sync),
             state: path_rights_from_wire(rights.state),
             files: path_rights_from_wire(rights.files),
+            manage: PathRights::None,
+            models: PathRights::None,
             calls: ToolCallRights { call: path_rights_from_wire(rights.calls_call), serve: rights.calls_serve },
             secrets: path_rights_from_wire(rights.secrets),
             keys: rights.keys,

@@ -5,21 +5,26 @@
 
 pub mod clock;
 pub mod document;
+pub mod file;
 pub mod ids;
 pub mod level;
 pub mod limits;
 pub mod names;
 pub mod position;
 pub mod selector;
+pub mod system;
 pub mod text;
 
 pub use clock::Clock;
 pub use document::{AddedClocks, Clocks, DocumentNumber, Fit, RequiredClock, UpdateClocks, YjsClient};
+pub use file::ContentId;
 pub use ids::{
     AttachmentNumber, ClusterUuid, DeliveryId, Epoch, GroupId, NodeUuid, ReplicaId, RoomKeyNumber, RoomNumber, RoomUid,
     SessionId, ShardId, Slot,
 };
 pub use level::FeatureLevel;
-pub use names::{DocumentPath, EntryKey, KeyPrefix, NameError, ParticipantName, ProjectId, QueueName, RoomName};
+pub use names::{
+    DocumentPath, EntryKey, FilePath, KeyPrefix, NameError, ParticipantName, ProjectId, QueueName, RoomName,
+};
 pub use position::{Revision, Sequence, Timestamp};
 pub use selector::KeySelector;

@@ -58,10 +58,10 @@ name!(
     "must be 1 to 63 characters of a-z, 0-9 and hyphen, and begin and end with a letter or digit"
 );
 name!(
-    /// A room's name inside its project.
+    /// A room's name inside its project, or the name of a [system room](crate::system).
     RoomName,
     "room",
-    is_dns_label,
+    is_room_name,
     "must be 1 to 63 characters of a-z, 0-9 and hyphen, and begin and end with a letter or digit"
 );
 name!(
@@ -86,6 +86,13 @@ name!(
     "must be 1 to 512 bytes of UTF-8 without control characters: segments between single slashes, none of them . or .."
 );
 name!(
+    /// A file's path inside its room. Files and documents share one tree of paths.
+    FilePath,
+    "path",
+    is_canonical_document_path,
+    "must be 1 to 512 bytes of UTF-8 without control characters: segments between single slashes, none of them . or .."
+);
+name!(
     /// The key of an entry in a room's key-value state.
     EntryKey,
     "key",
@@ -106,6 +113,10 @@ fn is_valid_entry_key(text: &str) -> bool {
 
 fn is_valid_key_prefix(text: &str) -> bool {
     text.len() <= 512 && !text.contains(char::is_control)
+}
+
+fn is_room_name(text: &str) -> bool {
+    text.len() <= 63 && is_dns_label(text.strip_prefix(crate::system::ROOM_PREFIX).unwrap_or(text))
 }
 
 fn is_dns_label(text: &str) -> bool {

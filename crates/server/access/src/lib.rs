@@ -12,6 +12,7 @@ mod identity;
 pub mod manage;
 pub mod measure;
 mod signing_keys;
+mod system;
 #[cfg(test)]
 mod tests;
 mod verifier;

@@ -37,6 +37,8 @@ pub fn everything() -> Rights {
         sync: PathRights::All,
         state: PathRights::All,
         files: PathRights::All,
+        manage: PathRights::All,
+        models: PathRights::All,
         calls: ToolCallRights { call: PathRights::All, serve: true },
         secrets: PathRights::All,
         keys: true,

@@ -16,6 +16,7 @@ const SECTIONS: &[(&str, &[&str])] = &[
     ("state", &["paths"]),
     ("admin", &["config"]),
     ("files", &["paths"]),
+    ("manage", &["paths"]),
     ("calls", &["call", "serve"]),
     ("secrets", &["paths", "request_oauth_token"]),
     ("keys", &[]),

@@ -16,6 +16,11 @@ pub(super) struct ScopeSectionsAddedLater {
     #[serde(skip_serializing_if = "Option::is_none", default)]
     files: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none", default)]
+    manage: Option<Value>,
+    /// The scope `models`, under MeshAgent's name.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    llm: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none", default)]
     calls: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none", default)]
     secrets: Option<Value>,
@@ -52,6 +57,14 @@ struct AgentsSection {
     register_public_toolkit: bool,
 }
 
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ModelsSection {
+    /// Patterns of the allowed models. If the field is absent, all models are allowed.
+    #[serde(default)]
+    models: Option<Vec<String>>,
+}
+
 impl ScopeSectionsAddedLater {
     /// Converts these sections of a token's grant to `Rights`. Permissions that belong to other sections are left
     /// unset.
@@ -85,6 +98,10 @@ impl ScopeSectionsAddedLater {
         let is_granted = |section: &Option<Value>| *section == Some(json!({}));
         Rights {
             files,
+            manage: paths(&self.manage),
+            models: read(&self.llm).map_or(PathRights::None, |section: ModelsSection| {
+                path_rights_from_grants(&section.models, |name| (name, false))
+            }),
             calls,
             secrets,
             keys: is_granted(&self.keys),
@@ -102,6 +119,8 @@ impl ScopeSectionsAddedLater {
         let calls = ToolkitCallsGrantSection { call: call.unwrap_or(Some(Vec::new())), serve: rights.calls.serve };
         ScopeSectionsAddedLater {
             files: paths(&rights.files),
+            manage: paths(&rights.manage),
+            llm: path_rights_to_grant_section(&rights.models, |name, _| name, |models| json!(ModelsSection { models })),
             calls: (rights.calls != ToolCallRights::default()).then(|| json!(calls)),
             secrets: paths(&if rights.secrets == PathRights::All {
                 rights_with_wildcard_path()

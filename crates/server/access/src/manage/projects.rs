@@ -31,7 +31,7 @@ pub(super) fn get_caller(ctx: &Context<'_>, _: v1::GetCallerRequest) -> Result<P
     let claims = &ctx.caller.claims;
     let project = format!("projects/{}", claims.project);
     let room = match &claims.rooms {
-        AccessibleRooms::All => String::new(),
+        AccessibleRooms::All | AccessibleRooms::System => String::new(),
         AccessibleRooms::One(room) => format!("rooms/{room}"),
     };
     let key_name =

@@ -1,0 +1,25 @@
+//! Defines the call that a gateway hands to a native service after it has verified the credential.
+
+use std::sync::Arc;
+
+use conclave_proto::methods::Method;
+
+use crate::Claims;
+
+/// A call of a method with `KIND_SERVICE`. Its scope has not been checked yet.
+pub struct ServiceCall {
+    pub method: Method,
+    pub claims: Arc<Claims>,
+    pub rank: Rank,
+    /// The encoded request.
+    pub request: Vec<u8>,
+}
+
+/// The authority that a credential has beyond its scopes, in ascending order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Rank {
+    Participant,
+    /// An API key of the project, or an edge that acts with all permissions.
+    Project,
+    Operator,
+}

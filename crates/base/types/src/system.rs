@@ -1,0 +1,53 @@
+//! Names and limits of outboxes and of system rooms, in which Conclave keeps its own records.
+
+use crate::{NameError, RoomName, ShardId};
+
+/// Start of the name of every system room. Versions before 0.3.0 refuse such names, so no user's room has one.
+pub const ROOM_PREFIX: &str = "_system-";
+/// The project that holds the system rooms of the whole cluster. It need not be in the cluster table.
+pub const CLUSTER_PROJECT: &str = "system";
+/// Each value that is put under this key in a system room also becomes an event in the shard's outbox.
+pub const SUBMISSION_KEY: &str = "$outbox";
+/// Type of the outbox event for a value under [`SUBMISSION_KEY`].
+pub const SUBMITTED: &str = "submitted";
+
+/// Number of events in a shard's outbox from which on it drops new notifications.
+pub const MAX_OUTBOX_EVENTS: u64 = 1_000_000;
+/// The same for the events of one room, so that a busy room cannot fill the outbox alone.
+pub const MAX_ROOM_OUTBOX_EVENTS: u64 = 200_000;
+/// Maximum number of events that a worker gets at once.
+pub const MAX_OUTBOX_BATCH: usize = 512;
+
+impl RoomName {
+    pub fn is_system(&self) -> bool {
+        self.as_str().starts_with(ROOM_PREFIX)
+    }
+
+    /// Fails for the name of a system room.
+    pub fn check_not_system(&self) -> Result<(), NameError> {
+        let reserved = NameError { field: "room", rule: "must begin with a letter or digit: this name is reserved" };
+        if self.is_system() { Err(reserved) } else { Ok(()) }
+    }
+}
+
+impl ShardId {
+    /// Parses `shards/{number}`, by which a worker names a shard.
+    pub fn from_resource_name(name: &str) -> Result<ShardId, NameError> {
+        let number = name.strip_prefix("shards/").and_then(|number| number.parse().ok());
+        number.map(ShardId).ok_or(NameError { field: "parent", rule: "must be shards/{number}" })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_prefix_with_a_label_names_a_system_room() {
+        let is_system = |text: &str| text.parse::<RoomName>().ok().map(|room| room.is_system());
+        assert_eq!(["_system-runs", "system-runs"].map(is_system), [Some(true), Some(false)]);
+        for bad in ["_runs", "_system-", "_system-A", "_system-_system-a", &format!("_system-{}", "a".repeat(56))] {
+            assert_eq!(is_system(bad), None, "{bad}");
+        }
+    }
+}

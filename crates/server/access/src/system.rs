@@ -1,0 +1,44 @@
+//! Admits edges and workers to the system rooms, and ranks callers for native services.
+
+use conclave_auth::{AccessibleRooms, Claims, NEVER, Rank, Rights, Role};
+use conclave_cluster::ClusterTable;
+use conclave_proto::methods::{Call, Method};
+use conclave_proto::status::ApiError;
+use conclave_proto::v1::ReceiveOutboxEventsRequest;
+use conclave_types::system::CLUSTER_PROJECT;
+
+use crate::manage::parse_name_field;
+use crate::signing_keys::check_project_exists;
+use crate::{Credential, Identity};
+
+impl Identity {
+    /// Builds the identity for [`EdgeGrant::System`](conclave_auth::EdgeGrant::System).
+    pub fn of_system(project: &str, participant: &str, table: &ClusterTable) -> Result<Identity, ApiError> {
+        // An older replica would stop at a log entry that names a system room.
+        let needed = Method { name: "this feature", ..ReceiveOutboxEventsRequest::METHOD };
+        if table.feature_level < needed.feature_level {
+            return Err(ApiError::not_yet_available(&needed, &[]));
+        }
+        let claims = Claims {
+            project: parse_name_field("project", project)?,
+            participant: parse_name_field("participant", participant)?,
+            role: Role::default(),
+            rooms: AccessibleRooms::System,
+            rights: Rights::owner(),
+            expires: NEVER,
+        };
+        if project != CLUSTER_PROJECT {
+            check_project_exists(table, &claims.project)?;
+        }
+        Ok(Identity { claims: claims.into(), credential: Credential::Edge })
+    }
+
+    /// Returns the authority that the credential has beyond its scopes.
+    pub fn rank(&self) -> Rank {
+        match self.credential {
+            _ if self.is_operator() => Rank::Operator,
+            Credential::ApiKey { .. } | Credential::Edge => Rank::Project,
+            _ => Rank::Participant,
+        }
+    }
+}
