@@ -36,6 +36,7 @@ use crate::calls::{self, Calls};
 use crate::events::hub::{Audience, Channel, EventSubject, Holder, Hub, Listener, ParticipantUid, PublishedEvent};
 use crate::faults::Fault;
 use crate::fields;
+use crate::outbox::Outbox;
 use crate::page::Page;
 use crate::shard::time::ShardTime;
 
@@ -56,6 +57,8 @@ pub struct Presence {
     due: Notify,
     /// Learns of each participant that leaves, because a toolkit lasts only as long as its participant.
     calls: Option<Arc<Calls>>,
+    /// Learns of each participant that joins or leaves, and tells the workers.
+    pub outbox: Outbox,
 }
 
 struct SessionLease {
@@ -81,7 +84,14 @@ struct RoomPresenceEntry {
 
 impl Presence {
     pub fn new(time: Arc<ShardTime>) -> Self {
-        Presence { time, rooms: Mutex::default(), sessions: RwLock::default(), due: Notify::new(), calls: None }
+        Presence {
+            time,
+            rooms: Mutex::default(),
+            sessions: RwLock::default(),
+            due: Notify::new(),
+            calls: None,
+            outbox: Outbox::default(),
+        }
     }
 
     pub fn reporting_to(self, calls: Arc<Calls>) -> Self {
@@ -254,6 +264,7 @@ impl Presence {
                 (room, name, changes)
             };
             publish(hub, room, &name, now, &changes);
+            changes.iter().filter_map(|change| reported(room, change)).for_each(|change| self.outbox.note(change));
         }
     }
 
@@ -362,6 +373,17 @@ fn publish(hub: &Hub, room: RoomUid, name: &RoomName, now: Timestamp, changes: &
         let events = changes.iter().map(|change| Arc::new(published(name, now, change)));
         hub.publish(room, Channel::Participants, events);
     }
+}
+
+/// Returns an arrival or a departure in the form that workers get.
+fn reported(room: RoomUid, change: &Change) -> Option<conclave_room::PresenceChange> {
+    (!matches!(change.kind, PresenceChangeKind::Updated)).then(|| conclave_room::PresenceChange {
+        room,
+        participant: change.participant.name.clone(),
+        identity: change.participant.identity.clone(),
+        role: change.participant.role.clone(),
+        joined: matches!(change.kind, PresenceChangeKind::Attached),
+    })
 }
 
 fn published(room: &RoomName, now: Timestamp, change: &Change) -> PublishedEvent {

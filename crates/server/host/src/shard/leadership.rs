@@ -140,6 +140,7 @@ impl LeaderState {
                     changed.push(change);
                 }
                 Effect::SessionAttached { session, attachment, .. } => self.streams.supersede(session, attachment),
+                Effect::OutboxReady => self.presence.outbox.ready.notify_waiters(),
                 Effect::RoomDeleted { room } => {
                     self.streams.end_room(room);
                     self.hub.end_room(room);

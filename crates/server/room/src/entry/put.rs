@@ -30,6 +30,7 @@ impl Apply for PutEntry {
     fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
         let PutEntry { write, value, headers, ttl_ms } = self;
         let previous = write.begin(state)?;
+        crate::outbox::submit(state, write.room, &write.key, &value)?;
         let expire_time = ttl_ms.map(|ttl_ms| state.clock().plus_ms(ttl_ms));
         let revision = write.store(state, previous.as_ref(), Content { value, headers, expire_time })?;
         Ok(Outcome::EntryPut { revision, previous: write.previous_if_asked(previous) })

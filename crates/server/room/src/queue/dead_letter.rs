@@ -9,6 +9,7 @@ use conclave_types::{QueueName, Revision};
 use super::{DeadLetter, DeadLetterReason, DeliveryHistory, Item, Queue, QueueHeader, QueueStatus};
 use crate::TableError;
 use crate::codec::damaged;
+use crate::outbox::{self, OutboxChange};
 use crate::state::State;
 
 /// Suffix of the default name of a dead-letter queue.
@@ -50,6 +51,14 @@ impl Queue {
         };
         dead_letters.header.last_item += 1;
         dead_letters.header.totals.sent += 1;
+        let change = OutboxChange::DeadLettered {
+            queue: self.header.name.clone(),
+            item: number,
+            reason,
+            to_queue: dead_letters.header.name.clone(),
+            to_item: dead_letters.header.last_item,
+        };
+        outbox::record(state, self.room, change)?;
         dead_letters.place(state, dead_letters.header.last_item, letter, None)?;
         dead_letters.store_at_revision(state, revision)
     }

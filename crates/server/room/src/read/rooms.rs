@@ -90,6 +90,7 @@ pub fn skipped_revisions(
 }
 
 /// Returns up to `limit` rooms of a project, ordered by hash slot and name, starting after the position `after`.
+/// Omits system rooms.
 ///
 /// Rooms are stored under keys that start with the hash slot, followed by the project. The scan therefore seeks to the
 /// project's keys in each slot, and skips the rooms of other projects. The cost depends only on the number of slots in
@@ -121,7 +122,7 @@ pub fn list_rooms(
                 hop = next.map(|slot| keys.project_rooms_prefix(slot, project));
                 break;
             }
-            if after.as_ref() != Some(&(slot, name)) {
+            if !name.is_system() && after.as_ref() != Some(&(slot, name)) {
                 let uid = RoomUid { slot, number: RoomNumber::decode(value)? };
                 rooms.push(room(reads, group, uid)?.ok_or_else(|| damaged(RoomHeader::NAME, "missing for a name"))?);
             }

@@ -6,6 +6,7 @@ use conclave_types::{ProjectId, Revision, RoomName, RoomNumber, RoomUid, Slot};
 use super::floor::Floor;
 use super::{Labels, RoomHeader, RoomNameAndLabels, RoomState, label_bytes};
 use crate::codec::Record;
+use crate::outbox::{self, OutboxChange};
 use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Outcome, Refusal, SkippedRevisions, TableReads};
@@ -59,6 +60,7 @@ impl Apply for CreateRoom {
         state.overlay.put(entry, room.number.encode());
         state.overlay.put(state.keys.room_labels_key(room), labels.encode());
         state.set_room(room, Some(header));
+        outbox::record(state, room, OutboxChange::RoomCreated)?;
         Ok(Outcome::RoomCreated { room, revision })
     }
 }

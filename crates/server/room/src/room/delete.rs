@@ -7,6 +7,7 @@ use super::floor::Floor;
 use super::{RoomNameAndLabels, RoomState};
 use crate::codec::{Record, damaged};
 use crate::keys::Due;
+use crate::outbox::{self, OutboxChange};
 use crate::state::{State, load};
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Effect, Outcome, Refusal, Tables};
@@ -40,6 +41,7 @@ impl Apply for DeleteRoom {
         Floor::raise(state, room, &header)?;
         state.set_room(room, Some(header));
         state.emit(Effect::RoomDeleted { room });
+        outbox::record(state, room, OutboxChange::RoomDeleted)?;
         Ok(Outcome::RoomDeleted { revision: header.revision })
     }
 }

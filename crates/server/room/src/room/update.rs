@@ -5,6 +5,7 @@ use conclave_types::RoomUid;
 use super::{Labels, RoomNameAndLabels, label_bytes};
 use crate::codec::{Record, damaged};
 use crate::message;
+use crate::outbox::{self, OutboxChange};
 use crate::state::{State, load};
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{MessageRetention, Outcome, Refusal};
@@ -50,6 +51,7 @@ impl Apply for UpdateRoom {
         header.etag = header.revision.0;
         header.update_time = state.clock();
         state.set_room(room, Some(header));
+        outbox::record(state, room, OutboxChange::RoomUpdated)?;
         Ok(Outcome::RoomUpdated { revision: header.revision })
     }
 }
