@@ -40,8 +40,14 @@ fn main() -> Result<(), Box<dyn Error>> {
     fs::write(out.join("confidential.rs"), confidential::generate())?;
     // The conversion below drops custom options, which the HTTP API needs.
     fs::write(out.join("public_with_comments.binpb"), public.encode_file_descriptor_set())?;
-    let public = public.file_descriptor_set();
+    let mut public = public.file_descriptor_set();
     fs::write(out.join("public.binpb"), without_source_info(public.clone()).encode_to_vec())?;
+    // Native services are called and served through the method table, so stubs would only cost compile time.
+    let native = services.iter().filter(|service| service.methods.iter().all(|method| method.kind == "SERVICE"));
+    let native: Vec<&str> = native.map(|service| service.name.as_str()).collect();
+    for file in &mut public.file {
+        file.service.retain(|service| !native.contains(&service.name()));
+    }
 
     let boxed = services.iter().flat_map(|service| &service.methods).filter(|method| method.has_large_response);
     let boxed = boxed

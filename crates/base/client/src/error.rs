@@ -46,11 +46,19 @@ impl ClientError {
 
     /// Converts the error back to the status of a frame.
     pub(crate) fn to_frame_status(&self) -> rpc::Status {
-        let details = self.reason.map_or_else(ErrorDetails::new, |reason| {
+        to_session_frame_status(&self.to_status())
+    }
+
+    /// Converts the error back to a gRPC status.
+    pub fn to_status(&self) -> Status {
+        let mut details = self.reason.map_or_else(ErrorDetails::new, |reason| {
             let metadata: HashMap<_, _> = self.metadata.clone().into_iter().collect();
             ErrorDetails::with_error_info(reason.as_str_name().trim_start_matches("ERROR_REASON_"), DOMAIN, metadata)
         });
-        to_session_frame_status(&Status::with_error_details(self.code, &self.message, details))
+        if self.retry_after.is_some() {
+            details.set_retry_info(self.retry_after);
+        }
+        Status::with_error_details(self.code, &self.message, details)
     }
 
     /// True if reopening the stream may succeed after this error. False if the error is permanent.

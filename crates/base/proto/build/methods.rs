@@ -13,12 +13,12 @@ pub fn generate(services: &[Service]) -> String {
     let revisions = lines(frames().filter(|method| method.has_revision), |method| {
         format!("server_frame::Body::{}(response) => response.revision,", variant(method))
     });
-    let has_handler = |method: &Method| !matches!(method.kind.as_str(), "SESSION" | "PROJECT");
+    let has_handler = |method: &Method| !matches!(method.kind.as_str(), "SESSION" | "PROJECT" | "SERVICE");
     let served = services.iter().filter(|service| service.methods.iter().all(has_handler));
     let lists = [
         list(
             "for_each_service",
-            "each service but `SessionService` and `ProjectService`, as `module::Trait as Server { unary { … } streams { … } }`",
+            "each service that hosts answer with handlers, as `module::Trait as Server { unary { … } streams { … } }`",
             &lines(served, service),
         ),
         list("for_each_unary", "each unary method, as `method(Request) -> Response;`", &unary(all())),
@@ -110,7 +110,8 @@ fn service(service: &Service) -> String {
 }
 
 fn unary<'a>(methods: impl IntoIterator<Item = &'a Method>) -> String {
-    let unary = methods.into_iter().filter(|method| !matches!(method.kind.as_str(), "STREAM" | "SESSION" | "CALL_STREAM"));
+    let unary =
+        methods.into_iter().filter(|method| !matches!(method.kind.as_str(), "STREAM" | "SESSION" | "CALL_STREAM"));
     lines(unary, |method| signature(method) + ";")
 }
 

@@ -97,7 +97,7 @@ fn check(method: &Method, descriptor: &MethodDescriptor) -> Result<(), &'static 
             "field 1 of its request must be `name` or `parent`: gateways route by it",
         ),
         (
-            method.request_id.is_some() == matches!(kind, "WRITE" | "RECEIVE"),
+            kind == "SERVICE" || method.request_id.is_some() == matches!(kind, "WRITE" | "RECEIVE"),
             "writes and receives, and only they, need a field with FIELD_ROLE_REQUEST_ID",
         ),
         (method.at_most_once.is_none() || kind == "RECEIVE", "only a receive may have FIELD_ROLE_AT_MOST_ONCE"),

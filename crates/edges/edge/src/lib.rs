@@ -5,6 +5,7 @@
 //! - A [`Caller`] is the verified owner of a credential. An [`Actor`] makes calls under a name.
 //! - A [`Room`] reads typed records, and a [`Transaction`] writes them.
 //! - A [`Mirror`] keeps a [`View`] of a room's state in memory, and retries transactions that are planned on it.
+//! - [`Services`] serves native methods from [system rooms](Edge::project_room), and [`jobs`] hands work to workers.
 //! - [`web`] and [`websocket`] serve clients, and [`outgoing`] calls other servers.
 //!
 //! `docs/design/edges.md` shows how the parts fit together.
@@ -12,10 +13,14 @@
 mod actor;
 mod caller;
 mod edge;
+pub mod files;
+pub mod jobs;
 mod metrics;
 mod mirror;
 mod room;
+mod services;
 pub mod slots;
+mod system;
 mod transaction;
 pub mod web;
 
@@ -27,6 +32,7 @@ pub use edge::{Edge, Environment, Limits};
 pub use metrics::{Operation, Outcome};
 pub use mirror::{Change, Mirror, Mirrors, Turn, View};
 pub use room::{Room, Stored, revision_of};
+pub use services::{ServiceContext, Services, refusal};
 pub use transaction::{Committed, Transaction, to_json};
 pub use web::{Body, HttpService};
 

@@ -72,7 +72,8 @@ impl Room {
     }
 
     pub async fn call<R: Call>(&self, request: R) -> Result<R::Response, ClientError> {
-        self.actor.call(request).await
+        self.prepare().await?;
+        self.actor.call(request).await.inspect_err(|error| self.note_failure(error))
     }
 
     /// Reads an entry. Returns `None` if the room has no such key.

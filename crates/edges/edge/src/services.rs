@@ -1,0 +1,167 @@
+//! Serves the methods with `KIND_SERVICE`: unary methods of `conclave.v1` that a client of the core implements.
+//!
+//! The gateway verifies the credential, checks the feature level, and measures and traces the call. This module checks
+//! the scope and the room. A handler may be dropped at any await.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use conclave_auth::{Claims, Rank, ServiceCall};
+use conclave_client::ClientError;
+use conclave_proto::envelope::peek_resource_name;
+use conclave_proto::methods::{Call, Scope};
+use conclave_proto::status::ApiError;
+use conclave_proto::v1::ErrorReason;
+use conclave_types::RoomName;
+use futures::future::BoxFuture;
+use prost::Message;
+use tonic::Status;
+
+use crate::{Actor, Edge, Room};
+
+type Handler = Box<dyn Fn(ServiceContext, &[u8]) -> Result<Answer, ApiError> + Send + Sync>;
+type Answer = BoxFuture<'static, Result<Vec<u8>, ClientError>>;
+
+/// The handlers of all native services of a gateway.
+pub struct Services {
+    edge: Edge,
+    /// The service's name and the handler, by gRPC path.
+    methods: HashMap<&'static str, (&'static str, Handler)>,
+}
+
+/// The authorized caller of a native service.
+#[derive(Clone)]
+pub struct ServiceContext {
+    pub edge: Edge,
+    pub claims: Arc<Claims>,
+    pub rank: Rank,
+}
+
+impl Services {
+    pub fn new(edge: Edge) -> Services {
+        Services { edge, methods: HashMap::new() }
+    }
+
+    /// Serves the method whose request is `R`. `service` is the name in the scope `manage=SERVICE`.
+    pub fn add<R: Call, F>(
+        &mut self,
+        service: &'static str,
+        handler: impl Fn(ServiceContext, R) -> F + Send + Sync + 'static,
+    ) where
+        F: Future<Output = Result<R::Response, ClientError>> + Send + 'static,
+    {
+        let handler = move |ctx: ServiceContext, request: &[u8]| -> Result<Answer, ApiError> {
+            let malformed = |_| ApiError::new(ErrorReason::Malformed, format!("not a {}Request", R::METHOD.name));
+            let response = handler(ctx, R::decode(request).map_err(malformed)?);
+            Ok(Box::pin(async move { response.await.map(|response| Message::encode_to_vec(&response)) }))
+        };
+        self.methods.insert(R::METHOD.path, (service, Box::new(handler)));
+    }
+
+    /// Answers a call with the encoded response.
+    pub fn answer(&self, call: ServiceCall) -> BoxFuture<'static, Result<Vec<u8>, Status>> {
+        let answer = self.begin(call);
+        Box::pin(async move { answer.map_err(Status::from)?.await.map_err(|error| error.to_status()) })
+    }
+
+    fn begin(&self, call: ServiceCall) -> Result<Answer, ApiError> {
+        let (service, handler) =
+            self.methods.get(call.method.path).ok_or_else(|| ApiError::unimplemented("the method"))?;
+        check_scope(&call, service)?;
+        check_resource(&call.claims, peek_resource_name(&call.request)?.unwrap_or_default())?;
+        handler(ServiceContext { edge: self.edge.clone(), claims: call.claims, rank: call.rank }, &call.request)
+    }
+}
+
+impl ServiceContext {
+    /// Returns the id of the caller's project.
+    pub fn project(&self) -> &str {
+        self.claims.project.as_str()
+    }
+
+    /// Returns a [system room](Edge::project_room) of the caller's project.
+    pub fn room(&self, purpose: &str) -> Room {
+        self.edge.project_room(self.project(), purpose)
+    }
+
+    /// Acts under the caller's name, with every permission in the project's ordinary rooms.
+    pub fn actor(&self) -> Actor {
+        self.edge.actor(self.project(), self.claims.participant.as_str())
+    }
+}
+
+/// Turns an error of the API into the error that a handler returns.
+pub fn refusal(error: impl Into<ApiError>) -> ClientError {
+    let error: ApiError = error.into();
+    Status::from(error).into()
+}
+
+fn check_scope(call: &ServiceCall, service: &str) -> Result<(), ApiError> {
+    match call.method.scope {
+        Scope::None | Scope::ByRequest => Ok(()),
+        Scope::ManageRead => need(call.claims.may_read_records(service), &format!("manage.read={service}")),
+        Scope::ManageWrite => need(call.claims.may_write_records(service), &format!("manage={service}")),
+        Scope::Project => need(call.rank >= Rank::Project, "project"),
+        Scope::Operator => need(call.rank == Rank::Operator, "operator"),
+        _ => Err(ApiError::internal("a native service with the scope of a room's data")),
+    }
+}
+
+/// Requires a grant for the room that `resource` names. Any other resource needs a grant for all rooms.
+fn check_resource(claims: &Claims, resource: &str) -> Result<(), ApiError> {
+    let mut segments = resource.split('/');
+    match (segments.next(), segments.next()) {
+        (Some("rooms"), Some(room)) if room != "-" => {
+            let room: RoomName = room.parse()?;
+            room.check_not_system()?;
+            need(claims.covers_room(&room), "a grant for this room")
+        }
+        (Some("projects"), Some(project)) if project != claims.project.as_str() => {
+            Err(ApiError::scope_missing("a credential of this project"))
+        }
+        _ => need(claims.covers_all_rooms(), "a grant for all rooms"),
+    }
+}
+
+fn need(granted: bool, scope: &str) -> Result<(), ApiError> {
+    if granted { Ok(()) } else { Err(ApiError::scope_missing(scope)) }
+}
+
+#[cfg(test)]
+mod tests {
+    use conclave_auth::{AccessibleRooms, NEVER, Rights, Role};
+    use conclave_proto::methods::Method;
+    use conclave_proto::v1::GetRunRequest;
+
+    use super::*;
+
+    fn claims(rooms: AccessibleRooms, scope: &str) -> Claims {
+        let (project, participant) = ("shop".parse().unwrap(), "ada".parse().unwrap());
+        let rights = Rights::from_scopes(&[scope]).unwrap();
+        Claims { project, participant, role: Role::User, rooms, rights, expires: NEVER }
+    }
+
+    #[test]
+    fn token_for_one_room_reaches_only_the_records_of_that_room() {
+        let resources = ["rooms/lab/runs/1", "rooms/other", "rooms/-", "", "projects/other", "rooms/_system-runs"];
+        let allowed = |claims: Claims| resources.map(|resource| check_resource(&claims, resource).is_ok());
+        let lab = AccessibleRooms::One("lab".parse().unwrap());
+        assert_eq!(allowed(claims(lab, "admin")), [true, false, false, false, false, false]);
+        assert_eq!(allowed(claims(AccessibleRooms::All, "admin")), [true, true, true, true, false, false]);
+    }
+
+    #[test]
+    fn scope_must_name_the_service_and_admin_does_not_replace_a_key() {
+        let allowed = |granted: &str, rank: Rank| {
+            [Scope::ManageRead, Scope::ManageWrite, Scope::Project, Scope::Operator].map(|scope| {
+                let method = Method { scope, ..GetRunRequest::METHOD };
+                let claims = Arc::new(claims(AccessibleRooms::All, granted));
+                check_scope(&ServiceCall { method, claims, rank, request: Vec::new() }, "runs").is_ok()
+            })
+        };
+        assert_eq!(allowed("manage=usage", Rank::Participant), [false; 4]);
+        assert_eq!(allowed("manage.read=runs", Rank::Participant), [true, false, false, false]);
+        assert_eq!(allowed("admin", Rank::Participant), [true, true, false, false]);
+        assert_eq!(allowed("admin", Rank::Project), [true, true, true, false]);
+    }
+}
