@@ -1,13 +1,14 @@
 //! The layering rules: which crates may depend on each other, and which may use each library.
 
 /// The folders below `crates`, each with the other groups that its crates may depend on.
-pub const GROUPS: [(&str, &[&str]); 6] = [
+pub const GROUPS: [(&str, &[&str]); 7] = [
     ("base", &[]),
     ("replication", &["base"]),
     ("server", &["base", "replication"]),
     ("edges", &["base"]),
-    ("programs", &["base", "replication", "server", "edges"]),
-    ("dev", &["base", "replication", "server", "edges", "programs"]),
+    ("workers", &["base", "edges"]),
+    ("programs", &["base", "replication", "server", "edges", "workers"]),
+    ("dev", &["base", "replication", "server", "edges", "workers", "programs"]),
 ];
 
 /// Crates without async runtime, gRPC, database, clock or randomness.
@@ -22,10 +23,11 @@ pub const STORE: &str = "librocksdb-sys";
 
 /// Crates that run in the simulation. They must not link RocksDB, because the simulation cannot control the threads of
 /// a C++ library.
-pub const SIMULATED: [&str; 28] = [
+pub const SIMULATED: [&str; 29] = [
     "conclave-types",
     "conclave-calls",
     "conclave-outgoing",
+    "conclave-objects",
     "conclave-websocket",
     "conclave-network",
     "conclave-faults",
@@ -63,12 +65,13 @@ pub const WITHOUT_STATE_MACHINE: [&str; 2] = ["conclave-client", "conclave-gatew
 
 /// Each crate with the workspace crates that it may depend on, lowest layer first. Every crate must be listed here or
 /// in `UNSHIPPED`.
-pub const EDGES: [(&str, &[&str]); 34] = [
+pub const EDGES: [(&str, &[&str]); 38] = [
     ("conclave-types", &[]),
     ("conclave-network", &[]),
     ("conclave-faults", &[]),
     ("conclave-page", &[]),
     ("conclave-outgoing", &[]),
+    ("conclave-objects", &["conclave-outgoing"]),
     ("conclave-websocket", &["conclave-network"]),
     ("conclave-room", &["conclave-types"]),
     ("conclave-document", &["conclave-types"]),
@@ -95,16 +98,23 @@ pub const EDGES: [(&str, &[&str]); 34] = [
             "conclave-outgoing",
             "conclave-proto",
             "conclave-telemetry",
+            "conclave-types",
             "conclave-websocket",
         ],
     ),
     ("conclave-mesh", &["conclave-client", "conclave-edge", "conclave-proto"]),
-    ("conclave-http", &["conclave-edge", "conclave-proto", "conclave-types"]),
+    ("conclave-http", &["conclave-client", "conclave-edge", "conclave-proto", "conclave-types"]),
     (
         "conclave-meshagent",
-        &["conclave-client", "conclave-document", "conclave-edge", "conclave-proto", "conclave-types"],
+        &["conclave-auth", "conclave-client", "conclave-document", "conclave-edge", "conclave-proto", "conclave-types"],
     ),
     ("conclave-parc", &["conclave-client", "conclave-edge", "conclave-proto", "conclave-types"]),
+    ("conclave-models", &["conclave-client", "conclave-edge", "conclave-proto"]),
+    (
+        "conclave-worker",
+        &["conclave-client", "conclave-edge", "conclave-proto", "conclave-telemetry", "conclave-types"],
+    ),
+    ("conclave-runs", &["conclave-client", "conclave-edge", "conclave-proto", "conclave-types", "conclave-worker"]),
     ("conclave-mesh-cli", &["conclave-outgoing"]),
     (
         "conclave-cluster",
@@ -152,6 +162,7 @@ pub const EDGES: [(&str, &[&str]); 34] = [
             "conclave-cluster",
             "conclave-y-protocols",
             "conclave-page",
+            "conclave-objects",
             "conclave-telemetry",
             "conclave-websocket",
             "conclave-calls",
@@ -185,6 +196,10 @@ pub const EDGES: [(&str, &[&str]); 34] = [
             "conclave-http",
             "conclave-meshagent",
             "conclave-parc",
+            "conclave-models",
+            "conclave-objects",
+            "conclave-worker",
+            "conclave-runs",
         ],
     ),
     ("conclave-xtask", &[]),
@@ -203,7 +218,7 @@ pub const UNSHIPPED: [&str; 7] = [
 
 /// Third-party libraries, each paired with the workspace crates that may depend on it directly. Upgrading a library
 /// therefore affects only the listed crates.
-pub const OWNED: [(&str, &[&str]); 25] = [
+pub const OWNED: [(&str, &[&str]); 26] = [
     ("rocksdb", &["conclave-storage-rocksdb"]),
     ("openraft", &["conclave-raft"]),
     ("openraft-macros", &["conclave-raft"]),
@@ -211,9 +226,11 @@ pub const OWNED: [(&str, &[&str]); 25] = [
     ("openraft-rt-tokio", &["conclave-raft"]),
     ("hashring", &["conclave-placement"]),
     // The tests of `conclave-access` and the suites need `jsonwebtoken` to sign tokens without using `conclave-auth`.
-    ("jsonwebtoken", &["conclave-auth", "conclave-oidc", "conclave-access", "conclave-tests"]),
-    ("rustls", &["conclave-tls", "conclave-mesh-cli", "conclave-outgoing"]),
-    ("hyper-rustls", &["conclave-mesh-cli", "conclave-outgoing"]),
+    // `conclave-meshagent` signs the tokens of LiveKit.
+    ("jsonwebtoken", &["conclave-auth", "conclave-meshagent", "conclave-oidc", "conclave-access", "conclave-tests"]),
+    ("rustls", &["conclave-objects", "conclave-tls", "conclave-mesh-cli", "conclave-outgoing"]),
+    ("object_store", &["conclave-objects"]),
+    ("hyper-rustls", &["conclave-objects", "conclave-mesh-cli", "conclave-outgoing"]),
     ("prost-build", &["conclave-proto"]),
     ("tonic-prost-build", &["conclave-proto"]),
     ("protox", &["conclave-proto"]),

@@ -1,0 +1,187 @@
+//! Runs the jobs of one queue. A job's lease makes this worker its only owner, and is extended while the job runs.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use conclave_client::ClientError;
+use conclave_edge::{Outcome, Room, Transaction};
+use conclave_proto::time::{duration_of_ms, timestamp_from_protobuf};
+use conclave_proto::v1::commit_write::Kind as Write;
+use conclave_proto::v1::{
+    AckDeliveriesRequest, Delivery, DeliveryId, ExtendLeasesRequest, NackDeliveriesRequest, ReceiveItemsRequest,
+    SendItemsRequest, ack_deliveries_response,
+};
+use conclave_types::limits::{MAX_BATCH_ITEMS, MAX_RECEIVE_WAIT_MS};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+use tracing::{Instrument, debug, warn};
+use uuid::Uuid;
+
+use crate::metrics::Instruments;
+use crate::queues::{self, EARLY, JOB_ROOMS};
+use crate::retry::Retry;
+use crate::worker::Handler;
+use crate::{Attempt, Job, JobKind, Next, now_ms};
+
+/// Time for which a stopping worker lets its jobs run. It takes at most as long again to hand the rest back.
+const STOP_GRACE: Duration = Duration::from_secs(2);
+/// Number of extensions in the time of one lease, so that one may fail.
+const EXTENSIONS_PER_LEASE: u32 = 3;
+/// Attempt from which on failures are logged as warnings. Earlier ones are usual during an election.
+const WARN_FROM_ATTEMPT: u32 = 5;
+
+pub(crate) struct Runner {
+    pub room: Room,
+    pub kind: JobKind,
+    pub handler: Handler,
+    pub lease: Duration,
+    pub instruments: Arc<Instruments>,
+}
+
+/// The way in which an attempt ended.
+enum Ending {
+    Success(Next),
+    Failure(String),
+    /// The worker stops, or has lost the lease.
+    Interruption,
+}
+
+impl Runner {
+    pub async fn run(self: Arc<Self>) {
+        let mut running = JoinSet::new();
+        let receiving = async {
+            let mut retry = Retry::new(self.kind.name);
+            loop {
+                if let Err(error) = Box::pin(self.receive_jobs(&mut running, &mut retry)).await {
+                    retry.failed(&error).await;
+                }
+            }
+        };
+        tokio::select! {
+            () = self.room.actor.edge.closing().cancelled() => {}
+            _ = receiving => {}
+        }
+        // After the timeout, the leases of the remaining jobs run out by themselves.
+        let _ = timeout(2 * STOP_GRACE, async { while running.join_next().await.is_some() {} }).await;
+    }
+
+    /// Starts jobs until a call fails. Takes only as many as it can start at once.
+    async fn receive_jobs(self: &Arc<Self>, running: &mut JoinSet<()>, retry: &mut Retry) -> Result<(), ClientError> {
+        queues::configure(&self.room, self.kind.name).await?;
+        let client = self.room.actor.client()?;
+        let capacity = self.kind.concurrency.div_ceil(JOB_ROOMS).max(1);
+        loop {
+            while running.try_join_next().is_some() {}
+            if running.len() >= capacity {
+                running.join_next().await;
+                continue;
+            }
+            let request = ReceiveItemsRequest {
+                parent: self.queue(),
+                max_items: (capacity - running.len()).min(MAX_BATCH_ITEMS) as u32,
+                wait: Some(duration_of_ms(MAX_RECEIVE_WAIT_MS)),
+                lease: self.lease.try_into().ok(),
+                // Under one name, the queue would hand out the jobs of a dead worker only one after the other.
+                consumer: Uuid::new_v4().to_string(),
+                ..Default::default()
+            };
+            for delivery in client.call(request).await?.deliveries {
+                running.spawn(self.clone().attempt(delivery));
+            }
+            retry.succeeded();
+        }
+    }
+
+    async fn attempt(self: Arc<Self>, delivery: Delivery) {
+        let edge = &self.room.actor.edge;
+        let id = delivery.id.unwrap_or_default();
+        let _running = self.instruments.count_running();
+        let operation = edge.operation(self.kind.name, &Default::default());
+        let stopped = async {
+            edge.closing().cancelled().await;
+            sleep(STOP_GRACE).await;
+        };
+        let ending = tokio::select! {
+            ending = self.call_handler(&delivery, id.attempt).instrument(operation.span()) => ending,
+            () = self.keep_lease(id) => Ending::Interruption,
+            () = stopped => Ending::Interruption,
+        };
+        operation.finish(match &ending {
+            Ending::Success(_) => Outcome::Ok,
+            Ending::Failure(reason) => {
+                self.log_failure(id, reason);
+                Outcome::Failed
+            }
+            Ending::Interruption => Outcome::Cancelled,
+        });
+        if let Err(error) = settlement(&self.room, self.kind.name, id, ending).commit(&self.room).await {
+            self.log_failure(id, &error.to_string());
+        }
+    }
+
+    async fn call_handler(&self, delivery: &Delivery, number: u32) -> Ending {
+        let Ok(job) = serde_json::from_slice::<Job>(&delivery.body) else {
+            return Ending::Failure("this version cannot read the job".into());
+        };
+        if delivery.headers.contains_key(EARLY) {
+            return Ending::Success(Next::Job(job));
+        }
+        if number == 1 {
+            let sent_ms = delivery.send_time.as_ref().and_then(timestamp_from_protobuf).map_or(0, |time| time.0);
+            let delay_ms = now_ms().saturating_sub(job.due_ms.max(sent_ms));
+            self.instruments.delay.record_duration(Duration::from_millis(delay_ms));
+        }
+        let attempt = Attempt { edge: self.room.actor.edge.clone(), job, number };
+        match timeout(self.kind.timeout, (self.handler)(attempt)).await {
+            Ok(Ok(next)) => Ending::Success(next),
+            Ok(Err(error)) => Ending::Failure(error.to_string()),
+            Err(_) => Ending::Failure("the job did not end in time".into()),
+        }
+    }
+
+    /// Extends the lease, and returns once it is lost.
+    async fn keep_lease(&self, id: DeliveryId) {
+        let stale = ack_deliveries_response::Result::Stale as i32;
+        loop {
+            sleep(self.lease / EXTENSIONS_PER_LEASE).await;
+            let lease = self.lease.try_into().ok();
+            let request =
+                ExtendLeasesRequest { parent: self.queue(), deliveries: vec![id], lease, ..Default::default() };
+            if self.room.call(request).await.is_ok_and(|response| response.results == [stale]) {
+                return;
+            }
+        }
+    }
+
+    fn log_failure(&self, DeliveryId { item, attempt }: DeliveryId, reason: &str) {
+        let kind = self.kind.name;
+        if attempt >= WARN_FROM_ATTEMPT {
+            warn!(kind, item, attempt, reason, "job keeps failing, and will be retried");
+        } else {
+            debug!(kind, item, attempt, reason, "job failed, and will be retried");
+        }
+    }
+
+    fn queue(&self) -> String {
+        queues::name(&self.room, self.kind.name)
+    }
+}
+
+/// Returns the commit that ends an attempt. It has no effect if the lease was lost.
+fn settlement(room: &Room, kind: &str, id: DeliveryId, ending: Ending) -> Transaction {
+    let parent = queues::name(room, kind);
+    let deliveries = vec![id];
+    let mut transaction = Transaction::default();
+    transaction.writes.push(if matches!(ending, Ending::Success(_)) {
+        Write::AckDeliveries(AckDeliveriesRequest { parent, deliveries, ..Default::default() })
+    } else {
+        let release = matches!(ending, Ending::Interruption);
+        Write::NackDeliveries(NackDeliveriesRequest { parent, deliveries, release, ..Default::default() })
+    });
+    if let Ending::Success(Next::Job(job)) = ending {
+        let items = vec![queues::item(&job)];
+        let send = SendItemsRequest { parent: queues::name(room, &job.kind), items, ..Default::default() };
+        transaction.writes.push(Write::SendItems(send));
+    }
+    transaction
+}
