@@ -1,4 +1,4 @@
-//! Loads the host and gateway configuration. Precedence, highest first: flags, environment, TOML file, defaults.
+//! Loads the configuration of each role. Precedence, highest first: flags, environment, TOML file, defaults.
 //!
 //! Every option is defined once, in [`options`], with its unit, range, default and the version that introduced it.
 //! Flags, environment variables, the TOML file and the sample configuration are all checked against these definitions.
@@ -13,16 +13,19 @@ mod dev;
 mod edges;
 mod error;
 mod layers;
+mod models;
 pub(crate) mod options;
 mod parse;
 mod sample;
 mod tls;
 mod token;
+mod worker;
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use conclave_cluster::ClusterToken;
+use conclave_objects::StoreUrl;
 use conclave_telemetry::LogFormat;
 use conclave_tls::{NodeTlsMode, PlainTextPolicy};
 use conclave_types::ProjectId;
@@ -36,6 +39,7 @@ use layers::Layers;
 pub use sample::sample;
 pub use tls::{GatewayTlsConfig, NodeTlsConfig, network_to_hosts};
 pub use token::GivenToken;
+pub use worker::{JobsConfig, WorkerConfig, load_worker};
 
 /// Configuration of the `host` role.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -93,6 +97,8 @@ pub struct ClusterConfig {
     pub copy_bytes_per_second: u64,
     /// Fixed part of each host's disk reserve. If `None`, it follows the size of the disk.
     pub disk_reserve_bytes: Option<u64>,
+    /// Maximum size of the file content that is embedded in one shard.
+    pub shard_file_bytes: u64,
 }
 
 /// Heartbeat and election timeouts, which determine how quickly a Raft group detects a lost leader.
@@ -168,6 +174,8 @@ pub struct GatewayConfig {
     pub metrics: bool,
     /// Cluster name expected in the `aud` claim of tokens; `None` if `aud` is ignored.
     pub token_audience: Option<String>,
+    /// Home of the content of large files; `None` if all content is embedded.
+    pub object_store: Option<StoreUrl>,
     pub edges: EdgesConfig,
     /// Log filter in `tracing` syntax.
     pub log: String,
@@ -223,6 +231,7 @@ pub fn load_host(flags: &HostFlags, environment: &[(String, String)]) -> Result<
             copy_bytes_per_second: layers
                 .required(&options::CLUSTER_COPY_MIB_PER_SECOND, parse::copy_rate_bytes_per_second)?,
             disk_reserve_bytes: layers.optional(&options::CLUSTER_DISK_RESERVE_MIB, parse::mib_as_bytes)?,
+            shard_file_bytes: layers.required(&options::CLUSTER_SHARD_FILES_GIB, parse::gib_as_bytes)?,
         },
         probe_listen: layers.optional(&options::HOST_PROBE_LISTEN, parse::address)?,
         node_tls,
@@ -258,6 +267,7 @@ pub fn load_gateway(flags: &GatewayFlags, environment: &[(String, String)]) -> R
         page: layers.required(&options::GATEWAY_PAGE, parse::boolean)?,
         metrics: layers.required(&options::GATEWAY_METRICS, parse::boolean)?,
         token_audience: layers.optional(&options::GATEWAY_TOKEN_AUDIENCE, parse::audience)?,
+        object_store: layers.optional(&options::CLUSTER_OBJECT_STORE, str::parse)?,
         edges: EdgesConfig::from_layers(&layers)?,
         log: layers.required(&options::GATEWAY_LOG, parse::log_filter)?,
         log_format: layers.required(&options::GATEWAY_LOG_FORMAT, parse::log_format)?,

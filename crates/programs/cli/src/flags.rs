@@ -10,8 +10,10 @@ mod credential;
 mod dev;
 mod duration;
 mod events;
+mod files;
 mod mesh;
 mod messaging;
+mod models;
 mod moment;
 mod node;
 mod operator;
@@ -23,11 +25,13 @@ mod recover;
 mod roles;
 mod room;
 mod room_keys;
+mod runs;
 mod secrets;
 mod state;
 mod sync;
 mod token;
 mod tools;
+mod worker;
 
 use clap::{Parser, Subcommand};
 
@@ -38,8 +42,10 @@ pub use credential::{CredentialArgs, SecretText};
 pub use dev::DevFlags;
 pub use duration::{parse as parse_duration, written as written_duration};
 pub use events::{FollowArgs, StopConditionArgs};
+pub use files::{FileLimitsArgs, FilesCommand, Place, PutFilesArgs, SyncFilesArgs};
 pub use mesh::MeshFlags;
 pub use messaging::{MessageArgs, MessagingCommand};
+pub use models::ModelFlags;
 pub use moment::moment as parse_timestamp;
 pub use node::{NodeCommand, NodesArgs};
 pub use operator::{LeaderArgs, OperatorFlags, StatusArgs};
@@ -57,6 +63,7 @@ pub use recover::RecoverArgs;
 pub use roles::{GatewayFlags, HostAndGatewayFlags, HostFlags};
 pub use room::RoomCommand;
 pub use room_keys::{CreateRoomKeyArgs, RoomKeysCommand};
+pub use runs::{RunArgs, RunsCommand};
 pub use secrets::{SecretArgs, SecretValueArgs, SecretsCommand};
 pub use state::{
     AddToEntryArgs, AddToEntryOutputField, DeleteEntryArgs, EntryArgs, EntryOutputField, EntryWriteArgs, GetEntryArgs,
@@ -65,6 +72,7 @@ pub use state::{
 pub use sync::{DocumentArgs, RestoreTargetArgs, SyncCommand};
 pub use token::{CreateToken, InspectToken, RestoreToken, RevokeToken, TokenCommand};
 pub use tools::{CallToolArgs, ToolsCommand};
+pub use worker::{JobsFlags, WorkerFlags};
 
 /// A self-hosted cluster of rooms.
 #[derive(Debug, Parser)]
@@ -81,7 +89,9 @@ pub enum Command {
     /// Run a host, which stores replicas of rooms
     Host(Box<HostFlags>),
     /// Run a gateway: the stateless edge that clients connect to
-    Gateway(GatewayFlags),
+    Gateway(Box<GatewayFlags>),
+    /// Run a worker, which does background work such as ending room runs; any number can run
+    Worker(Box<WorkerFlags>),
     /// Create, list, change and delete rooms
     Rooms {
         #[command(flatten)]
@@ -95,6 +105,13 @@ pub enum Command {
         client: ClientFlags,
         #[command(subcommand)]
         command: RoomCommand,
+    },
+    /// List, start and end room runs: the periods in which rooms are in use
+    Runs {
+        #[command(flatten)]
+        client: ClientFlags,
+        #[command(subcommand)]
+        command: RunsCommand,
     },
     /// Create, revoke, restore and inspect participant tokens
     Token {
@@ -124,6 +141,14 @@ pub enum Command {
         flags: ProjectFlags,
         #[command(subcommand)]
         command: ParticipantAccessCommand,
+    },
+    /// List the requests and tokens that a project has sent through the model proxy, by day and model
+    #[command(after_help = project::CREDENTIAL_HELP)]
+    ModelUsage {
+        #[command(flatten)]
+        flags: ProjectFlags,
+        /// Year, month or day in UTC: YYYY, YYYY-MM or YYYY-MM-DD
+        period: Option<String>,
     },
     /// List a project's revoked participants and tokens
     #[command(after_help = project::CREDENTIAL_HELP)]

@@ -24,7 +24,12 @@ fn main() -> ExitCode {
     };
     if matches!(
         command,
-        Command::Dev(_) | Command::Host(_) | Command::Gateway(_) | Command::Doctor(_) | Command::Recover(_)
+        Command::Dev(_)
+            | Command::Host(_)
+            | Command::Gateway(_)
+            | Command::Worker(_)
+            | Command::Doctor(_)
+            | Command::Recover(_)
     ) {
         open_files::raise_limit();
     }
@@ -63,14 +68,17 @@ async fn run(command: Command) -> Result<()> {
         Command::Gateway(flags) => {
             roles::run_gateway(config::load_gateway(&flags, &config::process_environment())?).await
         }
+        Command::Worker(flags) => roles::run_worker(config::load_worker(&flags, &config::process_environment())?).await,
         Command::Rooms { client, command } => verbs::run_rooms_command(&client, command).await,
         Command::Room { client, command } => verbs::run_room(&client, command).await,
+        Command::Runs { client, command } => verbs::runs::run(&client, command).await,
         Command::Token { command } => verbs::token::run(command).await,
         Command::Projects { flags, command } => verbs::projects::run(&flags, command).await,
         Command::Keys { flags, command } => verbs::api_keys::run(&flags, command).await,
         Command::Participants { flags, command } => {
             verbs::revocations::revoke_or_restore_participant(&flags, command).await
         }
+        Command::ModelUsage { flags, period } => verbs::model_usage::list(&flags, period.unwrap_or_default()).await,
         Command::Revocations { flags } => verbs::revocations::list(&flags).await,
         Command::Providers { flags, command } => verbs::providers::run(&flags, command).await,
         Command::Mesh(_) => unreachable!("`main` runs this command outside of the runtime"),

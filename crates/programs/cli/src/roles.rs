@@ -1,5 +1,6 @@
-//! Runs a process as a host, a gateway or a development cluster.
+//! Runs a process as a host, a gateway, a worker or a development cluster.
 
+mod assembly;
 mod dev;
 mod edges;
 mod gateway;
@@ -7,9 +8,11 @@ mod host;
 #[cfg(not(feature = "rocksdb"))]
 mod memory_store;
 mod probes;
+mod services;
 #[cfg(feature = "rocksdb")]
 mod store;
 mod tls_metrics;
+mod worker;
 
 use anyhow::{Context, Result};
 use conclave_telemetry::{Identity, LogFormat, Settings, Telemetry};
@@ -25,6 +28,7 @@ pub use gateway::run as run_gateway;
 pub use host::run as run_host;
 #[cfg(feature = "rocksdb")]
 pub(crate) use store::is_locked;
+pub use worker::run as run_worker;
 
 /// Starts logging to standard error, and the export of traces and metrics if the environment names a collector.
 fn start_telemetry(service: &str, log: &str, format: LogFormat) -> Result<(Telemetry, Identity)> {

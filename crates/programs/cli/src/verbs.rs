@@ -1,6 +1,7 @@
 //! Implements the client and operator commands.
 
 pub mod api_keys;
+pub mod model_usage;
 pub mod node;
 pub mod operator;
 pub mod parc;
@@ -8,6 +9,7 @@ pub mod projects;
 pub mod providers;
 pub mod recover;
 pub mod revocations;
+pub mod runs;
 pub mod status;
 pub mod token;
 
@@ -18,6 +20,7 @@ mod credential;
 mod documents;
 mod events;
 mod failure;
+mod files;
 mod messaging;
 mod notices;
 mod participants;
@@ -48,6 +51,7 @@ pub async fn run_room(flags: &ClientFlags, command: RoomCommand) -> Result<()> {
         RoomCommand::Messaging { command } => messaging::run(&flags.connect().await?, output, command).await,
         RoomCommand::Sync { command } => documents::run(&flags.connect().await?, output, command).await,
         RoomCommand::State { command } => state::run(&flags.connect().await?, output, command).await,
+        RoomCommand::Files { command } => Box::pin(files::run(flags, command)).await,
         RoomCommand::Commit(arguments) => commit::run(&flags.connect().await?, output, &arguments).await,
         RoomCommand::Participants { command } => participants::run(&flags.connect().await?, output, command).await,
         RoomCommand::Tools { command } => tools::run(&flags.connect().await?, output, command).await,

@@ -1,12 +1,15 @@
 //! Configuration of `conclave dev`. The configuration comes only from flags, not from a file or the environment,
-//! because a local cluster shares no settings with other nodes.
+//! because a local cluster shares no settings with other nodes. Only the settings of model providers and LiveKit are
+//! also read from variables.
 
 use std::path::PathBuf;
 
+use conclave_objects::StoreUrl;
 use conclave_types::ProjectId;
 
 use super::error::{ConfigError, Source};
-use super::{Address, EdgesConfig, parse};
+use super::models::ModelsConfig;
+use super::{Address, EdgesConfig, JobsConfig, Layers, options, parse};
 use crate::flags::DevFlags;
 
 /// Data folder used when `--data` is not given.
@@ -25,6 +28,8 @@ pub struct DevConfig {
     pub tls: bool,
     pub project: ProjectId,
     pub edges: EdgesConfig,
+    pub jobs: JobsConfig,
+    pub object_store: Option<StoreUrl>,
     /// Log filter in `tracing` syntax.
     pub log: String,
 }
@@ -52,12 +57,16 @@ pub fn load_dev(flags: &DevFlags) -> Result<DevConfig, ConfigError> {
     };
     let project = value("project", &flags.project, parse::project)?;
     let mesh_claim_ttl = value("mesh-claim-ttl", &flags.mesh_claim_ttl, parse::mesh_claim_ttl)?;
+    let jobs = Layers::gather(None, &[], flags.jobs.given())?;
+    let models = ModelsConfig::for_dev(&flags.models, super::process_environment())?;
     Ok(DevConfig {
         hosts: value("hosts", &flags.hosts, hosts)?,
         shards: value("shards", &flags.shards, parse::shards)?,
         listen: value("listen", &flags.listen, if flags.tls { localhost } else { loopback })?,
         tls: flags.tls,
-        edges: EdgesConfig::for_dev(project.clone(), mesh_claim_ttl),
+        jobs: JobsConfig::from_layers(&jobs)?,
+        object_store: jobs.optional(&options::CLUSTER_OBJECT_STORE, str::parse)?,
+        edges: EdgesConfig::for_dev(project.clone(), mesh_claim_ttl, models),
         project,
         log: value("log", &flags.log, parse::log_filter)?,
         data,

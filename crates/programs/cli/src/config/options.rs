@@ -9,18 +9,24 @@
 mod cluster;
 mod disk;
 mod edges;
+mod files;
 mod gateway;
 mod host;
+mod models;
 mod moves;
 mod tls;
+mod worker;
 
 pub use cluster::*;
 pub use disk::*;
 pub use edges::*;
+pub use files::*;
 pub use gateway::*;
 pub use host::*;
+pub use models::*;
 pub use moves::*;
 pub use tls::*;
+pub use worker::*;
 
 /// A section of the configuration file, such as `[host]`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -31,16 +37,19 @@ pub enum Section {
     Host,
     /// Options of a single gateway.
     Gateway,
+    /// Options of a single worker.
+    Worker,
 }
 
 impl Section {
-    pub const ALL: [Section; 3] = [Section::Cluster, Section::Host, Section::Gateway];
+    pub const ALL: [Section; 4] = [Section::Cluster, Section::Host, Section::Gateway, Section::Worker];
 
     pub fn name(self) -> &'static str {
         match self {
             Section::Cluster => "cluster",
             Section::Host => "host",
             Section::Gateway => "gateway",
+            Section::Worker => "worker",
         }
     }
 
@@ -92,7 +101,7 @@ impl Spec {
 }
 
 /// All options, in the order of the sample configuration.
-pub static ALL: [&Spec; 50] = [
+pub static ALL: [&Spec; 66] = [
     &CLUSTER_TOKEN,
     &CLUSTER_TOKEN_FILE,
     &CLUSTER_INITIAL_HOSTS,
@@ -106,6 +115,8 @@ pub static ALL: [&Spec; 50] = [
     &CLUSTER_BALANCE_LEADERS_AFTER,
     &CLUSTER_COPY_MIB_PER_SECOND,
     &CLUSTER_DISK_RESERVE_MIB,
+    &CLUSTER_SHARD_FILES_GIB,
+    &CLUSTER_OBJECT_STORE,
     &CLUSTER_NODE_TLS_CERT,
     &CLUSTER_NODE_TLS_KEY,
     &CLUSTER_NODE_TLS_CA,
@@ -137,12 +148,26 @@ pub static ALL: [&Spec; 50] = [
     &GATEWAY_OUTGOING_ALLOW,
     &GATEWAY_MIRROR_MIB,
     &GATEWAY_MESHAGENT_TOOL_TIMEOUT,
+    &GATEWAY_OPENAI_URL,
+    &GATEWAY_OPENAI_KEY,
+    &GATEWAY_ANTHROPIC_URL,
+    &GATEWAY_ANTHROPIC_KEY,
+    &GATEWAY_LIVEKIT_URL,
+    &GATEWAY_LIVEKIT_KEY,
+    &GATEWAY_LIVEKIT_SECRET,
     &GATEWAY_PARC_PROJECT,
     &GATEWAY_PARC_ANYONE_CREATES,
     &GATEWAY_PARC_ANYONE_READS,
     &GATEWAY_PARC_ROOMS_PER_MINUTE,
     &GATEWAY_LOG,
     &GATEWAY_LOG_FORMAT,
+    &WORKER_HOSTS,
+    &WORKER_PROBE_LISTEN,
+    &WORKER_LEASE,
+    &WORKER_RUN_QUIET,
+    &WORKER_OBJECT_GRACE,
+    &WORKER_LOG,
+    &WORKER_LOG_FORMAT,
 ];
 
 pub fn find(section: Section, name: &str) -> Option<&'static Spec> {

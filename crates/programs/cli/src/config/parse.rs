@@ -127,6 +127,12 @@ pub fn duration(text: &str, range_ms: std::ops::RangeInclusive<u64>) -> Result<D
     duration.ok_or_else(|| format!("a whole number with a unit, from {least} to {most}"))
 }
 
+pub fn gib_as_bytes(text: &str) -> Result<u64, Rule> {
+    const MAX_GIB: u64 = 1 << 20;
+    let gib = text.parse::<u64>().ok().filter(|gib| (1..=MAX_GIB).contains(gib));
+    gib.map(|gib| gib << 30).ok_or_else(|| format!("GiB from 1 to {MAX_GIB}"))
+}
+
 /// Parses a rate in MiB per second, and returns the rate in bytes per second.
 pub fn copy_rate_bytes_per_second(text: &str) -> Result<u64, Rule> {
     let (least, most) = (COPY_RATE_RANGE_MIB.start(), COPY_RATE_RANGE_MIB.end());

@@ -11,7 +11,7 @@ pub fn sample() -> String {
     let mut text = String::from(
         "# Conclave configuration. Flags win over variables, variables over this file, this file over defaults.\n\
          # A variable is CONCLAVE_<TABLE>_<OPTION>, for example CONCLAVE_HOST_LISTEN; lists are separated by commas there.\n\
-         # Use it with `conclave host --config FILE` and `conclave gateway --config FILE`.\n",
+         # Use it with `conclave host`, `conclave gateway` and `conclave worker`, as `--config FILE`.\n",
     );
     for section in Section::ALL {
         text.push_str(&format!("\n# {}\n[{}]\n", title(section), section.name()));
@@ -26,10 +26,11 @@ pub fn sample() -> String {
 fn title(section: Section) -> &'static str {
     match section {
         Section::Cluster => {
-            "The same on every node, except its certificate. Gateways read only the token and the TLS options."
+            "The same on every node, except its certificate. Gateways and workers read the token, TLS and object_store."
         }
         Section::Host => "One host: it holds replicas.",
         Section::Gateway => "One gateway: the stateless node that clients connect to.",
+        Section::Worker => "One worker: it runs jobs. It also obeys gateway.outgoing_allow.",
     }
 }
 

@@ -30,6 +30,10 @@ pub struct DevFlags {
     /// Time after an MCP agent's last sign of life at which its claims on tasks end: 2s to 24h
     #[arg(long, value_name = "DURATION", default_value = "30m")]
     pub mesh_claim_ttl: String,
+    #[command(flatten)]
+    pub models: Box<super::ModelFlags>,
+    #[command(flatten)]
+    pub jobs: super::JobsFlags,
     /// Log level or filter. The default hides the warnings that Raft logs at startup until all hosts are up
     #[arg(long, default_value = "warn,openraft=error")]
     pub log: String,

@@ -104,6 +104,9 @@ pub struct HostFlags {
     /// Disk space that this host keeps free by refusing new data, in MiB; 0 for none
     #[arg(long, value_name = "MIB")]
     pub disk_reserve_mib: Option<String>,
+    /// Maximum size of the file content that is embedded in one shard, in GiB
+    #[arg(long, value_name = "GIB")]
+    pub shard_files_gib: Option<String>,
 }
 
 #[derive(Debug, Clone, Default, Args)]
@@ -138,6 +141,9 @@ pub struct GatewayFlags {
     /// names but not this name
     #[arg(long, value_name = "NAME")]
     pub token_audience: Option<String>,
+    /// S3-compatible store for the content of large files; the AWS_* variables configure it
+    #[arg(long, value_name = "s3://BUCKET[/PREFIX]")]
+    pub object_store: Option<String>,
     /// Time after an MCP agent's last sign of life at which its claims on tasks end: 2s to 24h
     #[arg(long, value_name = "DURATION")]
     pub mesh_claim_ttl: Option<String>,
@@ -151,6 +157,8 @@ pub struct GatewayFlags {
     /// Time after which a MeshAgent program's call of a silent tool fails: 1s to 24h
     #[arg(long, value_name = "DURATION")]
     pub meshagent_tool_timeout: Option<String>,
+    #[command(flatten)]
+    pub models: Box<super::ModelFlags>,
     /// Project that holds the rooms of the parc API
     #[arg(long, value_name = "PROJECT")]
     pub parc_project: Option<String>,
@@ -185,6 +193,7 @@ impl HostFlags {
             (&options::CLUSTER_BALANCE_LEADERS_AFTER, &self.balance_leaders_after),
             (&options::CLUSTER_COPY_MIB_PER_SECOND, &self.copy_mib_per_second),
             (&options::CLUSTER_DISK_RESERVE_MIB, &self.disk_reserve_mib),
+            (&options::CLUSTER_SHARD_FILES_GIB, &self.shard_files_gib),
             (&options::CLUSTER_NODE_TLS_CERT, &self.common.node_tls_cert),
             (&options::CLUSTER_NODE_TLS_KEY, &self.common.node_tls_key),
             (&options::CLUSTER_NODE_TLS_CA, &self.common.node_tls_ca),
@@ -226,6 +235,7 @@ impl GatewayFlags {
             (&options::GATEWAY_PAGE, &self.page),
             (&options::GATEWAY_METRICS, &self.metrics),
             (&options::GATEWAY_TOKEN_AUDIENCE, &self.token_audience),
+            (&options::CLUSTER_OBJECT_STORE, &self.object_store),
             (&options::GATEWAY_MESH_CLAIM_TTL, &self.mesh_claim_ttl),
             (&options::GATEWAY_OUTGOING_ALLOW, &self.outgoing_allow),
             (&options::GATEWAY_MIRROR_MIB, &self.mirror_mib),
@@ -237,9 +247,12 @@ impl GatewayFlags {
             (&options::GATEWAY_LOG, &self.common.log),
             (&options::GATEWAY_LOG_FORMAT, &self.common.log_format),
         ])
+        .into_iter()
+        .chain(self.models.given())
+        .collect()
     }
 }
 
-fn present<const N: usize>(pairs: [Pair<'_>; N]) -> Vec<(&'static Spec, String)> {
+pub(super) fn present<const N: usize>(pairs: [Pair<'_>; N]) -> Vec<(&'static Spec, String)> {
     pairs.into_iter().filter_map(|(spec, text)| Some((spec, text.clone()?))).collect()
 }

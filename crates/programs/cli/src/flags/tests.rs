@@ -17,9 +17,11 @@ fn every_host_and_gateway_option_has_a_flag() {
     let command = Cli::command();
     for spec in options::ALL {
         let roles: &[&str] = match spec.section {
+            options::Section::Cluster if spec.name == "object_store" => &["gateway", "worker"],
             options::Section::Cluster => &["host"],
             options::Section::Host => &["host"],
             options::Section::Gateway => &["gateway"],
+            options::Section::Worker => &["worker"],
         };
         for role in roles {
             let role = command.find_subcommand(role).unwrap();
@@ -40,18 +42,20 @@ fn every_host_and_gateway_flag_sets_an_option() {
                 --heartbeat-ms=a --election-min-ms=a --election-max-ms=a --version-interval-s=a --listen=a --advertise=a \
                 --data=a --join=a --zone=a --insecure --log=a --log-format=a --compact-after-entries=a --keep-log-entries=a \
                 --node-tls-cert=a --node-tls-key=a --node-tls-ca=a --node-tls-mode=a --probe-listen=a \
-                --replace-after=a --balance-leaders-after=a --copy-mib-per-second=a --disk-reserve-mib=a";
+                --replace-after=a --balance-leaders-after=a --copy-mib-per-second=a --disk-reserve-mib=a \
+                --shard-files-gib=a";
     let Command::Host(host) = parse(&line.split_whitespace().collect::<Vec<_>>().join(" ")).unwrap().command else {
         panic!("another command")
     };
     assert_eq!(host.given().len(), flags("host"));
 
     let line = "conclave gateway --cluster-token=a --cluster-token-file=a --listen=a --hosts=a --insecure=false \
-                --reflection --page --metrics --token-audience=a --log=a --log-format=a \
+                --reflection --page --metrics --token-audience=a --object-store=a --log=a --log-format=a \
                 --node-tls-cert=a --node-tls-key=a --node-tls-ca=a --node-tls-mode=a --probe-listen=a \
                 --tls-cert=a --tls-key=a --tls-client-ca=a --tls-accept-plain --mesh-claim-ttl=a --outgoing-allow=a \
                 --mirror-mib=a --parc-project=a --parc-anyone-creates --parc-anyone-reads --parc-rooms-per-minute=a \
-                --meshagent-tool-timeout=a";
+                --openai-url=a --openai-key=a --anthropic-url=a --anthropic-key=a --livekit-url=a --livekit-key=a \
+                --livekit-secret=a --meshagent-tool-timeout=a";
     let Command::Gateway(gateway) = parse(&line.split_whitespace().collect::<Vec<_>>().join(" ")).unwrap().command
     else {
         panic!("another command")

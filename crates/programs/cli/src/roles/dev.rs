@@ -1,5 +1,5 @@
-//! The `dev` role: runs a whole cluster with a gateway in one process, on loopback, and prints getting-started
-//! instructions.
+//! The `dev` role: runs a whole cluster with a gateway and a worker in one process, on loopback, and prints
+//! getting-started instructions.
 //!
 //! The hosts run the production code and talk over real sockets. The only difference from production is that they share
 //! one process. The first start chooses the host addresses and the cluster token, and saves them in the data folder.
@@ -26,8 +26,9 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+use super::assembly::open_objects;
 use super::host::{Connections, RunningHost};
-use super::{bind, gateway, host, shutdown_signal, start_telemetry, store};
+use super::{bind, gateway, host, shutdown_signal, start_telemetry, store, worker};
 use crate::config::{ClusterConfig, DevConfig, DevDataLocation, LogBounds, RaftTimings, network_to_hosts};
 use crate::verbs::print;
 use crate::verbs::token::create_signed_token;
@@ -64,7 +65,8 @@ pub async fn run(config: DevConfig) -> Result<()> {
     let token: ClusterToken = plan.cluster_token.parse()?;
     let certificates = config.tls.then(|| Certificates::open_or_create(&folder)).transpose()?;
     let node_tls = certificates.as_ref().map(Certificates::node);
-    let (url, ports) = listen_for_clients(&config, certificates.as_ref()).await?;
+    let objects = open_objects(config.object_store.as_ref())?;
+    let (url, mut ports) = listen_for_clients(&config, certificates.as_ref()).await?;
 
     let cluster = cluster_config(&config, &token);
     let mut hosts = Vec::new();
@@ -80,7 +82,18 @@ pub async fn run(config: DevConfig) -> Result<()> {
     }
     let stop = CancellationToken::new();
     let network = network_to_hosts(node_tls.as_ref())?;
-    let options = GatewayOptions { reflection: true, page: true, metrics: true, network, ..GatewayOptions::default() };
+    let options = GatewayOptions { network, objects, ..GatewayOptions::default() };
+    let node = worker::Node::new(
+        plan.hosts.clone(),
+        token.clone(),
+        options.clone(),
+        &config.edges,
+        &config.jobs,
+        stop.clone(),
+    )?;
+    ports.figures.extend(node.worker.figures());
+    let working = tokio::spawn(node.serve());
+    let options = GatewayOptions { reflection: true, page: true, metrics: true, ..options };
     let edges = config.edges.clone();
     let (exporting, gateway_named) = (telemetry.clone(), named("gateway".to_owned()));
     let export = move |figures| exporting.export(gateway_named, figures);
@@ -96,6 +109,7 @@ pub async fn run(config: DevConfig) -> Result<()> {
     shutdown_signal().await?;
     stop.cancel();
     serving.await??;
+    working.await??;
     if let Some(telemetry) = Arc::into_inner(telemetry) {
         telemetry.finish().await;
     }
@@ -118,6 +132,7 @@ fn cluster_config(config: &DevConfig, token: &ClusterToken) -> ClusterConfig {
         balance_leaders_after: balance.balance_leaders_after,
         copy_bytes_per_second: RaftOptions::default().snapshot_bytes_per_second,
         disk_reserve_bytes: None,
+        shard_file_bytes: conclave_types::file::DEFAULT_MAX_SHARD_FILE_BYTES,
     }
 }
 

@@ -5,22 +5,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use conclave_auth::EdgeKey;
-use conclave_cluster::{ClusterToken, MetaClient, TableClient};
-use conclave_edge::Environment;
-use conclave_edge::outgoing::Outgoing;
-use conclave_gateway::{Gateway, GatewayOptions};
+use conclave_cluster::ClusterToken;
+use conclave_gateway::GatewayOptions;
 use conclave_network::Incoming;
 use conclave_telemetry::Source;
 use conclave_tls::NodeTls;
 use tokio::net::TcpListener;
-use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
+use super::assembly::{Assembly, open_objects};
 use super::{bind, edges, probes, shutdown_signal, start_telemetry, tls_metrics};
 use crate::config::{Address, EdgesConfig, GatewayConfig, GatewayTlsConfig};
-use crate::system_clock::SystemClock;
 
 /// Runs a gateway until SIGTERM or SIGINT, then asks its sessions to reconnect and exits.
 pub async fn run(config: GatewayConfig) -> Result<()> {
@@ -35,13 +31,14 @@ pub async fn run(config: GatewayConfig) -> Result<()> {
     };
     let mut listeners = Listeners::new(vec![bind(&config.listen).await?], config.tls.as_ref())?;
     listeners.probes = probes::bind(config.probe_listen.as_ref()).await?;
-    listeners.tls_metrics.extend(node_tls.map(tls_metrics::for_nodes));
+    listeners.figures.extend(node_tls.map(tls_metrics::for_nodes));
     let stop = CancellationToken::new();
     let options = GatewayOptions {
         reflection: config.reflection,
         page: config.page,
         metrics: config.metrics,
         token_audience: config.token_audience,
+        objects: open_objects(config.object_store.as_ref())?,
         network,
         ..GatewayOptions::default()
     };
@@ -62,18 +59,19 @@ pub(super) struct Listeners {
     clients: Incoming,
     tls: bool,
     probes: Option<TcpListener>,
-    tls_metrics: Vec<Arc<dyn Source>>,
+    /// Metrics that these ports show beside the gateway's own.
+    pub figures: Vec<Arc<dyn Source>>,
 }
 
 impl Listeners {
     /// Accepts clients on `listeners`, with TLS if it is configured.
     pub fn new(listeners: Vec<TcpListener>, tls: Option<&GatewayTlsConfig>) -> Result<Listeners> {
         let Some(config) = tls else {
-            return Ok(Listeners { clients: listeners.into(), tls: false, probes: None, tls_metrics: Vec::new() });
+            return Ok(Listeners { clients: listeners.into(), tls: false, probes: None, figures: Vec::new() });
         };
         let tls = config.load()?;
         let clients = tls.incoming(listeners, config.plain_text);
-        Ok(Listeners { clients, tls: true, probes: None, tls_metrics: vec![tls_metrics::for_clients(tls)] })
+        Ok(Listeners { clients, tls: true, probes: None, figures: vec![tls_metrics::for_clients(tls)] })
     }
 }
 
@@ -87,28 +85,12 @@ pub(super) async fn serve(
     export: impl FnOnce(Arc<dyn Source>),
     stop: CancellationToken,
 ) -> Result<()> {
-    let table = TableClient::start_with_meta_client(hosts, MetaClient::over(options.network.clone(), token));
     let serves_metrics = options.metrics;
-    let mut seed = [0; 8];
-    getrandom::fill(&mut seed)?;
-    let mut secret = [0; 32];
-    getrandom::fill(&mut secret)?;
-    let key = EdgeKey::new(secret);
-    let options = GatewayOptions { seed: u64::from_le_bytes(seed), edge_key: Some(key.clone()), ..options };
-    let clock = Arc::new(SystemClock::new());
-    let mut gateway = Gateway::new(options, table.meta_client(), table.table(), table.leaders(), clock);
-    let revocations = watch::Sender::new(());
-    let environment = Environment {
-        network: gateway.in_process_network(),
-        api: gateway.api(),
-        key,
-        revocations: revocations.subscribe(),
-        closing: stop.clone(),
-        tls: listeners.tls,
-        outgoing: Arc::new(Outgoing::new(edges_config.outgoing.clone())),
-    };
-    edges::mount(&mut gateway, &environment, &edges_config);
-    gateway.add_figures(listeners.tls_metrics);
+    let mut assembly = Assembly::new(hosts, token, options, &edges_config, stop.clone())?;
+    let Assembly { table, gateway, environment, .. } = &mut assembly;
+    environment.tls = listeners.tls;
+    edges::mount(gateway, environment, &edges_config);
+    gateway.add_figures(listeners.figures);
     export(gateway.figures());
     let probes = listeners.probes.map(|listener| {
         let pages = if serves_metrics { probes::metrics_page(gateway.figures()) } else { Routes::default() };
@@ -122,10 +104,8 @@ pub(super) async fn serve(
         std::future::pending().await
     };
     tokio::select! {
-        () = gateway.serve(listeners.clients, stop.clone()) => {}
+        () = assembly.serve(listeners.clients, stop.clone()) => {}
         () = close_probes => {}
-        () = edges::signal_revocations(table.table(), revocations) => {}
     }
-    table.shutdown().await;
     Ok(())
 }

@@ -225,6 +225,7 @@ pub(super) async fn start(
         },
         token: cluster.token.clone(),
         version_interval: cluster.version_interval,
+        max_shard_file_bytes: cluster.shard_file_bytes,
         instruments: instruments.clone(),
     };
     let parts = HostResources {

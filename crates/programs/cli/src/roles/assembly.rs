@@ -1,0 +1,75 @@
+//! Builds a gateway with its native services. The roles `gateway` and `worker` both start from this.
+
+use std::sync::Arc;
+
+use anyhow::{Context, Result};
+use conclave_auth::EdgeKey;
+use conclave_cluster::{ClusterToken, MetaClient, TableClient};
+use conclave_edge::Environment;
+use conclave_edge::outgoing::Outgoing;
+use conclave_gateway::{Gateway, GatewayOptions, ServiceHandler};
+use conclave_network::Incoming;
+use conclave_objects::{Objects, StoreUrl};
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use super::{edges, services};
+use crate::config::{EdgesConfig, process_environment};
+use crate::system_clock::SystemClock;
+
+/// A gateway that does not serve yet.
+pub(super) struct Assembly {
+    pub table: TableClient,
+    pub gateway: Gateway,
+    pub environment: Environment,
+    revocations: watch::Sender<()>,
+}
+
+impl Assembly {
+    /// `closing` tells the gateway's edges and workers to stop.
+    pub fn new(
+        hosts: Vec<String>,
+        token: ClusterToken,
+        options: GatewayOptions,
+        edges_config: &EdgesConfig,
+        closing: CancellationToken,
+    ) -> Result<Assembly> {
+        let table = TableClient::start_with_meta_client(hosts, MetaClient::over(options.network.clone(), token));
+        let mut seed = [0; 8];
+        getrandom::fill(&mut seed)?;
+        let mut secret = [0; 32];
+        getrandom::fill(&mut secret)?;
+        let key = EdgeKey::new(secret);
+        let options = GatewayOptions { seed: u64::from_le_bytes(seed), edge_key: Some(key.clone()), ..options };
+        let clock = Arc::new(SystemClock::new());
+        let gateway = Gateway::new(options, table.meta_client(), table.table(), table.leaders(), clock);
+        let revocations = watch::Sender::new(());
+        let environment = Environment {
+            network: gateway.in_process_network(),
+            api: gateway.api(),
+            key,
+            revocations: revocations.subscribe(),
+            closing,
+            tls: false,
+            outgoing: Arc::new(Outgoing::new(edges_config.outgoing.clone())),
+        };
+        Ok(Assembly { table, gateway, environment, revocations })
+    }
+
+    /// Serves `clients` and the clients in this process, until `stop` is cancelled.
+    pub async fn serve(self, clients: Incoming, stop: CancellationToken) {
+        let Assembly { table, gateway, environment, revocations } = self;
+        let services: Arc<ServiceHandler> = services::handler(&environment);
+        gateway.mount_services(&services);
+        tokio::select! {
+            () = Box::pin(gateway.serve(clients, stop)) => {}
+            () = edges::signal_revocations(table.table(), revocations) => {}
+        }
+        table.shutdown().await;
+    }
+}
+
+/// Opens the object store, if one is configured. Makes no request.
+pub(super) fn open_objects(url: Option<&StoreUrl>) -> Result<Option<Objects>> {
+    url.map(|url| Objects::open(url, &process_environment())).transpose().context("cluster.object_store")
+}

@@ -1,0 +1,32 @@
+//! Lists the native services that every gateway answers, and the jobs that every worker runs.
+
+use std::sync::Arc;
+
+use conclave_edge::{Edge, Environment, Limits, Services, refusal};
+use conclave_gateway::{FileObjects, ServiceHandler};
+use conclave_worker::Worker;
+
+use crate::config::JobsConfig;
+
+/// Returns the handler of all methods with `KIND_SERVICE`.
+pub(super) fn handler(environment: &Environment) -> Arc<ServiceHandler> {
+    let mut services = Services::new(Edge::new("services", environment.clone(), Limits::default()));
+    conclave_runs::add_methods(&mut services);
+    conclave_models::add_methods(&mut services);
+    Arc::new(move |call| services.answer(call))
+}
+
+/// Returns a worker with all listeners and handlers.
+pub(super) fn worker(environment: &Environment, config: &JobsConfig, objects: Option<FileObjects>) -> Worker {
+    let mut worker = Worker::new(Edge::new("worker", environment.clone(), Limits::default()), config.lease);
+    conclave_runs::add_jobs(&mut worker, config.run_quiet);
+    conclave_worker::objects::schedule_deletions(&mut worker, config.object_grace);
+    // Without a store, the jobs wait for a worker that has one.
+    if let Some(objects) = objects {
+        conclave_worker::objects::delete_with(&mut worker, move |prefix| {
+            let objects = objects.clone();
+            async move { objects.delete(&prefix).await.map_err(refusal) }
+        });
+    }
+    worker
+}

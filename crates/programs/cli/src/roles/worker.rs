@@ -1,0 +1,112 @@
+//! Starts and stops a worker.
+//!
+//! A worker reaches the hosts through a gateway of its own that has no port. It therefore needs only the cluster token,
+//! and takes no capacity from the gateways of clients.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use conclave_cluster::{ClusterToken, TableWatch};
+use conclave_gateway::GatewayOptions;
+use conclave_network::Incoming;
+use conclave_proto::methods::Call;
+use conclave_proto::v1::ReceiveOutboxEventsRequest;
+use conclave_telemetry::{Figures, Source, process};
+use conclave_tls::NodeTls;
+use conclave_types::limits::MAX_SHARDS;
+use conclave_worker::Worker;
+use futures::{StreamExt, stream};
+use tokio_util::sync::CancellationToken;
+use tracing::info;
+
+use super::assembly::{Assembly, open_objects};
+use super::{probes, services, shutdown_signal, start_telemetry, tls_metrics};
+use crate::config::{Address, EdgesConfig, JobsConfig, WorkerConfig};
+
+/// Runs a worker until SIGTERM or SIGINT, then hands its jobs back and exits.
+pub async fn run(config: WorkerConfig) -> Result<()> {
+    let (telemetry, identity) = start_telemetry("conclave-worker", &config.log, config.log_format)?;
+    let mut told = pin!(shutdown_signal());
+    let objects = open_objects(config.object_store.as_ref())?;
+    let node_tls = config.node_tls.as_ref().map(|tls| tls.load_for_gateway_or_operator()).transpose()?;
+    let network = node_tls.as_ref().map(NodeTls::network).unwrap_or_default();
+    let listener = probes::bind(config.probe_listen.as_ref()).await?;
+    let hosts: Vec<String> = config.hosts.iter().map(Address::to_string).collect();
+    let token = tokio::select! {
+        token = config.token.resolve(&network, &hosts, Duration::MAX) => token,
+        told = &mut told => return told,
+    };
+    let stop = CancellationToken::new();
+    let options = GatewayOptions { network, objects, ..GatewayOptions::default() };
+    let node = Node::new(hosts, token, options, &config.edges, &config.jobs, stop.clone())?;
+    let mut sources = node.worker.figures();
+    sources.extend(node_tls.map(tls_metrics::for_nodes));
+    let figures: Arc<dyn Source> = Arc::new(ProcessFigures(sources));
+    telemetry.export(identity, figures.clone());
+    // Ready once a host has answered, so that a worker never holds up the upgrade of the hosts.
+    let table = node.assembly.table.table();
+    let _probes =
+        listener.map(|listener| probes::spawn(listener, probes::metrics_page(figures), table, Option::is_some));
+    let stopping = async { told.await.map(|()| stop.cancel()) };
+    let ended = tokio::try_join!(Box::pin(node.serve()), stopping);
+    telemetry.finish().await;
+    ended.map(drop)
+}
+
+/// A worker and its gateway. Also used by the `dev` role.
+pub(super) struct Node {
+    assembly: Assembly,
+    pub worker: Worker,
+}
+
+impl Node {
+    pub fn new(
+        hosts: Vec<String>,
+        token: ClusterToken,
+        options: GatewayOptions,
+        edges: &EdgesConfig,
+        jobs: &JobsConfig,
+        stop: CancellationToken,
+    ) -> Result<Node> {
+        // One call is always waiting for each shard's outbox.
+        let options = GatewayOptions { max_calls: options.max_calls + usize::from(MAX_SHARDS), ..options };
+        let assembly = Assembly::new(hosts, token, options, edges, stop)?;
+        let worker = services::worker(&assembly.environment, jobs, assembly.gateway.file_objects());
+        Ok(Node { assembly, worker })
+    }
+
+    /// Works until `stop` is cancelled. The gateway stops last, because handing jobs back needs it.
+    pub async fn serve(self) -> Result<()> {
+        let Node { assembly, worker } = self;
+        let table = assembly.table.table();
+        let finished = CancellationToken::new();
+        let serving = assembly.serve(Incoming::Other(stream::pending().boxed()), finished.clone());
+        let working = async move {
+            let _stops_gateway = finished.drop_guard();
+            let shards = worker.edge().closing().run_until_cancelled(wait_for_outboxes(table)).await;
+            let Some(shards) = shards.flatten() else { return Ok(()) };
+            worker.run(shards, move || info!(shards, "worker is following all shards")).await
+        };
+        tokio::join!(serving, working).1.context("the worker failed")
+    }
+}
+
+/// Waits until all hosts have outboxes, and returns the number of shards.
+async fn wait_for_outboxes(mut tables: TableWatch) -> Option<u16> {
+    let level = ReceiveOutboxEventsRequest::METHOD.feature_level;
+    info!(%level, "worker starts once the cluster has this feature level");
+    let table = tables.wait_for(|table| table.as_ref().is_some_and(|table| table.feature_level >= level)).await.ok()?;
+    table.as_ref().map(|table| table.shards.len() as u16)
+}
+
+/// The metrics of a worker's process. Those of its gateway are left out: alerts would take them for calls of clients.
+struct ProcessFigures(Vec<Arc<dyn Source>>);
+
+impl Source for ProcessFigures {
+    fn read(&self, figures: &mut Figures) {
+        self.0.iter().for_each(|source| source.read(figures));
+        process::read(figures);
+    }
+}
