@@ -1,4 +1,4 @@
-# Runs three hosts and a gateway on one machine, for trying Conclave out. See README.md in this folder.
+# Runs three hosts, a gateway and a worker on one machine, for trying Conclave out. See README.md in this folder.
 name: conclave
 
 x-node: &node
@@ -75,6 +75,16 @@ services:
       timeout: 15s
       start_period: 30s
       start_interval: 1s
+
+  # Any number can run: `docker compose up --scale worker=2`.
+  worker:
+    <<: *node
+    command: [worker]
+    environment:
+      <<: *cluster
+      CONCLAVE_WORKER_HOSTS: host-1:7100,host-2:7100,host-3:7100
+    depends_on:
+      host-1: { condition: service_healthy }
 
 volumes:
   host-1:

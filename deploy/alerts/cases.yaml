@@ -397,3 +397,16 @@ tests:
           exp_annotations: &ConclaveClockOffset {
             summary: "The clock of a host or gateway differs from the hosts' majority by more than a second.",
             runbook: "docs/alerts.md#conclaveclockoffset"}}]}
+
+  - name: one cluster's outbox only grows, and another's is busy
+    interval: 1m
+    input_series:
+      - {series: 'conclave_outbox_pending{job="conclave", instance="a", shard="0"}', values: 1+2x15}
+      - {series: 'conclave_outbox_pending{job="conclave-busy", instance="a", shard="0"}', values: 5 9 2 7 8 3 6 1 9 4 5 2 8}
+    alert_rule_test:
+      - {alertname: ConclaveOutboxStalled, eval_time: 9m, exp_alerts: []}
+      - {alertname: ConclaveOutboxStalled, eval_time: 11m, exp_alerts: [{
+          exp_labels: {severity: warning, job: conclave},
+          exp_annotations: {
+            summary: "Events are waiting, and no worker takes them.",
+            runbook: "docs/alerts.md#conclaveoutboxstalled"}}]}

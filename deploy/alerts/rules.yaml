@@ -4,10 +4,11 @@
 groups:
   - name: conclave
     rules:
-      # Every target that has not been a gateway is a host. The chart replaces this expression with `hosts.count`.
+      # Every target that has not been a gateway or a worker is a host. The chart replaces this expression with `hosts.count`.
       - record: job:conclave_hosts:expected
         expr: |-
-          count by (job) (up{job=~"conclave.*"} unless on (job, instance) last_over_time(conclave_sessions{job=~"conclave.*"}[1d]))
+          count by (job) (up{job=~"conclave.*"} unless on (job, instance) last_over_time(conclave_sessions{job=~"conclave.*"}[1d])
+            unless on (job, instance) last_over_time(conclave_jobs_running{job=~"conclave.*"}[1d]))
       - record: job:conclave_shards:count
         expr: |-
           count by (job) (group by (job, shard) (conclave_replica_leading{job=~"conclave.*"}))
@@ -224,3 +225,12 @@ groups:
         annotations:
           summary: The clock of a host or gateway differs from the hosts' majority by more than a second.
           runbook: docs/alerts.md#conclaveclockoffset
+
+      - alert: ConclaveOutboxStalled
+        expr: |-
+          count by (job) (conclave_outbox_pending{job=~"conclave.*"} > 0 and resets(conclave_outbox_pending{job=~"conclave.*"}[5m]) == 0)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Events are waiting, and no worker takes them.
+          runbook: docs/alerts.md#conclaveoutboxstalled

@@ -34,7 +34,7 @@ libstdcxx=$(version_of libstdc++6)
 root=$work/root
 install -D -m 755 "$work/conclave" "$root/usr/bin/conclave"
 install -d "$root/usr/lib/systemd/system" "$root/usr/share/doc/conclave" "$root/etc/conclave" "$root/DEBIAN"
-install -m 644 "$here/conclave-host.service" "$here/conclave-gateway.service" "$root/usr/lib/systemd/system"
+install -m 644 "$here"/conclave-*.service "$root/usr/lib/systemd/system"
 install -m 644 "$here/conclave.toml" "$root/etc/conclave"
 install -m 644 "$here/README.md" "$root/usr/share/doc/conclave"
 install -m 644 "$here/../../LICENSE" "$root/usr/share/doc/conclave/copyright"
@@ -55,7 +55,7 @@ Priority: optional
 Description: self-hosted cluster of rooms
  A room is a place where people, agents and programs work together on live
  documents (Yjs), queues, messages and presence. This package has the program
- for every role, and services for a host and a gateway.
+ for every role, and services for a host, a gateway and a worker.
 END
 package=conclave_${debian_version}_$architecture.deb
 dpkg-deb --root-owner-group --build "$root" "$work/$package" >/dev/null

@@ -96,6 +96,16 @@ config:
   host: {}
   # Options for each gateway.
   gateway: {}
+  # Options for each worker.
+  worker: {}
+
+# An S3-compatible store for the content of large files. Without one, the hosts hold all content.
+objectStore:
+  # s3://BUCKET or s3://BUCKET/PREFIX.
+  url: ""
+  # Secret whose keys become variables of gateways and workers, such as AWS_ENDPOINT, AWS_REGION, AWS_ACCESS_KEY_ID and
+  # AWS_SECRET_ACCESS_KEY.
+  secretName: ""
 
 # Hosts store the rooms. They run as a StatefulSet with one volume per host.
 hosts:
@@ -221,6 +231,32 @@ gateways:
   extraVolumes: []
   extraVolumeMounts: []
   # Extra containers that run before (initContainers) or beside (sidecars) the chart's container.
+  initContainers: []
+  sidecars: []
+
+# Workers do background work, such as ending room runs. They store nothing.
+workers:
+  # Tag and digest of the workers' image; the tag defaults to image.tag.
+  tag: ""
+  digest: ""
+  # Number of workers; it can be changed at any time. With 0, the work waits.
+  count: 2
+  resources:
+    requests:
+      cpu: 50m
+      memory: 64Mi
+    limits:
+      memory: 1Gi
+  podAnnotations: {}
+  podLabels: {}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+  priorityClassName: ""
+  extraEnv: []
+  extraEnvFrom: []
+  extraVolumes: []
+  extraVolumeMounts: []
   initContainers: []
   sidecars: []
 

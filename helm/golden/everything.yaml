@@ -93,7 +93,7 @@ spec:
       app.kubernetes.io/name: rooms
       app.kubernetes.io/instance: conclave
     matchExpressions:
-      - {key: app.kubernetes.io/component, operator: In, values: [host, gateway]}
+      - {key: app.kubernetes.io/component, operator: In, values: [host, gateway, worker]}
   policyTypes: [Egress]
   egress:
     - ports:
@@ -377,6 +377,8 @@ spec:
               value: 0.0.0.0:7080
             - name: CONCLAVE_GATEWAY_INSECURE
               value: "true"
+            - name: CONCLAVE_CLUSTER_OBJECT_STORE
+              value: "s3://rooms/files"
             - name: CONCLAVE_GATEWAY_LOG
               value: "debug"
             - name: CONCLAVE_GATEWAY_LOG_FORMAT
@@ -408,6 +410,8 @@ spec:
             - name: RUST_BACKTRACE
               value: "1"
           envFrom:
+            - secretRef:
+                name: object-store
             - configMapRef:
                 name: collector
           ports:
@@ -475,6 +479,136 @@ spec:
         - configMap:
             name: scripts
           name: scripts
+---
+# Source: conclave/templates/workers.yaml
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: conclave-rooms-worker
+  labels:
+    app.kubernetes.io/name: rooms
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.3.0-rc.1"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.3.0
+    app.kubernetes.io/component: worker
+    example.org/cost: shared
+  annotations:
+    example.org/owner: platform
+spec:
+  replicas: 3
+  strategy:
+    type: RollingUpdate
+    rollingUpdate:
+      maxSurge: 1
+      maxUnavailable: 0
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: rooms
+      app.kubernetes.io/instance: conclave
+      app.kubernetes.io/component: worker
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: rooms
+        app.kubernetes.io/instance: conclave
+        app.kubernetes.io/component: worker
+        example.org/cost: shared
+        tier: background
+      annotations:
+        example.org/owner: platform
+    spec:
+      serviceAccountName: conclave-rooms
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      imagePullSecrets:
+        - name: registry
+      securityContext:
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      topologySpreadConstraints:
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: rooms
+              app.kubernetes.io/instance: conclave
+              app.kubernetes.io/component: worker
+      containers:
+        - name: worker
+          image: "registry.example/conclave@sha256:0f1e2d3c4b5a69788796a5b4c3d2e1f00f1e2d3c4b5a69788796a5b4c3d2e1f0"
+          imagePullPolicy: Always
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          args: [worker]
+          env:
+            - name: CONCLAVE_CLUSTER_TOKEN_FILE
+              value: /etc/conclave/token
+            - name: CONCLAVE_WORKER_HOSTS
+              valueFrom:
+                configMapKeyRef: {name: conclave-rooms-hosts, key: contacts}
+            - name: CONCLAVE_WORKER_PROBE_LISTEN
+              value: 0.0.0.0:7082
+            - name: CONCLAVE_CLUSTER_OBJECT_STORE
+              value: "s3://rooms/files"
+            - name: CONCLAVE_GATEWAY_OUTGOING_ALLOW
+              value: "10.20.0.0/16,10.30.0.1"
+            - name: CONCLAVE_WORKER_LEASE
+              value: "30s"
+            - name: CONCLAVE_WORKER_LOG
+              value: "debug"
+            - name: CONCLAVE_WORKER_LOG_FORMAT
+              value: "json"
+            - name: CONCLAVE_WORKER_OBJECT_GRACE
+              value: "1h"
+            - name: CONCLAVE_WORKER_RUN_QUIET
+              value: "10m"
+          envFrom:
+            - secretRef:
+                name: object-store
+          ports:
+            - name: worker-probes
+              containerPort: 7082
+          # Ready once a host has answered.
+          readinessProbe:
+            grpc:
+              port: 7082
+            periodSeconds: 5
+            timeoutSeconds: 5
+          livenessProbe:
+            grpc:
+              port: 7082
+              service: live
+            periodSeconds: 20
+            timeoutSeconds: 15
+            failureThreshold: 6
+          resources:
+            limits:
+              memory: 1Gi
+            requests:
+              cpu: 50m
+              memory: 64Mi
+          volumeMounts:
+            - name: token
+              mountPath: /etc/conclave
+              readOnly: true
+      volumes:
+        - name: token
+          secret:
+            secretName: conclave-rooms-cluster-token
+            defaultMode: 0440
+            items:
+              - key: token
+                path: token
 ---
 # Source: conclave/templates/gateways.yaml
 apiVersion: autoscaling/v2
@@ -672,6 +806,8 @@ spec:
               value: "demo"
             - name: CONCLAVE_CLUSTER_REPLACE_AFTER
               value: "10m"
+            - name: CONCLAVE_CLUSTER_SHARD_FILES_GIB
+              value: "4"
             - name: CONCLAVE_CLUSTER_SHARDS
               value: "512"
             - name: CONCLAVE_CLUSTER_VERSION_INTERVAL_S
@@ -884,6 +1020,12 @@ spec:
         - sourceLabels: [__meta_kubernetes_pod_name]
           targetLabel: instance
     - port: clients
+      interval: 15s
+      relabelings:
+        # A pod keeps its name when it starts anew, and gets another address.
+        - sourceLabels: [__meta_kubernetes_pod_name]
+          targetLabel: instance
+    - port: worker-probes
       interval: 15s
       relabelings:
         # A pod keeps its name when it starts anew, and gets another address.
@@ -1117,6 +1259,15 @@ spec:
           more than a second.
       expr: abs(conclave_clock_offset_seconds{job="rooms/conclave-rooms"}) > 1
       for: 5m
+      labels:
+        severity: warning
+    - alert: ConclaveOutboxStalled
+      annotations:
+        runbook: docs/alerts.md#conclaveoutboxstalled
+        summary: Events are waiting, and no worker takes them.
+      expr: count by (job) (conclave_outbox_pending{job="rooms/conclave-rooms"} > 0
+        and resets(conclave_outbox_pending{job="rooms/conclave-rooms"}[5m]) == 0)
+      for: 10m
       labels:
         severity: warning
 ---

@@ -185,6 +185,107 @@ spec:
               - key: cluster
                 path: token
 ---
+# Source: conclave/templates/workers.yaml
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: rooms-worker
+  labels:
+    app.kubernetes.io/name: conclave
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.3.0
+    app.kubernetes.io/component: worker
+spec:
+  replicas: 1
+  strategy:
+    type: RollingUpdate
+    rollingUpdate:
+      maxSurge: 1
+      maxUnavailable: 0
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: conclave
+      app.kubernetes.io/instance: conclave
+      app.kubernetes.io/component: worker
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: conclave
+        app.kubernetes.io/instance: conclave
+        app.kubernetes.io/component: worker
+    spec:
+      serviceAccountName: default
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        fsGroupChangePolicy: OnRootMismatch
+        runAsNonRoot: true
+        seccompProfile:
+          type: RuntimeDefault
+      topologySpreadConstraints:
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: conclave
+              app.kubernetes.io/instance: conclave
+              app.kubernetes.io/component: worker
+      containers:
+        - name: worker
+          image: "conclave:0.3.0"
+          imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          args: [worker]
+          env:
+            - name: CONCLAVE_CLUSTER_TOKEN_FILE
+              value: /etc/conclave/token
+            - name: CONCLAVE_WORKER_HOSTS
+              valueFrom:
+                configMapKeyRef: {name: rooms-hosts, key: contacts}
+            - name: CONCLAVE_WORKER_PROBE_LISTEN
+              value: 0.0.0.0:7082
+          ports:
+            - name: worker-probes
+              containerPort: 7082
+          # Ready once a host has answered.
+          readinessProbe:
+            grpc:
+              port: 7082
+            periodSeconds: 5
+            timeoutSeconds: 5
+          livenessProbe:
+            grpc:
+              port: 7082
+              service: live
+            periodSeconds: 20
+            timeoutSeconds: 15
+            failureThreshold: 6
+          resources:
+            limits:
+              memory: 1Gi
+            requests:
+              cpu: 50m
+              memory: 64Mi
+          volumeMounts:
+            - name: token
+              mountPath: /etc/conclave
+              readOnly: true
+      volumes:
+        - name: token
+          secret:
+            secretName: rooms-token
+            defaultMode: 0440
+            items:
+              - key: cluster
+                path: token
+---
 # Source: conclave/templates/hosts.yaml
 apiVersion: apps/v1
 kind: StatefulSet

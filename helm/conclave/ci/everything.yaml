@@ -22,6 +22,7 @@ config:
     replace_after: 10m
     balance_leaders_after: off
     disk_reserve_mib: 2048
+    shard_files_gib: 4
     copy_mib_per_second: 128
   host: {compact_after_entries: 10000000, keep_log_entries: 1000000, log: "info,conclave_raft=debug", log_format: json}
   gateway:
@@ -39,6 +40,9 @@ config:
     parc_anyone_creates: true
     parc_anyone_reads: true
     parc_rooms_per_minute: 10
+  worker: {lease: 30s, run_quiet: 10m, object_grace: 1h, log: debug, log_format: json}
+objectStore: {url: "s3://rooms/files", secretName: object-store}
+workers: {count: 3, podLabels: {tier: background}}
 hosts:
   count: 5
   founders: 1

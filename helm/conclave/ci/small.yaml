@@ -11,6 +11,8 @@ gateways:
   count: 1
   drainSeconds: 0
   podDisruptionBudget: false
+workers:
+  count: 1
 networkPolicy:
   enabled: false
 # As on OpenShift.

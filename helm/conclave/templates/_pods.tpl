@@ -67,6 +67,15 @@ securityContext:
 {{- end }}
 {{- end -}}
 
+{{/* Returns the `envFrom` of a `role` that uses the object store, or nothing. */}}
+{{- define "conclave.envFrom" -}}
+{{- $sources := .role.extraEnvFrom | default list -}}
+{{- with (.Values.objectStore | default dict).secretName -}}
+{{- $sources = prepend $sources (dict "secretRef" (dict "name" .)) -}}
+{{- end -}}
+{{- with $sources }}{{ toYaml . }}{{ end -}}
+{{- end -}}
+
 {{- define "conclave.tokenVolume" -}}
 - name: token
   secret:

@@ -86,7 +86,7 @@ spec:
       {{- include "conclave.release" . | nindent 6 }}
     {{- /* The pods of hooks and of `helm test` are not selected, so they can connect to any address. */}}
     matchExpressions:
-      - {key: app.kubernetes.io/component, operator: In, values: [host, gateway]}
+      - {key: app.kubernetes.io/component, operator: In, values: [host, gateway, worker]}
   policyTypes: [Egress]
   egress:
     - ports:

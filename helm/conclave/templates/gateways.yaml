@@ -138,15 +138,19 @@ spec:
             - name: CONCLAVE_GATEWAY_PROBE_LISTEN
               value: 0.0.0.0:7081
             {{- end }}
+            {{- with (.Values.objectStore | default dict).url }}
+            - name: CONCLAVE_CLUSTER_OBJECT_STORE
+              value: {{ . | quote }}
+            {{- end }}
             {{- with include "conclave.variables" (dict "section" "gateway" "options" .Values.config.gateway) | trim }}
             {{- . | nindent 12 }}
             {{- end }}
             {{- with $gateways.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
-          {{- with $gateways.extraEnvFrom }}
+          {{- with include "conclave.envFrom" (dict "Values" .Values "role" $gateways) }}
           envFrom:
-            {{- toYaml . | nindent 12 }}
+            {{- . | nindent 12 }}
           {{- end }}
           ports:
             - name: clients

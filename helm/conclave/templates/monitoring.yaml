@@ -9,6 +9,7 @@
 {{- if $.Values.config.gateway.metrics }}
 {{- $ports = append $ports ($tls.clients.only | ternary "gateway-probes" "clients") }}
 {{- end }}
+{{- $ports = append $ports "worker-probes" }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor

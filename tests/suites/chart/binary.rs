@@ -17,6 +17,9 @@ use crate::chart::manifest::{environment, named, role, write_secret};
 /// Options of the binary that the chart never sets. Instead of `cluster.token`, the chart passes the token as a file.
 const NOT_USED: [&str; 1] = ["cluster.token"];
 
+/// Options that come with their keys from a Secret, through `gateways.extraEnvFrom`.
+const FROM_SECRET: [&str; 3] = ["gateway.openai_", "gateway.anthropic_", "gateway.livekit_"];
+
 /// Returns all options of the binary, such as `host.listen`, from the sample configuration. Another test checks that
 /// the sample is complete.
 fn options() -> Result<BTreeSet<String>> {
@@ -38,7 +41,9 @@ fn options() -> Result<BTreeSet<String>> {
 fn chart_sets_no_unknown_option_and_can_set_every_option_that_it_needs() -> Result<()> {
     let Some(kit) = kit("chart_sets_no_unknown_option_and_can_set_every_option_that_it_needs") else { return Ok(()) };
     let mut set = BTreeSet::new();
-    for (case, name) in ["everything", "tls-secrets"].into_iter().flat_map(|case| [(case, "host"), (case, "gateway")]) {
+    for (case, name) in
+        ["everything", "tls-secrets"].into_iter().flat_map(|case| [(case, "host"), (case, "gateway"), (case, "worker")])
+    {
         let manifests = kit.read(&golden(case))?;
         let (container, pod) = role(&manifests, name)?;
         for (variable, _) in environment(container, &pod)? {
@@ -48,6 +53,7 @@ fn chart_sets_no_unknown_option_and_can_set_every_option_that_it_needs() -> Resu
         }
     }
     let mut options = options()?;
+    options.retain(|option| !FROM_SECRET.iter().any(|start| option.starts_with(start)));
     for option in NOT_USED {
         ensure!(options.remove(option), "{option} is no option any more");
     }
@@ -64,14 +70,17 @@ fn the_binary_accepts_the_settings_in_the_manifests() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let token = folder.path().join("token");
     fs::write(&token, CLUSTER_TOKEN)?;
+    let listener = std::net::TcpListener::bind("127.0.0.1:0")?;
+    let taken_port = format!("--probe-listen={}", listener.local_addr()?);
     for case in CASES.into_iter().chain([GENERATED]) {
         let manifests = kit.manifests(&["--values", &values(case)])?;
         // Give each process a flag that makes it fail, but only after it has accepted its settings. The host gets a
-        // data folder that it cannot open, and the gateway gets an address that it cannot bind. If a process fails for
+        // data folder that it cannot open, and the others get an address that they cannot bind. If a process fails for
         // that planned reason, its settings were valid.
         for (name, flags, stopped_by) in [
             ("host", ["--listen=127.0.0.1:0", "--data=/dev/null/data"], "/dev/null/data"),
             ("gateway", ["--listen=192.0.2.1:7080", "--log=info"], "cannot listen on 192.0.2.1:7080"),
+            ("worker", [taken_port.as_str(), "--log=info"], "Choose another --probe-listen"),
         ] {
             let (container, pod) = role(&manifests, name)?;
             let mounts = folder.path().join(case).join(name);
@@ -86,6 +95,9 @@ fn the_binary_accepts_the_settings_in_the_manifests() -> Result<()> {
                 };
             }
             command.env("CONCLAVE_CLUSTER_TOKEN_FILE", &token);
+            // These stand for the object store's Secret. The process ends before it makes a request.
+            command.envs([("AWS_ACCESS_KEY_ID", "test"), ("AWS_SECRET_ACCESS_KEY", "test")]);
+            command.env("AWS_ENDPOINT", format!("https://{}", listener.local_addr()?));
             let complaint = output(&mut command).err().context("it ran")?.to_string();
             ensure!(complaint.contains(stopped_by), "{case}: {name} says: {complaint}");
         }

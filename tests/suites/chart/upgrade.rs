@@ -68,6 +68,9 @@ fn chart_renders_with_values_reused_from_the_first_chart_version() -> Result<()>
         "monitoring",
         "gateways.service.grpcAppProtocol",
         "tls",
+        "workers",
+        "objectStore",
+        "config.worker",
     ];
     let none = later.map(|name| format!("{name}=null")).join(",");
     let values = values("defaults");

@@ -6,6 +6,7 @@ use std::fs;
 use anyhow::{Context, Result, ensure};
 use conclave_tests::claims::within;
 use conclave_tests::cluster::Cluster;
+use conclave_tests::worker::Worker;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
@@ -101,18 +102,24 @@ async fn real_faults_trigger_alerts_and_every_metric_in_the_alert_rules_has_data
         let rules = rules::read()?;
         let cluster = Cluster::start_with(3, SHARDS, &ENVIRONMENT).await?;
         let second_gateway = cluster.start_extra_gateway_with_flags(&["--metrics".to_owned()])?;
+        let worker = Worker::start_and_wait(&cluster, &[]).await?;
         let mut targets = cluster.host_addresses().to_vec();
+        targets.push(worker.probe_address.clone());
         targets.extend([cluster.gateway_address().to_owned(), second_gateway.address.replace("http://", "")]);
         let mut monitored = MonitoredCluster::start(cluster, &targets)?;
         let mut load = JoinSet::new();
         load.spawn(write_continuously(monitored.cluster.client_with_room("worker", "lab").await?));
-        let healthy = format!("sum(up) == 5 and on () job:conclave_shards:count == {SHARDS}");
+        let healthy = format!("sum(up) == 6 and on () job:conclave_shards:count == {SHARDS}");
         monitored.wait_for_data(&format!("{healthy} and on () job:conclave_hosts:expected == 3")).await?;
         // Leave out the alerts about disks, because the disk of the test's machine may really be slow or nearly full.
         let names = rules::alerts(&rules).into_iter().map(|(name, _)| name);
         monitored
             .wait_until_alerts_stop_firing(&names.filter(|name| !name.starts_with("ConclaveDisk")).collect::<Vec<_>>())
             .await?;
+
+        drop(worker);
+        monitored.cluster.client_with_room("worker", "unreported").await?;
+        monitored.wait_until_firing("ConclaveOutboxStalled").await?;
 
         drop(second_gateway);
         let connections = monitored.use_up_file_descriptors().await?;

@@ -1,0 +1,116 @@
+{{- /* `helm upgrade --reuse-values` from an earlier chart leaves these values unset. */}}
+{{- $resources := dict "requests" (dict "cpu" "50m" "memory" "64Mi") "limits" (dict "memory" "1Gi") }}
+{{- $workers := .Values.workers | default dict }}
+{{- $tls := include "conclave.tls" . | fromJson }}
+{{- /* Images before 0.3.0 have no such role. */}}
+{{- if not (regexMatch "^v?0\\.[12]\\." (coalesce $workers.tag .Values.image.tag .Chart.AppVersion)) }}
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  {{- include "conclave.metadata" (dict "root" . "name" (printf "%s-worker" (include "conclave.name" .)) "component" "worker") | nindent 2 }}
+spec:
+  replicas: {{ dig "count" 2 $workers }}
+  strategy:
+    type: RollingUpdate
+    rollingUpdate:
+      maxSurge: 1
+      maxUnavailable: 0
+  selector:
+    matchLabels:
+      {{- include "conclave.release" . | nindent 6 }}
+      app.kubernetes.io/component: worker
+  template:
+    metadata:
+      {{- include "conclave.podMetadata" (dict "root" . "component" "worker" "role" $workers) | nindent 6 }}
+    spec:
+      {{- include "conclave.pod" . | nindent 6 }}
+      {{- with include "conclave.scheduling" $workers | trim }}
+      {{- . | nindent 6 }}
+      {{- end }}
+      topologySpreadConstraints:
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              {{- include "conclave.release" . | nindent 14 }}
+              app.kubernetes.io/component: worker
+      {{- with $workers.initContainers }}
+      initContainers:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+      containers:
+        - name: worker
+          {{- include "conclave.container" (dict "Values" .Values "Chart" .Chart "tag" $workers.tag "digest" $workers.digest) | nindent 10 }}
+          args: [worker]
+          env:
+            - name: CONCLAVE_CLUSTER_TOKEN_FILE
+              value: /etc/conclave/token
+            - name: CONCLAVE_WORKER_HOSTS
+              {{- if lt (int (include "conclave.installed" . | fromJson).founders) 3 }}
+              valueFrom:
+                configMapKeyRef: {name: {{ include "conclave.hosts" . }}, key: contacts}
+              {{- else }}
+              value: {{ include "conclave.contacts" . | quote }}
+              {{- end }}
+            - name: CONCLAVE_WORKER_PROBE_LISTEN
+              value: 0.0.0.0:7082
+            {{- if $tls.nodes.enabled }}
+            {{- include "conclave.nodeTlsVariables" $tls.nodes | nindent 12 }}
+            {{- end }}
+            {{- with (.Values.objectStore | default dict).url }}
+            - name: CONCLAVE_CLUSTER_OBJECT_STORE
+              value: {{ . | quote }}
+            {{- end }}
+            {{- with include "conclave.variables" (dict "section" "gateway" "options" (pick .Values.config.gateway "outgoing_allow")) | trim }}
+            {{- . | nindent 12 }}
+            {{- end }}
+            {{- with include "conclave.variables" (dict "section" "worker" "options" .Values.config.worker) | trim }}
+            {{- . | nindent 12 }}
+            {{- end }}
+            {{- with $workers.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          {{- with include "conclave.envFrom" (dict "Values" .Values "role" $workers) }}
+          envFrom:
+            {{- . | nindent 12 }}
+          {{- end }}
+          ports:
+            - name: worker-probes
+              containerPort: 7082
+          # Ready once a host has answered.
+          readinessProbe:
+            grpc:
+              port: 7082
+            periodSeconds: 5
+            timeoutSeconds: 5
+          livenessProbe:
+            grpc:
+              port: 7082
+              service: live
+            periodSeconds: 20
+            timeoutSeconds: 15
+            failureThreshold: 6
+          resources:
+            {{- toYaml ($workers.resources | default $resources) | nindent 12 }}
+          volumeMounts:
+            {{- include "conclave.tokenMount" . | nindent 12 }}
+            {{- if $tls.nodes.enabled }}
+            {{- include "conclave.tlsMount" "nodes" | nindent 12 }}
+            {{- end }}
+            {{- with $workers.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+        {{- with $workers.sidecars }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      volumes:
+        {{- include "conclave.tokenVolume" . | nindent 8 }}
+        {{- if $tls.nodes.enabled }}
+        {{- /* Hosts see a worker as a gateway, so both use one certificate. */}}
+        {{- include "conclave.tlsVolume" (dict "name" "nodes" "secret" $tls.nodes.gatewaySecret "caBundle" $tls.nodes.caBundle "keys" (list "tls.crt" "tls.key" "ca.crt")) | nindent 8 }}
+        {{- end }}
+        {{- with $workers.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+{{- end }}
