@@ -164,6 +164,9 @@ async fn commands_suggested_by_conclave_dev_run_successfully() -> Result<()> {
         // If the leader changes, the watcher gets a snapshot of all participants instead of the events that it missed.
         // Accept either output.
         watching.read_until_any_alternative_matches(&[&["dev  attached"], &["snapshot", "dev"]]).await?;
+        let runs =
+            || async { says(&printed(&typed("conclave runs list").output().await?)?, &["my-room", "participant"]) };
+        eventually("the run that the worker starts", runs).await?;
         attached.interrupt().await?;
         watching.read_until_any_alternative_matches(&[&["dev  detached"], &["snapshot", "nobody"]]).await?;
         watching.interrupt().await?;

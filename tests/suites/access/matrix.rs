@@ -12,7 +12,7 @@ use bytes::Bytes;
 use conclave_auth::AccessibleRooms;
 use conclave_client::ClientError;
 use conclave_proto::methods::{Kind, METHODS, Method, Scope};
-use conclave_proto::v1::ErrorReason::{OtherRoom, RoomNotFound, ScopeMissing};
+use conclave_proto::v1::ErrorReason::{OtherRoom, ScopeMissing};
 use conclave_proto::v1::ErrorReason::{TokenExpired, TokenInvalid, TokenMissing, TokenRevoked};
 use conclave_proto::v1::*;
 use conclave_tests::claims::within;
@@ -30,7 +30,7 @@ const OTHER_ROOM: &str = "elsewhere";
 /// Every scope that a participant token can have, except `admin`, which would include most of the others.
 const ALL_SCOPES: &str = "rooms.read rooms.write rooms.list queues.send queues.receive queues.list messaging.broadcast \
                           messaging.send messaging.read messaging.list sync state files calls.call calls.serve secrets \
-                          keys";
+                          manage keys";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[expect(clippy::print_stdout, reason = "the matrix is a result that people read")]
@@ -125,8 +125,9 @@ impl Credentials {
         let is_frame = method.frame_field.is_some();
         let (valid, other_project_reason) = match sample.scope {
             Scope::Operator => (&fixture.operator_token, Some(ScopeMissing)),
+            Scope::System => (&fixture.key, Some(ScopeMissing)),
             Scope::Project => (&fixture.key, Some(ScopeMissing)),
-            _ => (&self.valid, sample.needs_existing_room.then_some(RoomNotFound)),
+            _ => (&self.valid, sample.needs_existing_room.then_some(sample.reason_if_absent)),
         };
         let other_project = Cell { hidden: Some(PROJECT_ID), ..Cell::new(&fixture.other_key, other_project_reason) };
         let short = self.strongest_credential_without_scope(fixture, sample.scope)?;
@@ -141,7 +142,8 @@ impl Credentials {
         // RedeemInvite is refused in this test, because the sample request names a room other than the invite's room.
         let describes_caller = method.kind == Kind::Project && method.scope == Scope::None;
         let operator_reason = (method.kind != Kind::Project).then_some(ScopeMissing);
-        let valid = Cell::new(valid, None);
+        // No credential of a user has the scope `system`.
+        let valid = Cell::new(valid, (sample.scope == Scope::System).then_some(ScopeMissing));
         let needs_session = method.scope == Scope::CallsServe;
 
         let always_refused = self.always_refused.iter();
@@ -168,7 +170,9 @@ impl Credentials {
             Scope::None => return Ok(None),
             Scope::Operator => return Ok(Some(fixture.key.clone())),
             Scope::ByRequest | Scope::Unspecified => bail!("the sample must state the scope that its request needs"),
-            Scope::Project => ("", Some("admin")),
+            Scope::Project | Scope::System => ("", Some("admin")),
+            Scope::ManageRead => ("manage", Some("manage=other")),
+            Scope::ManageWrite => ("manage", Some("manage.read=*")),
             Scope::RoomsRead => ("rooms.read", None),
             Scope::RoomsWrite => ("rooms.write", None),
             Scope::RoomsList => ("rooms.list", None),
@@ -180,6 +184,8 @@ impl Credentials {
             Scope::MessagingList => ("messaging.list", None),
             Scope::SyncRead => ("sync", None),
             Scope::SyncWrite => ("sync", Some("sync.read=*")),
+            Scope::FilesRead => ("files", None),
+            Scope::FilesWrite => ("files", Some("files.read=*")),
             Scope::StateRead => ("state", None),
             Scope::StateWrite => ("state", Some("state.read=*")),
             // The scope `admin` includes neither the scope `secrets` nor the scope `keys`.

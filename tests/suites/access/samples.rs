@@ -1,5 +1,7 @@
 //! Builds one valid request for each method of the public API, and creates the data that the request needs.
 
+mod files;
+
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use conclave_client::{Client, Session};
@@ -18,6 +20,8 @@ pub struct Sample {
     pub scope: Scope,
     /// True if the request addresses a room that must exist already.
     pub needs_existing_room: bool,
+    /// The error in a project that lacks this room.
+    pub reason_if_absent: ErrorReason,
     /// A resource name that appears in the response if the caller may read that resource. Set only for list methods
     /// that omit forbidden resources instead of refusing the call.
     pub filtered_name: Option<&'static str>,
@@ -34,12 +38,20 @@ pub async fn prepare(fixture: &Fixture, client: &Client, method: &Method, room: 
         "RoomService" | "SessionService" => room_and_session_samples(room),
         "MessagingService" => messages(room),
         "StateService" => state(client, room).await?,
+        "FileService" => files::samples(client, room).await?,
         "QueueService" => queues(client, room).await?,
         "DocumentService" => documents(client, room).await?,
         "ParticipantService" => participants(client, room).await?,
         "SecretService" => secrets(client, room).await?,
         "CallService" => calls(client, room).await?,
+        "FileUrlService" => {
+            let sign = request!(SignFileUrlRequest { name: format!("{room}/files/a"), write: true });
+            vec![sample(sign).needing(Scope::FilesWrite).not_needing_existing_room()]
+        }
         "RoomKeyService" => room_key_samples(client, room).await?,
+        "ModelService" => vec![sample(request!(ListModelUsageRequest { parent: PROJECT }))],
+        "RunService" => runs(client, room).await?,
+        "OutboxService" => vec![sample(request!(ReceiveOutboxEventsRequest { parent: "shards/0" }))],
         "ProjectService" => projects(fixture).await?,
         service => bail!("add sample requests for {service} to samples.rs"),
     };
@@ -49,7 +61,14 @@ pub async fn prepare(fixture: &Fixture, client: &Client, method: &Method, room: 
 
 fn sample<R: Call>(request: R) -> Sample {
     let Method { name: method, scope, .. } = R::METHOD;
-    Sample { method, request: request.encode_to_vec().into(), scope, needs_existing_room: true, filtered_name: None }
+    Sample {
+        method,
+        request: request.encode_to_vec().into(),
+        scope,
+        needs_existing_room: true,
+        reason_if_absent: ErrorReason::RoomNotFound,
+        filtered_name: None,
+    }
 }
 
 impl Sample {
@@ -59,6 +78,11 @@ impl Sample {
 
     fn filtering(self, name: &'static str) -> Sample {
         Sample { filtered_name: Some(name), ..self }
+    }
+
+    /// Marks a request for a record of a native service.
+    fn naming_record(self) -> Sample {
+        Sample { reason_if_absent: ErrorReason::RecordNotFound, ..self }
     }
 
     fn not_needing_existing_room(self) -> Sample {
@@ -103,6 +127,7 @@ async fn state(client: &Client, room: &str) -> Result<Vec<Sample>> {
         sample(request!(PutEntryRequest { name: name, value: "b" })),
         sample(request!(AddToEntryRequest { name: format!("{room}/state/count"), delta: 1 })),
         sample(request!(DeleteEntryRequest { name: name })),
+        sample(request!(DeleteEntriesRequest { parent: room, all: true })).needing(Scope::StateWrite),
         sample(request!(GetEntryRequest { name: name })),
         sample(request!(ListEntriesRequest { parent: room })).needing(Scope::StateRead),
         sample(request!(ListEntryChangesRequest { parent: room, after_revision: revision })).needing(Scope::StateRead),
@@ -222,6 +247,19 @@ async fn calls(client: &Client, room: &str) -> Result<Vec<Sample>> {
         sample(request!(ListToolkitsRequest { parent: room })),
         sample(request!(CallToolRequest { parent: room, toolkit: "kit", tool: "any" })),
         sample(request!(StreamToolRequest { parent: room, toolkit: "kit", tool: "any" })),
+    ])
+}
+
+async fn runs(client: &Client, room: &str) -> Result<Vec<Sample>> {
+    let start = request!(StartRunRequest { parent: room, cause: PROJECT_ID });
+    let run = &client.start_run(start.clone()).await?.run.context("no run")?.name;
+    Ok(vec![
+        sample(start),
+        sample(request!(ListRunsRequest { parent: room })).not_needing_existing_room(),
+        sample(request!(GetRunRequest { name: run })).naming_record(),
+        sample(request!(EndRunRequest { name: run })).naming_record(),
+        sample(request!(DeleteRunRequest { name: run })).naming_record(),
+        sample(request!(ListRunEventsRequest { parent: run })).naming_record(),
     ])
 }
 
