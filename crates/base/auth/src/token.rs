@@ -23,6 +23,7 @@ use sha2::{Digest, Sha256};
 
 use crate::api_key::project_uuid;
 use crate::claims::{AccessibleRooms, Claims, NEVER, Rights, Role};
+use crate::free_names::label_of;
 use crate::scope::{ApiGrantJson, check_fields};
 
 /// Maximum token size. A client sends its token with every call, so the token must fit in an HTTP header.
@@ -320,10 +321,24 @@ impl TokenClaims {
             project,
             participant: self.name.parse().map_err(|_| TokenError::Invalid)?,
             role: role(self.only("role")?)?,
-            rooms: accessible_rooms_from_grant(self.only("room")?)?,
+            rooms: self.rooms(kind)?,
             rights: rights(self.only("api")?, kind)?,
             expires,
         })
+    }
+
+    /// Reads the `room` grant. In a token of MeshAgent's form, it holds a [free name](crate::free_names).
+    fn rooms(&self, kind: KeyKind) -> Result<AccessibleRooms, TokenError> {
+        let is_meshagent_token = kind != KeyKind::BuiltIn
+            && uuid::Uuid::try_parse(&self.sub).is_ok()
+            && self.only("api")?.is_none_or(|api| api.scope["rooms"].is_null());
+        match self.only("room")? {
+            Some(grant) if is_meshagent_token => {
+                let room = grant.scope.as_str().and_then(|name| label_of(name).ok()?.parse().ok());
+                room.map(AccessibleRooms::One).ok_or(TokenError::Invalid)
+            }
+            grant => accessible_rooms_from_grant(grant),
+        }
     }
 
     /// Returns the token's grant (an entry of its claim `grants`) that has this name, if any. A token with two grants

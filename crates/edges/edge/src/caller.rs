@@ -31,7 +31,11 @@ pub struct Caller {
     pub expires: Option<Timestamp>,
     /// Changes whenever the credential may have been revoked since it was verified.
     pub revocations: watch::Receiver<()>,
+    /// True if the caller may manage all projects.
+    pub operator: bool,
     actor: Actor,
+    /// The room that replaces the credential's rooms; see [`Caller::moved_to`].
+    other_room: Option<String>,
 }
 
 impl Edge {
@@ -53,6 +57,8 @@ impl Edge {
             source: caller.source,
             expires: caller.expire_time,
             revocations,
+            operator: caller.operator,
+            other_room: None,
         })
     }
 }
@@ -60,14 +66,24 @@ impl Edge {
 impl Caller {
     /// Acts with the caller's own credential, so that the hosts check its permissions.
     pub fn actor(&self) -> Actor {
-        self.actor.clone()
+        if self.other_room.is_some() { self.actor_with_scopes(&self.scopes) } else { self.actor.clone() }
+    }
+
+    /// Returns a caller that has its permissions in `room` instead of its own rooms. The edge must have checked that
+    /// the credential's room is another name for `room`.
+    pub fn moved_to(self, room: &str) -> Caller {
+        Caller { room: Some(room.to_owned()), other_room: Some(room.to_owned()), ..self }
     }
 
     /// Acts with `scopes` in place of the caller's permissions. Name, role and rooms stay the caller's. Calls, streams
     /// and sessions end when the caller's credential expires or is revoked.
     pub fn actor_with_scopes(&self, scopes: &[impl AsRef<str>]) -> Actor {
         let scopes = scopes.iter().map(|scope| scope.as_ref().to_owned()).collect();
-        let grant = EdgeGrant::Caller { credential: self.actor.credential.to_string(), scopes };
+        let credential = self.actor.credential.to_string();
+        let grant = match self.other_room.clone() {
+            Some(room) => EdgeGrant::CallerInRoom { credential, scopes, room },
+            None => EdgeGrant::Caller { credential, scopes },
+        };
         self.actor.edge.actor_with(&self.project, &grant)
     }
 
