@@ -16,7 +16,7 @@ use crate::grants::Grants;
 use crate::outbox::Outbox;
 use crate::rooms::ActiveRoom;
 use crate::wire::RESPONSE;
-use crate::{Shared, messaging, queues, toolkits};
+use crate::{Shared, messaging, queues, storage, toolkits};
 
 /// One WebSocket, which is one participant of one room.
 pub struct Connection {
@@ -25,6 +25,7 @@ pub struct Connection {
     pub grants: Grants,
     /// The room's resource name, `rooms/{room}`.
     pub room: String,
+    /// The name under which the client joined, which may be an alias.
     pub room_name: String,
     /// The address under which the client reached the room.
     pub room_url: String,
@@ -42,6 +43,7 @@ pub struct Connection {
     pub outbox: Outbox,
     pub queues: queues::State,
     pub messaging: messaging::State,
+    pub storage: storage::State,
     pub toolkits: toolkits::State,
 }
 

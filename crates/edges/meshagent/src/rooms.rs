@@ -1,4 +1,4 @@
-//! Holds what the connections to one room share at one gateway: the run id and the roster.
+//! Holds what the connections to one room share at one gateway: the run id, the roster and the watch of files.
 
 pub mod roster;
 mod run;
@@ -6,12 +6,12 @@ mod run;
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock, Weak};
 
-use conclave_client::ClientError;
 use conclave_edge::Room;
 use parking_lot::Mutex;
-use tokio::sync::{OnceCell, watch};
+use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::storage::events::Feed;
 use roster::Roster;
 
 /// A project, a room's name and the room's uid.
@@ -26,8 +26,9 @@ pub struct ActiveRoom {
     rooms: Rooms,
     key: Key,
     room: Room,
-    run: OnceCell<Maintained<String>>,
+    run: run::Run,
     roster: OnceLock<Maintained<Arc<Roster>>>,
+    pub files: Feed,
 }
 
 /// A value, and the task that keeps it current.
@@ -38,23 +39,25 @@ struct Maintained<T> {
 
 impl Rooms {
     /// Joins the room's run, or starts one.
-    pub async fn enter(&self, room: Room, uid: String) -> Result<Arc<ActiveRoom>, ClientError> {
-        let active = self.get_or_insert(room.clone(), uid.clone());
-        let start = || async move {
-            let (id, value) = watch::channel(run::join(&room, uid).await?);
-            Ok::<_, ClientError>(Maintained { value, _task: AbortOnDropHandle::new(tokio::spawn(run::keep(room, id))) })
-        };
-        active.run.get_or_try_init(start).await?;
-        Ok(active)
+    pub async fn enter(&self, room: Room, uid: String) -> Arc<ActiveRoom> {
+        let active = self.get_or_insert(room, uid);
+        active.run.join(&active.room).await;
+        active
     }
 
     fn get_or_insert(&self, room: Room, uid: String) -> Arc<ActiveRoom> {
-        let key = (room.actor.project.clone(), room.name.clone(), uid);
+        let key = (room.actor.project.clone(), room.name.clone(), uid.clone());
         let mut rooms = self.0.lock();
         let entry = rooms.entry(key.clone()).or_default();
         entry.upgrade().unwrap_or_else(|| {
-            let active =
-                Arc::new(ActiveRoom { rooms: self.clone(), key, room, run: OnceCell::new(), roster: OnceLock::new() });
+            let active = Arc::new(ActiveRoom {
+                rooms: self.clone(),
+                key,
+                room,
+                run: run::Run::new(uid),
+                roster: OnceLock::new(),
+                files: Feed::default(),
+            });
             *entry = Arc::downgrade(&active);
             active
         })
@@ -64,7 +67,7 @@ impl Rooms {
 impl ActiveRoom {
     /// Returns the id that MeshAgent calls `session_id`.
     pub fn run_id(&self) -> String {
-        self.run.get().map(|run| run.value.borrow().clone()).unwrap_or_default()
+        self.run.id()
     }
 
     /// Returns the participants that take part in messaging. The first call starts to watch them.

@@ -1,67 +1,43 @@
-//! Agrees on the id of a *room run*: a period in which SDKs are connected to the room.
-//!
-//! The id is a state entry with a time to live, which every gateway with a connection renews. It therefore outlives
-//! failovers and reconnects, and ends a few minutes after the last SDK has left.
+//! Finds the id of the *room run* that a new connection belongs to. MeshAgent calls a run a session.
 
 use std::time::Duration;
 
-use conclave_client::ClientError;
 use conclave_edge::Room;
-use conclave_proto::time::duration_of_ms;
-use conclave_proto::v1::entry_condition::Kind;
-use conclave_proto::v1::{EntryCondition, ErrorReason, PutEntryRequest};
-use tokio::sync::watch;
-use tokio::time::sleep;
-use uuid::Uuid;
+use conclave_proto::v1::StartRunRequest;
+use parking_lot::Mutex;
+use tokio::time::{Instant, timeout};
 
-const KEY: &str = "meshagent/run";
-const RENEWAL_INTERVAL: Duration = Duration::from_secs(60);
-/// Time to live of the entry, which survives one failed renewal.
-const TTL_MS: u64 = 180_000;
+/// Time for which one answer serves the connections that follow, so that a crowd costs one call.
+const REUSED_FOR: Duration = Duration::from_secs(1);
+/// Time after which a client joins without an answer. Runs are stored in another shard than the room.
+const START_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Returns the id of the current run. A room that cannot store the entry uses its uid, so that clients can still join.
-pub async fn join(room: &Room, uid: String) -> Result<String, ClientError> {
-    use ErrorReason::{DiskFull, NotYetAvailable, StateFull};
-    match renew(room, Uuid::new_v4().to_string()).await {
-        Err(ClientError { reason: Some(DiskFull | NotYetAvailable | StateFull), .. }) => {
-            Ok(room.entry(KEY).await.ok().flatten().and_then(|entry| id_in(&entry.value)).unwrap_or(uid))
-        }
-        joined => joined,
-    }
+pub struct Run {
+    id: Mutex<String>,
+    asked_at: tokio::sync::Mutex<Option<Instant>>,
 }
 
-/// Renews the run until the task is aborted.
-pub async fn keep(room: Room, id: watch::Sender<String>) {
-    loop {
-        sleep(RENEWAL_INTERVAL).await;
-        let known = id.borrow().clone();
-        match Box::pin(renew(&room, known)).await {
-            Ok(current) => drop(id.send_replace(current)),
-            Err(error) => tracing::debug!(%error, "room run was not renewed"),
-        }
+impl Run {
+    /// The room's uid serves as the id until a run has started, as in a cluster with old hosts.
+    pub fn new(room_uid: String) -> Run {
+        Run { id: Mutex::new(room_uid), asked_at: Default::default() }
     }
-}
 
-/// Extends the current run and returns its id. Starts the run `proposed` if there is none.
-async fn renew(room: &Room, proposed: String) -> Result<String, ClientError> {
-    let entry = room.entry(KEY).await?.unwrap_or_default();
-    let id = id_in(&entry.value).unwrap_or(proposed);
-    let request = PutEntryRequest {
-        name: format!("{}/state/{KEY}", room.path()),
-        value: id.clone().into(),
-        ttl: Some(duration_of_ms(TTL_MS)),
-        condition: Some(EntryCondition { kind: Some(Kind::Revision(entry.revision)) }),
-        ..Default::default()
-    };
-    match room.call(request).await {
-        // Another gateway has just started or extended the run.
-        Err(error) if error.reason == Some(ErrorReason::ConditionFailed) => {
-            room.entry(KEY).await?.and_then(|entry| id_in(&entry.value)).ok_or(error)
-        }
-        written => written.map(|_| id),
+    pub fn id(&self) -> String {
+        self.id.lock().clone()
     }
-}
 
-fn id_in(value: &[u8]) -> Option<String> {
-    str::from_utf8(value).ok().filter(|id| !id.is_empty()).map(str::to_owned)
+    /// Learns the id of the active run, and starts one if there is none.
+    pub async fn join(&self, room: &Room) {
+        let mut asked_at = self.asked_at.lock().await;
+        if asked_at.is_some_and(|time| time.elapsed() < REUSED_FOR) {
+            return;
+        }
+        let request = StartRunRequest { parent: room.path(), cause: "participant".into(), ..Default::default() };
+        match timeout(START_TIMEOUT, Box::pin(room.call(request))).await {
+            Ok(Ok(started)) => *self.id.lock() = started.run.unwrap_or_default().id,
+            failure => tracing::debug!(?failure, "room run was not started"),
+        }
+        *asked_at = Some(Instant::now());
+    }
 }
