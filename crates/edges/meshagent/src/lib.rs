@@ -7,8 +7,11 @@
 //! 2. [`serve`] moves packets between the socket, [`wire`] and the [`outbox`].
 //! 3. [`requests`] runs each request as a task, with the handler that [`dispatch`] chooses.
 //!
+//! [`rest`] manages projects, [`login`] signs the command line in, and [`aliases`] finds a room by its name.
+//!
 //! To add a built-in toolkit, write a module like [`developer`] and add its row to the table in [`dispatch`].
 
+mod aliases;
 mod call;
 mod connection;
 mod content;
@@ -20,18 +23,25 @@ mod handshake;
 mod inputs;
 mod join;
 mod limits;
+mod livekit;
+mod login;
 mod messaging;
+mod models;
 mod outbox;
 mod participant_streams;
 mod queues;
+mod records;
 mod requests;
+mod rest;
 mod rooms;
 mod secrets;
 mod serve;
 mod storage;
 mod sync;
 mod toolkits;
+mod version;
 mod wire;
+mod workloads;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,6 +51,8 @@ use axum::routing::any;
 use conclave_edge::{Edge, HttpService, web};
 use http::StatusCode;
 
+pub use livekit::LiveKit;
+
 /// The path under which a gateway mounts this edge.
 pub const PATHS: [&str; 1] = ["/meshagent"];
 
@@ -49,11 +61,13 @@ pub const PATHS: [&str; 1] = ["/meshagent"];
 pub struct Options {
     /// Time after which an SDK's call fails if the tool has neither answered nor sent an event.
     pub tool_timeout: Duration,
+    /// The server for which `livekit.connect` signs tokens.
+    pub livekit: Option<LiveKit>,
 }
 
 impl Default for Options {
     fn default() -> Options {
-        Options { tool_timeout: Duration::from_secs(600) }
+        Options { tool_timeout: Duration::from_secs(600), livekit: None }
     }
 }
 
@@ -61,14 +75,20 @@ impl Default for Options {
 struct Shared {
     edge: Edge,
     options: Options,
+    models: HttpService,
     rooms: rooms::Rooms,
     sync: sync::Shared,
 }
 
-/// Returns the edge's HTTP service.
-pub fn service(edge: Edge, options: Options) -> HttpService {
-    let shared = Arc::new(Shared { edge, options, rooms: Default::default(), sync: Default::default() });
-    let not_found = (StatusCode::NOT_FOUND, "not found: MeshAgent's rooms are WebSockets at /meshagent/rooms/ROOM");
-    let router = Router::new().route("/meshagent/rooms/{*room}", any(handshake::answer)).fallback(not_found);
-    web::service(router.with_state(shared))
+/// Returns the edge's HTTP service. `models` is the service of the model proxy.
+pub fn service(edge: Edge, options: Options, models: HttpService) -> HttpService {
+    let shared = Arc::new(Shared { edge, options, models, rooms: Default::default(), sync: Default::default() });
+    let not_found = (StatusCode::NOT_FOUND, "not found: Conclave does not serve this part of MeshAgent's API");
+    let router = Router::new()
+        .route("/meshagent/rooms/{*room}", any(models::answer_in_room))
+        .route("/meshagent/openai/{*path}", any(models::answer))
+        .route("/meshagent/anthropic/{*path}", any(models::answer))
+        .route("/meshagent/files/{*path}", any(storage::api::answer))
+        .fallback(not_found);
+    web::service(router.merge(rest::routes()).with_state(shared))
 }

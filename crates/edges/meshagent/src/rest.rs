@@ -1,0 +1,87 @@
+//! MeshAgent's REST API, which manages projects. Its callers hold an API key or a [login]'s token.
+//!
+//! To add a resource, write a module like [`secrets`] and add its routes to [`RESOURCES`]. A handler gets a [`Request`]
+//! whose caller may manage the project, and returns JSON.
+
+mod api_keys;
+mod failure;
+mod projects;
+mod request;
+mod room_list;
+mod rooms;
+mod runs;
+mod secrets;
+mod tokens;
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::{self, RawPathParams, State};
+use axum::routing::{MethodFilter, get, on, post};
+use conclave_edge::{Body, web};
+use futures::future::BoxFuture;
+use http::{Response, StatusCode};
+use serde_json::{Value, json};
+
+use crate::{Shared, login};
+pub use failure::{Failure, Result};
+use request::Request;
+
+const GET: MethodFilter = MethodFilter::GET;
+const POST: MethodFilter = MethodFilter::POST;
+const PUT: MethodFilter = MethodFilter::PUT;
+const DELETE: MethodFilter = MethodFilter::DELETE;
+
+type Handler = for<'a> fn(&'a Request) -> BoxFuture<'a, Result<Value>>;
+/// A method, a path, the label of the metrics, and the handler. A path that starts with `/` lies below `/meshagent`,
+/// and any other below the project. Routes must use the same name for a parameter in the same place.
+type Route = (MethodFilter, &'static str, &'static str, Handler);
+
+const RESOURCES: &[&[Route]] =
+    &[projects::ROUTES, api_keys::ROUTES, tokens::ROUTES, rooms::ROUTES, runs::ROUTES, secrets::ROUTES];
+
+pub fn routes() -> Router<Arc<Shared>> {
+    let mut router = Router::new()
+        .route("/meshagent/config", get(config))
+        .route("/meshagent/oauth/authorize", on(GET.or(POST), login::authorize::answer))
+        .route("/meshagent/oauth/token", post(login::token::answer));
+    for &(method, path, name, handler) in RESOURCES.iter().copied().flatten() {
+        let parent = if path.starts_with('/') { "/meshagent" } else { "/meshagent/accounts/projects/{project}/" };
+        let answer = move |State(shared): State<Arc<Shared>>, parameters: RawPathParams, request: extract::Request| {
+            let operation = shared.edge.operation(name, request.headers());
+            operation.answer(Box::pin(run(handler, shared, parameters, request)))
+        };
+        router = router.route(&format!("{parent}{path}"), on(method, answer));
+    }
+    router
+}
+
+pub fn respond(result: Result<Value>) -> Response<Body> {
+    result.map_or_else(Failure::response, |value| web::json(StatusCode::OK, &value))
+}
+
+async fn run(
+    handler: Handler,
+    shared: Arc<Shared>,
+    parameters: RawPathParams,
+    request: extract::Request,
+) -> Response<Body> {
+    match Request::accept(shared, parameters, request).await {
+        Ok(request) => respond(handler(&request).await),
+        Err(failure) => failure.response(),
+    }
+}
+
+/// Tells the command line where the files API is. Needs no credential.
+async fn config(State(shared): State<Arc<Shared>>, request: extract::Request) -> Response<Body> {
+    let origin = web::base_url(&request.into_parts().0, shared.edge.tls());
+    web::json(StatusCode::OK, &json!({"domains": {"files": format!("{origin}/meshagent/files")}}))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn routes_do_not_overlap() {
+        assert!(super::routes().has_routes());
+    }
+}
