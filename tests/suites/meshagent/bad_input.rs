@@ -36,9 +36,9 @@ async fn refused_connections(fixture: &Fixture) -> Result<()> {
         (ROOM, for_room("other")?, "room grant for lab"),
         (ROOM, fixture.sign("ann", json!([]))?, "room grant for lab"),
         (ROOM, fixture.token(&"n".repeat(116), all_apis())?, "115 bytes"),
-        ("Lab", for_room("Lab")?, "a-z, 0-9"),
-        ("my%20room", for_room("my room")?, "a-z, 0-9"),
-        ("%E9%83%A8/x", for_room("部/x")?, "a-z, 0-9"),
+        (ROOM, for_room("Lab")?, "room grant for lab"),
+        ("my%0Aroom", for_room("my\nroom")?, "128 bytes"),
+        ("%E9%83%A8/x", for_room("部/x")?, "128 bytes"),
         ("missing", without_write, "room"),
     ] {
         let python = Socket::open(&address, &format!("{room}?token={token}&v=0.31.0"), &[]).await;

@@ -64,15 +64,29 @@ pub const MCP: Pins = Pins {
     folder: "tests/mesh",
     files: &["package.json", "package-lock.json", REQUIREMENTS],
 };
+/// Codex, Gemini CLI and the MCP conformance suite, for `cargo xtask agents`.
+pub const AGENTS: Pins = Pins {
+    name: "agents",
+    variable: "CONCLAVE_AGENTS",
+    folder: "tests/agents",
+    files: &["package.json", "package-lock.json"],
+};
 /// schemathesis, for the suite `http_api`.
 pub const OPENAPI: Pins =
     Pins { name: "openapi", variable: "CONCLAVE_OPENAPI", folder: "tests/openapi", files: &[REQUIREMENTS] };
-/// MeshAgent's SDK for TypeScript, and the newest and the oldest supported one for Python, for the `meshagent` suite.
+/// MeshAgent's SDK for TypeScript, and two releases each of its Python SDK and command line, for the `meshagent` suite.
 pub const MESHAGENT: Pins = Pins {
     name: "meshagent",
     variable: "CONCLAVE_MESHAGENT",
     folder: "tests/meshagent",
-    files: &["package.json", "package-lock.json", "newest.requirements.txt", "oldest.requirements.txt"],
+    files: &[
+        "package.json",
+        "package-lock.json",
+        "newest.requirements.txt",
+        "oldest.requirements.txt",
+        "cli.requirements.txt",
+        "newest-cli.requirements.txt",
+    ],
 };
 /// The linters and type checkers for Python, TypeScript and JavaScript.
 pub const LINTERS: Pins = Pins {

@@ -1,0 +1,79 @@
+//! Runs the acceptance kit `meshagent-cli`, and scenarios for the newest command line.
+
+use std::io::Write;
+use std::process::Stdio;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use conclave_tests::checkout;
+use conclave_tests::cluster::{Cluster, STABLE_LEADERS};
+use conclave_tests::node::{report_skipped, test_name};
+use conclave_tests::site::{Need, enclosed};
+use conclave_workload::patience::eventually;
+use tokio::process::Command;
+
+use super::fixture::{Fixture, ROOM};
+use super::sdk;
+
+/// The groups of the kit that Conclave passes, and the number of their scenarios.
+const GROUPS: &str = "project,keys,auth,rooms,room,secret,mcp,agents";
+const SCENARIOS: usize = 23;
+/// The port at which the kit plays the model providers. It is free, because the test has its own network.
+const MODEL_PORT: &str = "8099";
+const WITHIN: Duration = Duration::from_secs(400);
+
+#[test]
+fn kit_passes_and_the_newest_command_line_works() {
+    match sdk::folder() {
+        Ok(_) => enclosed(&[Need::Isolation], WITHIN, run_both),
+        Err(lack) => report_skipped(&test_name(), &lack),
+    }
+}
+
+async fn run_both() -> Result<()> {
+    let mut fixture = Box::pin(start()).await?;
+    let options = ["--only", GROUPS, "--without", "mailbot", "--model-port", MODEL_PORT];
+    // Both need the port of the login's callback, so they cannot run at the same time.
+    let kit = run(&fixture, "cli", "command_line.py", &options, SCENARIOS).await;
+    let newest = run(&fixture, "newest-cli", "newest_command_line.py", &[], 3).await;
+    let mut failures = [fixture.cluster.ended()?, fixture.cluster.panics()].concat();
+    failures.extend([kit, newest].into_iter().filter_map(Result::err).map(|error| format!("{error:#}")));
+    ensure!(failures.is_empty(), "{}\n{}", failures.join("\n"), fixture.cluster.last_lines(10));
+    Ok(())
+}
+
+async fn start() -> Result<Fixture> {
+    let anthropic = format!("http://127.0.0.1:{MODEL_PORT}");
+    let openai = format!("{anthropic}/v1");
+    let environment = [
+        STABLE_LEADERS,
+        ("CONCLAVE_GATEWAY_OUTGOING_ALLOW", "loopback"),
+        ("CONCLAVE_GATEWAY_OPENAI_URL", openai.as_str()),
+        ("CONCLAVE_GATEWAY_OPENAI_KEY", "dummy"),
+        ("CONCLAVE_GATEWAY_ANTHROPIC_URL", anthropic.as_str()),
+        ("CONCLAVE_GATEWAY_ANTHROPIC_KEY", "dummy"),
+    ];
+    let cluster = Cluster::start_with(1, 1, &environment).await?;
+    let client = cluster.client_with_room("native", ROOM).await?;
+    cluster.wait_for_latest_feature_level().await?;
+    let mut fixture = Fixture { cluster, client, key: String::new() };
+    let command = ["keys", "create", "--format", "meshagent", "--operator"];
+    fixture.key = eventually("a key", || async { fixture.manage(&command) }).await?;
+    Ok(fixture)
+}
+
+/// Runs a script of `tests/meshagent` in the virtual environment `packages`.
+async fn run(fixture: &Fixture, packages: &str, script: &str, options: &[&str], scenarios: usize) -> Result<()> {
+    let tests = checkout::root().join("tests");
+    let url = format!("{}/meshagent", fixture.cluster.address());
+    let mut command = Command::new(sdk::folder()?.join(packages).join("bin/python3"));
+    command.arg("-B").arg(tests.join("meshagent").join(script)).args(options);
+    command.args(["--url", &url, "--api-key", &fixture.key, "--timeout", "120"]);
+    command.env_clear().env("PYTHONPATH", tests.join("acceptance/meshagent-cli"));
+    let output = command.stdin(Stdio::null()).kill_on_drop(true).output().await.context("cannot start Python")?;
+    let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let expected = format!("{scenarios} passed, 0 failed");
+    ensure!(stdout.lines().last() == Some(&expected), "{script} must end with `{expected}`:\n{stdout}{stderr}");
+    // Writing directly bypasses the capture of a passing test's output.
+    Ok(writeln!(std::io::stderr(), "acceptance kit meshagent-cli, {script}: {expected}")?)
+}
