@@ -1,7 +1,7 @@
 //! Keeps keys, tokens and secrets out of the `Debug` output of the generated messages, and so out of logs.
 
 /// The public messages that carry a key, a token or the value of a secret.
-const MESSAGES: [&str; 10] = [
+const MESSAGES: [&str; 17] = [
     "CreateApiKeyResponse",
     "RotateApiKeyResponse",
     "CreateTokenResponse",
@@ -12,6 +12,13 @@ const MESSAGES: [&str; 10] = [
     "RedeemInviteRequest",
     "RedeemInviteResponse",
     "SignFileUrlResponse",
+    "CreateWebhookRequest",
+    "CreateWebhookResponse",
+    "UpdateWebhookRequest",
+    "CreateIncomingWebhookRequest",
+    "CreateIncomingWebhookResponse",
+    "UpdateIncomingWebhookRequest",
+    "SendRoomCallRequest",
 ];
 
 /// Returns the protobuf paths of the messages in `MESSAGES`. prost must not derive `Debug` for these messages.
