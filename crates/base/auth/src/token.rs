@@ -42,6 +42,15 @@ pub struct TokenKey {
     pub secret: Arc<[u8]>,
 }
 
+impl TokenKey {
+    /// Signs a JWT. Does not check the claims.
+    pub fn sign(&self, claims: &Value) -> String {
+        let header = Header { kid: Some(self.kid.clone()), ..Header::new(Algorithm::HS256) };
+        let secret = EncodingKey::from_secret(&self.secret);
+        jsonwebtoken::encode(&header, claims, &secret).expect("HS256 signs with any secret")
+    }
+}
+
 impl fmt::Debug for TokenKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("TokenKey").field("kid", &self.kid).field("project", &self.project).finish_non_exhaustive()

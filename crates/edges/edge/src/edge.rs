@@ -44,6 +44,7 @@ pub struct Environment {
     pub api: HttpService,
     /// Signs credentials that the gateway accepts.
     pub key: EdgeKey,
+    pub signer: crate::TokenSigner,
     /// Changes whenever a key or token may have been revoked.
     pub revocations: watch::Receiver<()>,
     /// Cancelled when the gateway begins to stop.

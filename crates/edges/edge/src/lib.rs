@@ -13,6 +13,7 @@
 mod actor;
 mod caller;
 mod edge;
+mod effects;
 pub mod files;
 pub mod jobs;
 mod metrics;
@@ -21,6 +22,7 @@ mod room;
 mod services;
 pub mod slots;
 mod system;
+mod tokens;
 mod transaction;
 pub mod web;
 
@@ -33,6 +35,7 @@ pub use metrics::{Operation, Outcome};
 pub use mirror::{Change, Mirror, Mirrors, Turn, View};
 pub use room::{Room, Stored, revision_of};
 pub use services::{ServiceContext, Services, refusal};
+pub use tokens::TokenSigner;
 pub use transaction::{Committed, Transaction, to_json};
 pub use web::{Body, HttpService};
 

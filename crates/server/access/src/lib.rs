@@ -19,5 +19,5 @@ mod verifier;
 
 pub use conclave_oidc::guard as provider_guard;
 pub use identity::{Credential, Identity};
-pub use signing_keys::{operator_token, signing_key_for_operator};
+pub use signing_keys::{operator_token, signing_key, signing_key_for_operator};
 pub use verifier::{Verified, Verifier};

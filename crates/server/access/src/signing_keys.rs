@@ -82,6 +82,13 @@ pub fn signing_key_for_operator(
     })
 }
 
+/// Returns the key `kid` if it signs participant tokens of `project`. It may have been revoked.
+pub fn signing_key(table: &ClusterTable, cluster_token: &ClusterToken, project: &str, kid: &str) -> Option<TokenKey> {
+    let root = RootKey::new(cluster_token.root_key(table));
+    let key = SigningKeys { table, root: &root, audience: None }.key(kid)?;
+    (kid != OPERATOR_TOKEN_KID && key.project.as_str() == project).then_some(key)
+}
+
 pub(crate) fn check_project_exists(table: &ClusterTable, project: &ProjectId) -> Result<(), ApiError> {
     match table.projects.contains(project) {
         true => Ok(()),

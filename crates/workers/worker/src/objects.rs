@@ -1,10 +1,10 @@
 //! Deletes content from the object store after a room has released it.
 
 use std::future::ready;
+use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_client::ClientError;
-use futures::TryFutureExt;
 
 use crate::{Dispatch, Event, Job, JobKind, Next, Worker};
 
@@ -20,7 +20,14 @@ pub fn delete_with<F>(worker: &mut Worker, delete: impl Fn(String) -> F + Send +
 where
     F: Future<Output = Result<(), ClientError>> + Send + 'static,
 {
-    worker.handle(KIND, move |attempt| delete(attempt.job.key).map_ok(|()| Next::Done));
+    let delete = Arc::new(delete);
+    worker.handle(KIND, move |attempt| {
+        let delete = delete.clone();
+        async move {
+            attempt.edge.require_effects().await?;
+            delete(attempt.job.key).await.map(|()| Next::Done)
+        }
+    });
 }
 
 fn deletion(event: &Event, grace: Duration) -> Option<Dispatch> {

@@ -60,6 +60,7 @@ fn room() -> Room {
         network: Network::Other(Arc::new(Unreachable)),
         api: web::service(axum::Router::new()),
         key: EdgeKey::new([1; 32]),
+        signer: Arc::new(|_: &str, _: &str, _: &serde_json::Value| None),
         revocations: watch::channel(()).1,
         closing: Default::default(),
         tls: false,
