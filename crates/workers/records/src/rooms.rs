@@ -1,0 +1,43 @@
+//! Ties records to one life of their room: a later room with the same name inherits nothing.
+
+use conclave_edge::Actor;
+use conclave_proto::v1::{ErrorReason, GetRoomRequest, Room, StartRunRequest};
+use conclave_worker::{Dispatch, Event, Job, Worker};
+
+use crate::Result;
+
+pub const DELETED: &str = "room.deleted";
+
+/// Reads the room that has this name now.
+pub async fn get(actor: &Actor, room: &str) -> Result<Room> {
+    let request = GetRoomRequest { name: format!("rooms/{room}"), ..Default::default() };
+    Ok(Box::pin(actor.call(request)).await?.room.unwrap_or_default())
+}
+
+/// Returns the room with this name and uid, unless it was deleted.
+pub async fn find(actor: &Actor, room: &str, uid: &str) -> Result<Option<Room>> {
+    match get(actor, room).await {
+        Err(error) if error.reason == Some(ErrorReason::RoomNotFound) => Ok(None),
+        found => Ok(Some(found?).filter(|room| room.uid == uid)),
+    }
+}
+
+/// Starts or prolongs the room's run, so that its services take the new work.
+pub async fn wake(actor: &Actor, room: &str, cause: &str) -> Result<()> {
+    let request = StartRunRequest { parent: format!("rooms/{room}"), cause: cause.into(), ..Default::default() };
+    match Box::pin(actor.call(request)).await {
+        Err(error) if error.reason == Some(ErrorReason::RoomNotFound) => Ok(()),
+        started => started.map(drop),
+    }
+}
+
+/// Sends a job of this kind for each deleted room. Its key is `rooms/{room}`, and its payload the room's uid.
+pub fn send_job_on_deletion(worker: &mut Worker, kind: &'static str) {
+    let dispatch = move |event: &Event| Dispatch {
+        cause: event.id.clone(),
+        job: Job::new(kind, &event.project, &format!("rooms/{}", event.room), &event.room_uid),
+    };
+    worker.listen(move |_, events| {
+        std::future::ready(Ok(events.iter().filter(|event| event.kind == DELETED).map(dispatch).collect()))
+    });
+}
