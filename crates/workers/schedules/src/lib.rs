@@ -1,0 +1,17 @@
+//! Schedules, which send items to queues at chosen times. This crate is only a client of `conclave.v1`.
+//!
+//! A [`timetable`] computes the times, and [`records`] defines what is stored. Gateways serve the [`service`], which
+//! checks [`settings`]. A worker does each [`run`], and a [`watermark`] keeps it from sending an item twice.
+
+mod timetable;
+
+mod records;
+
+mod service;
+mod settings;
+
+mod run;
+mod watermark;
+
+pub use run::add_jobs;
+pub use service::add_methods;
