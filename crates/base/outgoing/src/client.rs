@@ -84,6 +84,15 @@ impl Outgoing {
         Outgoing { rule: None, proxies, tls: OnceCell::new(), requests: Semaphore::new(MAX_REQUESTS) }
     }
 
+    /// Fails if a URL is malformed, or has a forbidden IP address as its host. Resolves no name.
+    pub fn check(&self, url: &Uri) -> Result<(), OutgoingError> {
+        let (host, _) = host_and_port(url).ok_or(OutgoingError::UrlInvalid)?;
+        match (&self.rule, host.parse()) {
+            (Some(rule), Ok(ip)) if !rule.allows(ip) => Err(OutgoingError::AddressRefused { host: host.into() }),
+            _ => Ok(()),
+        }
+    }
+
     /// Sends a request within the default [`Bounds`]. Returns the response whatever its status is.
     pub async fn send(&self, request: Request<Bytes>) -> Result<Response<Bytes>, OutgoingError> {
         self.send_within(request, Bounds::default()).await

@@ -1,0 +1,143 @@
+//! Handlers of `IncomingWebhookService`. Gateways [`receive`] the requests, and [`verify`] them.
+//!
+//! The entries of a project's system room `incoming-webhooks` must survive upgrades:
+//!
+//! ```text
+//! rooms/{room}/incomingWebhooks/{id}  IncomingWebhook
+//! seen/{hash}                         empty, with a time to live; marks an event that is in its queue
+//! ```
+
+pub mod receive;
+mod verify;
+
+use std::time::Duration;
+
+use conclave_edge::{Edge, ServiceContext, Services, Transaction};
+use conclave_proto::v1::incoming_webhook_settings::Sender;
+use conclave_proto::v1::{self, IncomingWebhook, IncomingWebhookSettings};
+use conclave_records::fields::{changes, check_labels, check_queue, invalid, time_of, unknown_path};
+use conclave_records::{Collection, Name, Result, Store, rooms};
+use conclave_types::limits::MAX_SECRETS;
+use conclave_worker::{Attempt, JobKind, Next, Worker, now_ms};
+use uuid::Uuid;
+
+use crate::SERVICE;
+use crate::secrets::{self, Form};
+
+static INCOMING: Collection = Collection {
+    segment: "incomingWebhooks",
+    purpose: "incoming-webhooks",
+    noun: "incoming webhook",
+    limit: MAX_SECRETS as u64,
+};
+const CLEAN: JobKind = JobKind { name: "incoming-webhook-cleanup", concurrency: 32, timeout: Duration::from_secs(600) };
+
+pub fn add_methods(services: &mut Services) {
+    services.add(SERVICE, create);
+    services.add(SERVICE, get);
+    services.add(SERVICE, list);
+    services.add(SERVICE, update);
+    services.add(SERVICE, delete);
+}
+
+pub fn add_jobs(worker: &mut Worker) {
+    rooms::send_job_on_deletion(worker, CLEAN.name);
+    worker.handle(CLEAN, clean);
+}
+
+async fn create(
+    ctx: ServiceContext,
+    request: v1::CreateIncomingWebhookRequest,
+) -> Result<v1::CreateIncomingWebhookResponse> {
+    let Name { room, id } = INCOMING.parse(&request.name)?;
+    let settings = request.settings.unwrap_or_default();
+    let secret = secrets::choose(request.secret, check(&ctx, &settings)?)?;
+    let webhook = IncomingWebhook {
+        name: request.name.clone(),
+        uid: Uuid::new_v4().to_string(),
+        room_uid: rooms::get(&ctx.actor(), room).await?.uid,
+        create_time: Some(time_of(now_ms())),
+        settings: Some(settings),
+        path: format!("/hooks/{}/{room}/{id}", ctx.project()),
+    };
+    let store = open(&ctx.edge, ctx.project());
+    store.create(&webhook.name, &webhook, Transaction::default()).await?;
+    secrets::put(&store.room, &webhook.uid, &secret).await?;
+    Ok(v1::CreateIncomingWebhookResponse { incoming_webhook: Some(webhook), secret })
+}
+
+async fn get(ctx: ServiceContext, request: v1::GetIncomingWebhookRequest) -> Result<v1::GetIncomingWebhookResponse> {
+    let webhook = open(&ctx.edge, ctx.project()).find(&request.name).await?.value;
+    Ok(v1::GetIncomingWebhookResponse { incoming_webhook: Some(webhook) })
+}
+
+async fn list(
+    ctx: ServiceContext,
+    request: v1::ListIncomingWebhooksRequest,
+) -> Result<v1::ListIncomingWebhooksResponse> {
+    let store = open(&ctx.edge, ctx.project());
+    let (webhooks, next_page_token) = store.list(&request.parent, request.page_size, request.page_token).await?;
+    Ok(v1::ListIncomingWebhooksResponse { incoming_webhooks: webhooks, next_page_token })
+}
+
+async fn update(
+    ctx: ServiceContext,
+    request: v1::UpdateIncomingWebhookRequest,
+) -> Result<v1::UpdateIncomingWebhookResponse> {
+    let (new, paths) = changes(request.settings, request.update_mask)?;
+    let change = |webhook: &mut IncomingWebhook, _: &mut Transaction| -> Result<()> {
+        let settings = webhook.settings.get_or_insert_default();
+        for path in &paths {
+            match path.as_str() {
+                "queue" => settings.queue.clone_from(&new.queue),
+                "paused" => settings.paused = new.paused,
+                "annotations" => settings.annotations.clone_from(&new.annotations),
+                other => return Err(unknown_path(other)),
+            }
+        }
+        secrets::check(&request.secret, check(&ctx, settings)?)
+    };
+    let store = open(&ctx.edge, ctx.project());
+    let webhook = store.change(&request.name, store.find(&request.name).await?, &change).await?;
+    secrets::put(&store.room, &webhook.uid, &request.secret).await?;
+    Ok(v1::UpdateIncomingWebhookResponse { incoming_webhook: Some(webhook) })
+}
+
+async fn delete(
+    ctx: ServiceContext,
+    request: v1::DeleteIncomingWebhookRequest,
+) -> Result<v1::DeleteIncomingWebhookResponse> {
+    let store = open(&ctx.edge, ctx.project());
+    remove(&store, &store.find(&request.name).await?.value).await?;
+    Ok(v1::DeleteIncomingWebhookResponse {})
+}
+
+async fn clean(Attempt { edge, job, .. }: Attempt) -> Result<Next> {
+    let room_uid: String = job.input()?;
+    let store = open(&edge, &job.project);
+    for webhook in store.select(&job.key, |webhook| (webhook.room_uid == room_uid).then_some(webhook)).await? {
+        remove(&store, &webhook).await?;
+    }
+    Ok(Next::Done)
+}
+
+async fn remove(store: &Store<IncomingWebhook>, webhook: &IncomingWebhook) -> Result<()> {
+    secrets::delete(&store.room, &webhook.uid).await?;
+    let plan = |current: &IncomingWebhook| (current.uid == webhook.uid).then(Transaction::default);
+    store.delete(&webhook.name, &plan).await
+}
+
+/// Checks the settings, and returns the form of their sender's secrets.
+fn check(ctx: &ServiceContext, settings: &IncomingWebhookSettings) -> Result<Form> {
+    check_queue(ctx, &settings.queue)?;
+    check_labels("settings.annotations", &settings.annotations)?;
+    match settings.sender() {
+        Sender::Unspecified => Err(invalid("settings.sender", "must be STANDARD, GITHUB, STRIPE, SLACK or BEARER")),
+        Sender::Standard => Ok(Form::Standard),
+        Sender::Github | Sender::Stripe | Sender::Slack | Sender::Bearer => Ok(Form::Text),
+    }
+}
+
+fn open(edge: &Edge, project: &str) -> Store<IncomingWebhook> {
+    Store::open(edge, project, &INCOMING)
+}

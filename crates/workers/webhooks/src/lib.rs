@@ -1,0 +1,32 @@
+//! Webhooks in both directions. This crate is only a client of `conclave.v1`.
+//!
+//! [`outgoing`] posts the events of rooms to web servers, and [`incoming`] sends requests to queues. Both keep
+//! [`secrets`], and know the signatures of [`standard`] webhooks.
+
+mod outgoing;
+
+mod incoming;
+
+mod secrets;
+mod standard;
+
+use conclave_edge::Services;
+use conclave_worker::Worker;
+
+pub use incoming::receive::{PATHS, service};
+pub use outgoing::deliver::Options;
+
+/// The name of both services in the scope `manage`.
+const SERVICE: &str = "webhooks";
+
+/// Serves `WebhookService` and `IncomingWebhookService`.
+pub fn add_methods(services: &mut Services) {
+    outgoing::service::add_methods(services);
+    incoming::add_methods(services);
+}
+
+/// Lets the worker deliver events, and delete the webhooks of deleted rooms.
+pub fn add_jobs(worker: &mut Worker, options: Options) {
+    outgoing::add_jobs(worker, options);
+    incoming::add_jobs(worker);
+}

@@ -1,0 +1,91 @@
+//! Outgoing webhooks: turns [`events`] into jobs that [`deliver`] them, each with one [`post`].
+//!
+//! The entries of a project's system room `webhooks` must survive upgrades:
+//!
+//! ```text
+//! rooms/{room}/webhooks/{id}    Webhook
+//! deliveries/{uid}/{delivery}   WebhookDelivery, with a time to live; the newest event sorts first
+//! ```
+
+pub mod deliver;
+mod events;
+mod meshagent;
+mod post;
+mod room_call;
+pub mod service;
+
+use std::collections::BTreeMap;
+use std::future::ready;
+use std::sync::Arc;
+use std::time::Duration;
+
+use conclave_edge::{Edge, Transaction};
+use conclave_proto::v1::Webhook;
+use conclave_records::{Collection, Result, Store, rooms};
+use conclave_worker::{Attempt, Dispatch, Event, Job, JobKind, Next, Worker};
+
+use crate::secrets;
+use deliver::{DELIVER, FAILURE_RETENTION, Input, Options, RETRY};
+
+static WEBHOOKS: Collection = Collection { segment: "webhooks", purpose: "webhooks", noun: "webhook", limit: 100 };
+const CLEAN: JobKind = JobKind { name: "webhook-cleanup", concurrency: 8, timeout: Duration::from_secs(60) };
+
+pub fn add_jobs(worker: &mut Worker, options: Options) {
+    let options = Arc::new(options);
+    worker.listen(listen);
+    worker.handle(DELIVER, move |attempt| deliver::attempt(attempt, options.clone()));
+    worker.handle(RETRY, |attempt| ready(Ok(Next::Job(deliver::in_lane(attempt.job)))));
+    worker.handle(CLEAN, clean);
+}
+
+fn open(edge: &Edge, project: &str) -> Store<Webhook> {
+    Store::open(edge, project, &WEBHOOKS)
+}
+
+fn deliveries_prefix(uid: &str) -> String {
+    format!("deliveries/{uid}/")
+}
+
+/// Reads the webhooks once for each project in the batch. A cache would lose the first events of a new webhook.
+async fn listen(edge: Edge, batch: Arc<[Event]>) -> Result<Vec<Dispatch>> {
+    let mut projects = BTreeMap::<String, Vec<Webhook>>::new();
+    let mut dispatches = Vec::new();
+    for event in batch.iter() {
+        if !events::TYPES.contains(&event.kind.as_str()) {
+            continue;
+        }
+        if !projects.contains_key(&event.project) {
+            let webhooks = open(&edge, &event.project).select("rooms/-", Some).await?;
+            projects.insert(event.project.clone(), webhooks);
+        }
+        let jobs = projects[&event.project].iter().flat_map(|webhook| jobs(webhook, event));
+        dispatches.extend(jobs.map(|job| Dispatch { cause: event.id.clone(), job }));
+    }
+    Ok(dispatches)
+}
+
+fn jobs(webhook: &Webhook, event: &Event) -> Vec<Job> {
+    let mut jobs = Vec::new();
+    if events::is_wanted(webhook, event) {
+        jobs.push(Input::new(webhook, event.clone(), 0).job());
+    }
+    if event.kind == rooms::DELETED && event.room_uid == webhook.room_uid {
+        // The webhook stays until the room's last events have had their retries.
+        let due_ms = event.time_ms + FAILURE_RETENTION.as_millis() as u64;
+        jobs.push(Job::new(CLEAN.name, &event.project, &webhook.name, &webhook.uid).due_at(due_ms));
+    }
+    jobs
+}
+
+async fn clean(Attempt { edge, job, .. }: Attempt) -> Result<Next> {
+    let store = open(&edge, &job.project);
+    if store.get(&job.key).await?.is_some() {
+        remove(&store, &job.key, &job.input::<String>()?).await?;
+    }
+    Ok(Next::Done)
+}
+
+async fn remove(store: &Store<Webhook>, name: &str, uid: &str) -> Result<()> {
+    secrets::delete(&store.room, uid).await?;
+    store.delete(name, &|webhook: &Webhook| (webhook.uid == uid).then(Transaction::default)).await
+}

@@ -1,0 +1,191 @@
+//! Makes one attempt at a delivery, records it, and plans the next.
+//!
+//! Each webhook has a few *lanes*: keys of ordered jobs, of which one runs at a time. Retries wait as delayed jobs, and
+//! then return to their lane. A receiver that hangs thus holds at most [`LANES`] jobs of all workers.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use conclave_edge::{Edge, Transaction};
+use conclave_proto::v1::webhook_delivery::State;
+use conclave_proto::v1::{ErrorReason, Webhook, WebhookAttempt, WebhookDelivery};
+use conclave_records::fields::{ms_of, time_of};
+use conclave_records::{Result, Store, Versioned, put, rooms};
+use conclave_worker::{Attempt, Event, Job, JobKind, Next, now_ms};
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::post::{Answer, Format, Post};
+use super::{deliveries_prefix, events, meshagent};
+use crate::secrets;
+
+pub const DELIVER: JobKind =
+    JobKind { name: "webhook-delivery", concurrency: 2_048, timeout: Duration::from_secs(180) };
+pub const RETRY: JobKind = JobKind { name: "webhook-retry", concurrency: 128, timeout: Duration::from_secs(10) };
+pub const FAILURE_RETENTION: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+const SUCCESS_RETENTION: Duration = Duration::from_secs(24 * 60 * 60);
+const LANES: u64 = 4;
+const KEPT_ATTEMPTS: usize = 20;
+const MAX_RETRY_AFTER: Duration = Duration::from_secs(60 * 60);
+/// Time without a success after which a webhook is paused, so that its backlog does not grow for ever.
+const MAX_FAILING_MS: u64 = 3 * 24 * 60 * 60 * 1_000;
+/// The status with which a receiver asks for no more events.
+const GONE: u32 = 410;
+
+/// The settings of a worker's deliveries.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Options {
+    /// Time in which a receiver must answer; at most 2 minutes.
+    pub timeout: Duration,
+    /// The pause before each retry; each at most a day.
+    pub retries: Vec<Duration>,
+}
+
+/// The payload of a delivery's job.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Input {
+    webhook: String,
+    uid: String,
+    event: Event,
+    /// The job counts only while the delivery has this `attempt_count`, so two jobs never both have a successor.
+    attempt_count: u32,
+    /// Number of retries that this series of attempts has used.
+    retries: usize,
+}
+
+impl Input {
+    /// Begins a series of attempts.
+    pub fn new(webhook: &Webhook, event: Event, attempt_count: u32) -> Input {
+        Input { webhook: webhook.name.clone(), uid: webhook.uid.clone(), event, attempt_count, retries: 0 }
+    }
+
+    /// Returns the job. The events of one file share a lane, and so do a room's other events.
+    pub fn job(&self) -> Job {
+        let path = self.event.data.get("path").map_or("", String::as_str);
+        let lane = xxh3_64(format!("{}/{path}", self.event.room).as_bytes()) % LANES;
+        in_lane(Job::new(DELIVER.name, &self.event.project, &format!("{}/{lane}", self.uid), self))
+    }
+
+    /// Returns the key of the delivery's record.
+    pub fn key(&self) -> String {
+        deliveries_prefix(&self.uid) + &events::delivery_id(&self.event)
+    }
+}
+
+pub fn in_lane(job: Job) -> Job {
+    Job { kind: DELIVER.name.into(), ordered: true, due_ms: 0, ..job }
+}
+
+pub async fn attempt(Attempt { edge, job, .. }: Attempt, options: Arc<Options>) -> Result<Next> {
+    let input: Input = job.input()?;
+    let store = super::open(&edge, &job.project);
+    let key = input.key();
+    let (webhook, delivery) = tokio::try_join!(store.get(&input.webhook), store.read::<WebhookDelivery>(&key))?;
+    let Some(webhook) = webhook.filter(|webhook| webhook.value.uid == input.uid) else { return Ok(Next::Done) };
+    let delivery = delivery.unwrap_or_default();
+    // The record can have expired during a long outage.
+    if delivery.revision != 0 && delivery.value.attempt_count != input.attempt_count {
+        return Ok(Next::Done);
+    }
+    let answer = Box::pin(send(&edge, &store, &webhook.value, &input.event, options.timeout)).await?;
+    let note = |webhook: &mut Webhook, _: &mut Transaction| -> Result<()> {
+        if webhook.uid == input.uid {
+            note_health(webhook, &answer.attempt, now_ms());
+        }
+        Ok(())
+    };
+    let is_paused = store.change(&input.webhook, webhook, &note).await?.settings.unwrap_or_default().paused;
+    let pause = options.retries.get(input.retries).copied().filter(|_| !is_paused);
+    match store.commit(record(&input, delivery, &answer, pause)).await {
+        // A lack of space for the record must not repeat the request.
+        Err(error) if error.reason == Some(ErrorReason::StateFull) && answer.attempt.error.is_empty() => Ok(Next::Done),
+        // After a conflict, the job of the other writer carries on.
+        committed => committed.map(|_| Next::Done),
+    }
+}
+
+async fn send(
+    edge: &Edge,
+    store: &Store<Webhook>,
+    webhook: &Webhook,
+    event: &Event,
+    limit: Duration,
+) -> Result<Answer> {
+    let Some(settings) = webhook.settings.as_ref().filter(|settings| !settings.paused) else {
+        return Ok(Answer::failure("the webhook is paused: resume it, and redeliver the event"));
+    };
+    let secret = secrets::get(&store.room, &webhook.uid).await?;
+    if secret.is_none() {
+        return Ok(Answer::failure(secrets::MISSING));
+    }
+    let (format, body) = match &settings.meshagent {
+        None => (Format::Standard, events::body(event)),
+        Some(format) => {
+            let room = rooms::find(&edge.own_actor(&event.project), &event.room, &event.room_uid).await?;
+            (Format::MeshAgent, meshagent::body(format, event, meshagent::room_name(room.as_ref(), &event.room)))
+        }
+    };
+    Post { url: settings.url.clone(), id: events::delivery_id(event), body, format, secret }.send(edge, limit).await
+}
+
+/// Notes whether a webhook is failing, and pauses it if its receiver is gone.
+fn note_health(webhook: &mut Webhook, attempt: &WebhookAttempt, now: u64) {
+    let settings = webhook.settings.get_or_insert_default();
+    if attempt.error.is_empty() {
+        webhook.failing_since_time = None;
+    } else if !settings.paused {
+        let since = ms_of(webhook.failing_since_time).unwrap_or(now);
+        webhook.failing_since_time = Some(time_of(since));
+        settings.paused = attempt.status == GONE || now > since + MAX_FAILING_MS;
+    }
+}
+
+/// Returns the commit that records an attempt. After a failure it also sends the retry, if there is a `pause`.
+fn record(input: &Input, current: Versioned<WebhookDelivery>, answer: &Answer, pause: Option<Duration>) -> Transaction {
+    let mut attempts = current.value.attempts;
+    attempts.push(answer.attempt.clone());
+    let mut delivery = WebhookDelivery {
+        name: format!("{}/deliveries/{}", input.webhook, events::delivery_id(&input.event)),
+        event: Some(events::to_message(input.event.clone())),
+        state: State::Failed.into(),
+        attempt_count: input.attempt_count + 1,
+        attempts: attempts.split_off(attempts.len().saturating_sub(KEPT_ATTEMPTS)),
+        next_attempt_time: None,
+    };
+    let mut transaction = Transaction::default();
+    if answer.attempt.error.is_empty() {
+        delivery.set_state(State::Succeeded);
+    } else if let Some(pause) = pause {
+        let pause_ms = pause.max(answer.retry_after.min(MAX_RETRY_AFTER)).as_millis() as u64;
+        // Up to a tenth more spreads the retries of events that failed together.
+        let due_ms = now_ms() + pause_ms + xxh3_64(delivery.name.as_bytes()) % (pause_ms / 10 + 1);
+        delivery.set_state(State::Pending);
+        delivery.next_attempt_time = Some(time_of(due_ms));
+        let next = Input { attempt_count: delivery.attempt_count, retries: input.retries + 1, ..input.clone() };
+        transaction.send_job(Job { kind: RETRY.name.into(), ordered: false, due_ms, ..next.job() });
+    }
+    let retention = if delivery.state() == State::Succeeded { SUCCESS_RETENTION } else { FAILURE_RETENTION };
+    transaction.require(&input.key(), current.revision);
+    put(&mut transaction, &input.key(), &delivery, Some(retention));
+    transaction
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn webhook_is_paused_by_410_or_by_three_days_without_a_success() {
+        let is_paused_after = |answers: &[(u32, u64)]| {
+            let mut webhook = Webhook::default();
+            for &(status, now) in answers {
+                let error = if status == 200 { String::new() } else { "no".into() };
+                note_health(&mut webhook, &WebhookAttempt { status, error, ..Default::default() }, now);
+            }
+            webhook.settings.unwrap().paused
+        };
+        assert!(is_paused_after(&[(GONE, 0)]));
+        assert!(is_paused_after(&[(500, 0), (0, MAX_FAILING_MS + 1)]));
+        assert!(!is_paused_after(&[(500, 0), (200, 1), (0, MAX_FAILING_MS + 1)]));
+    }
+}

@@ -1,0 +1,164 @@
+//! Handlers of `WebhookService`.
+
+use conclave_edge::{ServiceContext, Services, Transaction, refusal};
+use conclave_proto::status::ApiError;
+use conclave_proto::v1::webhook_delivery::State;
+use conclave_proto::v1::{self, ErrorReason, Webhook, WebhookDelivery, WebhookSettings};
+use conclave_records::fields::{changes, check_labels, check_size, invalid, time_of, unknown_path};
+use conclave_records::{ALL_ROOMS, Result, Store, Versioned, put, rooms};
+use conclave_worker::now_ms;
+use serde_json::{Map, Value};
+use uuid::Uuid;
+
+use super::deliver::{FAILURE_RETENTION, Input};
+use super::post::{MAX_URL_BYTES, check_url};
+use super::{WEBHOOKS, deliveries_prefix, events, open, remove, room_call};
+use crate::SERVICE;
+use crate::secrets::{self, Form};
+
+const MAX_ACTION_BYTES: usize = 256;
+const MAX_EXTRA_DATA_BYTES: usize = 4 << 10;
+
+pub fn add_methods(services: &mut Services) {
+    services.add(SERVICE, create);
+    services.add(SERVICE, get);
+    services.add(SERVICE, list);
+    services.add(SERVICE, update);
+    services.add(SERVICE, delete);
+    services.add(SERVICE, list_deliveries);
+    services.add(SERVICE, get_delivery);
+    services.add(SERVICE, redeliver);
+    room_call::add_method(services);
+}
+
+/// Parses a field that holds a JSON object or nothing.
+pub fn json_object(field: &str, limit_bytes: usize, text: &str) -> Result<Map<String, Value>> {
+    check_size(field, limit_bytes, text.len())?;
+    serde_json::from_str(if text.is_empty() { "{}" } else { text }).map_err(|_| invalid(field, "must be a JSON object"))
+}
+
+async fn create(ctx: ServiceContext, request: v1::CreateWebhookRequest) -> Result<v1::CreateWebhookResponse> {
+    let room = WEBHOOKS.parse(&request.name)?.room;
+    let settings = request.settings.unwrap_or_default();
+    check_url(&ctx.edge, "settings.url", &settings.url)?;
+    check(&settings)?;
+    let secret = secrets::choose(request.secret, secret_form(&settings))?;
+    let room_uid = if room == ALL_ROOMS { String::new() } else { rooms::get(&ctx.actor(), room).await?.uid };
+    let webhook = Webhook {
+        name: request.name,
+        uid: Uuid::new_v4().to_string(),
+        room_uid,
+        create_time: Some(time_of(now_ms())),
+        settings: Some(settings),
+        failing_since_time: None,
+    };
+    let store = open(&ctx.edge, ctx.project());
+    store.create(&webhook.name, &webhook, Transaction::default()).await?;
+    secrets::put(&store.room, &webhook.uid, &secret).await?;
+    Ok(v1::CreateWebhookResponse { webhook: Some(webhook), secret })
+}
+
+async fn get(ctx: ServiceContext, request: v1::GetWebhookRequest) -> Result<v1::GetWebhookResponse> {
+    Ok(v1::GetWebhookResponse { webhook: Some(open(&ctx.edge, ctx.project()).find(&request.name).await?.value) })
+}
+
+async fn list(ctx: ServiceContext, request: v1::ListWebhooksRequest) -> Result<v1::ListWebhooksResponse> {
+    let store = open(&ctx.edge, ctx.project());
+    let (webhooks, next_page_token) = store.list(&request.parent, request.page_size, request.page_token).await?;
+    Ok(v1::ListWebhooksResponse { webhooks, next_page_token })
+}
+
+async fn update(ctx: ServiceContext, request: v1::UpdateWebhookRequest) -> Result<v1::UpdateWebhookResponse> {
+    let (new, paths) = changes(request.settings, request.update_mask)?;
+    let change = |webhook: &mut Webhook, _: &mut Transaction| -> Result<()> {
+        let settings = webhook.settings.get_or_insert_default();
+        for path in &paths {
+            match path.as_str() {
+                "url" => {
+                    check_url(&ctx.edge, "settings.url", &new.url)?;
+                    settings.url.clone_from(&new.url);
+                }
+                "events" => settings.events.clone_from(&new.events),
+                "paused" => settings.paused = new.paused,
+                "annotations" => settings.annotations.clone_from(&new.annotations),
+                "meshagent" if settings.meshagent.is_some() == new.meshagent.is_some() => {
+                    settings.meshagent.clone_from(&new.meshagent);
+                }
+                other => return Err(unknown_path(other)),
+            }
+        }
+        webhook.failing_since_time = None;
+        secrets::check(&request.secret, secret_form(settings))?;
+        check(settings)
+    };
+    let store = open(&ctx.edge, ctx.project());
+    let webhook = store.change(&request.name, store.find(&request.name).await?, &change).await?;
+    secrets::put(&store.room, &webhook.uid, &request.secret).await?;
+    Ok(v1::UpdateWebhookResponse { webhook: Some(webhook) })
+}
+
+async fn delete(ctx: ServiceContext, request: v1::DeleteWebhookRequest) -> Result<v1::DeleteWebhookResponse> {
+    let store = open(&ctx.edge, ctx.project());
+    remove(&store, &request.name, &store.find(&request.name).await?.value.uid).await?;
+    Ok(v1::DeleteWebhookResponse {})
+}
+
+async fn list_deliveries(
+    ctx: ServiceContext,
+    request: v1::ListWebhookDeliveriesRequest,
+) -> Result<v1::ListWebhookDeliveriesResponse> {
+    let store = open(&ctx.edge, ctx.project());
+    let prefix = deliveries_prefix(&store.find(&request.parent).await?.value.uid);
+    let (deliveries, next_page_token) = store.read_page(prefix, request.page_size, request.page_token).await?;
+    Ok(v1::ListWebhookDeliveriesResponse { deliveries, next_page_token })
+}
+
+async fn get_delivery(
+    ctx: ServiceContext,
+    request: v1::GetWebhookDeliveryRequest,
+) -> Result<v1::GetWebhookDeliveryResponse> {
+    let (_, delivery) = find_delivery(&open(&ctx.edge, ctx.project()), &request.name).await?;
+    Ok(v1::GetWebhookDeliveryResponse { delivery: Some(delivery.value) })
+}
+
+async fn redeliver(ctx: ServiceContext, request: v1::RedeliverWebhookRequest) -> Result<v1::RedeliverWebhookResponse> {
+    let store = open(&ctx.edge, ctx.project());
+    let (webhook, Versioned { value: mut delivery, revision }) = find_delivery(&store, &request.name).await?;
+    let event = events::from_message(delivery.event.clone().unwrap_or_default());
+    let input = Input::new(&webhook, event, delivery.attempt_count);
+    delivery.set_state(State::Pending);
+    delivery.next_attempt_time = Some(time_of(now_ms()));
+    let mut transaction = Transaction::default();
+    transaction.require(&input.key(), revision);
+    put(&mut transaction, &input.key(), &delivery, Some(FAILURE_RETENTION));
+    transaction.send_job(input.job());
+    if !store.commit(transaction).await? {
+        return Err(refusal(ApiError::new(
+            ErrorReason::ConditionFailed,
+            "the delivery has just changed: read it again",
+        )));
+    }
+    Ok(v1::RedeliverWebhookResponse { delivery: Some(delivery) })
+}
+
+async fn find_delivery(store: &Store<Webhook>, name: &str) -> Result<(Webhook, Versioned<WebhookDelivery>)> {
+    let rule = "must be rooms/{room}/webhooks/{webhook}/deliveries/{delivery}";
+    let (parent, id) = name.rsplit_once("/deliveries/").ok_or_else(|| invalid("name", rule))?;
+    let webhook = store.find(parent).await?.value;
+    let delivery = store.read(&(deliveries_prefix(&webhook.uid) + id)).await?;
+    let missing = ApiError::new(ErrorReason::RecordNotFound, "the delivery was not found: list the deliveries");
+    Ok((webhook, delivery.ok_or_else(|| refusal(missing))?))
+}
+
+fn check(settings: &WebhookSettings) -> Result<()> {
+    events::check_patterns(settings)?;
+    check_labels("settings.annotations", &settings.annotations)?;
+    let Some(format) = &settings.meshagent else { return Ok(()) };
+    check_size("settings.meshagent.rooms_url", MAX_URL_BYTES, format.rooms_url.len())?;
+    check_size("settings.meshagent.action", MAX_ACTION_BYTES, format.action.len())?;
+    json_object("settings.meshagent.extra_data", MAX_EXTRA_DATA_BYTES, &format.extra_data).map(drop)
+}
+
+fn secret_form(settings: &WebhookSettings) -> Form {
+    if settings.meshagent.is_some() { Form::Text } else { Form::Standard }
+}
