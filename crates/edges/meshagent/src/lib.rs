@@ -25,6 +25,7 @@ mod join;
 mod limits;
 mod livekit;
 mod login;
+mod mail;
 mod messaging;
 mod models;
 mod outbox;
@@ -33,6 +34,7 @@ mod queues;
 mod records;
 mod requests;
 mod rest;
+mod room_call;
 mod rooms;
 mod secrets;
 mod serve;
@@ -52,6 +54,7 @@ use conclave_edge::{Edge, HttpService, web};
 use http::StatusCode;
 
 pub use livekit::LiveKit;
+pub use mail::admit_sender;
 
 /// The path under which a gateway mounts this edge.
 pub const PATHS: [&str; 1] = ["/meshagent"];

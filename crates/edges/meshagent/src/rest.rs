@@ -5,13 +5,17 @@
 
 mod api_keys;
 mod failure;
+mod mailboxes;
 mod projects;
 mod request;
 mod room_list;
 mod rooms;
 mod runs;
+mod scheduled_tasks;
 mod secrets;
+mod sent_mail;
 mod tokens;
+mod webhooks;
 
 use std::sync::Arc;
 
@@ -38,7 +42,7 @@ type Handler = for<'a> fn(&'a Request) -> BoxFuture<'a, Result<Value>>;
 type Route = (MethodFilter, &'static str, &'static str, Handler);
 
 const RESOURCES: &[&[Route]] =
-    &[projects::ROUTES, api_keys::ROUTES, tokens::ROUTES, rooms::ROUTES, runs::ROUTES, secrets::ROUTES];
+    &[projects::ROUTES, api_keys::ROUTES, tokens::ROUTES, rooms::ROUTES, runs::ROUTES, scheduled_tasks::ROUTES, webhooks::ROUTES, mailboxes::ROUTES, sent_mail::ROUTES, secrets::ROUTES];
 
 pub fn routes() -> Router<Arc<Shared>> {
     let mut router = Router::new()

@@ -23,7 +23,7 @@ use tokio_util::task::TaskTracker;
 use crate::call::Call;
 use crate::connection::Connection;
 use crate::content::Content;
-use crate::error::{Code, Error, Result};
+use crate::error::Result;
 use crate::wire::{self, CALL_ID, Message};
 use answers::{Answer, Answers};
 pub use caller::invoke;
@@ -44,10 +44,7 @@ pub async fn request(call: &mut Call) -> Result<Content> {
         "room.list_toolkits" => list::list(connection, call.parse()?).await,
         "room.register_toolkit" => offers::register(connection, call.parse()?).await,
         "room.unregister_toolkit" => offers::unregister(connection, call.parse()?).await,
-        _ => {
-            let text = "this server does not call services into rooms: start the program with a token for the room";
-            Err(Error::new(Code::DependencyMissing, text))
-        }
+        _ => Box::pin(crate::room_call::send(connection, call.parse()?)).await,
     }
 }
 
