@@ -67,6 +67,8 @@ spec:
             matchLabels:
               kubernetes.io/metadata.name: edge
     - ports:
+        - port: smtp
+    - ports:
         - port: clients
       from:
         - namespaceSelector:
@@ -289,6 +291,36 @@ spec:
       port: 7100
       targetPort: nodes
 ---
+# Source: conclave/templates/mail.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: conclave-rooms-mail
+  labels:
+    app.kubernetes.io/name: rooms
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.3.0-rc.1"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.3.0
+    app.kubernetes.io/component: mail
+    example.org/cost: shared
+  annotations:
+    example.org/owner: platform
+spec:
+  type: LoadBalancer
+  externalTrafficPolicy: Local
+  selector:
+    app.kubernetes.io/name: rooms
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/component: gateway
+  ports:
+    - name: smtp
+      port: 25
+      targetPort: smtp
+    - name: submission
+      port: 587
+      targetPort: smtp
+---
 # Source: conclave/templates/gateways.yaml
 apiVersion: apps/v1
 kind: Deployment
@@ -377,12 +409,22 @@ spec:
               value: 0.0.0.0:7080
             - name: CONCLAVE_GATEWAY_INSECURE
               value: "true"
+            - name: CONCLAVE_GATEWAY_MAIL_DOMAINS
+              value: "mail.example.org,studio.example.org=studio"
+            - name: CONCLAVE_GATEWAY_SMTP_LISTEN
+              value: 0.0.0.0:2525
+            - name: CONCLAVE_GATEWAY_SMTP_TLS_CERT
+              value: /etc/conclave-tls/smtp/tls.crt
+            - name: CONCLAVE_GATEWAY_SMTP_TLS_KEY
+              value: /etc/conclave-tls/smtp/tls.key
             - name: CONCLAVE_CLUSTER_OBJECT_STORE
               value: "s3://rooms/files"
             - name: CONCLAVE_GATEWAY_LOG
               value: "debug"
             - name: CONCLAVE_GATEWAY_LOG_FORMAT
               value: "json"
+            - name: CONCLAVE_GATEWAY_MAIL_PER_HOUR
+              value: "500"
             - name: CONCLAVE_GATEWAY_MESH_CLAIM_TTL
               value: "45m"
             - name: CONCLAVE_GATEWAY_MESHAGENT_TOOL_TIMEOUT
@@ -417,6 +459,8 @@ spec:
           ports:
             - name: clients
               containerPort: 7080
+            - name: smtp
+              containerPort: 2525
           # Ready once a host has answered: a gateway that reaches none gets no clients and replaces nobody, and is not
           # killed for it.
           startupProbe:
@@ -454,6 +498,9 @@ spec:
             - name: token
               mountPath: /etc/conclave
               readOnly: true
+            - name: tls-smtp
+              mountPath: /etc/conclave-tls/smtp
+              readOnly: true
             - mountPath: /scripts
               name: scripts
               readOnly: true
@@ -476,6 +523,13 @@ spec:
             items:
               - key: token
                 path: token
+        - name: tls-smtp
+          secret:
+            secretName: mail-tls
+            defaultMode: 0440
+            items:
+              - {key: tls.crt, path: tls.crt}
+              - {key: tls.key, path: tls.key}
         - configMap:
             name: scripts
           name: scripts
@@ -572,6 +626,10 @@ spec:
               value: "1h"
             - name: CONCLAVE_WORKER_RUN_QUIET
               value: "10m"
+            - name: CONCLAVE_WORKER_WEBHOOK_RETRIES
+              value: "1m,1h"
+            - name: CONCLAVE_WORKER_WEBHOOK_TIMEOUT
+              value: "30s"
           envFrom:
             - secretRef:
                 name: object-store

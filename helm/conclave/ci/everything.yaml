@@ -36,11 +36,20 @@ config:
     outgoing_allow: [10.20.0.0/16, 10.30.0.1]
     mirror_mib: 128
     meshagent_tool_timeout: 5m
+    mail_per_hour: 500
     parc_project: studio
     parc_anyone_creates: true
     parc_anyone_reads: true
     parc_rooms_per_minute: 10
-  worker: {lease: 30s, run_quiet: 10m, object_grace: 1h, log: debug, log_format: json}
+  worker:
+    lease: 30s
+    run_quiet: 10m
+    object_grace: 1h
+    webhook_timeout: 30s
+    webhook_retries: 1m,1h
+    log: debug
+    log_format: json
+mail: {enabled: true, domains: [mail.example.org, studio.example.org=studio], tlsSecret: mail-tls, service: {type: LoadBalancer}}
 objectStore: {url: "s3://rooms/files", secretName: object-store}
 workers: {count: 3, podLabels: {tier: background}}
 hosts:

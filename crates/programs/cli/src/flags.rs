@@ -11,6 +11,8 @@ mod dev;
 mod duration;
 mod events;
 mod files;
+mod mail;
+mod mailboxes;
 mod mesh;
 mod messaging;
 mod models;
@@ -26,11 +28,13 @@ mod roles;
 mod room;
 mod room_keys;
 mod runs;
+pub mod schedules;
 mod secrets;
 mod state;
 mod sync;
 mod token;
 mod tools;
+pub mod webhooks;
 mod worker;
 
 use clap::{Parser, Subcommand};
@@ -43,6 +47,8 @@ pub use dev::DevFlags;
 pub use duration::{parse as parse_duration, written as written_duration};
 pub use events::{FollowArgs, StopConditionArgs};
 pub use files::{FileLimitsArgs, FilesCommand, Place, PutFilesArgs, SyncFilesArgs};
+pub use mail::MailFlags;
+pub use mailboxes::{MailboxArgs, MailboxesCommand, SendMailArgs};
 pub use mesh::MeshFlags;
 pub use messaging::{MessageArgs, MessagingCommand};
 pub use models::ModelFlags;
@@ -113,6 +119,27 @@ pub enum Command {
         #[command(subcommand)]
         command: RunsCommand,
     },
+    /// Give rooms mail addresses, and send mail from them
+    Mailboxes {
+        #[command(flatten)]
+        client: ClientFlags,
+        #[command(subcommand)]
+        command: MailboxesCommand,
+    },
+    /// Send items to queues at chosen times
+    Schedules {
+        #[command(flatten)]
+        client: ClientFlags,
+        #[command(subcommand)]
+        command: schedules::SchedulesCommand,
+    },
+    /// Post the events of rooms to web servers, and take requests into queues
+    Webhooks {
+        #[command(flatten)]
+        client: ClientFlags,
+        #[command(subcommand)]
+        command: webhooks::WebhooksCommand,
+    },
     /// Create, revoke, restore and inspect participant tokens
     Token {
         #[command(subcommand)]
@@ -142,8 +169,7 @@ pub enum Command {
         #[command(subcommand)]
         command: ParticipantAccessCommand,
     },
-    /// List the requests and tokens that a project has sent through the model proxy, by day and model
-    #[command(after_help = project::CREDENTIAL_HELP)]
+    /// List a project's requests and tokens at the model proxy, by day and model (needs an API key)
     ModelUsage {
         #[command(flatten)]
         flags: ProjectFlags,

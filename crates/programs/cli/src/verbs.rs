@@ -1,6 +1,7 @@
 //! Implements the client and operator commands.
 
 pub mod api_keys;
+pub mod mailboxes;
 pub mod model_usage;
 pub mod node;
 pub mod operator;
@@ -10,8 +11,10 @@ pub mod providers;
 pub mod recover;
 pub mod revocations;
 pub mod runs;
+pub mod schedules;
 pub mod status;
 pub mod token;
+pub mod webhooks;
 
 mod access_output;
 mod body;
@@ -30,6 +33,7 @@ mod queue;
 mod room_keys;
 mod rooms;
 mod secrets;
+mod service_records;
 mod state;
 mod tools;
 

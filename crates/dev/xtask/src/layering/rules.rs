@@ -65,7 +65,7 @@ pub const WITHOUT_STATE_MACHINE: [&str; 2] = ["conclave-client", "conclave-gatew
 
 /// Each crate with the workspace crates that it may depend on, lowest layer first. Every crate must be listed here or
 /// in `UNSHIPPED`.
-pub const EDGES: [(&str, &[&str]); 38] = [
+pub const EDGES: [(&str, &[&str]); 42] = [
     ("conclave-types", &[]),
     ("conclave-network", &[]),
     ("conclave-faults", &[]),
@@ -114,7 +114,43 @@ pub const EDGES: [(&str, &[&str]); 38] = [
         "conclave-worker",
         &["conclave-client", "conclave-edge", "conclave-proto", "conclave-telemetry", "conclave-types"],
     ),
+    ("conclave-records", &["conclave-client", "conclave-edge", "conclave-proto", "conclave-types", "conclave-worker"]),
+    (
+        "conclave-schedules",
+        &[
+            "conclave-client",
+            "conclave-edge",
+            "conclave-proto",
+            "conclave-records",
+            "conclave-types",
+            "conclave-worker",
+        ],
+    ),
+    (
+        "conclave-webhooks",
+        &[
+            "conclave-client",
+            "conclave-edge",
+            "conclave-proto",
+            "conclave-records",
+            "conclave-types",
+            "conclave-worker",
+        ],
+    ),
     ("conclave-runs", &["conclave-client", "conclave-edge", "conclave-proto", "conclave-types", "conclave-worker"]),
+    (
+        "conclave-mail",
+        &[
+            "conclave-auth",
+            "conclave-client",
+            "conclave-edge",
+            "conclave-network",
+            "conclave-proto",
+            "conclave-tls",
+            "conclave-types",
+            "conclave-worker",
+        ],
+    ),
     ("conclave-mesh-cli", &["conclave-outgoing"]),
     (
         "conclave-cluster",
@@ -200,6 +236,9 @@ pub const EDGES: [(&str, &[&str]); 38] = [
             "conclave-objects",
             "conclave-worker",
             "conclave-runs",
+            "conclave-schedules",
+            "conclave-webhooks",
+            "conclave-mail",
         ],
     ),
     ("conclave-xtask", &[]),
@@ -218,7 +257,7 @@ pub const UNSHIPPED: [&str; 7] = [
 
 /// Third-party libraries, each paired with the workspace crates that may depend on it directly. Upgrading a library
 /// therefore affects only the listed crates.
-pub const OWNED: [(&str, &[&str]); 26] = [
+pub const OWNED: [(&str, &[&str]); 30] = [
     ("rocksdb", &["conclave-storage-rocksdb"]),
     ("openraft", &["conclave-raft"]),
     ("openraft-macros", &["conclave-raft"]),
@@ -226,8 +265,8 @@ pub const OWNED: [(&str, &[&str]); 26] = [
     ("openraft-rt-tokio", &["conclave-raft"]),
     ("hashring", &["conclave-placement"]),
     // The tests of `conclave-access` and the suites need `jsonwebtoken` to sign tokens without using `conclave-auth`.
-    // `conclave-meshagent` signs the tokens of LiveKit.
-    ("jsonwebtoken", &["conclave-auth", "conclave-meshagent", "conclave-oidc", "conclave-access", "conclave-tests"]),
+    // `conclave-meshagent` signs the tokens of LiveKit, and `conclave-webhooks` the events in MeshAgent's format.
+    ("jsonwebtoken", &["conclave-auth", "conclave-meshagent", "conclave-oidc", "conclave-webhooks", "conclave-access", "conclave-tests"]),
     ("rustls", &["conclave-objects", "conclave-tls", "conclave-mesh-cli", "conclave-outgoing"]),
     ("object_store", &["conclave-objects"]),
     ("hyper-rustls", &["conclave-objects", "conclave-mesh-cli", "conclave-outgoing"]),
@@ -235,6 +274,10 @@ pub const OWNED: [(&str, &[&str]); 26] = [
     ("tonic-prost-build", &["conclave-proto"]),
     ("protox", &["conclave-proto"]),
     ("yrs", &["conclave-document"]),
+    ("lettre", &["conclave-mail"]),
+    ("mail-builder", &["conclave-mail"]),
+    ("mail-parser", &["conclave-mail"]),
+    ("smtp-proto", &["conclave-mail"]),
     ("cel", &["conclave-parc"]),
     ("opentelemetry", &["conclave-telemetry"]),
     ("opentelemetry-otlp", &["conclave-telemetry"]),

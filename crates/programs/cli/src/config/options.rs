@@ -12,6 +12,7 @@ mod edges;
 mod files;
 mod gateway;
 mod host;
+mod mail;
 mod models;
 mod moves;
 mod tls;
@@ -23,6 +24,7 @@ pub use edges::*;
 pub use files::*;
 pub use gateway::*;
 pub use host::*;
+pub use mail::*;
 pub use models::*;
 pub use moves::*;
 pub use tls::*;
@@ -101,7 +103,7 @@ impl Spec {
 }
 
 /// All options, in the order of the sample configuration.
-pub static ALL: [&Spec; 66] = [
+pub static ALL: [&Spec; 74] = [
     &CLUSTER_TOKEN,
     &CLUSTER_TOKEN_FILE,
     &CLUSTER_INITIAL_HOSTS,
@@ -155,6 +157,12 @@ pub static ALL: [&Spec; 66] = [
     &GATEWAY_LIVEKIT_URL,
     &GATEWAY_LIVEKIT_KEY,
     &GATEWAY_LIVEKIT_SECRET,
+    &GATEWAY_SMTP_LISTEN,
+    &GATEWAY_SMTP_TLS_CERT,
+    &GATEWAY_SMTP_TLS_KEY,
+    &GATEWAY_MAIL_DOMAINS,
+    &GATEWAY_MAIL_RELAY,
+    &GATEWAY_MAIL_PER_HOUR,
     &GATEWAY_PARC_PROJECT,
     &GATEWAY_PARC_ANYONE_CREATES,
     &GATEWAY_PARC_ANYONE_READS,
@@ -166,6 +174,8 @@ pub static ALL: [&Spec; 66] = [
     &WORKER_LEASE,
     &WORKER_RUN_QUIET,
     &WORKER_OBJECT_GRACE,
+    &WORKER_WEBHOOK_TIMEOUT,
+    &WORKER_WEBHOOK_RETRIES,
     &WORKER_LOG,
     &WORKER_LOG_FORMAT,
 ];

@@ -12,6 +12,8 @@ use crate::flags::WorkerFlags;
 const HOUR_MS: u64 = 60 * 60 * 1_000;
 const LEASE_RANGE_MS: RangeInclusive<u64> = 1_000..=10 * 60 * 1_000;
 const QUIET_RANGE_MS: RangeInclusive<u64> = 1_000..=24 * HOUR_MS;
+const WEBHOOK_TIMEOUT_RANGE_MS: RangeInclusive<u64> = 1_000..=2 * 60 * 1_000;
+const WEBHOOK_PAUSE_RANGE_MS: RangeInclusive<u64> = 1..=24 * HOUR_MS;
 const GRACE_RANGE_MS: RangeInclusive<u64> = 0..=720 * HOUR_MS;
 
 /// Configuration of `conclave worker`. [`options`] describes each setting.
@@ -33,6 +35,7 @@ pub struct WorkerConfig {
 pub struct JobsConfig {
     pub lease: Duration,
     pub run_quiet: Duration,
+    pub webhooks: conclave_webhooks::Options,
     pub object_grace: Duration,
 }
 
@@ -61,6 +64,14 @@ impl JobsConfig {
         Ok(JobsConfig {
             lease: layers.required(&options::WORKER_LEASE, |text| parse::duration(text, LEASE_RANGE_MS))?,
             run_quiet: layers.required(&options::WORKER_RUN_QUIET, |text| parse::duration(text, QUIET_RANGE_MS))?,
+            webhooks: conclave_webhooks::Options {
+                timeout: layers.required(&options::WORKER_WEBHOOK_TIMEOUT, |text| {
+                    parse::duration(text, WEBHOOK_TIMEOUT_RANGE_MS)
+                })?,
+                retries: layers.required(&options::WORKER_WEBHOOK_RETRIES, |text| {
+                    text.split(',').map(|pause| parse::duration(pause.trim(), WEBHOOK_PAUSE_RANGE_MS)).collect()
+                })?,
+            },
             object_grace: layers
                 .required(&options::WORKER_OBJECT_GRACE, |text| parse::duration(text, GRACE_RANGE_MS))?,
         })

@@ -58,6 +58,12 @@ pub struct JobsFlags {
     /// Time without participants and activity after which a room run ends: 1s to 24h
     #[arg(long, value_name = "DURATION")]
     pub run_quiet: Option<String>,
+    /// Time in which the receiver of a webhook must answer: 1s to 2m
+    #[arg(long, value_name = "DURATION")]
+    pub webhook_timeout: Option<String>,
+    /// Pauses before the retries of a failed webhook, separated by commas: each 1ms to 24h
+    #[arg(long, value_name = "DURATION,…")]
+    pub webhook_retries: Option<String>,
     /// S3-compatible store for the content of large files; the AWS_* variables configure it
     #[arg(long, value_name = "s3://BUCKET[/PREFIX]")]
     pub object_store: Option<String>,
@@ -91,6 +97,8 @@ impl JobsFlags {
         present([
             (&options::WORKER_LEASE, &self.lease),
             (&options::WORKER_RUN_QUIET, &self.run_quiet),
+            (&options::WORKER_WEBHOOK_TIMEOUT, &self.webhook_timeout),
+            (&options::WORKER_WEBHOOK_RETRIES, &self.webhook_retries),
             (&options::CLUSTER_OBJECT_STORE, &self.object_store),
             (&options::WORKER_OBJECT_GRACE, &self.object_grace),
         ])

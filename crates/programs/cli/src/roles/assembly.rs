@@ -23,6 +23,7 @@ pub(super) struct Assembly {
     pub gateway: Gateway,
     pub environment: Environment,
     revocations: watch::Sender<()>,
+    mail: Arc<conclave_mail::Options>,
 }
 
 impl Assembly {
@@ -34,7 +35,8 @@ impl Assembly {
         edges_config: &EdgesConfig,
         closing: CancellationToken,
     ) -> Result<Assembly> {
-        let table = TableClient::start_with_meta_client(hosts, MetaClient::over(options.network.clone(), token));
+        let meta = MetaClient::over(options.network.clone(), token.clone());
+        let table = TableClient::start_with_meta_client(hosts, meta);
         let mut seed = [0; 8];
         getrandom::fill(&mut seed)?;
         let mut secret = [0; 32];
@@ -48,18 +50,19 @@ impl Assembly {
             network: gateway.in_process_network(),
             api: gateway.api(),
             key,
+            signer: edges::token_signer(table.table(), token),
             revocations: revocations.subscribe(),
             closing,
             tls: false,
             outgoing: Arc::new(Outgoing::new(edges_config.outgoing.clone())),
         };
-        Ok(Assembly { table, gateway, environment, revocations })
+        Ok(Assembly { table, gateway, environment, revocations, mail: edges_config.mail.options.clone() })
     }
 
     /// Serves `clients` and the clients in this process, until `stop` is cancelled.
     pub async fn serve(self, clients: Incoming, stop: CancellationToken) {
-        let Assembly { table, gateway, environment, revocations } = self;
-        let services: Arc<ServiceHandler> = services::handler(&environment);
+        let Assembly { table, gateway, environment, revocations, mail } = self;
+        let services: Arc<ServiceHandler> = services::handler(&environment, &mail);
         gateway.mount_services(&services);
         tokio::select! {
             () = Box::pin(gateway.serve(clients, stop)) => {}

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use conclave_cluster::{ClusterTable, TableWatch};
-use conclave_edge::{Edge, Environment, HttpService, Limits};
+use conclave_cluster::{ClusterTable, ClusterToken, TableWatch};
+use conclave_edge::{Edge, Environment, HttpService, Limits, TokenSigner};
 use conclave_gateway::Gateway;
 use tokio::sync::watch;
 
@@ -17,12 +17,19 @@ pub(super) fn mount(gateway: &mut Gateway, environment: &Environment, config: &E
         gateway.add_figures(vec![Arc::new(edge.clone())]);
         let service = service(edge);
         paths.iter().for_each(|prefix| gateway.mount(prefix, service.clone()));
+        service
     };
     let mesh = conclave_mesh::Options { claim_ttl: config.mesh_claim_ttl };
     mount("mesh", &conclave_mesh::PATHS, &|edge| conclave_mesh::service(edge, mesh.clone()));
+    mount("hooks", &conclave_webhooks::PATHS, &conclave_webhooks::service);
     mount("http", &conclave_http::PATHS, &|edge| conclave_http::service(edge, Default::default()));
-    let meshagent = conclave_meshagent::Options { tool_timeout: config.meshagent_tool_timeout };
-    mount("meshagent", &conclave_meshagent::PATHS, &|edge| conclave_meshagent::service(edge, meshagent.clone()));
+    let proxy = &config.models.proxy;
+    let models = mount("models", &conclave_models::PATHS, &|edge| conclave_models::service(edge, proxy.clone()));
+    let livekit = config.models.livekit.clone();
+    let meshagent = conclave_meshagent::Options { tool_timeout: config.meshagent_tool_timeout, livekit };
+    mount("meshagent", &conclave_meshagent::PATHS, &|edge| {
+        conclave_meshagent::service(edge, meshagent.clone(), models.clone())
+    });
     let parc = conclave_parc::Options {
         project: config.parc_project.to_string(),
         anyone_creates: config.parc_anyone_creates,
@@ -30,6 +37,14 @@ pub(super) fn mount(gateway: &mut Gateway, environment: &Environment, config: &E
         rooms_per_minute: config.parc_rooms_per_minute,
     };
     mount("parc", &conclave_parc::PATHS, &|edge| conclave_parc::service(edge, parc.clone()));
+}
+
+/// Returns a signer that uses the keys of the newest cluster table.
+pub(super) fn token_signer(tables: TableWatch, cluster_token: ClusterToken) -> TokenSigner {
+    Arc::new(move |project: &str, kid: &str, claims: &serde_json::Value| {
+        let table = tables.borrow().clone()?;
+        Some(conclave_access::signing_key(&table, &cluster_token, project, kid)?.sign(claims))
+    })
 }
 
 /// Signals `revocations` whenever the credentials that the cluster table accepts have changed. Never returns.

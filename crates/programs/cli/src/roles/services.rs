@@ -9,9 +9,12 @@ use conclave_worker::Worker;
 use crate::config::JobsConfig;
 
 /// Returns the handler of all methods with `KIND_SERVICE`.
-pub(super) fn handler(environment: &Environment) -> Arc<ServiceHandler> {
+pub(super) fn handler(environment: &Environment, mail: &Arc<conclave_mail::Options>) -> Arc<ServiceHandler> {
     let mut services = Services::new(Edge::new("services", environment.clone(), Limits::default()));
     conclave_runs::add_methods(&mut services);
+    conclave_schedules::add_methods(&mut services);
+    conclave_webhooks::add_methods(&mut services);
+    conclave_mail::add_methods(&mut services, mail);
     conclave_models::add_methods(&mut services);
     Arc::new(move |call| services.answer(call))
 }
@@ -19,7 +22,10 @@ pub(super) fn handler(environment: &Environment) -> Arc<ServiceHandler> {
 /// Returns a worker with all listeners and handlers.
 pub(super) fn worker(environment: &Environment, config: &JobsConfig, objects: Option<FileObjects>) -> Worker {
     let mut worker = Worker::new(Edge::new("worker", environment.clone(), Limits::default()), config.lease);
+    conclave_mail::add_jobs(&mut worker);
     conclave_runs::add_jobs(&mut worker, config.run_quiet);
+    conclave_schedules::add_jobs(&mut worker);
+    conclave_webhooks::add_jobs(&mut worker, config.webhooks.clone());
     conclave_worker::objects::schedule_deletions(&mut worker, config.object_grace);
     // Without a store, the jobs wait for a worker that has one.
     if let Some(objects) = objects {

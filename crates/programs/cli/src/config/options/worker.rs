@@ -58,6 +58,28 @@ pub static WORKER_OBJECT_GRACE: Spec = Spec {
     since: "0.3.0",
 };
 
+pub static WORKER_WEBHOOK_TIMEOUT: Spec = Spec {
+    section: Section::Worker,
+    name: "webhook_timeout",
+    flag: "webhook-timeout",
+    kind: Kind::Text,
+    meaning: "Time in which the receiver of a webhook must answer: 1s to 2m.",
+    default: Some("15s"),
+    example: "15s",
+    since: "0.3.0",
+};
+
+pub static WORKER_WEBHOOK_RETRIES: Spec = Spec {
+    section: Section::Worker,
+    name: "webhook_retries",
+    flag: "webhook-retries",
+    kind: Kind::Text,
+    meaning: "Pauses before the retries of a failed webhook, separated by commas: each 1ms to 24h.",
+    default: Some("5s,30s,5m,30m,2h,5h,10h,10h"),
+    example: "5s,30s,5m,30m,2h,5h,10h,10h",
+    since: "0.3.0",
+};
+
 pub static WORKER_LOG: Spec = Spec {
     section: Section::Worker,
     name: "log",

@@ -1,0 +1,92 @@
+//! Implements `conclave webhooks incoming …`.
+
+use anyhow::Result;
+use conclave_client::Client;
+use conclave_proto::v1::incoming_webhook_settings::Sender;
+use conclave_proto::v1::{self, IncomingWebhook, IncomingWebhookSettings, UpdateIncomingWebhookRequest};
+use serde_json::{Value, json};
+
+use super::read_secret;
+use crate::flags::ClientFlags;
+use crate::flags::webhooks::{IncomingArgs, IncomingCommand, WebhookSender};
+use crate::verbs::access_output;
+use crate::verbs::service_records::{mask, parent, print_deleted, print_details, row, word};
+
+const COLUMNS: [&str; 6] = ["room", "id", "queue", "sender", "paused", "url"];
+
+pub async fn run(client: &Client, flags: &ClientFlags, command: IncomingCommand) -> Result<()> {
+    let paused = matches!(command, IncomingCommand::Pause(_));
+    let webhook = match command {
+        IncomingCommand::Create { target, queue, sender, secret_file } => {
+            let settings = Some(IncomingWebhookSettings { queue, sender: kind(sender).into(), ..Default::default() });
+            let secret = read_secret(secret_file)?;
+            let is_random = secret.is_empty();
+            let created =
+                client.call(v1::CreateIncomingWebhookRequest { name: name(&target), settings, secret }).await?;
+            let more = if is_random { vec![("secret", json!(created.secret))] } else { Vec::new() };
+            let row = record(flags, created.incoming_webhook.unwrap_or_default());
+            return print_details(flags.output, &COLUMNS, row, more);
+        }
+        IncomingCommand::List { room } => return list(client, flags, parent(room.as_ref())).await,
+        IncomingCommand::Get(target) => {
+            client.call(v1::GetIncomingWebhookRequest { name: name(&target) }).await?.incoming_webhook
+        }
+        IncomingCommand::Update { target, queue, secret_file } => {
+            let update = UpdateIncomingWebhookRequest {
+                name: name(&target),
+                update_mask: mask(&[("queue", queue.is_some())]),
+                settings: queue.map(|queue| IncomingWebhookSettings { queue, ..Default::default() }),
+                secret: read_secret(secret_file)?,
+            };
+            client.call(update).await?.incoming_webhook
+        }
+        IncomingCommand::Pause(target) | IncomingCommand::Resume(target) => {
+            let update = UpdateIncomingWebhookRequest {
+                name: name(&target),
+                update_mask: mask(&[("paused", true)]),
+                settings: Some(IncomingWebhookSettings { paused, ..Default::default() }),
+                secret: String::new(),
+            };
+            client.call(update).await?.incoming_webhook
+        }
+        IncomingCommand::Delete(target) => {
+            client.call(v1::DeleteIncomingWebhookRequest { name: name(&target) }).await?;
+            return print_deleted(flags.output, &target.id);
+        }
+    };
+    access_output::one(flags.output, &COLUMNS, record(flags, webhook.unwrap_or_default()))
+}
+
+async fn list(client: &Client, flags: &ClientFlags, parent: String) -> Result<()> {
+    let mut request = v1::ListIncomingWebhooksRequest { parent, ..Default::default() };
+    let mut records = Vec::new();
+    loop {
+        let page = client.call(request.clone()).await?;
+        records.extend(page.incoming_webhooks.into_iter().map(|webhook| record(flags, webhook)));
+        if page.next_page_token.is_empty() {
+            return access_output::list(flags.output, &COLUMNS, records);
+        }
+        request.page_token = page.next_page_token;
+    }
+}
+
+fn kind(sender: WebhookSender) -> Sender {
+    match sender {
+        WebhookSender::Standard => Sender::Standard,
+        WebhookSender::Github => Sender::Github,
+        WebhookSender::Stripe => Sender::Stripe,
+        WebhookSender::Slack => Sender::Slack,
+        WebhookSender::Bearer => Sender::Bearer,
+    }
+}
+
+fn name(target: &IncomingArgs) -> String {
+    format!("rooms/{}/incomingWebhooks/{}", target.room, target.id)
+}
+
+fn record(flags: &ClientFlags, webhook: IncomingWebhook) -> Vec<Value> {
+    let settings = webhook.settings.unwrap_or_default();
+    let url = format!("{}{}", flags.address.trim_end_matches('/'), webhook.path);
+    let sender = word(settings.sender().as_str_name());
+    row(&webhook.name, vec![json!(settings.queue), sender, json!(settings.paused), json!(url)])
+}
