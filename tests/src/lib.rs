@@ -20,6 +20,7 @@ pub mod process;
 pub mod progress;
 pub mod raw;
 pub mod receipts;
+pub mod receiver;
 pub mod shared_document;
 pub mod site;
 pub mod status;

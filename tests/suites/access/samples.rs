@@ -1,6 +1,8 @@
 //! Builds one valid request for each method of the public API, and creates the data that the request needs.
 
 mod files;
+mod hooks;
+mod mail;
 
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
@@ -50,6 +52,10 @@ pub async fn prepare(fixture: &Fixture, client: &Client, method: &Method, room: 
         }
         "RoomKeyService" => room_key_samples(client, room).await?,
         "ModelService" => vec![sample(request!(ListModelUsageRequest { parent: PROJECT }))],
+        "MailboxService" => Box::pin(mail::samples(client, room)).await?,
+        "ScheduleService" => hooks::schedules(client, room).await?,
+        "WebhookService" => hooks::webhooks(fixture, client, method.name, room).await?,
+        "IncomingWebhookService" => hooks::incoming_webhooks(client, room).await?,
         "RunService" => runs(client, room).await?,
         "OutboxService" => vec![sample(request!(ReceiveOutboxEventsRequest { parent: "shards/0" }))],
         "ProjectService" => projects(fixture).await?,

@@ -9,6 +9,7 @@ use conclave_tests::checkout;
 use conclave_tests::cluster::{Cluster, STABLE_LEADERS};
 use conclave_tests::node::{report_skipped, test_name};
 use conclave_tests::site::{Need, enclosed};
+use conclave_tests::worker::Worker;
 use conclave_workload::patience::eventually;
 use tokio::process::Command;
 
@@ -16,8 +17,8 @@ use super::fixture::{Fixture, ROOM};
 use super::sdk;
 
 /// The groups of the kit that Conclave passes, and the number of their scenarios.
-const GROUPS: &str = "project,keys,auth,rooms,room,secret,mcp,agents";
-const SCENARIOS: usize = 23;
+const GROUPS: &str = "project,keys,auth,rooms,room,secret,mcp,agents,webhook,schedule,cron,call";
+const SCENARIOS: usize = 28;
 /// The port at which the kit plays the model providers. It is free, because the test has its own network.
 const MODEL_PORT: &str = "8099";
 const WITHIN: Duration = Duration::from_secs(400);
@@ -32,6 +33,7 @@ fn kit_passes_and_the_newest_command_line_works() {
 
 async fn run_both() -> Result<()> {
     let mut fixture = Box::pin(start()).await?;
+    let _worker = Worker::start_and_wait(&fixture.cluster, &[("CONCLAVE_GATEWAY_OUTGOING_ALLOW", "loopback")]).await?;
     let options = ["--only", GROUPS, "--without", "mailbot", "--model-port", MODEL_PORT];
     // Both need the port of the login's callback, so they cannot run at the same time.
     let kit = run(&fixture, "cli", "command_line.py", &options, SCENARIOS).await;
