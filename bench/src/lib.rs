@@ -16,6 +16,7 @@ pub mod fan_out;
 pub mod flags;
 pub mod host_status;
 pub mod idle;
+pub mod jobs;
 pub mod load;
 pub mod mesh;
 pub mod moves;

@@ -16,7 +16,7 @@ use conclave_bench::bench::Bench;
 use conclave_bench::fan_out::Lane;
 use conclave_bench::report::Row;
 use conclave_bench::{
-    RESULTS, availability, commit, curves, document, fan_out, idle, mesh, moves, open_loop, parc, receive, report,
+    RESULTS, availability, commit, curves, document, fan_out, idle, jobs, mesh, moves, open_loop, parc, receive, report,
     restart, send, stop, summary, sustained, tls, waiting, wipe,
 };
 
@@ -50,6 +50,8 @@ cargo xtask bench [what]
              agents that wait over MCP on one gateway: its memory and processor, and the time to wake one of them
   parc [--waits 1000] [--entries 10000] [--seconds 25]
              parc's waits and invocations, and puts by HTTP beside puts by gRPC; about three minutes
+  jobs [--waiting 100000] [--due 1000]
+             the processor time of schedules that wait, and the time to send the items of those that are due at once
   sustained [work] [--long]
              eight clients that each send one batch at a time, for minutes, with a plot in bench/results; one work can be
              named, as 64KiBx8 or backlog; --long sends each for ten minutes, and one for an hour
@@ -98,6 +100,7 @@ async fn run(what: &str) -> Result<()> {
         "tls",
         "mesh",
         "parc",
+        "jobs",
     ];
     if !known.contains(&what) && !apart.contains(&what) {
         bail!("there is no bench `{what}`\n\n{USAGE}");
@@ -113,6 +116,9 @@ async fn run(what: &str) -> Result<()> {
     }
     if what == "parc" {
         return publish(what, &parc::run(&std::env::args().skip(2).collect::<Vec<_>>()).await?);
+    }
+    if what == "jobs" {
+        return publish(what, &jobs::run(&std::env::args().skip(2).collect::<Vec<_>>()).await?);
     }
     if what == "moves" {
         return publish(what, &moves::run(&std::env::args().skip(2).collect::<Vec<_>>()).await?);

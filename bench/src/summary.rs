@@ -11,7 +11,7 @@ use crate::report::Row;
 
 /// Names and titles of the benchmarks in the summary, in order. The benchmark `all` runs several others, such as
 /// `send`, and those have no entry of their own.
-const RUNS: [(&str, &str); 20] = [
+const RUNS: [(&str, &str); 21] = [
     ("all", "A cluster of three hosts and a gateway"),
     ("curves", "Over load, listeners, documents and rooms"),
     ("nats", "Queues beside NATS JetStream"),
@@ -23,6 +23,7 @@ const RUNS: [(&str, &str); 20] = [
     ("commit", "Commits"),
     ("tls", "TLS and token verification"),
     ("mesh", "Agents that wait over MCP"),
+    ("jobs", "Schedules"),
     ("parc", "parc and the HTTP API"),
     ("failover", "The leader's host is killed"),
     ("transfer", "The leader's host is stopped"),

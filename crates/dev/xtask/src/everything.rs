@@ -8,13 +8,14 @@ use anyhow::{Context, Result};
 use crate::bounded;
 
 /// All benchmarks in the order in which they run. Those that leave the machine's state unchanged come first.
-const RUNS: [&str; 20] = [
+const RUNS: [&str; 21] = [
     "all",
     "curves",
     "commit",
     "tls",
     "mesh",
     "parc",
+    "jobs",
     "yjs",
     "nats",
     "nats sustained",
