@@ -2,6 +2,7 @@
 
 import json
 import re
+import sys
 
 import commands
 import kit
@@ -14,7 +15,7 @@ def load():
     """Imports the commands that the scenarios use, so that each fork need not."""
     from meshagent.cli import auth, cli, room_connect, storage  # noqa: F401
 
-    return lambda words: cli.app(words, prog_name="meshagent")
+    return lambda words: sys.exit(cli.app(words, prog_name="meshagent"))
 
 
 async def join(stage, *options, env=None):
