@@ -6,6 +6,7 @@ pub(crate) mod entry;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
+use serde_json::{Value, json};
 
 use crate::setup::{Format, Options};
 use crate::slot::Slot;
@@ -25,8 +26,8 @@ pub(crate) struct Editor {
     /// Value of `type` in the editor's configuration of an MCP server that uses stdio, if the editor needs that field.
     stdio_type: Option<&'static str>,
     forwarding: Forwarding,
-    /// Further lists that the entry needs, each with its key.
-    settings: &'static [(&'static str, &'static [&'static str])],
+    /// Adds the further settings that this editor's entry needs.
+    add_settings: fn(&mut Value),
     /// Size of the lists and texts in an answer, for an editor that cuts long results without telling the server.
     answer_bytes: Option<u32>,
     /// `None` if the editor speaks only stdio.
@@ -144,7 +145,7 @@ const COMMON: Editor = Editor {
     servers_key: "mcpServers",
     stdio_type: None,
     forwarding: Forwarding::Implicit,
-    settings: &[],
+    add_settings: |_| {},
     answer_bytes: None,
     http: Some(PLAIN_HTTP),
     hold_seconds: 50,
@@ -230,8 +231,7 @@ pub(crate) static EDITORS: [Editor; 9] = [
         format: Format::Toml,
         servers_key: "mcp_servers",
         forwarding: Forwarding::ByName,
-        // In a script, a wait would return to the model every few seconds.
-        settings: &[("omit_tools_from", &["code_mode", "deferred"])],
+        add_settings: add_codex_settings,
         answer_bytes: WITHIN_40_KB,
         http: Some(Http { credential: Credential::VariableName, ..PLAIN_HTTP }),
         hold_seconds: 3590,
@@ -296,6 +296,15 @@ pub(crate) fn choose(machine: &Machine, flag: Option<&'static Editor>, last: Opt
     parse(last.or(installed).with_context(|| {
         format!("none of {} is in PATH; name the editor with --editor: {}", DETECTED_PROGRAMS.join(", "), names())
     })?)
+}
+
+fn add_codex_settings(entry: &mut Value) {
+    // In a script, a wait would return to the model every few seconds.
+    entry["omit_tools_from"] = json!(["code_mode", "deferred"]);
+    // Codex waits only a second for an optional server, and then sends the first prompt without its tools.
+    entry["required"] = json!(true);
+    // The keychain may ask the user for a password first.
+    entry["startup_timeout_sec"] = json!(60);
 }
 
 fn names() -> String {

@@ -61,9 +61,7 @@ pub(crate) fn edits(machine: &Machine, program: &Program, request: &Request) -> 
         entry[limit.key] =
             json!(if options.http { DIRECT_LIMIT_SECONDS * limit.units_per_second } else { limit.value });
     }
-    for (key, list) in editor.settings {
-        entry[*key] = json!(list);
-    }
+    (editor.add_settings)(&mut entry);
     let mut files = Vec::new();
     let tools = APPROVED_TOOLS.iter().map(|tool| format!("meshcode_{tool}"));
     match editor.approval.as_ref().filter(|_| options.approve) {

@@ -19,7 +19,13 @@ fn with_options(home: &Home, editor: &str, options: Options) -> Request {
 fn each_editors_config_file_gets_the_bridge_command_with_that_editors_timeouts() {
     let shared = "/mcpServers/mesh-shop-backend";
     let variables = ["CONCLAVE_MESH_KEY", "CONCLAVE_MESH_AGENT", "DBUS_SESSION_BUS_ADDRESS", "XDG_RUNTIME_DIR"];
-    let codex = json!({"tool_timeout_sec": 3600, "env_vars": variables, "omit_tools_from": ["code_mode", "deferred"]});
+    let codex = json!({
+        "env_vars": variables,
+        "omit_tools_from": ["code_mode", "deferred"],
+        "required": true,
+        "startup_timeout_sec": 60,
+        "tool_timeout_sec": 3600,
+    });
     let variables = json!({"CONCLAVE_MESH_KEY": "$CONCLAVE_MESH_KEY", "CONCLAVE_MESH_AGENT": "$CONCLAVE_MESH_AGENT"});
     let gemini = json!({"timeout": 3_600_000, "env": variables});
     for (editor, file, pointer, hold, mut expected) in [
@@ -61,6 +67,8 @@ fn http_entries_contain_the_url_and_an_environment_variable_instead_of_the_key()
         "bearer_token_env_var": "CONCLAVE_MESH_KEY",
         "env_http_headers": {"Conclave-Window": "CONCLAVE_MESH_WINDOW"},
         "omit_tools_from": ["code_mode", "deferred"],
+        "required": true,
+        "startup_timeout_sec": 60,
         "tool_timeout_sec": 120,
     });
     let options = Options { http: true, ..Options::default() };
