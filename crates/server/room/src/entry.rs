@@ -13,6 +13,7 @@ pub(crate) mod add;
 pub(crate) mod changes;
 pub(crate) mod condition;
 pub(crate) mod delete;
+pub(crate) mod delete_prefix;
 pub(crate) mod expire;
 pub(crate) mod header;
 pub(crate) mod put;

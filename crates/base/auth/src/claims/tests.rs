@@ -164,6 +164,14 @@ fn state_permission_for_one_key_does_not_allow_longer_keys_or_prefix_listing() {
 }
 
 #[test]
+fn prefix_is_not_writable_if_a_key_under_it_is_read_only() {
+    let claims = claims_with_state_paths(&[("config/main", true), ("config/old/*", true), ("config/*", false)]);
+    let may_write = |prefix: &str| claims.may_write_state_entries_with_prefix(&prefix.parse().expect("a prefix"));
+    assert_eq!(["", "config/", "config/m", "config/o", "config/old/a"].map(may_write), [false; 5]);
+    assert!(may_write("config/new/"));
+}
+
+#[test]
 fn prefix_is_readable_only_if_one_granted_path_covers_every_key_under_the_prefix() {
     let claims = claims_with_state_paths(&[("config/main", false), ("config/*", true)]);
     for prefix in ["config/", "config/main", "config/a/b"] {

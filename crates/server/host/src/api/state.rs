@@ -1,7 +1,7 @@
 //! Handlers of `StateService`.
 
 use conclave_proto::v1;
-use conclave_room::operation::{AddToEntry, DeleteEntry, PutEntry};
+use conclave_room::operation::{AddToEntry, DeleteEntries, DeleteEntry, PutEntry};
 use conclave_room::{Entry, EntryWrite, Outcome};
 use conclave_room_wire::entries;
 use conclave_types::EntryKey;
@@ -84,6 +84,27 @@ impl Handler for v1::DeleteEntryRequest {
                 previous: previous_entry_to_proto(&key, previous),
                 deleted,
             }),
+            other => Err(Self::fault(other)),
+        })
+    }
+}
+
+impl Handler for v1::DeleteEntriesRequest {
+    type Target = Room;
+
+    async fn admit(self, ctx: &Context, _: Room) -> Admission<Self> {
+        let prefix = self.prefix.parse()?;
+        scope::check_may_write_prefix(&ctx.claims, &prefix)?;
+        if self.prefix.is_empty() && !self.all {
+            return Err(Fault::field_invalid("prefix", "must not be empty; set `all` to delete every entry"));
+        }
+        let after = requests::optional_key(&self.after_key, "after_key")?;
+        let operation = DeleteEntries { room: ctx.room, prefix, after, writer: ctx.claims.participant.clone() };
+        write(operation, |_, outcome| match outcome {
+            Outcome::EntriesDeleted { revision, deleted, more, last } => {
+                let last_key = last.map(|key| key.to_string()).unwrap_or_default();
+                Ok(v1::DeleteEntriesResponse { revision: revision.0, deleted_count: deleted, more, last_key })
+            }
             other => Err(Self::fault(other)),
         })
     }

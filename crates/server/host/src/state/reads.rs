@@ -146,6 +146,7 @@ pub async fn list_entries(
     request: v1::ListEntriesRequest,
 ) -> Result<v1::ListEntriesResponse, Fault> {
     let limits = ReadLimits { count: fields::page_size(request.page_size)?, bytes: PAGE_BYTES };
+    let start = super::requests::optional_key(&request.start_key, "start_key")?;
     let token = match request.page_token.as_str() {
         "" => None,
         token => Some(ListEntriesPageToken::parse(token).ok_or_else(invalid_page_token)?),
@@ -163,8 +164,12 @@ pub async fn list_entries(
         }
     };
     let after = token.map(|token| token.after);
-    let page = view.entries(&KeySelector::Prefix(prefix), after.as_ref(), limits).map_err(broken)?;
-    let EntryPage { entries, continue_after } = page;
+    let selector = KeySelector::Prefix(prefix);
+    let page = match request.reverse {
+        true => view.entries_back_from(&selector, start.as_ref(), after.as_ref(), limits),
+        false => view.entries_from(&selector, start.as_ref(), after.as_ref(), limits),
+    };
+    let EntryPage { entries, continue_after } = page.map_err(broken)?;
     let convert = |(key, entry): (EntryKey, Entry)| match request.keys_only {
         true => entries::entry(&key, Entry { value: Default::default(), headers: Default::default(), ..entry }),
         false => entries::entry(&key, entry),
@@ -175,6 +180,7 @@ pub async fn list_entries(
         next_page_token: next.map(|token| token.format()).unwrap_or_default(),
         revision: view.revision.0,
         changed,
+        range_applied: request.reverse || start.is_some(),
     })
 }
 

@@ -13,7 +13,7 @@ use conclave_room::operation::UpdateStateLimits;
 use conclave_types::limits::{
     ENTRY_TTL_RANGE_MS, MAX_CHANGES_RANGE, MAX_ENTRIES_RANGE, MAX_ENTRY_BYTES, STATE_BYTES_RANGE,
 };
-use conclave_types::{KeyPrefix, KeySelector, NameError, Revision, RoomUid};
+use conclave_types::{EntryKey, KeyPrefix, KeySelector, NameError, Revision, RoomUid};
 
 use super::reads::{self, RoomOnLeader};
 use crate::faults::Fault;
@@ -39,6 +39,14 @@ pub fn ttl_ms(ttl: Option<prost_types::Duration>) -> Result<Option<u64>, Fault> 
         _ => {
             Err(Fault::field_invalid("ttl", "must be 1 ms to 366 days; leave it out for an entry that does not expire"))
         }
+    }
+}
+
+/// Parses a field that holds a key or is empty.
+pub fn optional_key(text: &str, field: &'static str) -> Result<Option<EntryKey>, Fault> {
+    match text {
+        "" => Ok(None),
+        key => Ok(Some(key.parse::<EntryKey>().map_err(|error| NameError { field, ..error })?)),
     }
 }
 

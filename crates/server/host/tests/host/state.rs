@@ -6,6 +6,7 @@ mod history;
 mod limits;
 mod listing;
 mod methods;
+mod ranges;
 pub mod requests;
 mod retries;
 mod room_topic;

@@ -10,6 +10,7 @@ use crate::codec::Record;
 use crate::entry::{changes, expire};
 use crate::keys::Keys;
 use crate::state::load;
+use crate::tables::{Pairs, ReverseReads};
 use crate::{Entry, EntryChange, SkippedRevisions, StateHeader, TableError, TableReads};
 
 /// Maximum number of records that one read skips because they have expired or were not asked for. The limit bounds the
@@ -92,9 +93,47 @@ impl<'a, R: TableReads + ?Sized> StateView<'a, R> {
         after: Option<&EntryKey>,
         limits: ReadLimits,
     ) -> Result<EntryPage, TableError> {
-        let (range, clock) = (self.keys.entries(self.room, selector, after), self.clock()?);
+        self.entries_from(selector, None, after, limits)
+    }
+
+    /// Like [`Self::entries`], but also leaves out the keys that are smaller than `start`.
+    pub fn entries_from(
+        &self,
+        selector: &KeySelector,
+        start: Option<&EntryKey>,
+        after: Option<&EntryKey>,
+        limits: ReadLimits,
+    ) -> Result<EntryPage, TableError> {
+        let range = self.keys.entries(self.room, selector, after);
+        let start = start.map(|start| self.keys.entry(self.room, start)).unwrap_or_default();
+        self.page(self.reads.scan(&start.clamp(range.start, range.end.clone()), &range.end), limits)
+    }
+
+    /// Returns the selected entries whose keys are at most `start` and smaller than `before`, the greatest key first.
+    pub fn entries_back_from(
+        &self,
+        selector: &KeySelector,
+        start: Option<&EntryKey>,
+        before: Option<&EntryKey>,
+        limits: ReadLimits,
+    ) -> Result<EntryPage, TableError>
+    where
+        R: ReverseReads,
+    {
+        let range = self.keys.entries(self.room, selector, None);
+        let after_start = start.map(|start| self.keys.entries(self.room, selector, Some(start)).start);
+        let before = before.map(|before| self.keys.entry(self.room, before));
+        let end = after_start.into_iter().chain(before).fold(range.end, Ord::min);
+        if end <= range.start {
+            return Ok(EntryPage::default());
+        }
+        self.page(self.reads.scan_back(&range.start, &end), limits)
+    }
+
+    fn page(&self, pairs: Pairs<'_>, limits: ReadLimits) -> Result<EntryPage, TableError> {
+        let clock = self.clock()?;
         let (mut entries, mut last, mut bytes) = (Vec::new(), None, 0);
-        for (scanned, pair) in self.reads.scan(&range.start, &range.end).enumerate() {
+        for (scanned, pair) in pairs.enumerate() {
             let (key, value) = pair?;
             bytes += key.len() + value.len();
             if limits.must_stop_before_next_record(scanned, entries.len(), bytes) {

@@ -189,6 +189,7 @@ fn encoding_of_the_outcomes_for_secrets_and_room_keys_is_stable() {
     let rows: [(Outcome, &[u8]); 9] = [
         (Outcome::SecretPut { revision }, &[26, 9]),
         (Outcome::SecretDeleted { revision, existed: true }, &[27, 9, 1]),
+        (Outcome::EntriesDeleted { revision, deleted: 3, more: true, last: None }, &[90, 9, 3, 1]),
         (
             Outcome::RoomKeyIssued { revision, number: RoomKeyNumber(3), is_invite: true, format },
             &[28, 9, 3, 1, 2, b'a', b'_', 0],

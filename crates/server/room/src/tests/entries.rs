@@ -3,6 +3,7 @@
 mod add;
 mod conditions;
 mod cost;
+mod delete_prefix;
 mod expiry;
 mod limits;
 mod pages;

@@ -116,6 +116,7 @@ mod tests {
             next_page_token: next_page_token.into(),
             revision,
             changed,
+            range_applied: false,
         };
         let mut pages = [page(&["a"], "x", 5, false), page(&[], "y", 6, false), page(&["b"], "", 7, true)].into_iter();
         let mut page_tokens = Vec::new();

@@ -1,10 +1,10 @@
 //! Validates and authorizes the conditions of a commit.
 
-use conclave_proto::methods::{Call, Scope};
+use conclave_proto::methods::{Call, Method, Scope};
 use conclave_proto::v1;
 use conclave_proto::v1::commit_condition::Kind;
 use conclave_room::CommitCondition;
-use conclave_types::{DeliveryId, FilePath, Revision};
+use conclave_types::{DeliveryId, EntryKey, FeatureLevel, FilePath, Revision};
 
 use super::resolve;
 use crate::api::context::Context;
@@ -16,12 +16,19 @@ use crate::scope::{self, Resource};
 use crate::state::requests::unchanged_prefix;
 
 pub(super) async fn admit(ctx: &Context, asked: v1::CommitCondition) -> Result<CommitCondition, Fault> {
-    let rule = "must set entry, unchanged, delivery, document, file or etag";
+    let rule = "must set entry, created, unchanged, delivery, document, file or etag";
     Ok(match asked.kind.ok_or_else(|| Fault::field_invalid("kind", rule))? {
         Kind::Entry(v1::EntryRevision { name, revision }) => CommitCondition::Entry {
             key: readable(ctx, &name, "name", Scope::StateRead)?,
             revision: Revision(revision),
         },
+        Kind::Created(v1::EntryRevision { name, revision }) => {
+            let key: EntryKey = resolve(ctx, &name, "name")?;
+            // Hosts below this level could not apply the condition.
+            let needs = Method { feature_level: FeatureLevel(3), scope: Scope::StateRead, ..v1::CommitRequest::METHOD };
+            authorize(ctx, &needs, &key)?;
+            CommitCondition::Created { key, revision: Revision(revision) }
+        }
         Kind::Unchanged(unchanged) => {
             let (prefix, since) = unchanged_prefix(ctx.room_on_leader(), &ctx.claims, unchanged, "prefix").await?;
             CommitCondition::Unchanged { prefix, since }

@@ -31,6 +31,7 @@ impl ConditionOrWritePath {
     pub fn of_condition(index: usize, condition: &v1::CommitCondition) -> ConditionOrWritePath {
         let kind = condition.kind.as_ref().map(|kind| match kind {
             commit_condition::Kind::Entry(_) => "entry",
+            commit_condition::Kind::Created(_) => "created",
             commit_condition::Kind::Unchanged(_) => "unchanged",
             commit_condition::Kind::Delivery(_) => "delivery",
             commit_condition::Kind::Document(_) => "document",

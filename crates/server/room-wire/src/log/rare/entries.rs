@@ -2,7 +2,7 @@
 
 use conclave_proto::internal::v1 as wire;
 use conclave_proto::internal::v1::entry_write::Condition;
-use conclave_room::operation::{AddToEntry, DeleteEntry, PutEntry, UpdateStateLimits};
+use conclave_room::operation::{AddToEntry, DeleteEntries, DeleteEntry, PutEntry, UpdateStateLimits};
 use conclave_room::{EntryCondition, EntryWrite};
 use conclave_types::Revision;
 
@@ -85,6 +85,21 @@ impl Rare for DeleteEntry {
 
     fn from_message(message: Self::Message) -> Decoded<Self> {
         Ok(DeleteEntry { write: entry_write_from_protobuf(message.write)? })
+    }
+}
+
+impl Rare for DeleteEntries {
+    type Message = wire::DeleteEntriesOperation;
+
+    fn to_message(&self) -> Self::Message {
+        let (slot, room) = (self.room.slot.0.into(), self.room.number.0);
+        let after = self.after.as_ref().map(ToString::to_string);
+        Self::Message { slot, room, prefix: self.prefix.to_string(), after, writer: self.writer.to_string() }
+    }
+
+    fn from_message(Self::Message { slot, room, prefix, after, writer }: Self::Message) -> Decoded<Self> {
+        let after = after.map(|key| key.parse()).transpose()?;
+        Ok(DeleteEntries { room: room_uid(slot, room)?, prefix: prefix.parse()?, after, writer: writer.parse()? })
     }
 }
 

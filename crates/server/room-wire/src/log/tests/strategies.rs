@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use conclave_room::operation::{
     AckDeliveries, AddToEntry, AttachSession, CancelItems, Commit, ConfigureQueue, CreateDocument, CreateRoom,
-    CreateRoomKey, CreateVersion, DeleteDocument, DeleteEntry, DeleteQueue, DeleteRoom, DeleteSecret, DeleteVersion,
+    CreateRoomKey, CreateVersion, DeleteDocument, DeleteEntries, DeleteEntry, DeleteQueue, DeleteRoom, DeleteSecret, DeleteVersion,
     ExtendLeases, LeaseItems, MergedSends, MoveItems, NackDeliveries, PostMessage, PurgeItems, PushUpdate, PutEntry,
     PutSecret, RecordStreamEventCommand, RedeemInvite, RenameDocument, RevokeRoomKey, SendItems, UpdateRoom,
     UpdateStateLimits,
@@ -342,6 +342,9 @@ fn any_key_value_operation() -> impl Strategy<Value = Operation> {
         }
         .into()),
         entry_write().prop_map(|write| DeleteEntry { write }.into()),
+        entry_write().prop_map(|EntryWrite { room, key, writer, .. }| {
+            DeleteEntries { room, prefix: key.to_string().parse().unwrap(), after: Some(key), writer }.into()
+        }),
         (uid(), any::<[Option<u64>; 4]>()).prop_map(
             |(room, [max_entries, max_bytes, max_changes, max_change_bytes])| {
                 UpdateStateLimits { room, max_entries, max_bytes, max_changes, max_change_bytes }.into()
@@ -391,6 +394,7 @@ fn commit_condition() -> impl Strategy<Value = CommitCondition> {
             delivery: DeliveryId { item, attempt }
         }),
         (document(), revision()).prop_map(|(path, revision)| CommitCondition::Document { path, revision }),
+        (entry_write(), revision()).prop_map(|(write, revision)| CommitCondition::Created { key: write.key, revision }),
         number().prop_map(CommitCondition::Etag),
     ]
 }

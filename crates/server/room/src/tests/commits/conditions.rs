@@ -34,6 +34,20 @@ fn assert_condition_refuses_commit(shard: &mut Shard, condition: CommitCondition
 }
 
 #[test]
+fn created_condition_outlasts_writes_of_the_entry_but_not_its_expiry_or_recreation() {
+    let created = |key, revision| CommitCondition::Created { key: entry_key(key), revision: Revision(revision) };
+    let mut shard = prepared_room();
+    assert_condition_refuses_commit(&mut shard, created("expired", 5), Refusal::EntryDiffers { revision: Revision(0) });
+    shard.run(put_entry("text", "renewed"));
+    assert_holds(&mut shard, created("text", 3));
+    shard.run(delete_entry("text"));
+    assert_holds(&mut shard, created("text", 0));
+    shard.run(put_entry("text", "another holder"));
+    let revision = Revision(shard.revision());
+    assert_condition_refuses_commit(&mut shard, created("text", 3), Refusal::EntryDiffers { revision });
+}
+
+#[test]
 fn entry_condition_holds_only_for_the_revision_of_the_last_write() {
     let mut shard = prepared_room();
     assert_holds(&mut shard, entry_at("text", 3));

@@ -14,6 +14,7 @@ pub fn commit_condition(condition: &Field<'_>) -> Result<v1::CommitCondition> {
         ("delivery", |field| parse_current_delivery_condition(field).map(Kind::Delivery)),
         ("document", |field| parse_document_revision_condition(field).map(Kind::Document)),
         ("etag", |field| field.required().map(Kind::Etag)),
+        ("created", |field| entry_revision(field).map(Kind::Created)),
         ("file", |field| super::files::revision(field).map(Kind::File)),
     ])?;
     Ok(v1::CommitCondition { kind: Some(kind) })
