@@ -26,6 +26,8 @@ mod receives;
 mod reflection;
 #[path = "gateway/scripted.rs"]
 mod scripted;
+#[path = "gateway/socket_calls.rs"]
+mod socket_calls;
 #[path = "gateway/streams.rs"]
 mod streams;
 #[path = "gateway/subscriptions.rs"]
