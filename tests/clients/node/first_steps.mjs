@@ -8,7 +8,7 @@ import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { status } from "@grpc/grpc-js";
 import * as Y from "yjs";
-import { Cluster, Session } from "./resume.mjs";
+import { Cluster, HistoryGap, Session } from "./resume.mjs";
 
 // Number of items per batch, and the pause between batches in milliseconds.
 const BATCH = 10;
@@ -110,10 +110,31 @@ async function work(cluster, room, count) {
   return { ...told, streams: session.streams };
 }
 
+/** Reads a log that has dropped its first message. The reader learns of the gap, and continues after it. */
+async function passGap(cluster, parent) {
+  await makeRoom(cluster, parent);
+  const limit = { name: parent, messageRetention: { maxMessages: 1 }, requestId: randomUUID() };
+  const { revision } = await cluster.ask(cluster.rooms, "updateRoom", limit);
+  for (const type of ["dropped", "kept"]) {
+    await cluster.ask(cluster.messages, "postMessage", { parent, message: { type }, requestId: randomUUID() });
+  }
+  const firstAfter = async (afterRevision) => {
+    for await (const { message } of cluster.follow(cluster.messages, "followMessages", { parent, afterRevision })) {
+      return message.type;
+    }
+  };
+  // The room drops the message a moment after the next one has arrived.
+  let gap;
+  while ((gap = await firstAfter(revision).catch((error) => error)) === "dropped") await sleep(50);
+  if (!(gap instanceof HistoryGap)) throw new Error(`a gap was expected, and not: ${gap}`);
+  if ((await firstAfter(gap.toRevision)) !== "kept") throw new Error("the message after the gap is missing");
+}
+
 const [room = "first-steps", count = "100"] = process.argv.slice(2);
 const cluster = new Cluster(process.env.CONCLAVE_ADDRESS, process.env.CONCLAVE_TOKEN);
 const name = `rooms/${room}`;
 await makeRoom(cluster, name);
+await passGap(cluster, `${name}-gap`);
 const told = { item: await useQueue(cluster, name), document: await editDocument(cluster, name) };
 console.log(JSON.stringify({ ...told, ...(await work(cluster, name, Number(count))) }));
 // Exit explicitly, because the open session would keep the process running.

@@ -13,6 +13,7 @@ import { fromJSON, loadSync } from "@grpc/proto-loader";
 const PROTOS = fileURLToPath(new URL("../../../proto", import.meta.url));
 const SERVICES = ["room", "queue", "messaging", "document", "session"];
 const files = SERVICES.map((service) => `conclave/v1/${service}_service.proto`);
+// A Number is exact up to 2^53, which is enough for revisions. For counters beyond that, use `longs: String`.
 const options = { includeDirs: [PROTOS], longs: Number, enums: String, defaults: true, oneofs: true };
 const definitions = loadSync(files, options);
 const { v1 } = loadPackageDefinition(definitions).conclave;
@@ -37,6 +38,14 @@ export function reasonOf(error) {
   return info?.domain === "conclave" ? info.reason : "";
 }
 
+/** The room has dropped events that this client has not seen. To accept the loss, follow on after `toRevision`. */
+export class HistoryGap extends Error {
+  constructor({ fromRevision, toRevision }) {
+    super(`the room no longer has the events after revision ${fromRevision}; continue after ${toRevision}`);
+    this.toRevision = toRevision;
+  }
+}
+
 /** Backoff state for the retries since the cluster last responded. */
 class Patience {
   constructor() {
@@ -50,7 +59,8 @@ class Patience {
 
   /** Waits before the next attempt. Throws the error if it is not transient or the retry deadline has passed. */
   async wait(error) {
-    if (!LOST.includes(error.code) || Date.now() >= this.until) throw error;
+    const isTransient = LOST.includes(error.code) || reasonOf(error) === "OVERLOADED";
+    if (!isTransient || Date.now() >= this.until) throw error;
     // Add jitter, because other clients were disconnected at the same time.
     await sleep(this.pause * (0.5 + Math.random()));
     this.pause = Math.min(this.pause * 2, 1_000);
@@ -102,7 +112,7 @@ export class Cluster {
     }
   }
 
-  /** Yields the events after `request.afterRevision`, each once and in order. */
+  /** Yields the events after `request.afterRevision`, each once and in order. Throws `HistoryGap`. */
   async *follow(service, method, request) {
     const patience = new Patience();
     let afterRevision = request.afterRevision;
@@ -110,6 +120,7 @@ export class Cluster {
       try {
         for await (const element of service[method]({ ...request, afterRevision }, this.metadata)) {
           patience.restart();
+          if (element.gap) throw new HistoryGap(element.gap);
           yield* element.eventBatch?.events ?? [];
           afterRevision = Math.max(afterRevision, element.revision);
         }
@@ -151,14 +162,19 @@ export class Session {
     });
   }
 
-  /** Subscribes to a resource and returns its events. */
+  /** Subscribes to a resource and returns its events. Reading them throws `HistoryGap` where some are missing. */
   follow(resource) {
     const subscription = this.subscriptions.size + 1;
     const frame = { subscription, subscribe: { resource, afterRevision: 0 } };
     const events = new Readable({ objectMode: true, read() {} });
     this.subscriptions.set(subscription, { frame, events });
     this.put(frame);
-    return events;
+    return (async function* () {
+      for await (const event of events) {
+        if (event instanceof HistoryGap) throw event;
+        yield event;
+      }
+    })();
   }
 
   put(frame) {
@@ -224,6 +240,7 @@ export class Session {
       throw new Error(`subscription ${frame.subscription} has ended: ${frame.status.message}`);
     } else if (frame.subscription) {
       const { frame: asked, events } = this.subscriptions.get(frame.subscription);
+      if (frame.gap) events.push(new HistoryGap(frame.gap));
       for (const event of frame.eventBatch?.events ?? []) events.push(event);
       asked.subscribe.afterRevision = Math.max(asked.subscribe.afterRevision, frame.revision);
     }
