@@ -189,7 +189,10 @@ fn span_export_filter<S: Subscriber>(part: f64) -> impl Filter<S> {
 fn log_output_filter() -> FilterFn {
     let is_logged = |metadata: &Metadata<'_>| {
         let prints_frames = metadata.target().starts_with(FRAMES) && *metadata.level() == Level::TRACE;
-        !prints_frames && !trace::is_conclave_span_target(metadata.target())
+        // Any stranger can make rustls warn, and `conclave-tls` reports failed handshakes itself.
+        !prints_frames
+            && !metadata.target().starts_with("rustls::")
+            && !trace::is_conclave_span_target(metadata.target())
     };
     FilterFn::new(is_logged as fn(&Metadata<'_>) -> bool).with_max_level_hint(LevelFilter::TRACE)
 }

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use conclave_network::{Accepted, Caller, Incoming, WarningRateLimiter, accept_tcp};
+use conclave_network::{Accepted, Caller, Connection, Incoming, WarningRateLimiter, accept_tcp};
 use futures::stream::{self, Stream, StreamExt};
 use rustls::ServerConfig;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
@@ -58,6 +58,14 @@ pub(crate) fn incoming(
     let accepted =
         stream::unfold(handshakes, |mut handshakes| async move { Some((handshakes.next().await?, handshakes)) });
     Incoming::Tls(accepted.boxed())
+}
+
+pub(crate) async fn upgrade(credentials: &Reloading, plain: Box<dyn Connection>) -> io::Result<Box<dyn Connection>> {
+    let mut config = server_config(credentials.current()).map_err(io::Error::other)?;
+    config.alpn_protocols.clear();
+    let handshake = TlsAcceptor::from(Arc::new(config)).accept(plain);
+    let stream = timeout(HANDSHAKE_TIMEOUT, handshake).await??;
+    Ok(Box::new(stream))
 }
 
 /// The listeners and their unfinished handshakes. Dropping the value aborts the handshakes.

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use conclave_network::Incoming;
+use conclave_network::{Connection, Incoming};
 use tokio::net::TcpListener;
 
 use crate::credentials::{Files, Requirements, Trust};
@@ -28,6 +28,11 @@ impl ServerTls {
 
     pub fn status(&self) -> TlsStatus {
         self.credentials.status()
+    }
+
+    /// Performs the handshake on a connection that began in plain text, as after SMTP's `STARTTLS`.
+    pub async fn upgrade(&self, plain: Box<dyn Connection>) -> std::io::Result<Box<dyn Connection>> {
+        accept::upgrade(&self.credentials, plain).await
     }
 
     /// Returns the connections of `listeners`, each after its handshake.
