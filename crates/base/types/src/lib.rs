@@ -9,6 +9,7 @@ pub mod file;
 pub mod ids;
 pub mod level;
 pub mod limits;
+pub mod mail;
 pub mod names;
 pub mod position;
 pub mod selector;

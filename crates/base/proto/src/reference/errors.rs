@@ -102,6 +102,7 @@ fn repeat(reason: ErrorReason) -> &'static str {
         | ErrorReason::TokenExpired
         | ErrorReason::TokenRevoked => "yes, with a valid token",
         ErrorReason::WindowExceeded => "yes, once replies are acknowledged",
+        ErrorReason::MailDeferred => "yes, after some minutes",
         ErrorReason::DiskFull => "yes, once the disk has space",
         ErrorReason::QueueClosed => "yes, once the queue is open",
         ErrorReason::QueueNotEmpty => "yes, once the queue is empty",

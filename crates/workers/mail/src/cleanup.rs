@@ -1,0 +1,45 @@
+//! Removes the mailboxes of deleted rooms. They stop working at once; this only takes them off the lists.
+
+use std::future::ready;
+use std::time::Duration;
+
+use conclave_client::ClientError;
+use conclave_types::limits::MAX_PAGE_SIZE;
+use conclave_worker::{Attempt, Dispatch, Event, Job, JobKind, Next, Worker};
+
+use crate::directory::Directory;
+
+const KIND: JobKind = JobKind { name: "delete-mailboxes", concurrency: 16, timeout: Duration::from_secs(5 * 60) };
+
+/// Lets the worker remove the mailboxes of deleted rooms.
+pub fn add_jobs(worker: &mut Worker) {
+    worker.listen(|_, events| ready(Ok(events.iter().filter_map(removal).collect())));
+    worker.handle(KIND, remove);
+}
+
+fn removal(event: &Event) -> Option<Dispatch> {
+    (event.kind == "room.deleted").then(|| Dispatch {
+        cause: event.id.clone(),
+        job: Job::new(KIND.name, &event.project, &event.room, &event.room_uid),
+    })
+}
+
+async fn remove(attempt: Attempt) -> Result<Next, ClientError> {
+    let (directory, job) = (Directory::of(&attempt.edge), &attempt.job);
+    let room_uid: String = job.input()?;
+    let mut page_token = String::new();
+    loop {
+        let (mailboxes, next) = directory.page(&job.project, Some(&job.key), MAX_PAGE_SIZE, page_token).await?;
+        for listed in mailboxes {
+            while let Some(stored) = directory.get(&listed.address).await? {
+                if stored.value.room_uid != room_uid || directory.replace(Some(&stored), None).await? {
+                    break;
+                }
+            }
+        }
+        if next.is_empty() {
+            return Ok(Next::Done);
+        }
+        page_token = next;
+    }
+}

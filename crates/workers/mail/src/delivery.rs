@@ -1,0 +1,103 @@
+//! Passes one mail to all its recipients.
+//!
+//! SMTP has one answer for all recipients. If only some got the mail, the sender is asked to try again, and a record
+//! `partial/HASH` in the cluster's room `mail` lists those that the next attempt skips. One full mailbox therefore
+//! neither holds up nor floods the others.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use bytes::Bytes;
+use conclave_edge::Transaction;
+use conclave_worker::now_ms;
+use mail_parser::DateTime;
+use sha2::{Digest, Sha256};
+
+use crate::envelope::Envelope;
+use crate::headers::Headers;
+use crate::reply::{OK, Reply};
+use crate::{inbox, relay, sent};
+
+/// Time after which mail servers usually give up.
+const PARTIAL_TTL: Duration = Duration::from_secs(5 * 24 * 60 * 60);
+const LOOP: Reply = Reply::new(554, "5.4.6 mail loop: too many Received headers, or Delivered-To names the recipient");
+
+/// A mail that has passed all checks.
+pub struct Mail {
+    pub id: String,
+    pub headers: Headers,
+    /// This cluster's header `Received`, with its line end.
+    pub received: String,
+    pub content: Bytes,
+}
+
+/// Returns the mail's id once every recipient's room or the relay has it. `source` is the start of the header
+/// `Received`.
+pub async fn deliver(envelope: &Envelope, source: &str, content: Bytes) -> Result<String, Reply> {
+    let mail = check(envelope, source, content)?;
+    Box::pin(sent::count(envelope, &mail)).await?;
+    let store = envelope.edge.cluster_room("mail");
+    let hash = Sha256::new().chain_update(&envelope.from).chain_update("\n").chain_update(&mail.content).finalize();
+    let key = format!("partial/{}", hex::encode(hash));
+    let mut served =
+        Box::pin(store.get::<BTreeSet<String>>(&key)).await?.map(|stored| stored.value).unwrap_or_default();
+    let is_repeated = !served.is_empty();
+
+    let results = Box::pin(hand_over(envelope, &mail, &served)).await;
+    Box::pin(sent::record(envelope, &mail, &results)).await;
+    served.extend(results.iter().filter(|(_, reply)| *reply == OK).map(|(recipient, _)| recipient.clone()));
+    // The lowest code is a temporary failure, if there is one.
+    let failure =
+        results.into_iter().map(|(_, reply)| reply).filter(|reply| *reply != OK).min_by_key(|reply| reply.code);
+
+    let mut transaction = Transaction::default();
+    let answer = match failure {
+        Some(reply) if served.is_empty() => Err(reply),
+        Some(reply) => {
+            transaction.put_with_ttl(&key, &served, PARTIAL_TTL);
+            Err(Reply::new(450, "4.2.0 only some recipients got the mail; send it again for the rest")
+                .with(&reply.text))
+        }
+        None => Ok(mail.id),
+    };
+    if answer.is_ok() && is_repeated {
+        transaction.delete(&key);
+    }
+    if let Err(error) = Box::pin(transaction.commit(&store)).await {
+        tracing::debug!(%error, "the record of a partial delivery was not changed");
+    }
+    answer
+}
+
+fn check(envelope: &Envelope, source: &str, content: Bytes) -> Result<Mail, Reply> {
+    let headers = Headers::parse(&content)?;
+    if let Some(origin) = envelope.origin.as_ref().filter(|origin| !headers.is_only_from(&origin.address)) {
+        return Err(Reply::new(550, "5.7.1 From and Sender must name only the sending mailbox").with(&origin.address));
+    }
+    if let Some(recipient) = envelope.recipients().into_iter().find(|recipient| headers.shows_loop(recipient)) {
+        return Err(LOOP.with(recipient));
+    }
+    let (id, date) = (sent::new_id(), DateTime::from_timestamp((now_ms() / 1_000) as i64).to_rfc822());
+    let received = format!("Received: {source}by {} id {id};\r\n\t{date}\r\n", envelope.options.domains.host_name());
+    Ok(Mail { id, headers, received, content })
+}
+
+/// Returns the result for each recipient that was tried. The relay comes first, so that its refusal leaves no copy.
+async fn hand_over(envelope: &Envelope, mail: &Mail, served: &BTreeSet<String>) -> Vec<(String, Reply)> {
+    let mut results = Vec::new();
+    let remote: Vec<String> = envelope.remote.iter().filter(|to| !served.contains(*to)).cloned().collect();
+    if !remote.is_empty() {
+        let reply = Box::pin(relay::send(envelope, &remote, mail)).await.err().unwrap_or(OK);
+        results.extend(remote.into_iter().map(|recipient| (recipient, reply.clone())));
+        if reply != OK {
+            return results;
+        }
+    }
+    for mailbox in &envelope.local {
+        if !served.contains(&mailbox.address) {
+            let reply = Box::pin(inbox::store(envelope, mailbox, mail)).await.err().unwrap_or(OK);
+            results.push((mailbox.address.clone(), reply));
+        }
+    }
+    results
+}
