@@ -38,6 +38,7 @@ mod room_call;
 mod rooms;
 mod secrets;
 mod serve;
+mod sqlite;
 mod storage;
 mod sync;
 mod toolkits;

@@ -41,8 +41,18 @@ type Handler = for<'a> fn(&'a Request) -> BoxFuture<'a, Result<Value>>;
 /// and any other below the project. Routes must use the same name for a parameter in the same place.
 type Route = (MethodFilter, &'static str, &'static str, Handler);
 
-const RESOURCES: &[&[Route]] =
-    &[projects::ROUTES, api_keys::ROUTES, tokens::ROUTES, rooms::ROUTES, runs::ROUTES, scheduled_tasks::ROUTES, webhooks::ROUTES, mailboxes::ROUTES, sent_mail::ROUTES, secrets::ROUTES];
+const RESOURCES: &[&[Route]] = &[
+    projects::ROUTES,
+    api_keys::ROUTES,
+    tokens::ROUTES,
+    rooms::ROUTES,
+    runs::ROUTES,
+    scheduled_tasks::ROUTES,
+    webhooks::ROUTES,
+    mailboxes::ROUTES,
+    sent_mail::ROUTES,
+    secrets::ROUTES,
+];
 
 pub fn routes() -> Router<Arc<Shared>> {
     let mut router = Router::new()

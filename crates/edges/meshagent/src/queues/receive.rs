@@ -19,7 +19,7 @@ use conclave_proto::v1::{
 };
 use conclave_types::limits::MAX_RECEIVE_WAIT_MS;
 use serde_json::json;
-use tokio::sync::Semaphore;
+use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{sleep, timeout};
 
 use super::Arguments;
@@ -27,6 +27,7 @@ use crate::call::Call;
 use crate::connection::Connection;
 use crate::content::Content;
 use crate::error::{Code, Error, Result};
+use crate::mail;
 use crate::messaging::envelope;
 
 /// Content type of an item that is a text, even if it reads like JSON.
@@ -36,12 +37,16 @@ const LEASE_MS: u64 = 15_000;
 /// Maximum number of waiting receives of one connection. At 256, a host stops reading the session.
 const MAX_WAITING: usize = 200;
 
-/// Counts the waiting receives of one connection.
-pub struct State(Semaphore);
+/// Bounds the receives of one connection.
+pub struct State {
+    waiting: Semaphore,
+    /// Held while a mail is in memory.
+    mail_turn: Mutex<()>,
+}
 
 impl Default for State {
     fn default() -> State {
-        State(Semaphore::new(MAX_WAITING))
+        State { waiting: Semaphore::new(MAX_WAITING), mail_turn: Mutex::new(()) }
     }
 }
 
@@ -59,12 +64,24 @@ pub async fn receive(call: &mut Call) -> Result<Content> {
     };
     let Some(delivery) = lease(connection, request).await? else { return Ok(Content::empty()) };
     let deliveries = Vec::from_iter(delivery.id);
+    let mail_file = mail::file_of(&delivery);
+    let answering = async {
+        let Some(path) = mail_file else { return call.output.answer_and_flush(content_of(&delivery)).await };
+        let _turn = connection.queues.mail_turn.lock().await;
+        let mail = Box::pin(mail::read(connection, path)).await?;
+        call.output.answer_and_flush(mail.unwrap_or_else(|| content_of(&delivery))).await
+    };
     let written = tokio::select! {
-        written = call.output.answer_and_flush(content_of(&delivery)) => written,
+        written = answering => written,
         never = keep_leased(connection, &parent, &deliveries) => match never {},
     };
     if written.is_ok() {
-        connection.submit(AckDeliveriesRequest { parent, deliveries, ..Default::default() }).await.await?;
+        let ack = AckDeliveriesRequest { parent, deliveries, ..Default::default() };
+        if let Some(path) = mail_file {
+            Box::pin(mail::remove(connection, path, ack)).await?;
+        } else {
+            connection.submit(ack).await.await?;
+        }
     } else {
         tokio::spawn(release(connection.client.clone(), parent, deliveries));
     }
@@ -73,7 +90,7 @@ pub async fn receive(call: &mut Call) -> Result<Content> {
 
 /// Leases the next item. A request with `wait` is repeated until an item arrives.
 async fn lease(connection: &Connection, request: ReceiveItemsRequest) -> Result<Option<Delivery>> {
-    let _waiting = request.wait.map(|_| connection.queues.0.try_acquire()).transpose().map_err(|_| {
+    let _waiting = request.wait.map(|_| connection.queues.waiting.try_acquire()).transpose().map_err(|_| {
         let text = format!("at most {MAX_WAITING} receives of a connection may wait: use another connection");
         Error::new(Code::InvalidState, text)
     })?;
