@@ -13,10 +13,12 @@ mod dev;
 mod edges;
 mod error;
 mod layers;
+mod mail;
 mod models;
 pub(crate) mod options;
 mod parse;
 mod sample;
+mod table_server;
 mod tls;
 mod token;
 mod worker;
@@ -36,7 +38,9 @@ pub use dev::{DevConfig, DevDataLocation, load_dev};
 pub use edges::EdgesConfig;
 pub use error::{ConfigError, Source};
 use layers::Layers;
+pub use mail::MailConfig;
 pub use sample::sample;
+pub use table_server::load_table_server;
 pub use tls::{GatewayTlsConfig, NodeTlsConfig, network_to_hosts};
 pub use token::GivenToken;
 pub use worker::{JobsConfig, WorkerConfig, load_worker};
@@ -258,6 +262,10 @@ pub fn load_gateway(flags: &GatewayFlags, environment: &[(String, String)]) -> R
     if !insecure && tls.is_some() {
         tls::check_forwarding_is_encrypted(&hosts, node_tls.as_ref())?;
     }
+    let edges = EdgesConfig::from_layers(&layers)?;
+    if !insecure && tls.is_none() {
+        edges.mail.require_tls_or_loopback()?;
+    }
     Ok(GatewayConfig {
         hosts,
         tls,
@@ -268,7 +276,7 @@ pub fn load_gateway(flags: &GatewayFlags, environment: &[(String, String)]) -> R
         metrics: layers.required(&options::GATEWAY_METRICS, parse::boolean)?,
         token_audience: layers.optional(&options::GATEWAY_TOKEN_AUDIENCE, parse::audience)?,
         object_store: layers.optional(&options::CLUSTER_OBJECT_STORE, str::parse)?,
-        edges: EdgesConfig::from_layers(&layers)?,
+        edges,
         log: layers.required(&options::GATEWAY_LOG, parse::log_filter)?,
         log_format: layers.required(&options::GATEWAY_LOG_FORMAT, parse::log_format)?,
         token: token(&layers)?,

@@ -30,8 +30,10 @@ mod room_keys;
 mod runs;
 pub mod schedules;
 mod secrets;
+mod sql;
 mod state;
 mod sync;
+mod table_server;
 mod token;
 mod tools;
 pub mod webhooks;
@@ -71,11 +73,13 @@ pub use room::RoomCommand;
 pub use room_keys::{CreateRoomKeyArgs, RoomKeysCommand};
 pub use runs::{RunArgs, RunsCommand};
 pub use secrets::{SecretArgs, SecretValueArgs, SecretsCommand};
+pub use sql::{DatabaseArgs, RunSqlArgs, SqlCommand};
 pub use state::{
     AddToEntryArgs, AddToEntryOutputField, DeleteEntryArgs, EntryArgs, EntryOutputField, EntryWriteArgs, GetEntryArgs,
     KeySelectionArgs, ListEntriesArgs, PutEntryArgs, StateCommand, StateLimitsArgs, ValueSourceArgs, WriteOutputField,
 };
 pub use sync::{DocumentArgs, RestoreTargetArgs, SyncCommand};
+pub use table_server::{EngineFlags, TableServerFlags};
 pub use token::{CreateToken, InspectToken, RestoreToken, RevokeToken, TokenCommand};
 pub use tools::{CallToolArgs, ToolsCommand};
 pub use worker::{JobsFlags, WorkerFlags};
@@ -98,6 +102,8 @@ pub enum Command {
     Gateway(Box<GatewayFlags>),
     /// Run a worker, which does background work such as ending room runs; any number can run
     Worker(Box<WorkerFlags>),
+    /// Run a table server, which serves the rooms' databases, tables and memories; any number can run
+    Tables(Box<TableServerFlags>),
     /// Create, list, change and delete rooms
     Rooms {
         #[command(flatten)]

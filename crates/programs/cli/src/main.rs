@@ -28,6 +28,7 @@ fn main() -> ExitCode {
             | Command::Host(_)
             | Command::Gateway(_)
             | Command::Worker(_)
+            | Command::Tables(_)
             | Command::Doctor(_)
             | Command::Recover(_)
     ) {
@@ -69,6 +70,10 @@ async fn run(command: Command) -> Result<()> {
             roles::run_gateway(config::load_gateway(&flags, &config::process_environment())?).await
         }
         Command::Worker(flags) => roles::run_worker(config::load_worker(&flags, &config::process_environment())?).await,
+        Command::Tables(flags) => {
+            let (node, engines) = config::load_table_server(&flags, &config::process_environment())?;
+            roles::run_table_server(node, engines).await
+        }
         Command::Rooms { client, command } => verbs::run_rooms_command(&client, command).await,
         Command::Room { client, command } => verbs::run_room(&client, command).await,
         Command::Runs { client, command } => verbs::runs::run(&client, command).await,

@@ -9,6 +9,7 @@ mod host;
 mod memory_store;
 mod probes;
 mod services;
+mod smtp;
 #[cfg(feature = "rocksdb")]
 mod store;
 mod tls_metrics;
@@ -28,7 +29,7 @@ pub use gateway::run as run_gateway;
 pub use host::run as run_host;
 #[cfg(feature = "rocksdb")]
 pub(crate) use store::is_locked;
-pub use worker::run as run_worker;
+pub use worker::{run as run_worker, run_table_server};
 
 /// Starts logging to standard error, and the export of traces and metrics if the environment names a collector.
 fn start_telemetry(service: &str, log: &str, format: LogFormat) -> Result<(Telemetry, Identity)> {

@@ -34,6 +34,7 @@ mod room_keys;
 mod rooms;
 mod secrets;
 mod service_records;
+mod sql;
 mod state;
 mod tools;
 
@@ -56,6 +57,7 @@ pub async fn run_room(flags: &ClientFlags, command: RoomCommand) -> Result<()> {
         RoomCommand::Sync { command } => documents::run(&flags.connect().await?, output, command).await,
         RoomCommand::State { command } => state::run(&flags.connect().await?, output, command).await,
         RoomCommand::Files { command } => Box::pin(files::run(flags, command)).await,
+        RoomCommand::Sql { command } => Box::pin(sql::run(&flags.connect().await?, output, command)).await,
         RoomCommand::Commit(arguments) => commit::run(&flags.connect().await?, output, &arguments).await,
         RoomCommand::Participants { command } => participants::run(&flags.connect().await?, output, command).await,
         RoomCommand::Tools { command } => tools::run(&flags.connect().await?, output, command).await,

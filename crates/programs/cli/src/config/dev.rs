@@ -1,6 +1,6 @@
 //! Configuration of `conclave dev`. The configuration comes only from flags, not from a file or the environment,
-//! because a local cluster shares no settings with other nodes. Only the settings of model providers and LiveKit are
-//! also read from variables.
+//! because a local cluster shares no settings with other nodes. Only the settings of model providers, LiveKit and
+//! the mail relay are also read from variables.
 
 use std::path::PathBuf;
 
@@ -8,6 +8,7 @@ use conclave_objects::StoreUrl;
 use conclave_types::ProjectId;
 
 use super::error::{ConfigError, Source};
+use super::mail::MailConfig;
 use super::models::ModelsConfig;
 use super::{Address, EdgesConfig, JobsConfig, Layers, options, parse};
 use crate::flags::DevFlags;
@@ -29,6 +30,7 @@ pub struct DevConfig {
     pub project: ProjectId,
     pub edges: EdgesConfig,
     pub jobs: JobsConfig,
+    pub tables: conclave_table_server::Options,
     pub object_store: Option<StoreUrl>,
     /// Log filter in `tracing` syntax.
     pub log: String,
@@ -57,16 +59,18 @@ pub fn load_dev(flags: &DevFlags) -> Result<DevConfig, ConfigError> {
     };
     let project = value("project", &flags.project, parse::project)?;
     let mesh_claim_ttl = value("mesh-claim-ttl", &flags.mesh_claim_ttl, parse::mesh_claim_ttl)?;
-    let jobs = Layers::gather(None, &[], flags.jobs.given())?;
+    let jobs = Layers::gather(None, &[], [flags.jobs.given(), flags.engines.given()].concat())?;
     let models = ModelsConfig::for_dev(&flags.models, super::process_environment())?;
+    let mail = MailConfig::for_dev(&flags.mail, super::process_environment())?;
     Ok(DevConfig {
         hosts: value("hosts", &flags.hosts, hosts)?,
         shards: value("shards", &flags.shards, parse::shards)?,
         listen: value("listen", &flags.listen, if flags.tls { localhost } else { loopback })?,
         tls: flags.tls,
         jobs: JobsConfig::from_layers(&jobs)?,
+        tables: super::table_server::from_layers(&jobs)?,
         object_store: jobs.optional(&options::CLUSTER_OBJECT_STORE, str::parse)?,
-        edges: EdgesConfig::for_dev(project.clone(), mesh_claim_ttl, models),
+        edges: EdgesConfig::for_dev(project.clone(), mesh_claim_ttl, models, mail),
         project,
         log: value("log", &flags.log, parse::log_filter)?,
         data,
@@ -91,7 +95,7 @@ fn localhost(text: &str) -> Result<Address, parse::Rule> {
     Some(loopback(text)?).filter(Address::is_localhost).ok_or_else(|| rule.to_owned())
 }
 
-fn loopback(text: &str) -> Result<Address, parse::Rule> {
+pub(super) fn loopback(text: &str) -> Result<Address, parse::Rule> {
     let address = parse::address(text)?;
     if address.is_loopback() {
         return Ok(address);

@@ -6,6 +6,8 @@ use conclave_edge::Limits;
 use conclave_edge::outgoing::AddressRule;
 use conclave_types::ProjectId;
 
+use super::mail::MailConfig;
+use super::models::ModelsConfig;
 use super::parse::{self, Rule};
 use super::{ConfigError, Layers, options};
 
@@ -20,6 +22,8 @@ pub struct EdgesConfig {
     pub mirror_bytes: usize,
     pub mesh_claim_ttl: Duration,
     pub meshagent_tool_timeout: Duration,
+    pub mail: Box<MailConfig>,
+    pub models: Box<ModelsConfig>,
     pub parc_project: ProjectId,
     pub parc_anyone_creates: bool,
     pub parc_anyone_reads: bool,
@@ -36,6 +40,8 @@ impl EdgesConfig {
             mirror_bytes: (mirror_mib as usize).saturating_mul(1 << 20),
             mesh_claim_ttl: layers.required(&options::GATEWAY_MESH_CLAIM_TTL, parse::mesh_claim_ttl)?,
             meshagent_tool_timeout: layers.required(&options::GATEWAY_MESHAGENT_TOOL_TIMEOUT, tool_timeout)?,
+            mail: Box::new(MailConfig::from_layers(layers)?),
+            models: Box::new(ModelsConfig::from_layers(layers)?),
             parc_project: layers.required(&options::GATEWAY_PARC_PROJECT, parse::project)?,
             parc_anyone_creates: layers.required(&options::GATEWAY_PARC_ANYONE_CREATES, parse::boolean)?,
             parc_anyone_reads: layers.required(&options::GATEWAY_PARC_ANYONE_READS, parse::boolean)?,
@@ -44,12 +50,19 @@ impl EdgesConfig {
     }
 
     /// Returns the settings of `conclave dev`, which serves only its own machine.
-    pub(super) fn for_dev(project: ProjectId, mesh_claim_ttl: Duration) -> EdgesConfig {
+    pub(super) fn for_dev(
+        project: ProjectId,
+        mesh_claim_ttl: Duration,
+        models: ModelsConfig,
+        mail: MailConfig,
+    ) -> EdgesConfig {
         EdgesConfig {
             outgoing: address_rule("loopback").expect("a valid range"),
             mirror_bytes: Limits::default().mirror_bytes,
             mesh_claim_ttl,
             meshagent_tool_timeout: conclave_meshagent::Options::default().tool_timeout,
+            mail: Box::new(mail),
+            models: Box::new(models),
             parc_project: project,
             parc_anyone_creates: true,
             parc_anyone_reads: true,

@@ -15,6 +15,7 @@ mod host;
 mod mail;
 mod models;
 mod moves;
+mod table_server;
 mod tls;
 mod worker;
 
@@ -27,6 +28,7 @@ pub use host::*;
 pub use mail::*;
 pub use models::*;
 pub use moves::*;
+pub use table_server::*;
 pub use tls::*;
 pub use worker::*;
 
@@ -41,10 +43,12 @@ pub enum Section {
     Gateway,
     /// Options of a single worker.
     Worker,
+    /// Options of a single table server.
+    Tables,
 }
 
 impl Section {
-    pub const ALL: [Section; 4] = [Section::Cluster, Section::Host, Section::Gateway, Section::Worker];
+    pub const ALL: [Section; 5] = [Section::Cluster, Section::Host, Section::Gateway, Section::Worker, Section::Tables];
 
     pub fn name(self) -> &'static str {
         match self {
@@ -52,6 +56,7 @@ impl Section {
             Section::Host => "host",
             Section::Gateway => "gateway",
             Section::Worker => "worker",
+            Section::Tables => "tables",
         }
     }
 
@@ -103,7 +108,7 @@ impl Spec {
 }
 
 /// All options, in the order of the sample configuration.
-pub static ALL: [&Spec; 74] = [
+pub static ALL: [&Spec; 79] = [
     &CLUSTER_TOKEN,
     &CLUSTER_TOKEN_FILE,
     &CLUSTER_INITIAL_HOSTS,
@@ -178,6 +183,11 @@ pub static ALL: [&Spec; 74] = [
     &WORKER_WEBHOOK_RETRIES,
     &WORKER_LOG,
     &WORKER_LOG_FORMAT,
+    &TABLES_PROGRAM,
+    &TABLES_CACHE,
+    &TABLES_TIME_LIMIT,
+    &TABLES_MEMORY_MIB,
+    &TABLES_MAX_ROOMS,
 ];
 
 pub fn find(section: Section, name: &str) -> Option<&'static Spec> {

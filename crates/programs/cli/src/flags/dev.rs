@@ -33,7 +33,11 @@ pub struct DevFlags {
     #[command(flatten)]
     pub models: Box<super::ModelFlags>,
     #[command(flatten)]
+    pub mail: Box<super::MailFlags>,
+    #[command(flatten)]
     pub jobs: super::JobsFlags,
+    #[command(flatten)]
+    pub engines: super::EngineFlags,
     /// Log level or filter. The default hides the warnings that Raft logs at startup until all hosts are up
     #[arg(long, default_value = "warn,openraft=error")]
     pub log: String,

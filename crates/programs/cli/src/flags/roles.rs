@@ -159,6 +159,8 @@ pub struct GatewayFlags {
     pub meshagent_tool_timeout: Option<String>,
     #[command(flatten)]
     pub models: Box<super::ModelFlags>,
+    #[command(flatten)]
+    pub mail: Box<super::MailFlags>,
     /// Project that holds the rooms of the parc API
     #[arg(long, value_name = "PROJECT")]
     pub parc_project: Option<String>,
@@ -249,6 +251,7 @@ impl GatewayFlags {
         ])
         .into_iter()
         .chain(self.models.given())
+        .chain(self.mail.given())
         .collect()
     }
 }

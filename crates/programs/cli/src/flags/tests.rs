@@ -21,6 +21,7 @@ fn every_host_and_gateway_option_has_a_flag() {
             options::Section::Cluster => &["host"],
             options::Section::Host => &["host"],
             options::Section::Gateway => &["gateway"],
+            options::Section::Tables => &["tables"],
             options::Section::Worker => &["worker"],
         };
         for role in roles {
@@ -55,6 +56,7 @@ fn every_host_and_gateway_flag_sets_an_option() {
                 --tls-cert=a --tls-key=a --tls-client-ca=a --tls-accept-plain --mesh-claim-ttl=a --outgoing-allow=a \
                 --mirror-mib=a --parc-project=a --parc-anyone-creates --parc-anyone-reads --parc-rooms-per-minute=a \
                 --openai-url=a --openai-key=a --anthropic-url=a --anthropic-key=a --livekit-url=a --livekit-key=a \
+                --smtp-listen=a --smtp-tls-cert=a --smtp-tls-key=a --mail-domains=a --mail-relay=a --mail-per-hour=a \
                 --livekit-secret=a --meshagent-tool-timeout=a";
     let Command::Gateway(gateway) = parse(&line.split_whitespace().collect::<Vec<_>>().join(" ")).unwrap().command
     else {

@@ -83,7 +83,7 @@ pub async fn run(config: DevConfig) -> Result<()> {
     let stop = CancellationToken::new();
     let network = network_to_hosts(node_tls.as_ref())?;
     let options = GatewayOptions { network, objects, ..GatewayOptions::default() };
-    let node = worker::Node::new(
+    let mut node = worker::Node::new(
         plan.hosts.clone(),
         token.clone(),
         options.clone(),
@@ -92,6 +92,7 @@ pub async fn run(config: DevConfig) -> Result<()> {
         stop.clone(),
     )?;
     ports.figures.extend(node.worker.figures());
+    ports.figures.push(node.add_table_server(config.tables.clone()));
     let working = tokio::spawn(node.serve());
     let options = GatewayOptions { reflection: true, page: true, metrics: true, ..options };
     let edges = config.edges.clone();
@@ -146,7 +147,9 @@ async fn listen_for_clients(
     let listeners = listen_on_both_loopback_addresses(listener, address).await;
     let tls = certificates.map(Certificates::gateway);
     let scheme = if tls.is_some() { "https" } else { "http" };
-    Ok((format!("{scheme}://{address}"), gateway::Listeners::new(listeners, tls.as_ref())?))
+    let mut listeners = gateway::Listeners::new(listeners, tls.as_ref())?;
+    listeners.smtp = super::smtp::Port::open(&config.edges.mail, tls.as_ref()).await?;
+    Ok((format!("{scheme}://{address}"), listeners))
 }
 
 /// Given a listener on 127.0.0.1, adds a listener on `::1` with the same port, and vice versa. Clients resolve

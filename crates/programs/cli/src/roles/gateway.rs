@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
 use super::assembly::{Assembly, open_objects};
-use super::{bind, edges, probes, shutdown_signal, start_telemetry, tls_metrics};
+use super::{bind, edges, probes, shutdown_signal, smtp, start_telemetry, tls_metrics};
 use crate::config::{Address, EdgesConfig, GatewayConfig, GatewayTlsConfig};
 
 /// Runs a gateway until SIGTERM or SIGINT, then asks its sessions to reconnect and exits.
@@ -31,6 +31,7 @@ pub async fn run(config: GatewayConfig) -> Result<()> {
     };
     let mut listeners = Listeners::new(vec![bind(&config.listen).await?], config.tls.as_ref())?;
     listeners.probes = probes::bind(config.probe_listen.as_ref()).await?;
+    listeners.smtp = smtp::Port::open(&config.edges.mail, config.tls.as_ref()).await?;
     listeners.figures.extend(node_tls.map(tls_metrics::for_nodes));
     let stop = CancellationToken::new();
     let options = GatewayOptions {
@@ -59,6 +60,7 @@ pub(super) struct Listeners {
     clients: Incoming,
     tls: bool,
     probes: Option<TcpListener>,
+    pub smtp: Option<smtp::Port>,
     /// Metrics that these ports show beside the gateway's own.
     pub figures: Vec<Arc<dyn Source>>,
 }
@@ -67,11 +69,17 @@ impl Listeners {
     /// Accepts clients on `listeners`, with TLS if it is configured.
     pub fn new(listeners: Vec<TcpListener>, tls: Option<&GatewayTlsConfig>) -> Result<Listeners> {
         let Some(config) = tls else {
-            return Ok(Listeners { clients: listeners.into(), tls: false, probes: None, figures: Vec::new() });
+            return Ok(Listeners {
+                clients: listeners.into(),
+                tls: false,
+                probes: None,
+                smtp: None,
+                figures: Vec::new(),
+            });
         };
         let tls = config.load()?;
         let clients = tls.incoming(listeners, config.plain_text);
-        Ok(Listeners { clients, tls: true, probes: None, figures: vec![tls_metrics::for_clients(tls)] })
+        Ok(Listeners { clients, tls: true, probes: None, smtp: None, figures: vec![tls_metrics::for_clients(tls)] })
     }
 }
 
@@ -90,6 +98,7 @@ pub(super) async fn serve(
     let Assembly { table, gateway, environment, .. } = &mut assembly;
     environment.tls = listeners.tls;
     edges::mount(gateway, environment, &edges_config);
+    let smtp = listeners.smtp.map(|port| port.serve(gateway, environment));
     gateway.add_figures(listeners.figures);
     export(gateway.figures());
     let probes = listeners.probes.map(|listener| {
@@ -103,8 +112,17 @@ pub(super) async fn serve(
         drop(probes);
         std::future::pending().await
     };
+    // The gateway stops after its SMTP port, because the mail in progress needs it.
+    let drained = CancellationToken::new();
+    let stop_gateway = if smtp.is_some() { drained.clone() } else { stop.clone() };
+    let serve_smtp = async {
+        futures::future::OptionFuture::from(smtp).await;
+        drained.cancel();
+        std::future::pending().await
+    };
     tokio::select! {
-        () = assembly.serve(listeners.clients, stop.clone()) => {}
+        () = assembly.serve(listeners.clients, stop_gateway) => {}
+        () = serve_smtp => {}
         () = close_probes => {}
     }
     Ok(())

@@ -16,6 +16,7 @@ pub(super) fn handler(environment: &Environment, mail: &Arc<conclave_mail::Optio
     conclave_webhooks::add_methods(&mut services);
     conclave_mail::add_methods(&mut services, mail);
     conclave_models::add_methods(&mut services);
+    conclave_table_server::add_methods(&mut services, Edge::new("tables", environment.clone(), Limits::default()));
     Arc::new(move |call| services.answer(call))
 }
 
@@ -26,6 +27,7 @@ pub(super) fn worker(environment: &Environment, config: &JobsConfig, objects: Op
     conclave_runs::add_jobs(&mut worker, config.run_quiet);
     conclave_schedules::add_jobs(&mut worker);
     conclave_webhooks::add_jobs(&mut worker, config.webhooks.clone());
+    conclave_table_server::add_jobs(&mut worker);
     conclave_worker::objects::schedule_deletions(&mut worker, config.object_grace);
     // Without a store, the jobs wait for a worker that has one.
     if let Some(objects) = objects {
