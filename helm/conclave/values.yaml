@@ -107,6 +107,18 @@ objectStore:
   # AWS_SECRET_ACCESS_KEY.
   secretName: ""
 
+# Mailboxes. For outgoing mail, set CONCLAVE_GATEWAY_MAIL_RELAY from a Secret, through `gateways.extraEnvFrom`.
+mail:
+  # Lets the gateways take mail, behind a Service with the ports 25 and 587.
+  enabled: false
+  # Domains of mailboxes, each as DOMAIN or DOMAIN=PROJECT.
+  domains: []
+  # Secret with tls.crt and tls.key for STARTTLS. Without one, the certificate of `tls.clients` applies, if any.
+  tlsSecret: ""
+  service:
+    type: ClusterIP
+    annotations: {}
+
 # Hosts store the rooms. They run as a StatefulSet with one volume per host.
 hosts:
   # Number of hosts, 1 to 64. Three hosts tolerate one host failure and two tolerate none; a single host is for trying

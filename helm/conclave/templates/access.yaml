@@ -62,6 +62,11 @@ spec:
         {{- with .Values.networkPolicy.gateways.from }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
+    {{- if (.Values.mail | default dict).enabled }}
+    {{- /* Mail comes from any address. */}}
+    - ports:
+        - port: smtp
+    {{- end }}
     {{- if and .Values.config.gateway.metrics .Values.networkPolicy.metricsFrom }}
     - ports:
         {{- if not $clients.only }}

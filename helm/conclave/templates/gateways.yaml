@@ -19,6 +19,10 @@
 {{- with $tls.clients.clientCaSecret }}
 {{- $tlsVolumes = append $tlsVolumes (dict "name" "client-ca" "secret" . "keys" (list "ca.crt")) }}
 {{- end }}
+{{- $mail := .Values.mail | default dict }}
+{{- if and $mail.enabled $mail.tlsSecret }}
+{{- $tlsVolumes = append $tlsVolumes (dict "name" "smtp" "secret" $mail.tlsSecret "keys" (list "tls.crt" "tls.key")) }}
+{{- end }}
 apiVersion: v1
 kind: Service
 metadata:
@@ -138,6 +142,20 @@ spec:
             - name: CONCLAVE_GATEWAY_PROBE_LISTEN
               value: 0.0.0.0:7081
             {{- end }}
+            {{- with $mail.domains }}
+            - name: CONCLAVE_GATEWAY_MAIL_DOMAINS
+              value: {{ join "," . | quote }}
+            {{- end }}
+            {{- if $mail.enabled }}
+            - name: CONCLAVE_GATEWAY_SMTP_LISTEN
+              value: 0.0.0.0:2525
+            {{- if $mail.tlsSecret }}
+            - name: CONCLAVE_GATEWAY_SMTP_TLS_CERT
+              value: /etc/conclave-tls/smtp/tls.crt
+            - name: CONCLAVE_GATEWAY_SMTP_TLS_KEY
+              value: /etc/conclave-tls/smtp/tls.key
+            {{- end }}
+            {{- end }}
             {{- with (.Values.objectStore | default dict).url }}
             - name: CONCLAVE_CLUSTER_OBJECT_STORE
               value: {{ . | quote }}
@@ -158,6 +176,10 @@ spec:
             {{- if $tls.clients.enabled }}
             - name: gateway-probes
               containerPort: 7081
+            {{- end }}
+            {{- if $mail.enabled }}
+            - name: smtp
+              containerPort: 2525
             {{- end }}
           # Ready once a host has answered: a gateway that reaches none gets no clients and replaces nobody, and is not
           # killed for it.

@@ -18,7 +18,7 @@ use crate::chart::manifest::{environment, named, role, write_secret};
 const NOT_USED: [&str; 1] = ["cluster.token"];
 
 /// Options that come with their keys from a Secret, through `gateways.extraEnvFrom`.
-const FROM_SECRET: [&str; 3] = ["gateway.openai_", "gateway.anthropic_", "gateway.livekit_"];
+const FROM_SECRET: [&str; 4] = ["gateway.openai_", "gateway.anthropic_", "gateway.livekit_", "gateway.mail_relay"];
 
 /// Returns all options of the binary, such as `host.listen`, from the sample configuration. Another test checks that
 /// the sample is complete.

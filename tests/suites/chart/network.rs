@@ -37,6 +37,7 @@ fn gateway_network_policy_admits_the_test_pod_configured_peers_and_metrics_scrap
     ensure!(policy["podSelector"] == *gateways, "{policy}");
     let expected = json!([
         { "ports": [{ "port": "clients" }], "from": [helm_release_pod_selector("rooms"), namespace("edge")] },
+        { "ports": [{ "port": "smtp" }] },
         { "ports": [{ "port": "clients" }], "from": [namespace("monitoring")] },
     ]);
     ensure!(policy["ingress"] == expected, "{policy}");
