@@ -4,6 +4,7 @@ import asyncio
 import os
 
 import aiohttp
+import mail_scenarios  # noqa: F401
 from textual.app import App
 
 import kit

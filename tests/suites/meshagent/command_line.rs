@@ -17,10 +17,11 @@ use super::fixture::{Fixture, ROOM};
 use super::sdk;
 
 /// The groups of the kit that Conclave passes, and the number of their scenarios.
-const GROUPS: &str = "project,keys,auth,rooms,room,secret,mcp,agents,webhook,schedule,cron,call";
-const SCENARIOS: usize = 28;
+const GROUPS: &str = "project,keys,auth,rooms,room,secret,mcp,agents,webhook,schedule,cron,call,mail";
+const SCENARIOS: usize = 34;
 /// The port at which the kit plays the model providers. It is free, because the test has its own network.
 const MODEL_PORT: &str = "8099";
+const SMTP: &str = "127.0.0.1:2525";
 const WITHIN: Duration = Duration::from_secs(400);
 
 #[test]
@@ -34,7 +35,7 @@ fn kit_passes_and_the_newest_command_line_works() {
 async fn run_both() -> Result<()> {
     let mut fixture = Box::pin(start()).await?;
     let _worker = Worker::start_and_wait(&fixture.cluster, &[("CONCLAVE_GATEWAY_OUTGOING_ALLOW", "loopback")]).await?;
-    let options = ["--only", GROUPS, "--without", "mailbot", "--model-port", MODEL_PORT];
+    let options = ["--only", GROUPS, "--smtp", SMTP, "--model-port", MODEL_PORT];
     // Both need the port of the login's callback, so they cannot run at the same time.
     let kit = run(&fixture, "cli", "command_line.py", &options, SCENARIOS).await;
     let newest = run(&fixture, "newest-cli", "newest_command_line.py", &[], 3).await;
@@ -49,6 +50,7 @@ async fn start() -> Result<Fixture> {
     let openai = format!("{anthropic}/v1");
     let environment = [
         STABLE_LEADERS,
+        ("CONCLAVE_GATEWAY_SMTP_LISTEN", SMTP),
         ("CONCLAVE_GATEWAY_OUTGOING_ALLOW", "loopback"),
         ("CONCLAVE_GATEWAY_OPENAI_URL", openai.as_str()),
         ("CONCLAVE_GATEWAY_OPENAI_KEY", "dummy"),
