@@ -146,7 +146,13 @@ func reasonOf(err error) string {
 	return ""
 }
 
-// follow yields the messages of a room after a revision, each once and in order.
+// gapError reports events that the room deleted before the reader got them. To skip them, follow again after
+// gap.ToRevision.
+func gapError(gap *pb.Gap) error {
+	return status.Errorf(codes.OutOfRange, "events between revisions %d and %d are lost", gap.FromRevision, gap.ToRevision)
+}
+
+// follow yields the messages of a room after a revision, each once and in order. A gap ends it with an error.
 func follow(messages pb.MessagingServiceClient, room string, after uint64) iter.Seq2[*pb.Event, error] {
 	return func(yield func(*pb.Event, error) bool) {
 		ctx, cancel := context.WithCancel(context.Background())
@@ -160,6 +166,10 @@ func follow(messages pb.MessagingServiceClient, room string, after uint64) iter.
 					break
 				}
 				patience.restart()
+				if gap := element.GetGap(); gap != nil {
+					yield(nil, gapError(gap))
+					return
+				}
 				for _, event := range element.GetEventBatch().GetEvents() {
 					if !yield(event, nil) {
 						return
@@ -339,6 +349,8 @@ func (s *Session) take(frame *pb.ServerFrame) error {
 		s.unanswered = slices.Delete(s.unanswered, index, index+1)
 	case frame.GetStatus() != nil:
 		return status.Error(codes.Aborted, "a subscription has ended: "+frame.GetStatus().Message)
+	case frame.GetGap() != nil:
+		return gapError(frame.GetGap())
 	case frame.Subscription > 0:
 		followed := s.subscriptions[frame.Subscription-1]
 		for _, event := range frame.GetEventBatch().GetEvents() {

@@ -50,6 +50,14 @@ def read_pem(variable: str) -> bytes | None:
     return Path(path).read_bytes() if path else None
 
 
+class HistoryGap(Exception):
+    """The room has deleted events before the reader got them. To skip them, follow again after `resume_after`."""
+
+    def __init__(self, gap):
+        super().__init__(f"events between revisions {gap.from_revision} and {gap.to_revision} are lost")
+        self.resume_after = gap.to_revision
+
+
 class Patience:
     """Backoff state for the retries since the cluster last responded."""
 
@@ -105,12 +113,14 @@ class Cluster:
                 await patience.wait(error)
 
     async def follow(self, method, request):
-        """Yields the events after `request.after_revision`, each once and in order."""
+        """Yields the events after `request.after_revision`, each once and in order, or raises `HistoryGap`."""
         patience = Patience()
         while True:
             try:
                 async for element in method(request, metadata=self.metadata):
                     patience.restart()
+                    if element.HasField("gap"):
+                        raise HistoryGap(element.gap)
                     for event in element.event_batch.events:
                         yield event
                     request.after_revision = max(request.after_revision, element.revision)
@@ -208,6 +218,8 @@ class Session:
                 reply.set_result(getattr(frame, body))
         elif body == "status":
             raise RuntimeError(f"subscription {frame.subscription} has ended: {frame.status.message}")
+        elif body == "gap":
+            raise HistoryGap(frame.gap)
         elif frame.subscription:
             subscribe, events = self.subscriptions[frame.subscription]
             for event in frame.event_batch.events:

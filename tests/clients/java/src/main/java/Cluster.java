@@ -115,6 +115,9 @@ final class Cluster {
         while (elements.hasNext()) {
           var element = elements.next();
           patience.restart();
+          if (element.hasGap()) {
+            throw new HistoryGap(element.getGap());
+          }
           for (Event event : element.getEventBatch().getEventsList()) {
             if (!wantsMore.test(event)) {
               return;

@@ -149,6 +149,8 @@ final class Session {
     } else if (frame.hasStatus()) {
       String why = "a subscription has ended: " + frame.getStatus().getMessage();
       running.completeExceptionally(new IllegalStateException(why));
+    } else if (frame.hasGap()) {
+      running.completeExceptionally(new HistoryGap(frame.getGap()));
     } else if (frame.getSubscription() > 0) {
       Subscription subscription = subscriptions.get((int) frame.getSubscription() - 1);
       subscription.events.addAll(frame.getEventBatch().getEventsList());
