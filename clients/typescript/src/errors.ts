@@ -1,0 +1,80 @@
+// The base of all errors, and the errors that arise in the client. The server's errors are generated.
+
+export interface ErrorDetails {
+    reason?: string;
+    code?: string;
+    metadata?: Record<string, string>;
+    retryAfterMs?: number;
+    cause?: unknown;
+}
+
+/** An error of the cluster or of this library. Each reason has a subclass, such as `RoomNotFound`. */
+export class ConclaveError extends Error {
+    override readonly name: string = "ConclaveError";
+    /** The server's reason, such as `ROOM_NOT_FOUND`; empty if it gave none. */
+    readonly reason: string;
+    /** Name of the gRPC status code, such as `NOT_FOUND`. */
+    readonly code: string;
+    /** Details such as `field`, `limit` and `scope`. */
+    readonly metadata: Readonly<Record<string, string>>;
+    readonly retryAfterMs: number;
+
+    constructor(message: string, details: ErrorDetails = {}) {
+        super(message, details.cause === undefined ? undefined : { cause: details.cause });
+        this.reason = details.reason ?? "";
+        this.code = details.code ?? "";
+        this.metadata = details.metadata ?? {};
+        this.retryAfterMs = details.retryAfterMs ?? 0;
+    }
+}
+
+/** No gateway answered at the address. */
+export class ConnectionFailed extends ConclaveError {
+    override readonly name = "ConnectionFailed";
+    override readonly code = "UNAVAILABLE";
+}
+
+/** The program has closed the client, the room or the document. */
+export class Closed extends ConclaveError {
+    override readonly name = "Closed";
+}
+
+/** A lock has expired, and may have another holder. */
+export class LockLost extends ConclaveError {
+    override readonly name = "LockLost";
+}
+
+/** The reason of a job's `signal`: the lease has ended, and another worker may have the job. */
+export class LeaseLost extends ConclaveError {
+    override readonly name = "LeaseLost";
+}
+
+/** A reader has missed events. To accept the loss, read on with `after: gap.toRevision`. */
+export class HistoryGap extends ConclaveError {
+    override readonly name = "HistoryGap";
+
+    constructor(
+        readonly fromRevision: bigint,
+        readonly toRevision: bigint,
+    ) {
+        super(`the room no longer has the events after revision ${fromRevision}; continue after ${toRevision}`);
+    }
+}
+
+/** Thrown by a job's handler to dead-letter the item without further attempts. */
+export class Reject extends Error {
+    override readonly name = "Reject";
+}
+
+/** Returns the message of anything thrown, cut at a character boundary. */
+export function messageOf(error: unknown, maxBytes = 4096): string {
+    const message = error instanceof Error ? error.message || error.name : String(error);
+    return message.slice(0, new TextEncoder().encodeInto(message, new Uint8Array(maxBytes)).read);
+}
+
+/** Returns a handler for `catch` that turns errors of one class into `undefined`. */
+export function ignoring(kind: typeof ConclaveError): (error: unknown) => undefined {
+    return (error) => {
+        if (!(error instanceof kind)) throw error;
+    };
+}

@@ -1,0 +1,33 @@
+// The package's entry in browsers. `node.ts` replaces `connect` in Node. Start reading at `room.ts`.
+
+import { Client, type ConnectOptions } from "./client.js";
+import { WebTransport } from "./transport/web.js";
+
+export type { Client, ConnectOptions } from "./client.js";
+export type { TokenSource } from "./connection.js";
+export type { DocumentOptions, SharedDocument } from "./document.js";
+export { Closed, ConclaveError, ConnectionFailed, HistoryGap, LeaseLost, LockLost, Reject } from "./errors.js";
+export type { FileEvent, Files, ReadOptions } from "./files.js";
+export type { FileContent, FileOptions, StagedFile } from "./files/upload.js";
+export * from "./generated/errors.js";
+export type { Lock, LockOptions } from "./lock.js";
+export type { Message, MessageOptions, Messages } from "./messages.js";
+export type { JoinOptions, Participant, Presence } from "./presence.js";
+export type { Item, Queue, QueueOptions } from "./queue.js";
+export type { SendOptions } from "./queue/send.js";
+export type { Handler, Job, WorkOptions } from "./queue/worker.js";
+export { type Raw, pages } from "./raw.js";
+export type { Room } from "./room.js";
+export type { Status } from "./session.js";
+export type { ListOptions, State } from "./state.js";
+export type { Entry, PutOptions, WriteOptions } from "./state/entries.js";
+export type { CallOptions, Offer, OfferOptions, Tool, ToolCall, Tools } from "./tools.js";
+export type { Fenced, Transaction } from "./transaction.js";
+export { type Schema, decode } from "./values.js";
+export type { Abortable } from "./waiting.js";
+
+/** Returns a client, which connects at its first use. */
+export function connect(options: ConnectOptions = {}): Client {
+    const address = options.address ?? globalThis.location?.origin;
+    return new Client({ ...options, address }, (url) => new WebTransport(url));
+}

@@ -1,0 +1,74 @@
+// Sends items, and joins those that a program sends without a pause into one request.
+
+import { timestampFromDate } from "@bufbuild/protobuf/wkt";
+
+import { QueueFull } from "../generated/errors.js";
+import type { Session } from "../session.js";
+import { withTrace } from "../trace.js";
+import { type Labels, duration, encode } from "../values.js";
+import { coalesced } from "../waiting.js";
+
+export const MAX_BATCH_ITEMS = 128;
+/** Larger items gain little from a batch. */
+const MAX_BATCHED_ITEM_BYTES = 4096;
+
+export interface SendOptions {
+    /** 0 (the default) to 9 (delivered first). */
+    priority?: number;
+    delayMs?: number;
+    /** Earliest time of delivery. */
+    at?: Date;
+    ttlMs?: number;
+    /** Items of one group are delivered one at a time, in order. */
+    group?: string;
+    /** A second item with this id is skipped, within the queue's deduplication window. */
+    messageId?: string;
+    headers?: Labels;
+}
+
+export function newItem(data: unknown, { priority, delayMs, at, ttlMs, group, messageId, headers }: SendOptions = {}) {
+    const times = { delay: duration(delayMs), deliverTime: at && timestampFromDate(at), timeToLive: duration(ttlMs) };
+    return { ...encode(data), ...times, priority, group, messageId, headers: withTrace(headers) };
+}
+
+interface Waiting {
+    item: ReturnType<typeof newItem>;
+    resolve(position: bigint): void;
+    reject(error: unknown): void;
+}
+
+export class Sender {
+    #queue = "";
+    #batch: Waiting[] = [];
+    #flushSoon = coalesced(() => this.#flush());
+
+    constructor(private readonly session: Session) {
+        session.flushBatch = () => this.#flush();
+    }
+
+    send(queue: string, data: unknown, options?: SendOptions): Promise<bigint> {
+        return new Promise((resolve, reject) => {
+            const waiting = { item: newItem(data, options), resolve, reject };
+            // A batch fails as a whole, so an item that the server might refuse travels alone.
+            if (options || waiting.item.body.length > MAX_BATCHED_ITEM_BYTES) return this.#request(queue, [waiting]);
+            if (queue !== this.#queue || this.#batch.length === MAX_BATCH_ITEMS) this.#flush();
+            this.#queue = queue;
+            this.#batch.push(waiting);
+            this.#flushSoon();
+        });
+    }
+
+    #flush(): void {
+        if (this.#batch.length > 0) this.#request(this.#queue, this.#batch.splice(0));
+    }
+
+    #request(parent: string, batch: Waiting[]): void {
+        this.session.request("sendItems", { parent, items: batch.map(({ item }) => item) }).then(
+            ({ firstItem }) => batch.forEach(({ resolve }, index) => resolve(firstItem + BigInt(index))),
+            (error) => {
+                const mayFitAlone = error instanceof QueueFull && batch.length > 1;
+                batch.forEach((waiting) => (mayFitAlone ? this.#request(parent, [waiting]) : waiting.reject(error)));
+            },
+        );
+    }
+}

@@ -1,0 +1,209 @@
+// Every method of the API, retried and resumed as the `rules` in its proto file allow.
+
+import {
+    type DescMessage,
+    type DescMethod,
+    type Message,
+    type MessageInitShape,
+    type MessageShape,
+    create,
+    fromBinary,
+    getOption,
+    toBinary,
+} from "@bufbuild/protobuf";
+import { type Duration, durationMs } from "@bufbuild/protobuf/wkt";
+
+import { type Connection, Retries, isTransient } from "./connection.js";
+import { Closed, type ConclaveError, ConnectionFailed, messageOf } from "./errors.js";
+import { MethodRules_Kind as Kind, MethodRules_Resume as Resume, rules } from "./generated/api.js";
+import { Internal, OutcomeUnknown } from "./generated/errors.js";
+import { type Methods, methods } from "./generated/methods.js";
+import { unreachable } from "./transport.js";
+import { prefix } from "./transport/framing.js";
+import { concat, randomId } from "./values.js";
+import { type Abortable, Condition, Fifo, onAbort } from "./waiting.js";
+
+/** A gateway looks for a leader for 10 s. */
+const CALL_TIMEOUT_MS = 12_000;
+/** Leaves time to move a part of a file over a slow line. */
+const TRANSFER_TIMEOUT_MS = 120_000;
+/** An idle stream sends a heartbeat after 45 s. */
+const STREAM_TIMEOUT_MS = 60_000;
+/** Unread bytes at which a stream pauses. */
+const PAUSE_BYTES = 1 << 20;
+/** Unread bytes at which a stream that cannot pause is cut. It resumes when the program has read them. */
+const MAX_UNREAD_BYTES = 64 << 20;
+
+type RawMethod<M> = M extends { input: infer I extends DescMessage; output: infer O extends DescMessage }
+    ? (
+          request: MessageInitShape<I>,
+          options?: Abortable,
+      ) => M extends { methodKind: "unary" } ? Promise<MessageShape<O>> : AsyncGenerator<MessageShape<O>, void>
+    : never;
+
+/** The methods of all services by name, such as `getQueueStats`. */
+export type Raw = { readonly [Name in Exclude<keyof Methods, "connect">]: RawMethod<Methods[Name]> };
+
+/** The fields of requests that matter for retries. */
+interface Request extends Message {
+    requestId?: string;
+    afterRevision?: bigint;
+    create?: boolean;
+    take?: boolean;
+    restarted?: boolean;
+    wait?: Duration;
+    timeout?: Duration;
+}
+
+export function rawMethods(connection: Connection): Raw {
+    const bind =
+        (method: DescMethod) =>
+        (request: Record<string, unknown>, options: Abortable = {}) =>
+            (method.methodKind === "unary" ? unary : stream)(
+                connection,
+                method,
+                { ...create(method.input, request) },
+                options.signal,
+            );
+    const plain = Object.entries<DescMethod>(methods).filter(([name]) => name !== "connect");
+    return Object.fromEntries(plain.map(([name, method]) => [name, bind(method)])) as unknown as Raw;
+}
+
+/** Yields all pages of a list: `for await (const page of pages(client.raw.listQueues, { parent }))`. */
+export async function* pages<I extends { pageToken?: string }, O extends { nextPageToken: string }>(
+    list: (request: I, options?: Abortable) => Promise<O>,
+    request: NoInfer<I>,
+    options?: Abortable,
+): AsyncGenerator<O, void> {
+    let pageToken = request.pageToken ?? "";
+    do {
+        const page = await list({ ...request, pageToken }, options);
+        yield page;
+        pageToken = page.nextPageToken;
+    } while (pageToken);
+}
+
+/** Unwraps a field that the server always sets. */
+export function present<T>(field: T | undefined): T {
+    if (field === undefined) throw new Internal("the response lacks a required field");
+    return field;
+}
+
+export function outcomeUnknown(cause: unknown): OutcomeUnknown {
+    if (cause instanceof OutcomeUnknown) return cause;
+    return new OutcomeUnknown(`the request may or may not have taken effect: ${messageOf(cause)}`, { cause });
+}
+
+async function unary(connection: Connection, method: DescMethod, request: Request, signal?: AbortSignal) {
+    const { kind } = getOption(method, rules);
+    if (request.requestId === "" && !request.restarted) request.requestId = randomId();
+    const isHarmless = kind === Kind.READ || kind === Kind.EPHEMERAL || /^(Get|List|Describe|Sign)/.test(method.name);
+    const isRepeatable = isHarmless || (Boolean(request.requestId) && !request.take);
+    const body = toBinary(method.input, request);
+    const retries = new Retries(connection);
+    let mayHaveHappened = false;
+    for (;;) {
+        try {
+            let response;
+            for await (response of attempt(connection, method, body, timeoutMs(method, request), signal));
+            return present(response);
+        } catch (error) {
+            const isLost =
+                connection.hasAnswered && (kind === Kind.CALL ? error instanceof ConnectionFailed : isTransient(error));
+            mayHaveHappened ||= isLost && !isHarmless;
+            if (retries.allow(error) && (isRepeatable || !isTransient(error)) && !retries.areExhausted) {
+                await retries.pauseAfter(error, signal);
+            } else {
+                // These errors come from before the room, so they say nothing about an earlier attempt.
+                const isUndecided =
+                    retries.allow(error) || (error as ConclaveError | undefined)?.code === "UNAUTHENTICATED";
+                throw mayHaveHappened && isUndecided ? outcomeUnknown(error) : error;
+            }
+        }
+    }
+}
+
+function timeoutMs(method: DescMethod, { wait, timeout }: Request): number {
+    if (method === methods.uploadPart || method === methods.readFile) return TRANSFER_TIMEOUT_MS;
+    const runMs = timeout ? durationMs(timeout) : method === methods.callTool ? 60_000 : 0;
+    return CALL_TIMEOUT_MS + runMs + (wait ? durationMs(wait) : 0);
+}
+
+async function* stream(connection: Connection, method: DescMethod, request: Request, signal?: AbortSignal) {
+    const { resume } = getOption(method, rules);
+    const retries = new Retries(connection);
+    let hasBegun = false;
+    for (;;) {
+        try {
+            const body = toBinary(method.input, request);
+            for await (const response of attempt(connection, method, body, STREAM_TIMEOUT_MS, signal)) {
+                hasBegun = true;
+                retries.reset();
+                const { revision = 0n } = response as { revision?: bigint };
+                if (request.afterRevision !== undefined && revision > request.afterRevision)
+                    request.afterRevision = revision;
+                if (resume === Resume.AFTER_REVISION_WITHOUT_CREATE) request.create = false;
+                yield response;
+            }
+            return;
+        } catch (error) {
+            if (resume === Resume.UNSPECIFIED && (hasBegun || isTransient(error) || error instanceof Closed)) {
+                throw error instanceof ConnectionFailed && method === methods.streamTool
+                    ? outcomeUnknown(error)
+                    : error;
+            }
+            if (error instanceof Closed) return;
+            if (!retries.allow(error)) throw error;
+            // If the client closes meanwhile, the next attempt reports it.
+            await retries.pauseAfter(error, signal).catch(() => signal?.throwIfAborted());
+        }
+    }
+}
+
+/** Makes a call once, and yields its responses. Fails if the next one takes longer than `timeoutMs`. */
+async function* attempt(
+    connection: Connection,
+    method: DescMethod,
+    body: Uint8Array,
+    timeoutMs: number,
+    signal?: AbortSignal,
+) {
+    signal?.throwIfAborted();
+    const unread = new Fifo<Uint8Array>();
+    const changed = new Condition();
+    let unreadBytes = 0;
+    let isEnded = false;
+    const isLong = method.methodKind !== "unary" || method === methods.callTool;
+    const call = await connection.open(method, isLong ? "long" : "short", {
+        message(bytes) {
+            unread.push(bytes);
+            unreadBytes += bytes.length;
+            if (unreadBytes > PAUSE_BYTES) call.wire.pause?.();
+            if (unreadBytes > MAX_UNREAD_BYTES)
+                call.finish(new ConnectionFailed("the program reads the stream too slowly"));
+            changed.notify();
+        },
+        end(error) {
+            isEnded = !error;
+            changed.fail(error);
+        },
+    });
+    const stopListening = onAbort(signal, () => call.finish());
+    try {
+        signal?.throwIfAborted();
+        call.wire.write(concat([prefix(body.length), body]));
+        call.wire.end();
+        for (;;) {
+            if (unread.length === 0) call.wire.resume?.();
+            await changed.atMost(timeoutMs, () => unread.length > 0 || isEnded, signal);
+            const message = unread.shift();
+            if (!message && isEnded) return;
+            if (!message) throw unreachable(connection.address, `silence for ${timeoutMs} ms`);
+            unreadBytes -= message.length;
+            yield fromBinary(method.output, message);
+        }
+    } finally {
+        stopListening();
+        call.finish();
+    }
+}

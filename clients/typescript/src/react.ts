@@ -1,0 +1,153 @@
+"use client";
+// React hooks. They keep their last value while the connection is lost, and throw other errors to an error boundary.
+
+import {
+    type DependencyList,
+    type ReactNode,
+    createContext,
+    createElement,
+    useCallback,
+    useContext,
+    useEffect,
+    useState,
+} from "react";
+
+import type { SharedDocument } from "./document.js";
+import { Closed, HistoryGap, ignoring } from "./errors.js";
+import type { Message } from "./messages.js";
+import type { Participant } from "./presence.js";
+import type { Room } from "./room.js";
+import type { Status } from "./session.js";
+import type { Labels } from "./values.js";
+import { onAbort } from "./waiting.js";
+
+const RoomContext = createContext<Room | undefined>(undefined);
+const NONE: readonly never[] = [];
+
+export function RoomProvider({ room, children }: { room: Room; children?: ReactNode }): ReactNode {
+    return createElement(RoomContext.Provider, { value: room }, children);
+}
+
+export function useRoom(): Room {
+    const room = useContext(RoomContext);
+    if (!room) throw new Error("Conclave's hooks work only below <RoomProvider room={room}>");
+    return room;
+}
+
+/** Returns the newest value of any stream, or `undefined` before the first. Starts again when `dependencies` change. */
+export function useLatest<T>(
+    open: (signal: AbortSignal) => AsyncIterable<T>,
+    dependencies: DependencyList,
+): T | undefined {
+    const source = useCallback(open, dependencies);
+    const [latest, setLatest] = useState<{ source: unknown; value?: T; error?: unknown }>();
+    useEffect(() => {
+        const stopped = new AbortController();
+        const read = async () => {
+            for await (const value of source(stopped.signal)) {
+                if (stopped.signal.aborted) return;
+                setLatest({ source, value });
+            }
+        };
+        read()
+            .catch(ignoring(Closed))
+            .catch((error: unknown) => stopped.signal.aborted || setLatest({ source, error }));
+        return () => stopped.abort();
+    }, [source]);
+    if (latest?.source !== source) return undefined;
+    if ("error" in latest) throw latest.error;
+    return latest.value;
+}
+
+/** Puts a value, deletes the entry for `undefined`, or runs `state.update` for a function. */
+export type SetEntry<T> = (value: T | undefined | ((old: T | undefined) => T)) => Promise<void>;
+
+/** Returns an entry's stored value, its setter, and whether the value has loaded. */
+export function useEntry<T = unknown>(key: string): [value: T | undefined, set: SetEntry<T>, isLoaded: boolean] {
+    const { state } = useRoom();
+    async function* watch(signal: AbortSignal) {
+        for await (const value of state.watchKey<T>(key, { signal })) yield { value };
+    }
+    const set: SetEntry<T> = async (value) => {
+        if (value === undefined) await state.delete(key);
+        else if (value instanceof Function) await state.update<T>(key, value);
+        else await state.put(key, value);
+    };
+    const latest = useLatest(watch, [state, key]);
+    return [latest?.value, useCallback(set, [state, key]), latest !== undefined];
+}
+
+/** Returns the values under a prefix by key, or `undefined` while they load. */
+export function useEntries<T = unknown>(prefix = ""): ReadonlyMap<string, T> | undefined {
+    const { state } = useRoom();
+    async function* watch(signal: AbortSignal) {
+        for await (const values of state.watch<T>(prefix, { signal })) yield new Map(values);
+    }
+    return useLatest(watch, [state, prefix]);
+}
+
+export function useParticipants(): readonly Participant[] {
+    const { presence } = useRoom();
+    return useLatest((signal) => presence.watch({ signal }), [presence]) ?? NONE;
+}
+
+/** Joins the room while the component is mounted. Use it once for each room. */
+export function usePresence(attributes: Labels = {}): Participant | undefined {
+    const { presence } = useRoom();
+    async function* join() {
+        yield presence.join({ attributes });
+    }
+    // If leaving fails, the participant's lease ends.
+    useEffect(() => () => void presence.leave().catch(() => {}), [presence]);
+    return useLatest(join, [presence, JSON.stringify(attributes)]) ?? presence.self;
+}
+
+/** Returns the newest messages of the log, the oldest of them first. */
+export function useMessages<T = unknown>(count = 100): readonly Message<T>[] {
+    const { messages } = useRoom();
+    async function* watch(signal: AbortSignal) {
+        for (let floor = 0n; ;) {
+            let last = await messages.last<T>(count, { signal });
+            yield last;
+            try {
+                for await (const message of messages.follow<T>({ after: last.at(-1)?.revision ?? floor, signal })) {
+                    yield (last = [...last, message].slice(Math.max(0, last.length + 1 - count)));
+                }
+                return;
+            } catch (error) {
+                if (!(error instanceof HistoryGap)) throw error;
+                floor = error.toRevision;
+            }
+        }
+    }
+    return useLatest(watch, [messages, count]) ?? NONE;
+}
+
+/** Keeps a document open while the component is mounted. Returns `undefined` while it loads. */
+export function useDocument(path: string): SharedDocument | undefined {
+    const room = useRoom();
+    async function* open(signal: AbortSignal) {
+        const document = await room.document(path, { signal });
+        // Edits from an outage are saved even after the component is gone.
+        onAbort(
+            signal,
+            () =>
+                void document
+                    .saved()
+                    .then(() => document.close())
+                    .catch(() => {}),
+        );
+        yield document;
+        throw await document.ended;
+    }
+    return useLatest(open, [room, path]);
+}
+
+export function useStatus(): Status {
+    const room = useRoom();
+    async function* watch(signal: AbortSignal): AsyncGenerator<Status> {
+        yield* room.watchStatus({ signal });
+        yield "closed";
+    }
+    return useLatest(watch, [room]) ?? room.status;
+}

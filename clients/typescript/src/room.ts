@@ -1,0 +1,122 @@
+// A room, through one session.
+
+import type { DocumentOptions, SharedDocument } from "./document.js";
+import { Files } from "./files.js";
+import type * as api from "./generated/api.js";
+import { type Lock, type LockOptions, withLock } from "./lock.js";
+import { Messages } from "./messages.js";
+import { Presence } from "./presence.js";
+import { Queue } from "./queue.js";
+import { Sender } from "./queue/send.js";
+import { type Raw, pages } from "./raw.js";
+import type { Session, Status } from "./session.js";
+import { State } from "./state.js";
+import { Tools } from "./tools.js";
+import { type Fenced, Transaction } from "./transaction.js";
+import type { Schema } from "./values.js";
+import type { Abortable } from "./waiting.js";
+
+/** The things that the parts of one room share. */
+export interface RoomContext {
+    /** `rooms/{room}`. */
+    parent: string;
+    session: Session;
+    raw: Raw;
+    sender: Sender;
+    /** Workers, documents and toolkits, which close before the session does. */
+    dependents: Set<{ close(): Promise<void> }>;
+}
+
+export class Room {
+    readonly state: State;
+    readonly messages: Messages;
+    readonly presence: Presence;
+    readonly files: Files;
+    readonly tools: Tools;
+    readonly name: string;
+    #ctx: RoomContext;
+
+    /** @internal */
+    constructor(name: string, session: Session, raw: Raw) {
+        const ctx: RoomContext = {
+            parent: session.room,
+            session,
+            raw,
+            sender: new Sender(session),
+            dependents: new Set(),
+        };
+        this.#ctx = ctx;
+        this.name = name;
+        this.state = new State(ctx);
+        this.messages = new Messages(ctx);
+        this.presence = new Presence(ctx);
+        this.files = new Files(ctx);
+        this.tools = new Tools(ctx);
+    }
+
+    /** Permanent id. A room that is deleted and created again has another one. */
+    get uid(): string {
+        return this.#ctx.session.roomUid;
+    }
+
+    get status(): Status {
+        return this.#ctx.session.status;
+    }
+
+    /** Yields the status and each change. Ends with the room, and throws if an error has closed it. */
+    watchStatus({ signal }: Abortable = {}): AsyncGenerator<Status, void> {
+        const { session } = this.#ctx;
+        return session.whileOpen(async function* (stopped) {
+            for (let seen: Status; ; await session.changed.until(() => session.status !== seen, stopped)) {
+                yield (seen = session.status);
+            }
+        }, signal);
+    }
+
+    /** Returns a queue, which its first use creates. Workers dead-letter the items that do not fit `schema`. */
+    queue<T = unknown>(name: string, schema?: Schema<T>): Queue<T> {
+        return new Queue(this.#ctx, name, schema);
+    }
+
+    async *queues(): AsyncGenerator<api.Queue, void> {
+        for await (const page of pages(this.#ctx.raw.listQueues, { parent: this.#ctx.parent })) yield* page.queues;
+    }
+
+    /** Applies all writes that `build` makes, or none. */
+    async commit(build: (tx: Transaction) => unknown, { fence }: Fenced = {}): Promise<api.CommitResponse> {
+        const tx = new Transaction(this.#ctx);
+        if (fence) tx.fence(fence);
+        const built = build(tx);
+        // Without a pause, the commit keeps its place among the room's other writes.
+        if (built instanceof Promise) await built;
+        return tx.commit();
+    }
+
+    /** Waits for a lock, and renews it while `work` runs. Throws `LockLost` if the lock did not last. */
+    lock<T>(name: string, work: (lock: Lock) => T | Promise<T>, options: LockOptions = {}): Promise<T> {
+        return withLock(this, name, work, options);
+    }
+
+    /** Opens a Yjs document, and waits for its content. Yjs is loaded at the first call. */
+    async document(path: string, options: DocumentOptions = {}): Promise<SharedDocument> {
+        const { SharedDocument } = await import("./document.js");
+        return SharedDocument.open(this.#ctx, path, options);
+    }
+
+    async *documents(): AsyncGenerator<api.Document, void> {
+        for await (const page of pages(this.#ctx.raw.listDocuments, { parent: this.#ctx.parent }))
+            yield* page.documents;
+    }
+
+    /** Closes the room, and deletes it with all its data. */
+    async delete(): Promise<void> {
+        await this.close();
+        await this.#ctx.raw.deleteRoom({ name: this.#ctx.parent });
+    }
+
+    /** Finishes running jobs and pending writes, leaves the room, and ends its watches. */
+    async close(): Promise<void> {
+        await Promise.allSettled(Array.from(this.#ctx.dependents, (dependent) => dependent.close()));
+        await this.#ctx.session.close();
+    }
+}

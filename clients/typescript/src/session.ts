@@ -1,0 +1,321 @@
+// A session: ordered writes that take effect once, and subscriptions, across lost connections (docs/resume.md).
+
+import { create, fromBinary } from "@bufbuild/protobuf";
+import { durationMs } from "@bufbuild/protobuf/wkt";
+
+import { type Attempt, type Connection, Retries } from "./connection.js";
+import { Closed, type ConclaveError, ConnectionFailed, ignoring } from "./errors.js";
+import {
+    type CallBatch,
+    type Event,
+    LimitsSchema,
+    type ServerFrame,
+    ServerFrameSchema,
+    SessionService,
+    type Welcome,
+} from "./generated/api.js";
+import { NotApplied, Overloaded, RoomNotFound, SessionExpired, TooLarge } from "./generated/errors.js";
+import { outcomeUnknown, present } from "./raw.js";
+import { type BodyName, type ReplyOf, type RequestOf, encodeBody, framed, isWrite } from "./session/frames.js";
+import { HEADER_BYTES, Window } from "./session/window.js";
+import { unreachable } from "./transport.js";
+import { errorOfStatus } from "./transport/status.js";
+import { concat } from "./values.js";
+import { Condition, coalesced, onAbort } from "./waiting.js";
+
+/** Pings also renew the participant's lease, which may be as short as 5 s. */
+const PING_INTERVAL_MS = 3000;
+/** Pings without any answer after which a stream is lost. Unlike a time, this count is right in a throttled tab. */
+const MAX_UNANSWERED_PINGS = 7;
+/** Time for the last replies, and then for the stream's end. */
+const CLOSE_TIMEOUT_MS = 5000;
+
+export type Status = "connecting" | "connected" | "closed";
+
+export interface Subscriber {
+    /** Returns the request that starts or resumes the subscription. */
+    request(afterRevision: bigint): RequestOf<"subscribe">;
+    events(events: Event[]): void;
+    live?(stateVector: Uint8Array): void;
+    ended(error: unknown): void;
+}
+
+export interface Observer {
+    /** Called after each Welcome, which also follows a change of the room's leader. */
+    welcomed?(): void;
+    calls?(batch: CallBatch): void;
+    /** Called when the participant could not be attached again. */
+    detached?(error: ConclaveError): void;
+    ended?(error: unknown): void;
+}
+
+export class Session {
+    status: Status = "connecting";
+    roomUid = "";
+    limits = create(LimitsSchema);
+    /** The participant to attach on each new stream. */
+    participant?: RequestOf<"attachParticipant">;
+    /** Sends what a batch has collected. It runs before the next request, which keeps the writes in order. */
+    flushBatch?: () => void;
+    readonly observers = new Set<Observer>();
+    /** Notified when the status changes or the last request is answered. Fails when the session ends. */
+    readonly changed = new Condition();
+
+    #window = new Window();
+    #subscriptions = new Map<bigint, { subscriber: Subscriber; seen: bigint; isActive: boolean }>();
+    #lastSubscription = 0n;
+    #resumeToken: Uint8Array = new Uint8Array();
+    #stream?: Attempt;
+    #output: Uint8Array[] = [];
+    #retries: Retries;
+    #closing?: Promise<void>;
+    #isLeaving = false;
+    #ended = new AbortController();
+
+    /** Starts to connect to `rooms/{room}`. */
+    constructor(
+        readonly connection: Connection,
+        readonly room: string,
+    ) {
+        this.#retries = new Retries(connection);
+        this.#run().catch((error) => this.#end(error));
+    }
+
+    async request<Name extends BodyName>(name: Name, value: RequestOf<Name>): Promise<ReplyOf<Name>> {
+        this.#ended.signal.throwIfAborted();
+        this.flushBatch?.();
+        const body = encodeBody(name, value);
+        const limit = this.limits.maxFrameBytes - HEADER_BYTES;
+        if (body.length > limit) {
+            const message = `the request has ${body.length} bytes, and the limit is ${limit}: store large data as a file`;
+            throw new TooLarge(message, { metadata: { field: name, limit: String(limit) } });
+        }
+        for (let retries; ;) {
+            const reply = await new Promise<ServerFrame>((resolve, reject) => {
+                this.#window.waiting.push({ body, isWrite: isWrite(name), resolve, reject });
+                this.#sendWaiting();
+            });
+            if (reply.body.case !== "status") return reply.body.value as ReplyOf<Name>;
+            const error = errorOfStatus(reply.body.value);
+            retries ??= new Retries(this.connection);
+            if (!(error instanceof NotApplied || error instanceof Overloaded) || retries.areExhausted) throw error;
+            await retries.pauseAfter(error, this.#ended.signal);
+        }
+    }
+
+    /** Sends a frame that has no reply. Without a stream, the frame is dropped. */
+    tell<Name extends BodyName>(name: Name, value: RequestOf<Name>, subscription?: bigint): void {
+        if (this.status === "connected") this.#put(encodeBody(name, value, subscription), 0);
+    }
+
+    /** Starts a subscription, and returns the function that ends it. Events in flight arrive until `drained` settles. */
+    subscribe(subscriber: Subscriber): (drained?: Promise<unknown>) => void {
+        this.#ended.signal.throwIfAborted();
+        const number = ++this.#lastSubscription;
+        const subscription = { subscriber, seen: 0n, isActive: true };
+        this.tell("subscribe", subscriber.request(0n), number);
+        this.#subscriptions.set(number, subscription);
+        return (drained) => {
+            if (subscription.isActive && this.#subscriptions.has(number)) this.tell("unsubscribe", {}, number);
+            subscription.isActive = false;
+            const forget = () => this.#subscriptions.delete(number);
+            if (drained) drained.then(forget, forget);
+            else forget();
+        };
+    }
+
+    /** Yields the responses of a stream outside the session, but only as long as the session lasts. */
+    async *whileOpen<T>(
+        open: (signal: AbortSignal) => AsyncIterable<T>,
+        signal?: AbortSignal,
+    ): AsyncGenerator<T, void> {
+        this.#ended.signal.throwIfAborted();
+        const stopped = new AbortController();
+        const observer = { ended: (error: unknown) => stopped.abort(error) };
+        const stopListening = onAbort(signal, () => stopped.abort(signal?.reason));
+        this.observers.add(observer);
+        try {
+            yield* open(stopped.signal);
+        } catch (error) {
+            ignoring(Closed)(error);
+        } finally {
+            stopListening();
+            this.observers.delete(observer);
+        }
+    }
+
+    /** Waits briefly for the outstanding replies, and ends the session. */
+    close(): Promise<void> {
+        const leave = async () => {
+            this.flushBatch?.();
+            await this.changed.atMost(CLOSE_TIMEOUT_MS, () => this.#window.isEmpty);
+            if (this.status !== "connected") return;
+            // The ping carries the last acknowledgement.
+            this.tell("ping", {});
+            this.#flush();
+            this.#isLeaving = true;
+            this.#stream?.wire.end();
+            await this.changed.atMost(CLOSE_TIMEOUT_MS, () => this.status !== "connected");
+        };
+        const end = () => this.#end(new Closed(`${this.room} is closed`));
+        return (this.#closing ??= leave().then(end, end));
+    }
+
+    async #run(): Promise<never> {
+        for (;;) {
+            const error: unknown = await this.#attach().catch((error: unknown) => error);
+            if (this.#isLeaving || this.status === "closed") throw new Closed(`${this.room} is closed`);
+            if (error instanceof SessionExpired && this.#resumeToken.length > 0) {
+                this.#startAnew(error);
+                continue;
+            }
+            if (!this.#retries.allow(error)) throw error;
+            if (this.#retries.areExhausted) {
+                if (!this.roomUid) throw error;
+                this.#failRequests(error);
+            }
+            await this.#retries.pauseAfter(error, this.#ended.signal);
+        }
+    }
+
+    /** Runs one stream, and fails with the reason of its end. */
+    async #attach(): Promise<void> {
+        const over = new Condition();
+        let pings = 0;
+        const stream = await this.connection.open(SessionService.method.connect, "long", {
+            message: (bytes) => {
+                pings = 0;
+                this.#receive(fromBinary(ServerFrameSchema, bytes));
+            },
+            end: (error) => {
+                if (this.status === "connected" && !this.#isLeaving) this.#setStatus("connecting");
+                this.#output = [];
+                over.fail(error ?? new ConnectionFailed("the gateway ended the session"));
+            },
+        });
+        if (this.status === "closed") return stream.finish();
+        this.#stream = stream;
+        const hello = encodeBody("hello", {
+            room: this.room,
+            resumeToken: this.#resumeToken,
+            sentSequence: BigInt(this.#window.sequence),
+            unanswered: this.#window.hasUnansweredWrite,
+        });
+        stream.wire.write(concat(framed(hello, 0, 0)));
+        const timer = setInterval(() => {
+            if (++pings > MAX_UNANSWERED_PINGS)
+                stream.finish(unreachable(this.connection.address, "pings got no answer"));
+            else this.tell("ping", {});
+        }, PING_INTERVAL_MS);
+        await over.until(() => false).finally(() => clearInterval(timer));
+    }
+
+    #receive(frame: ServerFrame): void {
+        const { body } = frame;
+        if (frame.replyTo > 0n) {
+            this.#window.answer(Number(frame.replyTo))?.resolve(frame);
+            this.#sendWaiting();
+            if (this.#closing) this.changed.notify();
+        } else if (frame.subscription > 0n) {
+            this.#deliver(frame);
+        } else if (body.case === "welcome") {
+            this.#welcome(body.value);
+        } else if (body.case === "goAway") {
+            const retryAfterMs = body.value.reconnectAfter && durationMs(body.value.reconnectAfter);
+            this.#stream?.finish(new ConnectionFailed(body.value.reason, { retryAfterMs }));
+        } else if (body.case === "callBatch") {
+            for (const observer of this.observers) observer.calls?.(body.value);
+        } else if (body.case === "status") {
+            for (const observer of this.observers) observer.detached?.(errorOfStatus(body.value));
+        }
+    }
+
+    #deliver({ subscription: number, revision, body }: ServerFrame): void {
+        const subscription = this.#subscriptions.get(number);
+        if (!subscription) return;
+        try {
+            if (body.case === "status") throw errorOfStatus(body.value);
+            if (body.case === "eventBatch") subscription.subscriber.events(body.value.events);
+            if (body.case === "live") subscription.subscriber.live?.(body.value.stateVector);
+            // A snapshot follows a gap, and the cursor must not pass it before it has arrived.
+            if (body.case !== "gap" && revision > subscription.seen) subscription.seen = revision;
+        } catch (error) {
+            if (body.case !== "status") this.tell("unsubscribe", {}, number);
+            this.#subscriptions.delete(number);
+            subscription.subscriber.ended(error);
+        }
+    }
+
+    #welcome(welcome: Welcome): void {
+        if (this.roomUid && this.roomUid !== welcome.roomUid) {
+            return this.#end(new RoomNotFound(`${this.room} was deleted and created again: open it again`));
+        }
+        this.roomUid = welcome.roomUid;
+        this.#resumeToken = welcome.resumeToken;
+        this.limits = present(welcome.limits);
+        this.#retries.reset();
+        if (this.status === "connecting") {
+            this.#setStatus("connected");
+            if (this.participant) this.tell("attachParticipant", this.participant);
+            for (const [number, { subscriber, seen, isActive }] of this.#subscriptions) {
+                if (isActive) this.tell("subscribe", subscriber.request(seen), number);
+            }
+            for (const [sequence, request] of this.#window.sent) this.#put(request.body, sequence);
+            this.#sendWaiting();
+        }
+        for (const observer of this.observers) observer.welcomed?.();
+    }
+
+    #sendWaiting(): void {
+        if (this.status !== "connected" || this.#isLeaving) return;
+        for (let request; (request = this.#window.admit(this.limits));) this.#put(request.body, this.#window.sequence);
+    }
+
+    #put(body: Uint8Array, sequence: number): void {
+        const acknowledged = Math.min(this.#window.acknowledged, sequence > 0 ? sequence - 1 : Infinity);
+        this.#output.push(...framed(body, sequence, acknowledged));
+        this.#flushSoon();
+    }
+
+    #flushSoon = coalesced(() => this.#flush());
+
+    #flush(): void {
+        if (this.#output.length > 0) this.#stream?.wire.write(concat(this.#output.splice(0)));
+    }
+
+    /** Replaces an expired session. Only its unanswered writes fail. */
+    #startAnew(error: SessionExpired): void {
+        const old = this.#window;
+        this.#window = new Window();
+        this.#resumeToken = new Uint8Array();
+        for (const request of old.sent.values()) {
+            if (request.isWrite) request.reject(outcomeUnknown(error));
+            else this.#window.waiting.push(request);
+        }
+        for (const request of old.waiting.takeAll()) this.#window.waiting.push(request);
+    }
+
+    /** Fails all requests. Those that were sent stay in the window, because the server may still answer them. */
+    #failRequests(error: unknown): void {
+        for (const request of this.#window.sent.values())
+            request.reject(request.isWrite ? outcomeUnknown(error) : error);
+        for (const request of this.#window.waiting.takeAll()) request.reject(error);
+    }
+
+    #setStatus(status: Status): void {
+        this.status = status;
+        this.changed.notify();
+    }
+
+    #end(error: unknown): void {
+        if (this.status === "closed") return;
+        this.status = "closed";
+        this.#ended.abort(error);
+        this.#stream?.finish();
+        this.#failRequests(error);
+        for (const { subscriber } of this.#subscriptions.values()) subscriber.ended(error);
+        this.#subscriptions.clear();
+        for (const observer of this.observers) observer.ended?.(error);
+        this.changed.fail(error);
+    }
+}

@@ -1,0 +1,151 @@
+// Collects the conditions and writes of a commit.
+
+import { type MessageInitShape, create } from "@bufbuild/protobuf";
+
+import { Closed } from "./errors.js";
+import { type FileOptions, type StagedFile, fileCondition, fileFields } from "./files/upload.js";
+import {
+    type CommitConditionSchema,
+    type CommitResponse,
+    CommitResponseSchema,
+    type CommitWriteSchema,
+} from "./generated/api.js";
+import { ConditionFailed, OtherRoom } from "./generated/errors.js";
+import type { Lock } from "./lock.js";
+import { type MessageOptions, newMessage } from "./messages.js";
+import { MAX_BATCH_ITEMS, type SendOptions, newItem } from "./queue/send.js";
+import type { RoomContext } from "./room.js";
+import { type PutOptions, type WriteOptions, addRequest, deleteRequest, putRequest } from "./state/entries.js";
+import { utf8 } from "./values.js";
+
+export type Write = NonNullable<MessageInitShape<typeof CommitWriteSchema>["kind"]>;
+type Condition = NonNullable<MessageInitShape<typeof CommitConditionSchema>["kind"]>;
+
+export interface Fenced {
+    /** The write happens only while this lock is held, and otherwise throws `LockLost`. */
+    fence?: Lock;
+}
+
+/** Writes to one room that take effect together or not at all. Nothing is sent until the function returns. */
+export class Transaction {
+    #ctx: RoomContext;
+    #writes: Write[] = [];
+    #conditions: Condition[] = [];
+    /** The locks by the path that an error gives to their condition. */
+    #fences = new Map<string, Lock>();
+    #isSealed = false;
+
+    /** @internal */
+    constructor(ctx: RoomContext) {
+        this.#ctx = ctx;
+    }
+
+    get state() {
+        return {
+            put: (key: string, value: unknown, options: PutOptions = {}): void =>
+                this.write({ case: "putEntry", value: putRequest(`state/${key}`, value, options) }),
+            add: (key: string, delta: number | bigint = 1, options: Omit<PutOptions, "headers"> = {}): void =>
+                this.write({ case: "addToEntry", value: addRequest(`state/${key}`, delta, options) }),
+            delete: (key: string, options: WriteOptions = {}): void =>
+                this.write({ case: "deleteEntry", value: deleteRequest(`state/${key}`, options) }),
+            /** Requires that an entry has this revision; `0n` requires that it is absent. */
+            require: (key: string, revision: bigint): void =>
+                this.require({ case: "entry", value: { name: `state/${key}`, revision } }),
+            requireUnchanged: (prefix: string, sinceRevision: bigint): void =>
+                this.require({ case: "unchanged", value: { prefix, sinceRevision } }),
+        };
+    }
+
+    /** Consecutive sends to one queue count as one write. */
+    queue<T = unknown>(name: string) {
+        const parent = `queues/${name}`;
+        return {
+            send: (data: T, options?: SendOptions): void => {
+                this.#checkIsOpen();
+                const last = this.#writes.at(-1);
+                const items = last?.case === "sendItems" && last.value.parent === parent ? last.value.items : undefined;
+                if (items && items.length < MAX_BATCH_ITEMS) items.push(newItem(data, options));
+                else this.write({ case: "sendItems", value: { parent, items: [newItem(data, options)] } });
+            },
+        };
+    }
+
+    get messages() {
+        return {
+            post: (data: unknown, options: MessageOptions = {}): void =>
+                this.write({ case: "postMessage", value: { message: newMessage(data, options) } }),
+        };
+    }
+
+    document(path: string) {
+        return {
+            /** Applies a Yjs update. */
+            push: (update: Uint8Array): void =>
+                this.write({ case: "pushUpdate", value: { name: `documents/${path}`, update } }),
+        };
+    }
+
+    get files() {
+        return {
+            /** Writes a file of up to 256 KiB. */
+            write: (path: string, content: string | Uint8Array, options: FileOptions = {}): void => {
+                const data = typeof content === "string" ? utf8(content) : new Uint8Array(content);
+                this.write({
+                    case: "putFile",
+                    value: { name: `files/${path}`, data, ...fileFields(content, options) },
+                });
+            },
+            /** Publishes a file of any size from `room.files.stage`. */
+            finish: (staged: StagedFile): void => this.write({ case: "finishUpload", value: staged }),
+            move: (path: string, newPath: string, { overwrite = false } = {}): void =>
+                this.write({ case: "moveFile", value: { name: `files/${path}`, newPath, overwrite } }),
+            delete: (path: string, options: Pick<FileOptions, "ifEtag"> = {}): void =>
+                this.write({ case: "deleteFile", value: { name: `files/${path}`, condition: fileCondition(options) } }),
+        };
+    }
+
+    /** Requires that a lock is still held. */
+    fence(lock: Lock): void {
+        if (lock.roomUid !== this.#ctx.session.roomUid)
+            throw new OtherRoom("a lock fences only writes to its own room");
+        this.#fences.set(`conditions[${this.#conditions.length}].created`, lock);
+        this.require({ case: "created", value: { name: `state/${lock.key}`, revision: lock.token } });
+    }
+
+    /** Adds any `CommitCondition` of the API. */
+    require(condition: Condition): void {
+        this.#checkIsOpen();
+        this.#conditions.push(condition);
+    }
+
+    /** Adds any `CommitWrite` of the API. */
+    write(write: Write): void {
+        this.#checkIsOpen();
+        this.#writes.push(write);
+    }
+
+    /** @internal Refuses further writes, and returns true if there is anything to commit. */
+    seal(): boolean {
+        this.#isSealed = true;
+        return this.#writes.length + this.#conditions.length > 0;
+    }
+
+    /** @internal */
+    async commit(...lastWrites: Write[]): Promise<CommitResponse> {
+        if (!this.seal() && lastWrites.length === 0) return create(CommitResponseSchema);
+        try {
+            return await this.#ctx.session.request("commit", {
+                parent: this.#ctx.parent,
+                conditions: this.#conditions.map((kind) => ({ kind })),
+                writes: [...this.#writes, ...lastWrites].map((kind) => ({ kind })),
+            });
+        } catch (error) {
+            const lock = error instanceof ConditionFailed && this.#fences.get(error.metadata.field ?? "");
+            throw lock ? lock.lose(error) : error;
+        }
+    }
+
+    #checkIsOpen(): void {
+        if (this.#isSealed) throw new Closed("the transaction is over: make all writes before its function returns");
+    }
+}

@@ -1,0 +1,43 @@
+// The interface between calls and the network: HTTP/2 in Node, `fetch` and WebSockets elsewhere.
+
+import { type ConclaveError, ConnectionFailed, messageOf } from "./errors.js";
+import type { Labels } from "./values.js";
+
+export interface Transport {
+    open(call: CallHead, listener: WireListener): Wire;
+    close(): void;
+}
+
+export interface CallHead {
+    /** `conclave.v1.SERVICE/METHOD`. */
+    path: string;
+    headers: Labels;
+    /** True if the call may last long, so that it must not occupy one of a browser's six connections. */
+    isLong: boolean;
+}
+
+export interface WireListener {
+    /** Takes the next bytes of the response's body. */
+    data(piece: Uint8Array): void;
+    /** Takes the call's status. Only the first one counts. */
+    end(error?: ConclaveError): void;
+}
+
+/** One call on the network. */
+export interface Wire {
+    write(bytes: Uint8Array<ArrayBuffer>): void;
+    /** Ends the request. */
+    end(): void;
+    cancel(): void;
+    /** Flow control, which browsers lack. */
+    pause?(): void;
+    resume?(): void;
+}
+
+export function unreachable(address: URL, cause: unknown): ConnectionFailed {
+    const remedy =
+        "check that it runs, and that the option `address` or CONCLAVE_ADDRESS has its scheme, host and port";
+    return new ConnectionFailed(`no answer from a gateway at ${address.href} (${messageOf(cause)}): ${remedy}`, {
+        cause,
+    });
+}

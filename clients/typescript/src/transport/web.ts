@@ -1,0 +1,74 @@
+// Calls from a browser: gRPC-Web for short calls, and a WebSocket for each long one (docs/websocket.md).
+
+import { type CallHead, type Transport, type Wire, type WireListener, unreachable } from "../transport.js";
+import { concat, utf8 } from "../values.js";
+import { errorOfTrailers } from "./status.js";
+
+const MAX_PIECE_BYTES = 64 << 10;
+
+export class WebTransport implements Transport {
+    constructor(private readonly address: URL) {}
+
+    open(call: CallHead, listener: WireListener): Wire {
+        return call.isLong ? this.#socket(call, listener) : this.#fetch(call, listener);
+    }
+
+    close(): void {
+        // The browser owns the connections.
+    }
+
+    #fetch({ path, headers }: CallHead, listener: WireListener): Wire {
+        const pieces: Uint8Array[] = [];
+        const cancelled = new AbortController();
+        const exchange = async () => {
+            const response = await fetch(new URL(path, this.address), {
+                method: "POST",
+                headers: { ...headers, "content-type": "application/grpc-web+proto" },
+                body: concat(pieces),
+                signal: cancelled.signal,
+            });
+            if (!response.ok) throw new Error(`HTTP status ${response.status}`);
+            const body = new Uint8Array(await response.arrayBuffer());
+            if (response.headers.has("grpc-status"))
+                return listener.end(errorOfTrailers(Object.fromEntries(response.headers)));
+            listener.data(body);
+            listener.end(unreachable(this.address, "the response has no status"));
+        };
+        return {
+            write: (bytes) => pieces.push(bytes),
+            end: () => void exchange().catch((cause) => listener.end(unreachable(this.address, cause))),
+            cancel: () => cancelled.abort(),
+        };
+    }
+
+    #socket({ path, headers }: CallHead, listener: WireListener): Wire {
+        const socket = new WebSocket(new URL(`socket/${path}`, this.address).href.replace(/^http/, "ws"));
+        const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`);
+        const early = [utf8(lines.join(""))];
+        let isEnded = false;
+        const send = (piece: Uint8Array<ArrayBuffer>) => {
+            if (isEnded) return;
+            isEnded = piece.length === 0;
+            if (socket.readyState === WebSocket.CONNECTING) early.push(piece);
+            else if (socket.readyState === WebSocket.OPEN) socket.send(piece);
+        };
+        const end = () => send(new Uint8Array());
+        // A session that ends cleanly removes its participant at once.
+        globalThis.addEventListener?.("pagehide", end);
+        socket.binaryType = "arraybuffer";
+        socket.onopen = () => early.splice(0).forEach((piece) => socket.send(piece));
+        socket.onmessage = ({ data }: MessageEvent<ArrayBuffer>) => listener.data(new Uint8Array(data));
+        socket.onclose = ({ code, reason }) => {
+            globalThis.removeEventListener?.("pagehide", end);
+            listener.end(unreachable(this.address, reason || `the WebSocket closed with code ${code}`));
+        };
+        return {
+            write(bytes) {
+                for (let at = 0; at < bytes.length; at += MAX_PIECE_BYTES)
+                    send(bytes.subarray(at, at + MAX_PIECE_BYTES));
+            },
+            end,
+            cancel: () => socket.close(),
+        };
+    }
+}

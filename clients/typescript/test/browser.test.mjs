@@ -1,0 +1,63 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { existsSync } from "node:fs";
+import { createServer } from "node:http";
+import { after, describe, test } from "node:test";
+import { build } from "esbuild";
+import { chromium } from "playwright-core";
+
+import { checks } from "./checks.mjs";
+import { newName } from "./checks/support.mjs";
+import { rig } from "./rig.mjs";
+
+const HTML = `<!doctype html><meta charset="utf-8"><main></main><script src="page.js"></script>`;
+/** Without DNS, the browser reaches only this machine. */
+const args = ["--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", "--disable-gpu", "--disable-dev-shm-usage"];
+
+const { outputFiles } = await build({ entryPoints: ["page.mjs"], bundle: true, write: false });
+const server = createServer(({ url }, response) => response.end(url === "/page.js" ? outputFiles[0].contents : HTML));
+await once(server.listen(0, "127.0.0.1").unref(), "listening");
+const executablePath = process.env.PATH.split(":")
+    .map((folder) => `${folder}/chromium`)
+    .find(existsSync);
+const browser = await chromium.launch({ executablePath, args });
+const uncaught = [];
+
+async function openPage() {
+    const page = await browser.newPage();
+    page.on("pageerror", (error) => uncaught.push(error));
+    await page.exposeFunction("rig", (action, ...values) => rig[action](...values));
+    await page.goto(`http://127.0.0.1:${server.address().port}/`);
+    return page;
+}
+
+const page = await openPage();
+
+describe("in Chromium", () => {
+    after(() => browser.close());
+
+    describe("checks", { concurrency: 4 }, () => {
+        for (const name of Object.keys(checks)) {
+            test(name, { timeout: 90_000 }, () => page.evaluate((name) => window.runCheck(name), name));
+        }
+    });
+
+    test("two people see each other through the hooks, also after an outage", async () => {
+        const [room, address, second] = [newName(), await rig.relay(), await openPage()];
+        const shows = (text) => page.getByText(text, { exact: true }).waitFor();
+        await page.evaluate((values) => window.render(...values), [{ ...rig.settings(), address }, room]);
+        await second.evaluate((values) => window.render(...values), [rig.settings(), room]);
+        await shows("2 here");
+        await shows("connected 0 notes");
+        rig.set(address, "down");
+        await shows("connecting 0 notes");
+        await second.getByText("Start").click();
+        await second.getByText("Wave").click();
+        rig.set(address, "up");
+        for (const text of ["playing", "hello", "connected 1 notes"]) await shows(text);
+        await second.goto("about:blank");
+        await shows("1 here");
+        await page.evaluate(() => window.root.unmount());
+        assert.deepEqual(uncaught, []);
+    });
+});

@@ -1,0 +1,29 @@
+// The checks that run both in Node and in Chromium.
+
+import { connect } from "conclave-client";
+
+import files from "./checks/files.mjs";
+import live from "./checks/live.mjs";
+import outages from "./checks/outages.mjs";
+import queues from "./checks/queues.mjs";
+import state from "./checks/state.mjs";
+import { newName } from "./checks/support.mjs";
+
+export const checks = { ...outages, ...queues, ...state, ...live, ...files };
+
+/** Runs a check in a new room. `room` is connected through a relay that `line` controls, and `other` directly. */
+export async function runCheck(name, rig) {
+    const [settings, address, roomName] = [await rig("settings"), await rig("relay"), newName()];
+    const clients = [];
+    const open = (options) => {
+        clients.push(connect({ ...settings, address, ...options }));
+        return clients.at(-1).room(roomName, { create: true });
+    };
+    try {
+        const [room, other] = [await open(), await open(settings)];
+        const line = (mode) => rig("set", address, mode);
+        await checks[name]({ room, other, open, line, rig, raw: clients[0].raw, parent: `rooms/${roomName}` });
+    } finally {
+        await Promise.all(clients.map((client) => client.close()));
+    }
+}

@@ -1,0 +1,85 @@
+import { Closed, FieldInvalid, Reject, TooLarge } from "conclave-client";
+
+import { all, equal, fails, range, until } from "./support.mjs";
+
+export default {
+    async "batched sends keep their order, and a bad item fails alone"({ room }) {
+        const queue = room.queue("jobs");
+        const sent = range(150).map((id) => queue.send(id));
+        const refused = [
+            fails(queue.send(new Uint8Array(300 << 10)), TooLarge),
+            fails(queue.send(new Uint8Array(4 << 20)), TooLarge, /as a file/),
+            fails(queue.send(0, { priority: 10 }), FieldInvalid, /priority/),
+            fails(queue.send(undefined), FieldInvalid, /JSON/),
+        ];
+        await Promise.all([...refused, queue.send(150), room.commit((tx) => tx.queue("jobs").send(151))]);
+        equal(
+            await Promise.all(sent),
+            range(150).map((id) => BigInt(id + 1)),
+        );
+        equal(await all(queue.items(), "data"), range(152));
+        equal(await queue.purge(), 152);
+        await queue.configure({ maxItems: 2 });
+        const results = await Promise.allSettled(range(3).map((id) => queue.send(id)));
+        equal(
+            results.map((result) => result.reason?.reason ?? "sent"),
+            ["sent", "sent", "QUEUE_FULL"],
+        );
+        await queue.purge();
+        await queue.delete();
+        equal(await all(room.queues()), []);
+    },
+
+    async "a failed attempt writes nothing, and leaves its reason in the dead letter"({ room }) {
+        await room.queue("jobs").send(1);
+        const keys = new Set();
+        let late;
+        const handle = (job, tx) => {
+            keys.add(job.key);
+            (late = tx).state.add("effects");
+            if (job.attempt === 1) throw new Error("€".repeat(100));
+            if (job.attempt === 3) throw new Reject("never");
+            tx.state.require("absent", 1n);
+        };
+        void room.queue("jobs").work(handle, { onError() {} });
+        await until(() => room.queue("jobs.dead").describe());
+        const [{ failures }] = await all(room.queue("jobs.dead").items(), "deadLetter");
+        equal(
+            failures.map(({ reason }) => reason.split(":")[0]),
+            ["€".repeat(85), "conditions[0].entry", "never"],
+        );
+        equal([keys.size, await room.state.get("effects")], [1, undefined]);
+        await fails((async () => late.state.add("effects"))(), Closed);
+    },
+
+    async "stopping finishes the running jobs and releases the others"({ room, other }) {
+        await room.queue("jobs").sendMany(range(10));
+        const stop = new AbortController();
+        const leases = (count) => until(async () => (await other.queue("jobs").describe()).leasedCount === count);
+        let mayFinish = false;
+        const working = room
+            .queue("jobs")
+            .work(() => until(() => mayFinish), { concurrency: 2, prefetch: 3, signal: stop.signal });
+        await leases(5n);
+        stop.abort();
+        await leases(2n);
+        mayFinish = true;
+        await working;
+        const { readyCount, totals } = await other.queue("jobs").describe();
+        equal([readyCount, totals.acked], [8n, 2n]);
+    },
+
+    async "a running job is not started again when the session resumes"({ room, line }) {
+        await room.queue("jobs").send(1);
+        const started = [];
+        const handle = async ({ data }) => {
+            if (started.push(data) > 1) return;
+            await line("up");
+            await room.queue("jobs").send(2);
+            await until(() => started.includes(2));
+        };
+        void room.queue("jobs").work(handle, { concurrency: 3 });
+        await until(async () => (await room.queue("jobs").describe()).totals.acked === 2n);
+        equal(started, [1, 2]);
+    },
+};

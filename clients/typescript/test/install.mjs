@@ -1,0 +1,37 @@
+// Packs the library outside the checkout, and unpacks the archive beside the tests and the examples of the docs.
+//
+//   node install.mjs FOLDER      makes FOLDER/app
+//
+// The dependencies come from CONCLAVE_TYPESCRIPT_LIBRARY, or else from `npm ci` in the library's folder.
+
+import { execFileSync } from "node:child_process";
+import { cpSync, mkdirSync, readFileSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { fileURLToPath } from "node:url";
+
+const LIBRARY = "clients/typescript";
+const root = fileURLToPath(new URL("../../..", import.meta.url));
+const folder = resolve(process.argv[2]);
+const app = join(folder, "app");
+const installed = join(app, "node_modules/conclave-client");
+const run = (cwd, program, ...words) => execFileSync(program, words, { cwd, stdio: ["ignore", 2, 2] });
+
+mkdirSync(installed, { recursive: true });
+const packages = process.env.CONCLAVE_TYPESCRIPT_LIBRARY ?? join(root, LIBRARY);
+symlinkSync(join(packages, "node_modules"), join(folder, "node_modules"));
+for (const path of [LIBRARY, "proto", "LICENSE"]) {
+    cpSync(join(root, path), join(folder, path), { recursive: true, filter: (file) => !file.endsWith("node_modules") });
+}
+run(join(folder, LIBRARY), "npm", "pack", "--offline", "--loglevel=error", "--pack-destination", folder);
+const archive = readdirSync(folder).find((file) => file.endsWith(".tgz"));
+run(installed, "tar", "--extract", "--strip-components=1", "--file", join(folder, archive));
+
+cpSync(join(root, LIBRARY, "test"), app, { recursive: true });
+writeFileSync(join(app, "package.json"), JSON.stringify({ type: "module" }));
+const pages = readdirSync(join(root, "docs")).filter((file) => file.endsWith(".md"));
+for (const page of ["README.md", `${LIBRARY}/README.md`, ...pages.map((file) => `docs/${file}`)]) {
+    const blocks = [...readFileSync(join(root, page), "utf8").matchAll(/^```(tsx?)\n(.*?)^```/gms)];
+    for (const [index, [, language, code]] of blocks.entries()) {
+        writeFileSync(join(app, "examples", `${page.replace(/\W/g, "-")}-${index + 1}.${language}`), code);
+    }
+}
