@@ -89,6 +89,9 @@ def eslint(files: list[Path]) -> bool:
 
 def mypy(files: list[Path]) -> bool:
     passed = True
+    for folder, script in SETTINGS["python-generators"].items():
+        if Path(folder, script) in files and (packages := os.environ.get(SETTINGS["python-packages"][folder])):
+            passed &= run(f"{packages}/venv/bin/python3", Path(folder, script))
     for project, sources in sources_by_project(files, "pyproject.toml").items():
         configuration = "pyproject.toml" if (project / "pyproject.toml").is_file() else ""
         options = ["--strict", "--scripts-are-modules", "--show-absolute-path", f"--config-file={configuration}"]
@@ -126,7 +129,7 @@ def check(files: list[Path]) -> bool:
         (ruff, code["python"]),
         (shellcheck, code["shell"]),
         (eslint, code["javascript"] + code["typescript"]),
-        (tsc, code["typescript"]),
+        (tsc, [file for file in code["typescript"] if not is_listed(file, "typed-by-build")]),
         (mypy, code["python"]),
     ]:
         passed = checker(selected)

@@ -30,7 +30,7 @@ pub fn files_under(root: &Path, extensions: &[&str]) -> Result<Vec<PathBuf>> {
             let (path, name) = (entry.path(), entry.file_name().to_string_lossy().into_owned());
             if entry.file_type()?.is_dir() {
                 let made_here = folder == root && ["target", "data"].contains(&name.as_str());
-                if !made_here && !name.starts_with('.') {
+                if !made_here && !name.starts_with('.') && name != "node_modules" {
                     folders.push(path);
                 }
             } else if path.extension().is_some_and(|extension| extensions.iter().any(|wanted| extension == *wanted)) {

@@ -1,0 +1,86 @@
+//! Tests the client libraries, installed from their archives outside the checkout.
+//!
+//! [`scenarios`] checks both libraries alike, through a small program in each language, the [`Player`].
+
+mod program;
+mod python;
+mod scenarios;
+mod typescript;
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Result;
+use conclave_client::Client;
+use conclave_proto::v1::{CreateRoomRequest, ListMessagesRequest};
+use conclave_tests::cluster::{Cluster, STABLE_LEADERS, binary};
+use conclave_tests::examples::example_command;
+use conclave_workload::patience::eventually;
+use tokio::process::Command;
+use tokio::sync::Mutex;
+
+use program::Program;
+
+/// A program that uses a library as its arguments say:
+///
+/// | arguments | action |
+/// | --- | --- |
+/// | `send ROOM N` | Sends `{"id": …}` with the ids below N to the queue `jobs`. |
+/// | `work ROOM LEASE_MS` | Until its input ends, runs 64 jobs at once: waits `hold_ms`, adds 1 to `effects/ID`, and sends the id to `done`. |
+/// | `lock ROOM VALUE` | Takes the lock `report` for 2 s, prints `held`, reads a line, makes a fenced put of `report`, and prints `written` or `lost`. |
+/// | `watch ROOM TOKEN_FILE` | Prints each mapping of `config/` as a line of JSON. |
+struct Player {
+    /// Prefix of the player's rooms.
+    name: &'static str,
+    folder: PathBuf,
+    command: Vec<String>,
+}
+
+/// A cluster of three hosts at the latest feature level.
+struct Stage {
+    cluster: Mutex<Cluster>,
+    client: Client,
+    address: String,
+    token: String,
+}
+
+impl Stage {
+    async fn start() -> Result<Stage> {
+        let cluster = Cluster::start_with(3, 1, &[STABLE_LEADERS]).await?;
+        let client = cluster.client_with_room("checker", "stage").await?;
+        let request = ListMessagesRequest { parent: "rooms/stage".to_owned(), ..Default::default() };
+        eventually("feature level 3", || async { Ok(client.list_messages(request.clone()).await?) }).await?;
+        let (address, token) = (cluster.address(), cluster.token("player").await?);
+        Ok(Stage { cluster: Mutex::new(cluster), client, address, token })
+    }
+
+    /// Runs a program to its successful end, and returns its output.
+    async fn run(&self, folder: &Path, words: &[&str]) -> Result<String> {
+        self.start_program(folder, words)?.finish().await
+    }
+
+    fn start_program(&self, folder: &Path, words: &[&str]) -> Result<Program> {
+        Program::start(self.command(folder, words)?)
+    }
+
+    fn play(&self, player: &Player, arguments: &[&str]) -> Result<Program> {
+        Program::start(self.player_command(player, arguments)?)
+    }
+
+    fn player_command(&self, player: &Player, arguments: &[&str]) -> Result<Command> {
+        let words: Vec<&str> = player.command.iter().map(String::as_str).chain(arguments.iter().copied()).collect();
+        self.command(&player.folder, &words)
+    }
+
+    fn command(&self, folder: &Path, words: &[&str]) -> Result<Command> {
+        let mut command = example_command(words, folder, &self.address, &self.token);
+        command.env("CONCLAVE_BIN", std::path::absolute(binary()?)?);
+        Ok(command)
+    }
+
+    /// Creates the room of a scenario, and returns its name without `rooms/`.
+    async fn room(&self, player: &Player, scenario: &str) -> Result<String> {
+        let room = format!("{}-{scenario}", player.name);
+        self.client.create_room(CreateRoomRequest { name: format!("rooms/{room}"), ..Default::default() }).await?;
+        Ok(room)
+    }
+}

@@ -1,0 +1,37 @@
+//! Builds and type-checks the TypeScript library, and runs its tests in Node and Chromium.
+
+use anyhow::{Context, Result};
+use conclave_tests::cluster::CLUSTER_TOKEN;
+use conclave_tests::node::{report_skipped, test_name};
+use conclave_tests::{browser, checkout};
+
+use super::{Player, Stage, scenarios};
+
+/// Environment variable that names the folder in which the library's pinned packages are installed.
+const PACKAGES: &str = "CONCLAVE_TYPESCRIPT_LIBRARY";
+
+#[tokio::test]
+async fn typescript_library_passes_the_scenarios_its_checks_and_the_examples_of_the_docs() -> Result<()> {
+    if let Err(lack) = std::env::var(PACKAGES).context("the packages are not installed (cargo xtask test does)") {
+        report_skipped(&test_name(), &lack);
+        return Ok(());
+    }
+    let (stage, temporary) = (Box::pin(Stage::start()).await?, tempfile::tempdir()?);
+    let install = ["node", "clients/typescript/test/install.mjs", &temporary.path().display().to_string()];
+    stage.run(&checkout::root(), &install).await?;
+    let folder = temporary.path().join("app");
+
+    let hosts = format!("CONCLAVE_GATEWAY_HOSTS={}", stage.cluster.lock().await.running_host_addresses());
+    let secret = format!("CONCLAVE_CLUSTER_TOKEN={CLUSTER_TOKEN}");
+    let mut tests: Vec<&str> = vec!["env", &hosts, &secret, "node", "--test", "--test-concurrency=2"];
+    tests.extend(["node.test.mjs", "docs.test.mjs"]);
+    match browser::Kit::find() {
+        Ok(_) => tests.push("browser.test.mjs"),
+        Err(lack) => report_skipped("the TypeScript library in Chromium", &lack),
+    }
+    stage.run(&folder, &tests).await?;
+
+    let player = Player { name: "typescript", folder, command: vec!["node".to_owned(), "player.mjs".to_owned()] };
+    Box::pin(scenarios::on_a_healthy_cluster(&stage, &player)).await?;
+    Box::pin(scenarios::jobs_survive_kills(&stage, &player)).await
+}
