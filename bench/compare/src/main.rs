@@ -13,6 +13,7 @@ mod calls;
 mod cluster;
 mod comparison;
 mod files;
+mod libraries;
 mod nats;
 mod ours;
 mod rabbitmq;
@@ -44,6 +45,7 @@ cargo xtask bench rabbitmq   ours beside a quorum queue of RabbitMQ
 cargo xtask bench yjs        ours beside Hocuspocus and y-websocket; of all works those of the groups that are named
 cargo xtask bench etcd       key-value state beside etcd; all groups, or those named: put cas get watch increment size
 cargo xtask bench calls      calls beside NATS request-reply, and idle SDK connections; both, or one of: rate idle
+cargo xtask bench libraries  workers beside BullMQ and nats-py; both, or one of: typescript python
 cargo xtask bench files      files beside the object store of NATS, and beside small writes; or one of: rate latency
 
 With CONCLAVE_BENCH_BEFORE=<binary>, `nats` and `yjs` do their works beside that earlier build of ours instead.
@@ -65,7 +67,7 @@ async fn main() -> ExitCode {
 async fn run(what: &str) -> Result<()> {
     let groups: Vec<String> = std::env::args().skip(2).collect();
     let is_sustained = what == "nats" && groups == ["sustained"];
-    let takes_groups = is_sustained || matches!(what, "files" | "yjs" | "etcd" | "calls");
+    let takes_groups = is_sustained || matches!(what, "files" | "yjs" | "etcd" | "calls" | "libraries");
     ensure!(takes_groups || groups.is_empty(), "there is no comparison `{what} {}`\n\n{USAGE}", groups.join(" "));
     if before::is_comparing_with_earlier_build() {
         before::binary()?;
@@ -87,6 +89,7 @@ async fn run(what: &str) -> Result<()> {
         "yjs" => yjs::run(&groups).await?,
         "etcd" => state::run(&groups).await?,
         "files" => files::run(&groups).await?,
+        "libraries" => libraries::run(&groups).await?,
         "calls" => calls::run(&groups).await?,
         _ => bail!("there is no comparison `{what}`\n\n{USAGE}"),
     };

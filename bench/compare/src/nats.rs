@@ -58,7 +58,7 @@ fn binary() -> Result<String> {
 
 pub struct Nats {
     pub servers: Vec<Process>,
-    addresses: Vec<String>,
+    pub addresses: Vec<String>,
     /// Declared last, so that it is deleted after the servers have stopped.
     _folder: TempDir,
 }

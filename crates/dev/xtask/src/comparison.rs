@@ -1,7 +1,7 @@
-//! `cargo xtask bench nats`, `bench rabbitmq`, `bench yjs`, `bench etcd` and `bench calls`: installs the other system,
-//! then compares Conclave with it.
+//! `cargo xtask bench nats`, `bench rabbitmq`, `bench yjs`, `bench etcd`, `bench calls` and `bench libraries`: installs
+//! the other system, then compares Conclave with it.
 //!
-//! RabbitMQ and etcd are Debian packages (see [`setup`]), and the Yjs servers are npm packages (see [`packages`]). NATS
+//! RabbitMQ, etcd and Redis are Debian packages ([`setup`]), and the Yjs servers are npm packages ([`packages`]). NATS
 //! has no up-to-date package, so this command builds it with Go, at the release pinned in `bench/compare/nats/go.mod`.
 //! The NATS binary is kept next to cargo's target directory.
 
@@ -30,12 +30,14 @@ pub enum Peer {
     /// Hocuspocus and y-websocket.
     Yjs,
     Etcd,
+    /// BullMQ and nats-py.
+    Libraries,
 }
 
 impl Peer {
     /// Returns the system to compare with, if the arguments of `bench` name one.
     pub fn named(arguments: &[String]) -> Option<Peer> {
-        let all = [Peer::Nats, Peer::RabbitMq, Peer::Yjs, Peer::Etcd];
+        let all = [Peer::Nats, Peer::RabbitMq, Peer::Yjs, Peer::Etcd, Peer::Libraries];
         all.into_iter().find(|peer| arguments.first().is_some_and(|name| peer.benchmarks().contains(&name.as_str())))
     }
 
@@ -46,15 +48,17 @@ impl Peer {
             Peer::RabbitMq => Purpose::RabbitMq,
             Peer::Etcd if std::env::var_os(ETCD_VARIABLE).is_some() => Purpose::Build,
             Peer::Etcd => Purpose::Etcd,
+            Peer::Libraries => Purpose::Redis,
         }
     }
 
     fn benchmarks(self) -> &'static [&'static str] {
         match self {
-            Peer::Nats => &["nats", "calls"],
+            Peer::Nats => &["nats", "calls", "files"],
             Peer::RabbitMq => &["rabbitmq"],
             Peer::Yjs => &["yjs"],
             Peer::Etcd => &["etcd"],
+            Peer::Libraries => &["libraries"],
         }
     }
 }
@@ -62,7 +66,7 @@ impl Peer {
 /// Builds the comparison benchmark and replaces this process with it, passing on `arguments`.
 pub fn run(cargo: &Cargo, peer: Peer, arguments: &[String]) -> Result<ExitCode> {
     let brought = match peer {
-        Peer::Nats => Some(("CONCLAVE_NATS_SERVER", build_nats_server_if_missing(cargo)?)),
+        Peer::Nats | Peer::Libraries => Some(("CONCLAVE_NATS_SERVER", build_nats_server_if_missing(cargo)?)),
         Peer::RabbitMq => None,
         Peer::Yjs => Some((YJS_SERVERS.variable, install_yjs_servers(cargo)?)),
         Peer::Etcd => Some((ETCD_VARIABLE, etcd_server()?)),
@@ -70,6 +74,11 @@ pub fn run(cargo: &Cargo, peer: Peer, arguments: &[String]) -> Result<ExitCode> 
     let product = cargo.named_or_shipped_binary()?;
     let mut command = Command::new(cargo.build_comparison_benchmark()?);
     command.args(arguments).env("CONCLAVE_BIN", product).envs([ONE_WORKER]).envs(brought).current_dir(cargo.root());
+    if peer == Peer::Libraries {
+        for pins in [&packages::TYPESCRIPT_LIBRARY, &packages::BULLMQ, &packages::PYTHON_LIBRARY] {
+            command.env(pins.variable, pins.installed(cargo.root(), &cargo.tools())?);
+        }
+    }
     replace_process(command)
 }
 

@@ -25,6 +25,8 @@ pub enum Purpose {
     RabbitMq,
     /// Packages needed to build Conclave and to benchmark it against Debian's etcd.
     Etcd,
+    /// Packages needed to build Conclave and to run BullMQ on Debian's Redis.
+    Redis,
 }
 
 impl Purpose {
@@ -33,7 +35,7 @@ impl Purpose {
         match other {
             Purpose::Trial => true,
             Purpose::Build => self != Purpose::Trial,
-            Purpose::Faults | Purpose::RabbitMq | Purpose::Etcd => self == other,
+            Purpose::Faults | Purpose::RabbitMq | Purpose::Etcd | Purpose::Redis => self == other,
         }
     }
 }
@@ -55,7 +57,7 @@ const fn wanted(purpose: Purpose, what: &'static str, package: &'static str, is_
     Need { what, package, purpose, required: false, is_here }
 }
 
-const NEEDS: [Need; 19] = [
+const NEEDS: [Need; 20] = [
     required(Purpose::Trial, "a C compiler", "gcc", || is_program_installed("cc")),
     required(Purpose::Build, "a C++ compiler", "g++", || is_program_installed("c++")),
     required(Purpose::Build, "libclang", "libclang-dev", has_libclang),
@@ -75,13 +77,15 @@ const NEEDS: [Need; 19] = [
     wanted(Purpose::Faults, "a keychain", "gnome-keyring dbus-daemon dbus-bin", has_keychain),
     required(Purpose::RabbitMq, "RabbitMQ", "rabbitmq-server", || is_program_installed("rabbitmq-server")),
     required(Purpose::Etcd, "etcd", "etcd-server", || is_program_installed("etcd")),
+    required(Purpose::Redis, "Redis", "redis-server", || is_program_installed("redis-server")),
 ];
 
 /// Debian packages that would start background services on installation, with the names of those services.
-const SERVICES: [(&str, &str); 3] = [
+const SERVICES: [(&str, &str); 4] = [
     ("rabbitmq-server", "rabbitmq-server epmd.service epmd.socket"),
     ("prometheus", "prometheus"),
     ("etcd-server", "etcd"),
+    ("redis-server", "redis-server"),
 ];
 /// Policy script that dpkg consults before it starts a service. It is used here to deny all starts.
 const POLICY: &str = "/usr/sbin/policy-rc.d";

@@ -1,0 +1,128 @@
+//! Compares the workers of the client libraries with BullMQ and nats-py. All systems sync every write.
+//!
+//! Each system has a program that gets the arguments `ADDRESS JOBS CONCURRENCY`. It fills a queue, drains it with an
+//! empty handler, and prints `{"seconds": …, "version": …}` for the draining.
+
+mod python;
+mod typescript;
+
+use std::path::Path;
+use std::process::Stdio;
+
+use anyhow::{Context, Result, ensure};
+use conclave_bench::bench::Bench;
+use conclave_bench::ratio::{Ratios, median};
+use conclave_bench::report::{OURS, Row, Target};
+use conclave_tests::cluster::free_address;
+use conclave_workload::patience::eventually;
+use serde_json::Value;
+use tokio::process::Command;
+
+use crate::comparison::run_systems_alternately;
+use crate::nats::{Fsync, Nats};
+use crate::servers::{listens, start};
+
+const JOBS: u32 = 30_000;
+const CONCURRENCY: u32 = 64;
+const ROUNDS: usize = 5;
+/// Durability label of the result rows.
+const FSYNC: &str = "always";
+const LANGUAGES: [(&str, Install); 2] = [("typescript", typescript::pair), ("python", python::pair)];
+
+/// Installs the programs of one language in an empty folder.
+type Install = fn(&Path) -> Result<Pair>;
+
+/// The command lines of the two programs of one language.
+pub struct Pair {
+    ours: Vec<String>,
+    theirs: Vec<String>,
+    rival: Rival,
+}
+
+#[derive(Clone, Copy)]
+enum Rival {
+    /// On one Redis, without replication.
+    BullMq,
+    /// On a JetStream with three replicas.
+    NatsPy,
+}
+
+struct Turn {
+    rate: f64,
+    version: String,
+}
+
+/// Measures the given languages or, if none is given, both.
+pub async fn run(groups: &[String]) -> Result<Vec<Row>> {
+    for group in groups {
+        let is_known = LANGUAGES.iter().any(|(language, _)| *language == group.as_str());
+        ensure!(is_known, "there is no `{group}`; there are typescript, python");
+    }
+    let mut rows = Vec::new();
+    for (language, install) in LANGUAGES {
+        if groups.is_empty() || groups.iter().any(|group| group == language) {
+            let folder = tempfile::tempdir()?;
+            rows.extend(Box::pin(compare(language, &install(folder.path())?)).await?);
+        }
+    }
+    Ok(rows)
+}
+
+async fn compare(language: &str, pair: &Pair) -> Result<Vec<Row>> {
+    let rival = match pair.rival {
+        Rival::BullMq => "bullmq",
+        Rival::NatsPy => "nats-py",
+    };
+    let turn = async |system: &'static str| match pair.rival {
+        _ if system == OURS => Box::pin(on_conclave(&pair.ours)).await,
+        Rival::BullMq => Box::pin(on_redis(&pair.theirs)).await,
+        Rival::NatsPy => Box::pin(on_jetstream(&pair.theirs)).await,
+    };
+    let all = run_systems_alternately(ROUNDS, &[OURS, rival], |system| system, turn).await?;
+    let rates = |system: usize| Vec::from_iter(all[system].turns.iter().map(|turn| turn.rate));
+    let version = |system: usize| all[system].turns.first().map(|turn| turn.version.clone()).unwrap_or_default();
+    let config = format!("{language}, {CONCURRENCY} handlers");
+    let rate_row = |system: usize| {
+        Row::new("jobs", &config, median(rates(system)), "jobs/s").of(all[system].system, &version(system), FSYNC)
+    };
+    let ratios = Ratios::of(rates(0), rates(1));
+    let ratio = Row::new("jobs: rate, ours to theirs", &config, ratios.median(), "x").detail(ratios.each());
+    let ratio = ratio.of(&format!("{OURS} to {rival}"), &format!("{} to {}", version(0), version(1)), FSYNC);
+    Ok(vec![rate_row(0), rate_row(1), ratio.target(Target::AtLeast(1.0))])
+}
+
+async fn on_conclave(program: &[String]) -> Result<Turn> {
+    let bench = Bench::start_without_leader_balancing().await?;
+    bench.cluster.wait_for_latest_feature_level().await?;
+    bench.cluster.client_with_room("bench", "bench").await?;
+    measure(program, &bench.cluster.address(), &bench.cluster.token("bench").await?).await
+}
+
+async fn on_redis(program: &[String]) -> Result<Turn> {
+    let (folder, address) = (tempfile::tempdir()?, free_address()?);
+    let (host, port) = address.rsplit_once(':').context("an address without a port")?;
+    let data = folder.path().display().to_string();
+    let mut command = vec!["redis-server", "--bind", host, "--port", port, "--dir", data.as_str()];
+    command.extend(["--save", "", "--appendonly", "yes", "--appendfsync", "always"]);
+    let _server = start("redis", &command, &[], folder.path())?;
+    eventually("Redis", || async { listens(&address) }).await?;
+    measure(program, &address, "").await
+}
+
+async fn on_jetstream(program: &[String]) -> Result<Turn> {
+    let nats = Nats::start(Fsync::Always).await?;
+    let leader = nats.stream("jobs").await?;
+    measure(program, &nats.addresses[leader], "").await
+}
+
+async fn measure(program: &[String], address: &str, token: &str) -> Result<Turn> {
+    let (binary, arguments) = program.split_first().context("an empty command")?;
+    let mut command = Command::new(binary);
+    command.args(arguments).arg(address).args([JOBS.to_string(), CONCURRENCY.to_string()]);
+    let output = command.env("CONCLAVE_TOKEN", token).stdin(Stdio::null()).kill_on_drop(true).output().await?;
+    ensure!(output.status.success(), "{program:?} failed: {}", String::from_utf8_lossy(&output.stderr));
+    let result: Value = serde_json::from_slice(&output.stdout)?;
+    let rate = f64::from(JOBS) / result["seconds"].as_f64().context("the result has no `seconds`")?;
+    println!("  {rate:.0} jobs/s");
+    Ok(Turn { rate, version: result["version"].as_str().unwrap_or_default().to_owned() })
+}
