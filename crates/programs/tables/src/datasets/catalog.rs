@@ -1,0 +1,132 @@
+//! Creates, describes, lists, renames and deletes tables.
+
+use arrow_schema::Schema;
+use conclave_proto::time::timestamp;
+use conclave_proto::v1::create_table_request::Mode;
+use conclave_proto::v1::{
+    self, CreateTableRequest, CreateTableResponse, DeleteTableRequest, DeleteTableResponse, GetTableRequest,
+    GetTableResponse, ListTablesRequest, ListTablesResponse, RenameTableRequest, RenameTableResponse,
+};
+use conclave_types::Timestamp;
+
+use super::change::Change;
+use super::data::{self, Batches};
+use super::keys::{self, Address};
+use super::table::{Column, Table, uid};
+use super::{branches, indexes, schema, writes};
+use crate::{Error, Family, Head, Need, Result, Store};
+
+pub fn create(store: &mut Store, request: CreateTableRequest) -> Result<CreateTableResponse> {
+    let address = Address::of_resource(&request.name, &request.branch)?;
+    let mode = Mode::try_from(request.mode).map_err(|_| Error::invalid("mode", "is unknown"))?;
+    let mut schema = schema::of_request(&request.columns, &request.arrow_schema)?;
+    if mode == Mode::Append && address.head(store).is_ok() {
+        schema = Schema::clone(&Table::open(store, &address)?.schema());
+    }
+    let (found, batches) = data::read(store, request.rows, &schema)?;
+    if schema.fields().is_empty() {
+        schema = Schema::clone(&found);
+    }
+    schema.metadata.extend(request.metadata);
+    create_with(store, &address, mode, &schema, batches)
+}
+
+pub fn create_with(
+    store: &mut Store,
+    address: &Address,
+    mode: Mode,
+    schema: &Schema,
+    batches: Batches,
+) -> Result<CreateTableResponse> {
+    let (table, operation) = match (address.head(store).is_ok(), mode) {
+        (false, _) => (Table::create(store, address)?, "create"),
+        (true, Mode::Unspecified) => return Err(Error::exists(address)),
+        (true, Mode::Replace) => (Table::open(store, address)?, "replace"),
+        (true, Mode::Append) => (Table::open(store, address)?, "insert"),
+        (true, Mode::Keep) => {
+            return Ok(CreateTableResponse {
+                version: Table::open(store, address)?.version.number as u64,
+                row_count: 0,
+            });
+        }
+    };
+    branches::check_member(store, address)?;
+    let mut change = Change::begin(&table);
+    if table.version.number == 0 || mode == Mode::Replace {
+        start_over(&table, &mut change, schema)?;
+    }
+    let row_count = writes::each_batch(store, batches, &mut |batch| change.insert_all(batch))?;
+    Ok(CreateTableResponse { version: change.finish(store, operation)?, row_count })
+}
+
+pub fn get(store: &mut Store, request: GetTableRequest) -> Result<GetTableResponse> {
+    let address = Address::of_resource(&request.name, &request.branch)?;
+    let table = Table::open(store, &address)?.at(request.version)?;
+    let described = v1::Table {
+        version: table.version.number as u64,
+        row_count: table.version.row_count as u64,
+        columns: table.columns.iter().map(|column| schema::describe(&column.field)).collect(),
+        arrow_schema: data::to_ipc(&table.schema(), None)?.into(),
+        metadata: table.metadata.clone().into(),
+        indexes: indexes::all(&table)?.into_iter().map(|index| index.description).collect(),
+        ..summary(request.name, address.head(store)?)
+    };
+    Ok(GetTableResponse { table: Some(described) })
+}
+
+pub fn list(store: &mut Store, request: ListTablesRequest) -> Result<ListTablesResponse> {
+    let start = keys::tables_of(keys::branch_name(&request.branch)?);
+    let heads = store.list(&format!("{start}{}", request.prefix));
+    let readable = heads.filter(|head| store.allows(Family::Tables, Need::Read, &head.key[start.len()..]));
+    let (page, next_page_token) = keys::page(readable, request.page_size, &request.page_token)?;
+    let describe = |head: &Head| summary(format!("{}/tables/{}", request.parent, &head.key[start.len()..]), head);
+    Ok(ListTablesResponse { tables: page.into_iter().map(describe).collect(), next_page_token })
+}
+
+pub fn delete(store: &mut Store, request: DeleteTableRequest) -> Result<DeleteTableResponse> {
+    let address = Address::of_resource(&request.name, &request.branch)?;
+    if !request.allow_missing || address.head(store).is_ok() {
+        remove(store, &address)?;
+    }
+    Ok(DeleteTableResponse {})
+}
+
+pub fn remove(store: &mut Store, address: &Address) -> Result<()> {
+    address.head(store)?;
+    store.delete(&address.key())
+}
+
+pub fn rename(store: &mut Store, request: RenameTableRequest) -> Result<RenameTableResponse> {
+    let from = Address::of_resource(&request.name, &request.branch)?;
+    let to = Address::new(&request.new_table, &request.branch)?;
+    store.require(Family::Tables, Need::Write, &to.table)?;
+    from.head(store)?;
+    if to.head(store).is_ok() {
+        return Err(Error::exists(to));
+    }
+    store.rename(&from.key(), &to.key())?;
+    branches::check_member(store, &to)?;
+    Ok(RenameTableResponse {})
+}
+
+/// Removes all rows and sets the columns. One with the same name and type as before keeps its indexes.
+fn start_over(table: &Table, change: &mut Change, schema: &Schema) -> Result<()> {
+    schema::check(schema)?;
+    change.remove_range(0, i64::MAX)?;
+    let mut columns = Vec::new();
+    for field in schema.fields() {
+        let field = schema::storable(field)?;
+        let same =
+            table.columns.iter().find(|old| old.field.name() == field.name() && old.data_type() == field.data_type());
+        columns.push(match same {
+            Some(old) => Column { id: old.id, field },
+            None => change.new_column(field)?,
+        });
+    }
+    change.set_schema(columns, schema.metadata().clone())
+}
+
+fn summary(name: String, head: &Head) -> v1::Table {
+    let create_time = Some(timestamp(Timestamp(head.create_time_ms)));
+    v1::Table { name, uid: uid(head.id), size_bytes: head.size_bytes, create_time, ..Default::default() }
+}
