@@ -1,0 +1,97 @@
+//! Runs the engine inside a test, and keeps the committed records in memory.
+
+use std::collections::BTreeMap;
+use std::io::{self, Read, Write};
+use std::sync::Arc;
+use std::time::Duration;
+
+use conclave_proto::internal::v1::TableCall;
+use conclave_proto::methods::Call;
+use parking_lot::Mutex;
+use prost::Message;
+use tempfile::TempDir;
+
+use crate::store::{Changes, Server};
+use crate::{Head, Methods, Result, Store};
+
+pub struct TestRoom {
+    pub participant: String,
+    pub scopes: Vec<String>,
+    pub now_ms: u64,
+    /// Takes effect at the next [`TestRoom::reopen`].
+    pub time_limit: Duration,
+    pub store: Store,
+    methods: Methods,
+    committed: Committed,
+    folder: TempDir,
+}
+
+/// A head, and the records of its generation.
+type Stored = (Head, Vec<u8>);
+
+#[derive(Clone, Default)]
+struct Committed(Arc<Mutex<BTreeMap<u64, Stored>>>);
+
+impl TestRoom {
+    pub fn new() -> TestRoom {
+        let folder = TempDir::new().unwrap();
+        let committed = Committed::default();
+        let time_limit = Duration::from_secs(60);
+        TestRoom {
+            participant: "ada".into(),
+            scopes: vec!["admin".into()],
+            now_ms: 1_800_000_000_000,
+            time_limit,
+            store: Store::new(Box::new(committed.clone()), folder.path().into(), time_limit),
+            methods: Methods::all(),
+            committed,
+            folder,
+        }
+    }
+
+    pub fn call<R: Call>(&mut self, request: R) -> Result<R::Response> {
+        let call = TableCall {
+            participant: self.participant.clone(),
+            scopes: self.scopes.clone(),
+            method: R::METHOD.path.into(),
+            request: request.encode_to_vec().into(),
+            ..Default::default()
+        };
+        let (response, changes) = self.methods.run(&mut self.store, &call, self.now_ms)?;
+        self.commit(changes);
+        Ok(R::Response::decode(response.as_slice()).unwrap())
+    }
+
+    /// Continues without the local files, as another table server would.
+    pub fn reopen(&mut self) {
+        let folder = tempfile::tempdir_in(&self.folder).unwrap().keep();
+        self.store = Store::new(Box::new(self.committed.clone()), folder, self.time_limit);
+        self.committed.0.lock().values().for_each(|(head, _)| self.store.register(head.clone()));
+    }
+
+    pub fn commit(&mut self, mut changes: Changes) {
+        let snapshots_due = changes.snapshots_due();
+        for change in changes.databases {
+            let mut committed = self.committed.0.lock();
+            let before = change.before.and_then(|head| committed.remove(&head.id));
+            let Some(head) = change.after else { continue };
+            let (_, mut records) = before.filter(|(old, _)| old.generation == head.generation).unwrap_or_default();
+            Read::take(&mut changes.records, change.record_bytes).read_to_end(&mut records).unwrap();
+            committed.insert(head.id, (head, records));
+        }
+        for key in snapshots_due {
+            let (_, changes) = self.store.snapshot(&key).unwrap();
+            self.commit(changes);
+        }
+    }
+}
+
+impl Server for Committed {
+    fn load(&mut self, head: &Head, target: &mut dyn Write) -> io::Result<()> {
+        target.write_all(&self.0.lock()[&head.id].1)
+    }
+
+    fn report_progress(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
