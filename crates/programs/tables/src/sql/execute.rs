@@ -1,0 +1,119 @@
+//! Runs the statements of `ExecuteSql`.
+
+use conclave_proto::v1::sql_value::Kind;
+use conclave_proto::v1::{ErrorReason, ExecuteSqlRequest, ExecuteSqlResponse, SqlResult, SqlStatement, SqlValue};
+use prost::Message;
+use rusqlite::fallible_iterator::FallibleIterator;
+use rusqlite::types::ValueRef;
+use rusqlite::{Batch, Connection, Statement};
+
+use super::guard::{Guard, guarded};
+use super::key_of;
+use super::rows::Rows;
+use crate::{Error, Family, Need, Result, Store, name_of};
+
+const MAX_STATEMENTS: usize = 1_000;
+/// Size of the rows in one response. Further rows go into spools.
+const INLINE_BYTES: usize = 1 << 20;
+
+struct Execution<'a> {
+    store: &'a mut Store,
+    connection: &'a Connection,
+    guard: &'a Guard,
+    request: &'a ExecuteSqlRequest,
+    /// The part of [`INLINE_BYTES`] that is left.
+    inline_bytes: usize,
+}
+
+pub fn execute(store: &mut Store, request: ExecuteSqlRequest) -> Result<ExecuteSqlResponse> {
+    if !(1..=MAX_STATEMENTS).contains(&request.statements.len()) {
+        return Err(Error::invalid("statements", format!("must have 1 to {MAX_STATEMENTS} statements")));
+    }
+    let database = store.open(&key_of(&request.name)?)?;
+    guarded(&database, request.access.as_ref(), |connection, guard| {
+        let mut execution = Execution { store, connection, guard, request: &request, inline_bytes: INLINE_BYTES };
+        let mut results = Vec::new();
+        for (index, statement) in request.statements.iter().enumerate() {
+            results.push(execution.run(statement).map_err(|error| guard.explain(error).0.with("index", index))?);
+        }
+        Ok(ExecuteSqlResponse { results })
+    })
+}
+
+impl Execution<'_> {
+    fn run(&mut self, input: &SqlStatement) -> Result<SqlResult> {
+        check_text(&input.sql)?;
+        let may_be_script = !input.single && input.parameters.is_empty() && input.named_parameters.is_empty();
+        // Without the terminator, SQLite would copy the rest of a script for each of its statements.
+        let text = format!("{}\0", input.sql);
+        let mut script = Batch::new(self.connection, &text);
+        let mut last = None;
+        let mut changes = 0;
+        while let Some(mut statement) = script.next()? {
+            if last.is_some() && !may_be_script {
+                return Err(Error::sql("the text has several statements; give each by itself, with its parameters"));
+            }
+            self.authorize(&statement)?;
+            bind(&mut statement, input)?;
+            let total_before = self.connection.total_changes();
+            last = Some(Rows::collect(self.store, &mut statement, self.inline_bytes)?);
+            // After any other kind of statement, SQLite still reports the count of an earlier one.
+            if self.connection.total_changes() != total_before {
+                changes += self.connection.changes();
+            }
+        }
+        let rows = last.ok_or_else(|| Error::sql("the text has no statement"))?;
+        if let Some(expected) = input.expected_changes.filter(|expected| *expected != changes) {
+            let message = format!("the statement changed {changes} rows, and expected_changes is {expected}");
+            return Err(Error::new(ErrorReason::SqlConstraint, message));
+        }
+        let last_insert_rowid = if changes > 0 { self.connection.last_insert_rowid() } else { 0 };
+        let result = SqlResult { changes, last_insert_rowid, ..rows.into_result(self.store, &self.request.format)? };
+        self.inline_bytes = self.inline_bytes.saturating_sub(result.encoded_len());
+        Ok(result)
+    }
+
+    fn authorize(&self, statement: &Statement<'_>) -> Result<()> {
+        if !statement.readonly() {
+            self.store.require(Family::Sql, Need::Write, name_of(Family::Sql, &self.request.name)?)?;
+            if self.request.read_only {
+                return Err(Error::sql("the statement writes, but the call is read-only"));
+            }
+        }
+        self.guard.check_reads(self.connection, statement)
+    }
+}
+
+fn check_text(sql: &str) -> Result<()> {
+    // SQLite would silently ignore the rest, which may be a WHERE clause.
+    if sql.contains('\0') {
+        Err(Error::sql("the text has a NUL character; pass such values as parameters"))
+    } else {
+        Ok(())
+    }
+}
+
+fn bind(statement: &mut Statement<'_>, input: &SqlStatement) -> Result<()> {
+    let mut positional = input.parameters.iter();
+    for index in 1..=statement.parameter_count() {
+        let name = statement.parameter_name(index).map_or_else(|| format!("?{index}"), str::to_owned);
+        let named = input.named_parameters.get(&name).or_else(|| input.named_parameters.get(&name[1..]));
+        let value = named.or_else(|| positional.next());
+        let value = value.ok_or_else(|| Error::sql(format!("the parameter {name} has no value")))?;
+        statement.raw_bind_parameter(index, value_ref(value))?;
+    }
+    match positional.len() {
+        0 => Ok(()),
+        extra => Err(Error::sql(format!("there are {extra} more values than parameters"))),
+    }
+}
+
+fn value_ref(value: &SqlValue) -> ValueRef<'_> {
+    match &value.kind {
+        None => ValueRef::Null,
+        Some(Kind::Integer(integer)) => ValueRef::Integer(*integer),
+        Some(Kind::Real(real)) => ValueRef::Real(*real),
+        Some(Kind::Text(text)) => ValueRef::Text(text.as_bytes()),
+        Some(Kind::Blob(blob)) => ValueRef::Blob(blob),
+    }
+}
