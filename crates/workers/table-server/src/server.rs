@@ -1,0 +1,149 @@
+//! The table server: holds a lease, accepts the calls of gateways, and queues them by room.
+
+mod engine;
+mod failure;
+mod owned_room;
+mod queue;
+
+use std::collections::HashMap;
+use std::convert::Infallible;
+use std::io;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use conclave_client::{ClientError, IncomingCall, Offer, Session};
+use conclave_edge::Edge;
+use conclave_proto::internal::v1::TableCall;
+use conclave_proto::v1::{Tool, Toolkit};
+pub(crate) use engine::Engine;
+pub(crate) use failure::Failure;
+use prost::Message;
+use queue::{Queue, Request};
+use tokio::sync::{Notify, Semaphore};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+use tracing::info;
+use uuid::Uuid;
+
+use crate::directory;
+
+/// File name of the engine's program.
+pub const PROGRAM: &str = "conclave-tables";
+/// Pause between two looks for the program, and between two leases.
+const PAUSE: Duration = Duration::from_millis(250);
+/// Time for giving up the lease. Otherwise it expires.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Options {
+    /// Path of the engine's program. The server waits until it exists.
+    pub program: PathBuf,
+    /// Folder for the local copies of databases.
+    pub cache: PathBuf,
+    /// Time after which other servers take the rooms of a silent one.
+    pub lease: Duration,
+    /// Time for which one call may compute.
+    pub time_limit: Duration,
+    /// Memory of one engine.
+    pub memory_bytes: u64,
+    /// Maximum number of engines.
+    pub max_rooms: usize,
+}
+
+/// One of any number of equal table servers.
+pub struct Server {
+    pub edge: Edge,
+    pub options: Options,
+}
+
+/// A server during one lease. All its engines and queued calls end with the lease.
+struct Tenure {
+    id: String,
+    edge: Edge,
+    options: Options,
+    /// One permit for each engine.
+    slots: Arc<Semaphore>,
+    /// Asks the room that has been idle longest to give up its engine.
+    slot_wanted: Notify,
+}
+
+impl Server {
+    /// Serves until [`Edge::closing`] fires. Gateways repeat the calls that this interrupts at other servers.
+    pub async fn run(self) -> io::Result<()> {
+        let Server { edge, options } = self;
+        std::fs::create_dir_all(&options.cache)?;
+        let private = std::fs::Permissions::from_mode(0o700);
+        let cache =
+            tempfile::Builder::new().prefix("conclave-tables-").permissions(private).tempdir_in(&options.cache)?;
+        let options = Options { cache: cache.path().to_owned(), ..options };
+        edge.closing().run_until_cancelled(wait_for_file(&options.program)).await;
+        while !edge.closing().is_cancelled() {
+            let tenure = Arc::new(Tenure {
+                id: Uuid::new_v4().simple().to_string(),
+                edge: edge.clone(),
+                options: options.clone(),
+                slots: Arc::new(Semaphore::new(options.max_rooms)),
+                slot_wanted: Notify::new(),
+            });
+            if let Some(Err(error)) = edge.closing().run_until_cancelled(Box::pin(tenure.serve())).await {
+                info!(%error, "table server has no lease, and asks for a new one");
+            }
+            let _ = timeout(LEAVE_TIMEOUT, Box::pin(directory::leave(&edge, &tenure.id))).await;
+            edge.closing().run_until_cancelled(sleep(PAUSE)).await;
+        }
+        Ok(())
+    }
+}
+
+impl Tenure {
+    async fn serve(self: &Arc<Self>) -> Result<Infallible, ClientError> {
+        let room = directory::call_room(&self.edge, &self.id);
+        room.prepare().await?;
+        let session = Session::open(&room.actor.client()?, &room.path()).await?;
+        let tools = vec![Tool { name: directory::TOOL.into(), ..Default::default() }];
+        let offer = session.offer(Toolkit { name: self.id.clone(), tools, ..Default::default() }).await?;
+        tokio::select! {
+            ended = self.keep_lease() => ended,
+            ended = self.accept(offer) => ended,
+        }
+    }
+
+    async fn keep_lease(&self) -> Result<Infallible, ClientError> {
+        let mut revision = directory::renew(&self.edge, &self.id, self.options.lease, None).await?;
+        info!(id = self.id.as_str(), "table server is serving");
+        loop {
+            sleep(self.options.lease / 4).await;
+            revision = directory::renew(&self.edge, &self.id, self.options.lease, Some(revision)).await?;
+        }
+    }
+
+    async fn accept(self: &Arc<Self>, mut offer: Offer) -> Result<Infallible, ClientError> {
+        let mut arriving = JoinSet::new();
+        let mut rooms = JoinSet::new();
+        let mut queues: HashMap<String, Queue> = HashMap::new();
+        loop {
+            tokio::select! {
+                call = offer.next() => drop(arriving.spawn(receive(call?))),
+                Some(arrived) = arriving.join_next() => {
+                    let Ok(Some(request)) = arrived else { continue };
+                    let queue = queues.entry(request.call.room_uid.clone());
+                    queue.or_insert_with(|| Queue::start(self.clone(), &mut rooms)).push(request);
+                }
+                Some(_) = rooms.join_next() => queues.retain(|_, queue| queue.is_open()),
+            }
+        }
+    }
+}
+
+async fn receive(IncomingCall { input, output, .. }: IncomingCall) -> Option<Request> {
+    let call = TableCall::decode(input.last().await.ok()?.data).ok()?;
+    Some(Request { call, output })
+}
+
+async fn wait_for_file(path: &Path) {
+    while !path.is_file() {
+        sleep(PAUSE).await;
+    }
+}

@@ -1,0 +1,118 @@
+//! Starts a room's engine, exchanges messages with it, and kills it.
+//!
+//! An engine runs tenants' SQL, so it gets no environment, and each wait for it and each of its messages is bounded.
+
+use std::io;
+use std::os::fd::OwnedFd;
+use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use bytes::Bytes;
+use conclave_proto::internal::v1::engine_input::Kind as Input;
+use conclave_proto::internal::v1::engine_output::Kind as Output;
+use conclave_proto::internal::v1::{EngineInput, EngineOutput};
+use prost::Message;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::UnixStream;
+use tokio::time::timeout;
+use uuid::Uuid;
+
+use super::{Failure, Options};
+use crate::unavailable;
+
+/// Time after its limit in which an engine can end a call by itself, and so keep its local files.
+const KILL_GRACE: Duration = Duration::from_secs(2);
+/// Maximum size of an engine's message: a response and the heads of its changes.
+const MAX_MESSAGE_BYTES: u64 = 5 << 20;
+
+/// A running engine. Dropping it kills the process and removes its files.
+pub struct Engine {
+    socket: BufReader<UnixStream>,
+    process: Option<Child>,
+    folder: PathBuf,
+    time_limit: Duration,
+    memory_bytes: u64,
+}
+
+impl Engine {
+    pub fn start(options: &Options) -> io::Result<Engine> {
+        let &Options { time_limit, memory_bytes, .. } = options;
+        let (ours, theirs) = std::os::unix::net::UnixStream::pair()?;
+        ours.set_nonblocking(true)?;
+        let socket = BufReader::new(UnixStream::from_std(ours)?);
+        let folder = options.cache.join(Uuid::new_v4().simple().to_string());
+        let process = Command::new(&options.program)
+            .arg("engine")
+            .arg(&folder)
+            .args([memory_bytes.to_string(), time_limit.as_millis().to_string()])
+            .env_clear()
+            .env("TMPDIR", &folder)
+            // Ctrl-C must reach only the server, or a call would seem to have crashed its engine.
+            .process_group(0)
+            .stdin(OwnedFd::from(theirs))
+            .stdout(Stdio::null())
+            .spawn()?;
+        Ok(Engine { socket, process: Some(process), folder, time_limit, memory_bytes })
+    }
+
+    /// Sends a message. If the engine has died before, the call is not to blame, and is repeated.
+    pub async fn send(&mut self, input: Input) -> Result<(), Failure> {
+        let message = EngineInput { kind: Some(input) }.encode_to_vec();
+        let framed = [&(message.len() as u32).to_be_bytes()[..], &message].concat();
+        match timeout(self.time_limit + KILL_GRACE, self.socket.write_all(&framed)).await {
+            Ok(Ok(())) => Ok(()),
+            _ => Err(Failure::Repeat(unavailable("the room's engine takes no input"))),
+        }
+    }
+
+    pub async fn receive(&mut self) -> Result<Output, Failure> {
+        let size = bytes::Buf::get_u32(&mut self.read_bytes(4).await?);
+        let message = EngineOutput::decode(self.read_bytes(size.into()).await?);
+        message.ok().and_then(|message| message.kind).ok_or_else(|| self.crashed())
+    }
+
+    /// Reads exactly `size_bytes` bytes.
+    pub async fn read_bytes(&mut self, size_bytes: u64) -> Result<Bytes, Failure> {
+        if size_bytes > MAX_MESSAGE_BYTES {
+            return Err(self.crashed());
+        }
+        let mut bytes = vec![0; size_bytes as usize];
+        match timeout(self.time_limit + KILL_GRACE, self.socket.read_exact(&mut bytes)).await {
+            Ok(Ok(_)) => Ok(bytes.into()),
+            Ok(Err(_)) => Err(self.crashed()),
+            Err(_) => {
+                let limit = self.time_limit;
+                Err(Failure::limit(
+                    "time",
+                    format!("the call ran longer than {limit:?} (tables.time_limit); split the work"),
+                ))
+            }
+        }
+    }
+
+    fn crashed(&self) -> Failure {
+        let message = format!(
+            "the room's engine ended during the call, which had no effect; most likely it needed more than {} MiB \
+             (tables.memory_mib), so work on fewer rows at once",
+            self.memory_bytes >> 20
+        );
+        Failure::limit("memory", message)
+    }
+}
+
+impl Drop for Engine {
+    fn drop(&mut self) {
+        let Some(mut process) = self.process.take() else { return };
+        let folder = std::mem::take(&mut self.folder);
+        // Each step fails only if the engine has done it already.
+        let _ = process.kill();
+        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
+            runtime.spawn_blocking(move || {
+                let _ = process.wait();
+                let _ = std::fs::remove_dir_all(folder);
+            });
+        }
+    }
+}

@@ -1,0 +1,128 @@
+//! Keeps a room's engine and its storage in step. After any failure, the caller must drop both.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use conclave_edge::Outcome;
+use conclave_proto::internal::v1::engine_input::Kind as Input;
+use conclave_proto::internal::v1::engine_output::Kind as Output;
+use conclave_proto::internal::v1::{DatabaseHead, EngineOutcome, TableCall, TableReply};
+use http::HeaderMap;
+use prost::Message;
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::{Instant, timeout};
+use tracing::{debug, warn};
+
+use super::{Engine, Failure, Tenure};
+use crate::storage::{HEADS, RECEIPT_TTL, RECEIPTS, Storage};
+use crate::unavailable;
+
+/// Time between two requests for another room's slot.
+const SLOT_REMINDER: Duration = Duration::from_millis(250);
+/// Longest time of a call that keeps reporting progress. Its gateway waits no longer.
+const MAX_RUN_TIME: Duration = RECEIPT_TTL;
+
+pub(super) struct OwnedRoom {
+    tenure: Arc<Tenure>,
+    storage: Storage,
+    engine: Engine,
+    snapshots_due: Vec<String>,
+    has_garbage: bool,
+    _slot: OwnedSemaphorePermit,
+}
+
+impl OwnedRoom {
+    /// Takes the room of `call` over, and starts its engine.
+    pub async fn take(tenure: &Arc<Tenure>, call: &TableCall) -> Result<OwnedRoom, Failure> {
+        let storage = Storage::take(&tenure.edge, &tenure.id, call).await?;
+        let slot = wait_for_slot(tenure).await?;
+        let mut engine = Engine::start(&tenure.options).map_err(|error| {
+            warn!(%error, "conclave-tables cannot be started");
+            Failure::Repeat(unavailable(format!("conclave-tables cannot be started: {error}")))
+        })?;
+        let mut pages = storage.pages(HEADS);
+        while let Some(entries) = pages.next().await? {
+            for entry in entries {
+                engine.send(Input::Head(DatabaseHead::decode(entry.value).map_err(damaged)?)).await?;
+            }
+        }
+        debug!(room = call.room.as_str(), "table server has taken a room");
+        Ok(OwnedRoom {
+            tenure: tenure.clone(),
+            storage,
+            engine,
+            snapshots_due: Vec::new(),
+            has_garbage: true,
+            _slot: slot,
+        })
+    }
+
+    /// Returns the reply to a call once its changes are on a majority of disks.
+    pub async fn answer(&mut self, call: &TableCall) -> Result<TableReply, Failure> {
+        let key = format!("{RECEIPTS}{}", call.receipt);
+        let (receipt, ()) = tokio::try_join!(self.storage.entry(&key), self.storage.confirm())?;
+        if let Some(receipt) = receipt {
+            return TableReply::decode(receipt.value).map_err(damaged);
+        }
+        let outcome = self.run(Input::Call(call.clone())).await?;
+        let reply = outcome.reply.unwrap_or_default();
+        if !outcome.changes.is_empty() {
+            let receipt = Some((call.receipt.as_str(), &reply));
+            self.has_garbage |= self.storage.commit(&outcome.changes, &mut self.engine, receipt).await?;
+        }
+        self.snapshots_due = outcome.snapshots_due;
+        Ok(reply)
+    }
+
+    /// Replaces long logs by snapshots, but not before `snapshots_from`, and removes garbage.
+    pub async fn tidy(&mut self, snapshots_from: Instant) -> Result<(), Failure> {
+        while Instant::now() >= snapshots_from
+            && let Some(key) = self.snapshots_due.pop()
+        {
+            let operation = self.tenure.edge.operation("snapshot", &HeaderMap::new());
+            let outcome = self.run(Input::Snapshot(key)).await?;
+            if outcome.changes.is_empty() {
+                return Err(Failure::Refused(unavailable("the engine cannot write a snapshot; is tables.cache full?")));
+            }
+            self.has_garbage |= self.storage.commit(&outcome.changes, &mut self.engine, None).await?;
+            operation.finish(Outcome::Ok);
+        }
+        if std::mem::take(&mut self.has_garbage) {
+            self.storage.sweep().await?;
+        }
+        Ok(())
+    }
+
+    async fn run(&mut self, input: Input) -> Result<EngineOutcome, Failure> {
+        let began = Instant::now();
+        self.engine.send(input).await?;
+        while began.elapsed() < MAX_RUN_TIME {
+            match self.engine.receive().await? {
+                Output::Load(head) => {
+                    let operation = self.tenure.edge.operation("load", &HeaderMap::new());
+                    Box::pin(self.storage.load(&head, &mut self.engine)).await?;
+                    operation.finish(Outcome::Ok);
+                }
+                Output::Progress(_) => {}
+                Output::Outcome(outcome) => return Ok(outcome),
+            }
+        }
+        Err(Failure::limit("time", format!("the call ran longer than {MAX_RUN_TIME:?}; split the work")))
+    }
+}
+
+async fn wait_for_slot(tenure: &Tenure) -> Result<OwnedSemaphorePermit, Failure> {
+    let mut acquiring = std::pin::pin!(tenure.slots.clone().acquire_owned());
+    loop {
+        if tenure.slots.available_permits() == 0 {
+            tenure.slot_wanted.notify_one();
+        }
+        if let Ok(slot) = timeout(SLOT_REMINDER, &mut acquiring).await {
+            return slot.map_err(|_| Failure::Repeat(unavailable("the table server is stopping")));
+        }
+    }
+}
+
+fn damaged(_: prost::DecodeError) -> Failure {
+    Failure::Refused(unavailable("a stored entry of the room's databases is damaged"))
+}

@@ -1,0 +1,134 @@
+//! Runs the calls of one room in order.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use conclave_client::{CallSender, ClientError};
+use conclave_edge::{Outcome, refusal};
+use conclave_proto::internal::v1::{TableCall, TableReply};
+use conclave_proto::methods::Method;
+use conclave_proto::status::{ApiError, to_session_frame_status};
+use conclave_proto::v1::CallItem;
+use futures::FutureExt;
+use http::HeaderMap;
+use prost::Message;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout};
+use tracing::{debug, info};
+
+use super::owned_room::OwnedRoom;
+use super::{Failure, Tenure};
+
+/// Maximum number and total size of the calls that wait in one room.
+const MAX_WAITING: usize = 256;
+const MAX_WAITING_BYTES: usize = 64 << 20;
+/// Time without a call after which a room's engine ends. Its spools last as long.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10 * 60);
+/// Time without snapshots after one was refused, so that a room near its quota can still delete rows.
+const SNAPSHOT_PAUSE: Duration = Duration::from_secs(5 * 60);
+
+/// A call, and the way back to its gateway. If it is dropped, the gateway repeats it.
+pub struct Request {
+    pub call: TableCall,
+    pub output: CallSender,
+}
+
+pub struct Queue {
+    tx: mpsc::Sender<(Request, OwnedSemaphorePermit)>,
+    bytes: Arc<Semaphore>,
+}
+
+impl Queue {
+    pub(super) fn start(tenure: Arc<Tenure>, tasks: &mut JoinSet<()>) -> Queue {
+        let (tx, rx) = mpsc::channel(MAX_WAITING);
+        tasks.spawn(serve(tenure, rx));
+        Queue { tx, bytes: Arc::new(Semaphore::new(MAX_WAITING_BYTES)) }
+    }
+
+    pub fn is_open(&self) -> bool {
+        !self.tx.is_closed()
+    }
+
+    pub fn push(&self, request: Request) {
+        match (self.tx.try_reserve(), self.bytes.clone().try_acquire_many_owned(request.call.request.len() as u32)) {
+            (Ok(place), Ok(bytes)) => place.send((request, bytes)),
+            // An earlier attempt may have taken effect, so only a first attempt can be refused.
+            _ if request.call.repeated || !self.is_open() => request.output.fail(0, "the room's queue is full"),
+            _ => reply(request.output, &error_reply(&refusal(ApiError::overloaded(Duration::from_secs(1))))),
+        }
+    }
+}
+
+async fn serve(tenure: Arc<Tenure>, mut requests: mpsc::Receiver<(Request, OwnedSemaphorePermit)>) {
+    let mut owned: Option<OwnedRoom> = None;
+    let mut snapshots_from = Instant::now();
+    loop {
+        let next = tokio::select! {
+            biased;
+            () = tenure.slot_wanted.notified(), if owned.is_some() => {
+                owned = None;
+                continue;
+            }
+            next = timeout(IDLE_TIMEOUT, requests.recv()) => next,
+        };
+        let Ok(Some((mut request, _bytes))) = next else { return };
+        if request.output.closed().now_or_never().is_some() {
+            continue;
+        }
+        owned = Box::pin(answer(&tenure, owned, request)).await;
+        if let Some(room) = &mut owned
+            && let Err(failure) = Box::pin(room.tidy(snapshots_from)).await
+        {
+            info!(%failure, "a database's snapshot or cleanup is postponed");
+            if matches!(failure, Failure::Refused(_)) {
+                snapshots_from = Instant::now() + SNAPSHOT_PAUSE;
+            }
+            owned = None;
+        }
+    }
+}
+
+/// Answers one call. Returns the room unless its engine may now differ from its storage.
+async fn answer(
+    tenure: &Arc<Tenure>,
+    owned: Option<OwnedRoom>,
+    Request { call, output }: Request,
+) -> Option<OwnedRoom> {
+    let name = Method::by_path(&call.method).map_or("unknown", |method| method.name);
+    let operation = tenure.edge.operation(name, &HeaderMap::new());
+    let answering = async {
+        let mut room = match owned {
+            Some(room) => room,
+            None => Box::pin(OwnedRoom::take(tenure, &call)).await?,
+        };
+        Box::pin(room.answer(&call)).await.map(|answer| (room, answer))
+    };
+    match answering.await {
+        Ok((room, answer)) => {
+            operation.finish(if answer.error.is_empty() { Outcome::Ok } else { Outcome::Refused });
+            reply(output, &answer);
+            return Some(room);
+        }
+        Err(Failure::Refused(error)) => {
+            info!(%error, room = call.room.as_str(), "a call has ended the room's engine");
+            operation.finish(Outcome::Refused);
+            reply(output, &error_reply(&error));
+        }
+        Err(Failure::Repeat(error)) => {
+            debug!(%error, room = call.room.as_str(), "a call goes back to its gateway");
+            operation.finish(Outcome::Failed);
+            output.fail(0, &error.message);
+        }
+    }
+    None
+}
+
+fn reply(output: CallSender, reply: &TableReply) {
+    // This fails only if the gateway no longer waits.
+    let _ = output.finish_with(CallItem { data: reply.encode_to_vec().into(), ..Default::default() });
+}
+
+fn error_reply(error: &ClientError) -> TableReply {
+    TableReply { error: to_session_frame_status(&error.to_status()).encode_to_vec().into(), ..Default::default() }
+}
