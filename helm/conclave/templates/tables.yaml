@@ -1,0 +1,122 @@
+{{- /* `helm upgrade --reuse-values` from an earlier chart leaves these values unset. */}}
+{{- $resources := dict "requests" (dict "cpu" "50m" "memory" "256Mi") "limits" (dict "memory" "4Gi") }}
+{{- $tables := .Values.tables | default dict }}
+{{- $tls := include "conclave.tls" . | fromJson }}
+{{- /* Images before 0.3.0 have no such role. */}}
+{{- if not (regexMatch "^v?0\\.[12]\\." (coalesce $tables.tag .Values.image.tag .Chart.AppVersion)) }}
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  {{- include "conclave.metadata" (dict "root" . "name" (printf "%s-tables" (include "conclave.name" .)) "component" "tables") | nindent 2 }}
+spec:
+  replicas: {{ dig "count" 2 $tables }}
+  strategy:
+    type: RollingUpdate
+    rollingUpdate:
+      maxSurge: 1
+      maxUnavailable: 0
+  selector:
+    matchLabels:
+      {{- include "conclave.release" . | nindent 6 }}
+      app.kubernetes.io/component: tables
+  template:
+    metadata:
+      {{- include "conclave.podMetadata" (dict "root" . "component" "tables" "role" $tables) | nindent 6 }}
+    spec:
+      {{- include "conclave.pod" . | nindent 6 }}
+      {{- with include "conclave.scheduling" $tables | trim }}
+      {{- . | nindent 6 }}
+      {{- end }}
+      topologySpreadConstraints:
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              {{- include "conclave.release" . | nindent 14 }}
+              app.kubernetes.io/component: tables
+      {{- with $tables.initContainers }}
+      initContainers:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+      containers:
+        - name: tables
+          {{- include "conclave.container" (dict "Values" .Values "Chart" .Chart "tag" $tables.tag "digest" $tables.digest) | nindent 10 }}
+          args: [tables]
+          env:
+            - name: CONCLAVE_CLUSTER_TOKEN_FILE
+              value: /etc/conclave/token
+            - name: CONCLAVE_WORKER_HOSTS
+              {{- if lt (int (include "conclave.installed" . | fromJson).founders) 3 }}
+              valueFrom:
+                configMapKeyRef: {name: {{ include "conclave.hosts" . }}, key: contacts}
+              {{- else }}
+              value: {{ include "conclave.contacts" . | quote }}
+              {{- end }}
+            - name: CONCLAVE_WORKER_PROBE_LISTEN
+              value: 0.0.0.0:7082
+            - name: CONCLAVE_TABLES_CACHE
+              value: /var/cache/conclave
+            {{- if $tls.nodes.enabled }}
+            {{- include "conclave.nodeTlsVariables" $tls.nodes | nindent 12 }}
+            {{- end }}
+            {{- with (.Values.objectStore | default dict).url }}
+            - name: CONCLAVE_CLUSTER_OBJECT_STORE
+              value: {{ . | quote }}
+            {{- end }}
+            {{- with include "conclave.variables" (dict "section" "tables" "options" .Values.config.tables) | trim }}
+            {{- . | nindent 12 }}
+            {{- end }}
+            {{- with include "conclave.variables" (dict "section" "worker" "options" (pick (.Values.config.worker | default dict) "lease" "log" "log_format")) | trim }}
+            {{- . | nindent 12 }}
+            {{- end }}
+            {{- with $tables.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          {{- with include "conclave.envFrom" (dict "Values" .Values "role" $tables) }}
+          envFrom:
+            {{- . | nindent 12 }}
+          {{- end }}
+          ports:
+            - name: worker-probes
+              containerPort: 7082
+          # Ready once a host has answered.
+          readinessProbe:
+            grpc:
+              port: 7082
+            periodSeconds: 5
+            timeoutSeconds: 5
+          livenessProbe:
+            grpc:
+              port: 7082
+              service: live
+            periodSeconds: 20
+            timeoutSeconds: 15
+            failureThreshold: 6
+          resources:
+            {{- toYaml ($tables.resources | default $resources) | nindent 12 }}
+          volumeMounts:
+            {{- include "conclave.tokenMount" . | nindent 12 }}
+            - name: cache
+              mountPath: /var/cache/conclave
+            {{- if $tls.nodes.enabled }}
+            {{- include "conclave.tlsMount" "nodes" | nindent 12 }}
+            {{- end }}
+            {{- with $tables.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+        {{- with $tables.sidecars }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      volumes:
+        {{- include "conclave.tokenVolume" . | nindent 8 }}
+        - name: cache
+          emptyDir: {}
+        {{- if $tls.nodes.enabled }}
+        {{- /* Hosts see a table server as a gateway, so both use one certificate. */}}
+        {{- include "conclave.tlsVolume" (dict "name" "nodes" "secret" $tls.nodes.gatewaySecret "caBundle" $tls.nodes.caBundle "keys" (list "tls.crt" "tls.key" "ca.crt")) | nindent 8 }}
+        {{- end }}
+        {{- with $tables.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+{{- end }}
