@@ -1,0 +1,77 @@
+//! Reads CSV as people save it: [`sheet`] finds the header and the rows, [`types`] chooses the type of each column
+//! from all its cells, and this module converts the cells.
+
+mod export;
+mod numbers;
+mod sheet;
+mod types;
+
+use std::sync::Arc;
+
+use arrow_array::{ArrayRef, RecordBatch, StringArray};
+use arrow_cast::{CastOptions, cast_with_options};
+use arrow_json::ReaderBuilder;
+use arrow_schema::{DataType, Field, Schema};
+pub use export::write;
+use sheet::{Row, Sheet};
+use types::Column;
+
+use super::options::Options;
+use super::{BATCH_ROWS, Decoded};
+use crate::Result;
+
+pub fn read(text: String, options: &Options, table: &Schema) -> Result<Decoded> {
+    let sheet = Sheet::open(text, options)?;
+    let columns = types::columns(&sheet, options, table)?;
+    let schema = Arc::new(Schema::new(Vec::from_iter(columns.iter().map(|column| column.field.clone()))));
+    let (batch_schema, mut position) = (schema.clone(), sheet.header.span.end);
+    let mut next = move || -> Result<Option<RecordBatch>> {
+        let rows: Vec<Row> = sheet.rows(position).take(BATCH_ROWS).collect::<Result<_>>()?;
+        let Some(last) = rows.last() else { return Ok(None) };
+        position = last.span.end;
+        let arrays = columns.iter().map(|column| array(&sheet, column, &rows)).collect::<Result<Vec<_>>>()?;
+        Ok(Some(RecordBatch::try_new(batch_schema.clone(), arrays)?))
+    };
+    Ok((schema, Box::new(std::iter::from_fn(move || next().transpose()))))
+}
+
+/// Converts the cells of a column, or names the first that does not fit.
+fn array(sheet: &Sheet, column: &Column, rows: &[Row]) -> Result<ArrayRef> {
+    let cells: Vec<&str> = rows.iter().map(|row| sheet.cell(row, column.index)).collect();
+    convert(column, &cells).ok_or_else(|| {
+        let bad = cells.chunks(1).position(|cell| convert(column, cell).is_none()).unwrap_or_default();
+        let (name, data_type) = (column.field.name(), column.field.data_type());
+        let remedy = if data_type.is_temporal() { "write it like 2026-01-31T14:30:00" } else { "correct or empty it" };
+        let cell = cells[bad];
+        sheet.error(&rows[bad], format!("has `{cell:.80}` in the column {name:?}, which is no {data_type}; {remedy}"))
+    })
+}
+
+fn convert(column: &Column, cells: &[&str]) -> Option<ArrayRef> {
+    let data_type = column.field.data_type();
+    if data_type.is_nested() || data_type.is_binary() {
+        return convert_json(data_type, cells);
+    }
+    let mut texts: Vec<Option<String>> = Vec::with_capacity(cells.len());
+    for cell in cells {
+        texts.push(match if data_type.is_string() { *cell } else { cell.trim() } {
+            "" => None,
+            cell if data_type.is_numeric() => Some(numbers::for_column(cell, column.decimal, data_type)?),
+            cell => Some(export::without_guard(cell).to_owned()),
+        });
+    }
+    cast_with_options(&StringArray::from(texts), data_type, &CastOptions { safe: false, ..Default::default() }).ok()
+}
+
+/// Converts cells that hold JSON, or bytes in hexadecimal.
+fn convert_json(data_type: &DataType, cells: &[&str]) -> Option<ArrayRef> {
+    let builder = ReaderBuilder::new_with_field(Field::new("cell", data_type.clone(), true));
+    let mut decoder = builder.with_strict_mode(true).build_decoder().ok()?;
+    let values = cells.iter().map(|cell| match cell.trim() {
+        "" => Some(serde_json::Value::Null),
+        cell if data_type.is_binary() => Some(cell.into()),
+        cell => serde_json::from_str(cell).ok(),
+    });
+    decoder.serialize(&values.collect::<Option<Vec<_>>>()?).ok()?;
+    decoder.flush().ok()??.columns().first().cloned()
+}

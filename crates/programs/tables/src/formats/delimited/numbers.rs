@@ -1,0 +1,55 @@
+//! Reads numbers with a decimal point or comma, and with separators between thousands.
+
+use arrow_schema::DataType;
+
+const GROUP_SEPARATORS: [char; 7] = ['.', ',', ' ', '\u{a0}', '\u{202f}', '\'', '’'];
+/// A 64-bit floating-point number is written with at most this many significant digits.
+const MAX_FLOAT_DIGITS: usize = 17;
+
+pub struct Number {
+    /// The number as Rust and Arrow parse it.
+    pub plain: String,
+    pub has_fraction: bool,
+    pub has_groups: bool,
+    /// True for forms such as `007`, `+4930123` and `12E3`, and for more digits than a number keeps.
+    pub may_be_code: bool,
+}
+
+impl Number {
+    pub fn parse(cell: &str, decimal: char) -> Option<Number> {
+        let unsigned = cell.strip_prefix(['-', '−', '+']).unwrap_or(cell);
+        let (mantissa, exponent) = unsigned.split_at(unsigned.find(['e', 'E']).unwrap_or(unsigned.len()));
+        let (grouped, fraction) = mantissa.split_once(decimal).unwrap_or((mantissa, ""));
+        let groups: Vec<&str> = grouped.split(GROUP_SEPARATORS).collect();
+        let (first, later) = groups.split_first()?;
+        let leads_groups = (1..=3).contains(&first.len()) && !first.starts_with('0');
+        let whole = groups.concat();
+        let digits = format!("{whole}{fraction}");
+        if !later.iter().all(|group| leads_groups && group.len() == 3)
+            || !digits.bytes().all(|byte| byte.is_ascii_digit())
+        {
+            return None;
+        }
+        let has_fraction = !fraction.is_empty();
+        let sign = if cell.starts_with(['-', '−']) { "-" } else { "" };
+        let plain = format!("{sign}{whole}{}{fraction}{exponent}", if has_fraction { "." } else { "" });
+        plain.parse::<f64>().ok().filter(|number| number.is_finite())?;
+        let is_kept = if has_fraction || exponent.contains(['+', '-']) {
+            digits.trim_matches('0').len() <= MAX_FLOAT_DIGITS
+        } else {
+            plain.parse::<i64>().is_ok() && !cell.starts_with('+') && !cell.ends_with(decimal)
+        };
+        let may_be_code = !is_kept || (whole.len() > 1 && whole.starts_with('0'));
+        Some(Number { plain, has_fraction, has_groups: !later.is_empty(), may_be_code })
+    }
+}
+
+/// Returns the text from which Arrow reads a cell of a numeric column.
+pub fn for_column(cell: &str, decimal: char, data_type: &DataType) -> Option<String> {
+    let Some(Number { plain, .. }) = Number::parse(cell, decimal) else {
+        // Arrow reads `NaN` and `inf`, and refuses other words.
+        return (!cell.contains(|letter: char| letter.is_ascii_digit())).then(|| cell.to_owned());
+    };
+    let whole = plain.trim_end_matches('0').strip_suffix('.').filter(|_| data_type.is_integer());
+    Some(whole.unwrap_or(&plain).to_owned())
+}

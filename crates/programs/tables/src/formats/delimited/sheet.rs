@@ -1,0 +1,164 @@
+//! Finds the delimiter, the header and the rows of a CSV file.
+
+use std::collections::HashSet;
+use std::fmt::Display;
+use std::ops::Range;
+
+use conclave_types::text::trim_invisible;
+use csv::{ReaderBuilder, StringRecord};
+
+use super::export::without_guard;
+use super::numbers::Number;
+use crate::formats::options::{DELIMITERS, Options};
+use crate::formats::{invalid, line_at};
+use crate::{Error, Result};
+
+/// Number of rows in which the delimiter and the header are sought.
+const SAMPLE_ROWS: usize = 100;
+/// SQLite's limit.
+const MAX_COLUMNS: usize = 2_000;
+const REMEDY: &str = "correct the file, or describe it, as in the format `csv;header=3;delimiter=semicolon`";
+
+pub struct Sheet {
+    text: String,
+    pub delimiter: u8,
+    pub header: Row,
+    /// True if a space follows each delimiter of the header.
+    is_spaced: bool,
+}
+
+/// A row that is not empty.
+#[derive(Clone)]
+pub struct Row {
+    cells: StringRecord,
+    /// Its bytes in the text.
+    pub span: Range<usize>,
+}
+
+impl Sheet {
+    pub fn open(text: String, options: &Options) -> Result<Sheet> {
+        let (declared, start) = match text.as_bytes() {
+            [b's', b'e', b'p', b'=', delimiter, b'\r' | b'\n', ..] => (Some(*delimiter), "sep=;".len()),
+            _ => (None, 0),
+        };
+        let start = options.header_line.map_or(start, |line| start_of_line(&text, line));
+        let delimiter = options.delimiter.or(declared).unwrap_or_else(|| likeliest_delimiter(&text, start));
+        let sample: Vec<Row> = rows(&text, start, delimiter).take(SAMPLE_ROWS).collect::<Result<_>>()?;
+        // A title fills one cell.
+        let titles =
+            sample.iter().position(|row| options.header_line.is_some() || row.filled().count() > 1).unwrap_or(0);
+        let header =
+            sample.get(titles).cloned().ok_or_else(|| invalid("is empty; it needs a header with column names"))?;
+        let is_spaced = header.cells.iter().skip(1).all(|cell| cell.starts_with(' '));
+        let sheet = Sheet { text, delimiter, header, is_spaced };
+        let is_number = |cell: &str| Number::parse(cell, '.').or(Number::parse(cell, ',')).is_some();
+        let is_doubtful = match titles {
+            0 => sheet.header.filled().all(is_number),
+            _ => sheet.header.filled().any(is_number) || titles + 1 == sample.len(),
+        };
+        if is_doubtful && options.header_line.is_none() {
+            return Err(sheet.error(&sheet.header, format!("looks like values, but must be the header; {REMEDY}")));
+        }
+        Ok(sheet)
+    }
+
+    /// Returns the cells of the header. Those of columns without a name are empty.
+    pub fn names(&self) -> Result<Vec<&str>> {
+        let names: Vec<&str> = self.header.cells.iter().map(|cell| without_guard(trim_invisible(cell))).collect();
+        let count = names.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1);
+        if count > MAX_COLUMNS {
+            return Err(self.error(&self.header, format!("has more than {MAX_COLUMNS} columns")));
+        }
+        let mut seen = HashSet::new();
+        match names.iter().copied().find(|name| !name.is_empty() && !seen.insert(*name)) {
+            Some(name) => Err(self.error(&self.header, format!("names the column {name:?} twice; rename one"))),
+            None => Ok(names[..count].to_vec()),
+        }
+    }
+
+    /// Returns the rows from the byte `start` on.
+    pub fn rows(&self, start: usize) -> impl Iterator<Item = Result<Row>> {
+        rows(&self.text, start, self.delimiter)
+    }
+
+    /// Checks that a row fits the header. Only the first column may have values without a name, as pandas writes it.
+    pub fn check(&self, row: &Row, names: &[&str]) -> Result<()> {
+        let is_unnamed = |index: usize| index > 0 && names.get(index).is_none_or(|name| name.is_empty());
+        let stray = row.cells.iter().enumerate().position(|(index, cell)| is_unnamed(index) && !cell.trim().is_empty());
+        let problem = match stray {
+            _ if self.ends_inside_quotes(row) => return Err(self.error(row, "has a quote that is never closed")),
+            Some(index) => format!("has a value in column {}, which has no name", index + 1),
+            None if row.cells.len() < names.len() => {
+                format!("has only {} of the {} columns", row.cells.len(), names.len())
+            }
+            None => return Ok(()),
+        };
+        Err(self.error(row, format!("{problem} in the header at line {}; {REMEDY}", self.line(&self.header))))
+    }
+
+    pub fn cell<'a>(&self, row: &'a Row, index: usize) -> &'a str {
+        let cell = row.cells.get(index).unwrap_or_default();
+        cell.strip_prefix(' ').filter(|_| self.is_spaced && index > 0).unwrap_or(cell)
+    }
+
+    pub fn error(&self, row: &Row, problem: impl Display) -> Error {
+        invalid(format!("at line {} {problem}", self.line(row)))
+    }
+
+    /// The parser accepts an open quote, and takes the rest of the file as one cell. It would take a further row too.
+    fn ends_inside_quotes(&self, row: &Row) -> bool {
+        row.span.end == self.text.len()
+            && rows(&format!("{}\nx", &self.text[row.span.clone()]), 0, self.delimiter).count() == 1
+    }
+
+    fn line(&self, row: &Row) -> usize {
+        let rest = self.text[row.span.start..].trim_start_matches(['\r', '\n']);
+        line_at(&self.text, self.text.len() - rest.len())
+    }
+}
+
+impl Row {
+    fn filled(&self) -> impl Iterator<Item = &str> {
+        self.cells.iter().map(str::trim).filter(|cell| !cell.is_empty())
+    }
+}
+
+fn rows(text: &str, start: usize, delimiter: u8) -> impl Iterator<Item = Result<Row>> {
+    let mut reader = ReaderBuilder::new()
+        .delimiter(delimiter)
+        .has_headers(false)
+        .flexible(true)
+        .from_reader(&text.as_bytes()[start..]);
+    std::iter::from_fn(move || {
+        loop {
+            let (mut cells, first) = (StringRecord::new(), start + reader.position().byte() as usize);
+            let has_row = reader.read_record(&mut cells);
+            let row = Row { cells, span: first..start + reader.position().byte() as usize };
+            match has_row {
+                Ok(true) if row.filled().next().is_none() => {}
+                Ok(has_row) => return has_row.then_some(Ok(row)),
+                Err(error) => return Some(Err(invalid(format!("is not CSV: {error}")))),
+            }
+        }
+    })
+}
+
+/// Returns the delimiter that gives the most rows the same number of cells, and a comma for a single column.
+fn likeliest_delimiter(text: &str, start: usize) -> u8 {
+    let (mut best, mut most) = (b',', 0);
+    for (_, delimiter) in DELIMITERS {
+        let sample = rows(text, start, delimiter).take(SAMPLE_ROWS).flatten();
+        let mut widths: Vec<usize> = sample.map(|row| row.cells.len()).filter(|width| *width > 1).collect();
+        widths.sort_unstable();
+        let alike = widths.chunk_by(|one, other| one == other).map(<[usize]>::len).max().unwrap_or(0);
+        if alike > most {
+            (best, most) = (delimiter, alike);
+        }
+    }
+    best
+}
+
+fn start_of_line(text: &str, line: usize) -> usize {
+    let ends = text.match_indices(['\n', '\r']).filter(|(index, _)| !text[*index..].starts_with("\r\n"));
+    std::iter::once(0).chain(ends.map(|(index, _)| index + 1)).nth(line - 1).unwrap_or(text.len())
+}

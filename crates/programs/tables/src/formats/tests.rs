@@ -1,0 +1,115 @@
+//! Reads files as people save them, and compares the rows as JSON.
+
+use std::io::{Seek, Write};
+
+use arrow_schema::{DataType, Field, Schema};
+
+use super::{Decoded, decode_as, encode};
+use crate::Result;
+
+fn open(format: &str, content: &[u8], table: &Schema) -> Result<Decoded> {
+    let mut file = tempfile::tempfile()?;
+    file.write_all(content)?;
+    file.rewind()?;
+    decode_as(format, file, table)
+}
+
+fn save(format: &str, (schema, mut batches): Decoded) -> Result<Vec<u8>> {
+    let mut content = Vec::new();
+    encode(format, schema, &mut batches, &mut content)?;
+    Ok(content)
+}
+
+/// Returns the rows as JSON Lines, or the error.
+fn read_as(format: &str, content: &[u8], table: &Schema) -> String {
+    match open(format, content, table).and_then(|rows| save("jsonl", rows)) {
+        Ok(json) => String::from_utf8(json).unwrap().trim_end().to_owned(),
+        Err(error) => error.to_string(),
+    }
+}
+
+fn read(format: &str, content: impl AsRef<[u8]>) -> String {
+    read_as(format, content.as_ref(), &Schema::empty())
+}
+
+#[test]
+fn saved_variants_give_the_same_row() {
+    let expected = r#"{"zip":"01067","name":"Zoë","price":1234.5}"#;
+    for text in [
+        "zip,name,price\n01067,Zoë,1234.5",
+        "\u{feff}zip;name;price\r\n01067;Zoë;1.234,50\r\n",
+        "Prices, March;;\n;;\nzip;name;price\n\n01067;Zoë;1234,5\n;;\n  \n",
+        "# prices\rzip\tname\tprice\t\r01067\tZoë\t1\u{a0}234,5\t\r",
+        "sep=:\nzip:name:price\n01067:Zoë:1'234.5\n",
+        "zip, name, price\n01067, Zoë, 1234.5\n",
+        ",zip,,name,price\n,\"01067\",,Zoë,\"1,234.50\"",
+    ] {
+        assert_eq!(read("csv", text), expected, "{text:?}");
+        assert_eq!(read("csv", Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes))), expected, "{text:?}");
+    }
+    assert_eq!(read("csv;encoding=latin1;header=2", b"by,me\r\nzip,name,price\r\n01067,Zo\xeb,1234.5"), expected);
+    assert_eq!(read("jsonl", format!("\u{feff}[\r\n{expected}\r\n]\r\n")), expected);
+}
+
+#[test]
+fn cells_that_only_resemble_numbers_stay_text() {
+    for cell in ["007", "+4930123", "12E3", "192.168.100.200", "12345678901234567890", "01/02/2026", "NA", "1."] {
+        assert_eq!(read("csv", format!("a,b\n{cell},TRUE")), format!(r#"{{"a":"{cell}","b":true}}"#));
+    }
+    let late = read("csv", format!("a\n{}007\n", "1\n".repeat(1_500)));
+    assert_eq!((late.lines().next(), late.lines().count()), (Some(r#"{"a":"1"}"#), 1_501));
+}
+
+#[test]
+fn ambiguous_number_follows_the_option_or_the_other_columns() {
+    assert_eq!(read("csv", "a;b\n1.234;0,5"), r#"{"a":1234,"b":0.5}"#);
+    assert_eq!(read("csv", "a,b\n1.234,5"), r#"{"a":1.234,"b":5}"#);
+    assert_eq!(read("csv;decimal=comma", "a;b\n1,234;5"), r#"{"a":1.234,"b":5}"#);
+}
+
+#[test]
+fn error_names_the_line_and_the_cause() {
+    for (format, content, cause) in [
+        ("csv", b"a;b\r\n\r\nx;1.234".as_slice(), "line 3 has `1.234`"),
+        ("csv", b"a,b\nx,\"1,234\"", "decimal=comma"),
+        ("csv", b"a,b\nx,Zo\xeb", "line 2 is neither UTF-8"),
+        ("csv", b"a,b\n1,2,3", "line 2 has a value in column 3"),
+        ("csv", b"a,b\n1,2\n3", "line 3 has only 1 of the 2"),
+        ("csv", b"a,b\n1,\"x\n2,y\n", "line 2 has a quote"),
+        ("csv", b"a,a\n1,2", "twice"),
+        ("csv", b"price\n1,5\n2,5", "line 2 looks like values"),
+        ("csv", b"\n", "is empty"),
+        ("csv", b"PK\x03\x04", "workbook"),
+        ("csv;decimal=dot", b"a", "decimal=point|comma"),
+        ("jsonl", b"{\"a\":1}\n{\"a\":}", "line 2"),
+        ("parquet", b"a,b", "Parquet"),
+    ] {
+        let error = read(format, content);
+        assert!(error.contains(cause), "{cause}: {error}");
+    }
+}
+
+#[test]
+fn types_of_the_table_decide() {
+    let table = Schema::new(vec![Field::new("a", DataType::Utf8, true), Field::new("b", DataType::Int32, true)]);
+    assert_eq!(read_as("csv", b"a,b\n1.50,010.0", &table), r#"{"a":"1.50","b":10}"#);
+    assert!(read_as("csv", b"a,b\nx,1\ny,1.5", &table).contains("line 3 has `1.5`"));
+    assert_eq!(read_as("jsonl", br#"{"a":[1]}"#, &table), r#"{"a":"[1]"}"#);
+}
+
+#[test]
+fn exported_text_is_no_formula() {
+    let rows = open("jsonl", br#"{"=a":"=1+1","b":" @x","c":-1,"d":"x;=1"}"#, &Schema::empty()).unwrap();
+    assert_eq!(save("csv", rows).unwrap(), b"'=a,b,c,d\n'=1+1,' @x,-1,\"x;=1\"\n");
+}
+
+#[test]
+fn every_format_restores_its_own_export() {
+    let json = r#"{"t":"-a,\"b\"\n","q":"'=1","n":-0.5,"v":[1,2],"s":{"x":true},"b":"00ff","e":null}"#;
+    let binary = Schema::new(vec![Field::new("b", DataType::Binary, true)]);
+    let rows = || open("jsonl", json.as_bytes(), &binary).unwrap();
+    for format in ["csv", "tsv;decimal=comma", "jsonl", "json", "parquet", "arrow"] {
+        assert_eq!(read_as(format, &save(format, rows()).unwrap(), &rows().0), json, "{format}");
+    }
+    assert_eq!(read("arrow", save("arrow", rows()).unwrap().repeat(2)), format!("{json}\n{json}"));
+}
