@@ -1,0 +1,75 @@
+//! The five tools that ingest, which differ only in their sources.
+
+use std::collections::BTreeMap;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use conclave_proto::v1::{IngestMemoryRequest, MemorySource};
+use serde_json::json;
+
+use super::{Request, join, parse};
+use crate::content::Content;
+use crate::dataset::grant::{Grant, Use};
+use crate::error::{Error, Result};
+
+pub(super) async fn run(request: &Request, sources: fn(&Request) -> Result<IngestMemoryRequest>) -> Result<Content> {
+    let extract = match request.optional::<String>("strategy")?.as_str() {
+        "" | "heuristic" => false,
+        "llm" => true,
+        _ => return Err(Error::invalid("strategy must be heuristic or llm")),
+    };
+    let (model, temperature) = (request.optional("llm_model")?, request.optional("llm_temperature")?);
+    let ingest =
+        IngestMemoryRequest { name: request.memory("ingest")?, extract, model, temperature, ..sources(request)? };
+    let done = request.call(ingest).await?;
+    let stats =
+        json!({"entities": done.entity_count, "relationships": done.relationship_count, "sources": done.source_count});
+    Ok(Content::json(json!({"name": request.input["name"], "stats": stats, "entity_ids": done.entity_ids})))
+}
+
+pub(super) fn text(request: &Request) -> Result<IngestMemoryRequest> {
+    Ok(only(MemorySource { text: request.required("text")?, source: request.optional("path")?, ..Default::default() }))
+}
+
+pub(super) fn image(request: &Request) -> Result<IngestMemoryRequest> {
+    let image = STANDARD
+        .decode(request.optional::<String>("data_base64")?)
+        .map_err(|_| Error::invalid("data_base64 must be base64"))?;
+    let annotations: Option<String> = request.optional("annotations_json")?;
+    let metadata: BTreeMap<String, String> = parse("annotations_json", annotations.as_deref().unwrap_or("{}"))?;
+    let source: String = request.optional("source")?;
+    let mut lines: Vec<String> = vec![request.optional("caption")?, source.clone()];
+    lines.extend(metadata.iter().map(|(name, value)| format!("{name}: {value}")));
+    lines.retain(|line| !line.is_empty());
+    Ok(only(MemorySource { text: lines.join("\n"), source, image: image.into(), metadata, ..Default::default() }))
+}
+
+/// A path always names a file of the room, never one of the server.
+pub(super) fn file(request: &Request) -> Result<IngestMemoryRequest> {
+    if !request.input["text"].is_null() {
+        return text(request);
+    }
+    Ok(IngestMemoryRequest { files: vec![request.required("path")?], ..Default::default() })
+}
+
+pub(super) fn storage(request: &Request) -> Result<IngestMemoryRequest> {
+    Ok(IngestMemoryRequest { files: request.required("paths")?, ..Default::default() })
+}
+
+pub(super) fn table(request: &Request) -> Result<IngestMemoryRequest> {
+    let (namespace, table): (Vec<String>, String) = (request.optional("table_namespace")?, request.required("table")?);
+    let grants = &request.connection.grants;
+    if grants.is_meshagent_token {
+        Grant::of(grants)?.require(Use::Read, &join(&namespace)?, &table)?;
+    }
+    Ok(IngestMemoryRequest {
+        table: join(&[namespace, vec![table]].concat())?,
+        table_columns: request.optional("text_columns")?,
+        table_limit: request.optional("limit")?,
+        ..Default::default()
+    })
+}
+
+fn only(source: MemorySource) -> IngestMemoryRequest {
+    IngestMemoryRequest { sources: vec![source], ..Default::default() }
+}
