@@ -1,0 +1,193 @@
+//! Implements `conclave room memory …`.
+
+use std::path::Path;
+
+use anyhow::{Context, Result, anyhow};
+use conclave_client::Client;
+use conclave_proto::v1;
+use serde_json::{Value, json};
+
+use super::{access_output, payload, print, rooms};
+use crate::flags::{ForgetArgs, IngestArgs, MemoryArgs, MemoryCommand, Output};
+
+/// Bounds of one call of an import.
+const BATCH_RECORDS: usize = 5_000;
+const BATCH_BYTES: usize = 1 << 20;
+
+pub async fn run(client: &Client, output: Output, command: MemoryCommand) -> Result<()> {
+    match command {
+        MemoryCommand::Create { target, replace } => {
+            client.call(v1::CreateMemoryRequest { name: name(&target), replace, ..Default::default() }).await?;
+            access_output::one(output, &["name"], vec![json!(target.memory)])
+        }
+        MemoryCommand::List { room } => list(client, output, rooms::name(&room)).await,
+        MemoryCommand::Get(target) => {
+            let memory = client.call(v1::GetMemoryRequest { name: name(&target) }).await?.memory.unwrap_or_default();
+            let records = memory
+                .datasets
+                .iter()
+                .map(|set| vec![json!(set.dataset), json!(set.record_count), json!(set.properties)]);
+            access_output::list(output, &["dataset", "records", "properties"], records)
+        }
+        MemoryCommand::Delete(target) => {
+            client.call(v1::DeleteMemoryRequest { name: name(&target), ..Default::default() }).await?;
+            access_output::one(output, &["name", "deleted"], vec![json!(target.memory), json!(true)])
+        }
+        MemoryCommand::Ingest(arguments) => ingest(client, output, *arguments).await,
+        MemoryCommand::Recall { target, query, limit } => {
+            let request = v1::RecallMemoryRequest { name: name(&target), query, limit, ..Default::default() };
+            print_matches(output, &client.call(request).await?.matches)
+        }
+        MemoryCommand::Query { target, statement, params } => {
+            let parameters_json = params.unwrap_or_default();
+            let result =
+                client.call(v1::QueryMemoryRequest { name: name(&target), statement, parameters_json }).await?;
+            let rows: Vec<Vec<Value>> = serde_json::from_str(&array_of(&result.rows_json))?;
+            access_output::list(output, &Vec::from_iter(result.columns.iter().map(String::as_str)), rows)
+        }
+        MemoryCommand::Import { target, file, dataset, replace } => {
+            let request =
+                v1::UpsertMemoryRecordsRequest { name: name(&target), dataset, replace, ..Default::default() };
+            let count = import(client, request, &file).await?;
+            access_output::one(output, &["records"], vec![json!(count)])
+        }
+        MemoryCommand::Export { target, dataset } => export(client, name(&target), dataset).await,
+        MemoryCommand::Forget(arguments) => forget(client, output, arguments).await,
+        MemoryCommand::Optimize(target) => {
+            let done = client.call(v1::OptimizeMemoryRequest { name: name(&target), ..Default::default() }).await?;
+            access_output::one(
+                output,
+                &["removed_bytes", "embedded"],
+                vec![json!(done.removed_bytes), json!(done.embedded_count)],
+            )
+        }
+    }
+}
+
+async fn list(client: &Client, output: Output, parent: String) -> Result<()> {
+    let mut request = v1::ListMemoriesRequest { parent, ..Default::default() };
+    let mut records = Vec::new();
+    loop {
+        let page = client.call(request.clone()).await?;
+        for v1::Memory { name, size_bytes, create_time, .. } in page.memories {
+            records.push(vec![json!(name.splitn(4, '/').last()), json!(size_bytes), access_output::time(create_time)]);
+        }
+        if page.next_page_token.is_empty() {
+            return access_output::list(output, &["name", "size_bytes", "create_time"], records);
+        }
+        request.page_token = page.next_page_token;
+    }
+}
+
+async fn ingest(client: &Client, output: Output, arguments: IngestArgs) -> Result<()> {
+    let named = v1::MemorySource { source: arguments.source.unwrap_or_default(), ..Default::default() };
+    let mut sources = Vec::new();
+    if arguments.text.is_some() || arguments.image.is_some() {
+        let image = arguments.image.map(|path| payload::read_file(&path).with_context(|| path.display().to_string()));
+        let (text, image) = (arguments.text.unwrap_or_default(), image.transpose()?.unwrap_or_default());
+        sources.push(v1::MemorySource { text, image, ..named.clone() });
+    }
+    for path in &arguments.file {
+        sources.push(v1::MemorySource { text: read_text(path)?, ..named.clone() });
+    }
+    let request = v1::IngestMemoryRequest {
+        name: name(&arguments.target),
+        sources,
+        files: arguments.room_file,
+        table: arguments.table.unwrap_or_default(),
+        table_columns: arguments.column,
+        table_filter: arguments.filter.unwrap_or_default(),
+        extract: arguments.extract,
+        model: arguments.model.unwrap_or_default(),
+        ..Default::default()
+    };
+    let done = client.call(request).await?;
+    if arguments.extract && done.model.is_empty() {
+        eprintln!("No model was used, because the operator has not set gateway.openai_memory_models.");
+    }
+    let counts = [done.source_count, done.entity_count, done.relationship_count].map(Value::from);
+    access_output::one(output, &["sources", "entities", "relationships"], counts.into())
+}
+
+fn print_matches(output: Output, matches: &[v1::MemoryMatch]) -> Result<()> {
+    let mut entities = Vec::new();
+    for found in matches {
+        let mut entity = Value::Object(serde_json::from_str(&found.entity_json)?);
+        entity["score"] = json!(found.score);
+        entity["relationships"] = serde_json::from_str(&array_of(&found.relationships_json))?;
+        entities.push(entity);
+    }
+    if output == Output::Json {
+        return print::text(&print::document(&Value::Array(entities))?);
+    }
+    let columns = ["entity_id", "entity_type", "name", "context"];
+    access_output::list(
+        output,
+        &columns,
+        entities.iter().map(|entity| columns.map(|column| entity[column].clone()).to_vec()),
+    )
+}
+
+/// Writes a file in batches, and returns the number of its records.
+async fn import(client: &Client, mut request: v1::UpsertMemoryRecordsRequest, path: &Path) -> Result<usize> {
+    let mut records: Vec<String> = Vec::new();
+    for value in serde_json::Deserializer::from_str(&read_text(path)?).into_iter::<Value>() {
+        match value.with_context(|| format!("{} is not JSON", path.display()))? {
+            Value::Array(items) => records.extend(items.iter().map(Value::to_string)),
+            record => records.push(record.to_string()),
+        }
+    }
+    let largest = records.iter().map(String::len).max().unwrap_or(1);
+    let mut written = 0;
+    for batch in records.chunks((BATCH_BYTES / largest).clamp(1, BATCH_RECORDS)) {
+        request.records_json = array_of(batch);
+        client.call(request.clone()).await.with_context(|| format!("after {written} imported records"))?;
+        written += batch.len();
+    }
+    Ok(written)
+}
+
+async fn export(client: &Client, name: String, dataset: String) -> Result<()> {
+    let mut request = v1::ListMemoryRecordsRequest { name, dataset, page_size: 1_000, page_token: String::new() };
+    loop {
+        let page = client.call(request.clone()).await?;
+        for record in &page.records_json {
+            print::line(&print::json_line(&serde_json::from_str::<Value>(record)?))?;
+        }
+        if page.next_page_token.is_empty() {
+            return Ok(());
+        }
+        request.page_token = page.next_page_token;
+    }
+}
+
+async fn forget(client: &Client, output: Output, arguments: ForgetArgs) -> Result<()> {
+    let link = |[source_entity_id, relationship_type, target_entity_id]: [String; 3]| v1::MemoryLink {
+        source_entity_id,
+        target_entity_id,
+        relationship_type,
+    };
+    let request = v1::DeleteMemoryRecordsRequest {
+        name: name(&arguments.target),
+        entity_ids: arguments.entity,
+        relationships: arguments.relationship.as_chunks::<3>().0.iter().cloned().map(link).collect(),
+        datasets: arguments.dataset,
+        ..Default::default()
+    };
+    let done = client.call(request).await?;
+    let counts = [done.entity_count, done.relationship_count, done.record_count].map(Value::from);
+    access_output::one(output, &["entities", "relationships", "records"], counts.into())
+}
+
+fn read_text(path: &Path) -> Result<String> {
+    let bytes = payload::read_file(path).with_context(|| path.display().to_string())?;
+    conclave_types::text::decode(&bytes).map_err(|error| anyhow!("{} {error}", path.display()))
+}
+
+fn array_of(items: &[String]) -> String {
+    format!("[{}]", items.join(","))
+}
+
+fn name(target: &MemoryArgs) -> String {
+    format!("{}/memories/{}", rooms::name(&target.room), target.memory)
+}
