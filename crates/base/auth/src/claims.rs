@@ -1,6 +1,7 @@
 //! Defines claims: the caller's identity and permissions. Anything that is not granted is denied.
 
 mod paths;
+pub mod tables;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -62,6 +63,12 @@ pub struct Rights {
     pub files: PathRights,
     /// Access to the records of native services, by the services' names, such as `runs`. Only gateways check it.
     pub manage: PathRights,
+    /// Access to SQLite databases, by their names.
+    pub sql: PathRights,
+    /// Access to tables, by their names.
+    pub tables: PathRights,
+    /// Access to memories, by their names.
+    pub memory: PathRights,
     /// The models that the participant may use through the model proxy. Only gateways check it.
     pub models: PathRights,
     /// Permissions for calls between participants.

@@ -21,6 +21,7 @@ mod service_call;
 pub mod signed_claims;
 pub mod token;
 
+pub use claims::tables::{Family, Need};
 pub use claims::{
     AccessibleRooms, Claims, GrantedPath, MessagingRights, NEVER, PathPattern, PathRights, QueueRights, Queues, Rights,
     Role, RoomRights, ToolCallRights,

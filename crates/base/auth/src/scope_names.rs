@@ -11,7 +11,8 @@ pub const SCOPES: &str = "admin, rooms.read, rooms.write, rooms.list, queues.sen
                           queues.receive=QUEUE, queues.list, messaging.broadcast, messaging.send, messaging.read, \
                           messaging.list, sync, sync=PATH, sync.read=PATH, state, state=KEY, state.read=KEY, files, \
                           files=PATH, files.read=PATH, calls.call, calls.call=TOOLKIT, calls.serve, manage, \
-                          manage=SERVICE, manage.read=SERVICE, models, models=MODEL, secrets, \
+                          manage=SERVICE, manage.read=SERVICE, models, models=MODEL, sql, sql=NAME, sql.read=NAME, \
+                          tables, tables=NAME, tables.read=NAME, memory, memory=NAME, memory.read=NAME, secrets, \
                           secrets=NAME, secrets.read=NAME, keys, mesh";
 /// Maximum number of scopes in one request field.
 pub const MAX_SCOPES: usize = 64;
@@ -123,12 +124,15 @@ impl Rights {
         [("queues.send", &mut self.queues.send), ("queues.receive", &mut self.queues.receive)]
     }
 
-    fn path_rights_by_scope_name(&mut self) -> [(&'static str, &mut PathRights); 7] {
+    fn path_rights_by_scope_name(&mut self) -> [(&'static str, &mut PathRights); 10] {
         [
             ("sync", &mut self.sync),
             ("state", &mut self.state),
             ("files", &mut self.files),
             ("manage", &mut self.manage),
+            ("sql", &mut self.sql),
+            ("tables", &mut self.tables),
+            ("memory", &mut self.memory),
             ("models", &mut self.models),
             ("calls.call", &mut self.calls.call),
             ("secrets", &mut self.secrets),

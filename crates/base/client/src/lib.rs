@@ -25,6 +25,7 @@ mod files;
 mod reconnect;
 mod retry;
 mod session;
+mod spools;
 mod tool_output;
 mod update;
 

@@ -100,6 +100,12 @@ impl Identity {
         Ok(Identity { claims: Claims { rights, ..(*self.claims).clone() }.into(), credential: self.credential.clone() })
     }
 
+    /// Returns the same identity with `room` in place of its rooms.
+    pub fn in_room(mut self, room: &str) -> Result<Identity, ApiError> {
+        Arc::make_mut(&mut self.claims).rooms = AccessibleRooms::One(parse_name_field("room", room)?);
+        Ok(self)
+    }
+
     /// Checks that the credential has neither expired nor been revoked in the cluster table.
     pub fn check(&self, table: &ClusterTable, now: Timestamp) -> Result<(), ApiError> {
         if now >= self.claims.expires {

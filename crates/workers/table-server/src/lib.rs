@@ -22,8 +22,8 @@ mod cleanup;
 
 pub use cleanup::add_jobs;
 use conclave_auth::{Family, Need};
-pub use methods::add_methods;
 use methods::authorize;
+pub use methods::{MemoryModels, add_methods};
 use router::Router;
 pub use server::{Options, PROGRAM, Server};
 

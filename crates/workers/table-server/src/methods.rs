@@ -8,11 +8,12 @@ use conclave_edge::{Edge, ServiceContext, Services, refusal};
 use conclave_proto::methods::Call;
 use conclave_proto::status::ApiError;
 use conclave_proto::v1;
+pub use memory::MemoryModels;
 
 use crate::{Family, Need, Router};
 
 /// Serves the methods of databases, tables, memories and spools. Must be called inside a tokio runtime.
-pub fn add_methods(services: &mut Services, edge: Edge) {
+pub fn add_methods(services: &mut Services, edge: Edge, models: MemoryModels) {
     let router = Router::new(edge);
     router.forward::<v1::CreateDatabaseRequest>(services, Family::Sql, Need::Write);
     router.forward::<v1::GetDatabaseRequest>(services, Family::Sql, Need::Read);
@@ -27,7 +28,7 @@ pub fn add_methods(services: &mut Services, edge: Edge) {
     router.forward_checked::<v1::ReadSpoolRequest>(services, None);
     router.forward_checked::<v1::DeleteSpoolRequest>(services, None);
     datasets::add(services, &router);
-    memory::add(services, &router);
+    memory::add(services, &router, models);
 }
 
 impl Router {

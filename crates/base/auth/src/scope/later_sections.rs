@@ -17,6 +17,13 @@ pub(super) struct ScopeSectionsAddedLater {
     files: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none", default)]
     manage: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    sql: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    tables: Option<Value>,
+    /// The scope `memory`. MeshAgent's section of that name has another form, and only its edge reads it.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    memories: Option<Value>,
     /// The scope `models`, under MeshAgent's name.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     llm: Option<Value>,
@@ -99,6 +106,9 @@ impl ScopeSectionsAddedLater {
         Rights {
             files,
             manage: paths(&self.manage),
+            sql: paths(&self.sql),
+            tables: paths(&self.tables),
+            memory: paths(&self.memories),
             models: read(&self.llm).map_or(PathRights::None, |section: ModelsSection| {
                 path_rights_from_grants(&section.models, |name| (name, false))
             }),
@@ -120,6 +130,9 @@ impl ScopeSectionsAddedLater {
         ScopeSectionsAddedLater {
             files: paths(&rights.files),
             manage: paths(&rights.manage),
+            sql: paths(&rights.sql),
+            tables: paths(&rights.tables),
+            memories: paths(&rights.memory),
             llm: path_rights_to_grant_section(&rights.models, |name, _| name, |models| json!(ModelsSection { models })),
             calls: (rights.calls != ToolCallRights::default()).then(|| json!(calls)),
             secrets: paths(&if rights.secrets == PathRights::All {

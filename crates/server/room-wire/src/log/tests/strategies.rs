@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use conclave_room::operation::{
     AckDeliveries, AddToEntry, AttachSession, CancelItems, Commit, ConfigureQueue, CreateDocument, CreateRoom,
-    CreateRoomKey, CreateVersion, DeleteDocument, DeleteEntries, DeleteEntry, DeleteQueue, DeleteRoom, DeleteSecret, DeleteVersion,
-    ExtendLeases, LeaseItems, MergedSends, MoveItems, NackDeliveries, PostMessage, PurgeItems, PushUpdate, PutEntry,
-    PutSecret, RecordStreamEventCommand, RedeemInvite, RenameDocument, RevokeRoomKey, SendItems, UpdateRoom,
-    UpdateStateLimits,
+    CreateRoomKey, CreateVersion, DeleteDocument, DeleteEntries, DeleteEntry, DeleteQueue, DeleteRoom, DeleteSecret,
+    DeleteVersion, ExtendLeases, LeaseItems, MergedSends, MoveItems, NackDeliveries, PostMessage, PurgeItems,
+    PushUpdate, PutEntry, PutSecret, RecordStreamEventCommand, RedeemInvite, RenameDocument, RevokeRoomKey, SendItems,
+    UpdateRoom, UpdateStateLimits,
 };
 use conclave_room::{
     Advance, Command, CommitCondition, Configure, ConsumerStreamEvent, EarliestDelivery, EncryptedSecret,
