@@ -42,6 +42,11 @@ impl Actor {
         self.edge.client(&self.credential)
     }
 
+    /// Returns the actor as a verified caller, for a request to another edge in this process.
+    pub async fn caller(&self) -> Result<crate::Caller, ClientError> {
+        self.edge.authenticate(&self.credential).await
+    }
+
     /// Makes one unary call; see [`Edge::call`].
     pub async fn call<R: Call>(&self, request: R) -> Result<R::Response, ClientError> {
         self.edge.call(&self.credential, request).await

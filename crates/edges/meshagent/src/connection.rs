@@ -43,6 +43,8 @@ pub struct Connection {
     pub outbox: Outbox,
     pub queues: queues::State,
     pub messaging: messaging::State,
+    pub sqlite: crate::sqlite::State,
+    pub dataset: crate::dataset::State,
     pub storage: storage::State,
     pub toolkits: toolkits::State,
 }

@@ -6,14 +6,14 @@ mod branches;
 mod columns;
 mod files;
 mod filter;
-mod grant;
+pub mod grant;
 mod indexes;
 mod input;
 mod queries;
 mod rows;
 mod streams;
 mod tables;
-mod values;
+pub mod values;
 mod versions;
 
 use std::collections::HashMap;

@@ -17,6 +17,8 @@ pub enum Code {
     DependencyMissing = 1007,
     OperationFailed = 1008,
     Timeout = 1009,
+    MemoryNotFound = 2001,
+    MemoryExists = 2002,
     FileNotFound = 3001,
     RecursiveRequired = 3002,
     InvalidPath = 3004,

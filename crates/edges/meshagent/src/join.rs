@@ -80,6 +80,8 @@ pub async fn join(shared: &Arc<Shared>, token: &str, room_name: &str, room_url: 
         window_turn: Default::default(),
         queues: Default::default(),
         messaging: Default::default(),
+        sqlite: Default::default(),
+        dataset: Default::default(),
         storage: Default::default(),
         toolkits: Default::default(),
     });

@@ -10,8 +10,10 @@
 //! | [`listing`] | lists a folder |
 //! | [`changes`] | deletes, moves and copies |
 //! | [`streams`] | the tools `upload` and `download` |
+//! | [`access`] | opens files for other toolkits |
 //! | [`events`] | pushes changes to the clients |
 
+pub mod access;
 pub mod api;
 mod changes;
 pub mod events;

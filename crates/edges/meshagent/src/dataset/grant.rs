@@ -7,7 +7,7 @@ use crate::error::{Code, Error, Result, quoted};
 use crate::grants::Grants;
 
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Use {
+pub enum Use {
     /// Seeing the columns, which any of the other permissions allows.
     Inspect,
     Read,
@@ -17,7 +17,7 @@ pub(super) enum Use {
 
 /// The default allows everything.
 #[derive(Default, Deserialize)]
-pub(super) struct Grant {
+pub struct Grant {
     tables: Option<Vec<Entry>>,
     list_tables: Option<bool>,
 }

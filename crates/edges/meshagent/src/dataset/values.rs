@@ -13,7 +13,7 @@ use crate::error::{Error, Result, quoted};
 pub(super) type Form = fn(&Value) -> Result<TableValue>;
 
 /// Reads ordinary JSON, in which bytes are `{encoding: "base64", data}`.
-pub(super) fn plain(value: &Value) -> Result<TableValue> {
+pub fn plain(value: &Value) -> Result<TableValue> {
     let kind = match value {
         Value::Null => return Ok(TableValue::default()),
         Value::Bool(value) => Kind::Boolean(*value),
@@ -71,7 +71,7 @@ pub(super) fn object(fields: &Map<String, Value>, form: Form) -> Result<TableRec
 }
 
 /// Writes `[{name, value}]` with tagged values.
-pub(super) fn tag_fields(record: TableRecord) -> Value {
+pub fn tag_fields(record: TableRecord) -> Value {
     record
         .fields
         .into_iter()
