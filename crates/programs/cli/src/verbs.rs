@@ -24,6 +24,7 @@ mod documents;
 mod events;
 mod failure;
 mod files;
+mod memory;
 mod messaging;
 mod notices;
 mod participants;
@@ -36,6 +37,7 @@ mod secrets;
 mod service_records;
 mod sql;
 mod state;
+mod table;
 mod tools;
 
 use anyhow::Result;
@@ -58,6 +60,8 @@ pub async fn run_room(flags: &ClientFlags, command: RoomCommand) -> Result<()> {
         RoomCommand::State { command } => state::run(&flags.connect().await?, output, command).await,
         RoomCommand::Files { command } => Box::pin(files::run(flags, command)).await,
         RoomCommand::Sql { command } => Box::pin(sql::run(&flags.connect().await?, output, command)).await,
+        RoomCommand::Table { command } => Box::pin(table::run(&flags.connect().await?, output, command)).await,
+        RoomCommand::Memory { command } => Box::pin(memory::run(&flags.connect().await?, output, command)).await,
         RoomCommand::Commit(arguments) => commit::run(&flags.connect().await?, output, &arguments).await,
         RoomCommand::Participants { command } => participants::run(&flags.connect().await?, output, command).await,
         RoomCommand::Tools { command } => tools::run(&flags.connect().await?, output, command).await,

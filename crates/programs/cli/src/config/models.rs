@@ -16,6 +16,8 @@ const DEV_VARIABLES: [&str; 3] =
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ModelsConfig {
     pub proxy: conclave_models::Options,
+    pub memory_models: Vec<String>,
+    pub embedding_model: Option<String>,
     pub livekit: Option<LiveKit>,
 }
 
@@ -23,7 +25,15 @@ impl ModelsConfig {
     pub(super) fn from_layers(layers: &Layers) -> Result<ModelsConfig, ConfigError> {
         let openai = provider(layers, &options::GATEWAY_OPENAI_URL, &options::GATEWAY_OPENAI_KEY)?;
         let anthropic = provider(layers, &options::GATEWAY_ANTHROPIC_URL, &options::GATEWAY_ANTHROPIC_KEY)?;
-        Ok(ModelsConfig { proxy: conclave_models::Options { openai, anthropic }, livekit: livekit(layers)? })
+        let model = |text: &str| -> Result<String, Rule> {
+            openai.as_ref().ok_or("set together with gateway.openai_key or gateway.openai_url")?;
+            not_blank(text)
+        };
+        let models = |text: &str| text.split(',').map(model).collect::<Result<Vec<_>, _>>();
+        let memory_models = layers.optional(&options::GATEWAY_OPENAI_MEMORY_MODELS, models)?.unwrap_or_default();
+        let embedding_model = layers.optional(&options::GATEWAY_OPENAI_EMBEDDING_MODEL, model)?;
+        let proxy = conclave_models::Options { openai, anthropic };
+        Ok(ModelsConfig { proxy, memory_models, embedding_model, livekit: livekit(layers)? })
     }
 
     pub(super) fn for_dev(flags: &ModelFlags, mut environment: Vec<(String, String)>) -> Result<Self, ConfigError> {

@@ -108,7 +108,7 @@ impl Spec {
 }
 
 /// All options, in the order of the sample configuration.
-pub static ALL: [&Spec; 79] = [
+pub static ALL: [&Spec; 81] = [
     &CLUSTER_TOKEN,
     &CLUSTER_TOKEN_FILE,
     &CLUSTER_INITIAL_HOSTS,
@@ -159,6 +159,8 @@ pub static ALL: [&Spec; 79] = [
     &GATEWAY_OPENAI_KEY,
     &GATEWAY_ANTHROPIC_URL,
     &GATEWAY_ANTHROPIC_KEY,
+    &GATEWAY_OPENAI_MEMORY_MODELS,
+    &GATEWAY_OPENAI_EMBEDDING_MODEL,
     &GATEWAY_LIVEKIT_URL,
     &GATEWAY_LIVEKIT_KEY,
     &GATEWAY_LIVEKIT_SECRET,

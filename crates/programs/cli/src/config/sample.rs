@@ -30,6 +30,7 @@ fn title(section: Section) -> &'static str {
         }
         Section::Host => "One host: it holds replicas.",
         Section::Gateway => "One gateway: the stateless node that clients connect to.",
+        Section::Tables => "One table server. It takes its hosts, probe port, lease and log from the worker's section.",
         Section::Worker => "One worker: it runs jobs. It also obeys gateway.outgoing_allow.",
     }
 }

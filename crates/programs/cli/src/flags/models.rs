@@ -19,6 +19,12 @@ pub struct ModelFlags {
     /// Key that the model proxy sends to the server with Anthropic's API; prefer CONCLAVE_GATEWAY_ANTHROPIC_KEY
     #[arg(long, value_name = "KEY")]
     pub anthropic_key: Option<String>,
+    /// Chat models with which memories extract facts, separated by commas; the first is the default
+    #[arg(long, value_name = "MODELS")]
+    pub openai_memory_models: Option<String>,
+    /// Model that embeds the entities and questions of all memories
+    #[arg(long, value_name = "MODEL")]
+    pub openai_embedding_model: Option<String>,
     /// Address at which MeshAgent's programs reach the LiveKit server
     #[arg(long, value_name = "URL")]
     pub livekit_url: Option<String>,
@@ -38,6 +44,8 @@ impl ModelFlags {
             (&options::GATEWAY_OPENAI_KEY, &self.openai_key),
             (&options::GATEWAY_ANTHROPIC_URL, &self.anthropic_url),
             (&options::GATEWAY_ANTHROPIC_KEY, &self.anthropic_key),
+            (&options::GATEWAY_OPENAI_MEMORY_MODELS, &self.openai_memory_models),
+            (&options::GATEWAY_OPENAI_EMBEDDING_MODEL, &self.openai_embedding_model),
             (&options::GATEWAY_LIVEKIT_URL, &self.livekit_url),
             (&options::GATEWAY_LIVEKIT_KEY, &self.livekit_key),
             (&options::GATEWAY_LIVEKIT_SECRET, &self.livekit_secret),

@@ -39,6 +39,21 @@ pub enum RoomCommand {
         #[command(subcommand)]
         command: FilesCommand,
     },
+    /// Create, query, change, import and export the room's SQLite databases
+    Sql {
+        #[command(subcommand)]
+        command: super::SqlCommand,
+    },
+    /// Import, search, query, change and export the room's tables
+    Table {
+        #[command(subcommand)]
+        command: super::TableCommand,
+    },
+    /// Fill the room's memories from text, and recall or query their entities
+    Memory {
+        #[command(subcommand)]
+        command: super::MemoryCommand,
+    },
     /// Apply several writes to the room's state, queues, messages, documents and files: all of them, or none
     #[command(after_help = commit::FILE_HELP)]
     Commit(CommitArgs),

@@ -55,6 +55,7 @@ fn every_host_and_gateway_flag_sets_an_option() {
                 --node-tls-cert=a --node-tls-key=a --node-tls-ca=a --node-tls-mode=a --probe-listen=a \
                 --tls-cert=a --tls-key=a --tls-client-ca=a --tls-accept-plain --mesh-claim-ttl=a --outgoing-allow=a \
                 --mirror-mib=a --parc-project=a --parc-anyone-creates --parc-anyone-reads --parc-rooms-per-minute=a \
+                --openai-memory-models=a --openai-embedding-model=a \
                 --openai-url=a --openai-key=a --anthropic-url=a --anthropic-key=a --livekit-url=a --livekit-key=a \
                 --smtp-listen=a --smtp-tls-cert=a --smtp-tls-key=a --mail-domains=a --mail-relay=a --mail-per-hour=a \
                 --livekit-secret=a --meshagent-tool-timeout=a";

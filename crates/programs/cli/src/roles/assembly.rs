@@ -23,7 +23,7 @@ pub(super) struct Assembly {
     pub gateway: Gateway,
     pub environment: Environment,
     revocations: watch::Sender<()>,
-    mail: Arc<conclave_mail::Options>,
+    edges_config: Box<EdgesConfig>,
 }
 
 impl Assembly {
@@ -56,13 +56,13 @@ impl Assembly {
             tls: false,
             outgoing: Arc::new(Outgoing::new(edges_config.outgoing.clone())),
         };
-        Ok(Assembly { table, gateway, environment, revocations, mail: edges_config.mail.options.clone() })
+        Ok(Assembly { table, gateway, environment, revocations, edges_config: Box::new(edges_config.clone()) })
     }
 
     /// Serves `clients` and the clients in this process, until `stop` is cancelled.
     pub async fn serve(self, clients: Incoming, stop: CancellationToken) {
-        let Assembly { table, gateway, environment, revocations, mail } = self;
-        let services: Arc<ServiceHandler> = services::handler(&environment, &mail);
+        let Assembly { table, gateway, environment, revocations, edges_config } = self;
+        let services: Arc<ServiceHandler> = services::handler(&environment, &edges_config);
         gateway.mount_services(&services);
         tokio::select! {
             () = Box::pin(gateway.serve(clients, stop)) => {}

@@ -6,17 +6,23 @@ use conclave_edge::{Edge, Environment, Limits, Services, refusal};
 use conclave_gateway::{FileObjects, ServiceHandler};
 use conclave_worker::Worker;
 
-use crate::config::JobsConfig;
+use crate::config::{EdgesConfig, JobsConfig};
 
 /// Returns the handler of all methods with `KIND_SERVICE`.
-pub(super) fn handler(environment: &Environment, mail: &Arc<conclave_mail::Options>) -> Arc<ServiceHandler> {
+pub(super) fn handler(environment: &Environment, config: &EdgesConfig) -> Arc<ServiceHandler> {
     let mut services = Services::new(Edge::new("services", environment.clone(), Limits::default()));
     conclave_runs::add_methods(&mut services);
     conclave_schedules::add_methods(&mut services);
     conclave_webhooks::add_methods(&mut services);
-    conclave_mail::add_methods(&mut services, mail);
+    conclave_mail::add_methods(&mut services, &config.mail.options);
     conclave_models::add_methods(&mut services);
-    conclave_table_server::add_methods(&mut services, Edge::new("tables", environment.clone(), Limits::default()));
+    let tables = Edge::new("tables", environment.clone(), Limits::default());
+    let models = conclave_table_server::MemoryModels {
+        proxy: conclave_models::service(tables.clone(), config.models.proxy.clone()),
+        chat: config.models.memory_models.clone(),
+        embedding: config.models.embedding_model.clone(),
+    };
+    conclave_table_server::add_methods(&mut services, tables, models);
     Arc::new(move |call| services.answer(call))
 }
 

@@ -1,4 +1,4 @@
-//! Starts and stops a worker.
+//! Starts and stops a worker, or a table server, which joins the cluster in the same way.
 //!
 //! A worker reaches the hosts through a gateway of its own that has no port. It therefore needs only the cluster token,
 //! and takes no capacity from the gateways of clients.
@@ -7,12 +7,14 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use conclave_cluster::{ClusterToken, TableWatch};
+use conclave_edge::{Edge, Limits};
 use conclave_gateway::GatewayOptions;
 use conclave_network::Incoming;
 use conclave_proto::methods::Call;
 use conclave_proto::v1::ReceiveOutboxEventsRequest;
+use conclave_table_server::{Options as TableOptions, Server as TableServer};
 use conclave_telemetry::{Figures, Source, process};
 use conclave_tls::NodeTls;
 use conclave_types::limits::MAX_SHARDS;
@@ -27,7 +29,18 @@ use crate::config::{Address, EdgesConfig, JobsConfig, WorkerConfig};
 
 /// Runs a worker until SIGTERM or SIGINT, then hands its jobs back and exits.
 pub async fn run(config: WorkerConfig) -> Result<()> {
-    let (telemetry, identity) = start_telemetry("conclave-worker", &config.log, config.log_format)?;
+    Box::pin(run_node("conclave-worker", config, None)).await
+}
+
+/// Runs a table server until SIGTERM or SIGINT. It runs no jobs.
+pub async fn run_table_server(config: WorkerConfig, tables: TableOptions) -> Result<()> {
+    let program = &tables.program;
+    ensure!(program.is_file(), "{} does not exist: install it there, or set tables.program", program.display());
+    Box::pin(run_node("conclave-tables", config, Some(tables))).await
+}
+
+async fn run_node(service: &str, config: WorkerConfig, tables: Option<TableOptions>) -> Result<()> {
+    let (telemetry, identity) = start_telemetry(service, &config.log, config.log_format)?;
     let mut told = pin!(shutdown_signal());
     let objects = open_objects(config.object_store.as_ref())?;
     let node_tls = config.node_tls.as_ref().map(|tls| tls.load_for_gateway_or_operator()).transpose()?;
@@ -40,8 +53,12 @@ pub async fn run(config: WorkerConfig) -> Result<()> {
     };
     let stop = CancellationToken::new();
     let options = GatewayOptions { network, objects, ..GatewayOptions::default() };
-    let node = Node::new(hosts, token, options, &config.edges, &config.jobs, stop.clone())?;
-    let mut sources = node.worker.figures();
+    let mut node = Node::new(hosts, token, options, &config.edges, &config.jobs, stop.clone())?;
+    node.runs_jobs = tables.is_none();
+    let mut sources = match tables {
+        Some(tables) => vec![node.add_table_server(tables)],
+        None => node.worker.figures(),
+    };
     sources.extend(node_tls.map(tls_metrics::for_nodes));
     let figures: Arc<dyn Source> = Arc::new(ProcessFigures(sources));
     telemetry.export(identity, figures.clone());
@@ -59,6 +76,8 @@ pub async fn run(config: WorkerConfig) -> Result<()> {
 pub(super) struct Node {
     assembly: Assembly,
     pub worker: Worker,
+    runs_jobs: bool,
+    tables: Option<TableServer>,
 }
 
 impl Node {
@@ -74,12 +93,19 @@ impl Node {
         let options = GatewayOptions { max_calls: options.max_calls + usize::from(MAX_SHARDS), ..options };
         let assembly = Assembly::new(hosts, token, options, edges, stop)?;
         let worker = services::worker(&assembly.environment, jobs, assembly.gateway.file_objects());
-        Ok(Node { assembly, worker })
+        Ok(Node { assembly, worker, runs_jobs: true, tables: None })
+    }
+
+    /// Makes the node a table server too, and returns that server's metrics.
+    pub fn add_table_server(&mut self, options: TableOptions) -> Arc<dyn Source> {
+        let edge = Edge::new("tables", self.assembly.environment.clone(), Limits::default());
+        self.tables = Some(TableServer { edge: edge.clone(), options });
+        Arc::new(edge)
     }
 
     /// Works until `stop` is cancelled. The gateway stops last, because handing jobs back needs it.
     pub async fn serve(self) -> Result<()> {
-        let Node { assembly, worker } = self;
+        let Node { assembly, worker, runs_jobs, tables } = self;
         let table = assembly.table.table();
         let finished = CancellationToken::new();
         let serving = assembly.serve(Incoming::Other(stream::pending().boxed()), finished.clone());
@@ -87,7 +113,17 @@ impl Node {
             let _stops_gateway = finished.drop_guard();
             let shards = worker.edge().closing().run_until_cancelled(wait_for_outboxes(table)).await;
             let Some(shards) = shards.flatten() else { return Ok(()) };
-            worker.run(shards, move || info!(shards, "worker is following all shards")).await
+            let jobs = async {
+                if runs_jobs {
+                    worker.run(shards, move || info!(shards, "worker is following all shards")).await?;
+                }
+                anyhow::Ok(())
+            };
+            let tables = async {
+                let Some(server) = tables else { return Ok(()) };
+                server.run().await.context("tables.cache cannot be used")
+            };
+            tokio::try_join!(jobs, tables).map(drop)
         };
         tokio::join!(serving, working).1.context("the worker failed")
     }

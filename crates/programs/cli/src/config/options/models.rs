@@ -46,6 +46,28 @@ pub static GATEWAY_ANTHROPIC_KEY: Spec = Spec {
     since: "0.3.0",
 };
 
+pub static GATEWAY_OPENAI_MEMORY_MODELS: Spec = Spec {
+    section: Section::Gateway,
+    name: "openai_memory_models",
+    flag: "openai-memory-models",
+    kind: Kind::Text,
+    meaning: "Chat models with which memories extract facts, separated by commas; the first is the default.",
+    default: None,
+    example: "gpt-4o-mini",
+    since: "0.3.0",
+};
+
+pub static GATEWAY_OPENAI_EMBEDDING_MODEL: Spec = Spec {
+    section: Section::Gateway,
+    name: "openai_embedding_model",
+    flag: "openai-embedding-model",
+    kind: Kind::Text,
+    meaning: "Model that embeds the entities and questions of all memories.",
+    default: None,
+    example: "text-embedding-3-small",
+    since: "0.3.0",
+};
+
 pub static GATEWAY_LIVEKIT_URL: Spec = Spec {
     section: Section::Gateway,
     name: "livekit_url",
