@@ -2,8 +2,8 @@
 #
 #     docker build --file deploy/Dockerfile --tag conclave:0.3.0 .
 #
-# Needs BuildKit (the default since Docker 23). Takes as long as the cargo build: about half an hour on two cores,
-# because of RocksDB's C++ and link-time optimisation.
+# Needs BuildKit (the default since Docker 23). On two cores, `conclave` takes about half an hour, because of RocksDB's
+# C++ and link-time optimisation. `conclave-tables` with DataFusion comes on top.
 ARG DEBIAN=bookworm
 
 FROM rust:1.95-${DEBIAN} AS build
@@ -18,7 +18,9 @@ ENV CXX=/source/crates/dev/xtask/scripts/c++-for-rocksdb
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/source/target \
     cargo build --profile dist --locked --package conclave-cli --bin conclave \
-    && objcopy --strip-debug target/dist/conclave /conclave
+    && objcopy --strip-debug target/dist/conclave /conclave \
+    && CXX=c++ cargo build --release --locked --package conclave-tables --features=program \
+    && objcopy --strip-debug target/release/conclave-tables /conclave-tables
 
 # Besides glibc the binary needs only libstdc++, which this image includes because apt depends on it.
 FROM debian:${DEBIAN}-slim
@@ -29,6 +31,7 @@ RUN apt-get update \
 # A new volume mounted at /data inherits this directory's owner.
 RUN install --directory --owner=65532 --group=65532 --mode=0750 /data
 COPY --from=build /conclave /usr/local/bin/conclave
+COPY --from=build /conclave-tables /usr/local/bin/conclave-tables
 ARG VERSION=0.3.0
 LABEL org.opencontainers.image.title="Conclave" \
       org.opencontainers.image.description="A self-hosted cluster of rooms" \

@@ -86,6 +86,17 @@ services:
     depends_on:
       host-1: { condition: service_healthy }
 
+  # Serves databases, tables and memories. Any number can run.
+  tables:
+    <<: *node
+    command: [tables, --tables-cache=/data]
+    environment:
+      <<: *cluster
+      CONCLAVE_WORKER_HOSTS: host-1:7100,host-2:7100,host-3:7100
+    volumes: [/data]
+    depends_on:
+      host-1: { condition: service_healthy }
+
 volumes:
   host-1:
   host-2:

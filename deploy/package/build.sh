@@ -1,10 +1,11 @@
 #!/bin/sh
-# Creates a release archive and a Debian package from a built binary: sh build.sh PROGRAM TARGET FOLDER
+# Creates a release archive and a Debian package from built binaries: sh build.sh CONCLAVE CONCLAVE_TABLES TARGET FOLDER
 # TARGET is the platform name in the archive's file name. `cargo xtask package` builds the binary first.
 set -eu
 program=$1
-target=$2
-folder=$3
+engine=$2
+target=$3
+folder=$4
 here=$(cd "$(dirname "$0")" && pwd)
 version=$("$program" version | sed -n 's/^conclave //p')
 # Debian sorts 1.0.0-rc.1 after 1.0.0, but 1.0.0~rc.1 before it.
@@ -17,10 +18,11 @@ trap 'rm -rf "$work"' EXIT
 trap 'exit 1' HUP INT TERM
 umask 022
 strip --strip-debug -o "$work/conclave" "$program"
+strip --strip-debug -o "$work/conclave-tables" "$engine"
 
 archive=conclave-$version-$target
 mkdir "$work/$archive"
-install -m 755 "$work/conclave" "$work/$archive"
+install -m 755 "$work/conclave" "$work/conclave-tables" "$work/$archive"
 install -m 644 "$here/README.md" "$here/../../LICENSE" "$work/$archive"
 tar --create --gzip --file "$work/$archive.tar.gz" --directory "$work" --owner=0 --group=0 --sort=name "$archive"
 
@@ -33,6 +35,7 @@ libstdcxx=$(version_of libstdc++6)
 
 root=$work/root
 install -D -m 755 "$work/conclave" "$root/usr/bin/conclave"
+install -m 755 "$work/conclave-tables" "$root/usr/bin"
 install -d "$root/usr/lib/systemd/system" "$root/usr/share/doc/conclave" "$root/etc/conclave" "$root/DEBIAN"
 install -m 644 "$here"/conclave-*.service "$root/usr/lib/systemd/system"
 install -m 644 "$here/conclave.toml" "$root/etc/conclave"
@@ -55,7 +58,7 @@ Priority: optional
 Description: self-hosted cluster of rooms
  A room is a place where people, agents and programs work together on live
  documents (Yjs), queues, messages and presence. This package has the program
- for every role, and services for a host, a gateway and a worker.
+ for every role, and services for a host, a gateway, a worker and a table server.
 END
 package=conclave_${debian_version}_$architecture.deb
 dpkg-deb --root-owner-group --build "$root" "$work/$package" >/dev/null

@@ -98,6 +98,8 @@ config:
   gateway: {}
   # Options for each worker.
   worker: {}
+  # Options for each table server.
+  tables: {}
 
 # An S3-compatible store for the content of large files. Without one, the hosts hold all content.
 objectStore:
@@ -271,6 +273,18 @@ workers:
   extraVolumeMounts: []
   initContainers: []
   sidecars: []
+
+# Table servers serve the rooms' databases, tables and memories, and store only a cache. They take the same values as
+# `workers`.
+tables:
+  count: 2
+  # Each room in use may take up to config.tables.memory_mib, by default 1024.
+  resources:
+    requests:
+      cpu: 50m
+      memory: 256Mi
+    limits:
+      memory: 4Gi
 
 # An Ingress in front of the gateways. With tls.clients, its controller needs annotations to connect to them with TLS.
 ingress:

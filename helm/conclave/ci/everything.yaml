@@ -41,6 +41,7 @@ config:
     parc_anyone_creates: true
     parc_anyone_reads: true
     parc_rooms_per_minute: 10
+  tables: {program: /usr/local/bin/conclave-tables, time_limit: 10s, memory_mib: 512, max_rooms: 8}
   worker:
     lease: 30s
     run_quiet: 10m

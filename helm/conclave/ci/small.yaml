@@ -11,6 +11,8 @@ gateways:
   count: 1
   drainSeconds: 0
   podDisruptionBudget: false
+tables:
+  count: 1
 workers:
   count: 1
 networkPolicy:

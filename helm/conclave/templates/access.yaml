@@ -91,7 +91,7 @@ spec:
       {{- include "conclave.release" . | nindent 6 }}
     {{- /* The pods of hooks and of `helm test` are not selected, so they can connect to any address. */}}
     matchExpressions:
-      - {key: app.kubernetes.io/component, operator: In, values: [host, gateway, worker]}
+      - {key: app.kubernetes.io/component, operator: In, values: [host, gateway, worker, tables]}
   policyTypes: [Egress]
   egress:
     - ports:

@@ -5,7 +5,7 @@ use std::process::{Command, ExitCode};
 use anyhow::{Context, Result};
 
 use crate::cargo::Cargo;
-use crate::packages::{LINTERS, MCP};
+use crate::packages::{LINTERS, MCP, PYTHON_LIBRARY};
 use crate::quick_build::{QuickBuild, WITH_DEV_DEPENDENCIES, WITH_FAULTS};
 use crate::steps::Steps;
 use crate::tally::Tally;
@@ -53,8 +53,8 @@ pub fn run(build: &QuickBuild, steps: &mut Steps) -> Result<()> {
 
 /// Runs the linters and type checkers for Python, TypeScript, JavaScript and shell, and the test of their runner.
 fn lint_scripts(cargo: &Cargo, steps: &mut Steps) -> Result<()> {
-    let install = || [&LINTERS, &MCP].map(|pins| pins.found(cargo.root(), &cargo.tools()));
-    let [Some(linters), Some(mcp)] = steps.timed("installing the linters", install) else {
+    let install = || [&LINTERS, &MCP, &PYTHON_LIBRARY].map(|pins| pins.found(cargo.root(), &cargo.tools()));
+    let [Some(linters), Some(mcp), Some(library)] = steps.timed("installing the linters", install) else {
         println!("skipped: linters of scripts: they need Node and npm");
         steps.record("linters of scripts", Tally::ONE_SKIPPED);
         return Ok(());
@@ -64,6 +64,7 @@ fn lint_scripts(cargo: &Cargo, steps: &mut Steps) -> Result<()> {
     {
         let mut command = Command::new(linters.join("venv/bin/python3"));
         command.args(["-B", script]).arg(&linters).env(MCP.variable, &mcp).current_dir(cargo.root());
+        command.env(PYTHON_LIBRARY.variable, &library);
         steps.counted(name, command)?;
     }
     Ok(())

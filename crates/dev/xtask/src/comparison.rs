@@ -11,7 +11,7 @@ use std::process::{Command, ExitCode, Stdio};
 use anyhow::{Context, Result, bail};
 
 use crate::cargo::Cargo;
-use crate::packages::{self, YJS_SERVERS};
+use crate::packages::{self, LANCEDB, YJS_SERVERS};
 use crate::setup::{self, Purpose};
 use crate::{ONE_WORKER, replace_process};
 
@@ -19,6 +19,8 @@ use crate::{ONE_WORKER, replace_process};
 const PIN: &str = "bench/compare/nats";
 /// Environment variable that names an etcd binary to use instead of the one on the path.
 const ETCD_VARIABLE: &str = "CONCLAVE_ETCD";
+/// Environment variable that names a build of `conclave-tables`.
+const ENGINE_VARIABLE: &str = "CONCLAVE_TABLES_PROGRAM";
 const MODULE: &str = "github.com/nats-io/nats-server/v2";
 /// Go's standard install location, which is not always on `PATH`.
 const GO_INSTALLED: &str = "/usr/local/go/bin";
@@ -32,19 +34,20 @@ pub enum Peer {
     Etcd,
     /// BullMQ and nats-py.
     Libraries,
+    LanceDb,
 }
 
 impl Peer {
     /// Returns the system to compare with, if the arguments of `bench` name one.
     pub fn named(arguments: &[String]) -> Option<Peer> {
-        let all = [Peer::Nats, Peer::RabbitMq, Peer::Yjs, Peer::Etcd, Peer::Libraries];
+        let all = [Peer::Nats, Peer::RabbitMq, Peer::Yjs, Peer::Etcd, Peer::Libraries, Peer::LanceDb];
         all.into_iter().find(|peer| arguments.first().is_some_and(|name| peer.benchmarks().contains(&name.as_str())))
     }
 
     pub fn purpose(self) -> Purpose {
         match self {
-            // The NATS and Yjs comparisons need only the system packages that building Conclave needs.
-            Peer::Nats | Peer::Yjs => Purpose::Build,
+            // These comparisons need only the system packages that building Conclave needs.
+            Peer::Nats | Peer::Yjs | Peer::LanceDb => Purpose::Build,
             Peer::RabbitMq => Purpose::RabbitMq,
             Peer::Etcd if std::env::var_os(ETCD_VARIABLE).is_some() => Purpose::Build,
             Peer::Etcd => Purpose::Etcd,
@@ -59,6 +62,7 @@ impl Peer {
             Peer::Yjs => &["yjs"],
             Peer::Etcd => &["etcd"],
             Peer::Libraries => &["libraries"],
+            Peer::LanceDb => &["tables"],
         }
     }
 }
@@ -68,6 +72,7 @@ pub fn run(cargo: &Cargo, peer: Peer, arguments: &[String]) -> Result<ExitCode> 
     let brought = match peer {
         Peer::Nats | Peer::Libraries => Some(("CONCLAVE_NATS_SERVER", build_nats_server_if_missing(cargo)?)),
         Peer::RabbitMq => None,
+        Peer::LanceDb => Some((LANCEDB.variable, LANCEDB.installed(cargo.root(), &cargo.tools())?)),
         Peer::Yjs => Some((YJS_SERVERS.variable, install_yjs_servers(cargo)?)),
         Peer::Etcd => Some((ETCD_VARIABLE, etcd_server()?)),
     };
@@ -78,6 +83,9 @@ pub fn run(cargo: &Cargo, peer: Peer, arguments: &[String]) -> Result<ExitCode> 
         for pins in [&packages::TYPESCRIPT_LIBRARY, &packages::BULLMQ, &packages::PYTHON_LIBRARY] {
             command.env(pins.variable, pins.installed(cargo.root(), &cargo.tools())?);
         }
+    }
+    if peer == Peer::LanceDb && std::env::var_os(ENGINE_VARIABLE).is_none() {
+        command.env(ENGINE_VARIABLE, cargo.build_shipped_engine()?);
     }
     replace_process(command)
 }

@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use crate::bounded;
 
 /// All benchmarks in the order in which they run. Those that leave the machine's state unchanged come first.
-const RUNS: [&str; 21] = [
+const RUNS: [&str; 22] = [
     "all",
     "curves",
     "commit",
@@ -23,6 +23,7 @@ const RUNS: [&str; 21] = [
     "etcd",
     "calls",
     "files",
+    "tables",
     "transfer",
     "failover",
     "restart",

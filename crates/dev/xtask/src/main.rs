@@ -4,6 +4,7 @@
 //! yet. Start reading at [`setup`], which every task runs first. Then read [`test_run`] and [`checks`].
 #![expect(clippy::print_stdout, reason = "a command line tool talks to its terminal")]
 
+mod agents;
 mod bounded;
 mod cargo;
 mod checkout;
@@ -12,6 +13,7 @@ mod clients;
 mod comparison;
 mod compilers;
 mod deny;
+mod engine;
 mod everything;
 mod kube;
 mod layering;
@@ -67,6 +69,9 @@ Long runs, which `test` leaves out or runs in a small form:
   torture [--minutes N] [--seed S]
                         inject random faults for N minutes and write a report
   chain [--items N]     pass N items through three stages of workers while processes are killed, and write a report
+  files [--mib N]       transfer a file of N MiB, by default 1024, while hosts are killed, and write a report
+  transfers [--rounds N]
+                        move amounts between SQL rows through N rounds of faults, and write a report
   sim [--seeds FROM..TO] [--minutes M] [--seed N] [--mutations] [--expiries N] [--grow] [--copies]
                         simulate many seeds and write a report; --seed prints the timeline of one; --mutations counts
                         the seeds that catch each planted bug; --expiries lets leases expire while leaders are killed;
@@ -74,6 +79,8 @@ Long runs, which `test` leaves out or runs in a small form:
                         --copies clones a host and resets a disk to an earlier state
   fuzz [--minutes N] [--seed S]
                         fuzz updates, messages, frames and log entries for N minutes and write a report
+  agents [editors | direct | conformance]
+                        let the real Codex and Gemini CLI finish ten tasks, and run the MCP conformance suite
   kube --cluster FOLDER [--steps A,B] [--keep]
                         start Kubernetes with the scripts in FOLDER, and run the commands of docs/kubernetes.md in it
 
@@ -81,8 +88,10 @@ Benchmarks, packages and tools:
 
   advisories            check third-party crates for known vulnerabilities; needs the internet
   bench [what]          build, then run the load generator; bench/README.md lists the benchmarks
-  bench nats, bench rabbitmq, bench yjs [group…], bench etcd [group…], bench calls [group…]
+  bench nats, bench rabbitmq, bench yjs [group…], bench etcd [group…], bench calls [group…], bench libraries
                         build or install that system, then compare Conclave with it
+  bench files [group…]  compare files with the object store of NATS, and time small writes beside an upload
+  bench tables [group…] compare tables with LanceDB, and measure the recall of memories on LoCoMo
   bench commit [group…] compare commits with single writes, and commit into a document in which editors type
   bench sustained [work] [--long]
                         send batches for minutes and report the longest call; `bench nats sustained` compares with NATS
@@ -133,6 +142,10 @@ fn run() -> Result<ExitCode> {
         "mutations" => mutations::run(&prepared_quick_build(Purpose::Faults)?),
         "torture" => reports::torture(&prepared_quick_build(Purpose::Faults)?, &rest),
         "chain" => reports::chain(&prepared_quick_build(Purpose::Build)?, &rest),
+        "agents" => agents::run(&prepared_quick_build(Purpose::Faults)?, &rest),
+        "files" => reports::files(&prepared_quick_build(Purpose::Build)?, &rest),
+        "transfers" => reports::transfers(&prepared_quick_build(Purpose::Build)?, &rest),
+        engine::TASK => engine::build_for_dev(&QuickBuild::set_up(Cargo::find()?)?, &rest),
         "fuzz" => reports::fuzz(&prepared_quick_build(Purpose::Build)?, &rest),
         "sim" => simulation::run(&prepared_quick_build(Purpose::Build)?, &rest),
         "ci" => run_steps(checks::run),
@@ -198,6 +211,7 @@ fn install_programs(cargo: &Cargo) -> Result<ExitCode> {
 
 fn dev(build: &QuickBuild, arguments: &[String]) -> Result<ExitCode> {
     let binary = build.build_conclave()?;
+    engine::start_build_beside(&binary)?;
     let mut command = Command::new(&binary);
     command.arg("dev").args(arguments);
     let chose_data = |argument: &String| argument == "--ephemeral" || argument.starts_with("--data");

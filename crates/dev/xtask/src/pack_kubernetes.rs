@@ -66,7 +66,9 @@ fn build_with_buildah(root: &Path, version: &str, archive: &Path) -> Result<()> 
     let system = fs::read_to_string("/etc/os-release").context("--without-docker needs Debian")?;
     let release = system.lines().find_map(|line| line.strip_prefix("VERSION_CODENAME="));
     let release = release.context("--without-docker needs Debian, but /etc/os-release names no release")?;
-    let binary = crate::prepared(Purpose::Build)?.build_shipped_binary()?;
+    let cargo = crate::prepared(Purpose::Build)?;
+    let binary = cargo.build_shipped_binary()?;
+    let engine = cargo.build_shipped_engine()?;
 
     let work = archive.with_extension("work");
     if work.exists() {
@@ -76,6 +78,7 @@ fn build_with_buildah(root: &Path, version: &str, archive: &Path) -> Result<()> 
     fs::create_dir_all(&context).with_context(|| format!("cannot make {}", context.display()))?;
     fs::write(context.join("Dockerfile"), last_stage_with_base_tar(&fs::read_to_string(root.join(DOCKERFILE))?)?)?;
     run_in(&context, Command::new("objcopy").arg("--strip-debug").arg(binary).arg("conclave"))?;
+    run_in(&context, Command::new("objcopy").arg("--strip-debug").arg(engine).arg(crate::engine::BINARY))?;
     run_in(&context, Command::new("mmdebstrap").args(["--variant=minbase", release, "base.tar"]))?;
 
     // Use the storage driver `vfs`. It creates no mounts, so buildah's image store can be deleted like any folder.

@@ -21,7 +21,8 @@ pub fn run(cargo: &Cargo) -> Result<ExitCode> {
     let folder = cargo.packages();
     std::fs::create_dir_all(&folder).with_context(|| format!("cannot make {}", folder.display()))?;
     let mut script = Command::new("sh");
-    script.arg(cargo.root().join(SCRIPT)).arg(product).arg(&target).arg(folder).stdin(Stdio::null());
+    script.arg(cargo.root().join(SCRIPT)).arg(product).arg(cargo.build_shipped_engine()?);
+    script.arg(&target).arg(folder).stdin(Stdio::null());
     let status = script.status().context("cannot run sh")?;
     ensure!(status.success(), "{SCRIPT} failed: {status}; it needs dpkg, as Debian has it, and binutils");
     pack_mesh::pack(cargo, &cargo.build_binary(pack_mesh::BINARY)?, &target)?;

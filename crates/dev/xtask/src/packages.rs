@@ -88,6 +88,13 @@ pub const MESHAGENT: Pins = Pins {
         "newest-cli.requirements.txt",
     ],
 };
+/// The Python library's dependencies and build tools, the suites of its adapters, and nats-py.
+pub const PYTHON_LIBRARY: Pins = Pins {
+    name: "python-library",
+    variable: "CONCLAVE_PYTHON_LIBRARY",
+    folder: "clients/python/tests",
+    files: &[REQUIREMENTS],
+};
 /// The linters and type checkers for Python, TypeScript and JavaScript.
 pub const LINTERS: Pins = Pins {
     name: "linters",
@@ -100,6 +107,24 @@ pub const PAGE: Pins = Pins {
     name: "page",
     variable: "CONCLAVE_PAGE",
     folder: "crates/server/page/web",
+    files: &["package.json", "package-lock.json"],
+};
+
+/// The dependencies, build tools and test tools of the TypeScript library.
+pub const TYPESCRIPT_LIBRARY: Pins = Pins {
+    name: "typescript-library",
+    variable: "CONCLAVE_TYPESCRIPT_LIBRARY",
+    folder: "clients/typescript",
+    files: &["package.json", "package-lock.json"],
+};
+/// LanceDB, which tables are compared with.
+pub const LANCEDB: Pins =
+    Pins { name: "lancedb", variable: "CONCLAVE_LANCEDB", folder: "bench/compare/lancedb", files: &[REQUIREMENTS] };
+/// BullMQ, which the TypeScript library is compared with.
+pub const BULLMQ: Pins = Pins {
+    name: "bullmq",
+    variable: "CONCLAVE_BULLMQ",
+    folder: "bench/compare/bullmq",
     files: &["package.json", "package-lock.json"],
 };
 
@@ -120,7 +145,8 @@ pub const CHART: Pins = Pins {
 };
 
 /// The sets of pinned packages that tests use. The tests are told the folder in which each set is installed.
-pub const FOR_TESTS: [&Pins; 8] = [&EDITORS, &BROWSER, &IDENTITY, &MCP, &MESHAGENT, &OPENAPI, &PAGE, &CHART];
+pub const FOR_TESTS: [&Pins; 10] =
+    [&TYPESCRIPT_LIBRARY, &EDITORS, &BROWSER, &IDENTITY, &MCP, &MESHAGENT, &OPENAPI, &PYTHON_LIBRARY, &PAGE, &CHART];
 
 impl Pins {
     /// Installs the packages for tests and returns their folder, or `None` if the installation fails. After a failed

@@ -48,8 +48,19 @@ pub const GRPCURL: Program = Program(Package { name: "grpcurl", version: "1.9.3"
 /// Environment variable that gives tests the path of the grpcurl executable.
 pub const GRPCURL_VARIABLE: &str = "CONCLAVE_GRPCURL";
 
+/// An S3-compatible server, used by the `files` suite.
+const SEAWEEDFS: Package = Package { name: "seaweedfs", version: "4.18", build: "*" };
+/// Environment variable that gives tests the path of that server's executable.
+pub const SEAWEEDFS_VARIABLE: &str = "CONCLAVE_SEAWEEDFS";
+
 /// The programs that `cargo xtask setup` installs.
 pub const ALL: [&Program; 3] = [&NEXTEST, &CARGO_DENY, &GRPCURL];
+
+/// Installs SeaweedFS if needed and returns the path of its executable.
+pub fn seaweedfs(tools: &Path) -> Result<PathBuf> {
+    let installed = SEAWEEDFS.installed(tools).map(|folder| folder.join("bin/weed"));
+    installed.or_else(|error| setup::find("weed", &[]).ok_or(error)).context("SeaweedFS cannot be installed")
+}
 
 impl Program {
     /// Installs the program if needed and returns the path of its executable.

@@ -10,6 +10,7 @@ use std::process::Command;
 use anyhow::Result;
 
 use crate::cargo::{Artifacts, Cargo};
+use crate::engine::WITH_ENGINE;
 use crate::programs::{NEXTEST, ROCKSDB};
 use crate::wrapper;
 
@@ -37,6 +38,10 @@ compiler=$1
 shift
 # The property tests of this crate compute for longer than they compile.
 [ "$CARGO_PKG_NAME" = conclave-placement ] && exec "$compiler" "$@"
+# `cargo clippy` skips this package, because it would compile all its dependencies a second time.
+if [[ $CARGO_PKG_NAME = conclave-tables && " $* " = *" --test "* ]] && clippy-driver --version &>/dev/null; then
+    exec clippy-driver "$compiler" "$@" -Dwarnings
+fi
 for argument; do
     [ "$argument" = --test ] && exec "$compiler" -C debug-assertions=off "$@" -C opt-level=0
 done
@@ -70,14 +75,15 @@ impl QuickBuild {
     pub fn nextest(&self) -> Result<Command> {
         let program = NEXTEST.installed_or_built(&self.cargo)?;
         let mut command = self.with_environment(self.cargo.with_environment(program));
-        command.args(["nextest", "run", "--cargo-profile", PROFILE, WITH_FAULTS]).args(SELECTION).args(ALL_TESTS);
+        command.args(["nextest", "run", "--cargo-profile", PROFILE, WITH_FAULTS, WITH_ENGINE]);
+        command.args(SELECTION).args(ALL_TESTS);
         Ok(command)
     }
 
     /// Builds the given targets with fault injection.
     pub fn build_for_tests(&self, targets: &[&str]) -> Result<Artifacts> {
         let mut command = self.command("build");
-        command.args([WITH_FAULTS, WITH_DEV_DEPENDENCIES]).args(targets);
+        command.args([WITH_FAULTS, WITH_ENGINE, WITH_DEV_DEPENDENCIES]).args(targets);
         self.cargo.artifacts(command, "the workspace")
     }
 

@@ -3,6 +3,8 @@
 //! The suite `upgrade` starts its clusters with a quick build of a release. Benchmarks and `cargo xtask kube` use an
 //! optimised build. Both share their third-party crates with the same build of the current version.
 
+mod shared_crates;
+
 use std::path::PathBuf;
 use std::process::{Command, ExitCode, Stdio};
 
@@ -75,7 +77,14 @@ impl Release {
         if binary.is_file() {
             return Ok(binary);
         }
-        build.arg("--manifest-path").arg(self.checkout(cargo)?.join("Cargo.toml"));
+        let source = self.checkout(cargo)?;
+        if profile == "quick"
+            && let Err(error) = shared_crates::align(cargo, &source)
+        {
+            eprintln!("version {} compiles its own third-party crates: {error:#}", self.version);
+            self.checkout(cargo)?;
+        }
+        build.arg("--manifest-path").arg(source.join("Cargo.toml"));
         cargo.separate_output(&mut build, "released");
         // The crates of both checkouts could overwrite each other's files. Another compiler wrapper, even the no-op
         // `env`, makes cargo choose other file names for the release's crates.

@@ -122,6 +122,25 @@ pub fn files(build: &QuickBuild, arguments: &[String]) -> Result<ExitCode> {
     long_run::run(build, &run)
 }
 
+/// Default number of rounds of faults beside the transfers.
+const TRANSFER_ROUNDS: u64 = 30;
+
+/// Runs the command `cargo xtask transfers --rounds N`.
+pub fn transfers(build: &QuickBuild, arguments: &[String]) -> Result<ExitCode> {
+    let rounds = number("--rounds", TRANSFER_ROUNDS, arguments)?;
+    build.build_for_tests(&["--bin", crate::engine::BINARY])?;
+    let run = LongTestRunOptions {
+        title: "transfers",
+        package: SUITES,
+        target: SUITES_TARGET,
+        test: "sql::transfers::sum_holds_and_no_transfer_is_lost_doubled_or_read_late_under_faults",
+        environment: vec![("CONCLAVE_TRANSFER_ROUNDS", rounds.to_string())],
+        limit: Duration::from_secs(rounds.saturating_mul(120)),
+        command: format!("cargo xtask transfers --rounds {rounds}"),
+    };
+    long_run::run(build, &run)
+}
+
 /// Default length of a fuzz run in minutes, for all targets together.
 const FUZZ_MINUTES: u64 = 10;
 /// Time that a fuzz run may take beyond its requested duration. The run needs this time to finish each fuzz target's

@@ -14,7 +14,7 @@ use std::{fs, thread};
 use anyhow::{Context, Result, ensure};
 
 use crate::cargo::{Artifacts, Cargo};
-use crate::programs::{GRPCURL, GRPCURL_VARIABLE};
+use crate::programs::{GRPCURL, GRPCURL_VARIABLE, SEAWEEDFS_VARIABLE, seaweedfs};
 use crate::quick_build::{ALL_TESTS, QuickBuild, WITH_FAULTS};
 use crate::released::{self, Release};
 use crate::steps::Steps;
@@ -89,6 +89,10 @@ fn install_suite_dependencies(cargo: &Cargo) -> Environment {
     let mut environment = Environment::new();
     for pins in packages::FOR_TESTS {
         environment.extend(pins.found(cargo.root(), &cargo.tools()).map(|folder| (pins.variable, folder.into())));
+    }
+    match seaweedfs(&cargo.tools()) {
+        Ok(program) => environment.push((SEAWEEDFS_VARIABLE, program.into())),
+        Err(error) => eprintln!("{error:#}"),
     }
     match GRPCURL.installed(&cargo.tools()) {
         Ok(program) => environment.push((GRPCURL_VARIABLE, program.into())),

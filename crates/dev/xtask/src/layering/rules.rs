@@ -65,7 +65,7 @@ pub const WITHOUT_STATE_MACHINE: [&str; 2] = ["conclave-client", "conclave-gatew
 
 /// Each crate with the workspace crates that it may depend on, lowest layer first. Every crate must be listed here or
 /// in `UNSHIPPED`.
-pub const EDGES: [(&str, &[&str]); 42] = [
+pub const EDGES: [(&str, &[&str]); 44] = [
     ("conclave-types", &[]),
     ("conclave-network", &[]),
     ("conclave-faults", &[]),
@@ -151,6 +151,11 @@ pub const EDGES: [(&str, &[&str]); 42] = [
             "conclave-worker",
         ],
     ),
+    (
+        "conclave-table-server",
+        &["conclave-auth", "conclave-client", "conclave-edge", "conclave-proto", "conclave-types", "conclave-worker"],
+    ),
+    ("conclave-tables", &["conclave-auth", "conclave-proto", "conclave-types"]),
     ("conclave-mesh-cli", &["conclave-outgoing"]),
     (
         "conclave-cluster",
@@ -234,6 +239,7 @@ pub const EDGES: [(&str, &[&str]); 42] = [
             "conclave-parc",
             "conclave-models",
             "conclave-objects",
+            "conclave-table-server",
             "conclave-worker",
             "conclave-runs",
             "conclave-schedules",
@@ -257,7 +263,7 @@ pub const UNSHIPPED: [&str; 7] = [
 
 /// Third-party libraries, each paired with the workspace crates that may depend on it directly. Upgrading a library
 /// therefore affects only the listed crates.
-pub const OWNED: [(&str, &[&str]); 30] = [
+pub const OWNED: [(&str, &[&str]); 35] = [
     ("rocksdb", &["conclave-storage-rocksdb"]),
     ("openraft", &["conclave-raft"]),
     ("openraft-macros", &["conclave-raft"]),
@@ -266,7 +272,17 @@ pub const OWNED: [(&str, &[&str]); 30] = [
     ("hashring", &["conclave-placement"]),
     // The tests of `conclave-access` and the suites need `jsonwebtoken` to sign tokens without using `conclave-auth`.
     // `conclave-meshagent` signs the tokens of LiveKit, and `conclave-webhooks` the events in MeshAgent's format.
-    ("jsonwebtoken", &["conclave-auth", "conclave-meshagent", "conclave-oidc", "conclave-webhooks", "conclave-access", "conclave-tests"]),
+    (
+        "jsonwebtoken",
+        &[
+            "conclave-auth",
+            "conclave-meshagent",
+            "conclave-oidc",
+            "conclave-webhooks",
+            "conclave-access",
+            "conclave-tests",
+        ],
+    ),
     ("rustls", &["conclave-objects", "conclave-tls", "conclave-mesh-cli", "conclave-outgoing"]),
     ("object_store", &["conclave-objects"]),
     ("hyper-rustls", &["conclave-objects", "conclave-mesh-cli", "conclave-outgoing"]),
@@ -279,6 +295,11 @@ pub const OWNED: [(&str, &[&str]); 30] = [
     ("mail-parser", &["conclave-mail"]),
     ("smtp-proto", &["conclave-mail"]),
     ("cel", &["conclave-parc"]),
+    ("arrow-array", &["conclave-tables"]),
+    ("datafusion", &["conclave-tables"]),
+    ("parquet", &["conclave-tables"]),
+    ("rusqlite", &["conclave-tables"]),
+    ("usearch", &["conclave-tables"]),
     ("opentelemetry", &["conclave-telemetry"]),
     ("opentelemetry-otlp", &["conclave-telemetry"]),
     // `conclave-tests` needs this library to run a fake collector that checks the exported telemetry.
