@@ -16,8 +16,8 @@ use conclave_bench::bench::Bench;
 use conclave_bench::fan_out::Lane;
 use conclave_bench::report::Row;
 use conclave_bench::{
-    RESULTS, availability, commit, curves, document, fan_out, idle, jobs, mesh, moves, open_loop, parc, receive, report,
-    restart, send, stop, summary, sustained, tls, waiting, wipe,
+    RESULTS, availability, commit, curves, document, fan_out, idle, jobs, mesh, moves, open_loop, parc, receive,
+    report, restart, send, stop, summary, sustained, tls, waiting, wipe,
 };
 
 const USAGE: &str = "\

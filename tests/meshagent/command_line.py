@@ -4,7 +4,9 @@ import asyncio
 import os
 
 import aiohttp
+import database_commands  # noqa: F401
 import mail_scenarios  # noqa: F401
+import memory_commands  # noqa: F401
 from textual.app import App
 
 import kit

@@ -42,6 +42,8 @@ async def _(stage):
 
 kit.Stage.join = join
 kit.SCENARIOS[:] = [scenario for scenario in kit.SCENARIOS if not scenario[1].startswith(NEEDS_NEWER_SDK)]
+# This SDK has the toolkit `database` in place of these two.
+kit.SCENARIOS[:] = [scenario for scenario in kit.SCENARIOS if scenario[0] not in ("datasets", "sqlite")]
 meshagent.api.BinaryContent = messaging.BinaryContent
 meshagent.api.TextContent = messaging.TextContent
 meshagent.api.ToolContentSpec = room_server_client.ToolContentSpec

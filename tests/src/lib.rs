@@ -24,6 +24,7 @@ pub mod receiver;
 pub mod shared_document;
 pub mod site;
 pub mod status;
+pub mod table_server;
 pub mod tampering;
 pub mod tls;
 pub mod torture;

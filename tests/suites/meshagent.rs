@@ -3,6 +3,7 @@
 mod bad_input;
 mod command_line;
 mod connections;
+mod datasets;
 mod failures;
 mod fixture;
 mod kit;

@@ -228,6 +228,30 @@ async fn commands_in_the_commit_docs_print_the_documented_output() -> Result<()>
 }
 
 #[tokio::test]
+async fn commands_in_the_sql_docs_print_the_documented_output() -> Result<()> {
+    within(run_doc_commands_with_tables("docs/sql.md")).await
+}
+
+#[tokio::test]
+async fn commands_in_the_table_and_memory_docs_print_the_documented_output() -> Result<()> {
+    within(run_doc_commands_with_tables("docs/table-files.md")).await?;
+    within(run_doc_commands_with_tables("docs/memory.md")).await
+}
+
+async fn run_doc_commands_with_tables(path: &str) -> Result<()> {
+    let program = std::path::absolute(binary()?)?;
+    let cluster = start_cluster(&program)?;
+    create_room_and_wait_for_state(&cluster, "first-room").await?;
+    let _tables = conclave_tests::table_server::TableServer::start(&cluster, &[]).await?;
+    run_commands_against_cluster(path, &program, &cluster).await
+}
+
+#[tokio::test]
+async fn commands_in_the_file_docs_print_the_documented_output() -> Result<()> {
+    within(run_doc_commands_in_room("docs/files.md")).await
+}
+
+#[tokio::test]
 async fn curl_commands_in_the_http_docs_print_the_documented_output() -> Result<()> {
     within(run_commands_of_docs_page("docs/http.md", &binary()?)).await
 }
@@ -242,7 +266,9 @@ async fn the_quick_start_works_with_the_packaged_binary() -> Result<()> {
     }
     let folder = TempDir::new()?;
     let mut pack = Command::new("sh");
-    pack.arg(checkout::root().join(PACK)).arg(std::path::absolute(binary()?)?).arg("test").arg(folder.path());
+    pack.arg(checkout::root().join(PACK)).arg(std::path::absolute(binary()?)?);
+    // A small program stands for conclave-tables, whose unoptimised build would take long to compress.
+    pack.arg("/bin/true").arg("test").arg(folder.path());
     // Compress the package with a fast setting. The compression that real releases use takes 45 s of processor time.
     pack.env("DPKG_DEB_COMPRESSOR_TYPE", "gzip").env("DPKG_DEB_COMPRESSOR_LEVEL", "1");
     let packed = run_and_collect_output_lines(pack, &[]).await.context(PACK)?;
@@ -255,7 +281,7 @@ async fn the_quick_start_works_with_the_packaged_binary() -> Result<()> {
     run_and_collect_output_lines(tar, &[]).await.context("tar")?;
     let mut held: Vec<_> = std::fs::read_dir(&unpacked)?.map(|entry| Ok(entry?.file_name())).collect::<Result<_>>()?;
     held.sort();
-    ensure!(held == ["LICENSE", "README.md", "conclave"], "the archive holds {held:?}");
+    ensure!(held == ["LICENSE", "README.md", "conclave", "conclave-tables"], "the archive holds {held:?}");
     let program = unpacked.join("conclave");
     within(run_commands_of_docs_page("docs/quickstart.md", &program)).await?;
 

@@ -20,6 +20,7 @@ mod rabbitmq;
 mod servers;
 mod state;
 mod sustained;
+mod tables;
 mod work;
 mod yjs;
 
@@ -46,6 +47,7 @@ cargo xtask bench yjs        ours beside Hocuspocus and y-websocket; of all work
 cargo xtask bench etcd       key-value state beside etcd; all groups, or those named: put cas get watch increment size
 cargo xtask bench calls      calls beside NATS request-reply, and idle SDK connections; both, or one of: rate idle
 cargo xtask bench libraries  workers beside BullMQ and nats-py; both, or one of: typescript python
+cargo xtask bench tables     tables beside LanceDB, and the recall of memories; both, or one of: lancedb locomo
 cargo xtask bench files      files beside the object store of NATS, and beside small writes; or one of: rate latency
 
 With CONCLAVE_BENCH_BEFORE=<binary>, `nats` and `yjs` do their works beside that earlier build of ours instead.
@@ -67,7 +69,7 @@ async fn main() -> ExitCode {
 async fn run(what: &str) -> Result<()> {
     let groups: Vec<String> = std::env::args().skip(2).collect();
     let is_sustained = what == "nats" && groups == ["sustained"];
-    let takes_groups = is_sustained || matches!(what, "files" | "yjs" | "etcd" | "calls" | "libraries");
+    let takes_groups = is_sustained || matches!(what, "files" | "yjs" | "etcd" | "calls" | "libraries" | "tables");
     ensure!(takes_groups || groups.is_empty(), "there is no comparison `{what} {}`\n\n{USAGE}", groups.join(" "));
     if before::is_comparing_with_earlier_build() {
         before::binary()?;
@@ -90,6 +92,7 @@ async fn run(what: &str) -> Result<()> {
         "etcd" => state::run(&groups).await?,
         "files" => files::run(&groups).await?,
         "libraries" => libraries::run(&groups).await?,
+        "tables" => tables::run(&groups).await?,
         "calls" => calls::run(&groups).await?,
         _ => bail!("there is no comparison `{what}`\n\n{USAGE}"),
     };

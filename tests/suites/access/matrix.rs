@@ -30,13 +30,14 @@ const OTHER_ROOM: &str = "elsewhere";
 /// Every scope that a participant token can have, except `admin`, which would include most of the others.
 const ALL_SCOPES: &str = "rooms.read rooms.write rooms.list queues.send queues.receive queues.list messaging.broadcast \
                           messaging.send messaging.read messaging.list sync state files calls.call calls.serve secrets \
-                          manage keys";
+                          manage sql tables memory keys";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[expect(clippy::print_stdout, reason = "the matrix is a result that people read")]
 async fn every_method_gives_every_kind_of_credential_the_expected_answer() -> Result<()> {
     within(async {
         let fixture = Fixture::start(1).await?;
+        let _tables = conclave_tests::table_server::TableServer::start(&fixture.cluster, &[]).await?;
         let credentials = Credentials::create(&fixture).await?;
         let client = fixture.user(&credentials.valid).await?;
         let raw = fixture.raw().await?;
@@ -130,7 +131,10 @@ impl Credentials {
             _ => (&self.valid, sample.needs_existing_room.then_some(sample.reason_if_absent)),
         };
         let other_project = Cell { hidden: Some(PROJECT_ID), ..Cell::new(&fixture.other_key, other_project_reason) };
-        let short = self.strongest_credential_without_scope(fixture, sample.scope)?;
+        let short = match sample.insufficient_scopes {
+            [] => self.strongest_credential_without_scope(fixture, sample.scope)?,
+            scopes => Some(self.signer.sign_with_scopes(AccessibleRooms::All, scopes)?),
+        };
         let short_call = short.map(|short| match sample.filtered_name {
             Some(name) => Cell { hidden: Some(name), ..Cell::new(&short, None) },
             None => Cell::new(&short, Some(ScopeMissing)),

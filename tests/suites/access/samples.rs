@@ -1,8 +1,11 @@
 //! Builds one valid request for each method of the public API, and creates the data that the request needs.
 
+mod databases;
 mod files;
 mod hooks;
 mod mail;
+mod memories;
+mod tables;
 
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
@@ -20,6 +23,8 @@ pub struct Sample {
     /// The scope that this request needs. Equals the scope that the method declares, unless the method declares
     /// `Scope::ByRequest`.
     pub scope: Scope,
+    /// Scopes that must not be enough, for a permission that `scope` cannot name.
+    pub insufficient_scopes: &'static [&'static str],
     /// True if the request addresses a room that must exist already.
     pub needs_existing_room: bool,
     /// The error in a project that lacks this room.
@@ -52,10 +57,13 @@ pub async fn prepare(fixture: &Fixture, client: &Client, method: &Method, room: 
         }
         "RoomKeyService" => room_key_samples(client, room).await?,
         "ModelService" => vec![sample(request!(ListModelUsageRequest { parent: PROJECT }))],
+        "MemoryService" => Box::pin(memories::samples(client, room)).await?,
         "MailboxService" => Box::pin(mail::samples(client, room)).await?,
         "ScheduleService" => hooks::schedules(client, room).await?,
         "WebhookService" => hooks::webhooks(fixture, client, method.name, room).await?,
         "IncomingWebhookService" => hooks::incoming_webhooks(client, room).await?,
+        "DatabaseService" | "SpoolService" => databases::samples(client, room).await?,
+        "TableService" => Box::pin(tables::samples(client, method.name, room)).await?,
         "RunService" => runs(client, room).await?,
         "OutboxService" => vec![sample(request!(ReceiveOutboxEventsRequest { parent: "shards/0" }))],
         "ProjectService" => projects(fixture).await?,
@@ -71,6 +79,7 @@ fn sample<R: Call>(request: R) -> Sample {
         method,
         request: request.encode_to_vec().into(),
         scope,
+        insufficient_scopes: &[],
         needs_existing_room: true,
         reason_if_absent: ErrorReason::RoomNotFound,
         filtered_name: None,
@@ -80,6 +89,10 @@ fn sample<R: Call>(request: R) -> Sample {
 impl Sample {
     fn needing(self, scope: Scope) -> Sample {
         Sample { scope, ..self }
+    }
+
+    fn refused_with(self, insufficient_scopes: &'static [&'static str]) -> Sample {
+        Sample { insufficient_scopes, ..self }
     }
 
     fn filtering(self, name: &'static str) -> Sample {

@@ -41,8 +41,9 @@ fn options() -> Result<BTreeSet<String>> {
 fn chart_sets_no_unknown_option_and_can_set_every_option_that_it_needs() -> Result<()> {
     let Some(kit) = kit("chart_sets_no_unknown_option_and_can_set_every_option_that_it_needs") else { return Ok(()) };
     let mut set = BTreeSet::new();
-    for (case, name) in
-        ["everything", "tls-secrets"].into_iter().flat_map(|case| [(case, "host"), (case, "gateway"), (case, "worker")])
+    for (case, name) in ["everything", "tls-secrets"]
+        .into_iter()
+        .flat_map(|case| ["host", "gateway", "worker", "tables"].map(|name| (case, name)))
     {
         let manifests = kit.read(&golden(case))?;
         let (container, pod) = role(&manifests, name)?;
@@ -81,6 +82,7 @@ fn the_binary_accepts_the_settings_in_the_manifests() -> Result<()> {
             ("host", ["--listen=127.0.0.1:0", "--data=/dev/null/data"], "/dev/null/data"),
             ("gateway", ["--listen=192.0.2.1:7080", "--log=info"], "cannot listen on 192.0.2.1:7080"),
             ("worker", [taken_port.as_str(), "--log=info"], "Choose another --probe-listen"),
+            ("tables", ["--tables-program=/dev/null/engine", "--log=info"], "/dev/null/engine does not exist"),
         ] {
             let (container, pod) = role(&manifests, name)?;
             let mounts = folder.path().join(case).join(name);

@@ -71,6 +71,8 @@ fn chart_renders_with_values_reused_from_the_first_chart_version() -> Result<()>
         "workers",
         "objectStore",
         "config.worker",
+        "tables",
+        "config.tables",
     ];
     let none = later.map(|name| format!("{name}=null")).join(",");
     let values = values("defaults");

@@ -27,6 +27,7 @@ fn schemathesis_finds_no_server_error_and_no_answer_outside_the_document() {
     // The namespace has only loopback, so no generated URL can make the gateway call another machine.
     enclosed(&[Need::Wires], Duration::from_secs(700), || async {
         let (cluster, token) = super::start().await?;
+        let _tables = conclave_tests::table_server::TableServer::start(&cluster, &[]).await?;
         let address = cluster.address();
         let flags = [
             "--address",

@@ -108,7 +108,7 @@ async fn bad_calls(socket: &mut Socket) -> Result<()> {
     ] {
         socket.refused(toolkit, tool, input, 1002, words).await?;
     }
-    socket.refused("sqlite", "list_databases", json!({}), 1007, "does not support").await
+    socket.refused("sqlite", "list_databases", json!({"namespace": ["a/b"]}), 1002, "must not contain").await
 }
 
 async fn bad_messages(socket: &mut Socket) -> Result<()> {

@@ -17,8 +17,8 @@ use super::fixture::{Fixture, ROOM};
 use super::sdk;
 
 /// The groups of the kit that Conclave passes, and the number of their scenarios.
-const GROUPS: &str = "project,keys,auth,rooms,room,secret,mcp,agents,webhook,schedule,cron,call,mail";
-const SCENARIOS: usize = 34;
+const GROUPS: &str = "project,keys,auth,rooms,room,secret,database,memory,mcp,agents,webhook,schedule,cron,call,mail";
+const SCENARIOS: usize = 43;
 /// The port at which the kit plays the model providers. It is free, because the test has its own network.
 const MODEL_PORT: &str = "8099";
 const SMTP: &str = "127.0.0.1:2525";
@@ -35,6 +35,7 @@ fn kit_passes_and_the_newest_command_line_works() {
 async fn run_both() -> Result<()> {
     let mut fixture = Box::pin(start()).await?;
     let _worker = Worker::start_and_wait(&fixture.cluster, &[("CONCLAVE_GATEWAY_OUTGOING_ALLOW", "loopback")]).await?;
+    let _tables = conclave_tests::table_server::TableServer::start(&fixture.cluster, &[]).await?;
     let options = ["--only", GROUPS, "--smtp", SMTP, "--model-port", MODEL_PORT];
     // Both need the port of the login's callback, so they cannot run at the same time.
     let kit = run(&fixture, "cli", "command_line.py", &options, SCENARIOS).await;

@@ -7,29 +7,27 @@ use anyhow::{Result, ensure};
 use super::fixture::{Fixture, with_sdks};
 use super::sdk::Sdk;
 
-/// All groups but `datasets`, `sqlite` and `memory`. The group `rest` is chosen by words of its title, because its name
-/// also occurs in a title of `datasets`.
-const GROUPS: &str = "connect,messaging,toolkits,queues,developer,grants,secrets,sync,storage,services,rooms are made";
-
 #[test]
 fn kit_passes_on_three_hosts_with_every_supported_sdk() {
     with_sdks(3, async |fixture| {
+        let _tables = conclave_tests::table_server::TableServer::start(&fixture.cluster, &[]).await?;
         let results = tokio::join!(
-            run(fixture, Sdk::NewestPython, "acceptance/meshagent/run.py", 35),
-            run(fixture, Sdk::TypeScript, "acceptance/meshagent/run.mjs", 11),
-            run(fixture, Sdk::OldestPython, "meshagent/oldest.py", 29),
+            run(fixture, Sdk::NewestPython, "acceptance/meshagent/run.py", 44),
+            run(fixture, Sdk::NewestPython, "meshagent/sqlite_tools.py", 3),
+            run(fixture, Sdk::TypeScript, "acceptance/meshagent/run.mjs", 13),
+            run(fixture, Sdk::OldestPython, "meshagent/oldest.py", 31),
         );
         let failures: Vec<_> =
-            <[_; 3]>::from(results).into_iter().filter_map(|result| Some(result.err()?.to_string())).collect();
+            <[_; 4]>::from(results).into_iter().filter_map(|result| Some(result.err()?.to_string())).collect();
         ensure!(failures.is_empty(), "{}", failures.join("\n"));
         Ok(())
     });
 }
 
 async fn run(fixture: &Fixture, sdk: Sdk, script: &str, scenarios: usize) -> Result<()> {
-    // Each SDK has a room of its own, which its first connection creates.
-    let room = format!("{sdk:?}").to_lowercase();
-    let output = sdk.run(fixture, script, &["--room", &room, "--only", GROUPS, "--timeout", "40"]).await?;
+    // Each run has a room of its own, which its first connection creates.
+    let room = format!("{sdk:?}-{scenarios}").to_lowercase();
+    let output = sdk.run(fixture, script, &["--room", &room, "--timeout", "40"]).await?;
     let expected = format!("{scenarios} passed, 0 failed");
     ensure!(output.lines().last() == Some(&expected), "{script} must end with `{expected}`:\n{output}");
     // Writing directly bypasses the capture of a passing test's output.
