@@ -110,7 +110,8 @@ fn service(service: &Service) -> String {
 }
 
 fn unary<'a>(methods: impl IntoIterator<Item = &'a Method>) -> String {
-    let unary = methods.into_iter().filter(|method| !matches!(method.kind.as_str(), "STREAM" | "SESSION" | "CALL_STREAM"));
+    let unary =
+        methods.into_iter().filter(|method| !matches!(method.kind.as_str(), "STREAM" | "SESSION" | "CALL_STREAM"));
     lines(unary, |method| signature(method) + ";")
 }
 
