@@ -32,6 +32,7 @@ async fn guides_work_with_curl_and_bad_input_and_strangers_are_refused() {
         guide::requests_of_the_served_guide_work(cluster).await.context("the served guide")?;
         bad_input::is_refused_with_its_limit(cluster).await.context("bad input")?;
         bad_input::unusual_input_is_kept_exactly(cluster).await.context("unusual input")?;
+        bad_input::other_requests_overtake_slow_expressions(cluster).await.context("slow expressions")?;
         access::operator_decides_who_creates_and_reads(cluster).await.context("settings")?;
         access::deletion_ends_tokens_and_waits(cluster).await.context("deletion")?;
         storage::native_clients_share_state_and_messages(cluster).await.context("native clients")?;

@@ -1,8 +1,9 @@
 //! Requests that are wrong, too large or merely unusual.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use conclave_tests::cluster::Cluster;
 use serde_json::{Value, json};
+use tokio::task::JoinSet;
 
 use super::client::{Member, create, refused, text};
 
@@ -42,6 +43,27 @@ pub async fn is_refused_with_its_limit(cluster: &Cluster) -> Result<()> {
         ensure!(preflight.status == 204 && preflight.headers["access-control-allow-origin"] == "*", "{preflight:?}");
     }
     admin.expect("[state._shared.map(key, key), size(agents)]", json!([["_dashboard"], 0])).await
+}
+
+/// Checks the order of the answers, which does not depend on the machine's speed.
+pub async fn other_requests_overtake_slow_expressions(cluster: &Cluster) -> Result<()> {
+    const SLOW_REQUESTS: usize = 60;
+    let busy = Member::create_room(&cluster.address()).await?;
+    let quiet = Member::create_room(&cluster.address()).await?;
+    let body = json!({"expr": "[0,1,2,3,4,5,6,7,8,9].all(x,".repeat(9) + "x>=0" + &")".repeat(9)});
+    let mut slow = JoinSet::new();
+    for _ in 0..SLOW_REQUESTS {
+        let (busy, body) = (busy.clone(), body.clone());
+        slow.spawn(async move { busy.send("POST", "/eval", body).await });
+    }
+    refused(slow.join_next().await.context("no request")???, 400, "1000000 steps")?;
+    for room in [&quiet, &busy] {
+        room.invoke("_set_state", json!({"key": "k", "value": 1})).await?;
+        room.expect("state._shared.k", json!(1)).await?;
+    }
+    while slow.try_join_next().is_some() {}
+    ensure!(!slow.is_empty(), "the other requests waited for all slow expressions");
+    Ok(())
 }
 
 pub async fn unusual_input_is_kept_exactly(cluster: &Cluster) -> Result<()> {
