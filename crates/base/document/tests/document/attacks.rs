@@ -5,6 +5,7 @@ use conclave_document::{UpdateError, admit, validate};
 use conclave_types::limits::MAX_UPDATE_BYTES;
 use conclave_types::{AddedClocks, RequiredClock, UpdateClocks, YjsClient};
 use proptest::prelude::*;
+use proptest::test_runner::TestRunner;
 
 /// Encodes an update that has one block and no deletions. The block belongs to Yjs client 1, starts at clock 0, and
 /// goes into the root type `t`.
@@ -193,23 +194,36 @@ fn each_utf16_unit_of_a_string_advances_the_yjs_clock_by_one() {
     assert_eq!(validate(&update).map(|clocks| clocks.added[0].to), Ok(5));
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig { cases: 20_000, ..ProptestConfig::default() })]
+/// Returns a runner for random bytes. Few such inputs are valid, so `PROPTEST_CASES` must not lower their number, as it
+/// would in `proptest!`.
+pub fn runner_with_many_cases() -> TestRunner {
+    TestRunner::new(ProptestConfig { cases: 20_000, failure_persistence: None, ..ProptestConfig::default() })
+}
 
-    #[test]
-    fn random_bytes_do_not_crash_the_parsers(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
+/// Real updates consist mostly of small numbers. Random input made of small numbers therefore gets further through the
+/// parser than arbitrary bytes do.
+pub fn plausible_bytes() -> impl Strategy<Value = Vec<u8>> {
+    let byte = prop_oneof![0_u8..12, Just(0x84), Just(0x44), Just(0x24), Just(0xc4), Just(0x87), 116_u8..128];
+    proptest::collection::vec(byte, 0..48)
+}
+
+#[test]
+fn random_bytes_do_not_crash_the_parsers() {
+    let result = runner_with_many_cases().run(&proptest::collection::vec(any::<u8>(), 0..64), |bytes| {
         let _ = admit(&bytes);
         let _ = conclave_document::decode_state_vector(&bytes);
-    }
+        Ok(())
+    });
+    result.expect("no parser panics");
+}
 
-    /// Real updates consist mostly of small numbers. Random input made of small numbers therefore gets further through
-    /// the parser than arbitrary bytes do.
-    #[test]
-    fn validate_and_admit_report_the_same_clocks_for_random_input(
-        bytes in proptest::collection::vec(prop_oneof![0_u8..12, Just(0x84), Just(0x44), Just(0x24), Just(0xc4), Just(0x87), 116_u8..128], 0..48),
-    ) {
+#[test]
+fn validate_and_admit_report_the_same_clocks_for_random_input() {
+    let result = runner_with_many_cases().run(&plausible_bytes(), |bytes| {
         if let (Ok(clocks), Ok(admitted)) = (validate(&bytes), admit(&bytes)) {
             prop_assert_eq!(clocks, admitted);
         }
-    }
+        Ok(())
+    });
+    result.expect("the clocks are equal");
 }

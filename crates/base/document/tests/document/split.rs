@@ -7,6 +7,7 @@ use conclave_types::{Clocks, Fit, YjsClient};
 use proptest::prelude::*;
 use yrs::{Any, Array, Map, MapPrelim, ReadTxn, StateVector, Text, Transact, WriteTxn};
 
+use crate::attacks::{plausible_bytes, runner_with_many_cases};
 use crate::author::{Author, GcMode, Random, Server, session};
 use crate::convergence::{clocks_of, deleted, gc_mode, shown};
 use crate::mutation::mutate;
@@ -192,16 +193,13 @@ proptest! {
     }
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig { cases: 20_000, ..ProptestConfig::default() })]
-
-    #[test]
-    fn random_input_is_split_into_valid_parts_or_rejected(
-        bytes in proptest::collection::vec(prop_oneof![0_u8..12, Just(0x84), Just(0x44), Just(0x24), Just(0xc4), Just(0x87), 116_u8..128], 0..48),
-        max in 0_usize..48,
-    ) {
+#[test]
+fn random_input_is_split_into_valid_parts_or_rejected() {
+    let result = runner_with_many_cases().run(&(plausible_bytes(), 0_usize..48), |(bytes, max)| {
         assert_parts_valid_and_causally_ordered(&Bytes::from(bytes), max);
-    }
+        Ok(())
+    });
+    result.expect("all parts are valid");
 }
 
 /// Splits `update` and asserts that:
