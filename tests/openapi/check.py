@@ -1,6 +1,7 @@
 """Checks a gateway's HTTP API with requests that schemathesis generates from its OpenAPI document.
 
-The suite `http_api` runs this on a cluster of its own. The argument is the number of requests per operation and mode.
+The suite `http_api` runs this on a cluster of its own.
+The two arguments are the numbers of valid and of invalid requests per operation.
 Every run generates the same requests.
 """
 
@@ -20,7 +21,7 @@ from schemathesis.specs.openapi.checks import (
 )
 
 ADDRESS = os.environ["CONCLAVE_ADDRESS"]
-EXAMPLES = int(sys.argv[1]) if len(sys.argv) > 1 else 4
+VALID_EXAMPLES, INVALID_EXAMPLES = map(int, sys.argv[1:])
 CHECKS = [not_a_server_error, status_code_conformance, content_type_conformance, response_schema_conformance]
 # The names of existing resources. With generated names alone, hardly any request would get past a 404.
 NAMES = {"project": "default", "queue": "jobs", "path": "notes", "key": "count", "secret": "password", "item": "1"}
@@ -91,7 +92,7 @@ def send(case):
 
 def check(operation, mode, room):
     @settings(
-        max_examples=EXAMPLES,
+        max_examples=VALID_EXAMPLES if mode == schemathesis.GenerationMode.POSITIVE else INVALID_EXAMPLES,
         derandomize=True,
         deadline=None,
         phases=[Phase.generate],

@@ -19,6 +19,7 @@ pub mod process;
 pub mod progress;
 pub mod raw;
 pub mod receipts;
+pub mod scale;
 pub mod shared_document;
 pub mod site;
 pub mod status;

@@ -13,6 +13,12 @@ use anyhow::{Context, Result, ensure};
 use flate2::read::GzDecoder;
 use serde::{Deserialize, Serialize};
 
+use crate::scale::small_or_full;
+
+/// Maximum length of a recorded trace of one author in the small form. A test that kills a leader halfway needs the
+/// second half to last until the kill has happened.
+const SMALL_FORM_EDITS: usize = 80_000;
+
 /// One edit: a position, the number of characters to delete there, and the text to insert. Positions count characters;
 /// traces are ASCII.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -110,8 +116,17 @@ pub fn load(name: &str, stand_in_edits: usize) -> Result<Trace> {
         eprintln!("CONCLAVE_TRACES is not set: a generated trace of {stand_in_edits} edits stands in for {name}");
         return Ok(generate(0x5eed, stand_in_edits));
     };
-    let trace: Trace = serde_json::from_str(&read(&path)?)?;
+    let mut trace: Trace = serde_json::from_str(&read(&path)?)?;
     ensure!(trace.end.is_ascii(), "positions count characters; this test takes ASCII traces only");
+    let limit = small_or_full(SMALL_FORM_EDITS, usize::MAX);
+    if trace.transactions.len() > limit {
+        trace.transactions.truncate(limit);
+        let mut text = Text::default();
+        for patch in trace.transactions.iter().flat_map(|transaction| &transaction.patches) {
+            text.apply(patch)?;
+        }
+        text.as_str().clone_into(&mut trace.end);
+    }
     Ok(trace)
 }
 

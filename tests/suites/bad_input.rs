@@ -21,13 +21,14 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use conclave_tests::cluster::{Cluster, STABLE_LEADERS};
+use conclave_tests::scale::small_or_full;
 
 use bystander::Bystander;
 use companion::Companions;
 use place::{AUDIENCE, Fixture};
 
-/// Timeout of one case. The slowest case sends 8,000 updates, and the server checks each against the document before
-/// refusing it.
+/// Timeout of one case. The slowest case sends thousands of updates, and the server checks each against the document
+/// before refusing it.
 const CASE_WITHIN: Duration = Duration::from_secs(60);
 const ALL_WITHIN: Duration = Duration::from_secs(300);
 
@@ -80,6 +81,13 @@ async fn run() -> Result<()> {
         bail!("{count} of {ran} cases failed:\n{list}\n{}", cluster.last_lines(20));
     }
     Ok(())
+}
+
+/// Limits the rate of a well-behaved client in the small form, which leaves the CPU to the cases.
+async fn pace() {
+    if let Some(pause) = small_or_full(Some(Duration::from_millis(20)), None) {
+        tokio::time::sleep(pause).await;
+    }
 }
 
 fn note(failures: &mut Vec<String>, name: &str, result: Result<Result<()>, tokio::time::error::Elapsed>) {

@@ -17,6 +17,7 @@ use conclave_tests::cluster::Cluster;
 use conclave_tests::editor::holds;
 use conclave_tests::fixture::with_cluster;
 use conclave_tests::member::{Complete, Member, name_of};
+use conclave_tests::scale::small_or_full;
 use conclave_types::YjsClient;
 use conclave_workload::news::{Assembly, ROOT, root_text_from_json};
 use conclave_workload::patience::eventually;
@@ -24,14 +25,19 @@ use tokio::sync::{Mutex, mpsc, watch};
 use tokio::time::Instant;
 
 const MEMBERS: usize = 20;
-/// Time for which the simulated room members keep performing random actions.
-const LIVELY_FOR: Duration = Duration::from_secs(60);
+/// Time for which the watcher tries to resume a broken stream.
+const RECONNECT_FOR: Duration = Duration::from_secs(60);
 const SEED: u64 = 0xc0ac;
 /// Lease that keeps a participant listed in the room. The value is the shortest lease that a participant may request.
 const LEASE: Duration = Duration::from_secs(5);
 /// Extra time allowed for a participant to disappear after its lease ends, because the test only polls the participant
 /// list.
 const LEASE_SLACK: Duration = Duration::from_secs(2);
+
+/// Returns the time for which the members keep performing random actions.
+fn lively_for() -> Duration {
+    Duration::from_secs(small_or_full(12, 60))
+}
 
 /// Reads the room's stored messages, by revision.
 async fn log(client: &Client, room: &str) -> Result<BTreeMap<u64, bytes::Bytes>> {
@@ -74,7 +80,7 @@ async fn present(client: &Client, room: &str) -> Result<Vec<String>> {
 /// Watches the whole room from its first revision to its final state, and checks that events arrive in revision order.
 async fn watch(client: Client, room: &str, mut complete: watch::Receiver<Option<Complete>>) -> Result<Watched> {
     let request = WatchRoomRequest { name: format!("rooms/{room}"), ..Default::default() };
-    let mut stream = client.watch_room(request).await?.reconnecting(LIVELY_FOR);
+    let mut stream = client.watch_room(request).await?.reconnecting(RECONNECT_FOR);
     let (mut replica, mut assembly) = (Replica::new(YjsClient(1)), Assembly::default());
     let (mut messages, mut last) = (BTreeMap::new(), 0);
     loop {
@@ -121,11 +127,11 @@ struct Watched {
 
 /// Kills the room's leader after a third of the run, and restarts it halfway through.
 async fn kill_and_restart_leader(cluster: Arc<Mutex<Cluster>>, room: &str, until: Instant) -> Result<()> {
-    tokio::time::sleep_until(until - LIVELY_FOR * 2 / 3).await;
+    tokio::time::sleep_until(until - lively_for() * 2 / 3).await;
     let leader = cluster.lock().await.leader_of(room).await?;
     cluster.lock().await.kill_host(leader)?;
     eprintln!("host {leader} killed");
-    tokio::time::sleep_until(until - LIVELY_FOR / 2).await;
+    tokio::time::sleep_until(until - lively_for() / 2).await;
     cluster.lock().await.start_host(leader)
 }
 
@@ -139,7 +145,7 @@ async fn twenty_active_members_converge_after_a_leader_kill() {
             let client = Client::connect(&cluster.lock().await.address(), &token).await?;
             members.push(Member::new(index, MEMBERS, "lively", client, SEED));
         }
-        let until = Instant::now() + LIVELY_FOR;
+        let until = Instant::now() + lively_for();
         let (stopped, mut stops) = mpsc::channel(MEMBERS);
         let (complete, completed) = watch::channel(None);
         let living: Vec<_> = members

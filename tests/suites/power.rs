@@ -12,14 +12,14 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use conclave_tests::evidence::{Evidence, FAILOVER_WITHIN, size};
 use conclave_tests::ledger::Ledger;
+use conclave_tests::scale::small_or_full;
 use conclave_tests::site::{Clocks, Disks, IMAGE_MIB, Layout, Site, Wires, enclosed};
 use conclave_workload::checks::{Demand, verify_history};
 use conclave_workload::dice::{Dice, choose_and_print_seed};
 use conclave_workload::load::{Load, Workload};
+use conclave_workload::patience::eventually;
 
-/// Number of power cuts in `cargo xtask test`. Each kind of cut (one host, a majority, all hosts) occurs three times.
-/// A long run for a test report uses 100 cuts.
-const CUTS: u64 = 9;
+/// Environment variable with the number of power cuts. Three cuts include each of the [`KINDS`] once.
 const CUTS_VARIABLE: &str = "CONCLAVE_POWER_CUTS";
 const HOSTS: usize = 3;
 const SHARDS: u16 = 4;
@@ -32,6 +32,8 @@ const CHECKED_ROOMS: usize = 2;
 /// Minimum number of operations of each kind that the workload must complete per power cut. With fewer operations, the
 /// final check of the recorded history would have too little to verify.
 const OPERATIONS_A_CUT: u64 = 2;
+/// Number of operations of each kind that a run waits for, so that a short run also has the rare events.
+const FEWEST_OPERATIONS: u64 = 100;
 /// Number of power cuts per required large item. On average, the workload must send at least one item of 1 KiB or more
 /// for every this many cuts.
 const CUTS_A_LARGE_ITEM: u64 = 2;
@@ -60,7 +62,7 @@ const LAYOUT: Layout = Layout {
 
 #[test]
 fn power_cuts_lose_no_acknowledged_write() {
-    let cuts = size(CUTS_VARIABLE, CUTS);
+    let cuts = size(CUTS_VARIABLE, small_or_full(3, 9));
     let within = START_WITHIN + CUT_WITHIN * cuts as u32;
     enclosed(&LAYOUT.needs(), within, || run(cuts));
 }
@@ -114,6 +116,13 @@ async fn run_power_cut_rounds(site: &mut Site, cuts: u64, seed: u64) -> Result<(
     }
     let account = ledger.close().await?;
     evidence.fact("writes and reads", &account);
+    let recorder = workload.recorder();
+    eventually("enough operations", || async {
+        let missing = Demand::new(FEWEST_OPERATIONS).describe_operation_count_shortfalls(&recorder.tally());
+        ensure!(missing.is_empty(), "{missing:?}");
+        Ok(())
+    })
+    .await?;
     let history = workload.finish().await?;
     let verdict = verify_history(&history, &Demand::new(cuts * OPERATIONS_A_CUT).large_items(cuts / CUTS_A_LARGE_ITEM));
     let tally = verdict.settle("power", &history, &std::env::temp_dir())?;

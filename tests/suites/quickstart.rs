@@ -18,6 +18,7 @@ use conclave_tests::checkout;
 use conclave_tests::claims::within;
 use conclave_tests::cluster::{CLUSTER_TOKEN, Cluster, NodeConfig, binary, free_address};
 use conclave_tests::node::report_skipped;
+use conclave_tests::scale::small_or_full;
 use conclave_workload::patience::eventually;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -257,7 +258,8 @@ async fn the_quick_start_works_with_the_packaged_binary() -> Result<()> {
     held.sort();
     ensure!(held == ["LICENSE", "README.md", "conclave"], "the archive holds {held:?}");
     let program = unpacked.join("conclave");
-    within(run_commands_of_docs_page("docs/quickstart.md", &program)).await?;
+    // The README has the first commands of the quick start.
+    within(run_commands_of_docs_page(small_or_full("README.md", "docs/quickstart.md"), &program)).await?;
 
     let root = folder.path().join("root");
     let mut dpkg = Command::new("dpkg-deb");

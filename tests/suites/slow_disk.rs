@@ -8,6 +8,7 @@ use conclave_client::Client;
 use conclave_proto::v1::{NewItem, SendItemsRequest};
 use conclave_tests::cluster::{Cluster, STABLE_LEADERS};
 use conclave_tests::faults::run_with_fault_injection;
+use conclave_tests::scale::small_or_full;
 use conclave_tests::site::Layout;
 use conclave_tests::status;
 use tokio::time::Instant;
@@ -15,8 +16,6 @@ use tokio::time::Instant;
 const ROOM: &str = "slow";
 /// Delay added to each log sync. It exceeds the election timeout.
 const SLOWER_MS: u64 = 1_200;
-/// Time for which the disks of all hosts are slow.
-const SLOW_FOR: Duration = Duration::from_secs(15);
 const REPLICATED_WITHIN: Duration = Duration::from_secs(60);
 const CLIENTS: usize = 4;
 const ITEM_BYTES: usize = 64 << 10;
@@ -34,7 +33,7 @@ fn slow_disks_cause_no_election_and_no_failed_send() {
         site.wait_until_replicated(REPLICATED_WITHIN).await?;
         let before = terms(site.cluster()).await?;
         std::fs::write(&switch, "")?;
-        let until = Instant::now() + SLOW_FOR;
+        let until = Instant::now() + Duration::from_secs(small_or_full(6, 15));
         let sent = futures::future::try_join_all((0..CLIENTS).map(|_| send(&client, until))).await?;
         std::fs::remove_file(&switch)?;
         ensure!(sent.iter().all(|sent| *sent > 0), "{sent:?} batches were sent by each client");

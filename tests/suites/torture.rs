@@ -6,13 +6,14 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use conclave_tests::evidence::size;
+use conclave_tests::scale::small_or_full;
 use conclave_tests::site::{Layout, enclosed};
 use conclave_tests::torture::{self, Options};
 use conclave_workload::dice::choose_and_print_seed;
 
-/// Environment variable with the run's duration in seconds. Default: [`DEFAULT_SECONDS`].
+/// Environment variable with the run's duration in seconds.
 const SECONDS: &str = "CONCLAVE_TORTURE_SECONDS";
-const DEFAULT_SECONDS: u64 = 60;
 /// Environment variable that names the file for the summary.
 const REPORT: &str = "CONCLAVE_REPORT";
 /// Duration of the torture run that injects only process faults. That run needs no privileges, because it has no disk,
@@ -30,7 +31,7 @@ fn options(lasts: Duration, layout: Layout) -> Options {
 
 #[test]
 fn random_faults_of_all_kinds_lose_no_acknowledged_write() {
-    let seconds = std::env::var(SECONDS).ok().and_then(|seconds| seconds.parse().ok()).unwrap_or(DEFAULT_SECONDS);
+    let seconds = size(SECONDS, small_or_full(20, 60));
     let lasts = Duration::from_secs(seconds);
     let layout = Layout::full(HOSTS, SHARDS);
     enclosed(&layout.needs(), lasts + EXTRA_TIME, || torture::run(options(lasts, layout)));

@@ -61,6 +61,7 @@ async fn send_items_until_stopped(session: Session, mut stopped: oneshot::Receiv
         let send = SendItemsRequest { parent: QUEUE.into(), items, ..Default::default() };
         let reply = session.send_items(send).await.with_context(|| format!("item {sent}"))?;
         ensure!(reply.first_item == sent, "item {} instead of {sent}", reply.first_item);
+        super::pace().await;
     }
     Ok((session, sent))
 }

@@ -93,6 +93,7 @@ async fn write_until_stopped(
         pushed.await.with_context(|| format!("letter {count}"))?;
         posted.await.with_context(|| format!("message {count}"))?;
         count += 1;
+        super::pace().await;
     }
     wrote.send_replace(Some(count));
     Ok((session, wrote))

@@ -13,6 +13,7 @@ use std::time::Duration;
 use anyhow::{Context, Error, Result, ensure};
 use conclave_document::MAX_NESTED_TYPES;
 use conclave_proto::v1::DescribeDocumentRequest;
+use conclave_tests::scale::small_or_full;
 use conclave_types::limits::{MAX_UPDATE_BYTES, MAX_UPDATE_CLIENTS};
 use conclave_workload::dice::choose_and_print_seed;
 use serde_json::json;
@@ -21,9 +22,8 @@ use tokio::time::{Instant, timeout};
 use crate::editors::scene::{Fixture, ROOM, name_of, play};
 
 const PROGRAM: &str = include_str!("../../editors/histories.mjs");
-/// Environment variable with the test's duration in seconds. Default: [`DEFAULT_SECONDS`].
+/// Environment variable with the test's duration in seconds. At least one history runs to its end.
 const SECONDS: &str = "CONCLAVE_HISTORIES_SECONDS";
-const DEFAULT_SECONDS: u64 = 10;
 
 /// Numbers of editors and steps in a newly generated random editing history. If a history fails, the test reduces it to
 /// a smaller one. With this many steps, each action in `histories.mjs` occurs at least once.
@@ -129,7 +129,8 @@ async fn smallest(mut failing: History, mut failure: Error, scene: &Fixture) -> 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn document_copies_are_equal_after_random_editing_histories() {
-    let seconds = env::var(SECONDS).ok().and_then(|seconds| seconds.parse().ok()).unwrap_or(DEFAULT_SECONDS);
+    let seconds =
+        env::var(SECONDS).ok().and_then(|seconds| seconds.parse().ok()).unwrap_or_else(|| small_or_full(1, 10));
     let mut left = Duration::from_secs(seconds);
     let mut seed = choose_and_print_seed("histories") as u32;
     while !left.is_zero() {

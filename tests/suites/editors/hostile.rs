@@ -5,6 +5,7 @@ use anyhow::{Result, ensure};
 use conclave_document::Replica;
 use conclave_proto::v1::PushUpdateRequest;
 use conclave_tests::node::{Editor, Protocol, State};
+use conclave_tests::scale::small_or_full;
 use conclave_types::YjsClient;
 use conclave_types::limits::{MAX_DOCUMENT_BYTES, MAX_UPDATE_BYTES, UPDATE_PART_BYTES};
 
@@ -18,7 +19,6 @@ const FILLING_BYTES: usize = UPDATE_PART_BYTES - 64;
 /// Number of bytes sent to an editor that does not read: more than the buffers between two processes hold.
 const UNREAD_BYTES: usize = 16 << 20;
 const PASTE_BYTES: usize = 256 << 10;
-const FLOOD: u32 = 20_000;
 
 async fn two_editors(scene: &Fixture, protocol: Protocol, document: &str) -> Result<[Editor; 2]> {
     Ok([scene.editor(protocol, document).await?, scene.editor(protocol, document).await?])
@@ -120,10 +120,11 @@ async fn after_an_awareness_flood_other_editors_see_the_newest_state() {
             let document = format!("notes/flood-{}", protocol.name());
             let [mut ada, mut bob] = two_editors(scene, protocol, &document).await?;
             let ada_is = ada.read().await?.client;
-            ada.flood(FLOOD).await?;
+            let updates: u32 = small_or_full(5_000, 20_000);
+            ada.flood(updates).await?;
             ada.append("typed behind it").await?;
             let has_all = |state: &State| {
-                let newest = state.awareness_of(ada_is).is_some_and(|shown| shown["time"] == FLOOD);
+                let newest = state.awareness_of(ada_is).is_some_and(|shown| shown["time"] == updates);
                 newest && state.text == "typed behind it"
             };
             bob.until("the newest, and the text", has_all).await?;

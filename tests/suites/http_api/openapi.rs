@@ -6,7 +6,9 @@ use std::time::Duration;
 use anyhow::{Context, anyhow, ensure};
 use conclave_tests::checkout;
 use conclave_tests::cluster::CLUSTER_TOKEN;
+use conclave_tests::evidence::size;
 use conclave_tests::node::{report_skipped, test_name};
+use conclave_tests::scale::small_or_full;
 use conclave_tests::site::{Need, enclosed};
 use conclave_tests::web::Web;
 use conclave_workload::patience::eventually;
@@ -15,7 +17,7 @@ use tokio::process::Command;
 
 /// Variable that names the folder in which `cargo xtask test` has installed schemathesis.
 const PACKAGES: &str = "CONCLAVE_OPENAPI";
-/// Variable that sets the number of generated requests per operation.
+/// Variable that sets the numbers of valid and of invalid requests per operation.
 const EXAMPLES: &str = "CONCLAVE_OPENAPI_EXAMPLES";
 
 #[test]
@@ -45,7 +47,9 @@ fn schemathesis_finds_no_server_error_and_no_answer_outside_the_document() {
         eventually("a gateway that knows the key", || operator.get("/v1/projects")).await?;
 
         let mut command = Command::new(python);
-        command.arg("-B").arg(checkout::root().join("tests/openapi/check.py")).args(std::env::var_os(EXAMPLES));
+        command.arg("-B").arg(checkout::root().join("tests/openapi/check.py"));
+        let examples = [size(EXAMPLES, 4), size(EXAMPLES, small_or_full(1, 4))];
+        command.args(examples.map(|count| count.to_string()));
         command.env_clear().envs([("CONCLAVE_ADDRESS", &*address), ("CONCLAVE_TOKEN", &token), ("OPERATOR_KEY", key)]);
         let output = command.current_dir(cluster.folder()).kill_on_drop(true).output().await?;
         eprintln!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));

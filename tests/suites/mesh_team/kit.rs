@@ -7,12 +7,14 @@ use anyhow::{Context, Result, ensure};
 use conclave_tests::checkout;
 use conclave_tests::mesh::create_account_key;
 use conclave_tests::node::report_skipped;
+use conclave_tests::scale::small_or_full;
 use futures::future::try_join_all;
 
 use crate::mesh_team::packages::{describe, find_python, isolated_command};
 use crate::mesh_team::{DEFAULT_CLAIM_TTL, print_result, with_cluster};
 
-/// Values for the kit's flag `--protocol`: the newest MCP version, and the version that Codex uses.
+/// Values for the kit's flag `--protocol`: the newest MCP version, and the version that Codex uses. The small form
+/// takes only the first; the scenarios about old clients choose the second by themselves.
 const PROTOCOLS: [&str; 2] = ["auto", "2025-06-18"];
 /// Last output line of the acceptance kit (an external test program) if all its scenarios pass. A skipped scenario does
 /// not count as passed.
@@ -21,8 +23,8 @@ const ALL_PASSED: &str = "56 passed, 0 failed";
 const PRINTED_LINES: usize = 3;
 
 #[tokio::test]
-async fn external_mcp_tests_pass_with_the_newest_mcp_version_and_with_version_2025_06_18() {
-    let test = "external_mcp_tests_pass_with_the_newest_mcp_version_and_with_version_2025_06_18";
+async fn external_mcp_tests_pass_on_three_hosts() {
+    let test = "external_mcp_tests_pass_on_three_hosts";
     let kit = checkout::root().join("tests/acceptance/mcp/run.py");
     let python = match find_python() {
         Ok(found) => found,
@@ -31,9 +33,10 @@ async fn external_mcp_tests_pass_with_the_newest_mcp_version_and_with_version_20
     with_cluster(4, DEFAULT_CLAIM_TTL, async |cluster| {
         let keys = [create_account_key(cluster, "first").await, create_account_key(cluster, "second").await];
         let url = format!("{}/mcp", cluster.address());
-        let outputs = try_join_all(PROTOCOLS.map(|protocol| run(&python, &kit, &url, &keys, protocol))).await?;
+        let protocols = &PROTOCOLS[..small_or_full(1, PROTOCOLS.len())];
+        let outputs = try_join_all(protocols.iter().map(|protocol| run(&python, &kit, &url, &keys, protocol))).await?;
         let mut failures = Vec::new();
-        for (protocol, output) in PROTOCOLS.iter().zip(outputs) {
+        for (protocol, output) in protocols.iter().zip(outputs) {
             let text = String::from_utf8_lossy(&output.stdout);
             let lines: Vec<&str> = text.lines().collect();
             for line in &lines[lines.len().saturating_sub(PRINTED_LINES)..] {

@@ -7,7 +7,7 @@ use conclave_fuzz::supervisor::{self, Plan, Tally};
 use conclave_fuzz::worker::Length;
 use conclave_fuzz::{report, target};
 
-/// Number of inputs for each fuzz target in a normal test run; each target takes a few seconds. Every run on every
+/// Number of inputs for each fuzz target with `CONCLAVE_FULL`; each target takes a few seconds. Every run on every
 /// machine uses the same inputs, so a new failure is caused by a code change and not by chance.
 const INPUTS: [(&str, u64); 7] = [
     ("update", 2_000),
@@ -18,6 +18,8 @@ const INPUTS: [(&str, u64); 7] = [
     ("frame", 50_000),
     ("log", 50_000),
 ];
+/// Divisor of [`INPUTS`] without `CONCLAVE_FULL`. The seed inputs and the regressions always run.
+const SMALL_FORM_DIVISOR: u64 = 5;
 /// Time limit for one input, with a margin for a busy machine.
 const PATIENCE: Duration = Duration::from_secs(30);
 
@@ -43,9 +45,10 @@ fn no_fuzz_input_crashes_or_violates_an_invariant() {
         length: Length::Inputs(0),
         patience: PATIENCE,
     };
+    let divisor = if std::env::var_os("CONCLAVE_FULL").is_some() { 1 } else { SMALL_FORM_DIVISOR };
     let mut tallies: Vec<Tally> = Vec::new();
     for (name, inputs) in INPUTS.into_iter().filter(|(name, _)| targets.contains(name)) {
-        plan.length = share.unwrap_or(Length::Inputs(inputs));
+        plan.length = share.unwrap_or(Length::Inputs(inputs / divisor));
         let tally = supervisor::run(&plan, name).expect("workers run");
         let progress = tally.progress;
         eprintln!("{name}: {} inputs, {} passed, {} findings", progress.inputs, progress.passed, tally.findings.len());

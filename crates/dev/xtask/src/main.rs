@@ -28,6 +28,7 @@ mod programs;
 mod quick_build;
 mod released;
 mod reports;
+mod scale;
 mod setup;
 mod simulation;
 mod sizes;
@@ -99,6 +100,7 @@ Benchmarks, packages and tools:
   released [VERSION]    build an optimised binary of that release for benchmarks; the default is 0.1.0
   setup                 install the tools for building, checking and testing; other tasks install what they need
 
+CONCLAVE_FULL=1 makes `test` run the full form of each test: more cases, seeds, faults and versions.
 CONCLAVE_BIN names a binary for `bench` and `kube` to use instead of a new build.
 CARGO_TARGET_DIR sets the build directory; the default is ${XDG_CACHE_HOME:-~/.cache}/conclave/target.
 ";

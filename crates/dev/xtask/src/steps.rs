@@ -8,12 +8,15 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 
 use crate::bounded::{self, End};
+use crate::scale::small_or_full;
 use crate::tally::Tally;
 use durations::Durations;
 
 /// Time limit for all steps. It is below CI's limit of 90 minutes, so that a run that takes too long still prints its
 /// results.
 const RUN_LIMIT: Duration = Duration::from_secs(87 * 60);
+/// Time limit for the full form, which CI does not run.
+const FULL_RUN_LIMIT: Duration = Duration::from_secs(180 * 60);
 
 /// The meaning of a skipped test for the result of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,7 +45,8 @@ pub struct Steps {
 impl Steps {
     pub fn start(skips: Skips) -> Steps {
         let now = Instant::now();
-        let (deadline, durations) = (now + RUN_LIMIT, Durations::starting_at(now));
+        let deadline = now + small_or_full(RUN_LIMIT, FULL_RUN_LIMIT);
+        let durations = Durations::starting_at(now);
         Steps { prefix: "", deadline, skips, tally: Tally::default(), failures: Vec::new(), durations }
     }
 

@@ -17,9 +17,13 @@ use crate::cargo::{Artifacts, Cargo};
 use crate::programs::{GRPCURL, GRPCURL_VARIABLE};
 use crate::quick_build::{ALL_TESTS, QuickBuild, WITH_FAULTS};
 use crate::released::{self, Release};
+use crate::scale::small_or_full;
 use crate::steps::Steps;
 use crate::tally::Tally;
 use crate::{bounded, checks, clients, packages};
+
+/// Overrides the number of cases of every `proptest!` in the small form. Each run draws new cases.
+const FEW_CASES: (&str, &str) = ("PROPTEST_CASES", "32");
 
 /// Environment variables that tell the suites where their dependencies are.
 type Environment = Vec<(&'static str, OsString)>;
@@ -119,6 +123,7 @@ fn nextest(
     // `#[ignore]` must not hide a test.
     command.args(["--run-ignored=all", "--profile", profile]).args(arguments);
     command.envs(environment.iter().cloned()).env("RUST_BACKTRACE", "1");
+    command.envs(small_or_full(Some(FEW_CASES), None));
     let end = bounded::run(command, steps.time_left(), |line| println!("{line}"))?;
     let report = fs::read_to_string(&path).unwrap_or_default();
     ensure!(!report.is_empty() || !end.is_success(), "cargo-nextest did not write {report_name}");

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use conclave_client::{ClientError, Session, UpdateKind};
 use conclave_document::{Replica, decode_state_vector};
 use conclave_proto::v1::{DescribeDocumentRequest, Document, ErrorReason as Reason, OpenDocumentRequest};
+use conclave_tests::scale::small_or_full;
 use conclave_types::{Clocks, YjsClient};
 use conclave_workload::news::{Assembly, News, ROOT, news};
 use serde_json::Value;
@@ -18,22 +19,18 @@ use crate::bad_input::expected::{invalid_yjs_update, missing_dependencies_error}
 use crate::bad_input::place::{Fixture, ROOM};
 use crate::bad_input::updates;
 
-/// Number of updates with missing dependencies that the test sends. The number is taken from an earlier experiment on
-/// how yrs copes with such updates.
-const ORPHANS: u64 = 8_000;
-const SEEDS: [u64; 4] = [1, 2, 3, 4];
 /// Number of rounds of random edits per seed. Each round uses a new Yjs client id.
 const ROUNDS: u64 = 25;
 const EDITS_OF_A_ROUND: u32 = 40;
 
 pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
     let mut all: Vec<(&'static str, Scenario<'_>)> = vec![
-        ("8,000 updates whose parents are missing", Box::pin(updates_with_missing_dependencies_are_refused(place))),
+        ("many updates whose parents are missing", Box::pin(updates_with_missing_dependencies_are_refused(place))),
         ("a run of 2^31 - 1 elements in seven bytes", Box::pin(huge_garbage_collected_range_is_accepted(place))),
         ("an update that was known", Box::pin(duplicate_update_is_ignored_and_partial_overlap_refused(place))),
         ("an element inside a letter", Box::pin(element_whose_parent_is_a_character_is_accepted(place))),
     ];
-    for seed in SEEDS {
+    for seed in 1..=small_or_full(1, 4) {
         all.push(("updates that were tampered with", Box::pin(tampered(place, seed))));
     }
     all
@@ -45,9 +42,10 @@ async fn updates_with_missing_dependencies_are_refused(place: &Fixture) -> Resul
     let document = "rooms/here/documents/orphans";
     let session = Session::open(&place.client, ROOM).await?;
     session.push_update(push(document, updates::letter(1))).await?;
-    let orphans = (0..ORPHANS).map(|number| updates::orphan(number % 100 + 2, number + 1));
+    let count: u64 = small_or_full(1_000, 8_000);
+    let orphans = (0..count).map(|number| updates::orphan(number % 100 + 2, number + 1));
     let answers = push_all(&session, document, orphans).await;
-    ensure!(answers.len() as u64 == ORPHANS, "{} answers", answers.len());
+    ensure!(answers.len() as u64 == count, "{} answers", answers.len());
     for answer in answers {
         missing_dependencies_error().check(&answer.err().context("an update without its parent was taken")?)?;
     }

@@ -8,33 +8,23 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
+use crate::scale::small_or_full;
 use crate::steps::Steps;
 
-/// Seeds to simulate, for one minute each. The long runs of `cargo xtask sim` use these seeds too. The overlap is
-/// harmless, because other seeds would not find more bugs.
-const SEEDS: &str = "0..12";
-/// Seeds that run twice to check that the simulation is deterministic.
-const SEEDS_TWICE: &str = "50..54";
-/// Number of lease expiries to force while leaders are being killed.
-const EXPIRIES: &str = "2000";
-/// Seeds of the simulation runs in which the cluster grows and replaces its founding hosts. Each seed runs twice, to
-/// check that the run is deterministic.
-const GROWTH_SEEDS: &str = "0..2";
-/// Seeds of the runs that clone a host and reset a disk. Even and odd seeds reset the disk in different ways.
-const COPY_SEEDS: &str = "2..5";
-
-/// Runs the program `sweep` for the seeds [`SEEDS`], the determinism check, and the scenarios with lease expiries,
+/// Runs the program `sweep` for some seeds, the determinism check, and the scenarios with lease expiries,
 /// growth and copied disks. Lowers the calling thread's scheduling priority, and does not restore it.
 pub fn run(sweep: &Path, mut steps: Steps) -> Result<Steps> {
     if let Err(error) = use_only_idle_cpu_time() {
         eprintln!("the simulation runs at normal priority and may slow down the other tests: {error:#}");
     }
     for (name, arguments) in [
-        ("seeds", &["--seeds", SEEDS][..]),
-        ("seeds, each twice", &["--twice", "--seeds", SEEDS_TWICE]),
-        ("leases that end", &["--expiries", EXPIRIES]),
-        ("a cluster that grows", &["--grow", "--twice", "--seeds", GROWTH_SEEDS]),
-        ("a clone and a reset disk", &["--copies", "--seeds", COPY_SEEDS]),
+        // Even seeds send large items, and multiples of four fill disks.
+        ("seeds", &["--seeds", small_or_full("2..5", "0..12")][..]),
+        ("seeds, each twice", &["--twice", "--seeds", small_or_full("50..52", "50..54")]),
+        ("leases that end", &["--expiries", small_or_full("1000", "2000")]),
+        ("a cluster that grows", &["--grow", "--twice", "--seeds", "0..2"]),
+        // Even and odd seeds reset the disk in different ways.
+        ("a clone and a reset disk", &["--copies", "--seeds", "2..5"]),
     ] {
         let mut command = Command::new(sweep);
         command.args(arguments);
