@@ -92,7 +92,13 @@ pub async fn identities_and_scopes_come_from_the_token(scene: &Scene) -> Result<
     let [Toolkit { address: peer, .. }] = listed[..] else { bail!("{listed:?}") };
     let raw = RawClient::connect(&scene.cluster.address()).await?.with_token(token.trim())?;
     let (mut session, _) = raw.attach(Hello { room: ROOM.into(), ..Default::default() }).await?;
-    let as_ada = CallOpen { tool: "run".into(), caller: "ada".into(), identity: "ada".into(), ..Default::default() };
+    let as_ada = CallOpen {
+        tool: "run".into(),
+        caller: "ada".into(),
+        identity: "ada".into(),
+        may_act_for_others: true,
+        ..Default::default()
+    };
     let bare = CallFrame { peer, call: 1, sequence: 1, ..Default::default() };
     let open =
         |name: &str| CallFrame { open: Some(CallOpen { toolkit: name.into(), ..as_ada.clone() }), ..bare.clone() };
@@ -109,7 +115,11 @@ pub async fn identities_and_scopes_come_from_the_token(scene: &Scene) -> Result<
     }
     send(&mut session, vec![open("open")]);
     let call = offer.next().await?;
-    ensure!(call.open.caller == "eve" && call.open.identity == "eve", "{:?}", call.open);
+    ensure!(
+        call.open.caller == "eve" && call.open.identity == "eve" && !call.open.may_act_for_others,
+        "{:?}",
+        call.open
+    );
     send(&mut session, vec![bare; MAX_CALL_BATCH_FRAMES + 1]);
     ensure!(session.refusal().await?.metadata["field"] == "call_batch.frames");
 

@@ -21,7 +21,7 @@ pub struct Claims {
     pub expires: Timestamp,
 }
 
-/// The kind of participant. A role has no effect on permissions.
+/// The kind of participant. A role gives no access to a room, but tools learn whether their caller is a user.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Role {
     #[default]

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::task::{self, Poll};
 
 use bytes::Bytes;
+use conclave_auth::Role;
 use conclave_calls::{Mailbox, Overrun, Router, validate};
 use conclave_proto::methods::{Call, Scope};
 use conclave_proto::v1::server_frame::Body;
@@ -113,6 +114,7 @@ impl CallPort {
         if let Some(open) = &mut frame.open {
             open.caller = self.caller.get_or_insert_with(|| ctx.participant_name(self.session)).clone();
             open.identity = ctx.claims.participant.as_str().to_owned();
+            open.may_act_for_others = ctx.claims.role != Role::User || ctx.claims.rights.admin;
             return scope::check_may_call_toolkit(&ctx.claims, &open.toolkit);
         }
         // A session that has resumed with fewer rights may still close its calls.
