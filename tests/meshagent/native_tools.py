@@ -12,7 +12,7 @@ kit.SCENARIOS.clear()
 
 @scenario("toolkits", "a tool's events arrive before its result")
 async def _(stage):
-    host, bob = await stage.join("host"), await stage.join("bob")
+    host, bob = await stage.join("host"), await stage.join("bob", role="agent")
     events = []
     bob.on("room.tool_call_response_chunk", lambda event: events.append(event["chunk"]))
 

@@ -71,10 +71,21 @@ pub async fn check_identities(fixture: &Fixture) -> Result<()> {
     respond(&mut host, &call, error.clone(), &[]).await?;
     assert_eq!(eve.answer(id).await?.header, error);
 
+    let for_participant = |id: &str| json!({"toolkit": "bank", "tool": "work", "on_behalf_of_id": id});
+    check_error(&eve.request("room.invoke_tool", for_participant(&host.id)).await?, 1001, "on_behalf_of_id")?;
+    let for_herself = for_participant(&eve.id);
+    eve.send("room.invoke_tool", for_herself, &[]).await?;
+    assert_eq!(host.next("room.tool_call.bank").await?.header["on_behalf_of_id"], eve.id);
+
     // The grant `secrets` does not open another participant's secrets over gRPC.
     let client = Client::connect(&fixture.cluster.address(), &fixture.token("eve", all_apis())?).await?;
     let read = client.get_secret(GetSecretRequest { name: format!("{ROOM_PATH}/secrets/meshagent/host//key") }).await;
     assert_eq!(read.unwrap_err().reason, Some(ErrorReason::ScopeMissing));
+
+    let session = Session::open(&client, ROOM_PATH).await?;
+    let call = ToolCall { metadata: for_participant(&host.id).to_string().into(), ..ToolCall::new("bank", "work") };
+    let refusal = session.call_tool(call, CallItem::default()).await.unwrap_err();
+    assert!(refusal.message.contains("on_behalf_of_id"), "{refusal}");
     Ok(())
 }
 

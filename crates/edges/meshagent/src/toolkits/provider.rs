@@ -13,8 +13,9 @@ use crate::content::Content;
 use crate::error::{Code, Error, Result};
 use crate::wire::{self, CALL_ID};
 
-/// Fields of a call's metadata that reach the tool. They are the caller's own claims.
-pub const CONTEXT_FIELDS: [&str; 2] = ["on_behalf_of_id", "caller_context"];
+/// Fields of a call's metadata that reach the tool.
+pub const CONTEXT_FIELDS: [&str; 2] = [ON_BEHALF_OF, "caller_context"];
+const ON_BEHALF_OF: &str = "on_behalf_of_id";
 /// Field of a call's metadata that asks for an item at the start of an output stream, because an SDK waits for that.
 pub const MARK_STREAM: &str = "mark_stream";
 
@@ -36,6 +37,7 @@ pub struct Collection<'a> {
 pub async fn serve(connection: &Connection, call: &mut IncomingCall) -> Result<Content> {
     let IncomingCall { open, input, output } = call;
     let metadata: Value = serde_json::from_slice(&open.metadata).unwrap_or_default();
+    check_on_behalf_of(open, &metadata[ON_BEHALF_OF])?;
     let arguments = if open.input_stream { Content::open() } else { first_input(input).await? };
     let mut collection = Collection { answers: connection.toolkits.answers.expect(), output };
     let delivery = Delivery::new(connection, &open.toolkit, collection.answers.id);
@@ -62,6 +64,15 @@ pub async fn serve(connection: &Connection, call: &mut IncomingCall) -> Result<C
     };
     drop(collection);
     delivery.abort_on_error(result).await
+}
+
+/// Refuses a user who names another participant. This end of the call checks, because the caller need not be an SDK.
+fn check_on_behalf_of(open: &CallOpen, claimed: &Value) -> Result<()> {
+    if open.may_act_for_others || claimed.is_null() || claimed.as_str() == Some(open.caller.as_str()) {
+        return Ok(());
+    }
+    let text = format!("{ON_BEHALF_OF} names another participant: omit it, or use a token with the role agent or tool");
+    Err(Error::new(Code::PermissionDenied, text))
 }
 
 /// Ends a call's output with the content that the tool wrote last.
