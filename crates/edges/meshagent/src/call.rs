@@ -1,14 +1,17 @@
 //! One request of a client, with its streams.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::time::sleep;
 
 use crate::connection::Connection;
 use crate::content::Content;
 use crate::error::{Code, Error, Result, quoted};
+use crate::limits::MAX_INPUT_BYTES;
 use crate::wire::RESPONSE;
 
 /// A request, as its handler gets it.
@@ -43,24 +46,37 @@ pub type Chunk = (Result<Content>, OwnedSemaphorePermit);
 
 /// The items that the client streams to a call. The default has none.
 #[derive(Default)]
-pub struct Input(Option<mpsc::UnboundedReceiver<Chunk>>);
+pub struct Input(Option<(mpsc::UnboundedReceiver<Chunk>, Arc<Semaphore>)>);
 
 impl Input {
-    pub fn channel() -> (mpsc::UnboundedSender<Chunk>, Input) {
+    /// Creates a stream whose items take their shares from `space`.
+    pub fn channel(space: Arc<Semaphore>) -> (mpsc::UnboundedSender<Chunk>, Input) {
         let (tx, rx) = mpsc::unbounded_channel();
-        (tx, Input(Some(rx)))
+        (tx, Input(Some((rx, space))))
     }
 
     /// Returns the next item, or `None` once the client has closed the stream. Fails after the last buffered item if
     /// the connection has ended, so that a partial input never looks complete. Cancel-safe.
     pub async fn next(&mut self) -> Result<Option<Content>> {
-        let Some(chunks) = &mut self.0 else { return Ok(None) };
+        let Some((chunks, _)) = &mut self.0 else { return Ok(None) };
         let content = chunks.recv().await.ok_or_else(Error::disconnected)?.0?;
         if content.is_close() {
             self.0 = None;
             return Ok(None);
         }
         Ok(Some(content))
+    }
+
+    /// Checks after each `interval` whether unread items of this stream hold up the connection, and returns if they do.
+    pub async fn stalled(&self, interval: Duration) -> Error {
+        loop {
+            sleep(interval).await;
+            if self.0.as_ref().is_some_and(|(chunks, space)| !chunks.is_empty() && space.available_permits() == 0) {
+                let text =
+                    format!("the connection has {MAX_INPUT_BYTES} bytes of unread input: let the tool read sooner");
+                return Error::new(Code::OperationFailed, text);
+            }
+        }
     }
 }
 

@@ -41,7 +41,7 @@ impl Inputs {
         if self.open.len() >= 2 * MAX_REQUESTS {
             self.open.retain(|_, stream| !stream.is_closed());
         }
-        let (stream, input) = Input::channel();
+        let (stream, input) = Input::channel(self.space.clone());
         self.open.insert(call_id.to_owned(), stream);
         Ok(input)
     }
@@ -82,7 +82,10 @@ impl Inputs {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use futures::FutureExt;
+    use tokio::time::timeout;
 
     use super::*;
 
@@ -109,6 +112,18 @@ mod tests {
         inputs.deliver(item(Content::empty(), 1)).await;
         drop(inputs);
         assert_eq!([input.next().await, input.next().await], [Ok(Some(Content::empty())), Err(Error::disconnected())]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn unread_stream_is_stalled_only_once_it_holds_up_the_connection() {
+        let interval = Duration::from_secs(1);
+        let mut inputs = Inputs::new();
+        let input = inputs.open("a").unwrap();
+        inputs.deliver(item(Content::empty(), MAX_INPUT_BYTES - 1)).await;
+        assert!(timeout(interval * 10, input.stalled(interval)).await.is_err());
+        let handler = tokio::spawn(async move { input.stalled(interval).await });
+        assert!(timeout(interval * 2, inputs.deliver(item(Content::empty(), 2))).await.is_ok());
+        assert_eq!(handler.await.unwrap().code, Code::OperationFailed);
     }
 
     #[tokio::test]

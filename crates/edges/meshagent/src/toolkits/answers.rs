@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
@@ -18,10 +18,10 @@ use crate::error::{Code, Error, Result};
 
 /// Memory of unread answers at which the server stops reading the socket.
 const MAX_BACKLOG_BYTES: usize = 16 << 20;
-/// Time for which a stalled caller may hold up other calls. It is longer than a failover.
+/// Time without a read after which a caller may no longer hold up other calls. It is longer than a failover.
 const MAX_SHARED_STALL: Duration = Duration::from_secs(5);
 /// Time for which a stalled caller may hold up the socket. The Python SDK waits 30 s for the answer to a ping.
-const MAX_STALL: Duration = Duration::from_secs(25);
+pub const MAX_STALL: Duration = Duration::from_secs(25);
 /// Number of bits in an id. JavaScript represents such numbers exactly.
 const ID_BITS: u32 = 53;
 
@@ -40,7 +40,8 @@ pub struct Answers(Arc<Shared>);
 #[derive(Default)]
 struct Shared {
     table: Mutex<Table>,
-    drained: Notify,
+    /// Notified when a call starts, reads or ends.
+    changed: Notify,
     closed: CancellationToken,
 }
 
@@ -53,6 +54,8 @@ struct Table {
 struct Waiting {
     answers: mpsc::UnboundedSender<(Answer, usize)>,
     backlog_bytes: usize,
+    /// The last time at which the call read an answer or had none to read.
+    kept_up_at: Instant,
     evicted: CancellationToken,
 }
 
@@ -72,7 +75,9 @@ impl Answers {
         let id = Uuid::new_v4().as_u64_pair().1 % (1 << ID_BITS);
         let (tx, answers) = mpsc::unbounded_channel();
         let evicted = CancellationToken::new();
-        self.0.table.lock().calls.insert(id, Waiting { answers: tx, backlog_bytes: 0, evicted: evicted.clone() });
+        let call = Waiting { answers: tx, backlog_bytes: 0, kept_up_at: Instant::now(), evicted: evicted.clone() };
+        self.0.table.lock().calls.insert(id, call);
+        self.0.changed.notify_one();
         Expected { id, evicted, answers, owner: self.clone() }
     }
 
@@ -80,13 +85,10 @@ impl Answers {
     pub async fn deliver(&self, id: u64, answer: Answer, size_bytes: usize) {
         self.queue(id, answer, size_bytes);
         let started = Instant::now();
-        while self.0.table.lock().backlog_bytes > MAX_BACKLOG_BYTES {
-            if timeout(MAX_SHARED_STALL, self.0.drained.notified()).await.is_err() {
-                let mut table = self.0.table.lock();
-                if table.calls.len() > 1 || started.elapsed() >= MAX_STALL {
-                    table.evict_largest();
-                }
-            }
+        loop {
+            let Some(deadline) = self.0.table.lock().evict_stalled(started) else { return };
+            // The next round notices a deadline that has passed.
+            let _ = timeout_at(deadline, self.0.changed.notified()).await;
         }
     }
 
@@ -99,6 +101,9 @@ impl Answers {
     pub fn queue(&self, id: u64, answer: Answer, size_bytes: usize) -> bool {
         let table = &mut *self.0.table.lock();
         let Some(call) = table.calls.get_mut(&id) else { return false };
+        if call.backlog_bytes == 0 {
+            call.kept_up_at = Instant::now();
+        }
         call.backlog_bytes += size_bytes;
         table.backlog_bytes += size_bytes;
         call.answers.send((answer, size_bytes)).is_ok()
@@ -106,11 +111,20 @@ impl Answers {
 }
 
 impl Table {
-    fn evict_largest(&mut self) {
-        let largest = self.calls.iter().max_by_key(|(_, call)| call.backlog_bytes).map(|(id, _)| *id);
-        if let Some(call) = largest.and_then(|id| self.remove(id)) {
-            call.evicted.cancel();
+    /// Ends stalled calls, largest backlog first. Returns the time of the next eviction if the backlog stays too large.
+    fn evict_stalled(&mut self, full_since: Instant) -> Option<Instant> {
+        while self.backlog_bytes > MAX_BACKLOG_BYTES {
+            let (&id, call) = self.calls.iter().max_by_key(|(_, call)| call.backlog_bytes)?;
+            let mut deadline = full_since + MAX_STALL;
+            if self.calls.len() > 1 {
+                deadline = deadline.min(call.kept_up_at + MAX_SHARED_STALL);
+            }
+            if Instant::now() < deadline {
+                return Some(deadline);
+            }
+            self.remove(id)?.evicted.cancel();
         }
+        None
     }
 
     fn remove(&mut self, id: u64) -> Option<Waiting> {
@@ -127,9 +141,11 @@ impl Expected {
             () = self.owner.0.closed.cancelled() => self.answers.try_recv().map_err(|_| Error::disconnected())?,
         };
         let table = &mut *self.owner.0.table.lock();
-        table.calls.get_mut(&self.id).ok_or_else(stalled)?.backlog_bytes -= size_bytes;
+        let call = table.calls.get_mut(&self.id).ok_or_else(stalled)?;
+        call.kept_up_at = Instant::now();
+        call.backlog_bytes -= size_bytes;
         table.backlog_bytes -= size_bytes;
-        self.owner.0.drained.notify_one();
+        self.owner.0.changed.notify_one();
         Ok(answer)
     }
 }
@@ -137,7 +153,7 @@ impl Expected {
 impl Drop for Expected {
     fn drop(&mut self) {
         self.owner.0.table.lock().remove(self.id);
-        self.owner.0.drained.notify_one();
+        self.owner.0.changed.notify_one();
     }
 }
 
@@ -186,6 +202,21 @@ mod tests {
 
         answers.deliver(other.id, chunk(), MAX_BACKLOG_BYTES + 1).await;
         assert_eq!(started.elapsed(), MAX_SHARED_STALL + MAX_STALL);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn reader_that_stopped_earlier_does_not_delay_a_new_call() {
+        let answers = Answers::default();
+        let stopped = answers.expect();
+        let started = Instant::now();
+        let pause = MAX_SHARED_STALL + Duration::from_secs(1);
+        let start_other = async {
+            tokio::time::sleep(pause).await;
+            answers.expect()
+        };
+        let ((), other) = tokio::join!(answers.deliver(stopped.id, chunk(), MAX_BACKLOG_BYTES + 1), start_other);
+        assert_eq!(started.elapsed(), pause);
+        assert!(stopped.evicted.is_cancelled() && !other.evicted.is_cancelled());
     }
 
     #[test]

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
+use super::answers::MAX_STALL;
 use super::provider::{CONTEXT_FIELDS, MARK_STREAM};
 use super::{item, offers};
 use crate::call::{Call, Input, Output};
@@ -88,7 +89,12 @@ async fn write_input(input: &mut Input, mut sender: CallSender, sent: &Notify) -
         if content.is_open() {
             continue;
         }
-        match sender.send(item::encode(content)).await {
+        let written = tokio::select! {
+            biased;
+            written = sender.send(item::encode(content)) => written,
+            error = input.stalled(MAX_STALL) => return Err(error),
+        };
+        match written {
             Ok(()) => sent.notify_one(),
             Err(error) if error.reason == Some(ErrorReason::TooLarge) => return Err(error.into()),
             // The call is over, and its output tells why.
