@@ -1,9 +1,9 @@
 //! Checks messages, presence and logs between MeshAgent's clients and gRPC clients.
 
 use anyhow::{Context, Result};
-use conclave_client::{Session, UpdateKind};
+use conclave_client::{Session, Subscription, UpdateKind};
 use conclave_proto::v1::event::Kind;
-use conclave_proto::v1::{AttachParticipantRequest, NewMessage, SendEphemeralRequest, Subscribe};
+use conclave_proto::v1::{AttachParticipantRequest, Event, NewMessage, SendEphemeralRequest, Subscribe};
 use serde_json::{Value, json};
 
 use super::fixture::{Fixture, ROOM_PATH, with_cluster};
@@ -16,7 +16,7 @@ fn messages_presence_and_logs_reach_the_right_participants() {
         assert_eq!(enable(&mut ann).await?, json!([]));
         sender_is_announced_before_its_message(fixture, &mut ann).await?;
         native_participant_talks_but_cannot_pose_as_another(fixture, &mut ann).await?;
-        logs_reach_only_their_watchers(&mut ann).await?;
+        logs_reach_only_their_watchers(fixture, &mut ann).await?;
         let mut blind = fixture.join_with("blind", json!({"messaging": {"list": false}})).await?;
         assert_eq!(enable(&mut blind).await?, json!([]));
         Ok(())
@@ -35,6 +35,14 @@ async fn next(socket: &mut Socket, kind: &str) -> Result<Value> {
     let header = socket.next("messaging.send").await.with_context(|| kind.to_owned())?.header;
     assert_eq!(header["type"], kind, "{header}");
     Ok(header)
+}
+
+async fn next_event(inbox: &mut Subscription) -> Result<Event> {
+    loop {
+        if let UpdateKind::Events(batch) = inbox.next().await.context("no message")??.kind {
+            return Ok(batch.events()?.remove(0));
+        }
+    }
 }
 
 fn chat(to: &str) -> Value {
@@ -65,11 +73,7 @@ async fn native_participant_talks_but_cannot_pose_as_another(fixture: &Fixture, 
         session.subscribe(Subscribe { resource: format!("{ROOM_PATH}/ephemeral"), ..Default::default() }).await?;
     assert_eq!(next(ann, "participant.enabled").await?["message"]["id"], "native");
     ann.invoke("messaging", "send", chat("native")).await?;
-    let event = loop {
-        if let UpdateKind::Events(batch) = inbox.next().await.context("no message")??.kind {
-            break batch.events()?.remove(0);
-        }
-    };
+    let event = next_event(&mut inbox).await?;
     assert_eq!(event.participant, "Änn 李");
     assert!(matches!(event.kind, Some(Kind::Message(message)) if message.body == r#"{"n": 1}"#));
 
@@ -86,7 +90,11 @@ async fn native_participant_talks_but_cannot_pose_as_another(fixture: &Fixture, 
     next(ann, "participant.disabled").await.map(drop)
 }
 
-async fn logs_reach_only_their_watchers(ann: &mut Socket) -> Result<()> {
+async fn logs_reach_only_their_watchers(fixture: &Fixture, ann: &mut Socket) -> Result<()> {
+    let session = Session::open(&fixture.client, ROOM_PATH).await?;
+    let mut broadcasts =
+        session.subscribe(Subscribe { resource: format!("{ROOM_PATH}/ephemeral"), ..Default::default() }).await?;
+    ann.invoke("developer", "info", json!({"message": "unwatched"})).await?;
     let request = ann.start_stream("developer", "logs", "watch").await?;
     assert_eq!(ann.answer(request).await?.header["method"], "open");
     ann.invoke("developer", "warning", json!({"message": "hot", "extra": null})).await?;
@@ -97,5 +105,9 @@ async fn logs_reach_only_their_watchers(ann: &mut Socket) -> Result<()> {
     next(ann, "chat").await?;
     ann.send_chunk("watch", json!({"type": "control", "method": "close"}), &[]).await?;
     assert_eq!(ann.next_chunk("watch").await?.0["method"], "close");
+
+    ann.invoke("messaging", "broadcast", json!({"type": "news", "message_json": "{}"})).await?;
+    let first = next_event(&mut broadcasts).await?;
+    assert!(matches!(first.kind, Some(Kind::Message(message)) if message.r#type == "news"), "a log was broadcast");
     Ok(())
 }

@@ -1,17 +1,33 @@
-//! The toolkit `developer`. A log entry is an ephemeral broadcast with the header [`LOG_HEADER`].
+//! The toolkit `developer`. A log entry is an ephemeral message with the header [`LOG_HEADER`].
+//!
+//! A broadcast would reach gRPC clients that lack the grant `developer`. So the edge adds a participant under its own
+//! name for each stream of logs, and entries are addressed to those participants.
 
-use conclave_client::UpdateKind;
-use conclave_proto::v1::{NewMessage, ReceiveEphemeralRequest, SendEphemeralRequest};
+use std::time::Duration;
+
+use conclave_client::{Session, Subscription, UpdateKind};
+use conclave_proto::v1::{AttachParticipantRequest, ErrorReason, NewMessage, SendEphemeralRequest, Subscribe};
+use conclave_types::limits::MAX_MESSAGE_BYTES;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
+use tokio::time::timeout;
+use uuid::Uuid;
 
 use crate::call::Call;
+use crate::connection::Connection;
 use crate::content::Content;
 use crate::error::{Error, Result};
+use crate::limits::FINISH_TIMEOUT;
 use crate::messaging::envelope;
 
 /// Marks an ephemeral message as a log entry.
 pub const LOG_HEADER: &str = "meshagent-log";
+/// The identity of the participants that receive log entries.
+pub const WATCHER: &str = "conclave-meshagent";
+/// Maximum number of recipients of one ephemeral message.
+const MAX_RECIPIENTS: usize = 100;
+/// Time for which a request waits for the roster. It then goes on, because logs may be lost during a failover.
+const ROSTER_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Deserialize)]
 struct Entry {
@@ -30,7 +46,7 @@ struct Line {
 pub async fn invoke(call: &mut Call) -> Result<Content> {
     call.connection.grants.require("developer", "logs")?;
     let (kind, data) = match call.tool.as_str() {
-        "logs" => return watch(call).await,
+        "logs" => return Box::pin(watch(call)).await,
         "log" => call.parse().map(|entry: Entry| (entry.r#type, Value::Object(entry.data)))?,
         "info" | "warning" | "error" => {
             let Line { message, extra } = call.parse()?;
@@ -44,16 +60,65 @@ pub async fn invoke(call: &mut Call) -> Result<Content> {
         content_type: envelope::JSON.into(),
         headers: [(LOG_HEADER.into(), "true".into())].into(),
     };
-    let request = SendEphemeralRequest { parent: call.connection.room.clone(), message: Some(message), to: Vec::new() };
-    call.connection.submit(request).await.await?;
-    Ok(Content::empty())
+    write(&call.connection, message).await.map(|()| Content::empty())
+}
+
+async fn write(connection: &Connection, message: NewMessage) -> Result<()> {
+    if message.body.len() > MAX_MESSAGE_BYTES {
+        return Err(Error::too_large("the log entry", MAX_MESSAGE_BYTES, message.body.len()));
+    }
+    // The turn keeps entries in order while the roster loads.
+    let turn = connection.window_turn.lock().await;
+    let mut roster = connection.active_room.roster();
+    drop(timeout(ROSTER_TIMEOUT, roster.wait_for(|roster| roster.is_loaded())).await);
+    let watchers: Vec<String> = roster.borrow().log_watchers.iter().map(ToString::to_string).collect();
+    let mut replies = Vec::new();
+    for to in watchers.chunks(MAX_RECIPIENTS) {
+        connection.session.ready().await;
+        let request =
+            SendEphemeralRequest { parent: connection.room.clone(), message: Some(message.clone()), to: to.to_vec() };
+        replies.push(connection.session.call(request));
+    }
+    drop(turn);
+    for reply in replies {
+        if let Err(error) = reply.await
+            && error.reason != Some(ErrorReason::ParticipantNotFound)
+        {
+            return Err(error.into());
+        }
+    }
+    Ok(())
+}
+
+async fn watch(call: &mut Call) -> Result<Content> {
+    let connection = call.connection.clone();
+    let client = connection.shared.edge.actor(&connection.caller.project, WATCHER).client()?;
+    let session = Session::open(&client, &connection.room).await?;
+    let result = match subscribe(&connection, &session).await {
+        Ok(updates) => forward(call, updates).await,
+        Err(error) => Err(error),
+    };
+    // If this fails, the participant leaves when its lease expires.
+    let _ = timeout(FINISH_TIMEOUT, session.close()).await;
+    result
+}
+
+/// Adds a participant that receives log entries, and waits until the writers can see it.
+async fn subscribe(connection: &Connection, session: &Session) -> Result<Subscription> {
+    let id = format!("{WATCHER}#logs-{}", Uuid::new_v4().simple());
+    let parent = connection.room.clone();
+    let request = AttachParticipantRequest { parent, participant: id.clone(), replace: true, ..Default::default() };
+    session.attach_participant(request).await?;
+    let request = Subscribe { resource: format!("{}/ephemeral", connection.room), ..Default::default() };
+    let updates = session.subscribe(request).await?;
+    let mut roster = connection.active_room.roster();
+    drop(timeout(ROSTER_TIMEOUT, roster.wait_for(|roster| roster.log_watchers.contains(id.as_str()))).await);
+    Ok(updates)
 }
 
 /// Streams new entries until the client closes its input.
-async fn watch(call: &mut Call) -> Result<Content> {
-    // A subscription of the session would leave out the participant's own entries.
-    let request = ReceiveEphemeralRequest { parent: call.connection.room.clone(), ..Default::default() };
-    let mut updates = call.connection.client.receive_ephemeral(request).await?;
+async fn forward(call: &mut Call, mut updates: Subscription) -> Result<Content> {
+    call.output.open().await?;
     loop {
         let update = tokio::select! {
             item = call.input.next(), if call.arguments.is_open() => match item? {
@@ -63,7 +128,6 @@ async fn watch(call: &mut Call) -> Result<Content> {
             () = call.connection.closed.cancelled() => return Err(Error::disconnected()),
             update = updates.next() => update.ok_or_else(Error::disconnected)??,
         };
-        call.output.open().await?;
         if let UpdateKind::Gap(gap) = &update.kind {
             call.connection.warn(&envelope::describe_gap(gap)).await?;
         }

@@ -16,6 +16,7 @@ use serde_json::{Map, Value};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
+use crate::developer::WATCHER;
 use crate::messaging::profile::Profile;
 
 const GRACE: Duration = Duration::from_secs(5);
@@ -26,6 +27,8 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 pub struct Roster {
     /// The participants, by id.
     pub peers: BTreeMap<Arc<str>, Arc<Peer>>,
+    /// The ids of the participants that receive developer logs.
+    pub log_watchers: BTreeSet<Arc<str>>,
     version: u64,
     /// The ids that differ from the previous version.
     changed: BTreeSet<Arc<str>>,
@@ -40,6 +43,11 @@ pub struct Peer {
 }
 
 impl Roster {
+    /// False until the first list has arrived.
+    pub fn is_loaded(&self) -> bool {
+        self.version > 0
+    }
+
     /// Returns the ids that may differ from an earlier version.
     pub fn changed_since(&self, earlier: &Roster) -> BTreeSet<Arc<str>> {
         match self.version - earlier.version {
@@ -95,7 +103,7 @@ impl Follower {
     fn apply(&mut self, event: Kind) {
         match event {
             Kind::ParticipantSnapshot(snapshot) => {
-                self.missing = self.next.peers.keys().cloned().collect();
+                self.missing = self.next.peers.keys().chain(&self.next.log_watchers).cloned().collect();
                 self.grace_ends = Instant::now() + GRACE;
                 snapshot.participants.into_iter().for_each(|participant| self.update(participant));
             }
@@ -113,7 +121,14 @@ impl Follower {
     fn update(&mut self, participant: Participant) {
         let Profile { enabled, attributes } = Profile::of(&participant);
         let Participant { name, identity, role, .. } = participant;
-        self.set(last_path_segment(&name).into(), enabled.then(|| Arc::new(Peer { identity, role, attributes })));
+        let id: Arc<str> = last_path_segment(&name).into();
+        if identity == WATCHER {
+            self.missing.remove(&id);
+            self.next.log_watchers.insert(id.clone());
+            self.next.changed.insert(id);
+        } else {
+            self.set(id, enabled.then(|| Arc::new(Peer { identity, role, attributes })));
+        }
     }
 
     fn remove_missing(&mut self) {
@@ -122,7 +137,7 @@ impl Follower {
 
     fn set(&mut self, id: Arc<str>, peer: Option<Arc<Peer>>) {
         self.missing.remove(&id);
-        if self.next.peers.get(&id) != peer.as_ref() {
+        if self.next.log_watchers.remove(&id) || self.next.peers.get(&id) != peer.as_ref() {
             self.next.peers.remove(&id);
             self.next.peers.extend(peer.map(|peer| (id.clone(), peer)));
             self.next.changed.insert(id);
@@ -130,7 +145,7 @@ impl Follower {
     }
 
     fn publish(&mut self) {
-        if !self.next.changed.is_empty() {
+        if !self.next.changed.is_empty() || !self.next.is_loaded() {
             self.next.version += 1;
             self.published.send_replace(Arc::new(self.next.clone()));
             self.next.changed.clear();
