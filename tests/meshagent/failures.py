@@ -4,7 +4,6 @@ The arguments are the gateways' addresses. Each input line is a question, which 
 
 - `progress` waits until every client has done each kind of work anew.
 - `pause` waits until no client writes; `resume` waits until half of the clients have reconnected.
-- `allow restarts` lets a client replace an SDK that has given up. Until then, only the SDK reconnects.
 - `finish` checks what was lost.
 
 The SDK gives up if it is writing when it notices a lost socket, because it mistakes that for a close by the server.
@@ -58,7 +57,6 @@ class Client:
         self.neighbor = f"client-{(index + 1) % CLIENTS}"
         self.url = f"{gateway.replace('http', 'ws')}/meshagent/rooms/{stage.options.room}"
         self.busy = asyncio.Lock()
-        self.may_restart = False
         self.known_id = None
 
     def has_reconnected(self):
@@ -66,7 +64,7 @@ class Client:
 
     async def start(self):
         self.room = await self.stage.join(f"client-{self.index}", messaging=True, url=self.url)
-        self.known_id = self.known_id or self.room.local_participant.id
+        self.known_id = self.room.local_participant.id
         self.document = await self.room.sync.open(path=DOCUMENT, schema=board())
         self.room.messaging.on("message", lambda message: arrived["message"].update([tuple(message.message["id"])]))
         properties = {"number": {"type": "integer"}}
@@ -77,8 +75,6 @@ class Client:
     async def work(self):
         while True:
             for step in (self.edit, self.call, self.send_message, self.send_item):
-                if self.may_restart and self.room.is_closed:
-                    await self.start()
                 with contextlib.suppress(RoomException, ChanClosed, TimeoutError):
                     async with self.busy, asyncio.timeout(REQUEST_SECONDS):
                         await step(next(numbers))
@@ -135,13 +131,7 @@ async def resume(clients):
     return await progress(clients)
 
 
-async def allow_restarts(clients):
-    for client in clients:
-        client.may_restart = True
-    return "allowed"
-
-
-QUESTIONS = {"progress": progress, "pause": pause, "resume": resume, "allow restarts": allow_restarts}
+QUESTIONS = {"progress": progress, "pause": pause, "resume": resume}
 
 
 async def losses(stage, clients):
