@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use conclave_client::{Session, Subscription, UpdateKind};
 use conclave_proto::v1::{AttachParticipantRequest, ErrorReason, NewMessage, SendEphemeralRequest, Subscribe};
-use conclave_types::limits::MAX_MESSAGE_BYTES;
+use conclave_types::limits::{MAX_MESSAGE_BYTES, MAX_RECEIVERS};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use tokio::time::timeout;
@@ -24,8 +24,6 @@ use crate::messaging::envelope;
 pub const LOG_HEADER: &str = "meshagent-log";
 /// The identity of the participants that receive log entries.
 pub const WATCHER: &str = "conclave-meshagent";
-/// Maximum number of recipients of one ephemeral message.
-const MAX_RECIPIENTS: usize = 100;
 /// Time for which a request waits for the roster. It then goes on, because logs may be lost during a failover.
 const ROSTER_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -73,7 +71,7 @@ async fn write(connection: &Connection, message: NewMessage) -> Result<()> {
     drop(timeout(ROSTER_TIMEOUT, roster.wait_for(|roster| roster.is_loaded())).await);
     let watchers: Vec<String> = roster.borrow().log_watchers.iter().map(ToString::to_string).collect();
     let mut replies = Vec::new();
-    for to in watchers.chunks(MAX_RECIPIENTS) {
+    for to in watchers.chunks(MAX_RECEIVERS) {
         connection.session.ready().await;
         let request =
             SendEphemeralRequest { parent: connection.room.clone(), message: Some(message.clone()), to: to.to_vec() };
