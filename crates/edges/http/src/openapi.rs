@@ -103,7 +103,7 @@ fn common_parameters(route: &Route) -> Vec<Value> {
         "name": "values", "in": "query", "schema": {"type": "string", "enum": ["base64", "text", "json"]},
         "description": "The form of values and bodies in the response; base64 by default.",
     })];
-    if route.descriptor.output().get_field_by_name("live").is_some() {
+    if route.descriptor.output().get_field_by_name("live").is_some() && !route.leases_items() {
         parameters.push(json!({
             "name": "until", "in": "query", "schema": {"type": "string", "enum": ["live"]},
             "description": "Ends the stream once it has sent all past events.",

@@ -3,7 +3,7 @@
 use conclave_proto::methods::Resume;
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::ErrorReason;
-use http::header::AUTHORIZATION;
+use http::header::{AUTHORIZATION, IF_MATCH, IF_NONE_MATCH, IF_UNMODIFIED_SINCE};
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue};
 use percent_encoding::percent_decode_str;
@@ -41,6 +41,9 @@ impl Query {
                 ("values", "text") => query.values = Values::Text,
                 ("values", "json") => query.values = Values::Json,
                 ("values", _) => return Err(ApiError::field_invalid("values", "must be base64, text or json")),
+                ("until", _) if route.leases_items() => {
+                    return Err(ApiError::field_invalid("until", "would leave items leased; use :receive instead"));
+                }
                 ("until", "live") if route.is_stream() => query.ends_when_live = true,
                 ("until", _) if route.is_stream() => return Err(ApiError::field_invalid("until", "must be live")),
                 ("access_token", _) if route.is_stream() => query.access_token = Some(value),
@@ -68,6 +71,7 @@ pub fn call_headers(head: &Parts, query: &Query) -> Result<HeaderMap, ApiError> 
 
 /// Builds the request message. The body is read as JSON whatever its content type, because `curl -d` calls it a form.
 pub fn message(route: &Route, head: &Parts, query: &Query, body: &[u8]) -> Result<DynamicMessage, ApiError> {
+    refuse_misleading_write(route, head)?;
     let descriptor = route.descriptor.input();
     let mut message = DynamicMessage::new(descriptor.clone());
     let bound = route.template.bind(head.uri.path())?;
@@ -101,6 +105,19 @@ pub fn message(route: &Route, head: &Parts, query: &Query, body: &[u8]) -> Resul
         }
     }
     Ok(message)
+}
+
+/// Refuses a write that would silently do something else than its sender means.
+fn refuse_misleading_write(route: &Route, head: &Parts) -> Result<(), ApiError> {
+    let condition = [IF_MATCH, IF_NONE_MATCH, IF_UNMODIFIED_SINCE].iter().any(|name| head.headers.contains_key(name));
+    if condition && !head.method.is_safe() {
+        return Err(ApiError::field_invalid("headers", "must have no condition; use the field `condition` or `etag`"));
+    }
+    let ends_like_verb = head.uri.path().rsplit('/').next().is_some_and(|segment| segment.contains(':'));
+    if ends_like_verb && head.method == http::Method::POST && !route.template.has_verb() {
+        return Err(ApiError::field_invalid("path", "ends with an unknown verb; write a colon in a name as %3A"));
+    }
+    Ok(())
 }
 
 /// Parses a header as a value of `field`. An empty header counts as absent.

@@ -89,6 +89,11 @@ impl Route {
         self.descriptor.is_server_streaming()
     }
 
+    /// True for a stream whose responses are deliveries, which must not be dropped.
+    pub fn leases_items(&self) -> bool {
+        self.descriptor.name() == "ConsumeItems"
+    }
+
     /// True for a stream that can continue after a revision.
     pub fn can_resume(&self) -> bool {
         matches!(self.method.resume, Resume::AfterRevision | Resume::AfterRevisionWithoutCreate)

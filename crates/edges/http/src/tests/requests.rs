@@ -85,6 +85,14 @@ fn last_event_id_overrides_the_query_and_creates_no_document() {
 }
 
 #[test]
+fn conditional_header_is_refused_for_writes_only() {
+    for header in [("if-match", "\"1\""), ("if-none-match", "*")] {
+        assert!(translate("PUT /v1/rooms/r/state/k", &[header], "").unwrap_err().message.contains("`condition`"));
+        assert!(translate("GET /v1/rooms/r/state/k", &[header], "").is_ok());
+    }
+}
+
+#[test]
 fn error_names_the_field_and_its_rule() {
     let (put, send) = ("PUT /v1/rooms/r/state/k", "POST /v1/rooms/r/queues/q/items");
     let many = format!(r#"{{"items":[{}{{}}]}}"#, "{},".repeat(50_000));
@@ -112,6 +120,8 @@ fn error_names_the_field_and_its_rule() {
         ("GET /v1/rooms/r/state?prefix=%FF", "", "query must be percent-encoded UTF-8"),
         ("GET /v1/rooms/r/state?prefix.a=1", "", "prefix.a does not fit"),
         ("GET /v1/rooms/r?consistency=x", "", "consistency must be one of"),
+        ("GET /v1/rooms/r/queues/q:consume?until=live", "", "until would leave items leased"),
+        ("POST /v1/rooms/r/queues/q:recieve", "", "path ends with an unknown verb"),
         ("GET /v1/rooms/r?values=x", "", "values must be"),
         ("GET /v1/rooms/r?access_token=x", "", "access_token is not a field"),
     ] {
