@@ -50,6 +50,7 @@ pub struct Input(Option<(mpsc::UnboundedReceiver<Chunk>, Arc<Semaphore>)>);
 
 impl Input {
     /// Creates a stream whose items take their shares from `space`.
+    #[expect(clippy::disallowed_methods, reason = "each item holds a share of MAX_INPUT_BYTES")]
     pub fn channel(space: Arc<Semaphore>) -> (mpsc::UnboundedSender<Chunk>, Input) {
         let (tx, rx) = mpsc::unbounded_channel();
         (tx, Input(Some((rx, space))))

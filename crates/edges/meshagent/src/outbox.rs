@@ -34,6 +34,7 @@ pub struct Outgoing {
     _space: OwnedSemaphorePermit,
 }
 
+#[expect(clippy::disallowed_methods, reason = "each message holds a share of MAX_OUTPUT_BYTES")]
 pub fn channel() -> (Outbox, Unwritten) {
     let (messages, rx) = mpsc::unbounded_channel();
     (Outbox { messages, space: Arc::new(Semaphore::new(MAX_OUTPUT_BYTES)), last_id: 0.into() }, Unwritten(rx))

@@ -71,6 +71,7 @@ pub struct Expected {
 
 impl Answers {
     /// Starts to wait for answers under a new id.
+    #[expect(clippy::disallowed_methods, reason = "the socket is not read beyond MAX_BACKLOG_BYTES")]
     pub fn expect(&self) -> Expected {
         let id = Uuid::new_v4().as_u64_pair().1 % (1 << ID_BITS);
         let (tx, answers) = mpsc::unbounded_channel();
