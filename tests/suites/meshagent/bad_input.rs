@@ -29,6 +29,7 @@ async fn refused_connections(fixture: &Fixture) -> Result<()> {
     let address = fixture.cluster.address();
     let for_room = |room: &str| fixture.sign("ann", json!([{"name": "room", "scope": room}]));
     let without_write = fixture.manage(&["token", "create", "--name", "ann", "--scope", "sync"])?;
+    let started = std::time::Instant::now();
     for (room, token, words) in [
         (ROOM, String::new(), "token"),
         (ROOM, "not.a.token".into(), "token"),
@@ -48,7 +49,12 @@ async fn refused_connections(fixture: &Fixture) -> Result<()> {
         }
         let typescript = Socket::open(&address, &format!("{room}?token={token}"), &[]).await?.end().await?;
         assert!(matches!(&typescript, Some((1000, reason)) if reason.contains(words)), "{words}: {typescript:?}");
+        assert!(token.is_empty() || !fixture.cluster.gateway_log().contains(&token), "the log holds a token");
     }
+    let log = fixture.cluster.gateway_log();
+    let warnings: Vec<_> = log.lines().filter(|line| line.contains("MeshAgent connection was refused")).collect();
+    assert!(warnings.iter().any(|line| line.contains("WARN") && line.contains("token")), "{log}");
+    assert!(warnings.len() as u64 <= 1 + started.elapsed().as_secs(), "{log}");
     Ok(())
 }
 

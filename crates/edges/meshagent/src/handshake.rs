@@ -8,6 +8,7 @@
 //! | temporary | upgrade and close with 1013 | the same |
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use axum::extract::{Request, State};
 use conclave_edge::websocket::{Upgrade, offered_protocols};
@@ -15,6 +16,7 @@ use conclave_edge::{Body, Outcome, web};
 use http::header::SEC_WEBSOCKET_PROTOCOL;
 use http::request::Parts;
 use http::{Response, StatusCode};
+use parking_lot::Mutex;
 use percent_encoding::percent_decode_str;
 use serde_json::json;
 use tracing::Instrument;
@@ -27,6 +29,27 @@ use crate::serve::{CLOSE_FINAL, CLOSE_TRY_AGAIN, serve};
 const ROOMS_PATH: &str = "/meshagent/rooms/";
 /// Start of the subprotocol in which a browser sends its token.
 const TOKEN_PROTOCOL: &str = "meshagent-room.";
+/// Minimum time between two logged refusals. It is short, so that a person sees the reason for each attempt.
+const LOG_INTERVAL: Duration = Duration::from_secs(1);
+/// Maximum length of a logged reason, which may quote the name of a token's field.
+const MAX_LOGGED_CHARACTERS: usize = 512;
+
+/// Logs the reasons for final refusals, because the Python SDK shows only the HTTP status.
+#[derive(Default)]
+pub struct RefusalLog {
+    last_warning: Mutex<Option<Instant>>,
+}
+
+impl RefusalLog {
+    fn warn(&self, reason: &str) {
+        let mut last_warning = self.last_warning.lock();
+        if last_warning.is_none_or(|last| last.elapsed() >= LOG_INTERVAL) {
+            *last_warning = Some(Instant::now());
+            let reason: String = reason.chars().take(MAX_LOGGED_CHARACTERS).collect();
+            tracing::warn!(?reason, "MeshAgent connection was refused");
+        }
+    }
+}
 
 pub async fn answer(State(shared): State<Arc<Shared>>, mut request: Request) -> Response<Body> {
     let (mut response, upgrade) = match shared.edge.upgrade(&mut request) {
@@ -53,6 +76,7 @@ pub async fn answer(State(shared): State<Arc<Shared>>, mut request: Request) -> 
         }
         Err(Refusal::Final(reason)) => {
             operation.finish(Outcome::Refused);
+            shared.refusals.warn(&reason);
             if !is_typescript(&head) {
                 return web::json(StatusCode::FORBIDDEN, &json!({"error": reason}));
             }

@@ -61,13 +61,20 @@ impl Default for Options {
 struct Shared {
     edge: Edge,
     options: Options,
+    refusals: handshake::RefusalLog,
     rooms: rooms::Rooms,
     sync: sync::Shared,
 }
 
 /// Returns the edge's HTTP service.
 pub fn service(edge: Edge, options: Options) -> HttpService {
-    let shared = Arc::new(Shared { edge, options, rooms: Default::default(), sync: Default::default() });
+    let shared = Arc::new(Shared {
+        edge,
+        options,
+        refusals: Default::default(),
+        rooms: Default::default(),
+        sync: Default::default(),
+    });
     let not_found = (StatusCode::NOT_FOUND, "not found: MeshAgent's rooms are WebSockets at /meshagent/rooms/ROOM");
     let router = Router::new().route("/meshagent/rooms/{*room}", any(handshake::answer)).fallback(not_found);
     web::service(router.with_state(shared))
