@@ -16,10 +16,17 @@ pub async fn list_and_call(fixture: &Fixture) -> Result<()> {
     assert_eq!(run(r#"call lab kettle count --json {"to":3} --raw"#)?, "012");
     assert_eq!(run("call lab kettle upper --text a --text b")?, "A\nB\n");
     assert!(!run("call lab kettle upper --stream --text \x1b[2J")?.contains('\x1b'));
+    let file = fixture.cluster.folder().join("arguments.json");
+    let with_file = format!("call lab kettle add --file {}", file.display());
+    std::fs::write(&file, r#"{"a": 2, "b": 3}"#)?;
+    assert_eq!(json(&with_file)?["data"]["sum"], 5);
+    std::fs::write(&file, "{")?;
     for (command, reason) in [
         ("call lab kettle break", "TOOL_FAILED"),
         ("call lab kettle missing", "TOOL_NOT_FOUND"),
         ("call lab missing add", "TOOL_UNAVAILABLE"),
+        ("call lab kettle add --provider nobody", "including any #suffix"),
+        (with_file.as_str(), "arguments.json is not JSON"),
         // That toolkit is busy with this test.
         ("call lab native echo --timeout 100ms", "CALL_TIMEOUT"),
     ] {

@@ -19,6 +19,7 @@ pub enum ToolsCommand {
     },
     /// Call a tool, and print each item of its output on a line; several inputs are sent as a stream
     #[command(mut_group("Payload", |group| group.required(false)))]
+    #[command(after_help = "A file whose name ends in .json is sent as JSON, and any other as bytes.")]
     Call(CallToolArgs),
 }
 
@@ -35,7 +36,7 @@ pub struct CallToolArgs {
     /// Send the input as a stream, even if it has only one item or none
     #[arg(long)]
     pub stream: bool,
-    /// The participant that offers the toolkit; required for a private toolkit
+    /// The participant that offers the toolkit, including any #suffix; required for a private toolkit
     #[arg(long, value_name = "PARTICIPANT")]
     pub provider: Option<String>,
     /// Cancel the call if it has not ended after this time

@@ -85,7 +85,10 @@ fn remedy(reason: ErrorReason) -> Option<&'static str> {
             "see `conclave keys list` and `conclave revocations`; `conclave token restore` removes a revocation"
         }
         ErrorReason::KeyNotFound => "look for the key in `conclave keys list` or `conclave room keys list`",
-        ErrorReason::ToolUnavailable => "see `conclave room tools list`; a private toolkit needs --provider",
+        ErrorReason::ToolUnavailable => {
+            "see `conclave room tools list`; only a private toolkit needs --provider, which takes a whole name from \
+             `conclave room participants list`, including any #suffix"
+        }
         ErrorReason::ToolNotFound => "look for the tool in `conclave room tools list`",
         ErrorReason::CallTimeout => "check whether the tool did its work, and raise --timeout",
         ErrorReason::InviteUsed => "ask for a new invite",

@@ -2,13 +2,13 @@
 
 use std::future::pending;
 
-use anyhow::{Result, anyhow};
+use anyhow::{Context, Result, anyhow};
 use conclave_client::{CallReceiver, CallSender, Client, Session, ToolCall};
 use conclave_proto::v1::{CallItem, ErrorReason, ListToolkitsRequest, Tool, Toolkit};
 use serde_json::{Value, json};
 
 use super::{access_output, body, payload, print, rooms};
-use crate::flags::{CallToolArgs, Output, ToolsCommand};
+use crate::flags::{CallToolArgs, Output, Payload, ToolsCommand};
 
 const COLUMNS: [&str; 5] = ["toolkit", "tool", "provider", "streams", "description"];
 
@@ -20,7 +20,7 @@ pub async fn run(client: &Client, output: Output, command: ToolsCommand) -> Resu
                 .await
         }
         ToolsCommand::Call(arguments) => {
-            let input = payload::read(arguments.input.clone())?.into_iter().map(item).collect();
+            let input = read_input(&arguments.input)?;
             let session = Session::open(client, &rooms::name(&arguments.room)).await?;
             let result = tokio::select! {
                 result = call(&session, output, arguments, input) => result,
@@ -133,6 +133,20 @@ async fn print_items(mut receiver: CallReceiver, format: Option<Output>) -> Resu
         }
     }
     Ok(())
+}
+
+/// Reads the items of a call. A file whose name ends in `.json` is sent as JSON.
+fn read_input(input: &Payload) -> Result<Vec<CallItem>> {
+    let mut contents = payload::read(input.clone())?;
+    // The files come last.
+    for (content, path) in contents.iter_mut().rev().zip(input.file.iter().rev()) {
+        if path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json")) {
+            serde_json::from_slice::<Value>(&content.body)
+                .with_context(|| format!("{} is not JSON; to send its bytes, pipe it to --file -", path.display()))?;
+            content.content_type = "application/json";
+        }
+    }
+    Ok(contents.into_iter().map(item).collect())
 }
 
 fn item(content: payload::Content) -> CallItem {
