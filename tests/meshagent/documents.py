@@ -56,6 +56,11 @@ async def _(stage):
     equal(await pair.titles(), ["todo", "one", "two"], "titles")
     equal(7 in seen, False, "Bob saw the value")
 
+    pair.todo.append_child("card", {"title": 5})
+    await pair.warned("`title` of `card` must be string")
+    cards = (await same(stage, pair.mine, pair.theirs))["board"]["lists"][0]["list"]["cards"]
+    equal([card["card"].get("title") for card in cards], ["one", "two", None], "only the attribute is undone")
+
 
 @scenario("documents", "a burst that removes and adds children arrives intact")
 async def _(stage):

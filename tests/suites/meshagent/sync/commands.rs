@@ -20,6 +20,8 @@ pub async fn validate_and_grep(fixture: &Fixture) -> Result<()> {
     run(fixture, "room sync validate lab maps", 1).await?;
     run(fixture, "room sync validate lab tree --root typo", 1).await?;
     let (pointer, problem) = ("/board/cards/0/card/title", r#"`title` of `card` must be number, not "Milk""#);
+    ensure!(run(fixture, &format!("room sync show lab maps {pointer}"), 0).await?["contents"] == "Milk");
+    run(fixture, &format!("room sync show lab tree {pointer}"), 1).await?;
     for document in ["tree", "maps"] {
         for (verb, rest, status, expected) in [
             ("validate", "--schema string", 0, json!([])),

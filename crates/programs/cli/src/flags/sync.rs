@@ -37,6 +37,9 @@ pub enum SyncCommand {
         root: Option<String>,
     },
     /// Search a document's tags, keys, values and lines of text
+    ///
+    /// In a document with a schema, the pointers refer to the tree's JSON form, as those of `validate` do. They do not
+    /// work with `show` and `patch`, which address the Yjs root types.
     #[command(after_help = "Exit status: 0 if something matches, 2 for invalid arguments, and 1 otherwise.")]
     Grep {
         #[command(flatten)]
