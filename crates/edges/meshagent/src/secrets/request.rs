@@ -136,7 +136,7 @@ pub fn provide(call: &Call) -> Result<Content> {
         return Err(Error::too_large("the secret", MAX_VALUE_BYTES, size_bytes));
     }
     let answers = &call.connection.toolkits.answers;
-    if !reply.request_id.parse().is_ok_and(|id| answers.queue(id, Answer::Response(answer), size_bytes)) {
+    if !reply.request_id.parse().is_ok_and(|id| answers.reply(id, Answer::Response(answer), size_bytes)) {
         return Err(Error::new(Code::NotFound, "request_id names no request that still waits for this participant"));
     }
     Ok(Content::empty())

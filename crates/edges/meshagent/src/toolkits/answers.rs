@@ -98,8 +98,14 @@ impl Answers {
         self.0.closed.cancel();
     }
 
+    /// Queues a call's only answer without waiting. Returns false if the call has ended or has an unread answer.
+    pub fn reply(&self, id: u64, answer: Answer, size_bytes: usize) -> bool {
+        let is_waiting = self.0.table.lock().calls.get(&id).is_some_and(|call| call.backlog_bytes == 0);
+        is_waiting && self.queue(id, answer, size_bytes.max(1))
+    }
+
     /// Queues an answer. Returns false if no call waits for it.
-    pub fn queue(&self, id: u64, answer: Answer, size_bytes: usize) -> bool {
+    fn queue(&self, id: u64, answer: Answer, size_bytes: usize) -> bool {
         let table = &mut *self.0.table.lock();
         let Some(call) = table.calls.get_mut(&id) else { return false };
         if call.backlog_bytes == 0 {
@@ -225,7 +231,8 @@ mod tests {
         let answers = Answers::default();
         let call = answers.expect();
         let id = call.id;
-        assert!(answers.queue(id, chunk(), 100));
+        assert!(answers.reply(id, chunk(), 100));
+        assert!(!answers.reply(id, chunk(), 100), "replies must not pile up");
         drop(call);
         assert!(!answers.queue(id, chunk(), 100));
         assert_eq!(answers.0.table.lock().backlog_bytes, 0);
