@@ -68,7 +68,9 @@ impl Destination {
             self.send(Method::POST, "", self.credential.as_deref(), &json!({"id": id, "meta": meta})).await?;
         let answer = parse_answer(&response).map_err(|error| match response.status() {
             StatusCode::CONFLICT => anyhow!("{error}; choose another id with --as"),
-            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => anyhow!("{error}; give an admin's token with --token"),
+            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
+                anyhow!("{error}; give an admin's token with --token or CONCLAVE_TOKEN, for the cluster at --address")
+            }
             _ => error,
         })?;
         Ok(serde_json::from_value(answer)?)

@@ -6,12 +6,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use bytes::Bytes;
 use conclave_edge::outgoing::{Bounds, Outgoing};
 use conclave_types::text::trim_invisible;
-use http::Request;
 use http::header::AUTHORIZATION;
+use http::{Request, StatusCode};
 use serde_json::{Value, json};
 
 use super::{Room, SECTIONS, encode, parse_answer};
@@ -73,7 +73,10 @@ impl Source {
         let response = self.client.send_within(request, bounds).await?;
         self.received_bytes += response.body().len();
         ensure!(self.received_bytes <= MAX_ROOM_BYTES, "the room is over the limit of {MAX_ROOM_BYTES} bytes");
-        parse_answer(&response)
+        parse_answer(&response).map_err(|error| match response.status() {
+            StatusCode::NOT_FOUND => anyhow!("{error}; check --from, which ends with /parc for Conclave"),
+            _ => error,
+        })
     }
 }
 
