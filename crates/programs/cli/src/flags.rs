@@ -81,7 +81,7 @@ pub enum Command {
     /// Run a host, which stores replicas of rooms
     Host(Box<HostFlags>),
     /// Run a gateway: the stateless edge that clients connect to
-    Gateway(GatewayFlags),
+    Gateway(Box<GatewayFlags>),
     /// Create, list, change and delete rooms
     Rooms {
         #[command(flatten)]
