@@ -5,6 +5,7 @@ use std::future::pending;
 use anyhow::{Context, Result, anyhow};
 use conclave_client::{CallReceiver, CallSender, Client, Session, ToolCall};
 use conclave_proto::v1::{CallItem, ErrorReason, ListToolkitsRequest, Tool, Toolkit};
+use conclave_types::text;
 use serde_json::{Value, json};
 
 use super::{access_output, body, payload, print, rooms};
@@ -141,6 +142,7 @@ fn read_input(input: &Payload) -> Result<Vec<CallItem>> {
     // The files come last.
     for (content, path) in contents.iter_mut().rev().zip(input.file.iter().rev()) {
         if path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json")) {
+            content.body = text::decode(&content.body).with_context(|| path.display().to_string())?.into();
             serde_json::from_slice::<Value>(&content.body)
                 .with_context(|| format!("{} is not JSON; to send its bytes, pipe it to --file -", path.display()))?;
             content.content_type = "application/json";
