@@ -21,6 +21,7 @@ pub mod progress;
 pub mod raw;
 pub mod receipts;
 pub mod receiver;
+pub mod scale;
 pub mod shared_document;
 pub mod site;
 pub mod status;

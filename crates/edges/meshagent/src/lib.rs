@@ -82,13 +82,21 @@ struct Shared {
     edge: Edge,
     options: Options,
     models: HttpService,
+    refusals: handshake::RefusalLog,
     rooms: rooms::Rooms,
     sync: sync::Shared,
 }
 
 /// Returns the edge's HTTP service. `models` is the service of the model proxy.
 pub fn service(edge: Edge, options: Options, models: HttpService) -> HttpService {
-    let shared = Arc::new(Shared { edge, options, models, rooms: Default::default(), sync: Default::default() });
+    let shared = Arc::new(Shared {
+        edge,
+        options,
+        models,
+        refusals: Default::default(),
+        rooms: Default::default(),
+        sync: Default::default(),
+    });
     let not_found = (StatusCode::NOT_FOUND, "not found: Conclave does not serve this part of MeshAgent's API");
     let router = Router::new()
         .route("/meshagent/rooms/{*room}", any(models::answer_in_room))
