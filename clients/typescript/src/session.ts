@@ -62,7 +62,7 @@ export class Session {
     readonly changed = new Condition();
 
     #window = new Window();
-    #subscriptions = new Map<bigint, { subscriber: Subscriber; seen: bigint; isActive: boolean }>();
+    #subscriptions = new Map<bigint, { subscriber: Subscriber; seen: bigint }>();
     #lastSubscription = 0n;
     #resumeToken: Uint8Array = new Uint8Array();
     #stream?: Attempt;
@@ -108,19 +108,14 @@ export class Session {
         if (this.status === "connected") this.#put(encodeBody(name, value, subscription), 0);
     }
 
-    /** Starts a subscription, and returns the function that ends it. Events in flight arrive until `drained` settles. */
-    subscribe(subscriber: Subscriber): (drained?: Promise<unknown>) => void {
+    /** Starts a subscription, and returns the function that ends it. */
+    subscribe(subscriber: Subscriber): () => void {
         this.#ended.signal.throwIfAborted();
         const number = ++this.#lastSubscription;
-        const subscription = { subscriber, seen: 0n, isActive: true };
         this.tell("subscribe", subscriber.request(0n), number);
-        this.#subscriptions.set(number, subscription);
-        return (drained) => {
-            if (subscription.isActive && this.#subscriptions.has(number)) this.tell("unsubscribe", {}, number);
-            subscription.isActive = false;
-            const forget = () => this.#subscriptions.delete(number);
-            if (drained) drained.then(forget, forget);
-            else forget();
+        this.#subscriptions.set(number, { subscriber, seen: 0n });
+        return () => {
+            if (this.#subscriptions.delete(number)) this.tell("unsubscribe", {}, number);
         };
     }
 
@@ -257,8 +252,8 @@ export class Session {
         if (this.status === "connecting") {
             this.#setStatus("connected");
             if (this.participant) this.tell("attachParticipant", this.participant);
-            for (const [number, { subscriber, seen, isActive }] of this.#subscriptions) {
-                if (isActive) this.tell("subscribe", subscriber.request(seen), number);
+            for (const [number, { subscriber, seen }] of this.#subscriptions) {
+                this.tell("subscribe", subscriber.request(seen), number);
             }
             for (const [sequence, request] of this.#window.sent) this.#put(request.body, sequence);
             this.#sendWaiting();

@@ -5,13 +5,15 @@
 //       stop: released           └──────► lease lost: nothing is written
 
 import { Closed, Reject, ignoring, messageOf } from "../errors.js";
-import type { Event } from "../generated/api.js";
+import { type Event, ItemState } from "../generated/api.js";
+import { pages } from "../raw.js";
 import type { RoomContext } from "../room.js";
 import { inTrace } from "../trace.js";
 import { Transaction } from "../transaction.js";
 import { type Labels, type Schema, check, date, decode, duration, randomId, requireInteger } from "../values.js";
 import { type Abortable, Condition, onAbort } from "../waiting.js";
 import { type Lease, Leases } from "./leases.js";
+import { MAX_BATCH_ITEMS } from "./send.js";
 
 const MAX_WINDOW = 1000;
 const MAX_REASON_BYTES = 256;
@@ -102,17 +104,24 @@ export class Worker<T> {
             },
         });
         await this.#changed.until(() => this.#isStopping);
-        // Deliveries in flight arrive before the answer to a later read, even if that answer is a refusal.
-        const drained = Promise.resolve()
-            .then(() =>
-                session.status === "connected" ? session.request("getQueue", { name: this.#parent }) : undefined,
-            )
-            .catch(() => {});
-        unsubscribe(drained);
-        await drained;
+        unsubscribe();
         await Promise.all(this.#waiting.splice(0).map((lease) => this.#nack(lease, { release: true })));
         await this.#changed.until(() => this.#running === 0);
         if (this.#failure) ignoring(Closed)(this.#failure);
+        else if (session.status === "connected") await this.#releaseUndelivered(consumer).catch(() => {});
+    }
+
+    /** Releases the items that were on their way when the subscription ended. If this fails, their leases expire. */
+    async #releaseUndelivered(consumer: string): Promise<void> {
+        const { session } = this.ctx;
+        const parent = this.#parent;
+        const list = (page: { pageToken?: string }) =>
+            session.request("listItems", { parent, state: ItemState.LEASED, pageSize: MAX_BATCH_ITEMS, ...page });
+        for await (const { items } of pages(list, {})) {
+            const own = items.filter((item) => item.consumer === consumer);
+            const deliveries = own.map(({ item, attempts }) => ({ item, attempt: attempts }));
+            if (own.length > 0) await session.request("nackDeliveries", { parent, deliveries, release: true });
+        }
     }
 
     #stop(): void {

@@ -73,7 +73,7 @@ export default {
     async "a wrong address, token or scope fails with the remedy"({ open, line, rig }) {
         await fails(open({ token: "wrong" }), TokenInvalid, /conclave token create/);
         await fails(open({ token: "two\nlines" }), TokenInvalid, /CONCLAVE_TOKEN/);
-        await fails((async () => open({ address: "no address" }))(), FieldInvalid, /must be a URL/);
+        await fails((async () => open({ address: "127.0.0.1:port" }))(), FieldInvalid, /must be a URL/);
         const limited = await open({ token: await rig("token", "--scope", "queues.send") });
         await fails(
             limited.queue("jobs").work(() => {}),

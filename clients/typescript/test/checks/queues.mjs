@@ -57,9 +57,13 @@ export default {
         const stop = new AbortController();
         const leases = (count) => until(async () => (await other.queue("jobs").describe()).leasedCount === count);
         let mayFinish = false;
-        const working = room
-            .queue("jobs")
-            .work(() => until(() => mayFinish), { concurrency: 2, prefetch: 3, signal: stop.signal });
+        let started = 0;
+        const handle = () => {
+            started++;
+            return until(() => mayFinish);
+        };
+        const working = room.queue("jobs").work(handle, { concurrency: 2, prefetch: 3, signal: stop.signal });
+        await until(() => started === 2);
         await leases(5n);
         stop.abort();
         await leases(2n);
@@ -67,6 +71,21 @@ export default {
         await working;
         const { readyCount, totals } = await other.queue("jobs").describe();
         equal([readyCount, totals.acked], [8n, 2n]);
+    },
+
+    async "stopping releases the items that have not reached the worker"({ room, other, line }) {
+        const leased = async () => (await other.queue("jobs").describe()).leasedCount;
+        const stop = new AbortController();
+        await room.queue("jobs").send(1);
+        const handle = async () => {
+            await line("deaf");
+            await other.queue("jobs").send(2);
+            await until(async () => (await leased()) === 2n);
+            stop.abort();
+            await line("up");
+        };
+        await room.queue("jobs").work(handle, { concurrency: 2, signal: stop.signal });
+        equal(await leased(), 0n);
     },
 
     async "a running job is not started again when the session resumes"({ room, line }) {
