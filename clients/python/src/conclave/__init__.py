@@ -1,0 +1,35 @@
+"""The asynchronous client of Conclave. Start with `connect`; `conclave.blocking` has the same API without `await`."""
+
+from conclave import errors, v1
+from conclave._values import Payload
+from conclave.client import Client, connect
+from conclave.errors import ConclaveError, ConditionFailed, HistoryGap, LockLost, OutcomeUnknown, Reject, Retry
+from conclave.lock import Lock
+from conclave.messages import Message
+from conclave.queues import Queue
+from conclave.room import Room
+from conclave.state import Entry
+from conclave.transaction import Transaction
+from conclave.worker import Job
+
+__all__ = [
+    "Client",
+    "ConclaveError",
+    "ConditionFailed",
+    "Entry",
+    "HistoryGap",
+    "Job",
+    "Lock",
+    "LockLost",
+    "Message",
+    "OutcomeUnknown",
+    "Payload",
+    "Queue",
+    "Reject",
+    "Retry",
+    "Room",
+    "Transaction",
+    "connect",
+    "errors",
+    "v1",
+]

@@ -1,0 +1,1 @@
+"""The protocol of calls between sessions, as docs/design/calls.md describes it."""

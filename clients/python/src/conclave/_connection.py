@@ -1,0 +1,242 @@
+"""Makes calls as docs/resume.md describes: retries them, resumes streams and renews the token.
+
+The `rules` option of a method decides whether it may be repeated, so a new method needs no code here.
+"""
+
+import asyncio
+import copy
+import functools
+import inspect
+import logging
+import math
+import os
+import random
+import time
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterator
+from contextlib import aclosing, contextmanager
+from typing import Any, TypeVar
+
+import grpc
+from google.protobuf.message import Message
+
+from conclave import _status, _tracing, errors, v1
+from conclave._channel import Options, open_channel
+from conclave.v1 import options_pb2
+
+R = TypeVar("R", bound=Message)
+Token = str | Callable[[], str | Awaitable[str]]
+log = logging.getLogger("conclave")
+
+#: A gateway looks for a new leader for up to ten seconds.
+ANSWER_SECONDS = 12.0
+#: Large requests get more time, or a slow link would never complete one.
+SLOWEST_BYTES_PER_SECOND = 64 << 10
+#: The cluster remembers a request id for ten minutes. A later retry could apply the write twice.
+MAX_RETRY_SECONDS = 500.0
+FIRST_PAUSE_SECONDS = 0.05
+MAX_PAUSE_SECONDS = 1.0
+#: A new cluster refuses newer methods until it has raised its feature level.
+NEW_CLUSTER_SECONDS = 10.0
+
+_Rules = v1.MethodRules
+_REPEATABLE = {_Rules.KIND_READ, _Rules.KIND_READ_ALL_SHARDS, _Rules.KIND_LIMITS, _Rules.KIND_EPHEMERAL}
+_IN_DOUBT = (errors.Unreachable, errors.OutcomeUnknown, errors.Internal)
+
+
+class Connection:
+    """A channel with a token."""
+
+    def __init__(self, address: str, token: Token, options: Options) -> None:
+        self.retry_for = options.get("retry_for", 30.0)
+        if not 0 <= self.retry_for <= MAX_RETRY_SECONDS:
+            raise ValueError(f"retry_for must be 0 to {MAX_RETRY_SECONDS:g} seconds")
+        self.address = address
+        self.channel = open_channel(address, options)
+        #: False until the first answer. Until then, a bad address or token is a mistake, and is not retried.
+        self.is_proven = False
+        self.is_closed = False
+        self.can_renew = callable(token)
+        #: The objects to close before the channel.
+        self.closers: set[Callable[[], Awaitable[None]]] = set()
+        self._source = token
+        self._token: str | None = None
+        self._fetching = asyncio.Lock()
+
+    async def close(self) -> None:
+        try:
+            results = await asyncio.gather(*(close() for close in list(self.closers)), return_exceptions=True)
+        finally:
+            self.is_closed = True
+            await self.channel.close(None)
+        for result in results:
+            if result is not None:
+                raise result
+
+    async def call(self, method: str, request: Any, response: type[R]) -> R:
+        """Makes a unary call. A write takes effect once, or fails with `OutcomeUnknown`."""
+        path, rules = _describe(method)
+        is_read = rules.kind in _REPEATABLE or method.partition(".")[2].startswith(("Get", "List"))
+        has_id = hasattr(request, "request_id") and not getattr(request, "restarted", False)
+        may_repeat = is_read or (has_id and not getattr(request, "take", False))
+        data = request.SerializeToString()
+        if has_id and not request.request_id:
+            # Concatenated messages merge, so the caller's request stays unchanged.
+            data += type(request)(request_id=os.urandom(16).hex()).SerializeToString()
+        is_tool = rules.kind == _Rules.KIND_CALL
+        timeout = None if is_tool else _time_limit(request, len(data))
+        attempts = Attempts(self, self.retry_for)
+        is_in_doubt = False
+        while True:
+            try:
+                metadata = await attempts.metadata()
+                with self.translated_errors():
+                    answer: bytes = await self.channel.unary_unary(path)(data, metadata=metadata, timeout=timeout)
+                self.is_proven = True
+                return response.FromString(answer)
+            except errors.ConclaveError as error:
+                is_in_doubt |= not is_read and isinstance(error, _IN_DOUBT)
+                is_token = error.reason.startswith("TOKEN_")
+                is_safe = is_token if is_tool else may_repeat or not is_in_doubt
+                if is_safe and await attempts.wait(error):
+                    continue
+                # These errors say nothing about an earlier attempt.
+                if is_in_doubt and (error.is_transient or is_token or not error.reason):
+                    raise errors.OutcomeUnknown(f"{method} may have taken effect: {error.message}") from error
+                raise
+
+    def stream(self, method: str, request: Message, response: type[R]) -> AsyncGenerator[R, None]:
+        return self.follow(method, copy.deepcopy(request), response)
+
+    async def follow(self, method: str, request: Any, response: type[R]) -> AsyncGenerator[R, None]:
+        """Yields a stream's responses across outages of any length, and keeps the position in `request`."""
+        path, rules = _describe(method)
+        attempts = Attempts(self, math.inf)
+        while True:
+            try:
+                metadata = await attempts.metadata()
+                call: Any = self.channel.unary_stream(path)(request.SerializeToString(), metadata=metadata)
+                async with aclosing(self._read(call)) as elements:
+                    async for data in elements:
+                        attempts.restart()
+                        element: Any = response.FromString(data)
+                        if hasattr(request, "after_revision"):
+                            request.after_revision = max(request.after_revision, element.revision)
+                        if rules.resume == _Rules.RESUME_AFTER_REVISION_WITHOUT_CREATE:
+                            request.create = False
+                        yield element
+                if not rules.resume:
+                    return
+                raise _status.lost("the stream has ended")
+            except errors.ConclaveError as error:
+                if not rules.resume or not await attempts.wait(error):
+                    raise
+
+    async def exchange(self, method: str, frames: AsyncIterator[Message], response: type[R]) -> AsyncGenerator[R, None]:
+        """Runs one stream in both directions, without retries."""
+        metadata = await Attempts(self, 0).metadata()
+        encoded: Any = (frame.SerializeToString() async for frame in frames)
+        call: Any = self.channel.stream_stream(_describe(method)[0])(encoded, metadata=metadata)
+        async with aclosing(self._read(call)) as elements:
+            async for data in elements:
+                yield response.FromString(data)
+
+    async def token(self) -> str:
+        async with self._fetching:
+            if self._token is None:
+                fetched = await asyncio.to_thread(self._source) if callable(self._source) else self._source
+                token = (await fetched if inspect.isawaitable(fetched) else fetched).strip()
+                if not token or not token.isascii() or not token.isprintable():
+                    error = errors.TokenInvalid("the token is not ASCII") if token else errors.TokenMissing("no token")
+                    error.remedy = _status.TOKEN_REMEDY
+                    raise error
+                self._token = token
+            return self._token
+
+    def discard_token(self, token: str) -> None:
+        """Makes the next call fetch a token, unless another call has replaced this one already."""
+        if self._token == token:
+            self._token = None
+
+    @contextmanager
+    def translated_errors(self) -> Iterator[None]:
+        try:
+            yield
+        except grpc.aio.AioRpcError as error:
+            raise _status.from_rpc(error, self.address) from None
+        except asyncio.CancelledError:
+            # gRPC reports a closed channel like a cancellation of the calling task.
+            task = asyncio.current_task()
+            if self.is_closed and task and not task.cancelling():
+                raise errors.Closed("the client was closed during the call") from None
+            raise
+
+    async def _read(self, call: Any) -> AsyncGenerator[bytes, None]:
+        try:
+            with self.translated_errors():
+                while isinstance(data := await call.read(), bytes):
+                    yield data
+        finally:
+            call.cancel()
+
+
+class Attempts:
+    """The backoff of one call or stream since the cluster last answered it."""
+
+    def __init__(self, connection: Connection, limit: float) -> None:
+        self._connection = connection
+        self._limit = limit
+        self._token = ""
+        self.restart()
+
+    def restart(self) -> None:
+        self._pause = FIRST_PAUSE_SECONDS
+        self._first_failure = math.inf
+        self._has_warned = False
+
+    async def metadata(self) -> tuple[tuple[str, str], ...]:
+        """Returns the headers of the next attempt."""
+        self._token = await self._connection.token()
+        if self._connection.is_closed:
+            raise errors.Closed("the client is closed")
+        return (("authorization", f"Bearer {self._token}"), *_tracing.headers().items())
+
+    async def wait(self, error: errors.ConclaveError) -> bool:
+        """Waits until the next attempt is due. Returns false if there is none."""
+        self._first_failure = min(self._first_failure, time.monotonic())
+        elapsed = time.monotonic() - self._first_failure
+        pause = max(error.retry_after, self._pause * random.uniform(0.5, 1.5))
+        if error.reason.startswith("TOKEN_"):
+            self._connection.discard_token(self._token)
+        if elapsed + pause > self._limit_for(error):
+            return False
+        if elapsed > ANSWER_SECONDS and not self._has_warned:
+            self._has_warned = True
+            log.warning("still retrying: %s", error)
+        self._pause = min(2 * self._pause, MAX_PAUSE_SECONDS)
+        await asyncio.sleep(pause)
+        return True
+
+    def _limit_for(self, error: errors.ConclaveError) -> float:
+        connection = self._connection
+        match error:
+            case errors.TokenExpired() | errors.TokenRevoked() if connection.can_renew and connection.is_proven:
+                return max(connection.retry_for, MAX_PAUSE_SECONDS)
+            case errors.NotYetAvailable():
+                return min(self._limit, NEW_CLUSTER_SECONDS)
+            case errors.Unreachable() if not connection.is_proven:
+                return 0
+            case _:
+                return self._limit if error.is_transient else 0
+
+
+def _time_limit(request: Any, request_bytes: int) -> float:
+    wait: int = request.wait.seconds if hasattr(request, "wait") else 0
+    response_bytes = request.length if isinstance(request, v1.ReadFileRequest) else 0
+    return ANSWER_SECONDS + wait + (request_bytes + response_bytes) / SLOWEST_BYTES_PER_SECOND
+
+
+@functools.cache
+def _describe(method: str) -> tuple[str, v1.MethodRules]:
+    """Returns the path and the rules of `Service.Method`."""
+    options: Any = options_pb2.DESCRIPTOR.pool.FindMethodByName(f"conclave.v1.{method}").GetOptions()
+    return f"/conclave.v1.{method.replace('.', '/')}", options.Extensions[options_pb2.rules]

@@ -1,0 +1,21 @@
+"""The base class of errors. It has a module of its own because the generated classes import it."""
+
+
+class ConclaveError(Exception):
+    """A failed request. There is a subclass for each reason."""
+
+    reason = ""
+    remedy = ""
+    #: Seconds that the server asks the client to wait before a retry.
+    retry_after = 0.0
+    #: True if the same request may succeed in a moment.
+    is_transient = False
+
+    def __init__(self, message: str, /, **metadata: str) -> None:
+        super().__init__(message)
+        self.message = message
+        #: Details such as `field` and `limit`.
+        self.metadata = metadata
+
+    def __str__(self) -> str:
+        return f"{self.message}. {self.remedy}" if self.remedy else self.message

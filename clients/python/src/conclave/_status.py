@@ -1,0 +1,64 @@
+"""Turns gRPC statuses into exceptions."""
+
+import grpc
+from google.rpc.error_details_pb2 import ErrorInfo, RetryInfo
+from google.rpc.status_pb2 import Status
+
+from conclave import errors, v1
+
+_CLASSES = {kind.reason: kind for kind in errors.ConclaveError.__subclasses__()}
+_TRANSIENT_CODES = {
+    grpc.StatusCode[name].value[0] for name in ["UNAVAILABLE", "DEADLINE_EXCEEDED", "CANCELLED", "INTERNAL", "UNKNOWN"]
+}
+_TRANSIENT_REASONS = {"OVERLOADED", "NOT_APPLIED", "STALE_EPOCH"}
+TOKEN_REMEDY = "Set `token` or CONCLAVE_TOKEN to a new token from `conclave token create`."
+
+
+def from_status(status: Status) -> errors.ConclaveError:
+    info, retry = ErrorInfo(), RetryInfo()
+    for detail in status.details:
+        detail.Unpack(info)
+        detail.Unpack(retry)
+    kind = _CLASSES.get(info.reason, errors.ConclaveError) if info.domain == "conclave" else errors.Unreachable
+    error = kind(status.message, **info.metadata)
+    error.reason = info.reason
+    error.retry_after = retry.retry_delay.ToMilliseconds() / 1000
+    error.is_transient = status.code in _TRANSIENT_CODES or info.reason in _TRANSIENT_REASONS
+    if info.reason.startswith("TOKEN_"):
+        error.remedy = TOKEN_REMEDY
+    return error
+
+
+def from_rpc(error: grpc.aio.AioRpcError, address: str) -> errors.ConclaveError:
+    if details := trailer(error, "grpc-status-details-bin"):
+        return from_status(Status.FromString(details))
+    return from_status(
+        Status(code=error.code().value[0], message=f"no gateway answers at {address}: {error.details()}")
+    )
+
+
+def trailer(error: grpc.aio.AioRpcError, name: str) -> bytes:
+    value = (error.trailing_metadata() or grpc.aio.Metadata()).get(name)
+    return value if isinstance(value, bytes) else b""
+
+
+def lost(message: str) -> errors.ConclaveError:
+    """Returns the error for a stream that has ended or stalled without a status."""
+    error = errors.Unreachable(message)
+    error.is_transient = True
+    return error
+
+
+def from_gap(gap: v1.Gap) -> errors.HistoryGap:
+    message = f"the room no longer has the events between revisions {gap.from_revision} and {gap.to_revision}"
+    return errors.HistoryGap(f"{message}; to skip them, pass after={gap.to_revision}", gap.to_revision)
+
+
+def shorten(text: str, max_bytes: int) -> str:
+    return text.encode(errors="replace")[:max_bytes].decode(errors="ignore")
+
+
+def check_size(field: str, actual: int, limit: int) -> None:
+    if actual > limit:
+        message = f"{field} has {actual} bytes, and the limit is {limit}"
+        raise errors.TooLarge(message, field=field, limit=str(limit), actual=str(actual))

@@ -1,0 +1,60 @@
+"""Builds the requests that single calls and transactions share."""
+
+from collections.abc import Mapping
+from typing import TypedDict
+
+from conclave import _tracing, v1
+from conclave._values import JSON, duration, encode
+
+#: The header that marks an entry whose value is not JSON.
+CONTENT_TYPE = "content-type"
+
+
+class SendOptions(TypedDict, total=False):
+    """Options of a queue item. Times are seconds."""
+
+    #: 0 (the default) to 9 (delivered first).
+    priority: int
+    delay: float
+    ttl: float
+    #: Items of one group are delivered one at a time, in order.
+    group: str
+    #: The queue skips an item whose id it has seen within its deduplication window.
+    message_id: str
+    headers: Mapping[str, str]
+
+
+def item(value: object, options: SendOptions) -> v1.NewItem:
+    if unknown := options.keys() - SendOptions.__optional_keys__:
+        raise TypeError(f"send() has no argument {min(unknown)!r}")
+    body, content_type = encode(value)
+    return v1.NewItem(
+        body=body,
+        content_type=content_type,
+        headers=_tracing.headers(options.get("headers")),
+        priority=options.get("priority"),
+        delay=duration(options.get("delay")),
+        time_to_live=duration(options.get("ttl")),
+        group=options.get("group"),
+        message_id=options.get("message_id"),
+    )
+
+
+def message(value: object, type: str, headers: Mapping[str, str] | None) -> v1.NewMessage:
+    body, content_type = encode(value)
+    return v1.NewMessage(type=type, body=body, content_type=content_type, headers=_tracing.headers(headers))
+
+
+def entry(name: str, value: object, ttl: float | None, if_revision: int | None) -> v1.PutEntryRequest:
+    data, content_type = encode(value)
+    headers = None if content_type == JSON else {CONTENT_TYPE: content_type}
+    condition = entry_condition(if_revision)
+    return v1.PutEntryRequest(name=name, value=data, headers=headers, ttl=duration(ttl), condition=condition)
+
+
+def entry_condition(revision: int | None) -> v1.EntryCondition | None:
+    return None if revision is None else v1.EntryCondition(revision=revision)
+
+
+def file_condition(revision: int | None) -> v1.FileCondition | None:
+    return None if revision is None else v1.FileCondition(revision=revision)

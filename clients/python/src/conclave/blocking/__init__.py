@@ -1,0 +1,10 @@
+"""The API of `conclave` without `await`. Any thread may use a client.
+
+A background thread runs the asynchronous client, so leases and locks are renewed while the program blocks.
+"""
+
+from conclave.blocking.client import Client, Room, connect
+from conclave.blocking.parts import Lock
+from conclave.blocking.queues import Queue
+
+__all__ = ["Client", "Lock", "Queue", "Room", "connect"]

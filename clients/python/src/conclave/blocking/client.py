@@ -1,0 +1,82 @@
+"""The blocking client and room."""
+
+from collections.abc import Generator
+from contextlib import contextmanager
+from typing import Self, Unpack
+
+import conclave
+from conclave._channel import Options
+from conclave._connection import Token
+from conclave._generated.blocking_raw import Raw
+from conclave._values import T
+from conclave.blocking import parts
+from conclave.blocking._loop import Blocking, iterating, on_loop, run, waiting
+from conclave.blocking.queues import Queue
+from conclave.lock import DEFAULT_TTL_SECONDS
+
+
+def connect(address: str | None = None, token: Token | None = None, **options: Unpack[Options]) -> "Client":
+    """Connects like `conclave.connect`, and checks the address and the token."""
+
+    async def open_client() -> conclave.Client:
+        return await conclave.connect(address, token, **options)
+
+    return Client(run(open_client()))
+
+
+class Client(Blocking[conclave.Client]):
+    """See `conclave.Client`."""
+
+    rooms = iterating(conclave.Client.rooms)
+    close = waiting(conclave.Client.close)
+
+    @property
+    def raw(self) -> Raw:
+        return Raw(self._inner.raw)
+
+    def room(self, name: str, *, create: bool = False) -> "Room":
+        return Room(run(self._inner.room(name, create=create)))
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+class Room(Blocking[conclave.Room]):
+    """See `conclave.Room`."""
+
+    queues = iterating(conclave.Room.queues)
+    commit = waiting(conclave.Room.commit)
+    describe = waiting(conclave.Room.describe)
+    uid = waiting(conclave.Room.uid)
+    delete = waiting(conclave.Room.delete)
+    close = waiting(conclave.Room.close)
+
+    def __init__(self, inner: conclave.Room) -> None:
+        super().__init__(inner)
+        self.name = inner.name
+        self.path = inner.path
+        self.raw = Raw(inner.raw)
+        self.state = parts.State(inner.state)
+        self.messages = parts.Messages(inner.messages)
+        self.presence = parts.Presence(inner.presence)
+        self.documents = parts.Documents(inner.documents)
+        self.files = parts.Files(inner.files)
+        self.tools = parts.Tools(inner.tools)
+
+    def queue(self, name: str, type: type[T] | None = None) -> Queue[T]:
+        return Queue(on_loop(lambda: self._inner.queue(name, type)))
+
+    def lock(self, name: str, *, ttl: float = DEFAULT_TTL_SECONDS, wait: float | None = None) -> parts.Lock:
+        return parts.Lock(self._inner.lock(name, ttl=ttl, wait=wait))
+
+    @contextmanager
+    def transaction(self) -> Generator[conclave.Transaction, None, None]:
+        tx = conclave.Transaction()
+        yield tx
+        self.commit(tx)
+
+    def document(self, path: str, *, create: bool = True) -> parts.Document:
+        return parts.Document(run(self._inner.document(path, create=create)))

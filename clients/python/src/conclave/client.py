@@ -1,0 +1,72 @@
+"""Connects to a cluster."""
+
+import os
+from collections.abc import AsyncGenerator, Generator
+from contextlib import suppress
+from typing import Any, Self, Unpack
+
+from conclave import errors, v1
+from conclave._channel import Options
+from conclave._connection import Connection, Token
+from conclave._generated.raw import Raw
+from conclave._pages import pages
+from conclave.room import Room
+
+DEFAULT_ADDRESS = "http://127.0.0.1:7080"
+
+
+def connect(address: str | None = None, token: Token | None = None, **options: Unpack[Options]) -> "Client":
+    """Returns a client, to be used with `async with` or `await`. Both check the address and the token.
+
+    The defaults are CONCLAVE_ADDRESS and CONCLAVE_TOKEN. If `token` is a function, the client calls it again whenever
+    the token has expired.
+    """
+    if unknown := options.keys() - Options.__optional_keys__:
+        raise TypeError(f"connect() has no argument {min(unknown)!r}")
+    address = os.environ.get("CONCLAVE_ADDRESS", DEFAULT_ADDRESS) if address is None else address
+    return Client(Connection(address, os.environ.get("CONCLAVE_TOKEN", "") if token is None else token, options))
+
+
+class Client:
+    """A connection for any number of rooms and tasks of one event loop."""
+
+    def __init__(self, connection: Connection) -> None:
+        self._connection = connection
+        #: Every method of the API, with the messages of `conclave.v1`.
+        self.raw = Raw(connection)
+
+    async def room(self, name: str, *, create: bool = False) -> Room:
+        """Returns a room. Raises `RoomNotFound` if it is missing, unless `create` is set."""
+        room = Room(self._connection, name)
+        try:
+            await room.uid()
+        except errors.RoomNotFound:
+            if not create:
+                raise
+            with suppress(errors.RoomExists):
+                await self.raw.create_room(v1.CreateRoomRequest(name=room.path))
+        return room
+
+    async def rooms(self, prefix: str = "") -> AsyncGenerator[v1.Room, None]:
+        """Lists the rooms whose names start with `prefix`."""
+        async for page in pages(self.raw.list_rooms, v1.ListRoomsRequest(name_prefix=prefix)):
+            for room in page.rooms:
+                yield room
+
+    async def close(self) -> None:
+        """Saves the open documents, leaves all rooms, and ends running calls with `Closed`."""
+        await self._connection.close()
+
+    async def __aenter__(self) -> Self:
+        try:
+            await self.raw.get_limits(v1.GetLimitsRequest())
+        except BaseException:
+            await self.close()
+            raise
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    def __await__(self) -> Generator[Any, None, Self]:
+        return self.__aenter__().__await__()

@@ -1,0 +1,49 @@
+"""Exceptions: one for each reason of the API, such as `RoomNotFound`, and those that the library adds."""
+
+from conclave._error import ConclaveError as ConclaveError  # noqa: PLC0414
+from conclave._generated.reasons import *
+
+
+class Unreachable(ConclaveError):
+    """No gateway answered."""
+
+    remedy = "Check `address` or CONCLAVE_ADDRESS, and that the gateway runs; for https://, also CONCLAVE_TLS_CA."
+
+
+class Closed(ConclaveError):
+    """The client, room or document was closed."""
+
+
+class LockLost(ConclaveError):
+    """The lock has expired, and another client may hold it."""
+
+    remedy = "Acquire the lock again, and read again what it protects."
+
+
+class HistoryGap(ConclaveError):
+    """Events were lost before the reader got them."""
+
+    def __init__(self, message: str, resume_after: int = 0) -> None:
+        super().__init__(message)
+        #: The value of `after` that continues behind the gap.
+        self.resume_after = resume_after
+
+
+class WrongType(ConclaveError, ValueError):
+    """A value does not fit the type that the program asked for."""
+
+
+class ContentDamaged(ConclaveError):
+    """Stored content is incomplete, or does not match its hash."""
+
+
+class Reject(Exception):
+    """Raised by a handler to dead-letter its job at once."""
+
+
+class Retry(Exception):
+    """Raised by a handler to fail this attempt, and to start the next one after `delay` seconds."""
+
+    def __init__(self, reason: str, delay: float) -> None:
+        super().__init__(reason)
+        self.delay = delay

@@ -1,0 +1,97 @@
+"""A room's work queues."""
+
+import asyncio
+import functools
+from collections.abc import AsyncGenerator, Iterable
+from itertools import count, islice
+from typing import TYPE_CHECKING, Generic, Unpack
+
+from conclave import _writes, errors, v1
+from conclave._batches import Batches
+from conclave._generated.raw import Raw
+from conclave._leases import MAX_BATCH_ITEMS
+from conclave._pages import pages
+from conclave._values import T
+from conclave.worker import Handler, Worker, WorkOptions
+
+if TYPE_CHECKING:
+    from conclave.room import Room
+
+
+class Queue(Generic[T]):
+    """A queue whose items have the type `T`."""
+
+    def __init__(self, room: "Room", name: str, type: type[T] | None) -> None:
+        self.name = name
+        #: `rooms/ROOM/queues/NAME`, for requests of `raw`.
+        self.path = f"{room.path}/queues/{name}"
+        self._room = room
+        self._type = type
+        send = functools.partial(_send, room.raw, self.path)
+        self._sends = room._sends.setdefault(name, Batches(send, MAX_BATCH_ITEMS, max_requests=1))
+
+    async def send(self, value: T, **options: Unpack[_writes.SendOptions]) -> int | None:
+        """Sends an item and returns its number, or `None` for a duplicate. Concurrent sends share requests."""
+        item = _writes.item(value, options)
+        return await self._sends.add(item, 1, item.ByteSize())
+
+    async def send_many(self, values: Iterable[T], **options: Unpack[_writes.SendOptions]) -> list[int | None]:
+        """Sends items in order. After an error, some of them may have been sent."""
+        numbers: list[int | None] = []
+        items = (_writes.item(value, options) for value in values)
+        while batch := list(islice(items, MAX_BATCH_ITEMS)):
+            numbers += await asyncio.gather(*(self._sends.add(item, 1, item.ByteSize()) for item in batch))
+        return numbers
+
+    async def work(
+        self, handler: Handler[T], *, stop: asyncio.Event | None = None, **options: Unpack[WorkOptions]
+    ) -> None:
+        """Calls `handler(job, tx)` for each item, until `stop` is set or the task is cancelled.
+
+        Returning commits `tx` together with the ack. An exception nacks the item, and `Reject` dead-letters it.
+        A lost lease cancels the handler. Stopping finishes the running jobs and releases the others; a cancellation
+        during that time cancels the handlers.
+        """
+        await Worker(self, handler, **options).run(stop or asyncio.Event())
+
+    async def configure(self, settings: v1.QueueSettings) -> v1.Queue:
+        """Creates the queue with these settings, or changes those that are set."""
+        try:
+            return (await self._room.raw.create_queue(v1.CreateQueueRequest(name=self.path, settings=settings))).queue
+        except errors.QueueExists:
+            return (await self._room.raw.update_queue(v1.UpdateQueueRequest(name=self.path, settings=settings))).queue
+
+    async def describe(self) -> v1.Queue:
+        """Returns the queue's sizes, totals and settings."""
+        return (await self._room.raw.get_queue(v1.GetQueueRequest(name=self.path))).queue
+
+    async def items(self, state: v1.ItemState = v1.ItemState.ITEM_STATE_READY) -> AsyncGenerator[v1.QueueItem, None]:
+        """Lists items without receiving them."""
+        async for page in pages(self._room.raw.list_items, v1.ListItemsRequest(parent=self.path, state=state)):
+            for item in page.items:
+                yield item
+
+    async def cancel(self, item: int) -> bool:
+        """Removes an item, unless it is leased or gone. Returns whether it was removed."""
+        response = await self._room.raw.cancel_items(v1.CancelItemsRequest(parent=self.path, items=[item]))
+        return response.results[0] == response.RESULT_CANCELLED
+
+    async def purge(self) -> int:
+        """Removes the items that are not leased, and returns their number."""
+        purged = 0
+        while True:
+            step = await self._room.raw.purge_items(v1.PurgeItemsRequest(parent=self.path))
+            purged += step.purged_count
+            if not step.remaining_count or not step.purged_count:
+                return purged
+
+    async def delete(self) -> None:
+        """Deletes the queue, which must be empty."""
+        await self._room.raw.delete_queue(v1.DeleteQueueRequest(name=self.path))
+
+
+async def _send(raw: Raw, queue: str, items: list[v1.NewItem]) -> list[int | None]:
+    response = await raw.send_items(v1.SendItemsRequest(parent=queue, items=items))
+    numbers = count(response.first_item)
+    duplicates = set(response.duplicates)
+    return [None if index in duplicates else next(numbers) for index in range(len(items))]

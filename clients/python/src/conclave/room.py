@@ -1,0 +1,115 @@
+"""A room, the entrance to all its data."""
+
+import asyncio
+from collections.abc import AsyncGenerator
+from contextlib import asynccontextmanager
+from typing import TYPE_CHECKING
+from weakref import WeakValueDictionary
+
+from conclave import errors, v1
+from conclave._batches import Batches
+from conclave._connection import Connection
+from conclave._generated.raw import Raw
+from conclave._pages import pages
+from conclave._session import Session
+from conclave._values import T
+from conclave.documents import Documents
+from conclave.files import Files
+from conclave.lock import DEFAULT_TTL_SECONDS, Lock
+from conclave.messages import Messages
+from conclave.presence import Presence
+from conclave.queues import Queue
+from conclave.state import State
+from conclave.tools import Tools
+from conclave.transaction import Transaction
+
+if TYPE_CHECKING:
+    from conclave.document import Document
+
+
+class Room:
+    """A handle from `Client.room`. It keeps a stream open only for presence, tools and ephemeral messages."""
+
+    def __init__(self, connection: Connection, name: str) -> None:
+        self.name = name.removeprefix("rooms/")
+        #: `rooms/NAME`, for requests of `raw`.
+        self.path = f"rooms/{self.name}"
+        self.raw = Raw(connection)
+        self.state = State(self)
+        self.messages = Messages(self)
+        self.presence = Presence(self)
+        self.documents = Documents(self)
+        self.files = Files(self)
+        self.tools = Tools(self)
+        self._connection = connection
+        self._loop = asyncio.get_running_loop()
+        self._open_session: Session | None = None
+        self._sends: WeakValueDictionary[str, Batches[v1.NewItem, int | None]] = WeakValueDictionary()
+
+    def queue(self, name: str, type: type[T] | None = None) -> Queue[T]:
+        """Returns a queue, which is created on first use. Workers check its items against `type`."""
+        return Queue(self, name, type)
+
+    async def queues(self) -> AsyncGenerator[v1.Queue, None]:
+        """Lists the queues with their sizes."""
+        async for page in pages(self.raw.list_queues, v1.ListQueuesRequest(parent=self.path)):
+            for queue in page.queues:
+                yield queue
+
+    def lock(self, name: str, *, ttl: float = DEFAULT_TTL_SECONDS, wait: float | None = None) -> Lock:
+        """Returns a lock for `async with`, which raises `TimeoutError` if the lock is not free in `wait` seconds."""
+        return Lock(self, name, ttl, wait)
+
+    @asynccontextmanager
+    async def transaction(self) -> AsyncGenerator[Transaction, None]:
+        """Collects writes, and commits them when the block ends without an exception."""
+        tx = Transaction()
+        yield tx
+        await self.commit(tx)
+
+    async def commit(self, tx: Transaction) -> v1.CommitResponse:
+        """Applies all writes or none. A transaction without writes does nothing."""
+        if not tx.writes:
+            return v1.CommitResponse()
+        try:
+            return await self.raw.commit(v1.CommitRequest(parent=self.path, conditions=tx.conditions, writes=tx.writes))
+        except errors.ConditionFailed as error:
+            if lock := tx._fences.get(error.metadata.get("field", "").partition(".")[0]):
+                raise errors.LockLost(f"the lock {lock!r} was lost, so nothing was written") from error
+            raise
+
+    async def document(self, path: str, *, create: bool = True) -> "Document":
+        """Opens a live copy of a Yjs document. Needs the extra `documents`."""
+        from conclave.document import Document
+
+        return await Document.open(self, path, create=create)
+
+    async def describe(self) -> v1.Room:
+        """Returns the room's metadata and settings."""
+        return (await self.raw.get_room(v1.GetRoomRequest(name=self.path))).room
+
+    async def uid(self) -> str:
+        """Returns the id that tells this room from earlier rooms of its name. Needs no scope."""
+        try:
+            return (await self.describe()).uid
+        except errors.ScopeMissing:
+            session = Session(self._connection, self.path)
+        try:
+            return await session.room_uid()
+        finally:
+            await session.close()
+
+    async def delete(self) -> None:
+        """Deletes the room with all its data."""
+        await self.close()
+        await self.raw.delete_room(v1.DeleteRoomRequest(name=self.path))
+
+    async def close(self) -> None:
+        """Ends this handle's presence, tools and listeners."""
+        if self._open_session:
+            await self._open_session.close()
+
+    def _session(self) -> Session:
+        if self._open_session is None or self._open_session.error:
+            self._open_session = Session(self._connection, self.path)
+        return self._open_session
