@@ -1,0 +1,224 @@
+"""An fsspec file system for `conclave://ROOM/PATH`. Needs the extra `fsspec`."""
+
+import errno
+import functools
+from collections.abc import Generator
+from contextlib import contextmanager
+from datetime import UTC, datetime
+from typing import Any
+
+from fsspec.spec import AbstractBufferedFile, AbstractFileSystem
+
+from conclave import blocking, errors, v1
+from conclave._channel import Options
+from conclave._connection import Token
+from conclave.files import WriteOptions
+
+MAX_CACHED_ROOMS = 256
+MAX_COMMIT_WRITES = 128
+_ERROR_NUMBERS = {
+    "FILE_NOT_FOUND": errno.ENOENT,
+    "ROOM_NOT_FOUND": errno.ENOENT,
+    "FILE_VERSION_GONE": errno.ESTALE,
+    "CONDITION_FAILED": errno.EEXIST,
+    "PATH_CONFLICT": errno.EEXIST,
+    "SCOPE_MISSING": errno.EACCES,
+    "NAME_INVALID": errno.EINVAL,
+    "FILES_FULL": errno.ENOSPC,
+    "DISK_FULL": errno.ENOSPC,
+}
+
+
+class ConclaveFileSystem(AbstractFileSystem):  # type: ignore[misc]
+    """Takes the arguments of `connect`. It has no empty folders, and never creates or deletes a room."""
+
+    protocol = "conclave"
+
+    def __init__(self, address: str | None = None, token: Token | None = None, **options: Any) -> None:
+        super().__init__(**options)
+        own = {name: value for name, value in options.items() if name in Options.__optional_keys__}
+        self._client = blocking.connect(address, token, **own)
+        self._room = functools.lru_cache(MAX_CACHED_ROOMS)(self._client.room)
+
+    def ls(self, path: str, detail: bool = True, **_: Any) -> list[Any]:
+        if self._strip_protocol(path):
+            with self._at(path) as (room, inner):
+                found = [_details(room, child) for child in room.files.folder(inner)]
+            found = found if found or not inner else [self.info(path)]
+        else:
+            found = [_folder(room.name.removeprefix("rooms/")) for room in self._client.rooms()]
+        found.sort(key=lambda details: details["name"])
+        return found if detail else [details["name"] for details in found]
+
+    def info(self, path: str, **_: Any) -> dict[str, Any]:
+        if not self._strip_protocol(path):
+            return _folder("")
+        with self._at(path) as (room, inner):
+            if inner and (file := room.files.stat(inner)):
+                return _details(room, file)
+            request = v1.ListFilesRequest(parent=room.path, prefix=inner and f"{inner}/", page_size=1)
+            while not (page := room.raw.list_files(request)).files and page.next_page_token:
+                request.page_token = page.next_page_token
+            if inner and not page.files:
+                raise errors.FileNotFound("no such file or folder")
+            return _details(room, inner)
+
+    def exists(self, path: str, **_: Any) -> bool:
+        # The inherited method would also take an outage for a missing file.
+        try:
+            return bool(self.info(path))
+        except FileNotFoundError:
+            return False
+
+    def cat_file(self, path: str, start: int | None = None, end: int | None = None, **_: Any) -> bytes:
+        if (start or 0) < 0 or (end or 0) < 0:
+            start, end = slice(start, end).indices(self.size(path))[:2]
+        with self._at(path) as (room, inner):
+            return room.files.read(inner, start or 0, end)
+
+    def pipe_file(self, path: str, value: bytes, mode: str = "overwrite", **options: Any) -> None:
+        with self._at(path) as (room, inner):
+            room.files.write(inner, value, **_write_options(options, 0 if mode == "create" else None))
+
+    def cp_file(self, path1: str, path2: str, **_: Any) -> None:
+        details = self.info(path1)
+        if details["type"] == "file":
+            with self.open(path1, "rb") as source, self._at(path2) as (room, inner):
+                room.files.write(inner, source, **_write_options(details, None))
+
+    def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **options: Any) -> None:
+        if isinstance(path1, str) and isinstance(path2, str):
+            if self._strip_protocol(path1) == self._strip_protocol(path2):
+                return
+            if self.isfile(path1):
+                if path2.endswith("/") or self.isdir(path2):
+                    path2 = f"{path2.rstrip('/')}/{path1.rpartition('/')[2]}"
+                with self._at(path1) as (room, old), self._at(path2) as (target, new):
+                    if room.name == target.name:
+                        if old != new:
+                            room.files.move(old, new, overwrite=True)
+                        return
+        super().mv(path1, path2, recursive=recursive, maxdepth=maxdepth, **options)
+
+    def rm_file(self, path: str) -> None:
+        with self._at(path) as (room, inner):
+            if (not inner or not room.files.delete(inner)) and self.info(path):
+                raise IsADirectoryError(errno.EISDIR, "a folder needs recursive=True", path)
+
+    def rm(self, path: Any, recursive: bool = False, maxdepth: int | None = None) -> None:
+        paths = self.expand_path(path, recursive=recursive, maxdepth=maxdepth)
+        if len(paths) == 1 and not recursive:
+            return self.rm_file(paths[0])
+        by_room: dict[str, list[str]] = {}
+        for name, _, inner in (path.partition("/") for path in paths):
+            if inner:
+                by_room.setdefault(name, []).append(inner)
+        for name, files in by_room.items():
+            for start in range(0, len(files), MAX_COMMIT_WRITES):
+                with self._at(name) as (room, _), room.transaction() as tx:
+                    for file in files[start : start + MAX_COMMIT_WRITES]:
+                        tx.files.delete(file)
+
+    def created(self, path: str) -> datetime:
+        return datetime.fromtimestamp(self.info(path).get("created", 0), UTC)
+
+    def modified(self, path: str) -> datetime:
+        return datetime.fromtimestamp(self.info(path).get("mtime", 0), UTC)
+
+    def sign(self, path: str, expiration: float = 100, **_: Any) -> str:
+        with self._at(path) as (room, inner):
+            return room.files.url(inner, ttl=expiration)
+
+    def _open(self, path: str, mode: str = "rb", **options: Any) -> "ConclaveFile":
+        if mode == "xb" and self.exists(path):
+            raise FileExistsError(errno.EEXIST, "the file exists", path)
+        file = ConclaveFile(self, path, mode, **options)
+        if mode == "rb" and file.details["type"] != "file":
+            raise IsADirectoryError(errno.EISDIR, "cannot read a folder", path)
+        return file
+
+    @contextmanager
+    def _at(self, path: str) -> Generator[tuple[blocking.Room, str], None, None]:
+        """Splits a path into its room and the rest, and turns the block's errors into `OSError`."""
+        name, _, inner = self._strip_protocol(path).lstrip("/").partition("/")
+        try:
+            yield self._room(name), inner
+        except errors.ConclaveError as error:
+            if error.reason not in _ERROR_NUMBERS:
+                # fsspec's `walk` skips a folder after any OSError, so an outage must not be one.
+                raise
+            raise OSError(_ERROR_NUMBERS[error.reason], str(error), path) from error
+
+
+class ConclaveFile(AbstractBufferedFile):  # type: ignore[misc]
+    """Reads the version that was current when it was opened. Written content appears when it is closed."""
+
+    def commit(self) -> None:
+        with self._aborting():
+            self._upload.finish()
+
+    def discard(self) -> None:
+        self.closed = True
+        if hasattr(self, "_upload"):
+            self._upload.abort()
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if kind and self.mode != "rb":
+            self.discard()
+        self.close()
+
+    def _fetch_range(self, start: int, end: int) -> bytes:
+        with self.fs._at(self.path) as (room, inner):
+            return bytes(room.files.read(inner, start, end, etag=self.details["etag"]))
+
+    def _initiate_upload(self) -> None:
+        with self._aborting() as (room, inner):
+            earlier = room.files.stat(inner) if self.mode == "ab" else None
+            if earlier:
+                options = _write_options(_details(room, earlier) | self.kwargs, earlier.revision)
+            else:
+                options = _write_options(self.kwargs, None if self.mode == "wb" else 0)
+            self._upload = room.files.upload(inner, **options)
+            for chunk in room.files.stream(inner, etag=earlier.etag) if earlier else ():
+                self._upload.write(chunk)
+
+    def _upload_chunk(self, final: bool = False) -> None:
+        with self._aborting():
+            self._upload.write(self.buffer.getvalue())
+        if final and self.autocommit:
+            self.commit()
+
+    @contextmanager
+    def _aborting(self) -> Generator[tuple[blocking.Room, str], None, None]:
+        try:
+            with self.fs._at(self.path) as place:
+                yield place
+        except BaseException:
+            self.discard()
+            raise
+
+
+def _write_options(given: dict[str, Any], revision: int | None) -> WriteOptions:
+    options = WriteOptions(content_type=given.get("content_type", ""), metadata=given.get("metadata", {}))
+    if revision is not None:
+        options["if_revision"] = revision
+    return options
+
+
+def _folder(name: str) -> dict[str, Any]:
+    return {"name": name, "type": "directory", "size": 0}
+
+
+def _details(room: blocking.Room, file: v1.File | str) -> dict[str, Any]:
+    if isinstance(file, str):
+        return _folder(f"{room.name}/{file}".rstrip("/"))
+    return {
+        "name": f"{room.name}/{file.path}",
+        "type": "file",
+        "size": file.size_bytes,
+        "etag": file.etag,
+        "content_type": file.content_type,
+        "metadata": dict(file.metadata),
+        "created": file.create_time.ToMilliseconds() / 1000,
+        "mtime": file.update_time.ToMilliseconds() / 1000,
+    }

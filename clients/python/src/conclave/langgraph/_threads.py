@@ -1,0 +1,206 @@
+"""The checkpoints of LangGraph's threads, as records.
+
+checkpoints/THREAD/NAMESPACE/ID/          a checkpoint without its values; written last and deleted first
+values/THREAD/NAMESPACE/CHANNEL/VERSION/  a value, shared by the checkpoints in which it has not changed
+writes/THREAD/NAMESPACE/ID/TASK/          all writes of a task, so that a crash cannot leave only some
+"""
+
+import asyncio
+from collections import defaultdict
+from collections.abc import AsyncGenerator, Mapping, Sequence
+from typing import Any, TypedDict
+
+from langchain_core.runnables import RunnableConfig
+from langgraph.checkpoint.base import (
+    WRITES_IDX_MAP,
+    ChannelVersions,
+    Checkpoint,
+    CheckpointMetadata,
+    CheckpointTuple,
+    get_checkpoint_id,
+    get_checkpoint_metadata,
+)
+from langgraph.checkpoint.serde.base import SerializerProtocol
+
+from conclave.langgraph._records import Records, each, key_of
+
+_KINDS = ["checkpoints", "writes", "values"]
+
+
+class Head(TypedDict):
+    """The record of a checkpoint."""
+
+    thread: str
+    namespace: str
+    id: str
+    parent: str | None
+    versions: ChannelVersions
+    #: The channels that have a value.
+    filled: list[str]
+    checkpoint: tuple[str, bytes]
+    metadata: tuple[str, bytes]
+
+
+class Threads:
+    def __init__(self, records: Records, serde: SerializerProtocol) -> None:
+        self._records = records
+        self._serde = serde
+
+    async def get(self, config: RunnableConfig) -> CheckpointTuple | None:
+        if id := get_checkpoint_id(config):
+            head = await self._records.get(key_of("checkpoints", *_place(config), id))
+        else:
+            newest = [head async for _, head in self._records.scan(key_of("checkpoints", *_place(config)), limit=1)]
+            head = newest[0] if newest else None
+        return await self._complete(head) if head else None
+
+    async def search(
+        self, config: RunnableConfig | None, wanted: Mapping[str, Any], before: RunnableConfig | None, limit: int | None
+    ) -> AsyncGenerator[CheckpointTuple, None]:
+        fields = (config or {}).get("configurable", {})
+        thread, namespace, id = (fields.get(name) for name in ["thread_id", "checkpoint_ns", "checkpoint_id"])
+        end = get_checkpoint_id(before) if before else None
+        count = 0
+        async for head in self._newest_first(thread, namespace, id or end):
+            if limit is not None and count >= limit:
+                return
+            if namespace not in (None, head["namespace"]) or (id and head["id"] != id) or (end and head["id"] >= end):
+                continue
+            metadata = self._load(head["metadata"])
+            if all(metadata.get(name) == value for name, value in wanted.items()):
+                count += 1
+                yield await self._complete(head)
+
+    async def put(
+        self, config: RunnableConfig, checkpoint: Checkpoint, metadata: CheckpointMetadata, changed: ChannelVersions
+    ) -> RunnableConfig:
+        thread, namespace = _place(config)
+        values = checkpoint["channel_values"]
+        head = Head(
+            thread=thread,
+            namespace=namespace,
+            id=checkpoint["id"],
+            parent=get_checkpoint_id(config),
+            versions=checkpoint["channel_versions"],
+            filled=list(values),
+            checkpoint=self._serde.dumps_typed({**checkpoint, "channel_values": {}}),
+            metadata=self._serde.dumps_typed(get_checkpoint_metadata(config, metadata)),
+        )
+        records: dict[str, object] = {
+            key_of("values", thread, namespace, channel, version): self._serde.dumps_typed(values[channel])
+            for channel, version in changed.items()
+            if channel in values
+        }
+        await self._records.put({**records, _key("checkpoints", head): head})
+        return _config(head, head["id"])
+
+    async def put_writes(self, config: RunnableConfig, writes: Sequence[tuple[str, Any]], task: str, path: str) -> None:
+        rows = [
+            [path, task, WRITES_IDX_MAP.get(channel, index), channel, self._serde.dumps_typed(value)]
+            for index, (channel, value) in enumerate(writes)
+        ]
+
+        def add_rows(stored: list[Any] | None) -> object:
+            by_index = {row[2]: row for row in stored or []}
+            # A repeated write keeps its first value, but errors and interrupts keep their last.
+            by_index.update({row[2]: row for row in rows if row[2] not in by_index or row[3] in WRITES_IDX_MAP})
+            return list(by_index.values())
+
+        await self._records.merge(key_of("writes", *_place(config), get_checkpoint_id(config), task), add_rows)
+
+    async def delete(self, thread: str) -> None:
+        for kind in _KINDS:
+            await self._records.delete(key_of(kind, thread))
+
+    async def delete_runs(self, runs: Sequence[str]) -> None:
+        wanted = set(map(str, runs))
+        found: dict[str, list[Head]] = defaultdict(list)
+        async for _, head in self._records.scan(key_of("checkpoints")):
+            if str(self._load(head["metadata"]).get("run_id")) in wanted:
+                found[head["thread"]].append(head)
+        for thread, heads in found.items():
+            await self._delete_checkpoints(thread, heads)
+
+    async def copy(self, source: str, target: str) -> None:
+        # Reading the checkpoints first ensures that the copy has their values, even while the thread runs.
+        heads = await self._heads(source)
+        for kind in ["values", "writes"]:
+            async for key, record in self._records.scan(key_of(kind, source)):
+                await self._records.put({key_of(kind, target) + key.removeprefix(key_of(kind, source)): record})
+        for head in heads:
+            head["thread"] = str(target)
+        await self._records.put({_key("checkpoints", head): head for head in reversed(heads)})
+
+    async def prune(self, threads: Sequence[str], strategy: str) -> None:
+        if strategy not in ("keep_latest", "delete"):
+            raise ValueError(f"strategy must be 'keep_latest' or 'delete', not {strategy!r}")
+        await each(self.delete if strategy == "delete" else self._keep_latest, threads)
+
+    async def _keep_latest(self, thread: str) -> None:
+        heads = await self._heads(thread)
+        unneeded = {(head["namespace"], head["id"]): head for head in heads}
+        for namespace, latest in {head["namespace"]: head for head in reversed(heads)}.items():
+            # A delta channel is rebuilt from the writes of the ancestors, back to one that has its value.
+            deltas = set(self._load(latest["metadata"]).get("counters_since_delta_snapshot") or ())
+            id: str | None = latest["id"]
+            while id and (kept := unneeded.pop((namespace, id), None)):
+                deltas -= set(kept["filled"])
+                id = kept["parent"] if deltas else None
+        await self._delete_checkpoints(thread, list(unneeded.values()))
+
+    async def _delete_checkpoints(self, thread: str, heads: list[Head]) -> None:
+        for kind in ["checkpoints", "writes"]:
+            await each(self._records.delete, [_key(kind, head) for head in heads])
+        needed = {key for head in await self._heads(thread) for key in _value_keys(head).values()}
+        await each(self._records.delete, {key for head in heads for key in _value_keys(head).values()} - needed)
+
+    async def _heads(self, *place: str) -> list[Head]:
+        heads = [head async for _, head in self._records.scan(key_of("checkpoints", *place))]
+        return sorted(heads, key=lambda head: head["id"], reverse=True)
+
+    async def _newest_first(
+        self, thread: str | None, namespace: str | None, start: str | None
+    ) -> AsyncGenerator[Head, None]:
+        if thread is None or namespace is None:
+            for head in await (self._heads() if thread is None else self._heads(thread)):
+                yield head
+        else:
+            prefix = key_of("checkpoints", thread, namespace)
+            async for _, head in self._records.scan(prefix, prefix + key_of(start) if start else ""):
+                yield head
+
+    async def _complete(self, head: Head) -> CheckpointTuple:
+        async def read_writes() -> list[Any]:
+            return [row async for _, rows in self._records.scan(_key("writes", head)) for row in rows]
+
+        keys = _value_keys(head)
+        values, rows = await asyncio.gather(each(self._records.get, keys.values()), read_writes())
+        checkpoint = self._load(head["checkpoint"])
+        checkpoint["channel_values"] = {name: self._load(value) for name, value in zip(keys, values) if value}
+        return CheckpointTuple(
+            config=_config(head, head["id"]),
+            checkpoint=checkpoint,
+            metadata=self._load(head["metadata"]),
+            parent_config=_config(head, head["parent"]) if head["parent"] else None,
+            pending_writes=[(task, channel, self._load(value)) for _, task, _, channel, value in sorted(rows)],
+        )
+
+    def _load(self, typed: tuple[str, bytes]) -> Any:
+        return self._serde.loads_typed((typed[0], typed[1]))
+
+
+def _place(config: RunnableConfig) -> tuple[str, str]:
+    return str(config["configurable"]["thread_id"]), config["configurable"].get("checkpoint_ns") or ""
+
+
+def _key(kind: str, head: Head) -> str:
+    return key_of(kind, head["thread"], head["namespace"], head["id"])
+
+
+def _value_keys(head: Head) -> dict[str, str]:
+    prefix = key_of("values", head["thread"], head["namespace"])
+    return {channel: prefix + key_of(channel, version) for channel, version in head["versions"].items()}
+
+
+def _config(head: Head, id: str) -> RunnableConfig:
+    return {"configurable": {"thread_id": head["thread"], "checkpoint_ns": head["namespace"], "checkpoint_id": id}}
