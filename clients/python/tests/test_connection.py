@@ -1,0 +1,67 @@
+import asyncio
+import os
+import socket
+
+import pytest
+from relay import first, relayed
+
+import conclave
+from conclave import errors, v1
+
+
+@pytest.mark.parametrize("address", ["", "127.0.0.1", "http://127.0.0.1:port", "http://127.0.0.1:{port}"])
+async def test_wrong_address_fails_without_retries_and_names_the_setting(address):
+    with socket.socket() as deaf, pytest.raises(errors.Unreachable, match="CONCLAVE_ADDRESS"):
+        deaf.bind(("127.0.0.1", 0))
+        await conclave.connect(address.format(port=deaf.getsockname()[1]), retry_for=500)
+
+
+@pytest.mark.parametrize("token", ["", "wrong", "two\nlines", "é", lambda: "wrong"])
+async def test_wrong_token_fails_without_retries_and_names_the_setting(token):
+    with pytest.raises((errors.TokenMissing, errors.TokenInvalid), match="CONCLAVE_TOKEN"):
+        await conclave.connect(token=token, retry_for=500)
+
+
+async def test_errors_are_classes_with_metadata_and_remedy(client, room):
+    with pytest.raises(errors.RoomNotFound, match="Create the room"):
+        await client.room("python-absent")
+    with pytest.raises(errors.TooLarge) as refused:
+        await room.state.put("big", bytes(300_000))
+    assert refused.value.metadata["limit"] == str(256 << 10)
+
+
+async def test_write_whose_reply_is_lost_takes_effect_once(room):
+    async with relayed(room) as (remote, relay):
+        relay.drops_replies = True
+        adding = asyncio.create_task(remote.state.add("count"))
+        await first(room.state.watch())
+        relay.cut()
+        assert await adding == await room.state.get("count") == 1
+
+
+async def test_write_that_cannot_be_retried_has_an_unknown_outcome(room):
+    async with relayed(room, retry_for=0) as (remote, relay):
+        relay.drops_replies = True
+        adding = asyncio.create_task(remote.state.add("count"))
+        await first(room.state.watch())
+        relay.cut()
+        with pytest.raises(conclave.OutcomeUnknown):
+            await adding
+
+
+async def test_raw_leaves_the_request_unchanged_so_that_it_can_be_sent_again(room):
+    request = v1.AddToEntryRequest(name=f"{room.path}/state/count", delta=1)
+    assert [(await room.raw.add_to_entry(request)).sum for _ in range(2)] == [1, 2]
+
+
+async def test_closing_the_client_ends_its_watches(room):
+    async def fetch_token():
+        return os.environ["CONCLAVE_TOKEN"]
+
+    async with conclave.connect(token=fetch_token) as client:
+        assert [listed.name async for listed in client.rooms(room.name)] == [room.path]
+        watch = (await client.room(room.name)).state.watch()
+        assert await anext(watch) == {}
+        waiting = asyncio.ensure_future(anext(watch))
+    with pytest.raises(errors.Closed):
+        await waiting

@@ -1,0 +1,54 @@
+"""Runs the Python examples of the manual, which install.sh copies next to the tests."""
+
+import ast
+import asyncio
+import inspect
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import jwt
+import pytest
+
+import conclave
+from conclave.blocking._loop import run
+
+EXAMPLE_SECONDS = 120
+# The examples of these pages are for other libraries.
+OTHER_PAGES = ("access", "meshagent", "models")
+DOCS = Path(__file__).parent.parent / "docs"
+BLOCK = re.compile(r"(?ms)^```python\n(.*?)^```")
+EXAMPLES = [
+    pytest.param(code, id=f"{page.stem}-{number}")
+    for page in sorted(DOCS.glob("*.md"))
+    if not page.stem.startswith(OTHER_PAGES)
+    for number, code in enumerate(BLOCK.findall(page.read_text("utf-8")), start=1)
+]
+
+
+def test_manual_is_found():
+    assert {"quickstart-1", "python-1", "state-1", "commits-1"} <= {example.id for example in EXAMPLES}
+
+
+@pytest.mark.parametrize("code", EXAMPLES)
+def test_example_runs_and_its_assertions_hold(code, client, room, tmp_path):
+    assert "assert " in code
+    if "asyncio.run(" in code or "def test_" in code:
+        (tmp_path / "example.py").write_text(code, "utf-8")
+        runner = ["-m", "pytest"] if "def test_" in code else []
+        subprocess.run([sys.executable, *runner, "example.py"], cwd=tmp_path, check=True, timeout=EXAMPLE_SECONDS)
+        return
+    names = {"__name__": __name__, "asyncio": asyncio, "conclave": conclave, "client": client, "room": room}
+    result = eval(compile(code, "example", "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT), names)
+    if inspect.iscoroutine(result):
+        run(asyncio.wait_for(result, EXAMPLE_SECONDS))
+
+
+def test_example_of_a_token_signs_with_the_secret_and_names_the_key(monkeypatch, capsys):
+    secret = "s" * 43
+    monkeypatch.setenv("CONCLAVE_API_KEY", f"ck_id_{secret}")
+    [code] = BLOCK.findall((DOCS / "access.md").read_text("utf-8"))
+    eval(compile(code, "example", "exec"), {})
+    token = jwt.decode_complete(capsys.readouterr().out.strip(), secret, ["HS256"])
+    assert (token["header"]["kid"], token["payload"]["name"]) == ("id", "ada")

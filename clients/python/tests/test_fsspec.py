@@ -1,0 +1,49 @@
+"""fsspec's own tests for file systems, and what they leave out."""
+
+import pickle
+
+import fsspec
+import pytest
+from fsspec.tests import abstract
+
+
+class TestFileSystem(
+    abstract.AbstractCopyTests,
+    abstract.AbstractGetTests,
+    abstract.AbstractPutTests,
+    abstract.AbstractOpenTests,
+    abstract.AbstractPipeTests,
+    abstract.AbstractFixtures,
+):
+    @pytest.fixture
+    def fs(self):
+        return fsspec.filesystem("conclave")
+
+    @pytest.fixture
+    def fs_path(self, blocking_room):
+        return blocking_room.name
+
+    @pytest.fixture
+    def supports_empty_directories(self):
+        return False
+
+    def test_append_move_and_negative_range(self, fs, fs_path):
+        for text in ["one", "two"]:
+            with fs.open(f"{fs_path}/a", "a") as file:
+                file.write(text)
+        fs.mv(f"{fs_path}/a", f"{fs_path}/b/")
+        assert fs.find(fs_path) == [f"{fs_path}/b/a"]
+        assert pickle.loads(pickle.dumps(fs)).cat_file(f"{fs_path}/b/a", -4, -1) == b"etw"
+
+    def test_open_file_keeps_its_version(self, fs, fs_target):
+        fs.pipe(fs_target, b"old")
+        with fs.open(fs_target) as file:
+            fs.pipe(fs_target, b"new")
+            assert file.read() == b"old"
+
+    def test_failed_block_writes_no_file(self, fs, fs_target):
+        with pytest.raises(KeyError), fs.open(fs_target, "wb", block_size=1) as file:
+            file.write(b"half")
+            raise KeyError
+        with pytest.raises(FileNotFoundError):
+            fs.rm(fs_target)

@@ -1,0 +1,66 @@
+//! Builds the wheel of the Python library, and runs its tests, the suites of LangGraph and fsspec, and the scenarios.
+
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use conclave_tests::checkout;
+use conclave_tests::node::{report_skipped, test_name};
+use conclave_tests::site::{Need, enclosed};
+use futures::future::try_join;
+
+use super::{Player, Stage, scenarios};
+
+/// Environment variable that names the folder in which the library's pinned packages are installed.
+const PACKAGES: &str = "CONCLAVE_PYTHON_LIBRARY";
+const WITHIN: Duration = Duration::from_secs(10 * 60);
+/// Runs a command with only the variables that it needs, so that LangGraph finds no keys of the developer.
+const WITH_CLEAN_ENVIRONMENT: &str = r#"exec env -i PYTHONPATH="$PWD/site" PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 \
+    TMPDIR="$PWD" CONCLAVE_ADDRESS="$CONCLAVE_ADDRESS" CONCLAVE_TOKEN="$CONCLAVE_TOKEN" CONCLAVE_BIN="$CONCLAVE_BIN" "$@""#;
+
+#[test]
+fn python_library_passes_the_scenarios_its_checks_and_the_examples_of_the_docs() {
+    match std::env::var(PACKAGES).context("the packages are not installed (cargo xtask test does)") {
+        Ok(packages) => enclosed(&[Need::Isolation], WITHIN, || Box::pin(run(format!("{packages}/venv/bin/python3")))),
+        Err(lack) => report_skipped(&test_name(), &lack),
+    }
+}
+
+async fn run(python: String) -> Result<()> {
+    let stage = Box::pin(Stage::start()).await?;
+    let temporary = tempfile::tempdir()?;
+    let folder = temporary.path();
+    let target = folder.display().to_string();
+    stage.run(&checkout::root(), &["sh", "clients/python/tests/install.sh", python.as_str(), target.as_str()]).await?;
+    let player = |name: &'static str, arguments: &[&str]| Player {
+        name,
+        folder: folder.to_owned(),
+        command: command(&python, arguments).into_iter().map(str::to_owned).collect(),
+    };
+    stage.run(folder, &command(&python, &["-m", "pytest", "--quiet", "--tb=short", "tests"])).await?;
+
+    let asynchronous = player("python", &["tests/player.py"]);
+    let blocking = player("python-blocking", &["tests/player.py", "--blocking"]);
+    let long_job = Box::pin(scenarios::job_outlasts_ten_leases(&stage, &blocking));
+    try_join(Box::pin(scenarios::on_a_healthy_cluster(&stage, &asynchronous)), long_job).await?;
+    Box::pin(scenarios::jobs_survive_kills(&stage, &asynchronous)).await?;
+    Box::pin(large_graph_resumes_after_kills(&stage, folder, &python)).await.context("a graph with a 5 MB checkpoint")
+}
+
+async fn large_graph_resumes_after_kills(stage: &Stage, folder: &Path, python: &str) -> Result<()> {
+    let mut first = stage.start_program(folder, &command(python, &["tests/large_graph.py", "start", "graph"]))?;
+    ensure!(first.line().await? == "produced");
+    ensure!(first.line().await? == "intact");
+    drop(first);
+    let mut cluster = stage.cluster.lock().await;
+    let leader = cluster.leader_of("graph").await?;
+    cluster.kill_host(leader)?;
+
+    let resumed = stage.run(folder, &command(python, &["tests/large_graph.py", "resume", "graph"])).await?;
+    ensure!(resumed.trim() == "intact", "only the second step should run again, but the graph printed {resumed}");
+    Ok(())
+}
+
+fn command<'a>(python: &'a str, arguments: &[&'a str]) -> Vec<&'a str> {
+    ["sh", "-c", WITH_CLEAN_ENVIRONMENT, "sh", python].into_iter().chain(arguments.iter().copied()).collect()
+}
