@@ -5,7 +5,8 @@
 use conclave_types::{NameError, ProjectId, QueueName};
 use sha2::{Digest, Sha256};
 
-const SEPARATOR: &str = "--";
+/// Odd on purpose: existing rooms can have names like `chat--{UUID in hex}`, and their tokens must go on opening them.
+const SEPARATOR: &str = "--0z";
 const HASH_BYTES: usize = 16;
 /// Length of the readable start of a derived name, which has at most 63 characters in all.
 const MAX_STEM_BYTES: usize = 63 - SEPARATOR.len() - 2 * HASH_BYTES;
@@ -43,11 +44,17 @@ mod tests {
     #[test]
     fn each_name_has_a_label_of_its_own() {
         let derived = label_of("Team Zürich").unwrap();
-        assert_eq!(derived, "team-z-rich--ba169979426231155fb2252d25bbb2f4");
+        assert_eq!(derived, "team-z-rich--0zba169979426231155fb2252d25bbb2f4");
         assert_eq!(label_of("lab").unwrap(), "lab");
         let names = ["lab", "Lab", "lab ", "_lab", "部屋", "é", "e\u{301}", &"a ".repeat(64), "Team Zürich", &derived];
         let labels: BTreeSet<RoomName> = names.iter().map(|name| label_of(name).unwrap().parse().unwrap()).collect();
         assert_eq!(labels.len(), names.len());
+    }
+
+    #[test]
+    fn label_that_ends_in_a_uuid_stands_for_itself() {
+        let name = "chat--3f2b8c1e9d4a4b7c8e6f5a0d1c2b3a49";
+        assert_eq!(label_of(name).unwrap(), name);
     }
 
     #[test]
