@@ -26,6 +26,8 @@ pub struct Plan {
     room: String,
     pub latest: Latest,
     pub transaction: Transaction,
+    /// True if the events of participants are not recorded, to leave space for runs.
+    pub skips_events: bool,
 }
 
 /// Lets `decide` change the state of `room`, again after each conflict. Returns the resulting state.
@@ -36,7 +38,7 @@ pub async fn change(store: &Room, room: &str, decide: &(dyn Fn(&mut Plan) + Sync
         let revision = revision_of(stored.as_ref());
         let before = stored.map(|stored| stored.value).unwrap_or_default();
         let project = store.actor.project.to_string();
-        let mut plan = Plan { project, room: room.into(), latest: before.clone(), transaction: Transaction::default() };
+        let mut plan = Plan { project, room: room.into(), latest: before.clone(), ..Plan::default() };
         decide(&mut plan);
         let Plan { latest, mut transaction, .. } = plan;
         if latest == before {
@@ -103,7 +105,8 @@ impl Plan {
 
     /// Adds a participant's event to the active run. A repeated event overwrites itself.
     pub fn record(&mut self, event: &Event) {
-        let Some(run) = self.latest.active.as_ref().filter(|_| self.latest.events < MAX_EVENTS) else { return };
+        let has_space = !self.skips_events && self.latest.events < MAX_EVENTS;
+        let Some(run) = self.latest.active.as_ref().filter(|_| has_space) else { return };
         let key = format!("{}1-{}", records::events_prefix(&run.id), event.id);
         let record = RunEvent { kind: event.kind.clone(), time_ms: event.time_ms, data: event.data.clone() };
         self.transaction.put_with_ttl(&key, &record, RETENTION);
