@@ -2,6 +2,7 @@
 
 mod access;
 mod failures;
+mod handlers;
 mod runs;
 
 use anyhow::{Context, Result, ensure};
@@ -11,12 +12,13 @@ use conclave_tests::cluster::Cluster;
 use conclave_tests::worker::sum_over_shards;
 use conclave_workload::patience::eventually;
 
+const SHARDS: u16 = 2;
 /// Settings with which runs end, and work changes hands, within seconds.
 const QUICK: [(&str, &str); 2] = [("CONCLAVE_WORKER_LEASE", "2s"), ("CONCLAVE_WORKER_RUN_QUIET", "1s")];
 
 /// Starts a cluster without workers that has the room `lab`.
 async fn start_cluster(hosts: usize) -> Result<(Cluster, Client)> {
-    let cluster = Cluster::start(hosts, 2).await?;
+    let cluster = Cluster::start(hosts, SHARDS).await?;
     let client = cluster.client_with_room("ada", "lab").await?.with_request_ids();
     eventually("the feature level", || list_runs(&client, "-")).await?;
     Ok((cluster, client))
