@@ -1,5 +1,6 @@
 import asyncio
 import os
+import re
 import socket
 
 import pytest
@@ -52,6 +53,23 @@ async def test_write_that_cannot_be_retried_has_an_unknown_outcome(room):
 async def test_raw_leaves_the_request_unchanged_so_that_it_can_be_sent_again(room):
     request = v1.AddToEntryRequest(name=f"{room.path}/state/count", delta=1)
     assert [(await room.raw.add_to_entry(request)).sum for _ in range(2)] == [1, 2]
+
+
+def test_raw_has_every_method_and_the_gateway_answers_each_read(blocking_client):
+    files = {message.DESCRIPTOR.file for name, message in vars(v1).items() if name.endswith("Request")}
+    names = [method.name for file in files for service in file.services_by_name.values() for method in service.methods]
+    assert "RecallMemory" in names and len(set(names)) == len(names)
+    unanswered = {}
+    for name in sorted(set(names) - {"Connect"}):
+        call = getattr(blocking_client.raw, re.sub(r"\B(?=[A-Z])", "_", name).lower())
+        try:
+            if name.startswith(("Get", "List", "Read", "Sign")):
+                call(getattr(v1, f"{name}Request")())
+        except errors.ConclaveError as error:
+            # Most methods refuse an empty request, which is an answer too.
+            if error.reason in ("", "UNIMPLEMENTED", "INTERNAL"):
+                unanswered[name] = error
+    assert unanswered == {}
 
 
 async def test_closing_the_client_ends_its_watches(room):

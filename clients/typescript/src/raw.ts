@@ -16,7 +16,7 @@ import { type Duration, durationMs } from "@bufbuild/protobuf/wkt";
 import { type Connection, Retries, isTransient } from "./connection.js";
 import { Closed, type ConclaveError, ConnectionFailed, messageOf } from "./errors.js";
 import { MethodRules_Kind as Kind, MethodRules_Resume as Resume, rules } from "./generated/api.js";
-import { Internal, OutcomeUnknown } from "./generated/errors.js";
+import { Internal, OutcomeUnknown, TablesUnavailable } from "./generated/errors.js";
 import { type Methods, methods } from "./generated/methods.js";
 import { unreachable } from "./transport.js";
 import { prefix } from "./transport/framing.js";
@@ -27,6 +27,13 @@ import { type Abortable, Condition, Fifo, onAbort } from "./waiting.js";
 const CALL_TIMEOUT_MS = 12_000;
 /** Leaves time to move a part of a file over a slow line. */
 const TRANSFER_TIMEOUT_MS = 120_000;
+/** An import or an index build may take ten minutes, and a mail waits for its relay. */
+const SLOW_CALL_TIMEOUT_MS = 660_000;
+const TABLE_SERVICES = ["DatabaseService", "TableService", "MemoryService", "SpoolService"];
+/** The cluster remembers a request id for ten minutes. A later retry could apply the write twice. */
+const MAX_RETRY_MS = 500_000;
+/** The names of methods that are safe to repeat without a request id. */
+const HARMLESS = /^(Get|List|Describe|Sign|Read|Search|Watch|Export|Recall|QueryMemory)|Spool$/;
 /** An idle stream sends a heartbeat after 45 s. */
 const STREAM_TIMEOUT_MS = 60_000;
 /** Unread bytes at which a stream pauses. */
@@ -50,6 +57,7 @@ interface Request extends Message {
     afterRevision?: bigint;
     create?: boolean;
     take?: boolean;
+    readOnly?: boolean;
     restarted?: boolean;
     wait?: Duration;
     timeout?: Duration;
@@ -97,8 +105,10 @@ export function outcomeUnknown(cause: unknown): OutcomeUnknown {
 async function unary(connection: Connection, method: DescMethod, request: Request, signal?: AbortSignal) {
     const { kind } = getOption(method, rules);
     if (request.requestId === "" && !request.restarted) request.requestId = randomId();
-    const isHarmless = kind === Kind.READ || kind === Kind.EPHEMERAL || /^(Get|List|Describe|Sign)/.test(method.name);
-    const isRepeatable = isHarmless || (Boolean(request.requestId) && !request.take);
+    const isQuery = TABLE_SERVICES.includes(method.parent.name) && request.readOnly;
+    const isHarmless = kind === Kind.READ || kind === Kind.EPHEMERAL || isQuery || HARMLESS.test(method.name);
+    const isRemembered = Boolean(request.requestId) && !request.take;
+    const forgottenAt = Date.now() + MAX_RETRY_MS;
     const body = toBinary(method.input, request);
     const retries = new Retries(connection);
     let mayHaveHappened = false;
@@ -110,7 +120,8 @@ async function unary(connection: Connection, method: DescMethod, request: Reques
         } catch (error) {
             const isLost =
                 connection.hasAnswered && (kind === Kind.CALL ? error instanceof ConnectionFailed : isTransient(error));
-            mayHaveHappened ||= isLost && !isHarmless;
+            mayHaveHappened ||= isLost && !isHarmless && !(error instanceof TablesUnavailable);
+            const isRepeatable = isHarmless || (isRemembered && Date.now() < forgottenAt);
             if (retries.allow(error) && (isRepeatable || !isTransient(error)) && !retries.areExhausted) {
                 await retries.pauseAfter(error, signal);
             } else {
@@ -124,6 +135,7 @@ async function unary(connection: Connection, method: DescMethod, request: Reques
 }
 
 function timeoutMs(method: DescMethod, { wait, timeout }: Request): number {
+    if (TABLE_SERVICES.includes(method.parent.name) || method === methods.sendMail) return SLOW_CALL_TIMEOUT_MS;
     if (method === methods.uploadPart || method === methods.readFile) return TRANSFER_TIMEOUT_MS;
     const runMs = timeout ? durationMs(timeout) : method === methods.callTool ? 60_000 : 0;
     return CALL_TIMEOUT_MS + runMs + (wait ? durationMs(wait) : 0);
@@ -173,7 +185,7 @@ async function* attempt(
     const changed = new Condition();
     let unreadBytes = 0;
     let isEnded = false;
-    const isLong = method.methodKind !== "unary" || method === methods.callTool;
+    const isLong = method.methodKind !== "unary" || method === methods.callTool || method === methods.watchTable;
     const call = await connection.open(method, isLong ? "long" : "short", {
         message(bytes) {
             unread.push(bytes);

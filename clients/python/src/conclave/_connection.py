@@ -1,6 +1,6 @@
 """Makes calls as docs/resume.md describes: retries them, resumes streams and renews the token.
 
-The `rules` option of a method decides whether it may be repeated, so a new method needs no code here.
+A method's `rules` option, its name and its request id decide whether it may be repeated.
 """
 
 import asyncio
@@ -11,6 +11,7 @@ import logging
 import math
 import os
 import random
+import re
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import aclosing, contextmanager
@@ -29,6 +30,8 @@ log = logging.getLogger("conclave")
 
 #: A gateway looks for a new leader for up to ten seconds.
 ANSWER_SECONDS = 12.0
+#: An import or an index build may take ten minutes, and a mail waits for its relay. Pings notice a dead connection.
+SLOW_ANSWER_SECONDS = 660.0
 #: Large requests get more time, or a slow link would never complete one.
 SLOWEST_BYTES_PER_SECOND = 64 << 10
 #: The cluster remembers a request id for ten minutes. A later retry could apply the write twice.
@@ -40,6 +43,9 @@ NEW_CLUSTER_SECONDS = 10.0
 
 _Rules = v1.MethodRules
 _REPEATABLE = {_Rules.KIND_READ, _Rules.KIND_READ_ALL_SHARDS, _Rules.KIND_LIMITS, _Rules.KIND_EPHEMERAL}
+#: The names of further methods that are safe to repeat without a request id.
+_HARMLESS = re.compile(r"\.(Get|List|Describe|Sign|Read|Search|Watch|Export|Recall|QueryMemory)|Spool$")
+_SLOW = ("DatabaseService.", "TableService.", "MemoryService.", "SpoolService.", "MailboxService.SendMail")
 _IN_DOUBT = (errors.Unreachable, errors.OutcomeUnknown, errors.Internal)
 
 
@@ -75,15 +81,16 @@ class Connection:
     async def call(self, method: str, request: Any, response: type[R]) -> R:
         """Makes a unary call. A write takes effect once, or fails with `OutcomeUnknown`."""
         path, rules = _describe(method)
-        is_read = rules.kind in _REPEATABLE or method.partition(".")[2].startswith(("Get", "List"))
+        is_read = rules.kind in _REPEATABLE or bool(_HARMLESS.search(method)) or _is_query(request)
         has_id = hasattr(request, "request_id") and not getattr(request, "restarted", False)
-        may_repeat = is_read or (has_id and not getattr(request, "take", False))
+        is_remembered = has_id and not getattr(request, "take", False)
+        forgotten_at = time.monotonic() + MAX_RETRY_SECONDS
         data = request.SerializeToString()
         if has_id and not request.request_id:
             # Concatenated messages merge, so the caller's request stays unchanged.
             data += type(request)(request_id=os.urandom(16).hex()).SerializeToString()
         is_tool = rules.kind == _Rules.KIND_CALL
-        timeout = None if is_tool else _time_limit(request, len(data))
+        timeout = None if is_tool else _time_limit(method, request, len(data))
         attempts = Attempts(self, self.retry_for)
         is_in_doubt = False
         while True:
@@ -96,6 +103,7 @@ class Connection:
             except errors.ConclaveError as error:
                 is_in_doubt |= not is_read and isinstance(error, _IN_DOUBT)
                 is_token = error.reason.startswith("TOKEN_")
+                may_repeat = is_read or (is_remembered and time.monotonic() < forgotten_at)
                 is_safe = is_token if is_tool else may_repeat or not is_in_doubt
                 if is_safe and await attempts.wait(error):
                     continue
@@ -229,7 +237,13 @@ class Attempts:
                 return self._limit if error.is_transient else 0
 
 
-def _time_limit(request: Any, request_bytes: int) -> float:
+def _is_query(request: Message) -> bool:
+    return isinstance(request, v1.ExecuteSqlRequest | v1.QueryTablesRequest) and request.read_only
+
+
+def _time_limit(method: str, request: Any, request_bytes: int) -> float:
+    if method.startswith(_SLOW):
+        return SLOW_ANSWER_SECONDS
     wait: int = request.wait.seconds if hasattr(request, "wait") else 0
     response_bytes = request.length if isinstance(request, v1.ReadFileRequest) else 0
     return ANSWER_SECONDS + wait + (request_bytes + response_bytes) / SLOWEST_BYTES_PER_SECOND
