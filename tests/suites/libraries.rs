@@ -9,11 +9,13 @@ mod typescript;
 
 use std::path::{Path, PathBuf};
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use conclave_client::Client;
 use conclave_proto::v1::{CreateRoomRequest, ListMessagesRequest};
+use conclave_tests::checkout;
 use conclave_tests::cluster::{Cluster, STABLE_LEADERS, binary};
 use conclave_tests::examples::example_command;
+use conclave_tests::table_server::TableServer;
 use conclave_workload::patience::eventually;
 use tokio::process::Command;
 use tokio::sync::Mutex;
@@ -44,13 +46,19 @@ struct Stage {
 }
 
 impl Stage {
-    async fn start() -> Result<Stage> {
+    /// Starts the cluster while `program` installs a library. Also returns a table server, which ends when dropped.
+    async fn start(program: &str, arguments: &[&str]) -> Result<(Stage, TableServer)> {
+        let mut install = Command::new(program);
+        install.args(arguments).current_dir(checkout::root());
+        let installing = Program::start(install)?;
         let cluster = Cluster::start_with(3, 1, &[STABLE_LEADERS]).await?;
         let client = cluster.client_with_room("checker", "stage").await?;
         let request = ListMessagesRequest { parent: "rooms/stage".to_owned(), ..Default::default() };
         eventually("feature level 3", || async { Ok(client.list_messages(request.clone()).await?) }).await?;
         let (address, token) = (cluster.address(), cluster.token("player").await?);
-        Ok(Stage { cluster: Mutex::new(cluster), client, address, token })
+        let tables = TableServer::start(&cluster, &[]).await?;
+        installing.finish().await.context("cannot install the library")?;
+        Ok((Stage { cluster: Mutex::new(cluster), client, address, token }, tables))
     }
 
     /// Runs a program to its successful end, and returns its output.

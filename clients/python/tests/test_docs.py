@@ -8,15 +8,15 @@ import subprocess
 import sys
 from pathlib import Path
 
-import jwt
 import pytest
 
-import conclave
+import conclave.blocking
+from conclave import v1
 from conclave.blocking._loop import run
 
 EXAMPLE_SECONDS = 120
-# The examples of these pages are for other libraries.
-OTHER_PAGES = ("access", "meshagent", "models")
+# The examples of these pages are for other libraries, and have tests of their own.
+OTHER_PAGES = ("access", "meshagent")
 DOCS = Path(__file__).parent.parent / "docs"
 BLOCK = re.compile(r"(?ms)^```python\n(.*?)^```")
 EXAMPLES = [
@@ -45,10 +45,10 @@ def test_example_runs_and_its_assertions_hold(code, client, room, tmp_path):
         run(asyncio.wait_for(result, EXAMPLE_SECONDS))
 
 
-def test_example_of_a_token_signs_with_the_secret_and_names_the_key(monkeypatch, capsys):
-    secret = "s" * 43
-    monkeypatch.setenv("CONCLAVE_API_KEY", f"ck_id_{secret}")
+def test_cluster_accepts_the_token_of_the_example(blocking_client, capsys):
+    """Needs CONCLAVE_API_KEY."""
     [code] = BLOCK.findall((DOCS / "access.md").read_text("utf-8"))
-    eval(compile(code, "example", "exec"), {})
-    token = jwt.decode_complete(capsys.readouterr().out.strip(), secret, ["HS256"])
-    assert (token["header"]["kid"], token["payload"]["name"]) == ("id", "ada")
+    project = blocking_client.raw.get_caller(v1.GetCallerRequest()).caller.project.removeprefix("projects/")
+    eval(compile(code.replace('"shop"', repr(project)), "example", "exec"), {})
+    with conclave.blocking.connect(token=capsys.readouterr().out) as client:
+        assert client.raw.get_caller(v1.GetCallerRequest()).caller.participant == "ada"

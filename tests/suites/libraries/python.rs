@@ -4,19 +4,20 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use conclave_tests::checkout;
 use conclave_tests::node::{report_skipped, test_name};
+use conclave_tests::scale::small_or_full;
 use conclave_tests::site::{Need, enclosed};
-use futures::future::try_join;
+use futures::future::try_join3;
 
-use super::{Player, Stage, scenarios};
+use super::{Player, Program, Stage, scenarios};
 
 /// Environment variable that names the folder in which the library's pinned packages are installed.
 const PACKAGES: &str = "CONCLAVE_PYTHON_LIBRARY";
 const WITHIN: Duration = Duration::from_secs(10 * 60);
 /// Runs a command with only the variables that it needs, so that LangGraph finds no keys of the developer.
 const WITH_CLEAN_ENVIRONMENT: &str = r#"exec env -i PYTHONPATH="$PWD/site" PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 \
-    TMPDIR="$PWD" CONCLAVE_ADDRESS="$CONCLAVE_ADDRESS" CONCLAVE_TOKEN="$CONCLAVE_TOKEN" CONCLAVE_BIN="$CONCLAVE_BIN" "$@""#;
+    TMPDIR="$PWD" CONCLAVE_ADDRESS="$CONCLAVE_ADDRESS" CONCLAVE_TOKEN="$CONCLAVE_TOKEN" CONCLAVE_BIN="$CONCLAVE_BIN" \
+    CONCLAVE_API_KEY="$EXAMPLE_KEY" "$@""#;
 
 #[test]
 fn python_library_passes_the_scenarios_its_checks_and_the_examples_of_the_docs() {
@@ -27,24 +28,35 @@ fn python_library_passes_the_scenarios_its_checks_and_the_examples_of_the_docs()
 }
 
 async fn run(python: String) -> Result<()> {
-    let stage = Box::pin(Stage::start()).await?;
     let temporary = tempfile::tempdir()?;
     let folder = temporary.path();
     let target = folder.display().to_string();
-    stage.run(&checkout::root(), &["sh", "clients/python/tests/install.sh", python.as_str(), target.as_str()]).await?;
+    let install = ["clients/python/tests/install.sh", python.as_str(), target.as_str()];
+    let (stage, tables) = Box::pin(Stage::start("sh", &install)).await?;
     let player = |name: &'static str, arguments: &[&str]| Player {
         name,
         folder: folder.to_owned(),
         command: command(&python, arguments).into_iter().map(str::to_owned).collect(),
     };
-    stage.run(folder, &command(&python, &["-m", "pytest", "--quiet", "--tb=short", "tests"])).await?;
 
     let asynchronous = player("python", &["tests/player.py"]);
     let blocking = player("python-blocking", &["tests/player.py", "--blocking"]);
     let long_job = Box::pin(scenarios::job_outlasts_ten_leases(&stage, &blocking));
-    try_join(Box::pin(scenarios::on_a_healthy_cluster(&stage, &asynchronous)), long_job).await?;
+    let healthy = Box::pin(scenarios::on_a_healthy_cluster(&stage, &asynchronous));
+    try_join3(Box::pin(run_pytest(&stage, folder, &python)), healthy, long_job).await?;
+    drop(tables);
     Box::pin(scenarios::jobs_survive_kills(&stage, &asynchronous)).await?;
     Box::pin(large_graph_resumes_after_kills(&stage, folder, &python)).await.context("a graph with a 5 MB checkpoint")
+}
+
+async fn run_pytest(stage: &Stage, folder: &Path, python: &str) -> Result<String> {
+    let create = ["keys", "create", "--address", stage.address.as_str()];
+    let key = stage.cluster.lock().await.run_as_operator(&create).await?;
+    let globs = small_or_full("--glob-step=7", "--glob-step=1");
+    let arguments = ["-m", "pytest", "--quiet", "--tb=short", globs, "tests"];
+    let mut pytest = stage.command(folder, &command(python, &arguments))?;
+    pytest.env("EXAMPLE_KEY", key.trim());
+    Program::start(pytest)?.finish().await
 }
 
 async fn large_graph_resumes_after_kills(stage: &Stage, folder: &Path, python: &str) -> Result<()> {

@@ -8,6 +8,7 @@ use conclave_proto::v1::{
     NewItem, PutEntryRequest, QueueTotals, SendItemsRequest, StateLimits, UpdateStateLimitsRequest,
 };
 use conclave_tests::cluster::free_address;
+use conclave_tests::scale::small_or_full;
 use conclave_workload::patience::eventually;
 use futures::FutureExt;
 use futures::future::try_join_all;
@@ -17,9 +18,6 @@ use tokio::time::timeout;
 
 use super::{Player, Stage};
 
-/// Environment variable with the number of jobs under kills. The full proof has 10,000.
-const JOBS_VARIABLE: &str = "CONCLAVE_LIBRARY_JOBS";
-const DEFAULT_JOBS: u64 = 2_000;
 /// Enough to start an interpreter on a busy machine, and far less than the libraries retry.
 const AT_ONCE: Duration = Duration::from_secs(15);
 
@@ -37,8 +35,7 @@ pub(super) async fn on_a_healthy_cluster(stage: &Stage, player: &Player) -> Resu
 
 /// Checks that each job has one effect while the room's leader, the gateway and two workers are killed.
 pub(super) async fn jobs_survive_kills(stage: &Stage, player: &Player) -> Result<()> {
-    let jobs: u64 =
-        std::env::var(JOBS_VARIABLE).map_or(Ok(DEFAULT_JOBS), |text| text.parse()).context(JOBS_VARIABLE)?;
+    let jobs: u64 = small_or_full(1_000, 10_000);
     let room = stage.room(player, "kills").await?;
     let mut cluster = stage.cluster.lock().await;
     let leader = cluster.leader_of(&room).await?;

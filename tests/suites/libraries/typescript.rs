@@ -1,9 +1,9 @@
 //! Builds and type-checks the TypeScript library, and runs its tests in Node and Chromium.
 
 use anyhow::{Context, Result};
+use conclave_tests::browser;
 use conclave_tests::cluster::CLUSTER_TOKEN;
 use conclave_tests::node::{report_skipped, test_name};
-use conclave_tests::{browser, checkout};
 
 use super::{Player, Stage, scenarios};
 
@@ -16,9 +16,9 @@ async fn typescript_library_passes_the_scenarios_its_checks_and_the_examples_of_
         report_skipped(&test_name(), &lack);
         return Ok(());
     }
-    let (stage, temporary) = (Box::pin(Stage::start()).await?, tempfile::tempdir()?);
-    let install = ["node", "clients/typescript/test/install.mjs", &temporary.path().display().to_string()];
-    stage.run(&checkout::root(), &install).await?;
+    let temporary = tempfile::tempdir()?;
+    let install = ["clients/typescript/test/install.mjs", &temporary.path().display().to_string()];
+    let (stage, tables) = Box::pin(Stage::start("node", &install)).await?;
     let folder = temporary.path().join("app");
 
     let hosts = format!("CONCLAVE_GATEWAY_HOSTS={}", stage.cluster.lock().await.running_host_addresses());
@@ -30,6 +30,7 @@ async fn typescript_library_passes_the_scenarios_its_checks_and_the_examples_of_
         Err(lack) => report_skipped("the TypeScript library in Chromium", &lack),
     }
     stage.run(&folder, &tests).await?;
+    drop(tables);
 
     let player = Player { name: "typescript", folder, command: vec!["node".to_owned(), "player.mjs".to_owned()] };
     Box::pin(scenarios::on_a_healthy_cluster(&stage, &player)).await?;
