@@ -3,6 +3,7 @@
 from conclave import errors, v1
 from conclave._values import Payload
 from conclave.client import Client, connect
+from conclave.database import Database, SqlResult, Statement
 from conclave.errors import ConclaveError, ConditionFailed, HistoryGap, LockLost, OutcomeUnknown, Reject, Retry
 from conclave.lock import Lock
 from conclave.messages import Message
@@ -16,6 +17,7 @@ __all__ = [
     "Client",
     "ConclaveError",
     "ConditionFailed",
+    "Database",
     "Entry",
     "HistoryGap",
     "Job",
@@ -28,6 +30,8 @@ __all__ = [
     "Reject",
     "Retry",
     "Room",
+    "SqlResult",
+    "Statement",
     "Transaction",
     "connect",
     "errors",

@@ -13,6 +13,7 @@ from conclave._generated.raw import Raw
 from conclave._pages import pages
 from conclave._session import Session
 from conclave._values import T
+from conclave.database import Database
 from conclave.documents import Documents
 from conclave.files import Files
 from conclave.lock import DEFAULT_TTL_SECONDS, Lock
@@ -20,6 +21,7 @@ from conclave.messages import Messages
 from conclave.presence import Presence
 from conclave.queues import Queue
 from conclave.state import State
+from conclave.tables import Tables
 from conclave.tools import Tools
 from conclave.transaction import Transaction
 
@@ -40,6 +42,7 @@ class Room:
         self.presence = Presence(self)
         self.documents = Documents(self)
         self.files = Files(self)
+        self.tables = Tables(self)
         self.tools = Tools(self)
         self._connection = connection
         self._loop = asyncio.get_running_loop()
@@ -83,6 +86,18 @@ class Room:
         from conclave.document import Document
 
         return await Document.open(self, path, create=create)
+
+    async def database(self, name: str, *, create: bool = False) -> Database:
+        """Opens an SQLite database. Without `create`, a missing one raises `RecordNotFound`."""
+        database = Database(self, name)
+        await database._open(create=create)
+        return database
+
+    async def databases(self, prefix: str = "") -> AsyncGenerator[v1.Database, None]:
+        """Lists the databases with their sizes."""
+        async for page in pages(self.raw.list_databases, v1.ListDatabasesRequest(parent=self.path, prefix=prefix)):
+            for database in page.databases:
+                yield database
 
     async def describe(self) -> v1.Room:
         """Returns the room's metadata and settings."""

@@ -12,6 +12,7 @@ from conclave._values import T
 from conclave.blocking import parts
 from conclave.blocking._loop import Blocking, iterating, on_loop, run, waiting
 from conclave.blocking.queues import Queue
+from conclave.blocking.sql import Database, Tables
 from conclave.lock import DEFAULT_TTL_SECONDS
 
 
@@ -48,6 +49,7 @@ class Room(Blocking[conclave.Room]):
     """See `conclave.Room`."""
 
     queues = iterating(conclave.Room.queues)
+    databases = iterating(conclave.Room.databases)
     commit = waiting(conclave.Room.commit)
     describe = waiting(conclave.Room.describe)
     uid = waiting(conclave.Room.uid)
@@ -64,6 +66,7 @@ class Room(Blocking[conclave.Room]):
         self.presence = parts.Presence(inner.presence)
         self.documents = parts.Documents(inner.documents)
         self.files = parts.Files(inner.files)
+        self.tables = Tables(inner.tables)
         self.tools = parts.Tools(inner.tools)
 
     def queue(self, name: str, type: type[T] | None = None) -> Queue[T]:
@@ -80,3 +83,6 @@ class Room(Blocking[conclave.Room]):
 
     def document(self, path: str, *, create: bool = True) -> parts.Document:
         return parts.Document(run(self._inner.document(path, create=create)))
+
+    def database(self, name: str, *, create: bool = False) -> Database:
+        return Database(run(self._inner.database(name, create=create)))
