@@ -5,6 +5,7 @@ import { WebTransport } from "./transport/web.js";
 
 export type { Client, ConnectOptions } from "./client.js";
 export type { TokenSource } from "./connection.js";
+export type { Database, SqlParameters, SqlResult, SqlRow, Statement } from "./database.js";
 export type { DocumentOptions, SharedDocument } from "./document.js";
 export { Closed, ConclaveError, ConnectionFailed, HistoryGap, LeaseLost, LockLost, Reject } from "./errors.js";
 export type { FileEvent, Files, ReadOptions } from "./files.js";
@@ -19,8 +20,10 @@ export type { Handler, Job, WorkOptions } from "./queue/worker.js";
 export { type Raw, pages } from "./raw.js";
 export type { Room } from "./room.js";
 export type { Status } from "./session.js";
+export type { SqlValue } from "./sql/values.js";
 export type { ListOptions, State } from "./state.js";
 export type { Entry, PutOptions, WriteOptions } from "./state/entries.js";
+export type { TableParameters, Tables } from "./tables.js";
 export type { CallOptions, Offer, OfferOptions, Tool, ToolCall, Tools } from "./tools.js";
 export type { Fenced, Transaction } from "./transaction.js";
 export { type Schema, decode } from "./values.js";

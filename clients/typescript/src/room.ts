@@ -1,5 +1,6 @@
 // A room, through one session.
 
+import { Database } from "./database.js";
 import type { DocumentOptions, SharedDocument } from "./document.js";
 import { Files } from "./files.js";
 import type * as api from "./generated/api.js";
@@ -11,6 +12,7 @@ import { Sender } from "./queue/send.js";
 import { type Raw, pages } from "./raw.js";
 import type { Session, Status } from "./session.js";
 import { State } from "./state.js";
+import { Tables } from "./tables.js";
 import { Tools } from "./tools.js";
 import { type Fenced, Transaction } from "./transaction.js";
 import type { Schema } from "./values.js";
@@ -32,6 +34,7 @@ export class Room {
     readonly messages: Messages;
     readonly presence: Presence;
     readonly files: Files;
+    readonly tables: Tables;
     readonly tools: Tools;
     readonly name: string;
     #ctx: RoomContext;
@@ -51,6 +54,7 @@ export class Room {
         this.messages = new Messages(ctx);
         this.presence = new Presence(ctx);
         this.files = new Files(ctx);
+        this.tables = new Tables(ctx);
         this.tools = new Tools(ctx);
     }
 
@@ -106,6 +110,16 @@ export class Room {
     async *documents(): AsyncGenerator<api.Document, void> {
         for await (const page of pages(this.#ctx.raw.listDocuments, { parent: this.#ctx.parent }))
             yield* page.documents;
+    }
+
+    /** Opens an SQLite database. Without `create`, a missing one throws `RecordNotFound`. */
+    database(name: string, options: { create?: boolean } = {}): Promise<Database> {
+        return Database.open(this.#ctx, name, options);
+    }
+
+    async *databases(prefix = ""): AsyncGenerator<api.Database, void> {
+        const { raw, parent } = this.#ctx;
+        for await (const page of pages(raw.listDatabases, { parent, prefix })) yield* page.databases;
     }
 
     /** Closes the room, and deletes it with all its data. */

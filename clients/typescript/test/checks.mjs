@@ -6,10 +6,12 @@ import files from "./checks/files.mjs";
 import live from "./checks/live.mjs";
 import outages from "./checks/outages.mjs";
 import queues from "./checks/queues.mjs";
+import raw from "./checks/raw.mjs";
+import sql from "./checks/sql.mjs";
 import state from "./checks/state.mjs";
 import { newName } from "./checks/support.mjs";
 
-export const checks = { ...outages, ...queues, ...state, ...live, ...files };
+export const checks = { ...outages, ...queues, ...state, ...live, ...files, ...sql, ...raw };
 
 /** Runs a check in a new room. `room` is connected through a relay that `line` controls, and `other` directly. */
 export async function runCheck(name, rig) {

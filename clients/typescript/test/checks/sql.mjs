@@ -1,0 +1,62 @@
+import { RecordNotFound, SqlConstraint, SqlInvalid } from "conclave-client";
+
+import { all, equal, fails, next, range, until } from "./support.mjs";
+
+/** Forty rows of this text exceed a message. */
+const LONG = "x".repeat(120_000);
+const FORTY = "WITH RECURSIVE n(id) AS (SELECT 0 UNION ALL SELECT id + 1 FROM n WHERE id < 39) SELECT id FROM n";
+const intactIds = (rows) => rows.filter(({ body }) => body === LONG).map(({ id }) => id);
+
+export default {
+    async "a transaction applies all statements or none"({ room, other }) {
+        const [db] = await Promise.all([room, other].map((each) => each.database("team/shop", { create: true })));
+        await db.execute("CREATE TABLE t (v)");
+        const values = [null, 0, 2n ** 63n - 1n, 1.5, "", "'; --é", Uint8Array.of(0, 255)];
+        const inserts = values.map((v) => ({ sql: "INSERT INTO t VALUES (:v)", parameters: { v } }));
+        equal((await db.transaction(inserts)).at(-1), { rows: [], changes: 1, lastInsertRowid: 7 });
+        const refused = db.transaction([
+            { sql: "UPDATE t SET v = ?", parameters: [1] },
+            { sql: "DELETE FROM t", expectedChanges: 0 },
+        ]);
+        equal((await fails(refused, SqlConstraint)).metadata.index, "1");
+        await fails(next(db.query("DELETE FROM t")), SqlInvalid, /read-only/);
+        for (const wrong of ["ab", [{}], [undefined]]) await fails(db.execute("SELECT ?", wrong), TypeError, /param/);
+        equal(await all(db.query("SELECT v FROM t"), "v"), values);
+        equal(await all(room.databases("team/"), "name"), [(await db.describe()).name]);
+        await db.delete();
+        await fails(room.database("team/shop"), RecordNotFound);
+    },
+
+    async "a lost connection neither repeats a statement nor cuts a large result"({ room, other, line }) {
+        const [db, direct] = [await room.database("a", { create: true }), await other.database("a")];
+        await db.execute("CREATE TABLE t (id)");
+        await line("deaf");
+        const inserting = db.execute(`INSERT INTO t ${FORTY}`);
+        await until(async () => (await direct.execute("SELECT id FROM t")).rows.length);
+        await line("up");
+        equal((await inserting).changes, 40);
+
+        const rows = db.query("SELECT id, ? AS body FROM t", [LONG]);
+        const first = await next(rows);
+        equal((await direct.execute("DELETE FROM t RETURNING ?", [LONG])).rows.length, 40);
+        await line("up");
+        equal(intactIds([first, ...(await all(rows))]), range(40));
+    },
+
+    async "tables keep types and return large results"({ room: { tables }, parent }) {
+        const plain = { big: 2n ** 63n - 1n, yes: true, none: null, data: Uint8Array.of(0), at: new Date(1e12) };
+        const row = { ...plain, tags: [1, 1.5], inner: { a: "é" } };
+        equal(await tables.insert("kinds", [row]), 1);
+        equal(await all(tables.query("SELECT * FROM kinds WHERE big > $1", [0])), [row]);
+        await fails(next(tables.query("DELETE FROM kinds")), SqlInvalid, /read-only/);
+        await fails(tables.insert("kinds", [{ inner: new Map() }]), TypeError, /Map/);
+        equal(await tables.execute("DELETE FROM kinds WHERE yes = $yes", { yes: true }), 1);
+        equal(await all(tables.query("SELECT * FROM kinds")), []);
+
+        const numbers = range(40).map((id) => ({ id }));
+        await tables.insert("numbers", numbers);
+        const found = tables.query(`SELECT id, repeat('x', ${LONG.length}) AS body FROM numbers ORDER BY id`);
+        equal(intactIds(await all(found)), range(40));
+        equal(await all(tables.list("n"), "name"), [`${parent}/tables/numbers`]);
+    },
+};
