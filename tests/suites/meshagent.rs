@@ -7,6 +7,7 @@ mod datasets;
 mod failures;
 mod fixture;
 mod kit;
+mod manual;
 mod messaging;
 mod models;
 mod queues;
