@@ -54,6 +54,8 @@ const ENDED_WITHIN: Duration = Duration::from_secs(180);
 struct ProgramOutput {
     item: String,
     document: String,
+    /// The first message that the program read after it was told of a gap.
+    resumed: String,
     /// Numbers of the items whose send was acknowledged.
     sent: Vec<u64>,
     /// Numbers of the items that were received and acked, with one entry per successful ack.
@@ -156,6 +158,7 @@ async fn check_output(example: &Example, told: &ProgramOutput, client: &Client) 
     promise!((totals.sent, totals.acked, queue.size) == (ITEMS, ITEMS, 0), "the queue says {queue:?}");
     ensure!(told.item == "hello, queue", "the first item came as {:?}", told.item);
     ensure!(told.document.starts_with("hello, document\n"), "the document reads {:?}", told.document);
+    promise!(told.resumed == "kept", "after a gap, the program read {:?}", told.resumed);
     // Expect the session to have used two gRPC streams: the initial stream, and a new one after the gateway's
     // restart. Killing a host must not break the client's stream.
     promise!(told.streams == 2, "the loss of a host was noticed: the session took {} streams", told.streams);

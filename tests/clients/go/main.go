@@ -8,6 +8,7 @@ package main
 import (
 	"crypto/rand"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log"
 	"os"
@@ -37,6 +38,7 @@ const (
 type Told struct {
 	Item     string `json:"item"`
 	Document string `json:"document"`
+	Resumed  string `json:"resumed"`
 	Sent     []int  `json:"sent"`
 	Received []int  `json:"received"`
 	Posted   []int  `json:"posted"`
@@ -52,6 +54,7 @@ func main() {
 	connection := must(connect(os.Getenv("CONCLAVE_ADDRESS"), os.Getenv("CONCLAVE_TOKEN")))
 	makeRoom(connection, room)
 	told := Told{Item: useQueue(connection, room), Document: editDocument(connection, room)}
+	told.Resumed = passGap(connection, room+"-gap")
 	work(connection, room, count, &told)
 	fmt.Println(string(must(json.Marshal(told))))
 }
@@ -100,6 +103,36 @@ func editDocument(connection *grpc.ClientConn, room string) string {
 		log.Fatal(err)
 	}
 	return document.Text
+}
+
+// passGap reads a log that has dropped its first message. The reader learns of the gap, and continues after it.
+func passGap(connection *grpc.ClientConn, room string) string {
+	makeRoom(connection, room)
+	rooms, messages := pb.NewRoomServiceClient(connection), pb.NewMessagingServiceClient(connection)
+	limit := &pb.MessageRetention{MaxMessages: 1}
+	begun := must(ask(rooms.UpdateRoom, &pb.UpdateRoomRequest{Name: room, MessageRetention: limit, RequestId: rand.Text()}))
+	for _, kind := range []string{"dropped", "kept"} {
+		message := &pb.NewMessage{Type: kind}
+		must(ask(messages.PostMessage, &pb.PostMessageRequest{Parent: room, Message: message, RequestId: rand.Text()}))
+	}
+	firstAfter := func(revision uint64) (string, error) {
+		for event, err := range follow(messages, room, revision) {
+			return event.GetMessage().GetType(), err
+		}
+		return "", errors.New("the stream has ended")
+	}
+	for {
+		kind, err := firstAfter(begun.Revision)
+		var gap historyGap
+		if errors.As(err, &gap) {
+			return must(firstAfter(gap.ToRevision))
+		}
+		if must(kind, err) != "dropped" {
+			log.Fatal("a message was skipped without notice")
+		}
+		// The room drops the message a moment after the next one has arrived.
+		time.Sleep(pace)
+	}
 }
 
 // work sends numbered items through a queue over a session and posts messages. A failure only pauses the work.

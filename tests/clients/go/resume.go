@@ -146,10 +146,15 @@ func reasonOf(err error) string {
 	return ""
 }
 
-// gapError reports events that the room deleted before the reader got them. To skip them, follow again after
-// gap.ToRevision.
-func gapError(gap *pb.Gap) error {
-	return status.Errorf(codes.OutOfRange, "events between revisions %d and %d are lost", gap.FromRevision, gap.ToRevision)
+// historyGap reports events that the room deleted before the reader got them. To skip them, follow again after
+// ToRevision.
+type historyGap struct{ *pb.Gap }
+
+func (gap historyGap) Error() string { return gap.GRPCStatus().Message() }
+
+// GRPCStatus gives the error a code that is not retried.
+func (gap historyGap) GRPCStatus() *status.Status {
+	return status.Newf(codes.OutOfRange, "events between revisions %d and %d are lost", gap.FromRevision, gap.ToRevision)
 }
 
 // follow yields the messages of a room after a revision, each once and in order. A gap ends it with an error.
@@ -167,7 +172,7 @@ func follow(messages pb.MessagingServiceClient, room string, after uint64) iter.
 				}
 				patience.restart()
 				if gap := element.GetGap(); gap != nil {
-					yield(nil, gapError(gap))
+					yield(nil, historyGap{gap})
 					return
 				}
 				for _, event := range element.GetEventBatch().GetEvents() {
@@ -350,7 +355,7 @@ func (s *Session) take(frame *pb.ServerFrame) error {
 	case frame.GetStatus() != nil:
 		return status.Error(codes.Aborted, "a subscription has ended: "+frame.GetStatus().Message)
 	case frame.GetGap() != nil:
-		return gapError(frame.GetGap())
+		return historyGap{frame.GetGap()}
 	case frame.Subscription > 0:
 		followed := s.subscriptions[frame.Subscription-1]
 		for _, event := range frame.GetEventBatch().GetEvents() {

@@ -127,15 +127,15 @@ async function passGap(cluster, parent) {
   let gap;
   while ((gap = await firstAfter(revision).catch((error) => error)) === "dropped") await sleep(50);
   if (!(gap instanceof HistoryGap)) throw new Error(`a gap was expected, and not: ${gap}`);
-  if ((await firstAfter(gap.toRevision)) !== "kept") throw new Error("the message after the gap is missing");
+  return firstAfter(gap.toRevision);
 }
 
 const [room = "first-steps", count = "100"] = process.argv.slice(2);
 const cluster = new Cluster(process.env.CONCLAVE_ADDRESS, process.env.CONCLAVE_TOKEN);
 const name = `rooms/${room}`;
 await makeRoom(cluster, name);
-await passGap(cluster, `${name}-gap`);
 const told = { item: await useQueue(cluster, name), document: await editDocument(cluster, name) };
+told.resumed = await passGap(cluster, `${name}-gap`);
 console.log(JSON.stringify({ ...told, ...(await work(cluster, name, Number(count))) }));
 // Exit explicitly, because the open session would keep the process running.
 process.exit();

@@ -16,7 +16,7 @@ from pycrdt import Doc, Text
 
 from conclave.v1.document_service_pb2 import DescribeDocumentRequest, OpenDocumentRequest, PushUpdateRequest
 from conclave.v1.document_service_pb2_grpc import DocumentServiceStub
-from conclave.v1.messaging_pb2 import NewMessage
+from conclave.v1.messaging_pb2 import MessageRetention, NewMessage
 from conclave.v1.messaging_service_pb2 import FollowMessagesRequest, PostMessageRequest
 from conclave.v1.messaging_service_pb2_grpc import MessagingServiceStub
 from conclave.v1.queue_pb2 import NewItem
@@ -27,9 +27,9 @@ from conclave.v1.queue_service_pb2 import (
     SendItemsRequest,
 )
 from conclave.v1.queue_service_pb2_grpc import QueueServiceStub
-from conclave.v1.room_service_pb2 import CreateRoomRequest
+from conclave.v1.room_service_pb2 import CreateRoomRequest, UpdateRoomRequest
 from conclave.v1.room_service_pb2_grpc import RoomServiceStub
-from resume import Cluster, Session
+from resume import Cluster, HistoryGap, Session
 
 # Number of items per batch, and the pause between batches.
 BATCH, PACE_SECONDS = 10, 0.1
@@ -89,6 +89,29 @@ async def edit_document(cluster, room):
     await cluster.ask(documents.PushUpdate, push)
     described = await cluster.ask(documents.DescribeDocument, DescribeDocumentRequest(name=name))
     return json.loads(described.json)["text"]
+
+
+async def pass_gap(cluster, room):
+    """Reads a log that has dropped its first message. The reader learns of the gap, and continues after it."""
+    await make_room(cluster, room)
+    messages = MessagingServiceStub(cluster.channel)
+    limit = UpdateRoomRequest(name=room, message_retention=MessageRetention(max_messages=1), request_id=new_id())
+    begun = await cluster.ask(RoomServiceStub(cluster.channel).UpdateRoom, limit)
+    for kind in ["dropped", "kept"]:
+        post = PostMessageRequest(parent=room, message=NewMessage(type=kind), request_id=new_id())
+        await cluster.ask(messages.PostMessage, post)
+
+    async def first_after(revision):
+        request = FollowMessagesRequest(parent=room, after_revision=revision)
+        return (await anext(cluster.follow(messages.FollowMessages, request))).message.type
+
+    try:
+        # The room drops the message a moment after the next one has arrived.
+        while await first_after(begun.revision) == "dropped":
+            await asyncio.sleep(PACE_SECONDS)
+    except HistoryGap as gap:
+        return await first_after(gap.resume_after)
+    raise RuntimeError("a message was skipped without notice")
 
 
 class Work:
@@ -155,6 +178,7 @@ async def main(room, count):
     cluster = Cluster(os.environ["CONCLAVE_ADDRESS"], os.environ["CONCLAVE_TOKEN"])
     await make_room(cluster, room)
     told = {"item": await use_queue(cluster, room), "document": await edit_document(cluster, room)}
+    told["resumed"] = await pass_gap(cluster, f"{room}-gap")
     work = Work(cluster, room, count)
     await work.run()
     told |= {"sent": work.sent, "received": work.received, "posted": work.posted, "followed": work.followed}

@@ -7,6 +7,7 @@ import conclave.v1.DocumentServiceOuterClass.DescribeDocumentRequest;
 import conclave.v1.DocumentServiceOuterClass.EditTextRequest;
 import conclave.v1.DocumentServiceOuterClass.PushUpdateRequest;
 import conclave.v1.DocumentServiceOuterClass.TextEdit;
+import conclave.v1.Messaging.MessageRetention;
 import conclave.v1.Messaging.NewMessage;
 import conclave.v1.MessagingServiceOuterClass.PostMessageRequest;
 import conclave.v1.QueueOuterClass.NewItem;
@@ -15,6 +16,7 @@ import conclave.v1.QueueServiceOuterClass.AckDeliveriesResponse;
 import conclave.v1.QueueServiceOuterClass.ReceiveItemsRequest;
 import conclave.v1.QueueServiceOuterClass.SendItemsRequest;
 import conclave.v1.RoomServiceOuterClass.CreateRoomRequest;
+import conclave.v1.RoomServiceOuterClass.UpdateRoomRequest;
 import conclave.v1.SessionServiceOuterClass.ClientFrame;
 import conclave.v1.SessionServiceOuterClass.ServerFrame;
 import io.grpc.Status;
@@ -60,6 +62,7 @@ public final class FirstSteps {
   private record Told(
       String item,
       String document,
+      String resumed,
       List<Integer> sent,
       List<Integer> received,
       List<Integer> posted,
@@ -79,9 +82,10 @@ public final class FirstSteps {
     steps.makeRoom();
     String item = steps.useQueue();
     String document = steps.editDocument();
+    String resumed = new FirstSteps(cluster, steps.room + "-gap", 0).passGap();
     int streams = steps.work();
     Told told =
-        new Told(item, document, steps.sent, steps.received, steps.posted, steps.followed, streams);
+        new Told(item, document, resumed, steps.sent, steps.received, steps.posted, steps.followed, streams);
     System.out.println(new Gson().toJson(told));
     // Exit explicitly, because the open session would keep the process running.
     System.exit(0);
@@ -136,6 +140,37 @@ public final class FirstSteps {
     var describe = DescribeDocumentRequest.newBuilder().setName(name).build();
     String json = cluster.ask(() -> cluster.documents().describeDocument(describe)).getJson();
     return JsonParser.parseString(json).getAsJsonObject().get("text").getAsString();
+  }
+
+  /** Reads a log that has dropped its first message. The reader learns of the gap, and continues after it. */
+  private String passGap() {
+    makeRoom();
+    var limit = MessageRetention.newBuilder().setMaxMessages(1);
+    var update = UpdateRoomRequest.newBuilder().setName(room).setMessageRetention(limit).setRequestId(newId()).build();
+    long begun = cluster.ask(() -> cluster.rooms().updateRoom(update)).getRevision();
+    post("dropped");
+    post("kept");
+    try {
+      // The room drops the message a moment after the next one has arrived.
+      while (firstAfter(begun).equals("dropped")) {
+        pause();
+      }
+    } catch (HistoryGap gap) {
+      return firstAfter(gap.resumeAfter);
+    }
+    throw new IllegalStateException("a message was skipped without notice");
+  }
+
+  private String firstAfter(long revision) {
+    var body = new StringBuilder();
+    cluster.follow(
+        room,
+        revision,
+        event -> {
+          body.append(event.getMessage().getBody().toStringUtf8());
+          return false;
+        });
+    return body.toString();
   }
 
   /**
