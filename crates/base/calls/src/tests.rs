@@ -16,7 +16,7 @@ use conclave_proto::status::{ApiError, reason_of_frame};
 use conclave_proto::v1::client_frame::Body as Request;
 use conclave_proto::v1::*;
 
-use super::*;
+use super::{Mailbox, *};
 
 const CALLER: usize = 0;
 const PROVIDER: usize = 1;

@@ -59,7 +59,7 @@ impl Layers {
     pub fn optional<T>(
         &self,
         spec: &'static Spec,
-        parse: fn(&str) -> Result<T, Rule>,
+        parse: impl Fn(&str) -> Result<T, Rule>,
     ) -> Result<Option<T>, ConfigError> {
         let Some(given) = self.values.get(&(spec.section, spec.name)) else { return Ok(None) };
         let invalid = |rule| invalid(spec, &given.text, given.source.clone(), rule);

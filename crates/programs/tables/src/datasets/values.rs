@@ -36,7 +36,7 @@ pub fn is_uuid(field: &Field) -> bool {
 }
 
 /// Chooses a field for each name in `records`, in the order of first appearance.
-pub fn infer_fields<'a>(records: &mut dyn Iterator<Item = &'a TableRecord>) -> Vec<Field> {
+pub fn infer_fields(records: &mut dyn Iterator<Item = &TableRecord>) -> Vec<Field> {
     let mut names = Vec::new();
     let mut columns: HashMap<&str, Vec<&Kind>> = HashMap::new();
     for field in records.flat_map(|record| &record.fields) {

@@ -38,7 +38,7 @@ pub(crate) struct StoredCommitsSummary {
 
 /// Stores a record with the first and last revision of a commit. When the room has `limit` + `TRIM_STEP` such records,
 /// deletes the oldest `TRIM_STEP` records.
-pub(super) fn record(state: &mut State<'_>, room: RoomUid, span: CommitSpan, limit: u64) -> Result<(), TableError> {
+pub(crate) fn record(state: &mut State<'_>, room: RoomUid, span: CommitSpan, limit: u64) -> Result<(), TableError> {
     let summary_key = state.keys.commit_summary_key(room);
     let mut summary: StoredCommitsSummary = load(&state.overlay, &summary_key)?.unwrap_or_default();
     state.overlay.put(state.keys.commit(room, span.last), CommitSpanRecord { first: span.first }.encode());

@@ -186,7 +186,7 @@ fn outcome_encoding_is_stable() {
 fn encoding_of_the_outcomes_for_secrets_and_room_keys_is_stable() {
     let revision = Revision(9);
     let format = RoomKeyFormat { prefix: "a_".into(), short: false };
-    let rows: [(Outcome, &[u8]); 9] = [
+    let rows: [(Outcome, &[u8]); 10] = [
         (Outcome::SecretPut { revision }, &[26, 9]),
         (Outcome::SecretDeleted { revision, existed: true }, &[27, 9, 1]),
         (Outcome::EntriesDeleted { revision, deleted: 3, more: true, last: None }, &[90, 9, 3, 1]),

@@ -48,7 +48,7 @@ mod tests {
     fn outbox_update_has_stable_bytes_and_round_trips() {
         let (participant, identity) = ("a".parse().unwrap(), "b".parse().unwrap());
         let change =
-            PresenceChange { room: room_uid(1, 2).unwrap(), participant, identity, role: "c".into(), joined: true };
+            PresenceChange { room: room_uid(1_u32, 2).unwrap(), participant, identity, role: "c".into(), joined: true };
         let update = UpdateOutbox { handled: 7, presence: vec![change] };
         let bytes = [8, 7, 18, 15, 8, 1, 16, 2, 26, 1, b'a', 34, 1, b'b', 42, 1, b'c', 48, 1];
         assert_eq!(update.to_message().encode_to_vec(), bytes);
