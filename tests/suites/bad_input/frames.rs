@@ -169,9 +169,9 @@ fn malformed(place: &Fixture) -> Vec<Case> {
         // The frame's body is the unknown protobuf field 59, which simulates a write request from a future protocol
         // version.
         ends("a frame with an unknown durable body", vec![0x08, 0x01, 0xda, 0x03, 0x03, 1, 2, 3]),
-        // The frame's body is the unknown protobuf field 90, which simulates a read request from a future protocol
+        // The frame's body is the unknown protobuf field 2047, which simulates a read request from a future protocol
         // version.
-        ends("a frame with an unknown body", vec![0x08, 0x01, 0xd2, 0x05, 0x00]),
+        ends("a frame with an unknown body", vec![0x08, 0x01, 0xfa, 0x7f, 0x00]),
         ends("a frame with a sequence and no body", vec![0x08, 0x01]),
     ]
 }
