@@ -250,6 +250,9 @@ impl Cluster {
         for group in cluster.hosts[&1].groups.values() {
             group.initialize(members.clone()).await.expect("a new group");
         }
+        // A replica that is cut off before it knows the members never campaigns.
+        let replicas = || cluster.hosts.values().flat_map(|host| host.groups.values());
+        cluster.until("all know the members", || replicas().all(|group| !group.status().voters.is_empty())).await;
         cluster
     }
 
