@@ -4,6 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
 
+use crate::delegation::Delegator;
 use crate::{RootKey, seal};
 
 /// The start of every signature, and of no other credential.
@@ -28,6 +29,8 @@ pub enum Signer {
     Token {
         kid: String,
         id: [u8; 16],
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        delegators: Vec<Delegator>,
     },
     ApiKey {
         kid: String,
@@ -70,7 +73,7 @@ mod tests {
             name: "rooms/a/files/b".into(),
             write: false,
             expires_ms: 7,
-            signer: Signer::Token { kid: "k".into(), id: [3; 16] },
+            signer: Signer::Token { kid: "k".into(), id: [3; 16], delegators: Vec::new() },
         };
         let root = RootKey::new([1; 32]);
         let signature = grant.sign(&root);

@@ -8,6 +8,7 @@
 
 pub mod api_key;
 pub mod claims;
+pub mod delegation;
 mod edge_key;
 pub mod file_url;
 pub mod free_names;

@@ -2,7 +2,8 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use conclave_auth::EdgeGrant;
+use conclave_auth::delegation::{DELEGATORS_CLAIM, Delegator, delegators_of};
+use conclave_auth::{EdgeGrant, TokenId};
 use conclave_client::ClientError;
 use conclave_proto::v1::{CredentialKind, GetCallerRequest};
 use prost_types::Timestamp;
@@ -96,6 +97,15 @@ impl Caller {
     pub fn token_claims(&self) -> Option<Value> {
         let payload = self.actor.credential.split('.').nth(1).filter(|_| self.kind == CredentialKind::Token)?;
         serde_json::from_slice(&URL_SAFE_NO_PAD.decode(payload).ok()?).ok()
+    }
+
+    /// Returns [`Caller::token_claims`] for a new token that ends when the caller or its token is revoked.
+    pub fn delegated_claims(&self) -> Option<Value> {
+        let mut claims = self.token_claims().filter(Value::is_object)?;
+        let mut delegators = delegators_of(&self.actor.credential).ok()?;
+        delegators.push(Delegator { participant: self.name.clone(), token_id: TokenId::of(&self.actor.credential).0 });
+        claims[DELEGATORS_CLAIM] = serde_json::to_value(delegators).ok()?;
+        Some(claims)
     }
 
     /// Verifies the credential again. A long call does this when `revocations` changes. Only its room knows that a room

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use conclave_auth::delegation::Delegator;
 use conclave_auth::{AccessibleRooms, Claims, NEVER, Rights, Role, RoomKeyId, TokenId};
 use conclave_cluster::ClusterTable;
 use conclave_cluster::access::is_revoked_or_expired;
@@ -28,6 +29,7 @@ pub enum Credential {
     Token {
         kid: String,
         id: TokenId,
+        delegators: Vec<Delegator>,
     },
     ApiKey {
         kid: String,
@@ -125,10 +127,17 @@ impl Identity {
             }
             _ => Err(ApiError::token_revoked("key")),
         };
+        let is_revoked = |delegator: &Delegator| {
+            access.revoked_tokens.contains_key(&delegator.token_id)
+                || access.revoked_participants.contains(delegator.participant.as_str())
+        };
         let (end, token) = match &self.credential {
             Credential::OperatorToken | Credential::Edge => return Ok(None),
             Credential::ApiKey { kid, .. } => return key_end(kid),
-            Credential::Token { kid, id } => (key_end(kid)?, Some(id)),
+            Credential::Token { delegators, .. } if delegators.iter().any(is_revoked) => {
+                return Err(ApiError::token_revoked("token of the participant that called this service"));
+            }
+            Credential::Token { kid, id, .. } => (key_end(kid)?, Some(id)),
             Credential::ProviderToken { provider, settings, id } => match access.providers.get(provider) {
                 Some(present) if Arc::ptr_eq(present, settings) || present == settings => (None, Some(id)),
                 _ => return Err(ApiError::token_revoked("identity provider's permission")),

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use conclave_auth::api_key::{self, ApiKeyParts};
+use conclave_auth::delegation::delegators_of;
 use conclave_auth::token::Unverified;
 use conclave_auth::{AccessibleRooms, Claims, NEVER, Rights, Role, RoomKeyId, RootKey, TokenId};
 use conclave_cluster::{ClusterTable, ClusterToken};
@@ -146,7 +147,7 @@ fn verify_token(token: &str, kid: String, keys: &SigningKeys<'_>, now: Timestamp
     let claims = conclave_auth::verify(token, keys, now)?.into();
     let credential = match kid == OPERATOR_TOKEN_KID {
         true => Credential::OperatorToken,
-        false => Credential::Token { kid, id: TokenId::of(token) },
+        false => Credential::Token { kid, id: TokenId::of(token), delegators: delegators_of(token)? },
     };
     Ok(Identity { claims, credential })
 }

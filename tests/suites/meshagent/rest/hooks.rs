@@ -1,15 +1,17 @@
 //! Tests what the kit leaves out: tasks in the newest form, and the limits of the token of `room.call`.
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
+use conclave_auth::TokenId;
 use conclave_client::Client;
-use conclave_proto::v1::GetCallerRequest;
+use conclave_proto::v1::{ErrorReason, GetCallerRequest};
 use conclave_tests::receiver::Receiver;
 use conclave_tests::web::Web;
+use conclave_workload::patience::eventually;
 use serde_json::{Value, json};
 
 use super::{column, refused, text};
-use crate::meshagent::fixture::Fixture;
-use crate::meshagent::socket::check_error;
+use crate::meshagent::fixture::{Fixture, ROOM};
+use crate::meshagent::socket::{Socket, check_error};
 
 pub async fn task_keeps_its_spec_and_moves_to_another_room(api: &Web) -> Result<()> {
     let metadata = json!({"name": "Report", "annotations": {"a": "b"}});
@@ -37,12 +39,41 @@ pub async fn called_service_gets_no_more_than_its_caller_has(fixture: &Fixture) 
     check_error(&eve.request("room.call", call(200)).await?, 1001, "agents.call")?;
 
     let queues = json!({"send": ["a"], "receive": [], "list": false});
-    let mut ann = fixture.join_with("ann", json!({"agents": {}, "secrets": {}, "queues": queues})).await?;
+    let mut ann = fixture.join_with("annika", json!({"agents": {}, "secrets": {}, "queues": queues})).await?;
     check_error(&ann.request("room.call", call(500)).await?, 1008, "500")?;
     assert_eq!(ann.request("room.call", call(200)).await?["type"], "empty");
     let token = text(&receiver.wait_for("/200", 1).await?[0].json["data"]["token"])?;
     let client = Client::connect(&fixture.cluster.address(), &token).await?;
     let bob = client.call(GetCallerRequest {}).await?.caller.unwrap_or_default();
-    assert_eq!([bob.participant, bob.room, bob.scopes.join(" ")], ["bob", "rooms/lab", "queues.send=a"]);
-    Ok(())
+    assert_eq!(
+        [bob.participant, bob.room, bob.scopes.join(" ")],
+        ["bob (called by annika)", "rooms/lab", "queues.send=a"]
+    );
+    fixture.manage(&["participants", "revoke", "annika", "--project", "default"])?;
+    wait_for_revocation(&client).await?;
+    Box::pin(chain_of_services_ends_with_the_first_token(fixture, &receiver)).await
+}
+
+async fn chain_of_services_ends_with_the_first_token(fixture: &Fixture, receiver: &Receiver) -> Result<()> {
+    let address = fixture.cluster.address();
+    let mut token = fixture.token("chief", json!({"agents": {}, "admin": {}}))?;
+    let first = TokenId::of(&token).to_string();
+    for (name, path) in [("deputy", "/201"), ("clerk", "/202")] {
+        let call = json!({"name": name, "url": format!("{}{path}", receiver.origin)});
+        assert_eq!(Socket::join(&address, ROOM, &token).await?.request("room.call", call).await?["type"], "empty");
+        token = text(&receiver.wait_for(path, 1).await?[0].json["data"]["token"])?;
+    }
+    let client = Client::connect(&address, &token).await?;
+    assert_eq!(client.call(GetCallerRequest {}).await?.caller.unwrap_or_default().participant, "clerk");
+    fixture.manage(&["token", "revoke", "--id", &first, "--project", "default"])?;
+    wait_for_revocation(&client).await
+}
+
+async fn wait_for_revocation(client: &Client) -> Result<()> {
+    eventually("the end of the service's token", || async {
+        let reason = client.call(GetCallerRequest {}).await.err().and_then(|error| error.reason);
+        ensure!(reason == Some(ErrorReason::TokenRevoked), "the call ends with {reason:?}");
+        Ok(())
+    })
+    .await
 }

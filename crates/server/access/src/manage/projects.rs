@@ -37,7 +37,7 @@ pub(super) fn get_caller(ctx: &Context<'_>, _: v1::GetCallerRequest) -> Result<P
     let key_name =
         |kid: &str| if is_operator_signing_key(kid) { String::new() } else { format!("{project}/apiKeys/{kid}") };
     let (kind, source, token_id) = match &ctx.caller.credential {
-        Credential::Token { kid, id } => (CredentialKind::Token, key_name(kid), Some(id)),
+        Credential::Token { kid, id, .. } => (CredentialKind::Token, key_name(kid), Some(id)),
         Credential::ApiKey { kid, .. } => (CredentialKind::ApiKey, key_name(kid), None),
         Credential::ProviderToken { provider, id, .. } => {
             (CredentialKind::ProviderToken, format!("{project}/identityProviders/{provider}"), Some(id))

@@ -78,7 +78,7 @@ impl Authority {
         table: &ClusterTable,
     ) -> Result<Credential, ApiError> {
         Ok(match signer {
-            Signer::Token { kid, id } => Credential::Token { kid, id: TokenId(id) },
+            Signer::Token { kid, id, delegators } => Credential::Token { kid, id: TokenId(id), delegators },
             Signer::ApiKey { kid } => Credential::ApiKey { kid, operator: false },
             Signer::ProviderToken { provider, settings, id } => {
                 let present = table.access.of(&claims.project).providers.get(&provider).cloned();
@@ -115,7 +115,7 @@ fn check_may_sign(claims: &Claims, request: &SignFileUrlRequest) -> Result<(), A
 
 fn signer(credential: &Credential) -> Result<Signer, ApiError> {
     Ok(match credential.clone() {
-        Credential::Token { kid, id } => Signer::Token { kid, id: id.0 },
+        Credential::Token { kid, id, delegators } => Signer::Token { kid, id: id.0, delegators },
         Credential::ApiKey { kid, .. } => Signer::ApiKey { kid },
         Credential::ProviderToken { provider, settings, id } => {
             Signer::ProviderToken { provider, settings: checksum(&settings), id: id.0 }
