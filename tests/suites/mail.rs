@@ -1,5 +1,7 @@
 //! Runs the tests in `tests/mail`, which use Python's own SMTP client and play the relay.
 
+mod failures;
+
 use std::fs;
 use std::process::Stdio;
 
