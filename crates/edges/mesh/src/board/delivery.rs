@@ -15,6 +15,9 @@ const WAIT_MESSAGES: usize = 20;
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 /// Longest pause for a client that passes `after`, and has therefore probably lost the answers.
 const MAX_PAUSE: Duration = Duration::from_secs(30);
+/// Number of pauses after which a client without `after` is taken for one that never confirms. Until then, it may have
+/// lost the answers to its first call.
+const PAUSES_BEFORE_SKIPPING: u32 = 5;
 
 /// The parts of a `wait` call that decide its answer.
 pub(crate) struct Reader<'a> {
@@ -56,7 +59,7 @@ impl Board {
         let page_after = |id: u64| Page::of(self.letters_for(reader.agent, id), WAIT_MESSAGES, reader.max_bytes);
         let mut page = page_after(before.confirmed);
         // A model that never passes `after` would otherwise never see more than its first page.
-        if reader.after.is_none() && page.more && is_stale(&page) {
+        if reader.after.is_none() && before.repeats >= PAUSES_BEFORE_SKIPPING && page.more && is_stale(&page) {
             let newer = page_after(before.given_twice);
             if !newer.letters.is_empty() {
                 page = Page { skips: true, ..newer };
@@ -74,7 +77,9 @@ impl Board {
         answered.given_once = before.given_once.max(last);
         answered.given = before.given.max(last);
         answered.call = reader.call.map(str::to_owned);
-        answered.repeats = if is_stale(&page) { before.repeats.saturating_add(1) } else { 0 };
+        if !is_retry && !page.skips {
+            answered.repeats = if is_stale(&page) { before.repeats.saturating_add(1) } else { 0 };
+        }
         let doubled = FIRST_PAUSE * 2_u32.saturating_pow(before.repeats);
         let pause = match reader.after {
             _ if !is_stale(&page) => Duration::ZERO,

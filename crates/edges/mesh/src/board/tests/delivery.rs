@@ -91,10 +91,12 @@ fn agent_cannot_confirm_messages_beyond_the_last_one_it_was_given() {
 fn agent_that_never_confirms_its_messages_still_gets_new_ones() {
     let mut scene = Scene::with_agents(&["ann", "bob"]);
     let [first, second] = [30 << 10; 2].map(|bytes| scene.send("ann", "bob", bytes));
-    let pages = [(); 5].map(|()| {
+    let pages = [(); 10].map(|()| {
         let delivery = scene.wait(&reader("bob", None));
         (ids(&delivery)[0], delivery.after(), delivery.is_due())
     });
-    let (old, new) = ((first, first, true), (second, 0, true));
-    assert_eq!(pages, [old, old, new, new, (first, first, false)]);
+    let (old, paused, new) = ((first, first, true), (first, first, false), (second, 0, true));
+    assert_eq!(pages, [old, old, paused, paused, paused, paused, paused, new, new, paused]);
+    let third = scene.send("ann", "bob", 1);
+    assert_eq!(ids(&scene.wait(&reader("bob", None))), [third]);
 }
