@@ -1,6 +1,7 @@
 //! Checks that an owner can remove all that a meshwork holds.
 
 use anyhow::{Result, ensure};
+use conclave_proto::v1::PutEntryRequest;
 use conclave_tests::mesh::Window;
 use serde_json::json;
 
@@ -33,10 +34,17 @@ pub async fn removed_agent_leaves_only_its_tasks(fixture: &Fixture) -> Result<()
 pub async fn entries_links_and_meshworks_can_be_removed(fixture: &Fixture) -> Result<()> {
     let [alice] = fixture.team("old", ["alice"]).await?;
     let [bob] = fixture.team("neighbour", ["bob"]).await?;
+    // Setting the counter saves 999 writes.
+    let client = fixture.cluster.connect(&fixture.cluster.token("administrator").await?).await?;
+    let name = "rooms/old/state/board/counters/pad".to_owned();
+    client.put_entry(PutEntryRequest { name, value: "999".into(), ..Default::default() }).await?;
     alice.call("scratchpad_set", json!({"key": "plan", "value": "v"})).await?;
+    let one_more = json!({"key": "next", "value": "v"});
+    alice.refused("scratchpad_set", one_more.clone(), "limit_reached").await?;
     for found in [true, false] {
         ensure!(alice.call("scratchpad_delete", json!({"key": "plan"})).await?["found"] == found);
     }
+    alice.call("scratchpad_set", one_more).await?;
     alice.call("link", json!({"target_meshwork": "neighbour"})).await?;
     send(&bob, "old/alice", "hello").await?;
     fixture.owner.delete("/meshworks/old/links/neighbour").await?.expect_status(200)?;
