@@ -63,7 +63,11 @@ async def _(stage):
     shop = {"namespace": ["shop", "eu"]}
     draft = {**shop, "branch": "draft"}
     datasets = await table_of(stage, "stock", **shop)
+    # So many tables take several commits.
+    for n in range(25):
+        await datasets.create_table_from_json_data(name=f"t{n}", data=[{"n": n}], **shop)
     await datasets.create_branch(**draft)
+    equal(len(await datasets.list_tables(**draft)), 26, "the copied tables")
     equal([branch.name for branch in await datasets.list_branches(**shop)], ["main", "draft"], "the branches")
     delete = {"query": "DELETE FROM stock WHERE n = $n", "params": pa.table({"n": [1]})}
     equal(await datasets.execute_sql_statement(**delete, **draft), 1, "the deleted rows")

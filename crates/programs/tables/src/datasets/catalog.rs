@@ -13,7 +13,7 @@ use super::change::Change;
 use super::data::{self, Batches};
 use super::keys::{self, Address};
 use super::table::{Column, Table, uid};
-use super::{branches, indexes, schema, writes};
+use super::{indexes, schema, writes};
 use crate::{Error, Family, Head, Need, Result, Store};
 
 pub fn create(store: &mut Store, request: CreateTableRequest) -> Result<CreateTableResponse> {
@@ -38,6 +38,7 @@ pub fn create_with(
     schema: &Schema,
     batches: Batches,
 ) -> Result<CreateTableResponse> {
+    address.require_branch(store)?;
     let (table, operation) = match (address.head(store).is_ok(), mode) {
         (false, _) => (Table::create(store, address)?, "create"),
         (true, Mode::Unspecified) => return Err(Error::exists(address)),
@@ -50,7 +51,6 @@ pub fn create_with(
             });
         }
     };
-    branches::check_member(store, address)?;
     let mut change = Change::begin(&table);
     if table.version.number == 0 || mode == Mode::Replace {
         start_over(&table, &mut change, schema)?;
@@ -75,9 +75,13 @@ pub fn get(store: &mut Store, request: GetTableRequest) -> Result<GetTableRespon
 }
 
 pub fn list(store: &mut Store, request: ListTablesRequest) -> Result<ListTablesResponse> {
-    let start = keys::tables_of(keys::branch_name(&request.branch)?);
+    let branch = keys::branch_name(&request.branch)?;
+    let start = keys::tables_of(branch);
     let heads = store.list(&format!("{start}{}", request.prefix));
-    let readable = heads.filter(|head| store.allows(Family::Tables, Need::Read, &head.key[start.len()..]));
+    let readable = heads.filter(|head| {
+        let address = Address { table: head.key[start.len()..].into(), branch: branch.into() };
+        store.allows(Family::Tables, Need::Read, &address.table) && address.require_branch(store).is_ok()
+    });
     let (page, next_page_token) = keys::page(readable, request.page_size, &request.page_token)?;
     let describe = |head: &Head| summary(format!("{}/tables/{}", request.parent, &head.key[start.len()..]), head);
     Ok(ListTablesResponse { tables: page.into_iter().map(describe).collect(), next_page_token })
@@ -101,11 +105,11 @@ pub fn rename(store: &mut Store, request: RenameTableRequest) -> Result<RenameTa
     let to = Address::new(&request.new_table, &request.branch)?;
     store.require(Family::Tables, Need::Write, &to.table)?;
     from.head(store)?;
+    to.require_branch(store)?;
     if to.head(store).is_ok() {
         return Err(Error::exists(to));
     }
     store.rename(&from.key(), &to.key())?;
-    branches::check_member(store, &to)?;
     Ok(RenameTableResponse {})
 }
 

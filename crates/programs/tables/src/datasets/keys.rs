@@ -4,10 +4,11 @@
 //! |---|---|
 //! | `tables/NAME` | a table of the branch `main` |
 //! | `branched/BRANCH*NAME` | a table of another branch |
-//! | `branches/NAMESPACE*BRANCH` | empty; its label is the parent branch |
+//! | `branches/NAMESPACE*BRANCH` | empty; its label is the parent branch, or marks it as unfinished |
 
 use std::fmt;
 
+use super::branches;
 use crate::{Error, Family, Head, Result, Store, name_of};
 
 pub const MAIN: &str = "main";
@@ -41,7 +42,17 @@ impl Address {
         self.table.rsplit_once('/').unwrap_or(("", &self.table))
     }
 
+    /// Returns the table of the same name on another branch.
+    pub fn on(&self, branch: &str) -> Address {
+        Address { table: self.table.clone(), branch: branch.into() }
+    }
+
+    pub fn require_branch(&self, store: &Store) -> Result<()> {
+        branches::require(store, self.split().0, &self.branch)
+    }
+
     pub fn head<'a>(&self, store: &'a Store) -> Result<&'a Head> {
+        self.require_branch(store)?;
         store.head(&self.key()).ok_or_else(|| Error::not_found(self))
     }
 }

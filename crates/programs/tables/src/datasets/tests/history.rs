@@ -1,10 +1,12 @@
 //! Tests watches, branches, and the life of versions.
 
 use conclave_proto::v1::{
-    CreateTableBranchRequest, DeleteTableBranchRequest, ListTableBranchesRequest, ListTablesRequest, TableColumn,
+    CreateTableBranchRequest, CreateTableRequest, DeleteTableBranchRequest, ListTableBranchesRequest,
+    ListTablesRequest, TableColumn,
 };
 
 use super::*;
+use crate::datasets::branches::TABLES_AT_ONCE;
 use crate::datasets::versions::KEEP_MS;
 
 #[test]
@@ -78,4 +80,36 @@ fn branch_is_an_independent_copy_of_its_namespace() {
     refused(call!(room, GetTableRequest { branch: "try".into() }), "does not exist");
     refused(call!(room, CreateTableRequest { branch: "try".into() }), "the branch");
     refused(room.call(DeleteTableBranchRequest::default()), "main");
+}
+
+#[test]
+fn interrupted_branch_shows_no_table_and_ends_as_a_copy_of_one_moment() {
+    let mut room = people();
+    let column = TableColumn { name: "id".into(), data_type: "Int64".into(), ..Default::default() };
+    for number in 0..2 * TABLES_AT_ONCE {
+        let name = format!("rooms/r/tables/u{number}");
+        room.call(CreateTableRequest { name, columns: vec![column.clone()], ..Default::default() }).unwrap();
+    }
+    let shown = |room: &mut TestRoom| {
+        room.reopen();
+        let tables = room.call(ListTablesRequest { branch: "try".into(), ..Default::default() }).unwrap().tables;
+        (tables.len(), room.call(ListTableBranchesRequest::default()).unwrap().branches[0].unfinished)
+    };
+    let create = CreateTableBranchRequest { branch: "try".into(), ..Default::default() };
+    room.step(&create).unwrap();
+    assert_eq!(shown(&mut room), (0, true));
+    refused(call!(room, GetTableRequest { branch: "try".into() }), "does not exist");
+    refused(call!(room, CreateTableRequest { branch: "try".into() }), "does not exist");
+    run(&mut room, "DELETE FROM t WHERE id = 2");
+    run(&mut room, "DROP TABLE u0");
+    room.call(create.clone()).unwrap();
+    assert_eq!(shown(&mut room), (2 * TABLES_AT_ONCE, false));
+    assert_eq!(ids(call!(room, SearchTableRequest { branch: "try".into(), format: format() })), [1, 3]);
+
+    let delete = DeleteTableBranchRequest { branch: "try".into(), ..Default::default() };
+    room.step(&delete).unwrap();
+    assert_eq!(shown(&mut room), (0, true));
+    refused(room.call(create), "exists");
+    room.call(delete).unwrap();
+    assert_eq!(room.store.list("branch").count(), 0);
 }
