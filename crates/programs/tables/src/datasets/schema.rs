@@ -4,9 +4,10 @@ use std::collections::HashSet;
 use std::fmt::Display;
 use std::sync::Arc;
 
+use arrow_array::timezone::Tz;
 use arrow_array::{Array, ArrayRef, new_null_array};
 use arrow_cast::{CastOptions, cast_with_options};
-use arrow_schema::{ArrowError, DataType, Field, FieldRef, Schema};
+use arrow_schema::{ArrowError, DataType, Field, FieldRef, Schema, TimeUnit};
 use conclave_proto::v1::{ErrorReason, TableColumn};
 
 use super::{data, values};
@@ -78,6 +79,7 @@ fn storable_at(field: &Field, depth: usize) -> Result<FieldRef> {
         FixedSizeList(_, size) | FixedSizeBinary(size) if !(1..=MAX_FIXED_SIZE).contains(size) => {
             return Err(bad_column(field, format!("must have a size from 1 to {MAX_FIXED_SIZE}")));
         }
+        other if !is_defined(other) => return Err(bad_column(field, format!("has the impossible type {other}"))),
         Union(..) => return Err(bad_column(field, "is a union; use a struct or JSON")),
         // Narrower keys would overflow once later rows bring other values.
         Dictionary(_, values) if depth == 0 && values.is_string() => Dictionary(Box::new(Int32), Box::new(Utf8)),
@@ -93,6 +95,18 @@ fn storable_at(field: &Field, depth: usize) -> Result<FieldRef> {
         other => other.clone(),
     };
     Ok(Arc::new(field.clone().with_data_type(data_type)))
+}
+
+/// False for the types that can be written down, but of which Arrow cannot build an array.
+fn is_defined(data_type: &DataType) -> bool {
+    match data_type {
+        DataType::Time32(unit) => *unit <= TimeUnit::Millisecond,
+        DataType::Time64(unit) => *unit > TimeUnit::Millisecond,
+        DataType::Timestamp(_, Some(zone)) => zone.parse::<Tz>().is_ok(),
+        DataType::Map(entries, _) => matches!(entries.data_type(), DataType::Struct(pair) if pair.len() == 2),
+        decimal if decimal.is_decimal() => cast(&new_null_array(&DataType::Float64, 1), decimal).is_ok(),
+        _ => true,
+    }
 }
 
 pub fn check(schema: &Schema) -> Result<()> {

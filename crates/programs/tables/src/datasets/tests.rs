@@ -12,6 +12,7 @@ macro_rules! call {
 }
 
 mod history;
+mod malformed;
 mod model;
 mod searching;
 mod sql;
