@@ -1,9 +1,11 @@
 //! Runs SQL. DataFusion only ever reads: a statement that writes is run as a query for the rows to write.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
+use arrow_schema::{Field, Schema, SchemaRef};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::create_table_request::Mode;
 use conclave_proto::v1::{QueryTablesRequest, QueryTablesResponse, TableGrant};
@@ -80,10 +82,13 @@ impl Query<'_> {
     }
 
     fn read(&mut self, plan: &LogicalPlan) -> Result<QueryTablesResponse> {
-        let mut execution = self.start(plan)?;
-        let schema = execution.schema();
+        let execution = self.start(plan)?;
+        let schema = with_distinct_names(&execution.schema(), plan);
+        let mut batches = execution.map(|batch| {
+            batch.and_then(|batch| data::batch(schema.clone(), batch.columns().to_vec(), batch.num_rows()))
+        });
         let arrow_schema = if self.request.format == data::ARROW { data::to_ipc(&schema, None)? } else { Vec::new() };
-        let rows = data::write(self.store, &self.request.format, schema, &mut execution)?;
+        let rows = data::write(self.store, &self.request.format, schema.clone(), &mut batches)?;
         Ok(QueryTablesResponse { row_count: rows.row_count, rows: Some(rows), arrow_schema: arrow_schema.into() })
     }
 
@@ -129,7 +134,12 @@ impl Query<'_> {
         };
         let address = self.target(&statement.name, Use::Alter)?;
         let execution = self.start(&statement.input)?;
-        Ok(catalog::create_with(self.store, &address, mode, &execution.schema(), Box::new(execution))?.row_count)
+        let mut schema = Schema::clone(&execution.schema());
+        // Only `NOT NULL` makes a column required, and not a query that happens to return no null.
+        if !matches!(*statement.input, LogicalPlan::EmptyRelation(_)) {
+            schema.fields = schema.fields.iter().map(|field| Field::clone(field).with_nullable(true)).collect();
+        }
+        Ok(catalog::create_with(self.store, &address, mode, &schema, Box::new(execution))?.row_count)
     }
 
     fn drop_table(&mut self, statement: &DropTable) -> Result<u64> {
@@ -189,6 +199,17 @@ impl Query<'_> {
         }
         self.store.require(Family::Tables, need, &address.table)
     }
+}
+
+/// Names columns of the same name after their tables, as in `a.id`. A JSON object would keep only one of them.
+fn with_distinct_names(schema: &Schema, plan: &LogicalPlan) -> SchemaRef {
+    let mut seen = HashSet::new();
+    let repeated: HashSet<_> =
+        schema.fields().iter().map(|field| field.name()).filter(|name| !seen.insert(*name)).collect();
+    let fields = schema.fields().iter().zip(plan.schema().field_names()).map(|(field, qualified)| {
+        if repeated.contains(field.name()) { Arc::new(Field::clone(field).with_name(qualified)) } else { field.clone() }
+    });
+    Arc::new(Schema::new_with_metadata(fields.collect::<Vec<_>>(), schema.metadata().clone()))
 }
 
 /// Chooses how a statement sees its tables, and refuses DataFusion's statements for files.

@@ -14,6 +14,7 @@ fn statements_write_and_a_query_joins_two_versions() {
     run(&mut room, "DELETE FROM t WHERE id IN (SELECT max(id) FROM t)");
     run(&mut room, "CREATE TABLE \"Totals\" AS SELECT count(*) AS n FROM t");
     assert_eq!(run(&mut room, "SELECT n FROM Totals"), ["5"]);
+    run(&mut room, "INSERT INTO Totals VALUES (NULL)");
     run(&mut room, "DROP TABLE Totals");
     refused(room.call(statement("SELECT n FROM Totals")), "not found");
 
@@ -23,6 +24,13 @@ fn statements_write_and_a_query_joins_two_versions() {
         with_earlier("SELECT earlier.name AS was, t.name FROM t JOIN earlier ON t.id = earlier.id WHERE t.id = 2");
     assert_eq!(lines(joined.unwrap().rows), ["Alan,ALAN"]);
     refused(with_earlier("DELETE FROM earlier"), "version");
+}
+
+#[test]
+fn columns_of_the_same_name_both_arrive() {
+    let sql = "SELECT a.id, b.id, b.name FROM t a JOIN t b ON b.id = a.id + 2";
+    let rows = people().call(QueryTablesRequest { format: "csv".into(), ..statement(sql) }).unwrap().rows.unwrap();
+    assert_eq!(rows.data, "a.id,b.id,name\n1,3,Grace\n");
 }
 
 #[test]
