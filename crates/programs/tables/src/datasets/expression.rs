@@ -37,9 +37,10 @@ impl Expression {
     /// Parses the text of the request's `field`.
     pub fn parse(table: &Table, field: &str, sql: &str) -> Result<Expression> {
         session::check_length(field, sql)?;
-        let state = context()?.state();
+        let state = context()?.state_ref();
+        let state = state.read();
         let mut parsed = state.sql_to_expr_with_alias(sql, &Dialect::Generic)?;
-        // Otherwise `done yesterday` would silently mean `done`.
+        // Otherwise `done AS yesterday` would silently mean `done`.
         if let Some(alias) = &parsed.alias {
             return Err(Error::sql(format!("{field} has the unexpected word {alias} at its end")));
         }

@@ -103,7 +103,9 @@ fn misfit_is_refused_with_its_column_and_changes_nothing() {
         call!(room, UpdateTableRowsRequest { filter: "true".into(), assignments: set("id", "id / 2.0") }),
         "fraction",
     );
-    for (filter, words) in [("", "required"), ("id", "condition"), ("true now", "unexpected"), ("age = 1", "age")] {
+    for (filter, words) in
+        [("", "required"), ("id", "condition"), ("true now", "now"), ("true AS now", "unexpected"), ("age = 1", "age")]
+    {
         refused(call!(room, DeleteTableRowsRequest { filter: filter.into() }), words);
     }
     for (data_type, words) in [("Int64", "name"), ("number", "Arrow type"), ("FixedSizeList(99999 x Float32)", "size")]
