@@ -10,6 +10,7 @@ import lancedb
 import numpy as np
 import pyarrow as pa
 import pyarrow.parquet as pq
+from lancedb.index import FTS, BTree, HnswSq
 
 ROWS, DIMENSIONS, QUERIES, INSERTS = 100_000, 384, 200, 1_000
 # Real embeddings lie near a space of few dimensions. Among uniform vectors, no index finds the neighbours.
@@ -58,6 +59,23 @@ def search(queries, build):
     return statistics.median(times), found / 10 / len(queries)
 
 
+def search_vectors(table, queries):
+    """Returns the results at the lowest effort that reaches the wanted recall."""
+
+    def build(query):
+        found = table.search(query["vector"]).ef(effort)
+        return found.refine_factor(2) if is_refined else found
+
+    for effort in EFFORTS:
+        # The index rounds the vectors, so effort alone may never reach the recall.
+        for is_refined in (False, True):
+            p50, recall = search(queries, build)
+            result = {"vector": p50, "recall": recall, "effort": f"{effort}, refined" if is_refined else effort}
+            if recall >= WANTED_RECALL:
+                return result
+    return result
+
+
 def insert(database):
     table = database.create_table("log", [{"id": 0, "text": ""}])
     times = []
@@ -74,18 +92,12 @@ def main(folder):
     database = lancedb.connect(folder / "lance")
     result = {"version": lancedb.__version__, "queries": queries, "insert": insert(database)}
     table = database.create_table("items", rows)
-    table.create_scalar_index("category")
-    table.create_fts_index("text")
-    table.create_index(metric="l2", index_type="IVF_HNSW_SQ", num_partitions=1)
+    table.create_index("category", config=BTree())
+    table.create_index("text", config=FTS())
+    table.create_index("vector", config=HnswSq(distance_type="l2", num_partitions=1))
     result["filter"], _ = search(queries, lambda query: table.search().where(query["filter"]))
     result["text"], _ = search(queries, lambda query: table.search(query["text"], query_type="fts"))
-    for effort in EFFORTS:
-        result["effort"] = effort
-        result["vector"], result["recall"] = search(
-            queries, lambda query: table.search(query["vector"]).ef(result["effort"])
-        )
-        if result["recall"] >= WANTED_RECALL:
-            break
+    result.update(search_vectors(table, queries))
     json.dump(result, sys.stdout)
 
 
