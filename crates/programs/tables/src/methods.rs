@@ -1,6 +1,8 @@
 //! Finds the handler of a call, and runs it as one transaction.
 
+use std::any::Any;
 use std::collections::HashMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use conclave_proto::internal::v1::TableCall;
 use conclave_proto::methods::Call;
@@ -43,11 +45,21 @@ impl Methods {
         let handler = self.0.get(call.method.as_str()).ok_or_else(|| ApiError::unimplemented("the method"))?;
         store.admit(call, now_ms);
         store.transact(&|store| {
-            let response = handler(store, call)?;
+            // Arrow, Parquet and DataFusion panic on some malformed input. The rollback restores all databases.
+            let response = catch_unwind(AssertUnwindSafe(|| handler(store, call))).map_err(unreadable)??;
             if response.len() > MAX_RESPONSE_BYTES {
                 return Err(Error::limit("response", "the response would exceed 4 MiB; ask for less"));
             }
             Ok(response)
         })
     }
+}
+
+fn unreadable(panic: Box<dyn Any + Send>) -> Error {
+    let cause = match panic.downcast::<String>() {
+        Ok(text) => *text,
+        Err(other) => other.downcast_ref::<&str>().copied().unwrap_or_default().to_owned(),
+    };
+    let rule = "has damaged data, or a type or expression that the engine cannot process";
+    Error::invalid("request", format!("{rule}: {cause}"))
 }
