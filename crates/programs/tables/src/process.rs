@@ -113,8 +113,8 @@ impl Link {
         match result {
             Ok((response, mut changes)) => {
                 let reply = Some(TableReply { response: response.into(), ..Default::default() });
-                let outcome =
-                    EngineOutcome { reply, snapshots_due: changes.snapshots_due(), changes: changes.databases };
+                let (snapshots_due, unfinished) = (changes.snapshots_due(), changes.is_unfinished);
+                let outcome = EngineOutcome { reply, snapshots_due, unfinished, changes: changes.databases };
                 self.send(Output::Outcome(outcome), &mut changes.records)
             }
             Err(error) => {

@@ -54,6 +54,7 @@ pub struct Store {
     touched: BTreeMap<u64, Touched>,
     spools: BTreeMap<String, spools::Kept>,
     caller: caller::Caller,
+    is_unfinished: bool,
     time_limit: Duration,
     deadline: Arc<Mutex<Instant>>,
 }
@@ -77,6 +78,7 @@ impl Store {
             touched: BTreeMap::new(),
             spools: BTreeMap::new(),
             caller: caller::Caller::default(),
+            is_unfinished: false,
             time_limit,
             deadline: Arc::new(Mutex::new(Instant::now())),
         }

@@ -50,6 +50,15 @@ impl TestRoom {
     }
 
     pub fn call<R: Call>(&mut self, request: R) -> Result<R::Response> {
+        loop {
+            if let Some(response) = self.step(&request)? {
+                return Ok(response);
+            }
+        }
+    }
+
+    /// Runs a call up to its next commit. Returns `None` if it is unfinished.
+    pub fn step<R: Call>(&mut self, request: &R) -> Result<Option<R::Response>> {
         let call = TableCall {
             participant: self.participant.clone(),
             scopes: self.scopes.clone(),
@@ -58,8 +67,9 @@ impl TestRoom {
             ..Default::default()
         };
         let (response, changes) = self.methods.run(&mut self.store, &call, self.now_ms)?;
+        let response = (!changes.is_unfinished).then(|| R::Response::decode(response.as_slice()).unwrap());
         self.commit(changes);
-        Ok(R::Response::decode(response.as_slice()).unwrap())
+        Ok(response)
     }
 
     /// Continues without the local files, as another table server would.

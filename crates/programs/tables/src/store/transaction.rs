@@ -27,6 +27,8 @@ pub struct Changes {
     pub databases: Vec<DatabaseChange>,
     /// The new records of `databases`, one after the other.
     pub records: SpooledTempFile,
+    /// See [`Store::run_again`].
+    pub is_unfinished: bool,
 }
 
 impl Changes {
@@ -50,12 +52,20 @@ impl Store {
             self.undo();
         }
         self.touched.clear();
+        self.is_unfinished = false;
         while self.loaded.len() > MAX_LOADED
             && let Some(id) = self.loaded.iter().min_by_key(|(_, (_, used))| *used).map(|(id, _)| *id)
         {
             self.unload(id);
         }
         result
+    }
+
+    /// Has the server commit the changes, drop the response and repeat the call. Each run must leave less to do.
+    ///
+    /// Other calls come between two runs only after a failure.
+    pub fn run_again(&mut self) {
+        self.is_unfinished = true;
     }
 
     /// Starts a new generation of a database, with one record that holds the whole file.
@@ -70,7 +80,7 @@ impl Store {
     /// Commits locally. Adds to `committed` each database whose file a rollback can no longer restore.
     fn collect(&mut self, committed: &mut Vec<u64>) -> Result<Changes> {
         let records = SpooledTempFile::new_in(RECORDS_IN_MEMORY_BYTES, &self.folder);
-        let mut changes = Changes { databases: Vec::new(), records };
+        let mut changes = Changes { databases: Vec::new(), records, is_unfinished: self.is_unfinished };
         let ids: Vec<u64> = self.touched.keys().copied().collect();
         for id in ids {
             let before = self.touched[&id].before.clone();

@@ -57,6 +57,10 @@ impl Engine {
         Ok(Engine { socket, process: Some(process), folder, time_limit, memory_bytes })
     }
 
+    pub fn pid(&self) -> Option<u32> {
+        self.process.as_ref().map(Child::id)
+    }
+
     /// Sends a message. If the engine has died before, the call is not to blame, and is repeated.
     pub async fn send(&mut self, input: Input) -> Result<(), Failure> {
         let message = EngineInput { kind: Some(input) }.encode_to_vec();

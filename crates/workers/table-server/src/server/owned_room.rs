@@ -46,7 +46,7 @@ impl OwnedRoom {
                 engine.send(Input::Head(DatabaseHead::decode(entry.value).map_err(damaged)?)).await?;
             }
         }
-        debug!(room = call.room.as_str(), "table server has taken a room");
+        debug!(room = call.room.as_str(), engine = engine.pid(), "table server has taken a room");
         Ok(OwnedRoom {
             tenure: tenure.clone(),
             storage,
@@ -64,7 +64,13 @@ impl OwnedRoom {
         if let Some(receipt) = receipt {
             return TableReply::decode(receipt.value).map_err(damaged);
         }
-        let outcome = self.run(Input::Call(call.clone())).await?;
+        debug!(room = call.room.as_str(), method = call.method.as_str(), "a call goes to its engine");
+        let mut outcome = self.run(Input::Call(call.clone())).await?;
+        // Only the last step has the receipt, so that the next owner continues an interrupted call.
+        while outcome.unfinished {
+            self.has_garbage |= self.storage.commit(&outcome.changes, &mut self.engine, None).await?;
+            outcome = self.run(Input::Call(call.clone())).await?;
+        }
         let reply = outcome.reply.unwrap_or_default();
         if !outcome.changes.is_empty() {
             let receipt = Some((call.receipt.as_str(), &reply));
