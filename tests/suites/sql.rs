@@ -1,5 +1,6 @@
 //! Tests of table servers and SQLite databases, with real processes.
 
+mod fence;
 mod servers;
 mod transfers;
 
