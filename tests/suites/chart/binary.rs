@@ -72,7 +72,8 @@ fn the_binary_accepts_the_settings_in_the_manifests() -> Result<()> {
     let token = folder.path().join("token");
     fs::write(&token, CLUSTER_TOKEN)?;
     let listener = std::net::TcpListener::bind("127.0.0.1:0")?;
-    let taken_port = format!("--probe-listen={}", listener.local_addr()?);
+    let taken = listener.local_addr()?;
+    let [listen, probe_listen] = ["listen", "probe-listen"].map(|flag| format!("--{flag}={taken}"));
     for case in CASES.into_iter().chain([GENERATED]) {
         let manifests = kit.manifests(&["--values", &values(case)])?;
         // Give each process a flag that makes it fail, but only after it has accepted its settings. The host gets a
@@ -80,8 +81,8 @@ fn the_binary_accepts_the_settings_in_the_manifests() -> Result<()> {
         // that planned reason, its settings were valid.
         for (name, flags, stopped_by) in [
             ("host", ["--listen=127.0.0.1:0", "--data=/dev/null/data"], "/dev/null/data"),
-            ("gateway", ["--listen=192.0.2.1:7080", "--log=info"], "cannot listen on 192.0.2.1:7080"),
-            ("worker", [taken_port.as_str(), "--log=info"], "Choose another --probe-listen"),
+            ("gateway", [listen.as_str(), "--log=info"], "Choose another --listen"),
+            ("worker", [probe_listen.as_str(), "--log=info"], "Choose another --probe-listen"),
             ("tables", ["--tables-program=/dev/null/engine", "--log=info"], "/dev/null/engine does not exist"),
         ] {
             let (container, pod) = role(&manifests, name)?;
@@ -99,7 +100,7 @@ fn the_binary_accepts_the_settings_in_the_manifests() -> Result<()> {
             command.env("CONCLAVE_CLUSTER_TOKEN_FILE", &token);
             // These stand for the object store's Secret. The process ends before it makes a request.
             command.envs([("AWS_ACCESS_KEY_ID", "test"), ("AWS_SECRET_ACCESS_KEY", "test")]);
-            command.env("AWS_ENDPOINT", format!("https://{}", listener.local_addr()?));
+            command.env("AWS_ENDPOINT", format!("https://{taken}"));
             let complaint = output(&mut command).err().context("it ran")?.to_string();
             ensure!(complaint.contains(stopped_by), "{case}: {name} says: {complaint}");
         }
