@@ -5,16 +5,19 @@
 //! slows bulk writes. A follower that does not answer causes neither.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_storage::Engine;
 use conclave_types::ReplicaId;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::Group;
+use crate::disk_claims::scarce_space;
 
-/// Factor by which the log that is kept after a snapshot may exceed `keep_log_bytes`.
-pub(crate) const KEPT_LOG_FACTOR: u64 = 32;
+/// Size of a node's [`CatchUpBudget`], as a multiple of `keep_log_bytes`.
+const KEPT_LOG_FACTOR: u64 = 32;
 /// Number of missing entries from which a follower is behind. This many full entries are a quarter of the usual log.
 const BEHIND_ENTRIES: u64 = 64;
 /// Time without an answer after which a follower no longer counts.
@@ -29,6 +32,35 @@ struct Follower {
     /// False until the follower has answered anything since its snapshot began.
     has_answered: bool,
     expires: Instant,
+}
+
+/// The log that all leaders of a node together may keep for followers that get snapshots.
+pub(crate) struct CatchUpBudget {
+    engine: Arc<dyn Engine>,
+    bytes: u64,
+    /// Each [`BudgetShare`] holds one reference.
+    shares: Arc<()>,
+}
+
+/// Counts its group among those that divide the budget.
+pub(crate) struct BudgetShare(Arc<()>);
+
+impl CatchUpBudget {
+    pub(crate) fn new(engine: Arc<dyn Engine>, keep_log_bytes: u64) -> Self {
+        CatchUpBudget { engine, bytes: keep_log_bytes.saturating_mul(KEPT_LOG_FACTOR), shares: Arc::default() }
+    }
+
+    pub(crate) fn take_share(&self) -> BudgetShare {
+        BudgetShare(self.shares.clone())
+    }
+
+    /// Returns the present size of `share`, which is zero while the disk is nearly full.
+    pub(crate) fn bytes_of(&self, share: &BudgetShare) -> u64 {
+        match scarce_space(&*self.engine) {
+            Some(_) => 0,
+            None => self.bytes / (Arc::strong_count(&share.0) as u64 - 1),
+        }
+    }
 }
 
 impl Group {
@@ -81,9 +113,23 @@ impl CatchingUp {
 
 #[cfg(test)]
 mod tests {
+    use conclave_storage::{DiskSpace, MemoryEngine};
+
     use super::*;
 
     const FOLLOWER: ReplicaId = ReplicaId(2);
+
+    #[test]
+    fn groups_divide_the_budget_and_get_nothing_from_a_nearly_full_disk() {
+        let engine = Arc::new(MemoryEngine::new());
+        let budget = CatchUpBudget::new(engine.clone(), 100);
+        let [first, second] = [budget.take_share(), budget.take_share()];
+        assert_eq!(budget.bytes_of(&first), 1_600);
+        drop(second);
+        assert_eq!(budget.bytes_of(&first), 3_200);
+        engine.set_disk_space(DiskSpace { free_bytes: 2 << 20, reserve_bytes: 1 << 20 });
+        assert_eq!(budget.bytes_of(&first), 0);
+    }
 
     #[tokio::test(start_paused = true)]
     async fn log_after_a_snapshot_is_needed_until_the_follower_has_caught_up() {

@@ -87,7 +87,8 @@ pub(crate) fn own_report(engine: &dyn Engine) -> Option<RaftDiskSpace> {
     scarce_space(engine).map(|DiskSpace { free_bytes, reserve_bytes }| RaftDiskSpace { free_bytes, reserve_bytes })
 }
 
-fn scarce_space(engine: &dyn Engine) -> Option<DiskSpace> {
+/// Returns the space of the disk unless it is ample.
+pub(crate) fn scarce_space(engine: &dyn Engine) -> Option<DiskSpace> {
     engine.disk_space().filter(|space| space.reserve_bytes > 0 && space.spare_bytes() < AMPLE_BYTES)
 }
 

@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use crate::acknowledged::Acknowledged;
 use crate::apply::{Applier, Opened};
 use crate::apply_lane::StateWriteLock;
+use crate::catch_up::CatchUpBudget;
 use crate::group::{Failover, Keeper, LastLeaderContact, OpenraftCallGate, Replica, Running};
 use crate::group_log::GroupLog;
 use crate::handler::Handler;
@@ -68,6 +69,7 @@ pub(crate) struct Shared {
     /// verify their logs one at a time.
     scrub_turn: Arc<Semaphore>,
     cache: Arc<LogCacheBudget>,
+    catch_up_budget: Arc<CatchUpBudget>,
     /// This node's replicas by group. The value is `None` while a group is being opened or erased.
     groups: RwLock<HashMap<GroupId, Option<Arc<Replica>>>>,
 }
@@ -84,6 +86,7 @@ impl RaftNode {
         let shared = Shared {
             began: Instant::now(),
             transport,
+            catch_up_budget: Arc::new(CatchUpBudget::new(engine.clone(), options.keep_log_bytes)),
             snapshot_sends: Semaphore::new(MAX_SNAPSHOT_SENDS),
             incoming: Mutex::default(),
             snapshot_pace: RateLimiter::new(options.snapshot_bytes_per_second),
@@ -144,6 +147,7 @@ impl RaftNode {
             raft: raft.clone(),
             log: log.clone(),
             scrub,
+            catch_up_budget: shared.catch_up_budget.clone(),
             options: shared.options.clone(),
             node_began: shared.began,
             applied: progress,

@@ -24,7 +24,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, interval_at};
 use super::{LeaderTerm, Leadership, OpenraftHandle};
 use crate::RaftOptions;
 use crate::apply::ApplyProgress;
-use crate::catch_up::KEPT_LOG_FACTOR;
+use crate::catch_up::{BudgetShare, CatchUpBudget};
 use crate::group_log::GroupLog;
 use crate::log_scrub::LogScrub;
 use crate::stored_log::index_after;
@@ -44,6 +44,7 @@ pub(crate) struct Keeper {
     pub(crate) raft: OpenraftHandle,
     pub(crate) log: Arc<GroupLog>,
     pub(crate) scrub: LogScrub,
+    pub(crate) catch_up_budget: Arc<CatchUpBudget>,
     pub(crate) options: RaftOptions,
     pub(crate) node_began: Instant,
     pub(crate) applied: watch::Receiver<ApplyProgress>,
@@ -61,6 +62,9 @@ pub(crate) struct BackgroundTaskState {
     /// True if a Raft snapshot was triggered to compact the log, and the entries that the snapshot covers still have to
     /// be purged.
     purge_due: bool,
+    /// Set while the log is kept for a follower that gets a snapshot. The purge is then repeated periodically, so that
+    /// a group without further writes also frees that space.
+    catch_up_share: Option<BudgetShare>,
 }
 
 impl Keeper {
@@ -92,12 +96,17 @@ impl Keeper {
                     if changed.is_err() {
                         break;
                     }
+                    self.state.purge_due = false;
                     self.purge().await;
                 }
                 () = self.scrub.due(), if !self.scrub.is_done() => self.scrub().await,
                 // Wake up periodically to check whether the store is damaged. On an idle follower, no other event wakes
                 // this task.
-                _ = look.tick() => {}
+                _ = look.tick() => {
+                    if self.state.catch_up_share.is_some() {
+                        self.purge().await;
+                    }
+                }
                 // Ask openraft to send heartbeats. openraft may skip a follower that just got an append, and may send
                 // none if the leader has lost its quorum. The request fails only if openraft's core task has ended.
                 // This loop then ends too, so the error is ignored.
@@ -246,15 +255,17 @@ impl Keeper {
     /// the other, each would set its own purge index, and one could lower the index that the other had set. openraft's
     /// purge index must never decrease.
     async fn purge(&mut self) {
-        self.state.purge_due = false;
         let compacted_end = index_after(self.raft.data_metrics().borrow_watched().snapshot);
         let too_many = compacted_end.saturating_sub(self.options.keep_log_entries);
         let too_large = self.log.oldest_index_to_keep(self.options.keep_log_bytes).unwrap_or(0);
         let mut keep_from = too_many.max(too_large).max(self.log.held_by_all());
         if let Some(needed) = self.log.catching_up.first_needed_index() {
-            let most_bytes = self.options.keep_log_bytes.saturating_mul(KEPT_LOG_FACTOR);
+            let share = self.state.catch_up_share.get_or_insert_with(|| self.catch_up_budget.take_share());
+            let most_bytes = self.catch_up_budget.bytes_of(share).max(self.options.keep_log_bytes);
             // openraft ignores a request to purge less than before.
             keep_from = keep_from.min(needed.max(self.log.oldest_index_to_keep(most_bytes).unwrap_or(0)));
+        } else {
+            self.state.catch_up_share = None;
         }
         if let Some(upto) = keep_from.min(compacted_end).checked_sub(1) {
             let _ = self.raft.trigger().purge_log(upto).await;

@@ -205,6 +205,11 @@ async fn follower_catches_up_although_the_log_outgrows_its_limit_during_each_sna
         assert!(begun.elapsed() < crate::harness::TIMEOUT, "still behind: {:?}", cluster.statuses());
     }
     assert!(was_catching_up);
+    let is_short = || {
+        let status = cluster.group(leader).status();
+        status.purged.map(|purged| purged + 10) >= status.last
+    };
+    cluster.until("a purge without a further write", is_short).await;
 }
 
 /// Starts three hosts, kills host 3, and writes until that host needs a snapshot of every group. Returns the cluster
