@@ -59,6 +59,7 @@ async fn played(load: &Load, stage: &WorkloadSharedState) -> Result<History> {
     let what = load::Load {
         pace: plan.pace,
         large_sends: plan.large_sends,
+        has_files: plan.has_files,
         clock: Arc::new(load.clock.clone()),
         ..load::Load::new(plan.rooms, plan.seed)
     };

@@ -9,14 +9,15 @@ use crate::plan::Plan;
 
 pub const USAGE: &str = "\
 conclave-simulation --seed N [--seconds 60] [--expiries N] [--grow] [--copies] [--hosts N] [--history FILE]
-                    [--timeline FILE] [--log FILTER]
+                    [--timeline FILE] [--log FILTER] [--no-files]
 conclave-sweep [--mutations] [--seeds FROM..TO] [--minutes N] [--seconds 60] [--expiries N] [--grow] [--hosts N]
-               [--copies] [--jobs N] [--twice] [--ledger FILE]
+               [--copies] [--jobs N] [--twice] [--ledger FILE] [--no-files]
 
 The first plays one seed and prints what came of it as one line of JSON; the second plays many, each in a process of its
 own, and sums up. With --expiries a seed takes as long as it takes to let so many leases end under kills of leaders; one
 seed, unless --seeds says more. With --grow the cluster grows from three to five hosts and then replaces the
-first three. With --copies a short run clones one host and resets one disk to an earlier state.
+first three. With --copies a short run clones one host and resets one disk to an earlier state. With --no-files the
+workload leaves out files.
 ";
 
 /// Options of the command line.
@@ -31,6 +32,8 @@ pub struct Options {
     pub grow: bool,
     /// Run the scenario that clones a host and resets a disk. It ignores `seconds`.
     pub copies: bool,
+    /// True if the workload includes files.
+    pub has_files: bool,
     pub hosts: Option<usize>,
     pub minutes: Option<u64>,
     pub jobs: usize,
@@ -53,6 +56,7 @@ impl Options {
             expiries: None,
             grow: false,
             copies: false,
+            has_files: true,
             hosts: None,
             minutes: None,
             jobs: std::thread::available_parallelism().map_or(1, usize::from),
@@ -80,6 +84,7 @@ impl Options {
                 "--expiries" => options.expiries = Some(value()?.parse()?),
                 "--grow" => options.grow = true,
                 "--copies" => options.copies = true,
+                "--no-files" => options.has_files = false,
                 "--hosts" => options.hosts = Some(value()?.parse()?),
                 "--minutes" => options.minutes = Some(value()?.parse()?),
                 "--jobs" => options.jobs = value()?.parse()?,
@@ -112,12 +117,13 @@ impl Options {
 impl Options {
     /// Returns the configuration of the simulation run for `seed`.
     pub fn plan(&self, seed: u64) -> Plan {
-        match self.expiries {
+        let plan = match self.expiries {
             Some(expiries) => Plan::for_lease_expiry_test(seed, expiries, self.hosts),
             None if self.grow => Plan::for_growth(seed, Duration::from_secs(self.seconds)),
             None if self.copies => Plan::for_copies(seed),
             None => Plan::new(seed, Duration::from_secs(self.seconds), self.hosts),
-        }
+        };
+        Plan { has_files: self.has_files, ..plan }
     }
 }
 

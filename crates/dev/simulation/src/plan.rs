@@ -61,6 +61,8 @@ pub struct Plan {
     pub pace: Duration,
     /// Number of queue sends per thousand that carry large items.
     pub large_sends: usize,
+    /// True if the workload includes files.
+    pub has_files: bool,
     /// Minimum and maximum network latency of a message.
     pub latency: (Duration, Duration),
     /// Longest time that an fsync takes on a simulated disk without faults.
@@ -112,6 +114,7 @@ impl Plan {
             tick: Duration::from_millis(*dice.pick(&TICKS_MS)),
             pace: Duration::from_millis(200 + dice.roll(400) as u64),
             large_sends: if seed.is_multiple_of(2) { LARGE_SENDS } else { 0 },
+            has_files: true,
             latency: (longest_way / 10, longest_way),
             sync: Duration::from_micros(*dice.pick(&[100, 500, 1_000, 4_000, 10_000])),
             clock_offsets: (0..hosts).map(|_| dice.roll(500) as i64 - 250).collect(),

@@ -5,10 +5,11 @@
 
 use std::process::Command;
 
-/// Runs the simulation with `seed`, and panics if the run does not pass.
+/// Runs the simulation with `seed`, and panics if the run does not pass. The seeds were found without files, whose
+/// actors would change the schedule.
 fn assert_seed_passes(seed: u64) {
     let seed = seed.to_string();
-    let output = Command::new(env!("CARGO_BIN_EXE_conclave-simulation")).args(["--seed", &seed]).output();
+    let output = Command::new(env!("CARGO_BIN_EXE_conclave-simulation")).args(["--seed", &seed, "--no-files"]).output();
     let output = output.expect("the simulation is built with its tests");
     let said = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "seed {seed}: {said}\n{}", String::from_utf8_lossy(&output.stderr));

@@ -75,6 +75,8 @@ pub struct Load {
     pub pace: Duration,
     /// Number of sends per thousand that include large items, of 1 to 256 KiB.
     pub large_sends: usize,
+    /// True if the workload includes files.
+    pub has_files: bool,
     /// Clock for the timestamps in the history.
     pub clock: Arc<dyn Clock>,
 }
@@ -84,7 +86,7 @@ impl Load {
     pub fn new(rooms: usize, seed: u64) -> Load {
         let rooms = (0..rooms).map(|index| format!("load-{index}")).collect();
         let clock = Arc::new(RuntimeClock(Instant::now()));
-        Load { rooms, seed, pace: Duration::from_millis(100), large_sends: LARGE_SENDS, clock }
+        Load { rooms, seed, pace: Duration::from_millis(100), large_sends: LARGE_SENDS, has_files: true, clock }
     }
 }
 
@@ -119,7 +121,9 @@ impl Workload {
         let mut workload = Workload::prepare(clients, load, queues::rules()).await?;
         let first = workload.clients.first().context("a load needs a client")?;
         create(first, RARE_ROOM).await?;
-        create(first, files::ROOM).await?;
+        if workload.load.has_files {
+            create(first, files::ROOM).await?;
+        }
         commits::create_room_and_queue(first).await?;
         for room in &workload.load.rooms {
             queues::create_queue_with_few_attempts(first, &format!("rooms/{room}")).await?;
@@ -136,7 +140,9 @@ impl Workload {
             workload.start_state_actors(room, &stopped);
         }
         commits::start_actors(&mut workload);
-        files::start_actors(&mut workload);
+        if workload.load.has_files {
+            files::start_actors(&mut workload);
+        }
         Ok(workload)
     }
 

@@ -56,6 +56,9 @@ fn command(options: &Options, seed: u64) -> Result<Command> {
     if let Some(expiries) = options.expiries {
         command.args(["--expiries", &expiries.to_string()]);
     }
+    if !options.has_files {
+        command.arg("--no-files");
+    }
     if options.copies {
         command.arg("--copies");
     }

@@ -120,7 +120,8 @@ impl Summary {
         if self.seeds >= SEEDS_FOR_ALL_KINDS && !options.copies {
             let kinds = Kind::ALL.iter().filter(|kind| !self.faults.contains_key(kind.name()));
             missing.extend(kinds.map(|kind| format!("no fault of kind {:?}", kind.name())));
-            for event in Tally::state_and_commit_event_names() {
+            let file_events = Tally::FILE_EVENTS.into_iter().filter(|_| options.has_files);
+            for event in Tally::state_and_commit_event_names().chain(file_events) {
                 if self.state_events.get(event).copied().unwrap_or_default() == 0 {
                     missing.push(format!("no {event}"));
                 }
@@ -175,7 +176,7 @@ impl fmt::Display for Summary {
         let faults: Vec<String> = self.faults.iter().map(|(kind, count)| format!("{kind} {count}")).collect();
         writeln!(f, "faults: {}", faults.join(", "))?;
         let events: Vec<String> = self.state_events.iter().map(|(event, count)| format!("{event} {count}")).collect();
-        writeln!(f, "state and commits: {}", events.join(", "))?;
+        writeln!(f, "state, commits and files: {}", events.join(", "))?;
         let operations = self
             .operations
             .iter()
@@ -196,7 +197,10 @@ mod tests {
     fn outcome(seed: u64, finding: Finding) -> Outcome {
         let plan = Plan::new(seed, Duration::from_secs(60), None);
         let operations = operations().map(|kind| (kind.to_owned(), [1, 0, 0])).collect();
-        let state_events = Tally::state_and_commit_event_names().map(|event| (event.to_owned(), 1)).collect();
+        let state_events = Tally::state_and_commit_event_names()
+            .chain(Tally::FILE_EVENTS)
+            .map(|event| (event.to_owned(), 1))
+            .collect();
         Outcome { finding, operations, state_events, ..Outcome::new(&plan) }
     }
 
