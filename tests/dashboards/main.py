@@ -1,6 +1,6 @@
 """Draws each Grafana dashboard as an SVG picture, from its JSON and from a real Prometheus.
 
-Starts three hosts, a gateway and Prometheus on loopback, loads the cluster, and restarts one host halfway.
+Starts three hosts, a gateway, a worker and Prometheus on loopback, loads the cluster, and restarts one host halfway.
 `cargo xtask dashboards` builds the binary and runs this script.
 """
 
@@ -24,6 +24,7 @@ from picture import Series, draw_dashboard
 
 ROOT = Path(__file__).resolve().parents[2]
 HOSTS = ["host-1", "host-2", "host-3"]
+PROCESSES = [*HOSTS, "gateway", "worker"]
 ROOMS = ["studio", "lab", "office", "garden"]
 LOAD_SECONDS = 70
 # The pictures leave out the first seconds of the load, in which rates lack samples.
@@ -37,12 +38,13 @@ class Cluster:
 
     def __init__(self, binary: Path, folder: Path, cleanup: ExitStack) -> None:
         self.binary, self.folder, self.cleanup = str(binary), folder, cleanup
-        self.addresses = free_addresses([*HOSTS, "gateway", "prometheus"])
+        self.addresses = free_addresses([*PROCESSES, "prometheus"])
         hosts = ",".join(self.addresses[host] for host in HOSTS)
         self.environment = {
             "CONCLAVE_CLUSTER_TOKEN": secrets.token_hex(16),
             "CONCLAVE_CLUSTER_INITIAL_HOSTS": hosts,
             "CONCLAVE_GATEWAY_HOSTS": hosts,
+            "CONCLAVE_WORKER_HOSTS": hosts,
             "CONCLAVE_ADDRESS": f"http://{self.addresses['gateway']}",
             "CONCLAVE_HOST_LOG": "error",
             "CONCLAVE_GATEWAY_LOG": "error",
@@ -67,7 +69,7 @@ class Cluster:
         return self.start("host", "--listen", self.addresses[name], "--data", str(self.folder / name), "--shards", "16")
 
     def start_prometheus(self) -> None:
-        targets = [{"targets": [self.addresses[name]], "labels": {"instance": name}} for name in [*HOSTS, "gateway"]]
+        targets = [{"targets": [self.addresses[name]], "labels": {"instance": name}} for name in PROCESSES]
         job = {"job_name": "conclave", "scrape_interval": "1s", "static_configs": targets}
         file = self.folder / "prometheus.yml"
         file.write_text(json.dumps({"scrape_configs": [job]}))
@@ -120,6 +122,9 @@ def load(cluster: Cluster, seconds: float) -> None:
         cluster.run("room", "messaging", "post", "studio", "--text", "the cover is done")
         cluster.run("room", "messaging", "broadcast", "studio", "--text", "I am here")
         cluster.run("room", "queue", "get", "studio", "unknown")
+        cluster.run("runs", "start", "studio")
+        cluster.run("room", "files", "put", "studio", str(cluster.folder / "cover.png"), "cover.png")
+        cluster.run("room", "files", "get", "studio", "cover.png", str(cluster.folder / "copy.png"))
 
 
 def start_and_load(cluster: Cluster) -> None:
@@ -127,6 +132,8 @@ def start_and_load(cluster: Cluster) -> None:
     cluster.start_prometheus()
     cluster.environment["CONCLAVE_TOKEN"] = wait_for("a token", cluster.run, "token", "create", "--name", "ada")
     cluster.start("gateway", "--listen", cluster.addresses["gateway"], "--metrics")
+    cluster.start("worker", "--probe-listen", cluster.addresses["worker"], "--run-quiet", "1s", "--log", "error")
+    (cluster.folder / "cover.png").write_bytes(secrets.token_bytes(200_000))
     for room in ROOMS:
         wait_for("a room", cluster.run, "rooms", "create", room)
         wait_for("a queue", cluster.run, "room", "queue", "send", room, "jobs", "begin")
