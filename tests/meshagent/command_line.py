@@ -7,15 +7,14 @@ import aiohttp
 import database_commands  # noqa: F401
 import mail_scenarios  # noqa: F401
 import memory_commands  # noqa: F401
+from login_turns import CALLBACK_PORT, main
 from textual.app import App
 
 import kit
 from kit import equal, listens, scenario
 from scenarios import agents, containers, events, project, room, services  # noqa: F401
 
-CALLBACK_PORT = 8765
 PROJECT = "Shop"
-callback_turn = asyncio.Lock()
 run_app = App.run_async
 
 
@@ -58,24 +57,16 @@ def run_with_pilot(app, **options):
 async def _(stage):
     env = {"MESHAGENT_API_KEY": None, "MESHAGENT_PROJECT_ID": None}
     await stage.cli("setup", env=env | {"TYPED_KEY": stage.options.api_key})
-    names = [row["name"] for row in (await stage.cli("project list", env=env)).rows]
-    equal([name for name in names if name.startswith("*")], [f"*{PROJECT}"], "the active project")
-    equal([row["name"] for row in (await stage.cli("api-key list", env=env)).rows], ["k"], "its keys")
-    await stage.cli("room queue send --room My_Room --queue q --json", {"n": 1}, env=env)
-    equal((await stage.cli("room queue receive --room My_Room --queue q", env=env)).value, {"n": 1}, "the item")
-
-
-def in_turn(entry):
-    """Makes a scenario wait for the others that need the callback's port."""
-
-    async def run(stage):
-        async with callback_turn:
-            await entry.run(stage)
-
-    return entry._replace(run=run)
+    [active] = [row for row in (await stage.cli("project list", env=env)).rows if row["name"].startswith("*")]
+    equal(active["name"], f"*{PROJECT}", "the active project")
+    # The default of this option was read at import, before the fork.
+    option = f"--project-id {active['id']}"
+    equal([row["name"] for row in (await stage.cli(f"api-key list {option}", env=env)).rows], ["k"], "its keys")
+    queue = f"{option} --room My_Room --queue q"
+    await stage.cli(f"room queue send {queue} --json", {"n": 1}, env=env)
+    equal((await stage.cli(f"room queue receive {queue}", env=env)).value, {"n": 1}, "the item")
 
 
 if __name__ == "__main__":
     App.run_async = run_with_pilot
-    kit.SCENARIOS[:] = [in_turn(entry) if entry.group == "auth" else entry for entry in kit.SCENARIOS]
-    kit.main()
+    main()

@@ -4,11 +4,10 @@ import json
 import re
 import sys
 
-import commands
-import kit
-from kit import bearer, check, equal, listens, scenario, within
+from login_turns import CALLBACK_PORT, main
 
-CALLBACK_PORT = 8765
+import commands
+from kit import bearer, check, equal, listens, scenario, within
 
 
 def load():
@@ -72,4 +71,4 @@ async def _(stage):
 
 if __name__ == "__main__":
     commands.load = load
-    kit.main()
+    main()

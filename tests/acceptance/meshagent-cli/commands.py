@@ -32,7 +32,6 @@ def load():
     ssl.create_default_context(cafile=certifi.where())
 
     tree = typer.main.get_command(app)
-    gc.freeze()
     return lambda words: tree.main(words, prog_name="meshagent")
 
 
@@ -99,7 +98,11 @@ class Launcher:
     """The process that commands are forked from. Make it before any thread, socket or event loop."""
 
     def __init__(self, fork):
+        # Garbage collection would slow the import down, and would copy the memory of each fork.
+        gc.disable()
         run = load() if fork else execute
+        gc.freeze()
+        gc.enable()
         self.pipe, far = Pipe()
         if os.fork() == 0:
             try:

@@ -1,6 +1,5 @@
 //! Runs the acceptance kit `meshagent-cli`, and scenarios for the newest command line.
 
-use std::io::Write;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -37,9 +36,10 @@ async fn run_both() -> Result<()> {
     let _worker = Worker::start_and_wait(&fixture.cluster, &[("CONCLAVE_GATEWAY_OUTGOING_ALLOW", "loopback")]).await?;
     let _tables = conclave_tests::table_server::TableServer::start(&fixture.cluster, &[]).await?;
     let options = ["--only", GROUPS, "--smtp", SMTP, "--model-port", MODEL_PORT];
-    // Both need the port of the login's callback, so they cannot run at the same time.
-    let kit = run(&fixture, "cli", "command_line.py", &options, SCENARIOS).await;
-    let newest = run(&fixture, "newest-cli", "newest_command_line.py", &[], 3).await;
+    let (kit, newest) = tokio::join!(
+        run(&fixture, "cli", "meshagent/command_line.py", &options, SCENARIOS),
+        run(&fixture, "newest-cli", "meshagent/newest_command_line.py", &[], 3),
+    );
     let mut failures = [fixture.cluster.ended()?, fixture.cluster.panics()].concat();
     failures.extend([kit, newest].into_iter().filter_map(Result::err).map(|error| format!("{error:#}")));
     ensure!(failures.is_empty(), "{}\n{}", failures.join("\n"), fixture.cluster.last_lines(10));
@@ -67,18 +67,16 @@ async fn start() -> Result<Fixture> {
     Ok(fixture)
 }
 
-/// Runs a script of `tests/meshagent` in the virtual environment `packages`.
+/// Runs a script of `tests` in the virtual environment `packages`.
 async fn run(fixture: &Fixture, packages: &str, script: &str, options: &[&str], scenarios: usize) -> Result<()> {
     let tests = checkout::root().join("tests");
     let url = format!("{}/meshagent", fixture.cluster.address());
     let mut command = Command::new(sdk::folder()?.join(packages).join("bin/python3"));
-    command.arg("-B").arg(tests.join("meshagent").join(script)).args(options);
+    command.arg(tests.join(script)).args(options);
     command.args(["--url", &url, "--api-key", &fixture.key, "--timeout", "120"]);
-    command.env_clear().env("PYTHONPATH", tests.join("acceptance/meshagent-cli"));
+    command.env_clear().envs([sdk::bytecode_cache()?]).env("PYTHONPATH", tests.join("acceptance/meshagent-cli"));
     let output = command.stdin(Stdio::null()).kill_on_drop(true).output().await.context("cannot start Python")?;
     let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    let expected = format!("{scenarios} passed, 0 failed");
-    ensure!(stdout.lines().last() == Some(&expected), "{script} must end with `{expected}`:\n{stdout}{stderr}");
-    // Writing directly bypasses the capture of a passing test's output.
-    Ok(writeln!(std::io::stderr(), "acceptance kit meshagent-cli, {script}: {expected}")?)
+    ensure!(output.status.success(), "{script} ended with {}\n{stdout}{stderr}", output.status);
+    sdk::check_summary(script, &stdout, scenarios)
 }

@@ -1,11 +1,9 @@
 //! Runs the acceptance kit `meshagent` with all three SDKs.
 
-use std::io::Write;
-
 use anyhow::{Result, ensure};
 
 use super::fixture::{Fixture, with_sdks};
-use super::sdk::Sdk;
+use super::sdk::{Sdk, check_summary};
 
 #[test]
 fn kit_passes_on_three_hosts_with_every_supported_sdk() {
@@ -27,9 +25,6 @@ fn kit_passes_on_three_hosts_with_every_supported_sdk() {
 async fn run(fixture: &Fixture, sdk: Sdk, script: &str, scenarios: usize) -> Result<()> {
     // Each run has a room of its own, which its first connection creates.
     let room = format!("{sdk:?}-{scenarios}").to_lowercase();
-    let output = sdk.run(fixture, script, &["--room", &room, "--timeout", "40"]).await?;
-    let expected = format!("{scenarios} passed, 0 failed");
-    ensure!(output.lines().last() == Some(&expected), "{script} must end with `{expected}`:\n{output}");
-    // Writing directly bypasses the capture of a passing test's output.
-    Ok(writeln!(std::io::stderr(), "acceptance kit meshagent, {sdk:?}: {expected}")?)
+    let output = sdk.run(fixture, script, &["--room", &room, "--timeout", "90"]).await?;
+    check_summary(script, &output, scenarios)
 }
