@@ -2,10 +2,6 @@
 
 import datetime
 
-from meshagent.agents.agent import install_required_table
-from meshagent.api.room_server_client import RequiredTable
-from meshagent.api.sql import parse_table_schema
-
 from kit import equal, scenario, within
 
 
@@ -23,6 +19,10 @@ async def _(stage):
 
 @scenario("database", "a required table is installed with its indexes, which find words and vectors")
 async def _(stage):
+    from meshagent.agents.agent import install_required_table
+    from meshagent.api.room_server_client import RequiredTable
+    from meshagent.api.sql import parse_table_schema
+
     room = await stage.join()
     # The verb takes every table for a document schema and fails in the client, so its function runs directly.
     await stage.cli("room database install @ --file", stage.file("needs.json", {"tables": []}))

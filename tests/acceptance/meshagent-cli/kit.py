@@ -107,6 +107,7 @@ def options():
 
 def seal(o):
     """Replaces the whole environment. The vendor's defaults are its cloud, and some are read at import."""
+    check("meshagent" not in sys.modules, "a scenario must import `meshagent` inside its function")
     smtp_host, smtp_port = o.smtp or (o.host, o.port)
     os.environ.clear()
     os.environ.update(
