@@ -74,7 +74,8 @@ async def _(stage):
     await room.storage.upload(path=f"{top}/a/file.thread", data=b"x")
     await stage.refused(room.storage.upload(path=f"{top}/a/talk.thread", data=b"", overwrite=True), "a file", 3005)
     await stage.refused(room.sync.create(path=f"{top}/a/file.thread"), "a document over a file", 3005)
-    await fails(stage, room.sync.create(path=f"{top}/x", schema_path=f"{top}/a/file.thread"), "is no schema")
+    creation = {"path": f"{top}/x", "schema_path": f"{top}/a/file.thread"}
+    await fails(stage, room.invoke(toolkit="sync", tool="create", input=creation), "is no schema")
     await room.storage.move(source_path=f"{top}/a", destination_path=f"{top}/b")
     equal([await names(room, top), await names(room, f"{top}/b")], [["b/"], ["file.thread", "talk.thread"]], "lists")
     await stage.until(lambda: f"{top}/b/talk.thread" in moves, "the document's move is announced")
