@@ -55,6 +55,8 @@ async function join(name, gateway) {
 }
 
 class Client {
+  lastEdit = { number: -1, time: 0, patienceMs: PAUSE_MS };
+
   async start(index) {
     const name = (this.name = `client-${index}`);
     const room = (this.room = await join(name, gateways[index % gateways.length]));
@@ -80,6 +82,11 @@ class Client {
 
   async edit(number) {
     for (const seen of edits(this.document)) if (authors[seen] !== this) arrived.edit.add(seen);
+    // The SDK echoes each update of the others, one round trip at a time, and its own edits wait in the same line.
+    // A client therefore slows down while its edits do not arrive, or that line would grow on a busy machine.
+    const hasArrived = arrived.edit.has(this.lastEdit.number);
+    if (!hasArrived && Date.now() < this.lastEdit.time + this.lastEdit.patienceMs) return;
+    this.lastEdit = { number, time: Date.now(), patienceMs: hasArrived ? PAUSE_MS : 2 * this.lastEdit.patienceMs };
     this.document.root.createChildElement("card", { title: String(number) });
   }
 
