@@ -56,8 +56,8 @@ pub fn decode_as(format: &str, file: File, table: &Schema) -> Result<Decoded> {
 /// Writes a file.
 pub fn encode(format: &str, schema: SchemaRef, batches: Batches<'_>, out: &mut (dyn Write + Send)) -> Result<()> {
     let options = Options::parse(format)?;
-    if options.encoding.is_some() || options.header_line.is_some() {
-        return Err(Error::invalid("format", "can have encoding and header only for a file that is read"));
+    if options.encoding.is_some() || options.header_line.is_some() || !options.skipped_lines.is_empty() {
+        return Err(Error::invalid("format", "can have encoding, header and skip only for a file that is read"));
     }
     let mut out = BufWriter::with_capacity(1 << 20, out);
     match options.format {
@@ -86,6 +86,21 @@ impl From<ParquetError> for Error {
 fn as_written(field: &Field) -> Field {
     let is_uuid = field.extension_type_name() == Some("arrow.uuid");
     if is_uuid { Field::new(field.name(), DataType::Utf8, true) } else { field.clone() }
+}
+
+/// True if a column of dates would lose the time of day in `text`.
+fn loses_time(data_type: &DataType, text: &str) -> bool {
+    let time = text.get("2026-01-31".len()..).unwrap_or_default();
+    *data_type == DataType::Date32 && time.contains(|letter| matches!(letter, '1'..='9'))
+}
+
+/// Returns an example of a value, if the type is that of dates or timestamps.
+fn time_example(data_type: &DataType) -> Option<&'static str> {
+    match data_type {
+        DataType::Date32 | DataType::Date64 => Some("2026-01-31"),
+        DataType::Timestamp(..) => Some("2026-01-31T14:30:00"),
+        _ => None,
+    }
 }
 
 fn write_parquet(schema: SchemaRef, batches: Batches<'_>, out: &mut (dyn Write + Send)) -> Result<()> {

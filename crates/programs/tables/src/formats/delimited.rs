@@ -4,6 +4,7 @@
 mod export;
 mod numbers;
 mod sheet;
+mod summaries;
 mod types;
 
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use sheet::{Row, Sheet};
 use types::Column;
 
 use super::options::Options;
-use super::{BATCH_ROWS, Decoded};
+use super::{BATCH_ROWS, Decoded, loses_time, time_example};
 use crate::Result;
 
 pub fn read(text: String, options: &Options, table: &Schema) -> Result<Decoded> {
@@ -37,11 +38,12 @@ pub fn read(text: String, options: &Options, table: &Schema) -> Result<Decoded> 
 
 /// Converts the cells of a column, or names the first that does not fit.
 fn array(sheet: &Sheet, column: &Column, rows: &[Row]) -> Result<ArrayRef> {
-    let cells: Vec<&str> = rows.iter().map(|row| sheet.cell(row, column.index)).collect();
+    let cells: Vec<&str> = rows.iter().map(|row| row.cell(column.index)).collect();
     convert(column, &cells).ok_or_else(|| {
         let bad = cells.chunks(1).position(|cell| convert(column, cell).is_none()).unwrap_or_default();
         let (name, data_type) = (column.field.name(), column.field.data_type());
-        let remedy = if data_type.is_temporal() { "write it like 2026-01-31T14:30:00" } else { "correct or empty it" };
+        let remedy =
+            time_example(data_type).map_or("correct or empty it".into(), |time| format!("write it like {time}"));
         let cell = cells[bad];
         sheet.error(&rows[bad], format!("has `{cell:.80}` in the column {name:?}, which is no {data_type}; {remedy}"))
     })
@@ -56,6 +58,8 @@ fn convert(column: &Column, cells: &[&str]) -> Option<ArrayRef> {
     for cell in cells {
         texts.push(match if data_type.is_string() { *cell } else { cell.trim() } {
             "" => None,
+            cell if loses_time(data_type, cell) => return None,
+            cell if data_type.is_numeric() && numbers::is_missing(cell) => None,
             cell if data_type.is_numeric() => Some(numbers::for_column(cell, column.decimal, data_type)?),
             cell => Some(export::without_guard(cell).to_owned()),
         });

@@ -12,7 +12,7 @@ use arrow_schema::{DataType, Field, Schema};
 use serde::de::{Deserialize, Deserializer, Error as _, MapAccess, Visitor};
 use serde_json::Value;
 
-use super::{BATCH_ROWS, Batches, Decoded, invalid};
+use super::{BATCH_ROWS, Batches, Decoded, invalid, loses_time, time_example};
 use crate::{Error, Result};
 
 /// An object with its keys in the order of the file, which becomes the order of the columns.
@@ -25,8 +25,12 @@ pub fn read(mut text: String, table: &Schema) -> Result<Decoded> {
     let mut types: HashMap<String, DataType> =
         fields.map(|field| (field.name().clone(), field.data_type().clone())).collect();
     let (mut names, mut seen, mut has_nested_text) = (Vec::new(), HashSet::new(), false);
-    for row in rows(&text) {
+    let columns: HashMap<_, _> = table.fields().iter().map(|field| (field.name(), field)).collect();
+    for (index, row) in rows(&text).enumerate() {
         for (name, value) in row?.0 {
+            if let Some(column) = columns.get(&name) {
+                check_time(column, &value, index + 1)?;
+            }
             has_nested_text |= is_nested_text(types.get(&name), &value);
             if value.is_u64() && !value.is_i64() {
                 // A floating-point column would round the number.
@@ -57,6 +61,17 @@ pub fn write<F: JsonFormat>(batches: Batches<'_>, out: &mut dyn Write) -> Result
         writer.write(&batch?)?;
     }
     Ok(writer.finish()?)
+}
+
+/// Refuses a number as a date or timestamp, because its unit is unknown, and a date with a time of day.
+fn check_time(column: &Field, value: &Value, record: usize) -> Result<()> {
+    let (name, data_type) = (column.name(), column.data_type());
+    match time_example(data_type) {
+        Some(time) if value.is_number() || value.as_str().is_some_and(|text| loses_time(data_type, text)) => {
+            Err(invalid(format!("in record {record} has no {data_type} under {name:?}; write it like {time:?}")))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// True if values are read directly as this type. Integers are not, because Arrow would cut off a fraction.

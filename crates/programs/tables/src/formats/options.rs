@@ -6,7 +6,10 @@ use crate::{Error, Result};
 
 /// The delimiters by name. If several fit a file equally well, the earlier one wins.
 pub const DELIMITERS: [(&str, u8); 4] = [("tab", b'\t'), ("semicolon", b';'), ("comma", b','), ("pipe", b'|')];
-const KNOWN: &str = "delimiter=comma|semicolon|tab|pipe, decimal=point|comma, header=LINE and encoding=NAME";
+const KNOWN: &str = "delimiter=comma|semicolon|tab|pipe, decimal=point|comma, header=LINE, \
+    skip=LINE,LINE (at most 16), summaries=keep and encoding=NAME";
+/// Each skipped line is sought from the start of the file.
+const MAX_SKIPPED_LINES: usize = 16;
 
 #[derive(Clone, Copy)]
 pub enum Format {
@@ -25,6 +28,10 @@ pub struct Options {
     pub decimal: Option<char>,
     /// Counts from 1.
     pub header_line: Option<usize>,
+    /// The lines on which rows start that are not data.
+    pub skipped_lines: Vec<usize>,
+    /// True if rows that look like units or totals are data.
+    pub keeps_summaries: bool,
     pub encoding: Option<&'static Encoding>,
 }
 
@@ -46,7 +53,15 @@ impl Options {
                 ));
             }
         };
-        let mut options = Options { format, delimiter, decimal: None, header_line: None, encoding: None };
+        let mut options = Options {
+            format,
+            delimiter,
+            decimal: None,
+            header_line: None,
+            skipped_lines: Vec::new(),
+            keeps_summaries: false,
+            encoding: None,
+        };
         for part in parts {
             options.set(part).ok_or_else(|| Error::invalid("format", format!("takes {KNOWN}, not {part:?}")))?;
         }
@@ -54,11 +69,16 @@ impl Options {
     }
 
     fn set(&mut self, option: &str) -> Option<()> {
+        let number = |line: &str| line.parse().ok().filter(|line: &usize| *line > 0);
         match option.split_once('=')? {
             ("delimiter", name) => self.delimiter = Some(DELIMITERS.iter().find(|(known, _)| *known == name)?.1),
             ("decimal", "point") => self.decimal = Some('.'),
             ("decimal", "comma") => self.decimal = Some(','),
-            ("header", line) => self.header_line = Some(line.parse().ok().filter(|line: &usize| *line > 0)?),
+            ("header", line) => self.header_line = Some(number(line)?),
+            ("summaries", "keep") => self.keeps_summaries = true,
+            ("skip", lines) => {
+                self.skipped_lines = lines.splitn(MAX_SKIPPED_LINES, ',').map(number).collect::<Option<_>>()?
+            }
             ("encoding", name) => self.encoding = Some(Encoding::for_label(name.as_bytes())?),
             _ => return None,
         }

@@ -53,11 +53,35 @@ fn saved_variants_give_the_same_row() {
 
 #[test]
 fn cells_that_only_resemble_numbers_stay_text() {
-    for cell in ["007", "+4930123", "12E3", "192.168.100.200", "12345678901234567890", "01/02/2026", "NA", "1."] {
+    for cell in ["007", "+4930123", "12E3", "192.168.100.200", "12345678901234567890", "01/02/2026", "NA", "1.", "(30)"]
+    {
         assert_eq!(read("csv", format!("a,b\n{cell},TRUE")), format!(r#"{{"a":"{cell}","b":true}}"#));
     }
     let late = read("csv", format!("a\n{}007\n", "1\n".repeat(1_500)));
     assert_eq!((late.lines().next(), late.lines().count()), (Some(r#"{"a":"1"}"#), 1_501));
+}
+
+#[test]
+fn quotes_count_after_a_delimiter_and_a_space() {
+    assert_eq!(read("csv", "a, \"b\", c\n5\", \"x\"\", y\", 1"), r#"{"a":"5\"","b":"x\", y","c":1}"#);
+}
+
+#[test]
+fn placeholders_and_debits_keep_a_column_numeric() {
+    let rows = open("csv", b"a,b,c,d\n1,NaN,(1.50),NA\nn/a,2,2.5-,x", &Schema::empty()).unwrap();
+    assert_eq!(save("csv", rows).unwrap(), b"a,b,c,d\n1,NaN,-1.5,NA\n,2.0,-2.5,x\n");
+}
+
+#[test]
+fn rows_of_units_and_totals_need_a_decision() {
+    let (units, totals) = ("a,b\r\n,kg\r\nx,1\r\ny,2", "a,b\nx,1\ny,2\n\nTotal,3");
+    for (text, format) in [(units, "csv;skip=2"), (totals, "csv;skip=5")] {
+        assert!(read("csv", text).contains(format), "{text:?}");
+        assert_eq!(read(format, text), "{\"a\":\"x\",\"b\":1}\n{\"a\":\"y\",\"b\":2}");
+        assert_eq!(read("csv;summaries=keep", text).lines().count(), 3);
+    }
+    assert!(read("csv;skip=2", format!("{units}\r\nTotal,3")).contains("csv;skip=2,5"));
+    assert_eq!(read("csv", "a,b\ntotal,1\nnet,2\ntotal,3").lines().count(), 3);
 }
 
 #[test]
@@ -92,9 +116,22 @@ fn error_names_the_line_and_the_cause() {
 #[test]
 fn types_of_the_table_decide() {
     let table = Schema::new(vec![Field::new("a", DataType::Utf8, true), Field::new("b", DataType::Int32, true)]);
-    assert_eq!(read_as("csv", b"a,b\n1.50,010.0", &table), r#"{"a":"1.50","b":10}"#);
+    assert_eq!(read_as("csv", b"A,b\n1.50,010.0", &table), r#"{"a":"1.50","b":10}"#);
     assert!(read_as("csv", b"a,b\nx,1\ny,1.5", &table).contains("line 3 has `1.5`"));
     assert_eq!(read_as("jsonl", br#"{"a":[1]}"#, &table), r#"{"a":"[1]"}"#);
+}
+
+#[test]
+fn date_is_not_guessed_from_a_number_or_a_time() {
+    let table = Schema::new(vec![Field::new("a", DataType::Date32, true)]);
+    for (format, text) in [
+        ("csv", "a\n2024-01-31T23:00:00-05:00"),
+        ("jsonl", r#"{"a":45322}"#),
+        ("jsonl", r#"{"a":"2024-01-31 10:00:00"}"#),
+    ] {
+        assert!(read_as(format, text.as_bytes(), &table).contains("write it like"), "{text}");
+    }
+    assert_eq!(read_as("csv", b"a\n2024-01-31 00:00:00", &table), r#"{"a":"2024-01-31"}"#);
 }
 
 #[test]

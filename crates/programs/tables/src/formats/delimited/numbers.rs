@@ -5,19 +5,24 @@ use arrow_schema::DataType;
 const GROUP_SEPARATORS: [char; 7] = ['.', ',', ' ', '\u{a0}', '\u{202f}', '\'', '’'];
 /// A 64-bit floating-point number is written with at most this many significant digits.
 const MAX_FLOAT_DIGITS: usize = 17;
+/// The words that R, databases and spreadsheets write for a missing number.
+const MISSING: [&str; 4] = ["NA", "N/A", "#N/A", "NULL"];
+const NOT_FINITE: [&str; 5] = ["NaN", "inf", "-inf", "Infinity", "-Infinity"];
 
 pub struct Number {
     /// The number as Rust and Arrow parse it.
     pub plain: String,
     pub has_fraction: bool,
     pub has_groups: bool,
-    /// True for forms such as `007`, `+4930123` and `12E3`, and for more digits than a number keeps.
+    /// True for forms such as `007`, `+4930123`, `(30)` and `12E3`, and for more digits than a number keeps.
     pub may_be_code: bool,
 }
 
 impl Number {
     pub fn parse(cell: &str, decimal: char) -> Option<Number> {
-        let unsigned = cell.strip_prefix(['-', '−', '+']).unwrap_or(cell);
+        // Accountants write a negative number as `(1.50)` or `1.50-`.
+        let debit = cell.strip_prefix('(').and_then(|rest| rest.strip_suffix(')')).or(cell.strip_suffix('-'));
+        let unsigned = debit.or(cell.strip_prefix(['-', '−', '+'])).unwrap_or(cell);
         let (mantissa, exponent) = unsigned.split_at(unsigned.find(['e', 'E']).unwrap_or(unsigned.len()));
         let (grouped, fraction) = mantissa.split_once(decimal).unwrap_or((mantissa, ""));
         let groups: Vec<&str> = grouped.split(GROUP_SEPARATORS).collect();
@@ -31,17 +36,31 @@ impl Number {
             return None;
         }
         let has_fraction = !fraction.is_empty();
-        let sign = if cell.starts_with(['-', '−']) { "-" } else { "" };
+        let sign = if debit.is_some() || cell.starts_with(['-', '−']) { "-" } else { "" };
         let plain = format!("{sign}{whole}{}{fraction}{exponent}", if has_fraction { "." } else { "" });
         plain.parse::<f64>().ok().filter(|number| number.is_finite())?;
         let is_kept = if has_fraction || exponent.contains(['+', '-']) {
             digits.trim_matches('0').len() <= MAX_FLOAT_DIGITS
         } else {
-            plain.parse::<i64>().is_ok() && !cell.starts_with('+') && !cell.ends_with(decimal)
+            plain.parse::<i64>().is_ok() && !cell.starts_with('+') && !cell.ends_with(decimal) && debit.is_none()
         };
         let may_be_code = !is_kept || (whole.len() > 1 && whole.starts_with('0'));
         Some(Number { plain, has_fraction, has_groups: !later.is_empty(), may_be_code })
     }
+}
+
+/// True if the cell is a number with either decimal mark.
+pub fn is_number(cell: &str) -> bool {
+    Number::parse(cell, '.').is_some() || Number::parse(cell, ',').is_some()
+}
+
+pub fn is_missing(cell: &str) -> bool {
+    MISSING.iter().any(|word| word.eq_ignore_ascii_case(cell))
+}
+
+/// True for a word that may stand among numbers.
+pub fn is_placeholder(cell: &str) -> bool {
+    is_missing(cell) || NOT_FINITE.iter().any(|word| word.eq_ignore_ascii_case(cell))
 }
 
 /// Returns the text from which Arrow reads a cell of a numeric column.

@@ -8,13 +8,13 @@ use conclave_types::text::trim_invisible;
 use csv::{ReaderBuilder, StringRecord};
 
 use super::export::without_guard;
-use super::numbers::Number;
+use super::numbers::is_number;
 use crate::formats::options::{DELIMITERS, Options};
 use crate::formats::{invalid, line_at};
 use crate::{Error, Result};
 
 /// Number of rows in which the delimiter and the header are sought.
-const SAMPLE_ROWS: usize = 100;
+pub const SAMPLE_ROWS: usize = 100;
 /// SQLite's limit.
 const MAX_COLUMNS: usize = 2_000;
 const REMEDY: &str = "correct the file, or describe it, as in the format `csv;header=3;delimiter=semicolon`";
@@ -23,8 +23,8 @@ pub struct Sheet {
     text: String,
     pub delimiter: u8,
     pub header: Row,
-    /// True if a space follows each delimiter of the header.
-    is_spaced: bool,
+    /// The first bytes of the rows that are left out.
+    skipped: Vec<usize>,
 }
 
 /// A row that is not empty.
@@ -36,7 +36,7 @@ pub struct Row {
 }
 
 impl Sheet {
-    pub fn open(text: String, options: &Options) -> Result<Sheet> {
+    pub fn open(mut text: String, options: &Options) -> Result<Sheet> {
         let (declared, start) = match text.as_bytes() {
             [b's', b'e', b'p', b'=', delimiter, b'\r' | b'\n', ..] => (Some(*delimiter), "sep=;".len()),
             _ => (None, 0),
@@ -47,11 +47,14 @@ impl Sheet {
         // A title fills one cell.
         let titles =
             sample.iter().position(|row| options.header_line.is_some() || row.filled().count() > 1).unwrap_or(0);
-        let header =
+        let mut header =
             sample.get(titles).cloned().ok_or_else(|| invalid("is empty; it needs a header with column names"))?;
-        let is_spaced = header.cells.iter().skip(1).all(|cell| cell.starts_with(' '));
-        let sheet = Sheet { text, delimiter, header, is_spaced };
-        let is_number = |cell: &str| Number::parse(cell, '.').or(Number::parse(cell, ',')).is_some();
+        if header.cells.len() > 1 && header.cells.iter().skip(1).all(|cell| cell.starts_with(' ')) {
+            remove_padding(&mut text, header.span.start, char::from(delimiter));
+            header = rows(&text, header.span.start, delimiter).next().transpose()?.unwrap_or(header);
+        }
+        let skipped = options.skipped_lines.iter().map(|line| start_of_line(&text, *line)).collect();
+        let sheet = Sheet { text, delimiter, header, skipped };
         let is_doubtful = match titles {
             0 => sheet.header.filled().all(is_number),
             _ => sheet.header.filled().any(is_number) || titles + 1 == sample.len(),
@@ -79,6 +82,7 @@ impl Sheet {
     /// Returns the rows from the byte `start` on.
     pub fn rows(&self, start: usize) -> impl Iterator<Item = Result<Row>> {
         rows(&self.text, start, self.delimiter)
+            .filter(|row| !row.as_ref().is_ok_and(|row| self.skipped.contains(&self.first_byte(row))))
     }
 
     /// Checks that a row fits the header. Only the first column may have values without a name, as pandas writes it.
@@ -96,9 +100,8 @@ impl Sheet {
         Err(self.error(row, format!("{problem} in the header at line {}; {REMEDY}", self.line(&self.header))))
     }
 
-    pub fn cell<'a>(&self, row: &'a Row, index: usize) -> &'a str {
-        let cell = row.cells.get(index).unwrap_or_default();
-        cell.strip_prefix(' ').filter(|_| self.is_spaced && index > 0).unwrap_or(cell)
+    pub fn line(&self, row: &Row) -> usize {
+        line_at(&self.text, self.first_byte(row))
     }
 
     pub fn error(&self, row: &Row, problem: impl Display) -> Error {
@@ -111,14 +114,18 @@ impl Sheet {
             && rows(&format!("{}\nx", &self.text[row.span.clone()]), 0, self.delimiter).count() == 1
     }
 
-    fn line(&self, row: &Row) -> usize {
-        let rest = self.text[row.span.start..].trim_start_matches(['\r', '\n']);
-        line_at(&self.text, self.text.len() - rest.len())
+    /// A row's span includes the line ends before it.
+    fn first_byte(&self, row: &Row) -> usize {
+        self.text.len() - self.text[row.span.start..].trim_start_matches(['\r', '\n']).len()
     }
 }
 
 impl Row {
-    fn filled(&self) -> impl Iterator<Item = &str> {
+    pub fn cell(&self, index: usize) -> &str {
+        self.cells.get(index).unwrap_or_default()
+    }
+
+    pub fn filled(&self) -> impl Iterator<Item = &str> {
         self.cells.iter().map(str::trim).filter(|cell| !cell.is_empty())
     }
 }
@@ -141,6 +148,22 @@ fn rows(text: &str, start: usize, delimiter: u8) -> impl Iterator<Item = Result<
             }
         }
     })
+}
+
+/// Removes the spaces after each delimiter from the byte `start` on. The parser takes a quote after a space as text.
+fn remove_padding(text: &mut String, start: usize, delimiter: char) {
+    let (mut is_cell_start, mut is_quoted_cell, mut is_in_quotes) = (true, false, false);
+    for letter in text.split_off(start).chars() {
+        if is_cell_start && letter == ' ' {
+            continue;
+        }
+        if is_cell_start {
+            is_quoted_cell = letter == '"';
+        }
+        is_in_quotes ^= is_quoted_cell && letter == '"';
+        is_cell_start = !is_in_quotes && [delimiter, '\r', '\n'].contains(&letter);
+        text.push(letter);
+    }
 }
 
 /// Returns the delimiter that gives the most rows the same number of cells, and a comma for a single column.

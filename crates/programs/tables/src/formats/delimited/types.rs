@@ -4,8 +4,9 @@ use arrow_array::types::Date32Type;
 use arrow_cast::parse::{Parser, string_to_timestamp_nanos};
 use arrow_schema::{DataType, Field, Schema, TimeUnit};
 
-use super::numbers::Number;
+use super::numbers::{Number, is_missing, is_placeholder};
 use super::sheet::{Row, Sheet};
+use super::summaries;
 use crate::Result;
 use crate::formats::options::Options;
 
@@ -34,6 +35,7 @@ struct Evidence {
 #[derive(Clone, Copy, Default)]
 struct Reading {
     failures: usize,
+    has_numbers: bool,
     has_codes: bool,
     has_fractions: bool,
     has_groups: bool,
@@ -43,20 +45,25 @@ struct Reading {
 pub fn columns(sheet: &Sheet, options: &Options, table: &Schema) -> Result<Vec<Column>> {
     let names = sheet.names()?;
     let mut findings = vec![Evidence::default(); names.len()];
+    let mut last = None;
     for row in sheet.rows(sheet.header.span.end) {
         let row = row?;
         sheet.check(&row, &names)?;
         for (index, evidence) in findings.iter_mut().enumerate() {
-            evidence.add(sheet.cell(&row, index).trim(), &row);
+            evidence.add(row.cell(index).trim(), &row);
         }
+        last = Some(row);
+    }
+    if let Some(last) = last {
+        summaries::check(sheet, options, names.len(), &last)?;
     }
     let usual = options.decimal.or(usual_mark(&findings));
     let mut columns = Vec::new();
-    for (index, (name, evidence)) in names.into_iter().zip(findings).enumerate() {
+    for (index, (name, evidence)) in names.iter().copied().zip(findings).enumerate() {
         let name = match name {
             "" if evidence.other_type.is_none() => continue,
             "" => FIRST_COLUMN,
-            name => name,
+            name => name_in(table, name, &names),
         };
         let by_standard = (sheet.delimiter == b',' && evidence.with_point.has_fractions).then_some('.');
         let decimal = options.decimal.or(evidence.mark()).or(usual).or(by_standard);
@@ -65,7 +72,7 @@ pub fn columns(sheet: &Sheet, options: &Options, table: &Schema) -> Result<Vec<C
             Err(_) => evidence.data_type(decimal, usual),
         };
         if let (None, Some(row), true) = (decimal, &evidence.ambiguous, data_type.is_numeric()) {
-            let problem = format!("has `{}` in the column {name:?}, which can be two numbers", sheet.cell(row, index));
+            let problem = format!("has `{}` in the column {name:?}, which can be two numbers", row.cell(index));
             return Err(
                 sheet.error(row, format!("{problem}; use the format `csv;decimal=point` or `csv;decimal=comma`"))
             );
@@ -73,6 +80,13 @@ pub fn columns(sheet: &Sheet, options: &Options, table: &Schema) -> Result<Vec<C
         columns.push(Column { index, field: Field::new(name, data_type, true), decimal: decimal.unwrap_or('.') });
     }
     Ok(columns)
+}
+
+/// Returns the table's spelling of a name, unless case tells columns apart in the table or in the file.
+fn name_in<'a>(table: &'a Schema, name: &'a str, names: &[&str]) -> &'a str {
+    let is_alike = |other: &&str| other.eq_ignore_ascii_case(name);
+    let known: Vec<&str> = table.fields().iter().map(|field| field.name().as_str()).filter(is_alike).collect();
+    if known.len() == 1 && names.iter().copied().filter(is_alike).count() == 1 { known[0] } else { name }
 }
 
 /// Returns the decimal mark on which all columns with clear fractions agree.
@@ -129,9 +143,11 @@ impl Reading {
     /// Notes a cell, and returns its plain form if it is a number.
     fn add(&mut self, cell: &str, decimal: char) -> Option<String> {
         let Some(number) = Number::parse(cell, decimal) else {
-            self.failures += 1;
+            self.failures += usize::from(!is_placeholder(cell));
+            self.needs_float |= !is_missing(cell);
             return None;
         };
+        self.has_numbers = true;
         self.has_codes |= number.may_be_code;
         self.has_fractions |= number.has_fraction;
         self.has_groups |= number.has_groups;
@@ -140,7 +156,7 @@ impl Reading {
     }
 
     fn fits(self) -> bool {
-        self.failures == 0 && !self.has_codes
+        self.has_numbers && self.failures == 0 && !self.has_codes
     }
 }
 
