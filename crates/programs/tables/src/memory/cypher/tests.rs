@@ -42,6 +42,9 @@ fn statements_return_the_rows_that_cypher_defines() {
         ("MATCH (e) WHERE toLower(e.name) STARTS WITH 'é' AND e.age IS NULL RETURN e.entity_id", r#"["c"]"#),
         ("MATCH (e) WHERE NOT e.age > 36 OR e.name ENDS WITH 'lo' RETURN count(*) // two", "[2]"),
         ("RETURN 1 + 2 * -3, 'a' + 1, 1.5e1 < 2, coalesce(null, {a: true})", r#"[-5,"a1",false,{"a":true}]"#),
+        ("RETURN abs(-2), round(1.6), trim(' a '), replace('ab', 'b', 'c'), toUpper('é')", r#"[2,2.0,"a","ac","É"]"#),
+        ("RETURN toString(1), toFloat('1.5'), keys({a: 1}), true XOR true", r#"["1",1.5,["a"],false]"#),
+        ("MATCH (e) RETURN min(e.age), max(properties(e).age), count(DISTINCT id(e))", "[36,40,4]"),
         ("RETURN CASE WHEN 'ab' CONTAINS '%' THEN 0 ELSE toInteger('7') END, substring('abc', 1)", r#"[7,"bc"]"#),
     ] {
         assert_eq!(rows(&mut room, statement).as_deref(), Ok(expected), "{statement}");
