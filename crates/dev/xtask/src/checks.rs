@@ -1,12 +1,13 @@
-//! The checks that need no test build, and `cargo xtask fix`, which repairs what it can of their findings.
+//! The checks of the source code, and `cargo xtask fix`, which repairs what it can of their findings.
 
-use std::process::{Command, ExitCode};
+use std::process::{Command, ExitCode, Stdio};
 
 use anyhow::{Context, Result};
+use serde_json::Value;
 
 use crate::cargo::Cargo;
 use crate::packages::{LINTERS, MCP, PYTHON_LIBRARY};
-use crate::quick_build::{QuickBuild, WITH_DEV_DEPENDENCIES, WITH_FAULTS};
+use crate::quick_build::{ALL_TESTS, QuickBuild, WITH_DEV_DEPENDENCIES, WITH_FAULTS};
 use crate::steps::Steps;
 use crate::tally::Tally;
 use crate::{deny, layering, links, sizes};
@@ -19,9 +20,17 @@ const GOLDEN: [&str; 4] = ["descriptor", "sample_configuration", "reference_matc
 /// The binaries whose packages have no library. Other binaries would overwrite the pages of a library of their name.
 const DOCUMENTED_BINARIES: [&str; 3] = ["--bin=conclave", "--bin=conclave-bench-compare", "--bin=conclave-xtask"];
 
-/// Runs the checks, the fastest first, and changes no file. The checks that compile run only if the others pass.
+/// Runs all checks, the fastest first, and changes no file. The checks that compile run only if the others pass.
 pub fn run(build: &QuickBuild, steps: &mut Steps) -> Result<()> {
-    let cargo = &build.cargo;
+    without_compiler(&build.cargo, steps)?;
+    if steps.have_failed() {
+        return Ok(());
+    }
+    of_test_build(build, steps)?;
+    of_other_builds(build, steps)
+}
+
+pub fn without_compiler(cargo: &Cargo, steps: &mut Steps) -> Result<()> {
     for (file, lines) in sizes::files_over_line_limit(cargo.root())? {
         println!("hint: {} has {lines} lines; consider splitting it", file.display());
     }
@@ -29,14 +38,28 @@ pub fn run(build: &QuickBuild, steps: &mut Steps) -> Result<()> {
     steps.check("rustfmt", || succeeds(cargo.command("fmt").args(["--all", "--check"])));
     steps.check("layering", || layering::check(cargo).map(print_findings));
     steps.check("bans, licences and sources of third-party crates", || deny::rules_hold(cargo));
-    lint_scripts(cargo, steps)?;
-    if steps.have_failed() {
-        return Ok(());
-    }
+    lint_scripts(cargo, steps)
+}
 
-    let clippy =
-        |what: &[&str]| succeeds(build.command("clippy").args(what).args(["--keep-going", "--", "-Dwarnings"]));
-    steps.check("clippy", || clippy(&["--all-targets", WITH_FAULTS]));
+/// Fails if the quick build has warnings, which include clippy's. Cargo repeats them for crates that are up to date.
+pub fn of_test_build(build: &QuickBuild, steps: &mut Steps) -> Result<()> {
+    steps.check("warnings of the compiler and clippy", || {
+        let mut command = build.test_command(&ALL_TESTS);
+        let output = command.arg("--message-format=json").stderr(Stdio::inherit()).output()?;
+        Ok(print_findings(diagnostics(&String::from_utf8_lossy(&output.stdout))) && output.status.success())
+    });
+    build.cargo.remember()
+}
+
+/// Returns the text of each warning and error in cargo's JSON messages.
+fn diagnostics(messages: &str) -> Vec<String> {
+    let messages = messages.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+    messages.filter_map(|message| message["message"]["rendered"].as_str().map(str::to_owned)).collect()
+}
+
+/// Runs the checks that compile the workspace and its third-party crates a second time.
+pub fn of_other_builds(build: &QuickBuild, steps: &mut Steps) -> Result<()> {
+    steps.check("clippy on examples", || succeeds(build.command("clippy").args(["--examples", "--", "-Dwarnings"])));
     // These two have the same features in all libraries, so they share what the first one compiles.
     steps.check("rustdoc", || {
         let mut rustdoc = build.command("doc");
@@ -48,7 +71,10 @@ pub fn run(build: &QuickBuild, steps: &mut Steps) -> Result<()> {
     steps.check("conclave without RocksDB", || {
         succeeds(build.command("check").args(["--bin=conclave", WITH_DEV_DEPENDENCIES, "--no-default-features"]))
     });
-    cargo.remember()
+    let mut doctests = build.command("test");
+    doctests.args([WITH_FAULTS, "--doc", "--quiet"]);
+    steps.counted("examples in doc comments", doctests)?;
+    build.cargo.remember()
 }
 
 /// Runs the linters and type checkers for Python, TypeScript, JavaScript and shell, and the test of their runner.
@@ -95,6 +121,14 @@ mod tests {
 
     use super::*;
     use crate::sizes::files_under;
+
+    #[test]
+    fn only_messages_of_the_compiler_are_findings() {
+        let messages = r#"{"reason":"compiler-artifact","fresh":true}
+{"reason":"compiler-message","message":{"level":"warning","rendered":"warning: unused"}}
+{"reason":"build-finished","success":true}"#;
+        assert_eq!(diagnostics(messages), ["warning: unused"]);
+    }
 
     #[test]
     fn xtask_fix_runs_every_test_file_that_regenerates_a_golden_file() {

@@ -201,7 +201,9 @@ pub fn has_node() -> bool {
 fn install_python_packages(folder: &Path, interpreter: &str, requirements: &str, name: &str) -> Result<()> {
     download(folder, interpreter, &["-m", "venv", "--clear", "venv.next"])?;
     let python = folder.join("venv.next/bin/python3").display().to_string();
-    download(folder, &python, &["-m", "pip", "install", "--disable-pip-version-check", "-r", requirements])?;
+    // The named environments hold hundreds of packages, of which the tests import few.
+    let bytecode = if requirements == REQUIREMENTS { "--compile" } else { "--no-compile" };
+    download(folder, &python, &["-m", "pip", "install", "--disable-pip-version-check", bytecode, "-r", requirements])?;
     fs::rename(folder.join("venv.next"), folder.join(name)).context("cannot keep the environment")
 }
 

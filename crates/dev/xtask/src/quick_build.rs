@@ -31,19 +31,19 @@ const SIMULATION_FLAGS: [&str; 2] = ["--cfg=tokio_unstable", "--cfg=getrandom_ba
 /// debug assertions on by default, so the wrapper turns them off. That flag comes before cargo's flags, so that a
 /// profile can still turn them on.
 ///
+/// Clippy compiles the test executables. They contain all code of their crates, so no second pass has to lint it.
+///
 /// The script needs bash, because cargo sets environment variables with a hyphen in their name, and Debian's `sh` would
 /// drop them.
 const WRAPPER: &str = r#"#!/usr/bin/env bash
 compiler=$1
 shift
-# The property tests of this crate compute for longer than they compile.
-[ "$CARGO_PKG_NAME" = conclave-placement ] && exec "$compiler" "$@"
-# `cargo clippy` skips this package, because it would compile all its dependencies a second time.
-if [[ $CARGO_PKG_NAME = conclave-tables && " $* " = *" --test "* ]] && clippy-driver --version &>/dev/null; then
-    exec clippy-driver "$compiler" "$@" -Dwarnings
-fi
 for argument; do
-    [ "$argument" = --test ] && exec "$compiler" -C debug-assertions=off "$@" -C opt-level=0
+    [ "$argument" = --test ] || continue
+    # The property tests of this crate compute for longer than they compile.
+    [ "$CARGO_PKG_NAME" = conclave-placement ] || set -- -C debug-assertions=off "$@" -C opt-level=0
+    [[ $compiler = *rustc ]] && exec clippy-driver "$compiler" "$@"
+    break
 done
 exec "$compiler" "$@"
 "#;
@@ -57,7 +57,7 @@ pub struct QuickBuild {
 
 impl QuickBuild {
     pub fn set_up(cargo: Cargo) -> Result<QuickBuild> {
-        let wrapper = wrapper::install(&cargo.tools(), "rustc-with-unoptimised-tests", WRAPPER)?;
+        let wrapper = wrapper::install(&cargo.tools(), "rustc-with-linted-tests", WRAPPER)?;
         let prebuilt = ROCKSDB.installed(&cargo.tools()).inspect_err(|error| {
             eprintln!("RocksDB is compiled from source, which makes the first build much longer: {error:#}");
         });
@@ -82,9 +82,14 @@ impl QuickBuild {
 
     /// Builds the given targets with fault injection.
     pub fn build_for_tests(&self, targets: &[&str]) -> Result<Artifacts> {
+        self.cargo.artifacts(self.test_command(targets), "the workspace")
+    }
+
+    /// Returns the command that builds the given targets with fault injection.
+    pub fn test_command(&self, targets: &[&str]) -> Command {
         let mut command = self.command("build");
         command.args([WITH_FAULTS, WITH_ENGINE, WITH_DEV_DEPENDENCIES]).args(targets);
-        self.cargo.artifacts(command, "the workspace")
+        command
     }
 
     /// Returns the command that builds `conclave` without fault injection.

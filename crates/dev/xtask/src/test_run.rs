@@ -1,6 +1,6 @@
 //! `cargo xtask test`: runs every check and every test, and counts them.
 //!
-//! The checks come first, and a failed check ends the run before the build. cargo-nextest runs the Rust tests, as
+//! The checks that need no compiler come first, and a finding ends the run. cargo-nextest runs the Rust tests, as
 //! `.config/nextest.toml` schedules them. Most of them wait more than they compute, so the simulation and the build
 //! of the latest release run beside them. The tests that need that release come last.
 
@@ -15,7 +15,7 @@ use anyhow::{Context, Result, ensure};
 
 use crate::cargo::{Artifacts, Cargo};
 use crate::programs::{GRPCURL, GRPCURL_VARIABLE, SEAWEEDFS_VARIABLE, seaweedfs};
-use crate::quick_build::{ALL_TESTS, QuickBuild, WITH_FAULTS};
+use crate::quick_build::{ALL_TESTS, QuickBuild};
 use crate::released::{self, Release};
 use crate::scale::small_or_full;
 use crate::steps::Steps;
@@ -29,14 +29,15 @@ const FEW_CASES: (&str, &str) = ("PROPTEST_CASES", "32");
 type Environment = Vec<(&'static str, OsString)>;
 
 pub fn everything(build: &QuickBuild, steps: &mut Steps) -> Result<()> {
-    checks::run(build, steps)?;
+    checks::without_compiler(&build.cargo, steps)?;
     if steps.have_failed() {
         return Ok(());
     }
     let (artifacts, mut environment) = prepare(build, steps)?;
-    let mut doctests = build.command("test");
-    doctests.args([WITH_FAULTS, "--doc", "--quiet"]);
-    steps.counted("examples in the documentation", doctests)?;
+    checks::of_test_build(build, steps)?;
+    if small_or_full(false, true) {
+        checks::of_other_builds(build, steps)?;
+    }
 
     let (sweep, idle_steps) = (artifacts.binary("conclave-sweep")?, steps.parallel("in idle time: "));
     let (idle_steps, release) = thread::scope(|scope| {
