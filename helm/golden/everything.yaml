@@ -95,7 +95,7 @@ spec:
       app.kubernetes.io/name: rooms
       app.kubernetes.io/instance: conclave
     matchExpressions:
-      - {key: app.kubernetes.io/component, operator: In, values: [host, gateway, worker]}
+      - {key: app.kubernetes.io/component, operator: In, values: [host, gateway, worker, tables]}
   policyTypes: [Egress]
   egress:
     - ports:
@@ -533,6 +533,143 @@ spec:
         - configMap:
             name: scripts
           name: scripts
+---
+# Source: conclave/templates/tables.yaml
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: conclave-rooms-tables
+  labels:
+    app.kubernetes.io/name: rooms
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.3.0-rc.1"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.3.0
+    app.kubernetes.io/component: tables
+    example.org/cost: shared
+  annotations:
+    example.org/owner: platform
+spec:
+  replicas: 2
+  strategy:
+    type: RollingUpdate
+    rollingUpdate:
+      maxSurge: 1
+      maxUnavailable: 0
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: rooms
+      app.kubernetes.io/instance: conclave
+      app.kubernetes.io/component: tables
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: rooms
+        app.kubernetes.io/instance: conclave
+        app.kubernetes.io/component: tables
+        example.org/cost: shared
+      annotations:
+        example.org/owner: platform
+    spec:
+      serviceAccountName: conclave-rooms
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      imagePullSecrets:
+        - name: registry
+      securityContext:
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      topologySpreadConstraints:
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: rooms
+              app.kubernetes.io/instance: conclave
+              app.kubernetes.io/component: tables
+      containers:
+        - name: tables
+          image: "registry.example/conclave@sha256:0f1e2d3c4b5a69788796a5b4c3d2e1f00f1e2d3c4b5a69788796a5b4c3d2e1f0"
+          imagePullPolicy: Always
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          args: [tables]
+          env:
+            - name: CONCLAVE_CLUSTER_TOKEN_FILE
+              value: /etc/conclave/token
+            - name: CONCLAVE_WORKER_HOSTS
+              valueFrom:
+                configMapKeyRef: {name: conclave-rooms-hosts, key: contacts}
+            - name: CONCLAVE_WORKER_PROBE_LISTEN
+              value: 0.0.0.0:7082
+            - name: CONCLAVE_TABLES_CACHE
+              value: /var/cache/conclave
+            - name: CONCLAVE_CLUSTER_OBJECT_STORE
+              value: "s3://rooms/files"
+            - name: CONCLAVE_TABLES_MAX_ROOMS
+              value: "8"
+            - name: CONCLAVE_TABLES_MEMORY_MIB
+              value: "512"
+            - name: CONCLAVE_TABLES_PROGRAM
+              value: "/usr/local/bin/conclave-tables"
+            - name: CONCLAVE_TABLES_TIME_LIMIT
+              value: "10s"
+            - name: CONCLAVE_WORKER_LEASE
+              value: "30s"
+            - name: CONCLAVE_WORKER_LOG
+              value: "debug"
+            - name: CONCLAVE_WORKER_LOG_FORMAT
+              value: "json"
+          envFrom:
+            - secretRef:
+                name: object-store
+          ports:
+            - name: worker-probes
+              containerPort: 7082
+          # Ready once a host has answered.
+          readinessProbe:
+            grpc:
+              port: 7082
+            periodSeconds: 5
+            timeoutSeconds: 5
+          livenessProbe:
+            grpc:
+              port: 7082
+              service: live
+            periodSeconds: 20
+            timeoutSeconds: 15
+            failureThreshold: 6
+          resources:
+            limits:
+              memory: 4Gi
+            requests:
+              cpu: 50m
+              memory: 256Mi
+          volumeMounts:
+            - name: token
+              mountPath: /etc/conclave
+              readOnly: true
+            - name: cache
+              mountPath: /var/cache/conclave
+      volumes:
+        - name: token
+          secret:
+            secretName: conclave-rooms-cluster-token
+            defaultMode: 0440
+            items:
+              - key: token
+                path: token
+        - name: cache
+          emptyDir: {}
 ---
 # Source: conclave/templates/workers.yaml
 apiVersion: apps/v1

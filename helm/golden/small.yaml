@@ -185,6 +185,113 @@ spec:
               - key: cluster
                 path: token
 ---
+# Source: conclave/templates/tables.yaml
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: rooms-tables
+  labels:
+    app.kubernetes.io/name: conclave
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.3.0
+    app.kubernetes.io/component: tables
+spec:
+  replicas: 1
+  strategy:
+    type: RollingUpdate
+    rollingUpdate:
+      maxSurge: 1
+      maxUnavailable: 0
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: conclave
+      app.kubernetes.io/instance: conclave
+      app.kubernetes.io/component: tables
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: conclave
+        app.kubernetes.io/instance: conclave
+        app.kubernetes.io/component: tables
+    spec:
+      serviceAccountName: default
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        fsGroupChangePolicy: OnRootMismatch
+        runAsNonRoot: true
+        seccompProfile:
+          type: RuntimeDefault
+      topologySpreadConstraints:
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: conclave
+              app.kubernetes.io/instance: conclave
+              app.kubernetes.io/component: tables
+      containers:
+        - name: tables
+          image: "conclave:0.3.0"
+          imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          args: [tables]
+          env:
+            - name: CONCLAVE_CLUSTER_TOKEN_FILE
+              value: /etc/conclave/token
+            - name: CONCLAVE_WORKER_HOSTS
+              valueFrom:
+                configMapKeyRef: {name: rooms-hosts, key: contacts}
+            - name: CONCLAVE_WORKER_PROBE_LISTEN
+              value: 0.0.0.0:7082
+            - name: CONCLAVE_TABLES_CACHE
+              value: /var/cache/conclave
+          ports:
+            - name: worker-probes
+              containerPort: 7082
+          # Ready once a host has answered.
+          readinessProbe:
+            grpc:
+              port: 7082
+            periodSeconds: 5
+            timeoutSeconds: 5
+          livenessProbe:
+            grpc:
+              port: 7082
+              service: live
+            periodSeconds: 20
+            timeoutSeconds: 15
+            failureThreshold: 6
+          resources:
+            limits:
+              memory: 4Gi
+            requests:
+              cpu: 50m
+              memory: 256Mi
+          volumeMounts:
+            - name: token
+              mountPath: /etc/conclave
+              readOnly: true
+            - name: cache
+              mountPath: /var/cache/conclave
+      volumes:
+        - name: token
+          secret:
+            secretName: rooms-token
+            defaultMode: 0440
+            items:
+              - key: cluster
+                path: token
+        - name: cache
+          emptyDir: {}
+---
 # Source: conclave/templates/workers.yaml
 apiVersion: apps/v1
 kind: Deployment

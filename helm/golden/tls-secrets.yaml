@@ -334,6 +334,139 @@ spec:
             items:
               - {key: ca.crt, path: ca.crt}
 ---
+# Source: conclave/templates/tables.yaml
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: conclave-tables
+  labels:
+    app.kubernetes.io/name: conclave
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.3.0
+    app.kubernetes.io/component: tables
+spec:
+  replicas: 2
+  strategy:
+    type: RollingUpdate
+    rollingUpdate:
+      maxSurge: 1
+      maxUnavailable: 0
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: conclave
+      app.kubernetes.io/instance: conclave
+      app.kubernetes.io/component: tables
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: conclave
+        app.kubernetes.io/instance: conclave
+        app.kubernetes.io/component: tables
+    spec:
+      serviceAccountName: default
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      topologySpreadConstraints:
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: conclave
+              app.kubernetes.io/instance: conclave
+              app.kubernetes.io/component: tables
+      containers:
+        - name: tables
+          image: "conclave:0.3.0"
+          imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          args: [tables]
+          env:
+            - name: CONCLAVE_CLUSTER_TOKEN_FILE
+              value: /etc/conclave/token
+            - name: CONCLAVE_WORKER_HOSTS
+              value: "conclave-host-0.conclave-hosts:7100,conclave-host-1.conclave-hosts:7100,conclave-host-2.conclave-hosts:7100"
+            - name: CONCLAVE_WORKER_PROBE_LISTEN
+              value: 0.0.0.0:7082
+            - name: CONCLAVE_TABLES_CACHE
+              value: /var/cache/conclave
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CERT
+              value: /etc/conclave-tls/nodes/tls.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_KEY
+              value: /etc/conclave-tls/nodes/tls.key
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CA
+              value: /etc/conclave-tls/nodes/ca.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_MODE
+              value: prefer
+          ports:
+            - name: worker-probes
+              containerPort: 7082
+          # Ready once a host has answered.
+          readinessProbe:
+            grpc:
+              port: 7082
+            periodSeconds: 5
+            timeoutSeconds: 5
+          livenessProbe:
+            grpc:
+              port: 7082
+              service: live
+            periodSeconds: 20
+            timeoutSeconds: 15
+            failureThreshold: 6
+          resources:
+            limits:
+              memory: 4Gi
+            requests:
+              cpu: 50m
+              memory: 256Mi
+          volumeMounts:
+            - name: token
+              mountPath: /etc/conclave
+              readOnly: true
+            - name: cache
+              mountPath: /var/cache/conclave
+            - name: tls-nodes
+              mountPath: /etc/conclave-tls/nodes
+              readOnly: true
+      volumes:
+        - name: token
+          secret:
+            secretName: conclave-cluster-token
+            defaultMode: 0440
+            items:
+              - key: token
+                path: token
+        - name: cache
+          emptyDir: {}
+        - name: tls-nodes
+          projected:
+            defaultMode: 0440
+            sources:
+              - secret:
+                  name: gateway-as-node
+                  items:
+                    - {key: tls.crt, path: tls.crt}
+                    - {key: tls.key, path: tls.key}
+              - configMap:
+                  name: "node-trust"
+                  items:
+                    - {key: "ca.crt", path: ca.crt}
+---
 # Source: conclave/templates/workers.yaml
 apiVersion: apps/v1
 kind: Deployment

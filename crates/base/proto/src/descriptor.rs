@@ -254,6 +254,7 @@ fn proto_comment_of_each_method_names_the_scope_that_the_method_needs() {
                     scope => scope.as_str_name().trim_start_matches("SCOPE_").to_lowercase().replace('_', "."),
                 };
                 let comment = comment(&file, &[FILE_SERVICE, service_index, SERVICE_METHOD, index]);
+                let comment = comment.split_whitespace().collect::<Vec<_>>().join(" ");
                 assert!(comment.contains(&format!("`{scope}`")), "{} needs `{scope}`: {comment}", method.name());
                 let needs_write_access = matches!(
                     rules.scope,

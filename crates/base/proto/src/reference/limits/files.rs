@@ -27,6 +27,9 @@ pub(super) fn limits() -> Vec<Limit> {
         )
         .default(bytes(DEFAULT_MAX_OBJECT_BYTES))
         .refused(ErrorReason::FilesFull),
+        limit("file that stays embedded beside an object store", "SMALL_FILE_BYTES", to(bytes(SMALL_FILE_BYTES)))
+            .by("gateway")
+            .then("the file goes to the object store"),
         limit("data of `PutFile`; embedded part", "FILE_PART_BYTES", to(bytes(FILE_PART_BYTES.into()))),
         limit(
             "part in an object store",
