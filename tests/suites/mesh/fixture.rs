@@ -1,6 +1,6 @@
 //! A cluster with two gateways and an account, and the steps that many checks share.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use conclave_tests::cluster::{Cluster, Gateway};
@@ -150,9 +150,11 @@ pub async fn receive(window: &Window, count: usize) -> Result<Vec<Value>> {
     loop {
         let is_complete = messages.len() >= count;
         let seconds = if is_complete { 0 } else { LONG_WAIT_SECONDS };
+        let begun = Instant::now();
         let answer = window.call("wait", json!({"after": after, "seconds": seconds})).await?;
         let given = list(&answer["messages"]);
         ensure!(is_complete || !given.is_empty(), "only {} of {count} messages came", messages.len());
+        ensure!(begun.elapsed().as_secs() < u64::from(LONG_WAIT_SECONDS), "{:?} did not end the wait", texts(given));
         messages.extend_from_slice(given);
         ensure!(messages.len() <= count, "more than {count} messages came: {:?}", texts(&messages));
         if is_complete {
