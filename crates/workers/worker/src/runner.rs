@@ -8,15 +8,16 @@ use conclave_edge::{Outcome, Room, Transaction};
 use conclave_proto::time::{duration_of_ms, timestamp_from_protobuf};
 use conclave_proto::v1::commit_write::Kind as Write;
 use conclave_proto::v1::{
-    AckDeliveriesRequest, Delivery, DeliveryId, ExtendLeasesRequest, NackDeliveriesRequest, ReceiveItemsRequest,
-    SendItemsRequest, ack_deliveries_response,
+    AckDeliveriesRequest, Delivery, DeliveryId, NackDeliveriesRequest, ReceiveItemsRequest, SendItemsRequest,
 };
 use conclave_types::limits::{MAX_BATCH_ITEMS, MAX_RECEIVE_WAIT_MS};
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tracing::{Instrument, debug, warn};
 use uuid::Uuid;
 
+use crate::leases::{self, Lease};
 use crate::metrics::Instruments;
 use crate::queues::{self, EARLY, JOB_ROOMS};
 use crate::retry::Retry;
@@ -25,8 +26,6 @@ use crate::{Attempt, Job, JobKind, Next, now_ms};
 
 /// Time for which a stopping worker lets its jobs run. It takes at most as long again to hand the rest back.
 const STOP_GRACE: Duration = Duration::from_secs(2);
-/// Number of extensions in the time of one lease, so that one may fail.
-const EXTENSIONS_PER_LEASE: u32 = 3;
 /// Attempt from which on failures are logged as warnings. Earlier ones are usual during an election.
 const WARN_FROM_ATTEMPT: u32 = 5;
 
@@ -48,11 +47,19 @@ enum Ending {
 
 impl Runner {
     pub async fn run(self: Arc<Self>) {
+        let (leases, added) = mpsc::channel(self.capacity());
+        tokio::select! {
+            () = self.run_jobs(&leases) => {}
+            () = leases::keep(&self.room, self.queue(), self.lease, added) => {}
+        }
+    }
+
+    async fn run_jobs(self: &Arc<Self>, leases: &mpsc::Sender<Lease>) {
         let mut running = JoinSet::new();
         let receiving = async {
             let mut retry = Retry::new(self.kind.name);
             loop {
-                if let Err(error) = Box::pin(self.receive_jobs(&mut running, &mut retry)).await {
+                if let Err(error) = Box::pin(self.receive_jobs(&mut running, leases, &mut retry)).await {
                     retry.failed(&error).await;
                 }
             }
@@ -66,10 +73,15 @@ impl Runner {
     }
 
     /// Starts jobs until a call fails. Takes only as many as it can start at once.
-    async fn receive_jobs(self: &Arc<Self>, running: &mut JoinSet<()>, retry: &mut Retry) -> Result<(), ClientError> {
+    async fn receive_jobs(
+        self: &Arc<Self>,
+        running: &mut JoinSet<()>,
+        leases: &mpsc::Sender<Lease>,
+        retry: &mut Retry,
+    ) -> Result<(), ClientError> {
         queues::configure(&self.room, self.kind.name).await?;
         let client = self.room.actor.client()?;
-        let capacity = self.kind.concurrency.div_ceil(JOB_ROOMS).max(1);
+        let capacity = self.capacity();
         loop {
             while running.try_join_next().is_some() {}
             if running.len() >= capacity {
@@ -86,13 +98,16 @@ impl Runner {
                 ..Default::default()
             };
             for delivery in client.call(request).await?.deliveries {
-                running.spawn(self.clone().attempt(delivery));
+                let (lost, loss) = watch::channel(());
+                // The receiver lives as long as this loop.
+                let _ = leases.send(Lease { id: delivery.id.unwrap_or_default(), lost }).await;
+                running.spawn(self.clone().attempt(delivery, loss));
             }
             retry.succeeded();
         }
     }
 
-    async fn attempt(self: Arc<Self>, delivery: Delivery) {
+    async fn attempt(self: Arc<Self>, delivery: Delivery, mut loss: watch::Receiver<()>) {
         let edge = &self.room.actor.edge;
         let id = delivery.id.unwrap_or_default();
         let _running = self.instruments.count_running();
@@ -103,7 +118,7 @@ impl Runner {
         };
         let ending = tokio::select! {
             ending = self.call_handler(&delivery, id.attempt).instrument(operation.span()) => ending,
-            () = self.keep_lease(id) => Ending::Interruption,
+            _ = loss.changed() => Ending::Interruption,
             () = stopped => Ending::Interruption,
         };
         operation.finish(match &ending {
@@ -139,20 +154,6 @@ impl Runner {
         }
     }
 
-    /// Extends the lease, and returns once it is lost.
-    async fn keep_lease(&self, id: DeliveryId) {
-        let stale = ack_deliveries_response::Result::Stale as i32;
-        loop {
-            sleep(self.lease / EXTENSIONS_PER_LEASE).await;
-            let lease = self.lease.try_into().ok();
-            let request =
-                ExtendLeasesRequest { parent: self.queue(), deliveries: vec![id], lease, ..Default::default() };
-            if self.room.call(request).await.is_ok_and(|response| response.results == [stale]) {
-                return;
-            }
-        }
-    }
-
     fn log_failure(&self, DeliveryId { item, attempt }: DeliveryId, reason: &str) {
         let kind = self.kind.name;
         if attempt >= WARN_FROM_ATTEMPT {
@@ -160,6 +161,10 @@ impl Runner {
         } else {
             debug!(kind, item, attempt, reason, "job failed, and will be retried");
         }
+    }
+
+    fn capacity(&self) -> usize {
+        self.kind.concurrency.div_ceil(JOB_ROOMS).max(1)
     }
 
     fn queue(&self) -> String {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_client::ClientError;
-use conclave_edge::Edge;
+use conclave_edge::{Edge, Room};
 use conclave_telemetry::Source;
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -99,11 +99,12 @@ impl Worker {
     pub async fn run(self, shards: u16, ready: impl FnOnce() + Send + 'static) -> Result<(), JoinError> {
         let Worker { edge, lease, handlers, listeners, instruments } = self;
         let mut tasks = JoinSet::new();
-        for (kind, handler) in handlers {
-            for index in 0..JOB_ROOMS {
-                let room = queues::room(&edge, index);
-                let runner = Runner { room, kind, handler: handler.clone(), lease, instruments: instruments.clone() };
-                tasks.spawn(Arc::new(runner).run());
+        for index in 0..JOB_ROOMS {
+            let room = queues::room(&edge, index);
+            let prepared = prepare(room.clone()).boxed().shared();
+            for (kind, handler) in handlers.iter().cloned() {
+                let runner = Runner { room: room.clone(), kind, handler, lease, instruments: instruments.clone() };
+                tasks.spawn(prepared.clone().then(move |()| Arc::new(runner).run()));
             }
         }
         tasks.spawn(Relay { edge, lease, listeners }.run(shards, Box::new(ready)));
@@ -112,4 +113,9 @@ impl Worker {
         }
         Ok(())
     }
+}
+
+/// Creates a job room once for all its runners. After a failure, each runner tries for itself.
+async fn prepare(room: Room) {
+    let _ = room.actor.edge.closing().run_until_cancelled(room.prepare()).await;
 }
