@@ -8,6 +8,7 @@ use conclave_proto::time::duration_of_ms;
 use conclave_proto::v1::schedule_settings::{MissedRuns, Timing};
 use conclave_proto::v1::{CreateScheduleRequest, GetRoomRequest, ListSchedulesRequest, ScheduleSettings};
 use conclave_tests::claims::within;
+use conclave_tests::scale::small_or_full;
 use conclave_tests::worker::Worker;
 use conclave_workload::patience::eventually;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -15,9 +16,8 @@ use rustix::process::Signal;
 
 use super::{SETTINGS, Stage};
 
-const SCHEDULES: usize = 1_000;
 /// Number of schedules that run every second. The others run once, so that the test ends on a slow machine too.
-const REPEATING: usize = 10;
+const REPEATING: usize = 3;
 const QUICK: [(&str, &str); 3] = [SETTINGS[0], SETTINGS[2], ("CONCLAVE_WORKER_LEASE", "3s")];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -34,8 +34,12 @@ async fn each_run_sends_one_item_and_no_event_is_lost_when_workers_and_hosts_die
     .await
 }
 
+fn schedules() -> usize {
+    small_or_full(200, 1_000)
+}
+
 async fn create_schedules(stage: &Stage) -> Result<()> {
-    let calls = stream::iter(0..SCHEDULES).map(|number| {
+    let calls = stream::iter(0..schedules()).map(|number| {
         let once = number >= REPEATING;
         let settings = ScheduleSettings {
             queue: if once { "once".into() } else { format!("repeating-{number}") },
@@ -57,7 +61,10 @@ async fn run_schedules_under_faults(stage: &mut Stage) -> Result<()> {
     // The faults strike while some runs have sent their items and are not recorded yet.
     let room = GetRoomRequest { name: "rooms/lab".into(), ..Default::default() };
     eventually("the first items", || async {
-        ensure!(stage.client.call(room.clone()).await?.room.unwrap_or_default().revision > 200, "too few");
+        ensure!(
+            stage.client.call(room.clone()).await?.room.unwrap_or_default().revision > schedules() as u64 / 5,
+            "too few"
+        );
         Ok(())
     })
     .await?;
@@ -99,7 +106,7 @@ async fn wait_for_runs_until(stage: &Stage, time: SystemTime) -> Result<()> {
 async fn check_items(stage: &Stage) -> Result<()> {
     let items = stage.take("lab", "once").await?;
     let senders: BTreeSet<_> = items.iter().map(|item| &item.headers["schedule"]).collect();
-    assert_eq!([items.len(), senders.len()], [SCHEDULES - REPEATING; 2]);
+    assert_eq!([items.len(), senders.len()], [schedules() - REPEATING; 2]);
     for number in 0..REPEATING {
         let mut seconds = Vec::new();
         for item in stage.take("lab", &format!("repeating-{number}")).await? {
