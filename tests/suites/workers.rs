@@ -11,6 +11,7 @@ use conclave_proto::v1::{CreateRoomRequest, ListRunEventsRequest, ListRunsReques
 use conclave_tests::cluster::Cluster;
 use conclave_tests::worker::sum_over_shards;
 use conclave_workload::patience::eventually;
+pub use handlers::start_gateway;
 
 const SHARDS: u16 = 2;
 /// Settings with which runs end, and work changes hands, within seconds.

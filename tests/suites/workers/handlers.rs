@@ -88,7 +88,7 @@ async fn send_jobs(edge: &Edge) -> Result<()> {
 }
 
 /// Starts a gateway without a port, which serves until `tasks` is dropped.
-fn start_gateway(table: &TableClient, tasks: &mut JoinSet<()>) -> Edge {
+pub fn start_gateway(table: &TableClient, tasks: &mut JoinSet<()>) -> Edge {
     let key = EdgeKey::new([1; 32]);
     let options = GatewayOptions { edge_key: Some(key.clone()), ..GatewayOptions::default() };
     let clock = Arc::new(SystemClock(Instant::now()));
