@@ -35,6 +35,11 @@ class TestFileSystem(
         assert fs.find(fs_path) == [f"{fs_path}/b/a"]
         assert pickle.loads(pickle.dumps(fs)).cat_file(f"{fs_path}/b/a", -4, -1) == b"etw"
 
+    def test_find_agrees_with_a_walk_of_the_folders(self, fs, fs_path):
+        fs.pipe({f"{fs_path}/{path}": b"" for path in ["a.txt", "a/b/c/d", "a/e"]})
+        for path in [fs_path, f"{fs_path}/a", f"{fs_path}/a.txt", f"{fs_path}/absent", "absent/a"]:
+            assert fs.find(path, withdirs=True) == fsspec.AbstractFileSystem.find(fs, path, withdirs=True)
+
     def test_open_file_keeps_its_version(self, fs, fs_target):
         fs.pipe(fs_target, b"old")
         with fs.open(fs_target) as file:

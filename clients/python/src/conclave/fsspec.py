@@ -3,7 +3,7 @@
 import errno
 import functools
 from collections.abc import Generator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
 from typing import Any
 
@@ -70,6 +70,20 @@ class ConclaveFileSystem(AbstractFileSystem):  # type: ignore[misc]
         except FileNotFoundError:
             return False
 
+    def isfile(self, path: str) -> bool:
+        return self._file(path) is not None
+
+    def find(
+        self, path: str, maxdepth: int | None = None, withdirs: bool = False, detail: bool = False, **options: Any
+    ) -> Any:
+        if file := self._file(path):
+            found = {file["name"]: file}
+        elif maxdepth is None and self._strip_protocol(path):
+            found = {name: details for name, details in self._tree(path) if withdirs or details["type"] == "file"}
+        else:
+            found = super().find(path, maxdepth, withdirs, detail=True, **options)
+        return dict(sorted(found.items())) if detail else sorted(found)
+
     def cat_file(self, path: str, start: int | None = None, end: int | None = None, **_: Any) -> bytes:
         if (start or 0) < 0 or (end or 0) < 0:
             start, end = slice(start, end).indices(self.size(path))[:2]
@@ -83,8 +97,8 @@ class ConclaveFileSystem(AbstractFileSystem):  # type: ignore[misc]
     def cp_file(self, path1: str, path2: str, **_: Any) -> None:
         details = self.info(path1)
         if details["type"] == "file":
-            with self.open(path1, "rb") as source, self._at(path2) as (room, inner):
-                room.files.write(inner, source, **_write_options(details, None))
+            with self._at(path1) as (source, old), self._at(path2) as (target, new):
+                target.files.write(new, source.files.stream(old, etag=details["etag"]), **_write_options(details, None))
 
     def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **options: Any) -> None:
         if isinstance(path1, str) and isinstance(path2, str):
@@ -136,6 +150,26 @@ class ConclaveFileSystem(AbstractFileSystem):  # type: ignore[misc]
         if mode == "rb" and file.details["type"] != "file":
             raise IsADirectoryError(errno.EISDIR, "cannot read a folder", path)
         return file
+
+    def _file(self, path: str) -> dict[str, Any] | None:
+        if "/" in self._strip_protocol(path):
+            with suppress(OSError), self._at(path) as (room, inner):
+                if file := room.files.stat(inner):
+                    return _details(room, file)
+        return None
+
+    def _tree(self, path: str) -> list[tuple[str, dict[str, Any]]]:
+        """Returns a folder and all that is below it from one listing, where `walk` would list each subfolder."""
+        found = {}
+        with suppress(FileNotFoundError), self._at(path) as (room, inner):
+            if not inner:
+                found[""] = _details(room, "")
+            for file in room.files.list(inner and f"{inner}/"):
+                found[file.path] = _details(room, file)
+                folder = file.path
+                while folder != inner and (folder := folder.rpartition("/")[0]) not in found:
+                    found[folder] = _details(room, folder)
+        return [(details["name"], details) for details in found.values()]
 
     @contextmanager
     def _at(self, path: str) -> Generator[tuple[blocking.Room, str], None, None]:
