@@ -2,11 +2,13 @@ import asyncio
 import os
 import re
 import socket
+import subprocess
+from itertools import takewhile
 
 import pytest
 from relay import first, relayed
 
-import conclave
+import conclave.blocking
 from conclave import errors, v1
 
 
@@ -21,6 +23,30 @@ async def test_wrong_address_fails_without_retries_and_names_the_setting(address
 async def test_wrong_token_fails_without_retries_and_names_the_setting(token):
     with pytest.raises((errors.TokenMissing, errors.TokenInvalid), match="CONCLAVE_TOKEN"):
         await conclave.connect(token=token, retry_for=500)
+
+
+def test_tls_needs_the_clusters_ca(tmp_path):
+    command = [os.environ["CONCLAVE_BIN"], "dev", "--tls", "--hosts=1", "--shards=1", "--listen=127.0.0.1:0"]
+    with subprocess.Popen(command, cwd=tmp_path, env={}, stdout=subprocess.PIPE, text=True) as dev:
+        try:
+            greeting = "".join(takewhile(lambda line: "export " not in line, dev.stdout))
+            shown = dict(re.findall(r"(?m)^  (\w+) +(\S+)", greeting))
+            with pytest.raises(errors.Unreachable, match="CONCLAVE_TLS_CA"):
+                conclave.blocking.connect(shown["address"], shown["token"])
+            with conclave.blocking.connect(shown["address"], shown["token"], tls_ca=tmp_path / shown["ca"]) as client:
+                assert client.room("secure", create=True).queue("jobs").send(1)
+        finally:
+            dev.kill()
+
+
+async def test_token_without_the_right_to_read_the_room_watches_its_state(room):
+    key = os.environ["CONCLAVE_API_KEY"]
+    command = [os.environ["CONCLAVE_BIN"], "token", "create", "--name=guest", "--scope=state", "--api-key", key]
+    token = await asyncio.to_thread(subprocess.check_output, command, text=True)
+    async with conclave.connect(token=token) as client:
+        state = (await client.room(room.name)).state
+        await state.put("key", 1)
+        assert await first(state.watch()) == {"key": 1}
 
 
 async def test_errors_are_classes_with_metadata_and_remedy(client, room):

@@ -36,7 +36,8 @@ export interface Wire {
 
 export function unreachable(address: URL, cause: unknown): ConnectionFailed {
     const remedy =
-        "check that it runs, and that the option `address` or CONCLAVE_ADDRESS has its scheme, host and port";
+        "check that it runs, and that the option `address` or CONCLAVE_ADDRESS has its scheme, host and port" +
+        (address.protocol === "https:" ? "; in Node, a private CA needs the option `tls` or CONCLAVE_TLS_CA" : "");
     return new ConnectionFailed(`no answer from a gateway at ${address.href} (${messageOf(cause)}): ${remedy}`, {
         cause,
     });

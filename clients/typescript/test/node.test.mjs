@@ -1,12 +1,14 @@
 import assert from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";
+import { spawn } from "node:child_process";
+import { readFileSync } from "node:fs";
 import { describe, test } from "node:test";
 import { ROOT_CONTEXT, context, propagation } from "@opentelemetry/api";
 import { connect } from "conclave-client";
 import { startCluster } from "conclave-client/testing";
 
 import { checks, runCheck } from "./checks.mjs";
-import { newName, next } from "./checks/support.mjs";
+import { newName, next, until } from "./checks/support.mjs";
 import { rig } from "./rig.mjs";
 
 describe("in Node", { concurrency: 4 }, () => {
@@ -30,6 +32,20 @@ test("a job runs in the trace of its sender", async (t) => {
     void room.queue("jobs").work((_, tx) => tx.messages.post("done"));
     await context.with(ROOT_CONTEXT.setValue(key, traceparent), () => room.queue("jobs").send(1));
     assert.equal((await next(room.messages.follow())).headers.traceparent, traceparent);
+});
+
+test("TLS needs the cluster's CA", async (t) => {
+    const words = ["dev", "--tls", "--hosts=1", "--shards=1", "--listen=127.0.0.1:0"];
+    const dev = spawn(process.env.CONCLAVE_BIN, words, { env: {}, stdio: ["ignore", "pipe", "inherit"] });
+    t.after(() => dev.kill("SIGKILL"));
+    let greeting = "";
+    dev.stdout.on("data", (text) => (greeting += text));
+    await until(() => greeting.includes("export "));
+    const [address, token, ca] = ["address", "token", "ca"].map((name) => greeting.match(`  ${name} +(\\S+)`)[1]);
+    const clients = [{}, { ca: readFileSync(ca, "utf8") }].map((tls) => connect({ address, token, tls }));
+    t.after(() => Promise.all(clients.map((client) => client.close())));
+    await assert.rejects(clients[0].room("secure"), /CONCLAVE_TLS_CA/);
+    assert.ok(await (await clients[1].room("secure", { create: true })).queue("jobs").send(1));
 });
 
 test("the fixture names the remedy for a missing binary", async () => {
