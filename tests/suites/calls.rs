@@ -2,6 +2,7 @@
 
 mod bad_input;
 mod failover;
+mod manual;
 mod usage;
 
 use std::fmt::Debug;
@@ -29,6 +30,7 @@ async fn tools_are_listed_and_called_and_bad_input_is_refused() -> Result<()> {
         bad_input::silent_tool_times_out_and_is_cancelled(&scene).await?;
         bad_input::invalid_fields_are_named(&scene).await?;
         bad_input::identities_and_scopes_come_from_the_token(&scene).await?;
+        Box::pin(manual::examples_offer_and_call_a_tool(&scene)).await?;
         scene.finish()
     })
     .await

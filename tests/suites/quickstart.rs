@@ -6,6 +6,8 @@
 //! which `…` matches text that varies between runs. If an `sh` block starts background commands or stores output in a
 //! variable, the whole block runs in one bash process. Only the build commands in [`BUILDS`] are skipped.
 
+mod manual;
+
 use std::collections::BTreeSet;
 use std::net::TcpListener;
 use std::os::unix::fs::symlink;
@@ -230,21 +232,23 @@ async fn commands_in_the_commit_docs_print_the_documented_output() -> Result<()>
 
 #[tokio::test]
 async fn commands_in_the_sql_docs_print_the_documented_output() -> Result<()> {
-    within(run_doc_commands_with_tables("docs/sql.md")).await
+    within(run_doc_commands_with_tables(&["docs/sql.md"])).await
 }
 
 #[tokio::test]
 async fn commands_in_the_table_and_memory_docs_print_the_documented_output() -> Result<()> {
-    within(run_doc_commands_with_tables("docs/table-files.md")).await?;
-    within(run_doc_commands_with_tables("docs/memory.md")).await
+    within(run_doc_commands_with_tables(&["docs/table-files.md", "docs/memory.md"])).await
 }
 
-async fn run_doc_commands_with_tables(path: &str) -> Result<()> {
+async fn run_doc_commands_with_tables(paths: &[&str]) -> Result<()> {
     let program = std::path::absolute(binary()?)?;
     let cluster = start_cluster(&program)?;
     create_room_and_wait_for_state(&cluster, "first-room").await?;
     let _tables = conclave_tests::table_server::TableServer::start(&cluster, &[]).await?;
-    run_commands_against_cluster(path, &program, &cluster).await
+    for path in paths {
+        run_commands_against_cluster(path, &program, &cluster).await?;
+    }
+    Ok(())
 }
 
 #[tokio::test]

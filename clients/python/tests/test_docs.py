@@ -3,9 +3,11 @@
 import ast
 import asyncio
 import inspect
+import os
 import re
 import subprocess
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -52,3 +54,25 @@ def test_cluster_accepts_the_token_of_the_example(blocking_client, capsys):
     eval(compile(code.replace('"shop"', repr(project)), "example", "exec"), {})
     with conclave.blocking.connect(token=capsys.readouterr().out) as client:
         assert client.raw.get_caller(v1.GetCallerRequest()).caller.participant == "ada"
+
+
+def test_commands_of_the_pages_on_tools_call_tools(blocking_room, tmp_path):
+    def add(terms: dict[str, int]) -> int:
+        return terms["a"] + terms["b"]
+
+    def upper(texts: Iterator[str]) -> Iterator[str]:
+        return map(str.upper, texts)
+
+    def shrink(picture: bytes) -> bytes:
+        return picture[::2]
+
+    for toolkit, tool in {"math": add, "kettle": add, "text": upper, "images": shrink}.items():
+        blocking_room.tools.offer(toolkit, [tool])
+    (tmp_path / "big.png").write_bytes(b"\xff-\x00-")
+    (tmp_path / "conclave").symlink_to(os.environ["CONCLAVE_BIN"])
+    for page, room, results in [("calls", "lab", ["42", "TEA", "COFFEE"]), ("meshagent-tools", "my-room", ["42"])]:
+        [code] = re.findall(r"(?s)```sh\n(.*?)```", (DOCS / f"{page}.md").read_text("utf-8"))
+        command = ["sh", "-ec", f"PATH=$PWD\n{code.replace(room, blocking_room.name)}"]
+        printed = subprocess.check_output(command, cwd=tmp_path, text=True, timeout=EXAMPLE_SECONDS)
+        assert printed.replace('"', "").splitlines()[-len(results) :] == results
+    assert (tmp_path / "small.png").read_bytes() == b"\xff\x00"
