@@ -17,6 +17,7 @@ use conclave_tests::cluster::{Cluster, STABLE_LEADERS, binary};
 use conclave_tests::examples::example_command;
 use conclave_tests::table_server::TableServer;
 use conclave_workload::patience::eventually;
+use futures::future::try_join;
 use tokio::process::Command;
 use tokio::sync::Mutex;
 
@@ -29,7 +30,7 @@ use program::Program;
 /// | `send ROOM N` | Sends `{"id": …}` with the ids below N to the queue `jobs`. |
 /// | `work ROOM LEASE_MS` | Until its input ends, runs 64 jobs at once: waits `hold_ms`, adds 1 to `effects/ID`, and sends the id to `done`. |
 /// | `lock ROOM VALUE` | Takes the lock `report` for 2 s, prints `held`, reads a line, makes a fenced put of `report`, and prints `written` or `lost`. |
-/// | `watch ROOM TOKEN_FILE` | Prints each mapping of `config/` as a line of JSON. |
+/// | `watch ROOM TOKEN_FILE` | Prints `ready`, reads a line, connects, and prints each mapping of `config/` as a line of JSON. |
 struct Player {
     /// Prefix of the player's rooms.
     name: &'static str,
@@ -37,7 +38,7 @@ struct Player {
     command: Vec<String>,
 }
 
-/// A cluster of three hosts at the latest feature level.
+/// A cluster at the latest feature level.
 struct Stage {
     cluster: Mutex<Cluster>,
     client: Client,
@@ -45,20 +46,36 @@ struct Stage {
     token: String,
 }
 
-impl Stage {
-    /// Starts the cluster while `program` installs a library. Also returns a table server, which ends when dropped.
-    async fn start(program: &str, arguments: &[&str]) -> Result<(Stage, TableServer)> {
+/// The library's own checks have a cluster to themselves, so they can run while the scenarios kill servers.
+struct Stages {
+    /// One host, with a table server.
+    checks: Stage,
+    /// Three hosts.
+    scenarios: Stage,
+    _tables: TableServer,
+}
+
+impl Stages {
+    /// Starts the clusters while `program` installs a library.
+    async fn start(program: &str, arguments: &[&str]) -> Result<Stages> {
         let mut install = Command::new(program);
         install.args(arguments).current_dir(checkout::root());
         let installing = Program::start(install)?;
-        let cluster = Cluster::start_with(3, 1, &[STABLE_LEADERS]).await?;
+        let (mut checks, scenarios) = try_join(Box::pin(Stage::start(1)), Box::pin(Stage::start(3))).await?;
+        let tables = TableServer::start(checks.cluster.get_mut(), &[]).await?;
+        installing.finish().await.context("cannot install the library")?;
+        Ok(Stages { checks, scenarios, _tables: tables })
+    }
+}
+
+impl Stage {
+    async fn start(hosts: usize) -> Result<Stage> {
+        let cluster = Cluster::start_with(hosts, 1, &[STABLE_LEADERS]).await?;
         let client = cluster.client_with_room("checker", "stage").await?;
         let request = ListMessagesRequest { parent: "rooms/stage".to_owned(), ..Default::default() };
         eventually("feature level 3", || async { Ok(client.list_messages(request.clone()).await?) }).await?;
         let (address, token) = (cluster.address(), cluster.token("player").await?);
-        let tables = TableServer::start(&cluster, &[]).await?;
-        installing.finish().await.context("cannot install the library")?;
-        Ok((Stage { cluster: Mutex::new(cluster), client, address, token }, tables))
+        Ok(Stage { cluster: Mutex::new(cluster), client, address, token })
     }
 
     /// Runs a program to its successful end, and returns its output.

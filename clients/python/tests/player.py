@@ -77,6 +77,9 @@ async def watch(room, _token_file):
 
 
 async def main(part, name, argument):
+    if part == "watch":
+        print("ready", flush=True)
+        await asyncio.to_thread(sys.stdin.readline)
     async with conclave.connect(token=Path(argument).read_text if part == "watch" else None) as client:
         await {"send": send, "work": work, "lock": lock, "watch": watch}[part](await client.room(name), argument)
 

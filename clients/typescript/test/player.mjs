@@ -6,6 +6,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { LockLost, connect } from "conclave-client";
 
 const [role, name, argument] = process.argv.slice(2);
+if (role === "watch") {
+    console.log("ready");
+    await once(process.stdin, "data");
+}
 const client = connect({ token: role === "watch" ? () => readFile(argument, "utf8") : undefined });
 const room = await client.room(name);
 const jobs = room.queue("jobs", (job) => {

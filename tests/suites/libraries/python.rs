@@ -7,9 +7,9 @@ use anyhow::{Context, Result, ensure};
 use conclave_tests::node::{report_skipped, test_name};
 use conclave_tests::scale::small_or_full;
 use conclave_tests::site::{Need, enclosed};
-use futures::future::try_join3;
+use futures::future::try_join;
 
-use super::{Player, Program, Stage, scenarios};
+use super::{Player, Program, Stage, Stages, scenarios};
 
 /// Environment variable that names the folder in which the library's pinned packages are installed.
 const PACKAGES: &str = "CONCLAVE_PYTHON_LIBRARY";
@@ -32,7 +32,7 @@ async fn run(python: String) -> Result<()> {
     let folder = temporary.path();
     let target = folder.display().to_string();
     let install = ["clients/python/tests/install.sh", python.as_str(), target.as_str()];
-    let (stage, tables) = Box::pin(Stage::start("sh", &install)).await?;
+    let stages = Box::pin(Stages::start("sh", &install)).await?;
     let player = |name: &'static str, arguments: &[&str]| Player {
         name,
         folder: folder.to_owned(),
@@ -41,12 +41,14 @@ async fn run(python: String) -> Result<()> {
 
     let asynchronous = player("python", &["tests/player.py"]);
     let blocking = player("python-blocking", &["tests/player.py", "--blocking"]);
-    let long_job = Box::pin(scenarios::job_outlasts_ten_leases(&stage, &blocking));
-    let healthy = Box::pin(scenarios::on_a_healthy_cluster(&stage, &asynchronous));
-    try_join3(Box::pin(run_pytest(&stage, folder, &python)), healthy, long_job).await?;
-    drop(tables);
-    Box::pin(scenarios::jobs_survive_kills(&stage, &asynchronous)).await?;
-    Box::pin(large_graph_resumes_after_kills(&stage, folder, &python)).await.context("a graph with a 5 MB checkpoint")
+    let played = async {
+        let stage = &stages.scenarios;
+        let long_job = Box::pin(scenarios::job_outlasts_ten_leases(stage, &blocking));
+        try_join(Box::pin(scenarios::on_a_healthy_cluster(stage, &asynchronous)), long_job).await?;
+        Box::pin(scenarios::jobs_survive_kills(stage, &asynchronous)).await?;
+        Box::pin(large_graph_resumes_after_kills(stage, folder, &python)).await.context("a 5 MB checkpoint")
+    };
+    try_join(Box::pin(run_pytest(&stages.checks, folder, &python)), played).await.map(drop)
 }
 
 async fn run_pytest(stage: &Stage, folder: &Path, python: &str) -> Result<String> {

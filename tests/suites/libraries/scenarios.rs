@@ -18,8 +18,8 @@ use tokio::time::timeout;
 
 use super::{Player, Stage};
 
-/// Enough to start an interpreter on a busy machine, and far less than the libraries retry.
-const AT_ONCE: Duration = Duration::from_secs(15);
+/// Enough to start an interpreter on a busy machine, and less than the libraries retry.
+const AT_ONCE: Duration = Duration::from_secs(25);
 
 /// Runs the scenarios that kill no server. They mostly wait, so they run at the same time.
 pub(super) async fn on_a_healthy_cluster(stage: &Stage, player: &Player) -> Result<()> {
@@ -120,11 +120,14 @@ async fn watch_passes_a_gap_and_an_expiry(stage: &Stage, player: &Player) -> Res
         .await?;
     client.put_entry(put("config/old")).await?;
 
+    let file = tempfile::NamedTempFile::new()?;
+    let mut watcher = stage.play(player, &["watch", &room, &file.path().display().to_string()])?;
+    // On a busy machine, an interpreter can take longer to start than the token lasts.
+    ensure!(watcher.line().await? == "ready");
     let create = ["token", "create", "--name", "player", "--expires", "9s"];
     let short_token = stage.cluster.lock().await.run_as_operator(&create).await?;
-    let file = tempfile::NamedTempFile::new()?;
     std::fs::write(file.path(), short_token.trim())?;
-    let mut watcher = stage.play(player, &["watch", &room, &file.path().display().to_string()])?;
+    watcher.say("connect").await?;
     ensure!(serde_json::from_str::<Value>(&watcher.line().await?)? == json!({"config/old": 1}));
     watcher.signal(Signal::STOP)?;
 

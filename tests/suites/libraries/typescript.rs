@@ -4,8 +4,9 @@ use anyhow::{Context, Result};
 use conclave_tests::browser;
 use conclave_tests::cluster::CLUSTER_TOKEN;
 use conclave_tests::node::{report_skipped, test_name};
+use futures::future::join;
 
-use super::{Player, Stage, scenarios};
+use super::{Player, Stages, scenarios};
 
 /// Environment variable that names the folder in which the library's pinned packages are installed.
 const PACKAGES: &str = "CONCLAVE_TYPESCRIPT_LIBRARY";
@@ -18,10 +19,10 @@ async fn typescript_library_passes_the_scenarios_its_checks_and_the_examples_of_
     }
     let temporary = tempfile::tempdir()?;
     let install = ["clients/typescript/test/install.mjs", &temporary.path().display().to_string()];
-    let (stage, tables) = Box::pin(Stage::start("node", &install)).await?;
+    let stages = Box::pin(Stages::start("node", &install)).await?;
     let folder = temporary.path().join("app");
 
-    let hosts = format!("CONCLAVE_GATEWAY_HOSTS={}", stage.cluster.lock().await.running_host_addresses());
+    let hosts = format!("CONCLAVE_GATEWAY_HOSTS={}", stages.checks.cluster.lock().await.running_host_addresses());
     let secret = format!("CONCLAVE_CLUSTER_TOKEN={CLUSTER_TOKEN}");
     let mut tests: Vec<&str> = vec!["env", &hosts, &secret, "node", "--test", "--test-concurrency=2"];
     tests.extend(["node.test.mjs", "docs.test.mjs"]);
@@ -29,10 +30,13 @@ async fn typescript_library_passes_the_scenarios_its_checks_and_the_examples_of_
         Ok(_) => tests.push("browser.test.mjs"),
         Err(lack) => report_skipped("the TypeScript library in Chromium", &lack),
     }
-    stage.run(&folder, &tests).await?;
-    drop(tables);
 
     let player = Player { name: "typescript", folder, command: vec!["node".to_owned(), "player.mjs".to_owned()] };
-    Box::pin(scenarios::on_a_healthy_cluster(&stage, &player)).await?;
-    Box::pin(scenarios::jobs_survive_kills(&stage, &player)).await
+    let played = async {
+        Box::pin(scenarios::on_a_healthy_cluster(&stages.scenarios, &player)).await?;
+        Box::pin(scenarios::jobs_survive_kills(&stages.scenarios, &player)).await
+    };
+    // A failed scenario waits for the checks, whose child processes would outlive a kill.
+    let (checked, played) = join(Box::pin(stages.checks.run(&player.folder, &tests)), played).await;
+    checked.and(played)
 }
