@@ -13,6 +13,8 @@ use crate::process::{Launch, Process};
 const PROGRAM: &str = "CONCLAVE_SEAWEEDFS";
 /// SeaweedFS creates the bucket at the first write.
 const URL: &str = "s3://conclave/files";
+/// The object that shows readiness. It is never deleted, because a write that timed out could bring it back.
+const PROBE_KEY: &str = "ready";
 /// The network namespace is the test's own, so the default ports are free.
 const ENDPOINT: &str = "http://127.0.0.1:8333";
 /// SeaweedFS has Unix sockets with fixed names in /tmp, so it gets a /tmp of its own. Its folder and its program
@@ -59,14 +61,19 @@ impl ObjectStore {
         Ok(ObjectStore { process, objects, _folder: folder })
     }
 
+    /// Writes twice, because a new SeaweedFS takes one write and then holds all others for up to 15 seconds.
     pub async fn wait_until_ready(&self) -> Result<()> {
-        let written = eventually("an object store", || async { Ok(self.objects.put("ready", "yes".into()).await?) });
-        written.await.with_context(|| self.process.log())?;
-        Ok(self.objects.delete("ready").await?)
+        for _ in 0..2 {
+            let write = || async { Ok(self.objects.put(PROBE_KEY, "yes".into()).await?) };
+            eventually("an object store", write).await.with_context(|| self.process.log())?;
+        }
+        Ok(())
     }
 
-    /// Returns the keys of all objects.
+    /// Returns the keys of all objects except the probe.
     pub async fn keys(&self) -> Result<Vec<String>> {
-        Ok(self.objects.list("", usize::MAX).await?)
+        let mut keys = self.objects.list("", usize::MAX).await?;
+        keys.retain(|key| key != PROBE_KEY);
+        Ok(keys)
     }
 }
