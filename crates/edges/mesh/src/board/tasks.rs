@@ -58,9 +58,14 @@ impl Board {
 
     /// True if the agent holds no task, and could take one.
     pub(super) fn is_free_for_open_task(&self, agent: &str) -> bool {
+        self.offered_tasks(agent) > 0 && self.held_task(agent).is_none()
+    }
+
+    /// Returns the id of one of the tasks that the agent holds.
+    pub fn held_task(&self, agent: &str) -> Option<&str> {
         let holds =
             |task: &Assignment| task.holder.as_deref() == Some(agent) && self.state_of(task) == TaskState::Claimed;
-        self.offered_tasks(agent) > 0 && !self.assignments.values().any(|task| holds(&task.value))
+        self.assignments.iter().find(|(_, task)| holds(&task.value)).map(|(id, _)| id.as_str())
     }
 
     pub(super) fn is_offered_to(&self, task: &Assignment, member: &str) -> bool {

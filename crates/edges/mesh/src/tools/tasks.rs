@@ -163,7 +163,9 @@ pub(super) async fn report(actor: &Actor, arguments: &Arguments, transaction: &m
     let entry = fields(json!({"from": agent, "report": report, "task": id, "state": state}));
     transaction.post("mesh.report", to_json(&entry));
     let open_tasks = Some(meshwork.read(|board| board.offered_tasks(agent))).filter(|count| *count > 0);
-    Ok(fields(json!({"task": shown, "open_tasks": open_tasks})))
+    let held = if id.is_none() { meshwork.read(|board| board.held_task(agent).map(str::to_owned)) } else { None };
+    let hint = held.map(|id| format!("you still hold task {id}; once it is finished, report with `task` set to {id}"));
+    Ok(fields(json!({"task": shown, "open_tasks": open_tasks, "hint": hint})))
 }
 
 /// Records that `agent` has released the task. If the task was meant for that agent, it is now for any agent.

@@ -23,6 +23,17 @@ fn task_whose_claim_ended_is_not_claimed_again_when_its_former_holder_makes_a_ne
 }
 
 #[test]
+fn task_is_held_only_by_its_holder_and_only_while_the_claim_lasts() {
+    let mut scene = Scene::with_agents(&["ann", "bob"]);
+    let claimed = json!({"state": "claimed", "priority": 0, "holder": "ann", "claim": "one", "attempt": 1});
+    scene.put("board/assignments/t1", claimed);
+    scene.put("board/claims/ann", json!("one"));
+    assert_eq!(["ann", "bob"].map(|agent| scene.board.held_task(agent)), [Some("t1"), None]);
+    scene.board.apply("board/claims/ann", None);
+    assert_eq!(scene.board.held_task("ann"), None);
+}
+
+#[test]
 fn offer_reaches_later_agents_too_but_only_while_its_task_is_open() {
     let mut scene = Scene::with_agents(&["ann", "bob"]);
     let news = json!({"offer": {"task": "t1", "attempt": 0}});
