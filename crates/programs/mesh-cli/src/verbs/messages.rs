@@ -83,9 +83,9 @@ pub(crate) async fn send(args: SendArgs, address: Option<&str>) -> Result<()> {
     let text = args.text.join(" ");
     let body = json!({"from": from, "to": to, "text": text, "reply_to": args.reply_to, "key": random_id()?});
     let answer = api.post(&format!("/meshworks/{}/messages", args.mesh), body).await;
-    let local_agents: Vec<&str> =
-        from.iter().chain([to]).map(String::as_str).filter(|name| parse_agent(name).is_ok()).collect();
-    let sent = unknown_names::explain(answer, &api, &args.mesh, &local_agents).await?;
+    let names = from.iter().chain([to]).map(String::as_str);
+    let members: Vec<&str> = names.filter(|name| name.starts_with('@') || parse_agent(name).is_ok()).collect();
+    let sent = unknown_names::explain(answer, &api, &args.mesh, &members).await?;
     match args.format.output {
         Output::Json => print::json(&sent),
         Output::Table => print::line(&render_sent(&sent)),

@@ -12,12 +12,17 @@ const MIN_SIMILARITY: f64 = 0.7;
 const MAX_LISTED_NAMES: usize = 20;
 
 /// Returns `answer`. If the gateway refused the request because `mesh` or one of `agents` is unknown, adds the names
-/// that do exist to the error.
+/// that do exist to the error. A name with `@` stands for a person.
 pub(super) async fn explain(answer: Result<Value>, api: &Api, mesh: &str, agents: &[&str]) -> Result<Value> {
     let Err(error) = answer else { return answer };
-    if error.downcast_ref::<Refusal>().is_some_and(|refusal| matches!(refusal.status, 400 | 403 | 404))
+    let refusal = error.downcast_ref::<Refusal>();
+    // The list of meshworks names no people, so only the error's code tells whether a person is unknown.
+    let is_member_unknown = refusal.is_some_and(|refusal| refusal.error == "agent_unknown");
+    let suspects: Vec<&str> =
+        agents.iter().copied().filter(|name| is_member_unknown || !name.starts_with('@')).collect();
+    if refusal.is_some_and(|refusal| matches!(refusal.status, 400 | 403 | 404))
         && let Ok(list) = api.get("/meshworks?joined=true").await
-        && let Some(hint) = hint(elements(&list["meshworks"]), mesh, agents)
+        && let Some(hint) = hint(elements(&list["meshworks"]), mesh, &suspects)
     {
         return Err(anyhow!("{error:#}\n{hint}"));
     }
@@ -30,7 +35,10 @@ fn hint(meshworks: &[Value], mesh: &str, agents: &[&str]) -> Option<String> {
         return Some(suggest("meshworks", mesh, &names));
     };
     let names = projects::agent_names(meshwork);
-    agents.iter().find(|agent| !names.contains(agent)).map(|agent| suggest("agents", agent, &names))
+    let unknown = agents.iter().find(|agent| !names.contains(agent))?;
+    let Some(person) = unknown.strip_prefix('@') else { return Some(suggest("agents", unknown, &names)) };
+    let suggestion = suggest("agents", person, &names);
+    Some(format!("{suggestion} Names with @ are people; `{} people {mesh}` lists them.", crate::command()))
 }
 
 fn suggest(kind: &str, typed: &str, names: &[&str]) -> String {
@@ -60,5 +68,8 @@ mod tests {
         assert_eq!(hint("shop", "bakend").unwrap(), "Did you mean backend? The agents are: backend, lead.");
         assert_eq!(hint("shop", "zzz").unwrap(), "The agents are: backend, lead.");
         assert_eq!(hint("shop", "lead"), None);
+        let for_person = hint("shop", "@backend").unwrap();
+        assert!(for_person.starts_with("Did you mean backend? The agents are: backend, lead."), "{for_person}");
+        assert!(for_person.ends_with("people shop` lists them."), "{for_person}");
     }
 }
