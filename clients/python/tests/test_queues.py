@@ -36,6 +36,12 @@ async def test_concurrent_sends_keep_their_order_and_fail_one_by_one(room):
     assert [queue async for queue in room.queues()] == []
 
 
+async def test_plain_function_serves_as_a_handler(room):
+    await room.queue("jobs").send(1)
+    await room.queue("jobs").work(lambda job, tx: tx.state.put("seen", job.data), limit=1)
+    assert await room.state.get("seen") == 1
+
+
 async def test_item_that_does_not_fit_is_dead_lettered_and_the_worker_goes_on(room):
     await room.queue("jobs").send_many([{"id": "1"}, b"\xff", Order(1)])
     await room.queue("jobs", Order).work(count, limit=3)

@@ -30,7 +30,8 @@ export { type Schema, decode } from "./values.js";
 export type { Abortable } from "./waiting.js";
 
 /** Returns a client, which connects at its first use. */
-export function connect(options: ConnectOptions = {}): Client {
+export function connect(addressOrOptions: string | ConnectOptions = {}): Client {
+    const options = typeof addressOrOptions === "string" ? { address: addressOrOptions } : addressOrOptions;
     const address = options.address ?? globalThis.location?.origin;
     return new Client({ ...options, address }, (url) => new WebTransport(url));
 }

@@ -10,7 +10,8 @@ import { Http2Transport } from "./transport/http2.js";
 
 export * from "./index.js";
 
-export function connect(options: ConnectOptions = {}): Client {
+export function connect(addressOrOptions: string | ConnectOptions = {}): Client {
+    const options = typeof addressOrOptions === "string" ? { address: addressOrOptions } : addressOrOptions;
     const { address = env.CONCLAVE_ADDRESS, token = env.CONCLAVE_TOKEN } = options;
     const tls = options.tls ?? {
         ca: pem("CONCLAVE_TLS_CA"),

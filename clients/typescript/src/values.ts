@@ -19,9 +19,24 @@ export function utf8(text: string): Uint8Array<ArrayBuffer> {
 export function encode(value: unknown): { body: Uint8Array; contentType: string } {
     if (value instanceof Uint8Array) return { body: new Uint8Array(value), contentType: BYTES_TYPE };
     if (value instanceof ArrayBuffer) return encode(new Uint8Array(value));
-    const json = typeof value === "bigint" ? String(value) : (JSON.stringify(value) as string | undefined);
+    const json = typeof value === "bigint" ? String(value) : toJson(value);
     if (json === undefined) throw new FieldInvalid(`a value must be JSON or a Uint8Array, and not ${typeof value}`);
     return { body: utf8(json), contentType: JSON_TYPE };
+}
+
+function toJson(value: unknown): string | undefined {
+    try {
+        return JSON.stringify(value);
+    } catch {
+        // A replacer is slow, so only the values that need one pay for it.
+        return JSON.stringify(value, bigintAsNumber);
+    }
+}
+
+function bigintAsNumber(key: string, value: unknown): unknown {
+    if (typeof value !== "bigint") return value;
+    if (Number.isSafeInteger(Number(value))) return Number(value);
+    throw new FieldInvalid(`the bigint in "${key}" has more than 53 bits and would be rounded: store it as a string`);
 }
 
 /** Decodes a value. Other writers may give no content type: the result is then JSON, text or bytes, as it fits. */

@@ -34,6 +34,20 @@ test("a job runs in the trace of its sender", async (t) => {
     assert.equal((await next(room.messages.follow())).headers.traceparent, traceparent);
 });
 
+test("a string is the address, whatever the environment says", () => {
+    assert.throws(() => connect("not an address"), /address/);
+});
+
+test("objects may hold small bigints, and are no content for a file", async (t) => {
+    const client = connect(process.env.CONCLAVE_ADDRESS);
+    t.after(() => client.close());
+    const room = await client.room(newName(), { create: true });
+    await room.state.put("o", { n: await room.state.add("n") });
+    assert.deepEqual(await room.state.get("o"), { n: 1 });
+    await assert.rejects(async () => room.state.put("o", { n: 2n ** 53n }), /store it as a string/);
+    await assert.rejects(room.files.write("o", { a: 1 }), /use JSON.stringify/);
+});
+
 test("TLS needs the cluster's CA", async (t) => {
     const words = ["dev", "--tls", "--hosts=1", "--shards=1", "--listen=127.0.0.1:0"];
     const dev = spawn(process.env.CONCLAVE_BIN, words, { env: {}, stdio: ["ignore", "pipe", "inherit"] });

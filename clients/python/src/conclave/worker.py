@@ -6,6 +6,7 @@ Invariant: the writes of a job are in the same commit as its ack, which the room
 
 import asyncio
 import contextvars
+import inspect
 import math
 import os
 from collections.abc import Awaitable, Callable, Mapping
@@ -52,7 +53,7 @@ class Job(Generic[T]):
         return self.delivery.headers
 
 
-Handler = Callable[[Job[T], Transaction], Awaitable[object]]
+Handler = Callable[[Job[T], Transaction], Awaitable[object] | None]
 
 
 class WorkOptions(TypedDict, total=False):
@@ -183,7 +184,8 @@ class Worker(Generic[T]):
             job = self._handling[lease] = Job(data, f"{self._key_prefix}{delivery.id.item}", delivery)
             _tracing.adopt(delivery.headers)
             tx = Transaction()
-            await self._handler(job, tx)
+            if inspect.isawaitable(result := self._handler(job, tx)):
+                await result
             return tx
         except Exception as error:  # noqa: BLE001 - the error becomes the reason of the nack
             return error

@@ -36,7 +36,15 @@ export function fileCondition({ ifEtag, ifAbsent }: FileOptions) {
     return { kind: { case: "etag" as const, value: ifEtag } };
 }
 
+function isContent(content: unknown): boolean {
+    if (typeof content !== "object" || content === null) return typeof content === "string";
+    if (content instanceof Blob || content instanceof ReadableStream) return true;
+    return Symbol.iterator in content || Symbol.asyncIterator in content;
+}
+
 export function fileFields(content: FileContent, options: FileOptions) {
+    if (!isContent(content))
+        throw new FieldInvalid("content must be a string, Uint8Array, Blob or stream: use JSON.stringify for objects");
     const ownType =
         typeof content === "string" ? "text/plain; charset=utf-8" : content instanceof Blob ? content.type : "";
     return {
