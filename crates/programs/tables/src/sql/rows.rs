@@ -1,5 +1,7 @@
 //! Collects all rows of a statement at once, because an open cursor would block the end of the transaction.
 
+use std::collections::HashSet;
+
 use bytes::Bytes;
 use conclave_proto::v1::sql_value::Kind;
 use conclave_proto::v1::{ReadSqlRowsRequest, ReadSqlRowsResponse, SqlColumn, SqlResult, SqlRow, SqlValue};
@@ -63,16 +65,29 @@ impl Rows {
         std::iter::once(Ok(self.first.clone())).chain(further)
     }
 
-    pub fn into_result(self, store: &mut Store, format: &str) -> Result<SqlResult> {
+    pub fn into_result(mut self, store: &mut Store, format: &str) -> Result<SqlResult> {
         let mut result = SqlResult { columns: self.columns.clone(), ..Default::default() };
         let spool = if format.is_empty() || self.columns.is_empty() {
             result.rows = self.first;
             self.further
         } else {
+            if format != "arrow" {
+                self.make_names_distinct();
+            }
             self.encode(store, format, &mut result)?
         };
         result.spool = spool.map(|spool| store.keep_spool(spool)).transpose()?.unwrap_or_default();
         Ok(result)
+    }
+
+    /// Appends its position to a repeated name, because the readers of a file find columns by name.
+    fn make_names_distinct(&mut self) {
+        let mut seen = HashSet::new();
+        for (index, column) in self.columns.iter_mut().enumerate() {
+            while !seen.insert(column.name.clone()) {
+                column.name = format!("{}:{}", column.name, index + 1);
+            }
+        }
     }
 
     fn encode(&self, store: &Store, format: &str, result: &mut SqlResult) -> Result<Option<Spool>> {

@@ -153,6 +153,15 @@ fn mixed_columns_get_an_arrow_type_that_loses_no_value() {
 }
 
 #[test]
+fn repeated_column_name_gets_its_position_in_a_file() {
+    let mut room = shop();
+    let query = ExecuteSqlRequest { format: "jsonl".into(), ..request("SELECT 1 AS a, 2 AS a") };
+    let spool = room.call(query).unwrap().results.remove(0).spool;
+    let chunk = room.call(ReadSpoolRequest { parent: "rooms/r".into(), spool, index: 0 }).unwrap();
+    assert_eq!(chunk.data, "{\"a\":1,\"a:2\":2}\n");
+}
+
+#[test]
 fn rows_survive_each_format() {
     let mut room = shop();
     for format in ["csv", "jsonl", "parquet"] {
