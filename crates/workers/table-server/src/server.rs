@@ -35,6 +35,8 @@ pub const PROGRAM: &str = "conclave-tables";
 const PAUSE: Duration = Duration::from_millis(250);
 /// Time for giving up the lease. Otherwise it expires.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Longest wait of [`Server::ready`]. It covers several elections.
+const READY_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Options {
@@ -54,8 +56,10 @@ pub struct Options {
 
 /// One of any number of equal table servers.
 pub struct Server {
-    pub edge: Edge,
-    pub options: Options,
+    edge: Edge,
+    options: Options,
+    /// Notified when a lease begins.
+    listed: Arc<Notify>,
 }
 
 /// A server during one lease. All its engines and queued calls end with the lease.
@@ -70,9 +74,18 @@ struct Tenure {
 }
 
 impl Server {
+    pub fn new(edge: Edge, options: Options) -> Server {
+        Server { edge, options, listed: Arc::default() }
+    }
+
+    /// Waits a bounded time until gateways can find the server. Does not wait if the engine's program is missing.
+    pub fn ready(&self) -> impl Future<Output = ()> + use<> {
+        wait_until_listed(self.options.program.clone(), self.listed.clone())
+    }
+
     /// Serves until [`Edge::closing`] fires. Gateways repeat the calls that this interrupts at other servers.
     pub async fn run(self) -> io::Result<()> {
-        let Server { edge, options } = self;
+        let Server { edge, options, listed } = self;
         std::fs::create_dir_all(&options.cache)?;
         let private = std::fs::Permissions::from_mode(0o700);
         let cache =
@@ -87,7 +100,7 @@ impl Server {
                 slots: Arc::new(Semaphore::new(options.max_rooms)),
                 slot_wanted: Notify::new(),
             });
-            if let Some(Err(error)) = edge.closing().run_until_cancelled(Box::pin(tenure.serve())).await {
+            if let Some(Err(error)) = edge.closing().run_until_cancelled(Box::pin(tenure.serve(&listed))).await {
                 info!(%error, "table server has no lease, and asks for a new one");
             }
             let _ = timeout(LEAVE_TIMEOUT, Box::pin(directory::leave(&edge, &tenure.id))).await;
@@ -98,21 +111,22 @@ impl Server {
 }
 
 impl Tenure {
-    async fn serve(self: &Arc<Self>) -> Result<Infallible, ClientError> {
+    async fn serve(self: &Arc<Self>, listed: &Notify) -> Result<Infallible, ClientError> {
         let room = directory::call_room(&self.edge, &self.id);
         room.prepare().await?;
         let session = Session::open(&room.actor.client()?, &room.path()).await?;
         let tools = vec![Tool { name: directory::TOOL.into(), ..Default::default() }];
         let offer = session.offer(Toolkit { name: self.id.clone(), tools, ..Default::default() }).await?;
         tokio::select! {
-            ended = self.keep_lease() => ended,
+            ended = self.keep_lease(listed) => ended,
             ended = self.accept(offer) => ended,
         }
     }
 
-    async fn keep_lease(&self) -> Result<Infallible, ClientError> {
+    async fn keep_lease(&self, listed: &Notify) -> Result<Infallible, ClientError> {
         let mut revision = directory::renew(&self.edge, &self.id, self.options.lease, None).await?;
         info!(id = self.id.as_str(), "table server is serving");
+        listed.notify_one();
         loop {
             sleep(self.options.lease / 4).await;
             revision = directory::renew(&self.edge, &self.id, self.options.lease, Some(revision)).await?;
@@ -145,5 +159,29 @@ async fn receive(IncomingCall { input, output, .. }: IncomingCall) -> Option<Req
 async fn wait_for_file(path: &Path) {
     while !path.is_file() {
         sleep(PAUSE).await;
+    }
+}
+
+async fn wait_until_listed(program: PathBuf, listed: Arc<Notify>) {
+    if program.is_file() {
+        let _ = timeout(READY_TIMEOUT, listed.notified()).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn readiness_waits_for_the_lease_only_if_the_program_exists() {
+        let program = tempfile::NamedTempFile::new().unwrap();
+        let listed = Arc::new(Notify::new());
+        let is_ready = |program: &Path| wait_until_listed(program.into(), listed.clone()).now_or_never().is_some();
+        assert!(is_ready(&program.path().join("missing")));
+        assert!(!is_ready(program.path()));
+        listed.notify_one();
+        assert!(is_ready(program.path()));
     }
 }

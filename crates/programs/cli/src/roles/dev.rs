@@ -21,6 +21,7 @@ use conclave_host::Host;
 use conclave_raft::RaftOptions;
 use conclave_telemetry::{Identity, LogFormat};
 use conclave_types::ParticipantName;
+use futures::future::OptionFuture;
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -93,6 +94,7 @@ pub async fn run(config: DevConfig) -> Result<()> {
     )?;
     ports.figures.extend(node.worker.figures());
     ports.figures.push(node.add_table_server(config.tables.clone()));
+    let tables_ready = OptionFuture::from(node.tables.as_ref().map(conclave_table_server::Server::ready));
     let working = tokio::spawn(node.serve());
     let options = GatewayOptions { reflection: true, page: true, metrics: true, ..options };
     let edges = config.edges.clone();
@@ -102,6 +104,7 @@ pub async fn run(config: DevConfig) -> Result<()> {
         tokio::spawn(gateway::serve(plan.hosts.clone(), token.clone(), options, edges, ports, export, stop.clone()));
 
     let participant_token = create_dev_admin_token(&hosts[0].host, &token, &config).await?;
+    tables_ready.await;
     let greeting = greeting(&folder, &plan, &url, &config, &participant_token, certificates.as_ref());
     if let Err(error) = print::text(&greeting) {
         // The parent process may have closed stdout. The cluster is still useful to clients, so keep running.

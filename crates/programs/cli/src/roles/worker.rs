@@ -77,7 +77,7 @@ pub(super) struct Node {
     assembly: Assembly,
     pub worker: Worker,
     runs_jobs: bool,
-    tables: Option<TableServer>,
+    pub tables: Option<TableServer>,
 }
 
 impl Node {
@@ -99,7 +99,7 @@ impl Node {
     /// Makes the node a table server too, and returns that server's metrics.
     pub fn add_table_server(&mut self, options: TableOptions) -> Arc<dyn Source> {
         let edge = Edge::new("tables", self.assembly.environment.clone(), Limits::default());
-        self.tables = Some(TableServer { edge: edge.clone(), options });
+        self.tables = Some(TableServer::new(edge.clone(), options));
         Arc::new(edge)
     }
 
