@@ -31,8 +31,14 @@ pub fn ingest(store: &mut Store, request: v1::IngestMemoryRequest) -> Result<v1:
     let texts: Vec<Vec<String>> = request.sources.iter().map(|source| text::passages(&source.text)).collect();
     at_most("passages", MAX_RECORDS, texts.iter().map(Vec::len).sum())?;
     let mut ingest = Ingest { graph, passages: Vec::new(), names: BTreeSet::new(), relationships: BTreeSet::new() };
+    let row_prefix = format!("rows/{}/", digest(&[&request.table, &request.table_columns.join("\0")]));
+    let has_table = !request.table.is_empty();
     for (source, passages) in request.sources.iter().zip(&texts) {
-        ingest.source(source, passages)?;
+        let is_row = has_table && source.metadata.get("table") == Some(&request.table);
+        ingest.source(source, passages, is_row.then_some(row_prefix.as_str()))?;
+    }
+    if has_table && request.table_filter.is_empty() && request.table_limit.is_none() {
+        ingest.delete_stale_rows(&row_prefix)?;
     }
     let entity_count = (BTreeSet::from_iter(&ingest.passages).len() + ingest.names.len()) as u64;
     let mut bytes = 0;
@@ -50,12 +56,13 @@ pub fn ingest(store: &mut Store, request: v1::IngestMemoryRequest) -> Result<v1:
 }
 
 impl Ingest {
-    fn source(&mut self, source: &v1::MemorySource, passages: &[String]) -> Result<()> {
+    /// Stores one text. The rows that come from the same columns of a table share a `row_prefix`.
+    fn source(&mut self, source: &v1::MemorySource, passages: &[String], row_prefix: Option<&str>) -> Result<()> {
         at_most("source", MAX_SOURCE_BYTES, source.source.len())?;
         at_most("metadata", MAX_METADATA_BYTES, json!(source.metadata).to_string().len())?;
         let sequence = match source.source.as_str() {
             "" if source.replace => return Err(Error::invalid("source", "is required with replace")),
-            "" => digest(&[&source.text]),
+            "" => format!("{}{}", row_prefix.unwrap_or_default(), digest(&[&source.text])),
             name => name.to_owned(),
         };
         if source.replace {
@@ -66,11 +73,12 @@ impl Ingest {
         for mention in &source.mentions {
             self.mention(mention)?;
         }
+        let find_names = if row_prefix.is_some() { text::names_in_row } else { text::names };
         for passage in passages {
             let passage_id = self.passage(source, &sequence, passage)?;
             let given = source.mentions.iter().map(|mention| &mention.name);
             let given = given.filter(|name| passages.len() == 1 || passage.contains(name.as_str()));
-            let names = if source.mentions.is_empty() { text::names(passage) } else { given.cloned().collect() };
+            let names = if source.mentions.is_empty() { find_names(passage) } else { given.cloned().collect() };
             for name in names {
                 let target = self.name(&name)?;
                 let link =
@@ -80,6 +88,14 @@ impl Ingest {
             }
         }
         source.facts.iter().try_for_each(|fact| self.fact(fact))
+    }
+
+    /// Deletes the passages of a table that this call has not written.
+    fn delete_stale_rows(&self, row_prefix: &str) -> Result<()> {
+        let current = BTreeSet::from_iter(&self.passages);
+        let sql = "SELECT entity_id FROM entities WHERE source > ?1 AND source < ?1 || '~'";
+        let stored = self.graph.texts(sql, params![row_prefix])?;
+        stored.iter().filter(|id| !current.contains(id)).try_for_each(|id| self.graph.delete_entity(id).map(drop))
     }
 
     /// Appends a passage to `sequence`, unless it is there already, and returns its id.

@@ -77,6 +77,29 @@ fn text_is_stored_once_linked_to_known_names_and_replaced_by_source() {
 }
 
 #[test]
+fn whole_table_replaces_its_earlier_rows_and_headers_are_no_names() {
+    let mut room = room();
+    for (table, filter, text, mentioned) in [
+        ("crew", "", "Name: Ada", r#"["Ada"]"#),
+        ("crew", "id = 2", "Name: Bob", r#"["Ada"]["Bob"]"#),
+        ("ships", "", "Name: Fram", r#"["Ada"]["Bob"]["Fram"]"#),
+        ("crew", "", "Name: Bob", r#"["Bob"]["Fram"]"#),
+    ] {
+        let metadata = [("table".to_owned(), table.to_owned())].into();
+        let request = v1::IngestMemoryRequest {
+            name: NAME.into(),
+            sources: vec![v1::MemorySource { text: text.into(), metadata, ..Default::default() }],
+            table: table.into(),
+            table_filter: filter.into(),
+            ..Default::default()
+        };
+        room.call(request).unwrap();
+        let found = rows(&mut room, "MATCH (:MEMORY)-[:MENTIONS]->(e) RETURN e.name ORDER BY e.name");
+        assert_eq!(found.unwrap(), mentioned);
+    }
+}
+
+#[test]
 fn exclusive_fact_outdates_the_others() {
     let mut room = room();
     for city in ["Oslo", "Rome", "Oslo"] {

@@ -57,6 +57,12 @@ pub fn names(passage: &str) -> Vec<String> {
     names
 }
 
+/// Returns the names in the values of a table's row, whose lines have the form `column: value`.
+pub fn names_in_row(passage: &str) -> Vec<String> {
+    let values = passage.lines().map(|line| line.split_once(": ").map_or(line, |(_, value)| value));
+    names(&Vec::from_iter(values).join("\n"))
+}
+
 /// Returns an FTS5 query for any word of a question. Stop words count only if there are no others.
 pub fn any_word(question: &str) -> String {
     let question = spaced(&question.to_lowercase());
