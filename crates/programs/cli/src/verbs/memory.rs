@@ -1,5 +1,6 @@
 //! Implements `conclave room memory …`.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::{Context, Result, anyhow};
@@ -169,14 +170,24 @@ async fn forget(client: &Client, output: Output, arguments: ForgetArgs) -> Resul
     };
     let request = v1::DeleteMemoryRecordsRequest {
         name: name(&arguments.target),
-        entity_ids: arguments.entity,
+        entity_ids: arguments.entity.clone(),
         relationships: arguments.relationship.as_chunks::<3>().0.iter().cloned().map(link).collect(),
         datasets: arguments.dataset,
         ..Default::default()
     };
     let done = client.call(request).await?;
+    if let Some(note) = note_on_unknown_ids(&arguments.entity, done.entity_count) {
+        eprintln!("{note}");
+    }
     let counts = [done.entity_count, done.relationship_count, done.record_count].map(Value::from);
     access_output::one(output, &["entities", "relationships", "records"], counts.into())
+}
+
+/// Explains why fewer entities were deleted than given. That is no error, so that `forget` can be repeated.
+fn note_on_unknown_ids(ids: &[String], deleted: u64) -> Option<String> {
+    let given = BTreeSet::from_iter(ids).len() as u64;
+    let remedy = "--entity takes an entity_id, not a name; `conclave room memory recall` shows the ids";
+    (deleted < given).then(|| format!("Found {deleted} of {given} entities: {remedy}."))
 }
 
 fn read_text(path: &Path) -> Result<String> {
@@ -190,4 +201,16 @@ fn array_of(items: &[String]) -> String {
 
 fn name(target: &MemoryArgs) -> String {
     format!("{}/memories/{}", rooms::name(&target.room), target.memory)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn forgetting_an_unknown_id_explains_that_names_are_no_ids() {
+        let ids = ["Yuri", "Yuri"].map(String::from);
+        assert!(note_on_unknown_ids(&ids, 0).unwrap().contains("0 of 1 entities: --entity takes an entity_id"));
+        assert_eq!(note_on_unknown_ids(&ids, 1), None);
+    }
 }
