@@ -1,17 +1,19 @@
-//! Parses and formats durations such as `500ms`, `30s`, `5m` and `2h`.
+//! Parses and formats durations such as `500ms`, `30s`, `5m`, `2h` and `7d`.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
 /// Units and their length in milliseconds, largest first.
 const UNITS: [(&str, u64); 4] = [("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)];
+/// Days are parsed but never written, because scripts and older versions read the output.
+const DAY: (&str, u64) = ("d", 86_400_000);
 
 /// Parses a duration written as a whole number and a unit, such as `30s`.
 pub fn parse(text: &str) -> Result<Duration, String> {
-    let rule = || "must be a whole number with a unit, such as 500ms, 30s, 5m or 2h".to_owned();
+    let rule = || "must be a whole number with a unit, such as 500ms, 30s, 5m, 2h or 7d".to_owned();
     let unit_at = text.find(|c: char| !c.is_ascii_digit()).ok_or_else(rule)?;
     let (number, unit) = text.split_at(unit_at);
-    let (_, unit_ms) = UNITS.into_iter().find(|(name, _)| *name == unit).ok_or_else(rule)?;
+    let (_, unit_ms) = UNITS.into_iter().chain([DAY]).find(|(name, _)| *name == unit).ok_or_else(rule)?;
     let ms = number.parse::<u64>().ok().and_then(|number| number.checked_mul(unit_ms));
     ms.map(Duration::from_millis).ok_or_else(rule)
 }
@@ -51,8 +53,14 @@ mod tests {
     }
 
     #[test]
+    fn days_are_parsed_and_written_as_hours() {
+        assert_eq!(parse("7d"), Ok(Duration::from_millis(604_800_000)));
+        assert_eq!(written(604_800_000), "168h");
+    }
+
+    #[test]
     fn a_number_without_a_unit_is_refused() {
-        for text in ["", "30", "s", "1.5s", "-1s", "1 s", "1d", "99999999999999999999s", "18446744073709551615h"] {
+        for text in ["", "30", "s", "1.5s", "-1s", "1 s", "1w", "99999999999999999999s", "18446744073709551615h"] {
             assert!(parse(text).is_err(), "{text}");
         }
     }
