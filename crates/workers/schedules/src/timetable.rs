@@ -16,6 +16,9 @@ use croner::Cron;
 use croner::parser::{CronParser, FixedTimeRule};
 
 const MAX_CRON_BYTES: usize = 256;
+/// The fields of a cron expression, and the number of values of each.
+const CRON_FIELDS: [(&str, u64); 6] =
+    [("second", 60), ("minute", 60), ("hour", 24), ("day", 31), ("month", 12), ("weekday", 7)];
 const DURATION_RANGE_MS: RangeInclusive<u64> = 1_000..=366 * 24 * 60 * 60 * 1_000;
 const DEFAULT_GRACE_MS: u64 = 60_000;
 /// The start of the year 10000, which RFC 3339 cannot express.
@@ -117,8 +120,22 @@ fn parse_cron(text: &str) -> Result<Cron> {
     if !text.is_ascii() {
         return Err(nonsense("it has a character outside ASCII"));
     }
+    check_steps(text)?;
     let parser = CronParser::builder().sloppy_ranges(true).fixed_time_rule(FixedTimeRule::NoWildcard).build();
     parser.parse(text).map_err(|error| nonsense(&error.to_string()))
+}
+
+/// Refuses a step that exceeds its field. Cron would run `*/90 * * * *` every hour.
+fn check_steps(cron: &str) -> Result<()> {
+    let lacks_seconds = cron.split_whitespace().count() < CRON_FIELDS.len();
+    for (field, (name, most)) in cron.split_whitespace().zip(&CRON_FIELDS[usize::from(lacks_seconds)..]) {
+        let mut steps = field.split(',').filter_map(|part| part.split_once('/')?.1.parse::<u64>().ok());
+        if steps.any(|step| step > *most) {
+            let rule = format!("must have a step of at most {most} for the {name}; use an interval (--every) instead");
+            return Err(invalid("settings.cron", &rule));
+        }
+    }
+    Ok(())
 }
 
 fn bounded(field: &str, ms: Option<u64>) -> Result<u64> {

@@ -46,6 +46,16 @@ fn nonsense_and_a_timing_that_never_fires_are_refused_with_their_field() {
 }
 
 #[test]
+fn step_that_exceeds_its_field_is_refused() {
+    for cron in ["*/90 * * * *", "0 1,*/36 * * *", "*/61 * * * * *", "0 0 */45 * *"] {
+        assert!(parse_cron(cron).is_err_and(|error| error.message.contains("use an interval")), "{cron}");
+    }
+    for cron in ["*/60 * * * *", "0 */24 * * *", "0 */45 * * * *", "@daily"] {
+        assert!(parse_cron(cron).is_ok(), "{cron}");
+    }
+}
+
+#[test]
 fn missed_runs_are_sent_merged_or_skipped_and_the_interval_keeps_its_phase() {
     // The schedule runs every 100 s, and its run at 5 s is due.
     let step = |missed_runs: MissedRuns, now_s: u64, sent_through| {
