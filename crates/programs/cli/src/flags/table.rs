@@ -166,7 +166,7 @@ pub struct ImportArgs {
     /// Update the rows that have the same value in this column; the table must exist
     #[arg(long, value_name = "COLUMN")]
     pub merge_on: Option<String>,
-    /// Replace the table's columns and rows
+    /// Replace the table's columns and rows with those of the file, and drop its indexes
     #[arg(long, conflicts_with = "merge_on")]
     pub replace: bool,
 }
