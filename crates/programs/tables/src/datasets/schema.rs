@@ -162,7 +162,7 @@ pub fn convert(array: &ArrayRef, field: &Field) -> Result<ArrayRef> {
         && to.is_integer()
         && cast(&converted, from)?.to_data() != array.to_data()
     {
-        return Err(bad_column(field, "holds integers, but a value has a fraction; round it, or change the column"));
+        return Err(bad_column(field, format!("would lose a fraction as {to}; round the values, or use Float64")));
     }
     Ok(converted)
 }

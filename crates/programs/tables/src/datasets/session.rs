@@ -22,6 +22,8 @@ use crate::{Error, Result};
 const MAX_SQL_BYTES: usize = 256 << 10;
 /// Memory for the sorts, joins and groups of a query. The limit of the process bounds everything else.
 const POOL_MIB: usize = 256;
+/// The part of a message of DataFusion that advises a setting, which clients cannot change.
+const SETTING_ADVICE: &str = " or disable the datafusion.sql_parser.enable_ident_normalization configuration";
 
 /// Returns a context without tables, which can reach no file.
 pub fn context() -> Result<SessionContext> {
@@ -90,7 +92,7 @@ impl From<DataFusionError> for Error {
                 "memory",
                 format!("the query needs more than {POOL_MIB} MiB; sort, join or group fewer rows"),
             ),
-            root => Error::sql(root.strip_backtrace()),
+            root => Error::sql(root.strip_backtrace().replace(SETTING_ADVICE, "")),
         }
     }
 }

@@ -94,6 +94,9 @@ fn selected(table: &Table, filter: &str) -> Result<Vec<i64>> {
 
 /// Returns the position of a merge's key. The first merge indexes it, so that later ones need not scan.
 fn prepare_key(table: &Table, name: &str) -> Result<usize> {
+    // Like the header of a CSV file, the name may differ in case, unless case tells columns apart.
+    let alike = Vec::from_iter(table.columns.iter().filter(|column| column.name().eq_ignore_ascii_case(name)));
+    let name = if let [only] = alike[..] { only.name() } else { name };
     let key = position(&table.columns, "merge_on", name)?;
     let column = &table.columns[key];
     if column.is_wide() {

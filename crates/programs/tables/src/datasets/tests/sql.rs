@@ -34,6 +34,24 @@ fn columns_of_the_same_name_both_arrive() {
 }
 
 #[test]
+fn column_with_capitals_needs_quotes_in_sql_but_merges_in_any_case() {
+    let mut room = TestRoom::new();
+    run(&mut room, "CREATE TABLE t AS SELECT 1 AS \"ID\", 'old' AS name");
+    refused(room.call(statement("SELECT ID FROM t")), "\"ID\" column.");
+    let rows = TableData { format: "csv".into(), data: "id,name\n1,new\n".into(), ..Default::default() };
+    call!(room, InsertTableRowsRequest { rows: Some(rows), merge_on: "id".into() }).unwrap();
+    assert_eq!(run(&mut room, "SELECT * FROM t"), ["1,new"]);
+}
+
+#[test]
+fn change_to_integers_that_would_lose_a_fraction_names_the_new_type() {
+    let mut room = TestRoom::new();
+    run(&mut room, "CREATE TABLE t AS SELECT 1.5 AS a");
+    let column = conclave_proto::v1::TableColumn { name: "a".into(), data_type: "Int64".into(), ..Default::default() };
+    refused(call!(room, AlterTableRequest { change_columns: vec![column] }), "would lose a fraction as Int64");
+}
+
+#[test]
 fn parameter_stays_a_value() {
     let mut room = people();
     let value = Some(TableValue { kind: Some(table_value::Kind::Text("'); DROP TABLE t; --".into())) });
