@@ -135,11 +135,11 @@ async fn branches(client: &Client, output: Output, namespace: String, command: B
             let mut records = Vec::new();
             loop {
                 let page = client.call(request.clone()).await?;
-                for v1::TableBranch { branch, parent_branch, create_time } in page.branches {
-                    records.push(vec![json!(branch), json!(parent_branch), time(create_time)]);
+                for v1::TableBranch { branch, parent_branch, create_time, unfinished } in page.branches {
+                    records.push(vec![json!(branch), json!(parent_branch), time(create_time), json!(unfinished)]);
                 }
                 if page.next_page_token.is_empty() {
-                    return access_output::list(output, &["branch", "parent", "create_time"], records);
+                    return access_output::list(output, &["branch", "parent", "create_time", "unfinished"], records);
                 }
                 request.page_token = page.next_page_token;
             }
