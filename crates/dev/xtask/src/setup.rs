@@ -57,7 +57,7 @@ const fn wanted(purpose: Purpose, what: &'static str, package: &'static str, is_
     Need { what, package, purpose, required: false, is_here }
 }
 
-const NEEDS: [Need; 20] = [
+const NEEDS: [Need; 21] = [
     required(Purpose::Trial, "a C compiler", "gcc", || is_program_installed("cc")),
     required(Purpose::Build, "a C++ compiler", "g++", || is_program_installed("c++")),
     required(Purpose::Build, "libclang", "libclang-dev", has_libclang),
@@ -68,6 +68,7 @@ const NEEDS: [Need; 20] = [
     wanted(Purpose::Faults, "faketime", "faketime", || is_program_installed("faketime")),
     wanted(Purpose::Faults, "protoc with its protos", "protobuf-compiler libprotobuf-dev", has_protoc),
     wanted(Purpose::Faults, "curl", "curl", || is_program_installed("curl")),
+    wanted(Purpose::Faults, "jq", "jq", || is_program_installed("jq")),
     wanted(Purpose::Faults, "openssl", "openssl", || is_program_installed("openssl")),
     wanted(Purpose::Faults, "Prometheus", "prometheus", || is_program_installed("promtool")),
     wanted(Purpose::Faults, "Chromium", "chromium", || is_program_installed("chromium")),
