@@ -77,10 +77,13 @@ fn leader_cut_off_from_its_peers_ends_client_streams() {
         let sent = timeout(ANSWERED_WITHIN, send).await;
         promise!(matches!(sent, Ok(Ok(_))), "a session of a leader that was cut off got no answer: {sent:?}");
         ensure!(site.network()?.dropped(leader)? > 0, "nothing was cut off");
-        promise!(
-            site.cluster().host_log(leader).contains("leadership ended"),
-            "a leader without peers goes on leading"
-        );
+        // The others can elect a leader shortly before the old one gives up.
+        let cluster = site.cluster();
+        let ended = eventually("the end of the leadership", || async {
+            ensure!(cluster.host_log(leader).contains("leadership ended"), "the host still leads");
+            Ok(())
+        });
+        promise!(ended.await.is_ok(), "a leader without peers goes on leading");
         receipts.send(5).await?;
         site.heal()?;
         session.close().await;
