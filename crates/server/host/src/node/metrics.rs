@@ -171,6 +171,7 @@ mod tests {
         for metric in [&STORE_PRESSURE, &DISK_FREE, &DISK_RESERVE] {
             figures.set(metric, 0);
         }
+        figures.set_with_label(&FILES_EMBEDDED, LabelValue::Number(9), 0);
         HostInstruments::default().read(&mut figures);
         process::read(&mut figures);
         let page = page::text(&figures);
