@@ -12,6 +12,7 @@ from collections import Counter
 import requests
 import schemathesis
 from hypothesis import HealthCheck, Phase, given, settings
+from hypothesis.errors import Unsatisfiable
 from schemathesis.checks import not_a_server_error
 from schemathesis.errors import FailureGroup
 from schemathesis.specs.openapi.checks import (
@@ -25,6 +26,7 @@ VALID_EXAMPLES, INVALID_EXAMPLES = map(int, sys.argv[1:])
 CHECKS = [not_a_server_error, status_code_conformance, content_type_conformance, response_schema_conformance]
 # The names of existing resources. With generated names alone, hardly any request would get past a 404.
 NAMES = {"project": "default", "queue": "jobs", "path": "notes", "key": "count", "secret": "password", "item": "1"}
+NAMES |= {"database": "shop", "table": "orders", "memory": "facts", "schedule": "yearly"}
 CONTENT = [
     ("POST", "", {"metadata": {"team": "a"}}),
     ("PUT", "/state/count", {"json": 1, "ttl": "3600s", "headers": {"a": "b"}}),
@@ -37,6 +39,13 @@ CONTENT = [
     ("POST", "/participants", {}),
     ("POST", "/keys", {"participant": "bob", "scopes": ["messaging.read"]}),
 ]
+# Resources that are slow to create, so a room gets one only for an operation on its kind.
+SLOW_CONTENT = {
+    "{database}": ("PUT", "/databases/shop", {}),
+    "{table}": ("PUT", "/tables/orders", {"columns": [{"name": "id", "dataType": "Int64"}]}),
+    "{memory}": ("PUT", "/memories/facts", {}),
+    "{schedule}": ("POST", "/schedules/yearly", {"settings": {"queue": "jobs", "cron": "0 0 1 1 *"}}),
+}
 
 session = requests.Session()
 statuses = Counter()
@@ -48,8 +57,8 @@ def authorization(variable):
     return {"Authorization": f"Bearer {os.environ[variable]}"}
 
 
-def create_room(room):
-    for method, path, body in CONTENT:
+def create_room(room, more_content):
+    for method, path, body in [*CONTENT, *more_content]:
         url = f"{ADDRESS}/v1/rooms/{room}{path}"
         response = session.request(method, url, json=body, headers=authorization("CONCLAVE_TOKEN"))
         assert response.ok, response.text
@@ -107,7 +116,12 @@ def check(operation, mode, room):
             case.path_parameters = {name: names.get(name, value) for name, value in case.path_parameters.items()}
             send(case)
 
-    run()
+    try:
+        run()
+    except Unsatisfiable:
+        # An operation that accepts any text and any bytes has no invalid request.
+        assert mode == schemathesis.GenerationMode.NEGATIVE, f"no valid request for {operation.label}"
+        print(f"no invalid request for {operation.label}")
 
 
 def main():
@@ -115,11 +129,12 @@ def main():
     schema.validate()
     schema.config.generation.update(with_security_parameters=False)
     operations = [result.ok() for result in schema.get_all_operations()]
-    create_room("shared")
+    create_room("shared", SLOW_CONTENT.values())
     for number, operation in enumerate(operations):
         room = "shared"
         if operation.method.upper() == "DELETE" or operation.path.endswith((":purge", ":rename", "{path}:move")):
-            create_room(room := f"room-{number}")
+            needed = [content for kind, content in SLOW_CONTENT.items() if kind in operation.path]
+            create_room(room := f"room-{number}", needed)
         for mode in schemathesis.GenerationMode:
             check(operation, mode, room)
     print(f"{len(operations)} operations, {len(succeeded)} with a success; statuses: {dict(sorted(statuses.items()))}")
