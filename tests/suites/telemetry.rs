@@ -18,10 +18,12 @@ use conclave_client::Client;
 use conclave_proto::v1::queue_service_client::QueueServiceClient;
 use conclave_proto::v1::{
     AckDeliveriesRequest, GetQueueRequest, NackDeliveriesRequest, NewItem, ReceiveItemsRequest, SendItemsRequest,
+    StartRunRequest,
 };
 use conclave_tests::checkout::root;
 use conclave_tests::claims::within;
 use conclave_tests::cluster::Cluster;
+use conclave_tests::worker::Worker;
 use conclave_workload::patience::eventually;
 use opentelemetry_proto::tonic::collector::trace::v1::trace_service_server::{TraceService, TraceServiceServer};
 use opentelemetry_proto::tonic::collector::trace::v1::{ExportTraceServiceRequest, ExportTraceServiceResponse};
@@ -216,10 +218,12 @@ async fn metrics_pass_promtool_and_every_dashboard_panel_has_data() -> Result<()
     }
     within(async {
         let cluster = Cluster::start_with(3, 4, &[("CONCLAVE_GATEWAY_METRICS", "true")]).await?;
+        let worker = Worker::start_and_wait(&cluster, &[]).await?;
         let client = cluster.client_with_room("worker", "lab").await?;
+        client.start_run(StartRunRequest { parent: "rooms/lab".to_owned(), ..Default::default() }).await?;
         work(&client).await?;
         let mut targets: Vec<String> = (0..3).map(|host| cluster.host_address(host).to_owned()).collect();
-        targets.push(cluster.address().replace("http://", ""));
+        targets.extend([cluster.address().replace("http://", ""), worker.probe_address.clone()]);
         for target in &targets {
             let found = faults(&get(target, "/metrics").await?)?;
             ensure!(found.is_empty(), "promtool says of {target}: {found}");
