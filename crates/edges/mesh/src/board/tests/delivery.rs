@@ -31,7 +31,10 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         count,
     });
     let lose = any::<bool>().prop_map(|is_retried| Step::Lose { is_retried });
-    vec(prop_oneof![2 => send, 2 => Just(Step::Receive), 8 => lose, 1 => Just(Step::ChangeWindow)], 0..40)
+    let single = prop_oneof![3 => send, 3 => Just(Step::Receive), 4 => lose, 1 => Just(Step::ChangeWindow)];
+    // Only a long series of losses looks like an agent that never confirms.
+    let outage = (1..12_usize).prop_map(|length| vec![Step::Lose { is_retried: false }; length]);
+    vec(prop_oneof![3 => single.prop_map(|step| vec![step]), 1 => outage], 0..40).prop_map(|groups| groups.concat())
 }
 
 proptest! {
