@@ -44,6 +44,8 @@ enum Step {
     /// The call blocks, for at most this long.
     Block(Duration),
     Superseded,
+    /// The call would block, but the gateway is stopping.
+    Interrupted,
 }
 
 /// A running call of the `wait` tool. The room stores a `Wait` record for the call, and dropping this value deletes
@@ -75,6 +77,7 @@ pub(crate) async fn wait(actor: &Arc<Actor>, after: Option<u64>, duration: Durat
     let answer = match begun {
         Step::Answer(answer) => answer,
         Step::Superseded => waiting.answer_without_messages(true),
+        Step::Interrupted => return Ok(waiting.answer_without_messages(false)),
         Step::Block(duration) => match waiting.block(began + duration).await? {
             Woken::ToAnswer => Box::pin(waiting.finish()).await?,
             Woken::Superseded => waiting.answer_without_messages(true),
@@ -112,7 +115,12 @@ impl Waiting {
         if matches!(step, Step::Block(_)) {
             // Wait until the board includes the record of this `wait` call. Without that record, `block` would conclude
             // that a newer call has replaced this one.
-            meshwork.mirror.catch_up(committed.board_revision).await?;
+            let caught_up = meshwork.mirror.catch_up(committed.board_revision).await;
+            // Others may already see the agent waiting, so the call ends as a blocked one does.
+            if self.actor.caller.shared.edge.closing().is_cancelled() {
+                return Ok(Step::Interrupted);
+            }
+            caught_up?;
         }
         Ok(step)
     }
@@ -121,7 +129,7 @@ impl Waiting {
         self.actor.caller.check_key().await?;
         match self.actor.meshwork.change(|| self.plan(Duration::ZERO, true)).await?.0 {
             Step::Answer(answer) => Ok(answer),
-            Step::Block(_) | Step::Superseded => Ok(self.answer_without_messages(true)),
+            Step::Block(_) | Step::Superseded | Step::Interrupted => Ok(self.answer_without_messages(true)),
         }
     }
 
