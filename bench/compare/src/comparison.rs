@@ -30,7 +30,7 @@ pub struct Turns<S, T> {
 /// Results of one system: for each round, one result per workload.
 type Works = Turns<System, Vec<Round>>;
 
-fn rounds(usual: usize) -> Result<usize> {
+pub fn rounds(usual: usize) -> Result<usize> {
     match std::env::var("CONCLAVE_BENCH_ROUNDS") {
         Ok(rounds) => match rounds.parse() {
             Ok(rounds) if rounds > 0 => Ok(rounds),

@@ -19,10 +19,12 @@ use crate::comparison::run_systems_alternately;
 use crate::nats::Fsync;
 use crate::work::System;
 
+/// Each download from NATS leaves a consumer for 30 s, and a bucket allows 1,000 by default. The small files stay below
+/// that number, and come last, so that the removal of their consumers slows no other workload.
 const WORKS: [Work; 3] = [
-    Work { label: "4 KiB, 16 clients", file_bytes: 4 << 10, clients: 16, files_per_client: 250 },
-    Work { label: "1 MiB, 4 clients", file_bytes: 1 << 20, clients: 4, files_per_client: 32 },
     Work { label: "256 MiB, 1 client", file_bytes: 256 << 20, clients: 1, files_per_client: 1 },
+    Work { label: "1 MiB, 4 clients", file_bytes: 1 << 20, clients: 4, files_per_client: 32 },
+    Work { label: "4 KiB, 16 clients", file_bytes: 4 << 10, clients: 16, files_per_client: 60 },
 ];
 const ROUNDS: usize = 5;
 const NATS: System = System::Nats(Fsync::Always);

@@ -15,6 +15,7 @@ use tokio::process::Command;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::{MIB, ROUNDS, ours};
+use crate::comparison::rounds;
 
 const FILE_BYTES: usize = 256 << 20;
 /// Interval between two small writes. The writer has one in flight.
@@ -27,8 +28,9 @@ pub async fn run() -> Result<Vec<Row>> {
     std::fs::write(&source, incompressible_bytes(1, FILE_BYTES))?;
     source.as_file().sync_all()?;
     let [mut alone, mut beside, mut rates] = [const { Vec::<f64>::new() }; 3];
-    for round in 1..=ROUNDS {
-        println!("round {round} of {ROUNDS}: small writes");
+    let rounds = rounds(ROUNDS)?;
+    for round in 1..=rounds {
+        println!("round {round} of {rounds}: small writes");
         // A new cluster has no compactions of the previous upload, which would slow the writes that run alone.
         let bench = Bench::start_without_leader_balancing().await?;
         let writer = ours::clients(&bench, "shared", 1).await?.remove(0).client;
