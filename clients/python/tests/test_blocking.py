@@ -1,5 +1,8 @@
 import pytest
 
+from conclave import errors
+from conclave.blocking._loop import LIST_BATCH
+
 
 def test_blocking_api_has_every_name_of_the_asynchronous_one(blocking_client, blocking_room):
     room = blocking_room
@@ -13,6 +16,19 @@ def test_callbacks_and_iterables_may_use_the_client(blocking_room):
     state = blocking_room.state
     assert state.update("a", lambda _: state.add("b")) == 1
     assert len(blocking_room.queue("jobs").send_many(entry.key for entry in state.list())) == 2
+
+
+def test_long_list_yields_all_elements_before_its_error(blocking_room):
+    numbers = list(range(LIST_BATCH + 5))
+    with blocking_room.transaction() as tx:
+        for number in numbers:
+            tx.state.put(f"{number:03}", number)
+        tx.state.put("last", "no number")
+    assert len(list(blocking_room.state.list(limit=LIST_BATCH))) == LIST_BATCH
+    entries = blocking_room.state.list("", int)
+    assert [next(entries).value for _ in numbers] == numbers
+    with pytest.raises(errors.WrongType, match="last"):
+        next(entries)
 
 
 async def test_blocking_call_on_the_clients_own_loop_fails_instead_of_hanging(blocking_room):

@@ -12,6 +12,9 @@ A = TypeVar("A")
 R = TypeVar("R")
 P = ParamSpec("P")
 
+#: Number of elements of a list that pass between the threads at once.
+LIST_BATCH = 100
+
 _STARTING = threading.Lock()
 
 
@@ -41,6 +44,37 @@ def iterating(
             yield box[0]
 
     return call
+
+
+def listing(
+    method: Callable[Concatenate[Any, P], AsyncIterator[R]],
+) -> Callable[Concatenate[Any, P], Generator[R, None, None]]:
+    """Like `iterating`, but reads ahead, because waking a thread costs more than an element. Not for live streams."""
+
+    @functools.wraps(method)
+    def call(self: Blocking[Any], /, *args: P.args, **kwargs: P.kwargs) -> Generator[R, None, None]:
+        source = method(self._inner, *args, **kwargs)
+        while True:
+            batch, error = run(_take(source))
+            yield from batch
+            if error is not None:
+                raise error
+            if len(batch) < LIST_BATCH:
+                return
+
+    return call
+
+
+async def _take(source: AsyncIterator[R]) -> tuple[list[R], Exception | None]:
+    batch: list[R] = []
+    try:
+        async for element in source:
+            batch.append(element)
+            if len(batch) == LIST_BATCH:
+                break
+    except Exception as error:  # noqa: BLE001 - the caller raises it after the elements before it
+        return batch, error
+    return batch, None
 
 
 async def step(source: AsyncIterator[R]) -> tuple[R] | None:

@@ -10,7 +10,7 @@ from conclave._connection import Token
 from conclave._generated.blocking_raw import Raw
 from conclave._values import T
 from conclave.blocking import parts
-from conclave.blocking._loop import Blocking, iterating, on_loop, run, waiting
+from conclave.blocking._loop import Blocking, listing, on_loop, run, waiting
 from conclave.blocking.queues import Queue
 from conclave.blocking.sql import Database, Tables
 from conclave.lock import DEFAULT_TTL_SECONDS
@@ -28,7 +28,7 @@ def connect(address: str | None = None, token: Token | None = None, **options: U
 class Client(Blocking[conclave.Client]):
     """See `conclave.Client`."""
 
-    rooms = iterating(conclave.Client.rooms)
+    rooms = listing(conclave.Client.rooms)
     close = waiting(conclave.Client.close)
 
     @property
@@ -48,8 +48,8 @@ class Client(Blocking[conclave.Client]):
 class Room(Blocking[conclave.Room]):
     """See `conclave.Room`."""
 
-    queues = iterating(conclave.Room.queues)
-    databases = iterating(conclave.Room.databases)
+    queues = listing(conclave.Room.queues)
+    databases = listing(conclave.Room.databases)
     commit = waiting(conclave.Room.commit)
     describe = waiting(conclave.Room.describe)
     uid = waiting(conclave.Room.uid)

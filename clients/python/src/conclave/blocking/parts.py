@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Any, Self, Unpack
 
 from conclave import _tasks, documents, errors, files, lock, messages, presence, state, tools, upload
 from conclave._values import T
-from conclave.blocking._loop import Blocking, iterating, on_loop, run, step, waiting
+from conclave.blocking._loop import Blocking, iterating, listing, on_loop, run, step, waiting
 from conclave.transaction import Fence
 
 if TYPE_CHECKING:
@@ -23,7 +23,7 @@ class State(Blocking[state.State]):
     add = waiting(state.State.add)
     delete = waiting(state.State.delete)
     delete_prefix = waiting(state.State.delete_prefix)
-    list = iterating(state.State.list)
+    list = listing(state.State.list)
     watch = iterating(state.State.watch)
 
     def update(
@@ -91,7 +91,7 @@ class Documents(Blocking[documents.Documents]):
     patch = waiting(documents.Documents.patch)
     rename = waiting(documents.Documents.rename)
     delete = waiting(documents.Documents.delete)
-    list = iterating(documents.Documents.list)
+    list = listing(documents.Documents.list)
 
 
 class Document:
@@ -141,8 +141,8 @@ class Files(Blocking[files.Files]):
     delete = waiting(files.Files.delete)
     url = waiting(files.Files.url)
     stream = iterating(files.Files.stream)
-    list = iterating(files.Files.list)
-    folder = iterating(files.Files.folder)
+    list = listing(files.Files.list)
+    folder = listing(files.Files.folder)
     watch = iterating(files.Files.watch)
 
     def upload(self, path: str, **options: Unpack[files.WriteOptions]) -> Upload:
@@ -167,7 +167,7 @@ class Tools(Blocking[tools.Tools]):
 
     call = waiting(tools.Tools.call)
     stream = iterating(tools.Tools.stream)
-    list = iterating(tools.Tools.list)
+    list = listing(tools.Tools.list)
 
     def offer(self, toolkit: str, functions: tools.Functions, *, description: str = "", private: bool = False) -> Offer:
         return Offer(run(self._inner.offer(toolkit, functions, description=description, private=private)))

@@ -12,7 +12,7 @@ from conclave import _tasks, queues
 from conclave._leases import MAX_BATCH_ITEMS
 from conclave._values import T
 from conclave._writes import SendOptions
-from conclave.blocking._loop import Blocking, iterating, run, waiting
+from conclave.blocking._loop import Blocking, listing, run, waiting
 from conclave.transaction import Transaction
 from conclave.worker import Job, WorkOptions
 
@@ -24,7 +24,7 @@ class Queue(Blocking[queues.Queue[T]]):
 
     configure = waiting(queues.Queue.configure)
     describe = waiting(queues.Queue.describe)
-    items = iterating(queues.Queue.items)
+    items = listing(queues.Queue.items)
     cancel = waiting(queues.Queue.cancel)
     purge = waiting(queues.Queue.purge)
     delete = waiting(queues.Queue.delete)

@@ -7,13 +7,13 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from conclave import database, tables
-from conclave.blocking._loop import Blocking, iterating, run, waiting
+from conclave.blocking._loop import Blocking, listing, run, waiting
 
 
 class Database(Blocking[database.Database]):
     """See `conclave.Database`."""
 
-    query = iterating(database.Database.query)
+    query = listing(database.Database.query)
     execute = waiting(database.Database.execute)
     describe = waiting(database.Database.describe)
     delete = waiting(database.Database.delete)
@@ -25,9 +25,9 @@ class Database(Blocking[database.Database]):
 class Tables(Blocking[tables.Tables]):
     """See `conclave.tables.Tables`."""
 
-    query = iterating(tables.Tables.query)
+    query = listing(tables.Tables.query)
     execute = waiting(tables.Tables.execute)
-    list = iterating(tables.Tables.list)
+    list = listing(tables.Tables.list)
 
     def insert(self, table: str, rows: Iterable[Mapping[str, Any]]) -> int:
         return run(self._inner.insert(table, tuple(rows)))
