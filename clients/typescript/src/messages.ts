@@ -115,7 +115,8 @@ export class Messages {
 }
 
 export function newMessage(data: unknown, { type, headers }: MessageOptions) {
-    return { ...encode(data), type, headers: withTrace(headers) };
+    const { body, contentType } = encode(data);
+    return { body, contentType, type, headers: withTrace(headers) };
 }
 
 function* messagesIn<T>(events: api.Event[]): Generator<Message<T>> {

@@ -27,8 +27,18 @@ export interface SendOptions {
 }
 
 export function newItem(data: unknown, { priority, delayMs, at, ttlMs, group, messageId, headers }: SendOptions = {}) {
-    const times = { delay: duration(delayMs), deliverTime: at && timestampFromDate(at), timeToLive: duration(ttlMs) };
-    return { ...encode(data), ...times, priority, group, messageId, headers: withTrace(headers) };
+    // In Node 20, adding fields after a spread costs more than encoding the item.
+    const { body, contentType } = encode(data);
+    const delay = duration(delayMs);
+    const deliverTime = at && timestampFromDate(at);
+    const timeToLive = duration(ttlMs);
+    headers = withTrace(headers);
+    return { body, contentType, delay, deliverTime, timeToLive, priority, group, messageId, headers };
+}
+
+/** Returns the options that the items of a batch must share, so that the server refuses them for all or none. */
+function sharedOptions({ priority, delayMs, at, ttlMs, group }: SendOptions): string {
+    return [priority, delayMs, at?.getTime(), ttlMs, group].join();
 }
 
 interface Waiting {
@@ -39,6 +49,7 @@ interface Waiting {
 
 export class Sender {
     #queue = "";
+    #shared = "";
     #batch: Waiting[] = [];
     #flushSoon = coalesced(() => this.#flush());
 
@@ -50,9 +61,13 @@ export class Sender {
         return new Promise((resolve, reject) => {
             const waiting = { item: newItem(data, options), resolve, reject };
             // A batch fails as a whole, so an item that the server might refuse travels alone.
-            if (options || waiting.item.body.length > MAX_BATCHED_ITEM_BYTES) return this.#request(queue, [waiting]);
-            if (queue !== this.#queue || this.#batch.length === MAX_BATCH_ITEMS) this.#flush();
+            if (options?.messageId || options?.headers || waiting.item.body.length > MAX_BATCHED_ITEM_BYTES)
+                return this.#request(queue, [waiting]);
+            const shared = options ? sharedOptions(options) : "";
+            if (queue !== this.#queue || shared !== this.#shared || this.#batch.length === MAX_BATCH_ITEMS)
+                this.#flush();
             this.#queue = queue;
+            this.#shared = shared;
             this.#batch.push(waiting);
             this.#flushSoon();
         });

@@ -153,24 +153,13 @@ export class Worker<T> {
     async #attempt(lease: Lease): Promise<void> {
         if (lease.lost) return this.#nack(lease, { release: true });
         const { item, attempt } = lease.id;
-        const { headers, sender, sendTime, body, contentType } = lease.delivery;
+        const { headers, body, contentType } = lease.delivery;
         const key = `${this.ctx.session.roomUid}/${this.queue}/${item}`;
         const tx = new Transaction(this.ctx);
         try {
             const value = decode(body, contentType);
             const data = this.schema ? await check(this.schema, value).catch(rejectMisfit) : (value as T);
-            const job = {
-                data,
-                key,
-                item,
-                attempt,
-                headers,
-                sender,
-                sendTime: date(sendTime),
-                get signal() {
-                    return lease.signal;
-                },
-            };
+            const job = new LeasedJob(lease, key, data);
             await inTrace(headers, () => this.handler(job, tx));
             // The handler may have returned early because of its signal.
             if (lease.lost) throw lease.lost;
@@ -191,6 +180,33 @@ export class Worker<T> {
         this.#leases.drop(lease);
         const request = { parent: this.#parent, deliveries: [lease.id], ...how };
         await this.ctx.session.request("nackDeliveries", request).catch(() => {});
+    }
+}
+
+/** A class, because an object literal with a getter is slow to create and to collect. */
+class LeasedJob<T> implements Job<T> {
+    readonly item: bigint;
+    readonly attempt: number;
+    readonly headers: Labels;
+    readonly sender: string;
+    readonly sendTime: Date;
+    #lease: Lease;
+
+    constructor(
+        lease: Lease,
+        readonly key: string,
+        readonly data: T,
+    ) {
+        this.item = lease.id.item;
+        this.attempt = lease.id.attempt;
+        this.headers = lease.delivery.headers;
+        this.sender = lease.delivery.sender;
+        this.sendTime = date(lease.delivery.sendTime);
+        this.#lease = lease;
+    }
+
+    get signal(): AbortSignal {
+        return this.#lease.signal;
     }
 }
 

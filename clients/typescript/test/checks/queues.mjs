@@ -30,6 +30,16 @@ export default {
         equal(await all(room.queues()), []);
     },
 
+    async "sends with equal options share a request, and other options fail alone"({ room }) {
+        const queue = room.queue("jobs");
+        const sendWith = (priority) => queue.sendMany(range(20), { priority });
+        const before = await room.messages.post("before");
+        await Promise.all([sendWith(1), fails(sendWith(10), FieldInvalid, /priority/), sendWith(2)]);
+        // Each request takes one revision.
+        equal((await room.messages.post("after")) - before < 20n, true);
+        equal((await queue.describe()).size, 40n);
+    },
+
     async "a failed attempt writes nothing, and leaves its reason in the dead letter"({ room }) {
         await room.queue("jobs").send(1);
         const keys = new Set();
