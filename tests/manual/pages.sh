@@ -31,21 +31,58 @@ page_access() {
     prints backend ada bot
 }
 
+# Starts an unlocked GNOME Keyring on a session bus of its own.
+start_keychain() {
+    export DBUS_SESSION_BUS_ADDRESS=unix:path=$PWD/bus
+    echo "<busconfig><type>session</type><listen>$DBUS_SESSION_BUS_ADDRESS</listen><policy context='default'>
+        <allow send_destination='*'/><allow receive_sender='*'/><allow own='*'/></policy></busconfig>" > bus.xml
+    serve dbus-daemon --nofork --config-file bus.xml
+    eventually dbus-send --print-reply --dest=org.freedesktop.DBus / org.freedesktop.DBus.GetId
+    serve sh -c 'printf password | gnome-keyring-daemon --foreground --unlock --components=secrets'
+    eventually dbus-send --print-reply --dest=org.freedesktop.secrets /org/freedesktop/secrets/aliases/default \
+        org.freedesktop.DBus.Properties.Get string:org.freedesktop.Secret.Collection string:Locked
+}
+
 page_agents() {
+    needs gnome-keyring-daemon dbus-daemon dbus-send
     mkdir -p ~/src/shop
-    left_out 10 'needs a keychain; the suite mesh_cli tests `join` and `login` with one'
-    example 8
-    example 1 '| conclave mesh login' '#'
+    start_keychain
+    example 1
     example 2
     # Without a terminal, `setup` cannot ask before it changes a folder.
     example 6 --approve '--approve --yes'
     example 7
     prints 'claude runs in .*/shop-frontend' 'codex runs in .*/src/shop'
-    example 3 ' --follow' ''
+    serve example 3
     example 4
     example 5 412 "$(conclave mesh send shop backend 'Release it?' | grep -Eo '[0-9]+' | head -1)"
     example 9
-    prints max /join/mc_inv_
+    prints max
+    eventually sh -c 'conclave mesh board shop | grep "Add GET /orders"'
+    conclave mesh logout
+    invite=$(grep -Eom 1 'http[^ ]*/join/mc_inv_[^ ]*' printed)
+    example 10 conclave-mesh 'conclave mesh' https://rooms.example.org/join/mc_inv_… "$invite"
+    prints 'claude runs in .*reviewer'
+    stop
+    example 8
+    conclave mesh projects | grep shop
+}
+
+page_alerts() {
+    needs promtool
+    cp "$here"/../../deploy/alerts/rules.yaml rules.yaml
+    promtool check config 1.yaml
+    printf 'groups:\n- name: own\n  rules:\n  - record: job:conclave_hosts:expected\n    %s\n' "$(< 2.yaml)" > own.yaml
+    promtool check rules own.yaml
+}
+
+# Checks that a gateway accepts a configuration file. The doctor's other findings depend on the machine.
+gateway_accepts() {
+    { conclave doctor gateway --config "$1" || true; } | tee -a printed | grep -E 'ok +configuration'
+}
+
+page_configuration() {
+    gateway_accepts 1.toml
 }
 
 page_documents() {
@@ -90,28 +127,82 @@ page_mcp() {
     prints '"result".*backend'
 }
 
+# The script's first line names the folder in which it was installed, which has been renamed since.
+meshagent() {
+    PYTHONPYCACHEPREFIX=$MESHAGENT/bytecode "$MESHAGENT"/cli/bin/{python3,meshagent} "$@"
+}
+
 page_meshagent() {
-    left_out 1 "needs MeshAgent's command line, with which the suite meshagent runs these commands"
+    if [[ -z $FULL ]]; then
+        left_out 1 'runs only in the full form, because each command takes seconds to start'
+        return
+    fi
+    needs "$MESHAGENT/cli/bin/meshagent"
+    example 1 PROJECT_ID '"$(grep -Eo "[0-9a-f-]{36}" printed | tail -1)"' '--room lab' '--room my-room'
+    conclave room queue receive my-room jobs | grep resize
 }
 
 page_models() {
-    left_out 1 "needs a provider's key"
-    left_out 2 "only sets variables for a provider's SDK"
-    KEY=$(conclave keys create)
-    example 3
+    unset "${!CONCLAVE_@}"
+    export CONCLAVE_GATEWAY_OPENAI_URL=$MODEL/v1 CONCLAVE_GATEWAY_ANTHROPIC_URL=$MODEL
+    serve example 1 'conclave dev' 'conclave dev --hosts 1 --shards 1 --listen 127.0.0.1:7081'
+    eventually prints 'export '
+    eval "$(grep -o 'export .*' printed)"
+    KEY=$(eventually conclave keys create)
+    example 2 7080 7081
+    eventually conclave model-usage --api-key "$KEY"
+    curl --fail "$OPENAI_BASE_URL/responses" -H "authorization: Bearer $OPENAI_API_KEY" --json '{"model": "first"}' |
+        grep '"has_key": true'
+    curl --fail "$ANTHROPIC_BASE_URL/v1/messages" -H "x-api-key: $ANTHROPIC_API_KEY" --json '{"model": "second"}'
+    counted=$(eventually sh -c "conclave model-usage --api-key $KEY | grep openai/first")
+    example 3 2030-01 "${counted:0:7}"
+    prints 'openai/first +1 '
 }
 
+# Makes the certificates that the pages expect under /etc/conclave, in the current folder. All nodes share one.
+make_certificates() {
+    local new=(openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc)
+    mkdir node
+    ln -s node gateway
+    "${new[@]}" -subj /CN=ca -keyout node/ca.key -out node/ca.crt
+    "${new[@]}" -subj /CN=node -keyout node/tls.key -out node/tls.crt -CA node/ca.crt -CAkey node/ca.key \
+        -addext basicConstraints=CA:FALSE -addext "subjectAltName=$(echo IP:127.0.1.{1,2,3,4,9} | tr ' ' ,)"
+}
+
+# The page's machine 10.0.0.N is 127.0.1.N here, and has the file hostN.toml.
 page_operations() {
-    left_out 1 'builds the program'
-    for number in 2 3 5 6; do left_out $number 'needs several machines; see the suites hosts and tls'; done
-    example 4 10.0.0.1:7100 "$CONCLAVE_GATEWAY_HOSTS"
+    left_out 1 'builds the program and needs the image'
+    unset "${!CONCLAVE_@}"
+    export CONCLAVE_CLUSTER_SHARDS=1 CONCLAVE_TLS_CA=node/ca.crt
+    make_certificates
+    openssl rand -hex 32 > token
+    sed -i 's|10\.0\.0\.|127.0.1.|g; s|/etc/conclave/||g; s|0.0.0.0:7080|127.0.1.9:7080|' ./*.sh 1.toml
+    for n in 1 2 3 4; do
+        sed -E "/^(listen|advertise)/s|[0-9.]+:7100|127.0.1.$n:7100|; s|/var/lib/conclave|data$n|" 1.toml > host$n.toml
+    done
+    # Each line has a terminal of its own. The doctor's verdict depends on the machine.
+    serve example 2 conclave.toml host1.toml $'\nconclave host' ' || true; conclave host' $'\n' ' & '
+    for n in 2 3; do serve conclave host --config host$n.toml; done
+    eventually prints 'ok +configuration'
+    example 4 'curl ' 'eventually curl --cacert node/ca.crt --cert node/tls.crt --key node/tls.key ' http: https:
+    example 3 'conclave token' 'eventually conclave token'
+
+    CONCLAVE_TOKEN=$(eventually conclave token create --name ada --scope admin --scope secrets)
+    export CONCLAVE_TOKEN CONCLAVE_ADDRESS=https://127.0.1.9:7080
+    eventually conclave rooms create studio
+    eventually conclave room messaging history studio
     conclave room sync insert studio notes 'Keep this.'
     conclave room secrets put studio db/password hunter2
     conclave room queue send studio jobs resize
-    example 7 https://10.0.0.9:7080 "$CONCLAVE_ADDRESS"
+    example 7
     grep 'Keep this' notes.json
     grep hunter2 db-password
     grep resize jobs-ready.json
+
+    serve example 5 conclave.toml host4.toml
+    eventually sh -c 'conclave node list | grep 127.0.1.4'
+    example 6 conclave 'eventually conclave'
+    prints '127.0.1.1:7100 was removed'
 }
 
 page_parc() {
@@ -183,12 +274,19 @@ page_table_servers() {
     start_node 'table server is serving'
 }
 
+page_telemetry() {
+    needs promtool
+    promtool check config 1.yaml
+}
+
 page_tls() {
     serve example 1 --tls '--tls --hosts 1 --shards 1 --listen 127.0.0.1:0'
     eventually prints 'address +https://'
     stop
     example 2
     openssl verify -CAfile ca.crt -verify_ip 10.0.0.1 tls.crt
+    sed -E 's|/etc/conclave/\w+/||' 1.toml 2.toml > gateway.toml
+    gateway_accepts gateway.toml
 }
 
 page_typescript() {

@@ -1,6 +1,7 @@
 """Servers on loopback that stand for the other parties of the examples, and accept everything."""
 
 import http.server
+import json
 import socketserver
 import threading
 
@@ -14,6 +15,15 @@ class Web(http.server.BaseHTTPRequestHandler):
 
     def log_message(self, *_):
         pass
+
+
+class ModelProvider(Web):
+    def do_POST(self):
+        self.rfile.read(int(self.headers["content-length"]))
+        self.send_response(200)
+        self.send_header("content-type", "application/json")
+        self.end_headers()
+        self.wfile.write(json.dumps({"has_key": self.headers["authorization"] == "Bearer sk-..."}).encode())
 
 
 class Relay(socketserver.StreamRequestHandler):
@@ -35,6 +45,10 @@ def start(scheme, handler):
 
 def start_web_server():
     return start("http", Web)
+
+
+def start_model_provider():
+    return start("http", ModelProvider)
 
 
 def start_relay():

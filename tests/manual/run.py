@@ -9,6 +9,7 @@ import subprocess
 import sys
 import tempfile
 import textwrap
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import peers
@@ -16,7 +17,12 @@ import peers
 HERE = Path(__file__).absolute().parent
 DOCS = HERE.parent.parent / "docs"
 BLOCK = re.compile(r"(?ms)^ *```(\w+)\n(.*?)^ *```")
+LANGUAGES = ["sh", "js", "toml", "yaml"]
 PAGE_SECONDS = 60
+# Exit status of a page that lacks a program.
+SKIPPED = 77
+# Pages that have a cluster of their own, and so can run beside the others.
+INDEPENDENT = {"models", "operations"}
 # Pages whose shell examples another test runs.
 OTHER_TESTS = {
     *["commits", "files", "http", "memory", "quickstart", "sql", "state", "table-files"],  # suites/quickstart.rs
@@ -40,32 +46,34 @@ def start_cluster(folder, environment):
 
 
 def call(function, folder, environment):
-    """Calls a function of pages.sh, and returns whether it succeeded."""
+    """Calls a function of pages.sh, and returns its exit status."""
     log = folder / "log"
     with log.open("w") as output:
         command = ["timeout", str(PAGE_SECONDS), "bash", HERE / "pages.sh", function]
         status = subprocess.call(command, cwd=folder, env=environment, stdout=output, stderr=output)
-    if status:
+    if status == SKIPPED:
+        print(f"skipped: {function}: {log.read_text('utf-8').strip()}", file=sys.stderr)
+    elif status:
         tails = [file.read_text("utf-8", "replace")[-600:] for file in (folder / "printed", log)]
         print(f"FAILED {function}, with status {status}:", *tails, sep="\n")
-    return status == 0
+    return status
 
 
 def check(page, root, environment):
     folder = root / page
     folder.mkdir()
-    for language in ["sh", "js", "json", "toml"]:
+    for language in [*LANGUAGES, "json"]:
         for number, code in enumerate(blocks(page, language), start=1):
             (folder / f"{number}.{language}").write_text(code, "utf-8")
-    if not call(f"page_{page.replace('-', '_')}", folder, environment):
-        return False
+    if status := call(f"page_{page.replace('-', '_')}", folder, environment):
+        return status == SKIPPED
     if forgotten := sorted(file.stem for file in folder.glob("*.sh")):
         print(f"FAILED {page}: pages.sh neither runs nor leaves out the examples {forgotten}")
     return not forgotten
 
 
 def main(root):
-    pages = {file.stem for file in DOCS.glob("*.md") if blocks(file.stem, "sh") or blocks(file.stem, "js")}
+    pages = {file.stem for file in DOCS.glob("*.md") if any(blocks(file.stem, language) for language in LANGUAGES)}
     (root / "bin").mkdir()
     (root / "bin/conclave").symlink_to(os.environ["CONCLAVE_BIN"])
     environment = {
@@ -73,13 +81,21 @@ def main(root):
         "HOME": str(root),
         "TMPDIR": str(root),
         "EDITORS": os.environ.get("CONCLAVE_EDITORS", str(HERE.parent / "editors")),
+        "FULL": os.environ.get("CONCLAVE_FULL", ""),
+        "MESHAGENT": os.environ.get("CONCLAVE_MESHAGENT", ""),
+        "MODEL": peers.start_model_provider(),
         "WEB": peers.start_web_server(),
     }
     dev, exports = start_cluster(root, environment)
     environment |= exports
     try:
-        assert call("prepare", root, environment)
-        return [page for page in sys.argv[1:] or sorted(pages - OTHER_TESTS) if not check(page, root, environment)]
+        assert call("prepare", root, environment) == 0
+        with ThreadPoolExecutor(1) as shared, ThreadPoolExecutor(1) as beside:
+            results = {
+                page: (beside if page in INDEPENDENT else shared).submit(check, page, root, environment)
+                for page in sys.argv[1:] or sorted(pages - OTHER_TESTS)
+            }
+        return [page for page, passed in results.items() if not passed.result()]
     finally:
         dev.kill()
         dev.wait()

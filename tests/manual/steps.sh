@@ -5,6 +5,8 @@ set -eEo pipefail
 shopt -u patsub_replacement 2> /dev/null || true
 exec 3>&2
 trap 'echo "failed: $BASH_COMMAND" >&3' ERR
+trap stop EXIT
+servers=()
 touch printed
 
 # example NUMBER [OLD NEW]...: runs a block in this shell, after replacing its placeholders.
@@ -26,6 +28,11 @@ left_out() {
     rm "$1.sh"
 }
 
+# needs PROGRAM...: skips the page if a program is missing. run.py knows the status.
+needs() {
+    type "$@" > /dev/null || exit 77
+}
+
 # prints PATTERN...: checks the output of the page's examples so far.
 prints() {
     local pattern
@@ -44,15 +51,19 @@ field() {
     conclave "${@:2}" --output json | jq --exit-status --raw-output "$1 // empty"
 }
 
-# serve COMMAND...: starts a command or an example that runs until `stop`, in a process group of its own.
+# serve COMMAND...: starts a command or an example that runs until `stop` or the page's end, in a process group of its own.
 serve() {
     set -m
     "$@" &
-    server=$!
+    servers+=($!)
     set +m
 }
 
 stop() {
-    kill -KILL -- "-$server"
-    wait "$server" || true
+    local server
+    for server in "${servers[@]}"; do
+        kill -KILL -- "-$server"
+        wait "$server" || true
+    done
+    servers=()
 }
