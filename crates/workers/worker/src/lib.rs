@@ -17,6 +17,7 @@ mod runner;
 
 pub mod objects;
 
+mod acks;
 mod leases;
 mod metrics;
 mod retry;

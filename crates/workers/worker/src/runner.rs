@@ -17,6 +17,7 @@ use tokio::time::{sleep, timeout};
 use tracing::{Instrument, debug, warn};
 use uuid::Uuid;
 
+use crate::acks::{self, Ack};
 use crate::leases::{self, Lease};
 use crate::metrics::Instruments;
 use crate::queues::{self, EARLY, JOB_ROOMS};
@@ -48,18 +49,20 @@ enum Ending {
 impl Runner {
     pub async fn run(self: Arc<Self>) {
         let (leases, added) = mpsc::channel(self.capacity());
+        let (acks, waiting) = mpsc::channel(self.capacity());
         tokio::select! {
-            () = self.run_jobs(&leases) => {}
+            () = self.run_jobs(&leases, &acks) => {}
+            () = acks::send_batches(&self.room, self.queue(), waiting) => {}
             () = leases::keep(&self.room, self.queue(), self.lease, added) => {}
         }
     }
 
-    async fn run_jobs(self: &Arc<Self>, leases: &mpsc::Sender<Lease>) {
+    async fn run_jobs(self: &Arc<Self>, leases: &mpsc::Sender<Lease>, acks: &mpsc::Sender<Ack>) {
         let mut running = JoinSet::new();
         let receiving = async {
             let mut retry = Retry::new(self.kind.name);
             loop {
-                if let Err(error) = Box::pin(self.receive_jobs(&mut running, leases, &mut retry)).await {
+                if let Err(error) = Box::pin(self.receive_jobs(&mut running, leases, acks, &mut retry)).await {
                     retry.failed(&error).await;
                 }
             }
@@ -77,6 +80,7 @@ impl Runner {
         self: &Arc<Self>,
         running: &mut JoinSet<()>,
         leases: &mpsc::Sender<Lease>,
+        acks: &mpsc::Sender<Ack>,
         retry: &mut Retry,
     ) -> Result<(), ClientError> {
         queues::configure(&self.room, self.kind.name).await?;
@@ -101,13 +105,13 @@ impl Runner {
                 let (lost, loss) = watch::channel(());
                 // The receiver lives as long as this loop.
                 let _ = leases.send(Lease { id: delivery.id.unwrap_or_default(), lost }).await;
-                running.spawn(self.clone().attempt(delivery, loss));
+                running.spawn(self.clone().attempt(delivery, loss, acks.clone()));
             }
             retry.succeeded();
         }
     }
 
-    async fn attempt(self: Arc<Self>, delivery: Delivery, mut loss: watch::Receiver<()>) {
+    async fn attempt(self: Arc<Self>, delivery: Delivery, mut loss: watch::Receiver<()>, acks: mpsc::Sender<Ack>) {
         let edge = &self.room.actor.edge;
         let id = delivery.id.unwrap_or_default();
         let _running = self.instruments.count_running();
@@ -129,7 +133,11 @@ impl Runner {
             }
             Ending::Interruption => Outcome::Cancelled,
         });
-        if let Err(error) = settlement(&self.room, self.kind.name, id, ending).commit(&self.room).await {
+        let settled = match ending {
+            Ending::Success(Next::Done) => acks::acknowledge(&acks, id).await,
+            ending => settlement(&self.room, self.kind.name, id, ending).commit(&self.room).await.map(drop),
+        };
+        if let Err(error) = settled {
             self.log_failure(id, &error.to_string());
         }
     }
