@@ -42,7 +42,9 @@ pub async fn run(arguments: &[String]) -> Result<Vec<Row>> {
 
     let before = idle_core_percent(&bench, &processes).await?;
     let started = Instant::now();
-    create(&client, "waiting", waiting, SystemTime::now() + Duration::from_secs(86_400)).await?;
+    // Concurrent reads of one room share a round of Raft, so this order shortens the preparation.
+    let room_by_room = (0..ROOMS).flat_map(|room| (room..waiting).step_by(ROOMS as usize));
+    create(&client, "waiting", room_by_room, SystemTime::now() + Duration::from_secs(86_400)).await?;
     let rate = f64::from(waiting) / started.elapsed().as_secs_f64();
     let after = idle_core_percent(&bench, &processes).await?;
 
@@ -54,7 +56,8 @@ pub async fn run(arguments: &[String]) -> Result<Vec<Row>> {
     delays.sort_by(f64::total_cmp);
     let config = format!("waiting={waiting} due={due} rooms={ROOMS} workers=2");
     Ok(vec![
-        Row::new("jobs: create schedules", &config, rate, "/s"),
+        Row::new("jobs: create schedules", &config, rate, "/s")
+            .detail(format!("room by room, {CONCURRENT_CALLS} calls at once")),
         Row::new("jobs: CPU that waiting schedules add", &config, after - before, "% core")
             .target(Target::AtMost(ADDED_CORE_PERCENT))
             .detail(format!("all processes: {before:.1}% without schedules, {after:.1}% with them")),
@@ -77,11 +80,11 @@ async fn idle_core_percent(bench: &Bench, processes: &[(String, u32)]) -> Result
     Ok(usage.since()?.iter().map(|(_, seconds)| seconds).sum::<f64>() / WATCHED.as_secs_f64() * 100.0)
 }
 
-/// Creates `count` schedules, spread over the rooms, that send to `queue` at `time`.
-async fn create(client: &Client, queue: &str, count: u32, time: SystemTime) -> Result<()> {
+/// Creates schedules that send to `queue` at `time`. Consecutive numbers lie in different rooms.
+async fn create(client: &Client, queue: &str, numbers: impl Iterator<Item = u32>, time: SystemTime) -> Result<()> {
     let settings =
         ScheduleSettings { queue: queue.into(), timing: Some(Timing::Time(time.into())), ..Default::default() };
-    let calls = stream::iter(0..count).map(|number| {
+    let calls = stream::iter(numbers).map(|number| {
         let name = format!("rooms/room-{}/schedules/{queue}-{number}", number % ROOMS);
         client.call(CreateScheduleRequest { name, settings: Some(settings.clone()) })
     });
@@ -90,15 +93,20 @@ async fn create(client: &Client, queue: &str, count: u32, time: SystemTime) -> R
 
 /// Reads the hosts' send times afterwards, so that receiving takes no CPU from the sends.
 async fn seconds_until_all_are_sent(client: &Client, queue: &str, count: u32, time: SystemTime) -> Result<f64> {
-    create(client, queue, count, time).await?;
+    create(client, queue, 0..count, time).await?;
     sleep(time.duration_since(SystemTime::now()).unwrap_or_default() + SETTLE).await;
     let mut last = time;
-    for number in 0..count {
-        let parent = format!("rooms/room-{}/queues/{queue}", number % ROOMS);
+    for room in 0..ROOMS {
+        let parent = format!("rooms/room-{room}/queues/{queue}");
         let wait = WATCHED.try_into().ok();
-        let request = ReceiveItemsRequest { parent, max_items: 1, wait, take: true, ..Default::default() };
-        let item = client.call(request).await?.deliveries.pop().context("a schedule has sent no item")?;
-        last = last.max(SystemTime::try_from(item.send_time.unwrap_or_default())?);
+        let request = ReceiveItemsRequest { parent, max_items: 128, wait, take: true, ..Default::default() };
+        let mut missing = (room..count).step_by(ROOMS as usize).count();
+        while missing > 0 {
+            let items = client.call(request.clone()).await?.deliveries;
+            let newest = items.last().context("a schedule has sent no item")?;
+            last = last.max(SystemTime::try_from(newest.send_time.unwrap_or_default())?);
+            missing = missing.checked_sub(items.len()).context("a schedule has sent two items")?;
+        }
     }
     Ok(last.duration_since(time)?.as_secs_f64())
 }
