@@ -91,10 +91,12 @@ def main(folder):
     pq.write_table(rows, folder / "rows.parquet", row_group_size=10_000)
     database = lancedb.connect(folder / "lance")
     result = {"version": lancedb.__version__, "queries": queries, "insert": insert(database)}
+    start = time.perf_counter()
     table = database.create_table("items", rows)
     table.create_index("category", config=BTree())
     table.create_index("text", config=FTS())
     table.create_index("vector", config=HnswSq(distance_type="l2", num_partitions=1))
+    result["import"] = time.perf_counter() - start
     result["filter"], _ = search(queries, lambda query: table.search().where(query["filter"]))
     result["text"], _ = search(queries, lambda query: table.search(query["text"], query_type="fts"))
     result.update(search_vectors(table, queries))

@@ -35,6 +35,8 @@ pub async fn compare(theirs: &Value, folder: &Path) -> Result<Vec<Row>> {
     let queries = items(&theirs["queries"]);
     let first = queries.first().context("there are no queries")?;
     let mut rows = beside(theirs, "insert", "one row of 200 B", insert(&client).await?, 1.0)?;
+    let import_seconds = theirs["import"].as_f64().context("LanceDB has no time for the import")?;
+    rows.push(of_lancedb(Row::new("import and index", CONFIG, import_seconds, "s"), theirs));
     rows.extend(Box::pin(load(&client, folder)).await?);
     for (work, kind) in [("filter", Search::Filter), ("text", Search::Text)] {
         rows.extend(beside(theirs, work, CONFIG, search(&client, queries, kind).await?.0, 2.0)?);
