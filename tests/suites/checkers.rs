@@ -13,10 +13,10 @@ use anyhow::{Context, Result, ensure};
 use conclave_client::Client;
 use conclave_tests::checkout;
 use conclave_tests::fixture::with_cluster;
-use conclave_workload::checks::{Demand, Tally, Verdict, verify_history, violations};
+use conclave_workload::checks::{Demand, INVARIANTS, Tally, Verdict, verify_history, violations};
 use conclave_workload::history::{Answer, Call, History, Operation, Outcome};
 use conclave_workload::load::{Load, Workload};
-use conclave_workload::patience::eventually;
+use conclave_workload::patience::{POLL, eventually};
 
 const ROOMS: usize = 2;
 /// Minimum number of operations of each kind that the history must contain. The test load performs this many within a
@@ -25,12 +25,18 @@ const OPERATIONS: u64 = 40;
 /// Minimum number of times that each kind of rare event must occur in the workloads for key-value state and commits.
 /// Examples are an expired entry and a lost lease.
 const RARE_EVENTS: u64 = 2;
+/// Minimum length of the history, counted in posts, so that every mutation finds an operation to falsify.
+const POSTS: u64 = 500;
 
 /// Runs the load on a cluster without faults and returns the history.
 async fn record_history_without_faults(clients: Vec<Client>) -> Result<History> {
     let load = Load { pace: Duration::from_millis(25), ..Load::new(ROOMS, 7) };
-    let workload = Workload::start(clients, load).await?;
+    let mut workload = Workload::start(clients, load).await?;
+    workload.watch_with_gaps(1);
     let (recorder, demand) = (workload.recorder(), Demand::new(OPERATIONS));
+    while recorder.tally().operations.get("post").is_none_or(|posts| posts.ok < POSTS) {
+        tokio::time::sleep(POLL).await;
+    }
     eventually("a load that has done something", || async {
         let tally = recorder.tally();
         let lacking = demand.describe_operation_count_shortfalls(&tally);
@@ -64,8 +70,9 @@ async fn checker_accepts_a_valid_history_and_rejects_each_mutation() {
         for (what, invariant, falsify) in falsify_state::ALL.into_iter().chain(falsify_commits::ALL) {
             let mut falsified = history.clone();
             falsify(&mut falsified).with_context(|| format!("the run has nothing to falsify: {what}"))?;
-            let found = violations(&falsified);
-            ensure!(found.iter().any(|violation| violation.invariant == invariant), "not caught: {what}: {found:?}");
+            let (_, check) = INVARIANTS.into_iter().find(|(name, _)| *name == invariant).context(invariant)?;
+            let is_caught = (0..ROOMS).any(|room| !check(&falsified, room).is_empty());
+            ensure!(is_caught, "not caught: {what}: {:?}", violations(&falsified));
         }
         let mut falsified = history.clone();
         let (_, revision) = history.files.acknowledged().next().context("no file was changed")?;

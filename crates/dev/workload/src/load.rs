@@ -186,6 +186,13 @@ impl Workload {
         self.actors.spawn(sender::send_max_size_items(actor, calls));
     }
 
+    /// Adds a watcher of key-value state that gets gaps at any speed of the machine. `room` must be odd, because only
+    /// those rooms keep few changes.
+    pub fn watch_with_gaps(&mut self, room: usize) {
+        let actor = self.actor(room, &self.stop.subscribe());
+        self.actors.spawn(state::watchers::watch_with_gaps(actor));
+    }
+
     /// Stops the workload and reads all data back. All hosts must be up. An error means that the cluster did not
     /// recover in time or that the harness failed; data loss is left to the checker.
     pub async fn finish(mut self) -> Result<History> {

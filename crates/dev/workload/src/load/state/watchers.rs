@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use conclave_client::{ClientError, Update, UpdateKind};
 use conclave_proto::v1::event::Kind;
-use conclave_proto::v1::{self, Subscribe, WatchEntriesRequest};
+use conclave_proto::v1::{self, ListEntryChangesRequest, Subscribe, WatchEntriesRequest};
 
 use super::{FEW_CHANGES, SLOT_PREFIX, records, wait_until_state_is_served};
 use crate::history::{Entry, SnapshotWithLaterChanges, Watch};
@@ -23,6 +23,7 @@ const RECONNECT_FOR: Duration = Duration::from_secs(10);
 /// changes that the room no longer retains.
 const STREAM_LEAVE_PERCENT: usize = 3;
 const SESSION_LEAVE_PERCENT: usize = 7;
+const LAGGING_LEAVE_PERCENT: usize = 20;
 /// Time for which a watcher stays disconnected during a long pause, in ticks of the timer that paces the watcher. A
 /// room's entries change about once per tick.
 const LONG_ABSENCE_TURNS: u64 = 2 * FEW_CHANGES;
@@ -31,18 +32,20 @@ const LONG_ABSENCE_TURNS: u64 = 2 * FEW_CHANGES;
 pub async fn watch_entries_over_grpc_stream(actor: Actor) {
     let mut watcher = Watcher::start(actor, STREAM_LEAVE_PERCENT).await;
     while watcher.actor.turn().await {
-        let (prefix, after_revision) = watcher.record_open_time_and_position();
-        let parent = watcher.actor.name.clone();
-        let request = WatchEntriesRequest { parent, prefix, after_revision, ..Default::default() };
-        let stopped = watcher.actor.stopped();
-        let listening = async {
-            let opened = watcher.actor.client.watch_entries(request).await;
-            let mut stream = opened?.reconnecting(RECONNECT_FOR);
-            while watcher.record(stream.next().await.transpose()?) {}
-            Ok::<(), ClientError>(())
-        };
-        let ended = tokio::select! { ended = listening => ended, () = stopped => return };
+        let Some(ended) = watcher.listen_to_stream().await else { return };
         watcher.choose_how_to_resume_watch(ended, "").await;
+    }
+}
+
+/// Watches through a gRPC stream, and resumes only after the room has dropped changes that the watcher missed. The
+/// other watchers stay away for a fixed time, in which a busy machine makes too few changes for a gap.
+pub async fn watch_with_gaps(actor: Actor) {
+    let mut watcher = Watcher::start(actor, LAGGING_LEAVE_PERCENT).await;
+    while watcher.actor.turn().await {
+        if watcher.needs_snapshot().await {
+            let Some(ended) = watcher.listen_to_stream().await else { return };
+            watcher.choose_how_to_resume_watch(ended, "").await;
+        }
     }
 }
 
@@ -78,6 +81,28 @@ impl Watcher {
         wait_until_state_is_served(&mut actor).await;
         let watching = actor.recorder.begin_watch(actor.number, actor.room);
         Watcher { actor, watching, position: Position::default(), leave_percent }
+    }
+
+    /// Records the updates of one gRPC stream until it ends. Returns `None` when the run is over.
+    async fn listen_to_stream(&mut self) -> Option<Result<(), ClientError>> {
+        let (prefix, after_revision) = self.record_open_time_and_position();
+        let parent = self.actor.name.clone();
+        let request = WatchEntriesRequest { parent, prefix, after_revision, ..Default::default() };
+        let stopped = self.actor.stopped();
+        let listening = async {
+            let opened = self.actor.client.watch_entries(request).await;
+            let mut stream = opened?.reconnecting(RECONNECT_FOR);
+            while self.record(stream.next().await.transpose()?) {}
+            Ok::<(), ClientError>(())
+        };
+        tokio::select! { ended = listening => Some(ended), () = stopped => None }
+    }
+
+    /// True if the watcher has no cursor, or if the room no longer keeps all changes after it.
+    async fn needs_snapshot(&self) -> bool {
+        let Some(cursor) = self.position.cursor else { return true };
+        let request = ListEntryChangesRequest { parent: self.actor.name.clone(), page_size: 1, ..Default::default() };
+        self.actor.client.list_entry_changes(request).await.is_ok_and(|page| page.kept_after_revision > cursor)
     }
 
     /// Records the time at which the next watch stream is opened. Returns the key prefix to watch and the revision to
