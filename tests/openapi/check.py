@@ -5,6 +5,7 @@ The two arguments are the numbers of valid and of invalid requests per operation
 Every run generates the same requests.
 """
 
+import gc
 import os
 import sys
 from collections import Counter
@@ -125,6 +126,8 @@ def check(operation, mode, room):
 
 
 def main():
+    # Generating requests allocates many objects that live long, so frequent collections find little.
+    gc.set_threshold(100_000)
     schema = schemathesis.openapi.from_dict(close_objects(session.get(f"{ADDRESS}/v1/openapi.json").json()))
     schema.validate()
     schema.config.generation.update(with_security_parameters=False)

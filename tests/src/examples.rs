@@ -7,6 +7,7 @@ use anyhow::{Result, ensure};
 use tokio::process::Command;
 
 use crate::checkout;
+use crate::node::EXTRA_CA;
 
 /// Environment variable, set by `cargo xtask test`, that names the folder of the built programs. Default:
 /// `tests/clients`.
@@ -16,6 +17,8 @@ const FOLDER: &str = "CONCLAVE_CLIENTS";
 const FETCHED: &str = ".fetched";
 /// Marker file that `cargo xtask test` writes when `build.sh` has succeeded.
 const BUILT: &str = ".built";
+/// Turns off Java's optimising compiler, which costs a short program more time than it saves.
+const QUICK_JIT: &str = "-XX:TieredStopAtLevel=1";
 
 /// The example programs of one language.
 pub struct Example {
@@ -48,8 +51,8 @@ pub const GO: Example = Example {
 pub const JAVA: Example = Example {
     language: "java",
     built: "target/first-steps.jar",
-    first_steps: &["java", "-jar", "target/first-steps.jar"],
-    exactly_once: &["java", "-cp", "target/first-steps.jar", "ExactlyOnce"],
+    first_steps: &["java", QUICK_JIT, "-XX:+UseSerialGC", "-jar", "target/first-steps.jar"],
+    exactly_once: &["java", QUICK_JIT, "-XX:+UseSerialGC", "-cp", "target/first-steps.jar", "ExactlyOnce"],
 };
 
 impl Example {
@@ -78,7 +81,7 @@ impl Example {
 pub fn example_command(command_line: &[&str], folder: &Path, address: &str, token: &str) -> Command {
     let mut command = Command::new(command_line[0]);
     command.args(&command_line[1..]).current_dir(folder);
-    command.env("CONCLAVE_ADDRESS", address).env("CONCLAVE_TOKEN", token);
+    command.env("CONCLAVE_ADDRESS", address).env("CONCLAVE_TOKEN", token).env_remove(EXTRA_CA);
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     command
 }

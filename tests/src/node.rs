@@ -31,6 +31,9 @@ const PYTHON_EDITOR: &str = include_str!("../editors/editor.py");
 const PYTHON_PAUSES: [(&str, &str); 2] =
     [("WEBSOCKETS_BACKOFF_INITIAL_DELAY", "0.2"), ("WEBSOCKETS_BACKOFF_MIN_DELAY", "0.2")];
 const OLDEST_NODE: u32 = 18;
+/// Node's variable for additional CAs. Tests do not pass on the user's value, with which Node would parse all root
+/// certificates at every start.
+pub(crate) const EXTRA_CA: &str = "NODE_EXTRA_CA_CERTS";
 
 /// Timeout for any editor command or event, far above the normal duration. The timeout is long enough for any injected
 /// fault to end and for the Yjs provider to reconnect afterwards.
@@ -75,7 +78,7 @@ impl Kit {
         let mut command = tokio::process::Command::new("node");
         // A module passed with `--eval` resolves packages from the working directory.
         command.args(["--input-type=module", "--eval", text, "--"]).current_dir(&self.folder);
-        command.envs(self.extra_ca.iter().map(|ca| ("NODE_EXTRA_CA_CERTS", ca)));
+        command.env_remove(EXTRA_CA).envs(self.extra_ca.iter().map(|ca| (EXTRA_CA, ca)));
         command
     }
 

@@ -34,6 +34,8 @@ pub fn find_inspector() -> Result<[PathBuf; 2]> {
 pub fn isolated_command(program: &Path) -> Command {
     let mut command = Command::new(program);
     command.env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
+    // The programs use plain HTTP. Without this variable, each new client in Python parses all root certificates.
+    command.env("SSL_CERT_DIR", sources());
     command.env("PYTHONDONTWRITEBYTECODE", "1").stdin(Stdio::null()).kill_on_drop(true);
     command
 }
