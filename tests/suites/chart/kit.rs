@@ -29,8 +29,9 @@ with tempfile.TemporaryDirectory(dir=os.path.dirname(program)) as folder:
 ";
 const TO_JSON: &str = "
 import json, sys, yaml
+loader = getattr(yaml, 'CSafeLoader', yaml.SafeLoader)
 with open(sys.argv[1], encoding='utf-8') as manifests:
-    json.dump([thing for thing in yaml.safe_load_all(manifests) if thing], sys.stdout)
+    json.dump([thing for thing in yaml.load_all(manifests, loader) if thing], sys.stdout)
 ";
 
 /// Paths of Helm, and of a Python with YAML support and the Kubernetes schemas.
@@ -65,20 +66,24 @@ impl Kit {
         Ok(Kit { helm, python })
     }
 
+    /// Returns a command for Helm that contacts no configured Kubernetes cluster, and rarely collects garbage.
+    pub fn helm_command(&self) -> Command {
+        let mut command = Command::new(&self.helm);
+        command.env("KUBECONFIG", "/dev/null").env("GOGC", "2000");
+        command
+    }
+
     /// Runs `helm template` on the chart with these arguments, and returns the manifests.
     pub fn render(&self, arguments: &[&str]) -> Result<String> {
-        let mut command = Command::new(&self.helm);
+        let mut command = self.helm_command();
         command.args(["template", "conclave"]).arg(chart()).args(["--namespace", NAMESPACE]);
-        // Keep Helm from contacting any configured Kubernetes cluster.
-        command.env("KUBECONFIG", "/dev/null");
         output(command.args(arguments))
     }
 
     /// Returns the notes that an installation with these arguments prints. It is a dry run that contacts no cluster.
     pub fn notes(&self, arguments: &[&str]) -> Result<String> {
-        let mut command = Command::new(&self.helm);
+        let mut command = self.helm_command();
         command.args(["install", "conclave"]).arg(chart()).args(["--namespace", NAMESPACE, "--dry-run=client"]);
-        command.env("KUBECONFIG", "/dev/null");
         let printed = output(command.args(arguments))?;
         Ok(printed.split_once("\nNOTES:\n").context("no notes")?.1.to_owned())
     }

@@ -14,13 +14,20 @@ const REWRITE: &str = "CONCLAVE_REWRITE";
 const KUBERNETES: [&str; 2] = ["1.30", "1.37"];
 /// Resource kinds that are not part of core Kubernetes and so have no schema.
 const WITHOUT_SCHEMA: [&str; 4] = ["Certificate", "HTTPRoute", "PodMonitor", "PrometheusRule"];
+/// Runs `kubernetes_validate` with a cache, without which it parses all schemas again for each resource.
+const VALIDATE: &str = "
+import functools, sys
+from kubernetes_validate import __main__, utils
+utils.schema_contents = functools.cache(utils.schema_contents)
+sys.exit(__main__.main())
+";
 
 #[test]
 fn the_chart_renders_the_golden_manifests() -> Result<()> {
     let Some(kit) = kit("the_chart_renders_the_golden_manifests") else { return Ok(()) };
     for case in CASES {
         let values = values(case);
-        output(Command::new(&kit.helm).args(["lint", "--strict", "--values", &values]).arg(chart()))?;
+        output(kit.helm_command().args(["lint", "--strict", "--values", &values]).arg(chart()))?;
         let rendered = kit.render(&["--values", &values])?;
         if std::env::var_os(REWRITE).is_some() {
             fs::write(golden(case), &rendered)?;
@@ -44,7 +51,7 @@ fn manifests_pass_strict_kubernetes_schema_validation() -> Result<()> {
     fs::write(&generated, kit.render(&["--values", &values(GENERATED)])?)?;
     for version in KUBERNETES {
         let mut command = Command::new(&kit.python);
-        command.args(["-m", "kubernetes_validate", "--strict", "-k", version]).args(CASES.map(golden)).arg(&generated);
+        command.args(["-c", VALIDATE, "--strict", "-k", version]).args(CASES.map(golden)).arg(&generated);
         let said = output(&mut command).with_context(|| format!("Kubernetes {version}"))?;
         // The validator only warns about a resource kind for which it has no schema. Treat that warning as a failure,
         // unless the kind is listed in `WITHOUT_SCHEMA`.
