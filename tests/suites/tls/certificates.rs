@@ -2,6 +2,7 @@
 //! an expired and a missing certificate. The cases vary both the gateway's certificate and, with `--tls-client-ca`, the
 //! client's certificate.
 
+use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -79,13 +80,12 @@ async fn check_each_case_with_each_tool(tools: &[Tool], cases: &[Case], token: &
     let mut table = format!("\n{:<28}", "");
     table.extend(tools.iter().map(|tool| format!("{:<10}", tool.name())));
     let mut failures = Vec::new();
-    for (number, case) in cases.iter().enumerate() {
-        let call = async |tool: &Tool| tool.call(&case.connection, token, &format!("{}-{number}", tool.name())).await;
-        let outcomes: Vec<Outcome> = stream::iter(tools).map(call).buffered(CONCURRENT_CALLS).try_collect().await?;
+    let outcomes = call_with_each_tool(tools, cases, token).await?;
+    for (case, outcomes) in cases.iter().zip(outcomes.chunks(tools.len())) {
         table.push_str(&format!("\n{:<28}", case.name));
         for (tool, outcome) in tools.iter().zip(outcomes) {
             table.push_str(&format!("{:<10}", if matches!(outcome, Outcome::Served) { "served" } else { "refused" }));
-            if !case.expected.matches_outcome(&outcome) {
+            if !case.expected.matches_outcome(outcome) {
                 failures.push(format!("{}, {}: expected {:?}, got {outcome:?}", tool.name(), case.name, case.expected));
             }
         }
@@ -94,6 +94,18 @@ async fn check_each_case_with_each_tool(tools: &[Tool], cases: &[Case], token: &
     writeln!(std::io::stderr(), "{table}")?;
     ensure!(failures.is_empty(), "{}", failures.join("\n"));
     Ok(())
+}
+
+/// Returns the outcomes, ordered by case and then by tool. A slow tool does not hold up the calls after it.
+async fn call_with_each_tool(tools: &[Tool], cases: &[Case], token: &str) -> Result<Vec<Outcome>> {
+    let pairs = cases.iter().flat_map(|case| tools.iter().map(move |tool| (case, tool)));
+    let calls = pairs.enumerate().map(|(number, (case, tool))| async move {
+        let room = format!("{}-{number}", tool.name());
+        anyhow::Ok((number, tool.call(&case.connection, token, &room).await?))
+    });
+    let outcomes: BTreeMap<usize, Outcome> =
+        stream::iter(calls).buffer_unordered(CONCURRENT_CALLS).try_collect().await?;
+    Ok(outcomes.into_values().collect())
 }
 
 /// Starts four gateways: with a valid certificate, with an expired one, with one from another CA, and without TLS. The
