@@ -10,18 +10,42 @@ use tokio::sync::Mutex;
 
 use crate::cluster::Cluster;
 use crate::progress::Progress;
+use crate::scale::small_or_full;
 use crate::site::{Need, enclosed};
 
 /// Test timeout, far above the normal duration. A test that hangs fails and prints its logs.
 const WITHIN: Duration = Duration::from_secs(600);
-const SHARDS: u16 = 4;
+
+/// Size of a test's cluster.
+#[derive(Debug, Clone, Copy)]
+pub struct Size {
+    hosts: usize,
+    shards: u16,
+}
+
+impl Size {
+    pub const REPLICATED: Size = Size { hosts: 3, shards: 4 };
+
+    /// Returns the size for a test that writes much data and injects no fault: one host in the small form.
+    pub fn for_bulk_data() -> Size {
+        small_or_full(Size { hosts: 1, shards: 1 }, Size::REPLICATED)
+    }
+}
 
 /// Starts a cluster and runs a test against it. Prints the end of the nodes' logs if the test fails.
 pub async fn with_cluster<F>(test: impl FnOnce(Arc<Mutex<Cluster>>) -> F)
 where
     F: Future<Output = Result<()>>,
 {
-    if let Err(error) = start_cluster_and_run(test).await {
+    with_cluster_of(Size::REPLICATED, test).await;
+}
+
+/// Like [`with_cluster`], but with a cluster of the given size.
+pub async fn with_cluster_of<F>(size: Size, test: impl FnOnce(Arc<Mutex<Cluster>>) -> F)
+where
+    F: Future<Output = Result<()>>,
+{
+    if let Err(error) = start_cluster_and_run(size, test).await {
         panic!("{error:#}");
     }
 }
@@ -31,15 +55,15 @@ pub fn with_cluster_in_network_namespace<F>(test: impl FnOnce(Arc<Mutex<Cluster>
 where
     F: Future<Output = Result<()>>,
 {
-    enclosed(&[Need::Wires], WITHIN, || start_cluster_and_run(test));
+    enclosed(&[Need::Wires], WITHIN, || start_cluster_and_run(Size::REPLICATED, test));
 }
 
 /// Starts a cluster and runs the test on it. An error includes the last lines of the logs.
-async fn start_cluster_and_run<F>(test: impl FnOnce(Arc<Mutex<Cluster>>) -> F) -> Result<()>
+async fn start_cluster_and_run<F>(size: Size, test: impl FnOnce(Arc<Mutex<Cluster>>) -> F) -> Result<()>
 where
     F: Future<Output = Result<()>>,
 {
-    let cluster = Cluster::start(3, SHARDS).await.context("start a cluster")?;
+    let cluster = Cluster::start(size.hosts, size.shards).await.context("start a cluster")?;
     let cluster = Arc::new(Mutex::new(cluster));
     let result = tokio::time::timeout(WITHIN, test(cluster.clone())).await;
     let result = result.context("the test took too long").and_then(|result| result);

@@ -16,6 +16,7 @@ use conclave_tests::browser::{Browser, Kit, PageState, Window, WindowOptions};
 use conclave_tests::cluster::{Cluster, binary};
 use conclave_tests::fixture::with_cluster;
 use conclave_tests::node::report_skipped;
+use conclave_tests::scale::small_or_full;
 use conclave_workload::news::root_text_from_json;
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
@@ -45,6 +46,7 @@ impl Dev {
     async fn start() -> Result<Dev> {
         let mut command = Command::new(binary()?);
         command.args(["dev", "--ephemeral", "--listen", "127.0.0.1:0"]).stdin(Stdio::null()).stdout(Stdio::piped());
+        command.args(small_or_full(Some("--shards=2"), None));
         let temporary = TempDir::new()?;
         let mut process = command.env("TMPDIR", temporary.path()).kill_on_drop(true).spawn()?;
         let mut lines = BufReader::new(process.stdout.take().context("standard output")?).lines();

@@ -9,7 +9,7 @@ use conclave_tests::scale::small_or_full;
 use conclave_types::YjsClient;
 use conclave_types::limits::{MAX_DOCUMENT_BYTES, MAX_UPDATE_BYTES, UPDATE_PART_BYTES};
 
-use crate::editors::scene::{Fixture, name_of, play};
+use crate::editors::scene::{Fixture, name_of, play_bulk};
 use Protocol::{Hocuspocus, YWebsocket};
 
 /// Size of each text that the test inserts to fill a document. With 64 bytes of encoding overhead, each update takes
@@ -35,7 +35,7 @@ async fn wait_for_denial_reason(protocol: Protocol, editor: &mut Editor) -> Resu
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_invalid_or_oversized_update_is_denied_and_editing_continues() {
-    play("an_invalid_or_oversized_update_is_denied_and_editing_continues", async |scene| {
+    play_bulk("an_invalid_or_oversized_update_is_denied_and_editing_continues", async |scene| {
         for protocol in Protocol::ALL {
             let document = format!("notes/denied-{}", protocol.name());
             let [mut ada, mut bob] = two_editors(scene, protocol, &document).await?;
@@ -69,13 +69,14 @@ async fn an_invalid_or_oversized_update_is_denied_and_editing_continues() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_document_at_its_size_limit_allows_reads_and_deletions() {
-    play("a_document_at_its_size_limit_allows_reads_and_deletions", async |scene| {
+    play_bulk("a_document_at_its_size_limit_allows_reads_and_deletions", async |scene| {
         let document = "notes/full";
         let mut writer = scene.editor(YWebsocket, document).await?;
         writer.append("text").await?;
         let (mut filler, filling) = (Replica::new(YjsClient(9)), "x".repeat(FILLING_BYTES));
-        for part in 0..MAX_DOCUMENT_BYTES as usize / UPDATE_PART_BYTES {
-            let update = filler.insert("filling", (part * FILLING_BYTES) as u32, &filling)?;
+        for _ in 0..MAX_DOCUMENT_BYTES as usize / UPDATE_PART_BYTES {
+            // Insert at the start, because Yjs would merge appended texts, and copy the whole text each time.
+            let update = filler.insert("filling", 0, &filling)?;
             scene
                 .client
                 .push_update(PushUpdateRequest { name: name_of(document), update, ..Default::default() })
@@ -94,7 +95,7 @@ async fn a_document_at_its_size_limit_allows_reads_and_deletions() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_editor_that_never_reads_does_not_block_others() {
-    play("an_editor_that_never_reads_does_not_block_others", async |scene| {
+    play_bulk("an_editor_that_never_reads_does_not_block_others", async |scene| {
         for protocol in Protocol::ALL {
             let document = format!("notes/unread-{}", protocol.name());
             let mut lazy = scene.editor(protocol, &document).await?;
@@ -102,7 +103,7 @@ async fn an_editor_that_never_reads_does_not_block_others() {
             let [mut writer, mut reader] = two_editors(scene, protocol, &document).await?;
             let paste = "x".repeat(PASTE_BYTES);
             for _ in 0..UNREAD_BYTES / PASTE_BYTES {
-                writer.append(&paste).await?;
+                writer.insert(0, &paste).await?;
             }
             reader.wait_for_status("all that is pasted", |look| look.length == UNREAD_BYTES).await?;
             let told = lazy.look().await?;
@@ -115,7 +116,7 @@ async fn an_editor_that_never_reads_does_not_block_others() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn after_an_awareness_flood_other_editors_see_the_newest_state() {
-    play("after_an_awareness_flood_other_editors_see_the_newest_state", async |scene| {
+    play_bulk("after_an_awareness_flood_other_editors_see_the_newest_state", async |scene| {
         for protocol in Protocol::ALL {
             let document = format!("notes/flood-{}", protocol.name());
             let [mut ada, mut bob] = two_editors(scene, protocol, &document).await?;

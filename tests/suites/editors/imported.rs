@@ -8,14 +8,14 @@ use conclave_tests::node::Protocol;
 use conclave_tests::trace::{self, ConcurrentEditingTrace};
 use conclave_workload::patience::eventually;
 
-use crate::editors::scene::{Fixture, play};
+use crate::editors::scene::{Fixture, play_bulk};
 
 /// Number of generated edits per document when the recorded traces are not available.
 const STAND_IN_EDITS: usize = 20_000;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn first_editor_uploads_a_large_existing_document_completely() {
-    play("first_editor_uploads_a_large_existing_document_completely", async |scene| {
+    play_bulk("first_editor_uploads_a_large_existing_document_completely", async |scene| {
         for (paper, protocol) in [("automerge-paper", Protocol::YWebsocket), ("sveltecomponent", Protocol::Hocuspocus)]
         {
             import(scene, paper, protocol, trace::load(paper, STAND_IN_EDITS)?.into()).await?;

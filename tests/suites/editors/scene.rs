@@ -10,7 +10,7 @@ use conclave_client::Client;
 use conclave_document::Replica;
 use conclave_proto::v1::{DescribeDocumentRequest, ListDocumentsRequest, OpenDocumentRequest, PushUpdateRequest};
 use conclave_tests::cluster::Cluster;
-use conclave_tests::fixture::with_cluster;
+use conclave_tests::fixture::{Size, with_cluster_of};
 use conclave_tests::node::{Editor, EditorOptions, Kit, Protocol, Release, report_skipped};
 use conclave_tests::progress::Progress;
 use conclave_types::{Timestamp, YjsClient};
@@ -37,11 +37,20 @@ pub struct Fixture {
 /// Runs one test on a new cluster. `name` is the name of the calling test function, which is printed if the test is
 /// skipped.
 pub async fn play(name: &str, test: impl AsyncFnOnce(&Fixture) -> Result<()>) {
+    play_on(Size::REPLICATED, name, test).await;
+}
+
+/// Like [`play`], but for a test that writes much data and injects no fault.
+pub async fn play_bulk(name: &str, test: impl AsyncFnOnce(&Fixture) -> Result<()>) {
+    play_on(Size::for_bulk_data(), name, test).await;
+}
+
+async fn play_on(size: Size, name: &str, test: impl AsyncFnOnce(&Fixture) -> Result<()>) {
     let kit = match Kit::find() {
         Ok(kit) => kit,
         Err(lack) => return report_skipped(name, &lack),
     };
-    with_cluster(|cluster| async move {
+    with_cluster_of(size, |cluster| async move {
         let scene = Fixture::open(kit, cluster).await?;
         timeout(TEST_WITHIN, test(&scene)).await.context("the test took too long")??;
         let panics = scene.cluster.lock().await.panics();
@@ -55,6 +64,7 @@ impl Fixture {
     async fn open(kit: Kit, cluster: Arc<Mutex<Cluster>>) -> Result<Fixture> {
         let (client, table, gateway) = {
             let cluster = cluster.lock().await;
+            cluster.wait_for_latest_feature_level().await?;
             (cluster.client_with_room("program", ROOM).await?, cluster.table().await?, cluster.address())
         };
         let key = table.token_keys.values().next().context("the cluster has no token key")?;

@@ -8,7 +8,7 @@ use conclave_document::Replica;
 use conclave_proto::v1::{DescribeDocumentRequest, PushUpdateRequest};
 use conclave_tests::browser::{Kit, WindowOptions};
 use conclave_tests::cluster::Cluster;
-use conclave_tests::fixture::with_cluster;
+use conclave_tests::fixture::{Size, with_cluster_of};
 use conclave_types::YjsClient;
 use conclave_types::limits::MAX_DOCUMENT_BYTES;
 use tokio::sync::Mutex;
@@ -26,7 +26,7 @@ const PARAGRAPH: &str = "This paragraph was typed below a picture of 5 MB.";
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_page_says_why_an_edit_is_not_saved() {
     let Some(kit) = kit("the_page_says_why_an_edit_is_not_saved") else { return };
-    with_cluster(|cluster| async move {
+    with_cluster_of(Size::for_bulk_data(), |cluster| async move {
         let test = check_full_document_error_shown(&kit, cluster);
         timeout(TEST_WITHIN, test).await.context("the test took too long")?
     })
@@ -38,6 +38,7 @@ async fn check_full_document_error_shown(kit: &Kit, cluster: Arc<Mutex<Cluster>>
         let cluster = cluster.lock().await;
         (cluster.client_with_room("program", ROOM).await?, cluster.token("page").await?, cluster.address())
     };
+    cluster.lock().await.wait_for_latest_feature_level().await?;
     fill(&client, &format!("rooms/{ROOM}/documents/notes")).await?;
     let mut browser = kit.start()?;
     let window = browser.open(&format!("{address}/#room={ROOM}&token={token}"), LIGHT).await?;
@@ -76,7 +77,7 @@ async fn fill(client: &Client, document: &str) -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tiptap_shows_why_a_pasted_picture_is_not_saved() {
     let Some(kit) = kit("tiptap_shows_why_a_pasted_picture_is_not_saved") else { return };
-    with_cluster(|cluster| async move {
+    with_cluster_of(Size::for_bulk_data(), |cluster| async move {
         let test = check_page_explains_refused_large_picture(&kit, cluster);
         timeout(TEST_WITHIN, test).await.context("the test took too long")?
     })
