@@ -29,7 +29,7 @@ use crate::status;
 use conclave_workload::dice::Dice;
 use conclave_workload::patience::POLL;
 
-pub use self::enclosed::{Need, enclosed};
+pub use self::enclosed::{Need, can_enclose, enclosed};
 
 /// Storage for the hosts' data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

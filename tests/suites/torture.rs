@@ -1,14 +1,14 @@
 //! Injects all kinds of faults at random into a loaded cluster of real processes. No acknowledged write may be lost,
 //! duplicated or reordered, and no unwritten value may appear.
 //!
-//! `cargo xtask torture --minutes N` runs the first test for N minutes.
+//! `cargo xtask torture --minutes N` runs the test for N minutes.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use conclave_tests::evidence::size;
 use conclave_tests::scale::small_or_full;
-use conclave_tests::site::{Layout, enclosed};
+use conclave_tests::site::{Layout, can_enclose, enclosed};
 use conclave_tests::torture::{self, Options};
 use conclave_workload::dice::choose_and_print_seed;
 
@@ -31,15 +31,13 @@ fn options(lasts: Duration, layout: Layout) -> Options {
 
 #[test]
 fn random_faults_of_all_kinds_lose_no_acknowledged_write() {
-    let seconds = size(SECONDS, small_or_full(20, 60));
+    let seconds = size(SECONDS, small_or_full(20, 80));
     let lasts = Duration::from_secs(seconds);
     let layout = Layout::full(HOSTS, SHARDS);
+    if !can_enclose(&layout.needs()) {
+        // Process faults need no privileges. The run below then reports the other faults as skipped.
+        let options = Options { report: None, ..options(PROCESSES_ALONE, Layout::plain(HOSTS, SHARDS)) };
+        enclosed(&[], PROCESSES_ALONE + EXTRA_TIME, || torture::run(options));
+    }
     enclosed(&layout.needs(), lasts + EXTRA_TIME, || torture::run(options(lasts, layout)));
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn random_process_faults_lose_no_acknowledged_write() {
-    let run = torture::run(Options { report: None, ..options(PROCESSES_ALONE, Layout::plain(HOSTS, SHARDS)) });
-    let ended = tokio::time::timeout(PROCESSES_ALONE + EXTRA_TIME, run).await.expect("the run took too long");
-    ended.expect("nothing is lost");
 }

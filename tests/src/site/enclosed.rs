@@ -58,6 +58,11 @@ where
     }
 }
 
+/// True if this machine has the privileges and tools for `needs`.
+pub fn can_enclose(needs: &[Need]) -> bool {
+    std::env::var_os(INSIDE).is_some() || check(needs).is_ok()
+}
+
 /// Prepares the new namespaces:
 /// - Mounts a private /run, where `ip netns` registers network namespaces.
 /// - Mounts a private /dev/shm. libfaketime creates files there that are named by process id. Process ids repeat across
