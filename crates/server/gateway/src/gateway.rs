@@ -7,7 +7,7 @@ use conclave_cluster::{LeaderHints, MetaClient, TableWatch};
 use conclave_network::{Incoming, Network};
 use conclave_telemetry::Source;
 use conclave_types::Clock;
-use futures::future::join;
+use futures::future::{BoxFuture, join};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
@@ -115,6 +115,16 @@ impl Gateway {
 
     /// Serves until `cancel` fires, then closes sessions and streams and gives in-flight calls a grace period.
     pub async fn serve(self, incoming: impl Into<Incoming>, cancel: CancellationToken) {
+        self.serve_boxed(incoming.into(), cancel).await;
+    }
+
+    /// Behind the box, the server is compiled once and with this crate's optimisation, not in each caller.
+    #[inline(never)]
+    fn serve_boxed(self, incoming: Incoming, cancel: CancellationToken) -> BoxFuture<'static, ()> {
+        Box::pin(self.run(incoming, cancel))
+    }
+
+    async fn run(self, incoming: Incoming, cancel: CancellationToken) {
         let Gateway { core, authority, table, leaders, api, mounts, in_process } = self;
         let (health, beside) = beside(&core.options).await;
         let entrance = Entrance::new(core.clone(), authority.clone(), api, mounts, beside);
@@ -127,7 +137,7 @@ impl Gateway {
         let server = async {
             tokio::select! {
                 biased;
-                () = server::serve(entrance.clone(), incoming.into(), max_age, cancel.clone()) => {}
+                () = server::serve(entrance.clone(), incoming, max_age, cancel.clone()) => {}
                 () = in_process.serve(entrance) => {}
             }
             // Upgraded WebSockets outlive their HTTP connections, so wait for them separately.

@@ -26,6 +26,7 @@ use conclave_telemetry::instruments::HostInstruments;
 use conclave_telemetry::{Figures, Source};
 use conclave_transport::{GrpcTransport, LocalIdentity, PeerTransportOptions, peer_service_checking_certificates};
 use conclave_types::Clock;
+use futures::future::BoxFuture;
 use futures::stream::{self, StreamExt, TryStreamExt};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
@@ -113,6 +114,9 @@ pub enum HostError {
     Serve(String),
 }
 
+/// The callback of [`Host::start`].
+type Drive<'a> = Box<dyn FnOnce(LogWriter, LogSyncer) + Send + 'a>;
+
 /// A running host.
 pub struct Host {
     cluster: Arc<Cluster>,
@@ -134,8 +138,23 @@ impl Host {
     pub async fn start(
         options: HostOptions,
         parts: HostResources,
-        drive: impl FnOnce(LogWriter, LogSyncer),
+        drive: impl FnOnce(LogWriter, LogSyncer) + Send,
     ) -> Result<Host, HostError> {
+        Host::start_boxed(options, parts, Box::new(drive)).await
+    }
+
+    /// An async function is compiled in each crate that awaits it, with that crate's optimisation. Behind the box, Raft
+    /// is compiled once, in this crate.
+    #[inline(never)]
+    fn start_boxed(
+        options: HostOptions,
+        parts: HostResources,
+        drive: Drive<'_>,
+    ) -> BoxFuture<'_, Result<Host, HostError>> {
+        Box::pin(Host::start_tasks(options, parts, drive))
+    }
+
+    async fn start_tasks(options: HostOptions, parts: HostResources, drive: Drive<'_>) -> Result<Host, HostError> {
         let HostResources { folder, engine, clock, incoming, blocking } = parts;
         let (node, store) = (folder.node(), folder.store());
         let identity = LocalIdentity::new(node, options.token.proof_for_peer_handshake(), folder.cluster());
