@@ -2,6 +2,7 @@
 
 mod failures;
 mod incoming;
+mod outage;
 mod outgoing;
 mod schedules;
 
@@ -36,7 +37,9 @@ struct Stage {
 async fn schedules_and_webhooks_work_through_their_commands() -> Result<()> {
     within(async {
         let stage = Box::pin(Stage::start(1)).await?;
+        Box::pin(outage::miss_runs(&stage)).await?;
         let _worker = Worker::start_and_wait(&stage.cluster, &SETTINGS).await?;
+        Box::pin(outage::check(&stage)).await?;
         let schedules = Box::pin(schedules::check(&stage));
         tokio::try_join!(schedules, Box::pin(outgoing::check(&stage)), Box::pin(incoming::check(&stage)))?;
         ensure!(stage.cluster.panics().is_empty(), "{:?}", stage.cluster.panics());

@@ -3,7 +3,8 @@
 use anyhow::{Context, Result};
 use conclave_client::Client;
 use conclave_proto::v1::{
-    CreateWebhookRequest, NackDeliveriesRequest, NewItem, ReceiveItemsRequest, SendItemsRequest, WebhookSettings,
+    CreateWebhookRequest, NackDeliveriesRequest, NewItem, ReceiveItemsRequest, SendItemsRequest, SendRoomCallRequest,
+    WebhookSettings,
 };
 use conclave_tests::claims::says;
 use conclave_workload::patience::eventually;
@@ -18,6 +19,7 @@ pub(super) async fn check(stage: &Stage) -> Result<()> {
     Box::pin(bad_webhooks_are_refused(stage)).await?;
     Box::pin(receiver_that_hangs_delays_no_other(stage)).await?;
     Box::pin(failed_delivery_is_retried_recorded_and_redelivered(stage)).await?;
+    Box::pin(webhook_of_a_room_gets_the_deletion_of_that_room(stage)).await?;
 
     let file = stage.cluster.folder().join("join-token");
     std::fs::write(&file, "ticket\n")?;
@@ -33,8 +35,15 @@ async fn bad_webhooks_are_refused(stage: &Stage) -> Result<()> {
     let settings = WebhookSettings { url: stage.url("200"), events: vec!["*".into()], ..Default::default() };
     let request =
         CreateWebhookRequest { name: "rooms/-/webhooks/a".into(), settings: Some(settings), ..Default::default() };
+    let call = SendRoomCallRequest {
+        parent: "rooms/lab".into(),
+        url: stage.url("200"),
+        token: "ticket".into(),
+        ..Default::default()
+    };
     eventually("the refusal of loopback", || async {
         let client = Client::connect(&strict.address, &stage.token).await?;
+        says(&client.call(call.clone()).await.err().context("it was called")?.message, &["outgoing_allow"])?;
         says(&client.call(request.clone()).await.err().context("it was created")?.message, &["outgoing_allow"])
     })
     .await
@@ -75,6 +84,15 @@ async fn failed_delivery_is_retried_recorded_and_redelivered(stage: &Stage) -> R
     let request = stage.receiver.wait_for("/202", 1).await?.remove(0);
     assert_eq!(request.headers["webhook-id"], id);
     assert_eq!(request.json["data"]["queue"], "work");
+    Ok(())
+}
+
+async fn webhook_of_a_room_gets_the_deletion_of_that_room(stage: &Stage) -> Result<()> {
+    stage.run("rooms create brief").await?;
+    stage.run("webhooks create end --room brief --url URL/206 --events room.deleted").await?;
+    stage.run("rooms delete brief").await?;
+    let event = stage.receiver.wait_for("/206", 1).await?.remove(0).json;
+    assert_eq!([&event["type"], &event["data"]["room"]], ["room.deleted", "brief"]);
     Ok(())
 }
 
