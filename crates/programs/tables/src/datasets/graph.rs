@@ -6,16 +6,21 @@
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::fmt::Display;
+use std::io::{self, Read, Write};
+use std::num::NonZero;
+use std::panic::resume_unwind;
+use std::thread;
 use std::time::{Duration, Instant};
 
 use arrow_schema::DataType;
 use conclave_proto::v1::table_index::Metric;
 use rusqlite::params;
+use tempfile::NamedTempFile;
 use usearch::{IndexOptions, MetricKind, ScalarKind};
 
 use super::expression::Ranking;
 use super::indexes::Index;
-use super::scan::{Among, Scan};
+use super::scan::{Among, Rows, Scan};
 use super::table::Table;
 use super::vector::each_vector;
 use crate::{Error, Result, Store};
@@ -27,7 +32,12 @@ const BUILD_EFFORT: usize = 128;
 const EXTEND_TIME: Duration = Duration::from_millis(500);
 /// A graph is stored again once the copy lacks one in this many of its vectors.
 const STALE_SHARE: usize = 10;
-const PIECE_BYTES: usize = 1 << 20;
+const PIECE_BYTES: u64 = 1 << 20;
+/// Maximum number of threads that add vectors. The engines of other rooms share the cores.
+const MAX_THREADS: usize = 4;
+/// A smaller graph is built quickly by one thread, and then depends only on its rows.
+const MIN_VECTORS_FOR_THREADS: usize = 2_000;
+const MIN_VECTORS_PER_THREAD: usize = 8;
 
 /// The loaded graphs of a table, by the id of the index.
 #[derive(Default)]
@@ -115,16 +125,17 @@ impl Graph {
             connection.prepare("SELECT last_row, piece FROM graphs WHERE index_id = ?1 ORDER BY rowid")?;
         let mut rows = statement.query([index.id])?;
         let mut graph = Graph::new(index)?;
-        let mut bytes = Vec::new();
+        // A buffer instead of the file would double the memory that the graph needs.
+        let mut copy = NamedTempFile::new()?;
         while let Some(row) = rows.next()? {
             graph.last_row = row.get(0)?;
-            bytes.extend_from_slice(&row.get::<_, Vec<u8>>(1)?);
+            copy.write_all(&row.get::<_, Vec<u8>>(1)?)?;
         }
-        if bytes.is_empty() || graph.vectors.load_from_buffer(&bytes).is_err() {
+        if graph.last_row == 0 || graph.vectors.load(&copy.path().to_string_lossy()).is_err() {
             return Graph::new(index);
         }
         graph.stored = graph.vectors.size();
-        graph.make_space()?;
+        graph.reserve(graph.stored)?;
         Ok(graph)
     }
 
@@ -134,10 +145,12 @@ impl Graph {
         if self.stored == 0 {
             return Ok(());
         }
-        let mut bytes = vec![0_u8; self.vectors.serialized_length()];
-        self.vectors.save_to_buffer(&mut bytes).map_err(failed)?;
-        for piece in bytes.chunks(PIECE_BYTES) {
+        let copy = NamedTempFile::new()?;
+        self.vectors.save(&copy.path().to_string_lossy()).map_err(io::Error::other)?;
+        let mut piece = Vec::new();
+        while copy.as_file().take(PIECE_BYTES).read_to_end(&mut piece)? > 0 {
             table.execute("INSERT INTO graphs VALUES (?1, ?2, ?3)", params![index.id, self.last_row, piece])?;
+            piece.clear();
         }
         Ok(())
     }
@@ -147,7 +160,7 @@ impl Graph {
         let start = Instant::now();
         for rows in Scan::new(newest, std::slice::from_ref(&index.column), Among::After(self.last_row)) {
             let rows = rows?;
-            each_vector(&rows, self.vectors.dimensions(), &mut |id, vector| self.add(id, vector))?;
+            self.add(&rows)?;
             self.last_row = rows.ids.last().copied().unwrap_or(self.last_row);
             if start.elapsed() > EXTEND_TIME {
                 return Ok(());
@@ -157,20 +170,42 @@ impl Graph {
         Ok(())
     }
 
-    fn add(&mut self, id: i64, vector: &[f32]) -> Result<()> {
-        if vector.iter().all(|number| number.is_finite()) {
-            self.make_space()?;
-            self.vectors.add(id as u64, vector).map_err(failed)?;
+    fn add(&self, rows: &Rows) -> Result<()> {
+        let needed = self.vectors.size() + rows.ids.len();
+        if needed > self.vectors.capacity() {
+            self.reserve(2 * needed)?;
         }
-        self.last_row = id;
-        Ok(())
+        let mut missing: Vec<(u64, Vec<f32>)> = Vec::new();
+        each_vector(rows, self.vectors.dimensions(), &mut |id, vector| {
+            // A call that failed may have added a part of these rows.
+            if vector.iter().all(|number| number.is_finite()) && !self.vectors.contains(id as u64) {
+                missing.push((id as u64, vector.to_vec()));
+            }
+            Ok(())
+        })?;
+        if self.vectors.size() < MIN_VECTORS_FOR_THREADS || missing.len() <= MIN_VECTORS_PER_THREAD {
+            return self.add_each(&missing);
+        }
+        self.add_in_parallel(&missing)
     }
 
-    fn make_space(&self) -> Result<()> {
-        if self.vectors.size() < self.vectors.capacity() {
-            return Ok(());
-        }
-        self.vectors.reserve(2 * self.vectors.size() + NEIGHBOURS).map_err(failed)
+    fn add_in_parallel(&self, vectors: &[(u64, Vec<f32>)]) -> Result<()> {
+        let threads = thread::available_parallelism().map_or(1, NonZero::get).min(MAX_THREADS);
+        thread::scope(|scope| -> Result<()> {
+            let mut running = Vec::new();
+            for share in vectors.chunks(vectors.len().div_ceil(threads).max(MIN_VECTORS_PER_THREAD)) {
+                running.push(thread::Builder::new().spawn_scoped(scope, move || self.add_each(share)).map_err(failed)?);
+            }
+            running.into_iter().try_for_each(|thread| thread.join().unwrap_or_else(|panic| resume_unwind(panic)))
+        })
+    }
+
+    fn add_each(&self, vectors: &[(u64, Vec<f32>)]) -> Result<()> {
+        vectors.iter().try_for_each(|(id, vector)| self.vectors.add(*id, vector.as_slice()).map_err(failed))
+    }
+
+    fn reserve(&self, capacity: usize) -> Result<()> {
+        self.vectors.reserve_capacity_and_threads(capacity, MAX_THREADS).map_err(failed)
     }
 }
 

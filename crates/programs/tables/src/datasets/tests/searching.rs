@@ -50,6 +50,23 @@ fn stored_graph_finds_what_a_scan_finds_with_each_metric() {
 }
 
 #[test]
+fn graph_that_several_threads_built_is_stored_and_extended() {
+    let mut room = TestRoom::new();
+    call!(room, CreateTableRequest { rows: points(0..6_000) }).unwrap();
+    index(&mut room, "point", Kind::Vector);
+    let size_bytes = |room: &TestRoom| room.store.list("").map(|head| head.log_bytes + head.size_bytes).sum::<u64>();
+    let before = size_bytes(&room);
+    room.reopen();
+    call!(room, OptimizeTableRequest {}).unwrap();
+    assert_eq!(size_bytes(&room), before, "the graph was built again instead of loaded");
+    call!(room, InsertTableRowsRequest { rows: points(6_000..6_500) }).unwrap();
+    let finds_itself =
+        |id: &i64| ids(call!(room, SearchTableRequest { vector: point(*id), format: format() }))[0] == *id;
+    let found = (0..6_500).step_by(65).filter(finds_itself).count();
+    assert!(found >= 97, "{found} of 100 points were found");
+}
+
+#[test]
 fn vector_search_follows_writes_and_versions() {
     let mut room = TestRoom::new();
     let nearest = |room: &mut TestRoom, id: i64, version: u64| {
