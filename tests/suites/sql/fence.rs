@@ -6,6 +6,7 @@ use anyhow::{Context, Result, ensure};
 use conclave_client::Client;
 use conclave_cluster::TableClient;
 use conclave_edge::{Room, Transaction};
+use conclave_proto::v1::{DeleteDatabaseRequest, ExecuteSqlRequest, ListDatabasesRequest};
 use conclave_tests::claims::{says, within};
 use conclave_tests::cluster::{CLUSTER_TOKEN, Cluster};
 use conclave_tests::table_server::TableServer;
@@ -26,6 +27,8 @@ const SETTINGS: [(&str, &str); 4] = [
 /// The room that its former owner tries to write, and the room that it tries to read.
 const WRITTEN: &str = "written";
 const READ: &str = "read";
+/// The room that its former owner reads with a method that cannot write.
+const LISTED: &str = "listed";
 const INCREMENT: &str = "UPDATE t SET a = a + 1 RETURNING a";
 const SELECT: &str = "SELECT a FROM t";
 
@@ -38,15 +41,16 @@ async fn former_owner_can_neither_commit_nor_read_old_rows() -> Result<()> {
         let mut tasks = JoinSet::new();
         let directory = start_gateway(&table, &mut tasks).cluster_room("table-servers");
         let former = TableServer::start(&cluster, &SETTINGS).await?;
-        for room in [WRITTEN, READ] {
+        for room in [WRITTEN, READ, LISTED] {
             create(&client, room, "CREATE TABLE t AS SELECT 0 AS a").await?;
         }
+        Box::pin(repeated_write_counts_once(&client)).await?;
         let listed = eventually("the list", || async { Ok(directory.list("", true, 1).await?) }).await?;
         let lease = &listed.first().context("no server is listed")?.key;
 
         signal_engine(&former, Signal::STOP)?;
         let deposing = async {
-            // Two calls have created the database. The third has passed the check of the fence, and hangs.
+            // Two calls have created the database. The third hangs before its commit.
             wait_for_lines(&former, "a call goes to its engine", 3).await?;
             expect(&client, READ, SELECT, 0).await.context("beside a room whose engine hangs")?;
             let successor = TableServer::start(&cluster, &SETTINGS).await?;
@@ -55,6 +59,8 @@ async fn former_owner_can_neither_commit_nor_read_old_rows() -> Result<()> {
         let ((), mut successor) = tokio::try_join!(expect(&client, WRITTEN, INCREMENT, 1), Box::pin(deposing))?;
         expect(&client, WRITTEN, INCREMENT, 2).await?;
         expect(&client, READ, INCREMENT, 1).await?;
+        let name = format!("rooms/{LISTED}/databases/main");
+        client.call(DeleteDatabaseRequest { name, ..Default::default() }).await?;
 
         signal_engine(&former, Signal::CONT)?;
         let refusal = wait_for_lines(&former, "a call goes back to its gateway", 1).await?;
@@ -63,9 +69,20 @@ async fn former_owner_can_neither_commit_nor_read_old_rows() -> Result<()> {
         edit(&directory, |list| list.put(lease, &())).await?;
         successor.process.terminate().await?;
         expect(&client, READ, SELECT, 1).await.context("at a server that still has the old rows")?;
+        let listing = ListDatabasesRequest { parent: format!("rooms/{LISTED}"), ..Default::default() };
+        ensure!(client.call(listing).await?.databases.is_empty(), "the former owner lists a deleted database");
         expect(&client, WRITTEN, SELECT, 2).await.context("after the former owner's commit")
     })
     .await
+}
+
+/// The room's first owner reads only the receipts that it remembers.
+async fn repeated_write_counts_once(client: &Client) -> Result<()> {
+    for _ in 0..2 {
+        let increment = ExecuteSqlRequest { request_id: "once".into(), ..request(LISTED, INCREMENT) };
+        ensure!(numbers(client.call(increment).await?)? == [1], "the write has counted twice");
+    }
+    Ok(())
 }
 
 async fn expect(client: &Client, room: &str, sql: &str, expected: i64) -> Result<()> {

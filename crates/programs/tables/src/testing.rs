@@ -67,6 +67,8 @@ impl TestRoom {
             ..Default::default()
         };
         let (response, changes) = self.methods.run(&mut self.store, &call, self.now_ms)?;
+        let may_write = R::METHOD.request_id_field.is_some();
+        assert!(may_write || changes.databases.is_empty(), "table servers read no receipt for {}", R::METHOD.name);
         let response = (!changes.is_unfinished).then(|| R::Response::decode(response.as_slice()).unwrap());
         self.commit(changes);
         Ok(response)

@@ -4,6 +4,7 @@ mod engine;
 mod failure;
 mod owned_room;
 mod queue;
+mod receipts;
 
 use std::collections::HashMap;
 use std::convert::Infallible;

@@ -38,6 +38,7 @@ const LIMITS: StateLimits =
 const PAGE_SIZE: u32 = 1_000;
 
 /// The stored databases of a room, as their owner sees them.
+#[derive(Clone)]
 pub struct Storage {
     client: Client,
     /// Resource name of the system room.
@@ -91,6 +92,17 @@ impl Storage {
         let request = GetEntryRequest { name: format!("{}/state/{key}", self.path), ..Default::default() };
         let found = unless(ErrorReason::EntryNotFound, self.client.call_with_retries(request).await)?;
         Ok(found.and_then(|found| found.entry))
+    }
+
+    pub async fn has_receipts(&self) -> Result<bool, ClientError> {
+        let request = ListEntriesRequest {
+            parent: self.path.clone(),
+            prefix: RECEIPTS.into(),
+            page_size: 1,
+            ..Default::default()
+        };
+        let page = self.client.call_with_retries(request).await?;
+        Ok(!page.entries.is_empty() || !page.next_page_token.is_empty())
     }
 
     /// Starts to list the entries under a prefix.

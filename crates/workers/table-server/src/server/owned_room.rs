@@ -7,12 +7,14 @@ use conclave_edge::Outcome;
 use conclave_proto::internal::v1::engine_input::Kind as Input;
 use conclave_proto::internal::v1::engine_output::Kind as Output;
 use conclave_proto::internal::v1::{DatabaseHead, EngineOutcome, TableCall, TableReply};
+use conclave_proto::methods::Method;
 use http::HeaderMap;
 use prost::Message;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout};
 use tracing::{debug, warn};
 
+use super::receipts::Receipts;
 use super::{Engine, Failure, Tenure};
 use crate::storage::{HEADS, RECEIPT_TTL, RECEIPTS, Storage};
 use crate::unavailable;
@@ -25,16 +27,27 @@ const MAX_RUN_TIME: Duration = RECEIPT_TTL;
 pub(super) struct OwnedRoom {
     tenure: Arc<Tenure>,
     storage: Storage,
+    receipts: Receipts,
     engine: Engine,
     snapshots_due: Vec<String>,
     has_garbage: bool,
     _slot: OwnedSemaphorePermit,
 }
 
+/// The result of a call in the engine.
+struct Execution {
+    reply: TableReply,
+    /// True if the reply has passed the fence as a receipt.
+    is_committed: bool,
+}
+
 impl OwnedRoom {
     /// Takes the room of `call` over, and starts its engine.
     pub async fn take(tenure: &Arc<Tenure>, call: &TableCall) -> Result<OwnedRoom, Failure> {
         let storage = Storage::take(&tenure.edge, &tenure.id, call).await?;
+        let now = Instant::now();
+        let receipts =
+            if Box::pin(storage.has_receipts()).await? { Receipts::inherited(now) } else { Receipts::none(now) };
         let slot = wait_for_slot(tenure).await?;
         let mut engine = Engine::start(&tenure.options).map_err(|error| {
             warn!(%error, "conclave-tables cannot be started");
@@ -50,6 +63,7 @@ impl OwnedRoom {
         Ok(OwnedRoom {
             tenure: tenure.clone(),
             storage,
+            receipts,
             engine,
             snapshots_due: Vec::new(),
             has_garbage: true,
@@ -58,26 +72,26 @@ impl OwnedRoom {
     }
 
     /// Returns the reply to a call once its changes are on a majority of disks.
+    ///
+    /// Every new reply or refusal passes the fence, in a commit or in a read that starts after the call has arrived.
     pub async fn answer(&mut self, call: &TableCall) -> Result<TableReply, Failure> {
-        let key = format!("{RECEIPTS}{}", call.receipt);
-        let (receipt, ()) = tokio::try_join!(self.storage.entry(&key), self.storage.confirm())?;
-        if let Some(receipt) = receipt {
+        // A method without a request id changes no database, so it has neither a receipt nor a commit.
+        if Method::by_path(&call.method).is_some_and(|method| method.request_id_field.is_none()) {
+            let storage = self.storage.clone();
+            let (confirmed, execution) = tokio::join!(storage.confirm(), Box::pin(self.execute(call)));
+            confirmed?;
+            return Ok(execution?.reply);
+        }
+        if self.receipts.may_exist(&call.receipt)
+            && let Some(receipt) = self.storage.entry(&format!("{RECEIPTS}{}", call.receipt)).await?
+        {
             return TableReply::decode(receipt.value).map_err(damaged);
         }
-        debug!(room = call.room.as_str(), method = call.method.as_str(), "a call goes to its engine");
-        let mut outcome = self.run(Input::Call(call.clone())).await?;
-        // Only the last step has the receipt, so that the next owner continues an interrupted call.
-        while outcome.unfinished {
-            self.has_garbage |= self.storage.commit(&outcome.changes, &mut self.engine, None).await?;
-            outcome = self.run(Input::Call(call.clone())).await?;
+        let execution = Box::pin(self.execute(call)).await;
+        if matches!(execution, Ok(Execution { is_committed: false, .. }) | Err(Failure::Refused(_))) {
+            self.storage.confirm().await?;
         }
-        let reply = outcome.reply.unwrap_or_default();
-        if !outcome.changes.is_empty() {
-            let receipt = Some((call.receipt.as_str(), &reply));
-            self.has_garbage |= self.storage.commit(&outcome.changes, &mut self.engine, receipt).await?;
-        }
-        self.snapshots_due = outcome.snapshots_due;
-        Ok(reply)
+        Ok(execution?.reply)
     }
 
     /// Replaces long logs by snapshots, but not before `snapshots_from`, and removes garbage.
@@ -97,6 +111,24 @@ impl OwnedRoom {
             self.storage.sweep().await?;
         }
         Ok(())
+    }
+
+    async fn execute(&mut self, call: &TableCall) -> Result<Execution, Failure> {
+        debug!(room = call.room.as_str(), method = call.method.as_str(), "a call goes to its engine");
+        let mut outcome = self.run(Input::Call(call.clone())).await?;
+        // Only the last step has the receipt, so that the next owner continues an interrupted call.
+        while outcome.unfinished {
+            self.has_garbage |= self.storage.commit(&outcome.changes, &mut self.engine, None).await?;
+            outcome = self.run(Input::Call(call.clone())).await?;
+        }
+        let reply = outcome.reply.unwrap_or_default();
+        if !outcome.changes.is_empty() {
+            let receipt = Some((call.receipt.as_str(), &reply));
+            self.has_garbage |= self.storage.commit(&outcome.changes, &mut self.engine, receipt).await?;
+            self.receipts.add(&call.receipt, Instant::now());
+        }
+        self.snapshots_due = outcome.snapshots_due;
+        Ok(Execution { reply, is_committed: !outcome.changes.is_empty() })
     }
 
     async fn run(&mut self, input: Input) -> Result<EngineOutcome, Failure> {
