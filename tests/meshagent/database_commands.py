@@ -8,7 +8,9 @@ from kit import equal, scenario, within
 @scenario("database", "columns are added, computed and dropped")
 async def _(stage):
     await stage.cli("room database create @ -t stock --data-json", [{"n": 2, "old": "Zoë's"}])
-    within("stock", (await stage.cli("room database tables @")).out, "the tables")
+    for verb in ("table", "tables"):
+        within("stock", (await stage.cli(f"room database {verb} @")).out, "the tables")
+    equal([v["version"] for v in (await stage.cli("room database version @ -t stock")).value], [1], "the versions")
     await stage.cli("room database add-columns @ -t stock --columns-json", {"twice": "n * 2", "note": {"type": "text"}})
     await stage.cli("room database update @ -t stock --where n=2 --values-sql-json", {"note": "upper(old)"})
     await stage.cli("room database drop-columns @ -t stock --column old")
@@ -34,7 +36,8 @@ async def _(stage):
     equal((await stage.cli("room database search @ -t notes --text tea")).value[0]["place"], [0, 1], "by words")
     equal((await room.database.search(table="notes", vector=[5, 5]))[0]["body"], "coffee", "by vector")
     await stage.cli("room database index-drop @ -t notes --name body_idx")
-    equal([index.columns for index in await room.database.list_indexes(table="notes")], [["place"]], "the indexes")
+    indexes = await stage.cli("room database index @ -t notes")
+    equal([index["columns"] for index in indexes.value], [["place"]], "the indexes")
 
 
 @scenario("database", "values keep their types, and a checkout lasts until the next write")
