@@ -208,12 +208,18 @@ fn tools_folder_beside_target(target: &Path) -> PathBuf {
 }
 
 fn target_directory() -> Result<PathBuf> {
+    cache_folder("CARGO_TARGET_DIR", "target")
+}
+
+/// Returns the folder that `variable` names, or else `conclave/<name>` in the user's cache.
+pub fn cache_folder(variable: &str, name: &str) -> Result<PathBuf> {
     let set = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
-    if let Some(target) = set("CARGO_TARGET_DIR") {
-        return std::path::absolute(target).context("CARGO_TARGET_DIR is not a path");
+    if let Some(folder) = set(variable) {
+        return std::path::absolute(folder).with_context(|| format!("{variable} is not a path"));
     }
     let cache = set("XDG_CACHE_HOME").or_else(|| set("HOME").map(|home| home.join(".cache")));
-    cache.map(|cache| cache.join("conclave/target")).context("neither CARGO_TARGET_DIR, XDG_CACHE_HOME nor HOME is set")
+    let cache = cache.with_context(|| format!("neither {variable}, XDG_CACHE_HOME nor HOME is set"))?;
+    Ok(cache.join("conclave").join(name))
 }
 
 /// Reads the lines that cargo writes with `--message-format json`.

@@ -13,14 +13,12 @@ use anyhow::{Context, Result, bail};
 use crate::cargo::Cargo;
 use crate::packages::{self, LANCEDB, YJS_SERVERS};
 use crate::setup::{self, Purpose};
-use crate::{ONE_WORKER, replace_process};
+use crate::{ONE_WORKER, engine, replace_process};
 
 /// Folder of the `go.mod` that pins the NATS version, relative to the workspace root.
 const PIN: &str = "bench/compare/nats";
 /// Environment variable that names an etcd binary to use instead of the one on the path.
 const ETCD_VARIABLE: &str = "CONCLAVE_ETCD";
-/// Environment variable that names a build of `conclave-tables`.
-const ENGINE_VARIABLE: &str = "CONCLAVE_TABLES_PROGRAM";
 const MODULE: &str = "github.com/nats-io/nats-server/v2";
 /// Go's standard install location, which is not always on `PATH`.
 const GO_INSTALLED: &str = "/usr/local/go/bin";
@@ -84,8 +82,8 @@ pub fn run(cargo: &Cargo, peer: Peer, arguments: &[String]) -> Result<ExitCode> 
             command.env(pins.variable, pins.installed(cargo.root(), &cargo.tools())?);
         }
     }
-    if peer == Peer::LanceDb && std::env::var_os(ENGINE_VARIABLE).is_none() {
-        command.env(ENGINE_VARIABLE, cargo.build_shipped_engine()?);
+    if peer == Peer::LanceDb {
+        command.env(engine::VARIABLE, cargo.named_or_shipped_engine()?);
     }
     replace_process(command)
 }

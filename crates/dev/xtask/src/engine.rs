@@ -11,6 +11,8 @@ use crate::cargo::Cargo;
 use crate::quick_build::{QuickBuild, WITH_DEV_DEPENDENCIES};
 
 pub const BINARY: &str = "conclave-tables";
+/// Environment variable that names a build of the program.
+pub const VARIABLE: &str = "CONCLAVE_TABLES_PROGRAM";
 /// Makes the program and its tests selectable. Changes the features of no other crate.
 pub const WITH_ENGINE: &str = "--features=conclave-tables/program";
 /// Name of the internal task that calls [`build_for_dev`]. It is not meant to be typed by users.
@@ -26,6 +28,14 @@ impl Cargo {
         let mut command = self.command("build");
         command.args(SHIPPED_BUILD);
         self.build_and_locate_binary(command, BINARY)
+    }
+
+    /// Returns the program that [`VARIABLE`] names. If that variable is not set, builds the program that ships.
+    pub fn named_or_shipped_engine(&self) -> Result<PathBuf> {
+        match std::env::var_os(VARIABLE) {
+            Some(path) => PathBuf::from(path).canonicalize().with_context(|| format!("{VARIABLE} names no file")),
+            None => self.build_shipped_engine(),
+        }
     }
 }
 

@@ -7,6 +7,8 @@
 //! | `down.sh [NODE]` | stops the cluster, or cuts the power of one node |
 //! | `image.sh CHECKOUT BINARY TAG...` | loads the image `localhost/conclave:TAG` on every node |
 //! | `enter.sh COMMAND...` | runs a command where `kubectl` and `helm` reach the cluster |
+//!
+//! `image.sh` takes the image's other programs from `$CONCLAVE_KUBERNETES/image/build`.
 
 use std::ffi::OsStr;
 use std::os::unix::process::CommandExt;
@@ -16,7 +18,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::bounded;
+use crate::cargo::cache_folder;
+use crate::{bounded, engine};
 
 const SCRIPTS: [&str; 4] = ["up.sh", "down.sh", "image.sh", "enter.sh"];
 /// Time limit for each of the `SCRIPTS`. The limit is long because the first run of `up.sh` downloads and builds
@@ -24,6 +27,16 @@ const SCRIPTS: [&str; 4] = ["up.sh", "down.sh", "image.sh", "enter.sh"];
 const SCRIPT_LIMIT: Duration = Duration::from_secs(30 * 60);
 /// Time limit for one block of shell commands.
 const COMMAND_LIMIT: Duration = Duration::from_secs(10 * 60);
+
+/// Puts `conclave-tables` where `image.sh` finds it.
+pub fn add_engine_to_image(program: &Path) -> Result<()> {
+    let folder = cache_folder("CONCLAVE_KUBERNETES", "kubernetes")?.join("image/build");
+    std::fs::create_dir_all(&folder).with_context(|| format!("cannot make {}", folder.display()))?;
+    let mut strip = Command::new("objcopy");
+    strip.arg("--strip-debug").arg(program).arg(folder.join(engine::BINARY));
+    ensure!(strip.status().context("cannot run objcopy")?.success(), "cannot copy {}", program.display());
+    Ok(())
+}
 
 /// A running Kubernetes cluster. It stops when this value is dropped or when this process ends, unless the user passed
 /// `--keep`.

@@ -140,7 +140,9 @@ fn with_installation_values(commands: &str, tag: &str) -> String {
 }
 
 fn load_image(trial: &Trial) -> Result<()> {
-    let binary = crate::prepared(Purpose::Build)?.named_or_shipped_binary()?;
+    let cargo = crate::prepared(Purpose::Build)?;
+    let binary = cargo.named_or_shipped_binary()?;
+    super::cluster::add_engine_to_image(&cargo.named_or_shipped_engine()?)?;
     trial.cluster.load_image(&checkout::root()?, &binary, NEW_TAG)
 }
 
