@@ -51,13 +51,13 @@ pub enum Signer {
 impl FileGrant {
     pub fn sign(&self, root: &RootKey) -> String {
         let body = serde_json::to_vec(self).expect("a grant is plain JSON");
-        format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(seal::seal(&root.0, LABEL, body)))
+        format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(seal::seal(root.signing_key(), LABEL, body)))
     }
 
     /// Returns the grant of a signature of this cluster. The caller must check expiry and revocation.
     pub fn verify(signature: &str, root: &RootKey) -> Option<FileGrant> {
         let sealed = URL_SAFE_NO_PAD.decode(signature.strip_prefix(PREFIX)?).ok()?;
-        serde_json::from_slice(seal::open(&root.0, LABEL, &sealed)?).ok()
+        serde_json::from_slice(root.verifying_keys().find_map(|key| seal::open(key, LABEL, &sealed))?).ok()
     }
 }
 

@@ -61,7 +61,7 @@ impl RoomKeyId {
         let address =
             [&self.room.slot.0.to_be_bytes()[..], &self.room.number.0.to_be_bytes(), &number.to_be_bytes()].concat();
         let bytes = if length == KeyLength::Short { SHORT_BYTES } else { LONG_BYTES };
-        let tag = seal::tag(&root.0, LABEL, &bytes_to_sign(&address, bytes, prefix));
+        let tag = seal::tag(root.signing_key(), LABEL, &bytes_to_sign(&address, bytes, prefix));
         format!("{prefix}{}{}", hex::encode(address), hex::encode(&tag[..bytes - ADDRESS_BYTES]))
     }
 
@@ -74,7 +74,8 @@ impl RoomKeyId {
         }
         let bytes = hex::decode(digits).ok()?;
         let (address, signature) = bytes.split_at(ADDRESS_BYTES);
-        if !seal::hmac_tag_has_prefix(&root.0, LABEL, &bytes_to_sign(address, bytes.len(), prefix), signature) {
+        let signed = bytes_to_sign(address, bytes.len(), prefix);
+        if !root.verifying_keys().any(|key| seal::hmac_tag_has_prefix(key, LABEL, &signed, signature)) {
             return None;
         }
         let (slot, rest) = address.split_first_chunk()?;
@@ -93,11 +94,13 @@ fn bytes_to_sign(address: &[u8], key_bytes: usize, prefix: &str) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::LazyLock;
+
     use proptest::prelude::*;
 
     use super::*;
 
-    const ROOT: RootKey = RootKey([1; 32]);
+    static ROOT: LazyLock<RootKey> = LazyLock::new(|| RootKey::new([1; 32]));
     const ID: RoomKeyId =
         RoomKeyId { room: RoomUid { slot: Slot(3), number: RoomNumber(4) }, number: 5, is_invite: false };
 
@@ -126,7 +129,7 @@ mod tests {
         let key = ID.write(&ROOT, "view_", KeyLength::Long);
         assert_eq!(RoomKeyId::verify(&ROOT, &key.replace("view_", "room_")), None);
         assert_eq!(RoomKeyId::verify(&ROOT, &key[..5 + 48]), None);
-        assert_eq!(RoomKeyId::verify(&RootKey([2; 32]), &key), None);
+        assert_eq!(RoomKeyId::verify(&RootKey::new([2; 32]), &key), None);
     }
 
     /// Users hold these keys, so the format must never change. The expected value was computed independently, with

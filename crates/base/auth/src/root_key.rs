@@ -6,6 +6,7 @@
 //! reveals none of the secrets.
 
 use std::fmt;
+use std::sync::Arc;
 
 use chacha20poly1305::aead::{Aead, Payload};
 use chacha20poly1305::{KeyInit, XChaCha20Poly1305};
@@ -18,9 +19,15 @@ pub const NONCE_BYTES: usize = 24;
 /// First byte of an encrypted secret. It names the cipher and the layout: this byte, the nonce, the ciphertext.
 const SECRET_FORMAT: u8 = 1;
 
-/// The key from which a cluster derives all its other secrets.
+/// The key from which a cluster derives all its other secrets. It has one generation for each cluster token that the
+/// cluster has had. The current generation signs and encrypts; the others only verify and decrypt.
 #[derive(Clone, PartialEq, Eq)]
-pub struct RootKey(pub(crate) [u8; 32]);
+pub struct RootKey {
+    generations: Arc<[[u8; 32]]>,
+    /// Signatures of earlier generations are refused.
+    first_valid: usize,
+    current: usize,
+}
 
 /// Identifies a secret by project, room and name. An encrypted value can be decrypted only with the same three values
 /// that it was encrypted for.
@@ -33,26 +40,51 @@ pub struct SecretIdentity<'a> {
 
 impl RootKey {
     pub fn new(bytes: [u8; 32]) -> Self {
-        RootKey(bytes)
+        RootKey { generations: Arc::new([bytes]), first_valid: 0, current: 0 }
+    }
+
+    /// Takes the keys of all generations, oldest first. `current` must be an index into them.
+    pub fn of_generations(generations: Vec<[u8; 32]>, first_valid: usize, current: usize) -> Self {
+        assert!(current < generations.len(), "the current generation has a key");
+        RootKey { generations: generations.into(), first_valid, current }
+    }
+
+    /// Returns the number of the generation that signs.
+    pub fn generation(&self) -> u32 {
+        self.current as u32
+    }
+
+    /// Returns the key that signs as `generation` does. The caller must check whether that generation is revoked.
+    pub fn at(&self, generation: u32) -> Option<RootKey> {
+        let current = generation as usize;
+        (current < self.generations.len()).then(|| RootKey { current, ..self.clone() })
+    }
+
+    pub(crate) fn signing_key(&self) -> &[u8; 32] {
+        &self.generations[self.current]
+    }
+
+    pub(crate) fn verifying_keys(&self) -> impl Iterator<Item = &[u8; 32]> {
+        self.generations.iter().skip(self.first_valid).rev()
     }
 
     /// Returns the secret of the signing key with this id, as hexadecimal text. Tokens are signed with the bytes of
     /// that text, without decoding it.
     pub fn signing_secret(&self, kid: &str) -> String {
-        hex::encode(seal::tag(&self.0, b"conclave signing key 1", kid.as_bytes()))
+        hex::encode(seal::tag(self.signing_key(), b"conclave signing key 1", kid.as_bytes()))
     }
 
     /// Checks in constant time that `secret` is the [signing secret](Self::signing_secret) of the key `kid`.
     pub fn is_signing_secret(&self, kid: &str, secret: &str) -> bool {
         let mut tag = [0; 32];
         hex::decode_to_slice(secret, &mut tag).is_ok()
-            && seal::hmac_tag_has_prefix(&self.0, b"conclave signing key 1", kid.as_bytes(), &tag)
+            && seal::hmac_tag_has_prefix(self.signing_key(), b"conclave signing key 1", kid.as_bytes(), &tag)
     }
 
     /// Encrypts and authenticates a secret's value with the key of its project. `nonce` must be random.
     pub fn encrypt_secret(&self, place: SecretIdentity<'_>, nonce: [u8; NONCE_BYTES], value: &[u8]) -> Vec<u8> {
         let payload = Payload { msg: value, aad: &place.to_bytes() };
-        let encrypted = self.cipher(place.project).encrypt(&nonce.into(), payload);
+        let encrypted = cipher(self.signing_key(), place.project).encrypt(&nonce.into(), payload);
         [&[SECRET_FORMAT], &nonce[..], &encrypted.expect("a secret is far below the cipher's limit")].concat()
     }
 
@@ -60,12 +92,14 @@ impl RootKey {
     /// room or secret name.
     pub fn decrypt_secret(&self, place: SecretIdentity<'_>, stored: &[u8]) -> Option<Vec<u8>> {
         let (nonce, encrypted) = stored.strip_prefix(&[SECRET_FORMAT])?.split_first_chunk::<NONCE_BYTES>()?;
-        self.cipher(place.project).decrypt(&(*nonce).into(), Payload { msg: encrypted, aad: &place.to_bytes() }).ok()
+        let aad = place.to_bytes();
+        let mut ciphers = self.generations.iter().rev().map(|key| cipher(key, place.project));
+        ciphers.find_map(|cipher| cipher.decrypt(&(*nonce).into(), Payload { msg: encrypted, aad: &aad }).ok())
     }
+}
 
-    fn cipher(&self, project: &ProjectId) -> XChaCha20Poly1305 {
-        XChaCha20Poly1305::new(&seal::tag(&self.0, b"conclave project secrets 1", project.as_bytes()).into())
-    }
+fn cipher(root: &[u8; 32], project: &ProjectId) -> XChaCha20Poly1305 {
+    XChaCha20Poly1305::new(&seal::tag(root, b"conclave project secrets 1", project.as_bytes()).into())
 }
 
 impl SecretIdentity<'_> {
@@ -82,11 +116,13 @@ impl fmt::Debug for RootKey {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::LazyLock;
+
     use conclave_types::{RoomNumber, Slot};
 
     use super::*;
 
-    const ROOT: RootKey = RootKey([1; 32]);
+    static ROOT: LazyLock<RootKey> = LazyLock::new(|| RootKey::new([1; 32]));
     const ROOM: RoomUid = RoomUid { slot: Slot(3), number: RoomNumber(4) };
 
     #[test]
@@ -106,7 +142,7 @@ mod tests {
         ] {
             assert_eq!(ROOT.decrypt_secret(other, &stored), None, "{other:?}");
         }
-        assert_eq!(RootKey([9; 32]).decrypt_secret(place, &stored), None);
+        assert_eq!(RootKey::new([9; 32]).decrypt_secret(place, &stored), None);
         for position in 0..stored.len() {
             let mut changed = stored.clone();
             changed[position] ^= 1;

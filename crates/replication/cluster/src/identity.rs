@@ -226,6 +226,15 @@ impl DataFolder {
         })
     }
 
+    /// Records a change of the cluster token, so that the folder opens with the new token and no longer with the old.
+    pub(crate) fn learn_token(&self, token: &ClusterToken, table: &ClusterTable) -> Result<(), FolderError> {
+        let (token, 1..) = token.in_force(table) else { return Ok(()) };
+        self.identity.change(|record| {
+            record.token_proof = token.proof(Purpose::ChangedFolder, &[]);
+            Ok(())
+        })
+    }
+
     /// Prepares a host's new data folder for joining an existing cluster. Must be called before the store is opened.
     ///
     /// If the table lists a node at the address `advertise`, that node has lost its folder. This folder then takes over
@@ -303,7 +312,7 @@ impl Identity {
 }
 
 fn check(path: &Path, record: &IdentityFileRecord, token: &ClusterToken, origin: &Origin) -> Result<(), FolderError> {
-    if !token.is_valid_proof(&record.token_proof, Purpose::Folder, &[]) {
+    if !token.opens_folder(&record.token_proof) {
         return Err(FolderError::Token { path: path.into() });
     }
     if record.origin != *origin {

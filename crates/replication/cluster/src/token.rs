@@ -3,19 +3,32 @@
 //! The token is never sent or stored. Nodes send and store only HMAC proofs that are derived from the token. Each proof
 //! is bound to one purpose, so it cannot be replayed for another.
 
+mod keys;
+
 use std::fmt;
 use std::str::FromStr;
+use std::sync::Arc;
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256};
 
-use crate::ClusterTable;
-
 /// Allowed token length in bytes: long enough not to be guessed, short enough for a command-line flag.
 const LENGTH: std::ops::RangeInclusive<usize> = 16..=1_024;
 
+/// The token that a node is configured with, and during a change also the next token.
 #[derive(Clone, PartialEq, Eq)]
-pub struct ClusterToken(Vec<u8>);
+pub struct ClusterToken {
+    first: Arc<SingleToken>,
+    next: Option<Arc<SingleToken>>,
+}
+
+/// One token, with the derived values that every request needs.
+#[derive(PartialEq, Eq)]
+pub(crate) struct SingleToken {
+    bytes: Vec<u8>,
+    fingerprint: [u8; 32],
+    claims_mask: [u8; 32],
+}
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the cluster token must have {min} to {max} bytes, this one has {length}", min = LENGTH.start(), max = LENGTH.end())]
@@ -39,6 +52,14 @@ pub(crate) enum Purpose {
     /// Derivation of the root key, from which the cluster's other secrets are derived. The root key is never sent or
     /// stored.
     RootKey,
+    /// Takes the place of `Folder` once the host has seen that the cluster changed to this token.
+    ChangedFolder,
+    /// Names a token in the cluster table.
+    Fingerprint,
+    /// Derivation of the key that signs claims after a change of the token.
+    Claims,
+    /// Encryption of a replaced root key.
+    Seal,
 }
 
 impl ClusterToken {
@@ -46,47 +67,83 @@ impl ClusterToken {
     pub fn random() -> Result<Self, getrandom::Error> {
         let mut bytes = [0; 32];
         getrandom::fill(&mut bytes)?;
-        Ok(ClusterToken(hex(&bytes).into_bytes()))
+        Ok(ClusterToken::new(hex(&bytes).into_bytes()))
+    }
+
+    /// Adds the token to which the cluster is changing.
+    pub fn with_next(self, next: Option<ClusterToken>) -> ClusterToken {
+        ClusterToken { next: next.map(|next| next.first).filter(|next| *next != self.first), first: self.first }
+    }
+
+    /// Returns the token to which the cluster is changing.
+    pub fn next_token(&self) -> Option<ClusterToken> {
+        self.next.clone().map(|first| ClusterToken { first, next: None })
     }
 
     /// Returns the value with which a node proves to its peers, in the transport's handshake, that it knows the cluster
-    /// token.
-    pub fn proof_for_peer_handshake(&self) -> [u8; 32] {
-        self.proof(Purpose::Peer, &[])
+    /// token: 32 bytes for each token that it holds.
+    pub fn proof_for_peer_handshake(&self) -> Vec<u8> {
+        self.held().flat_map(|token| token.proof(Purpose::Peer, &[])).collect()
     }
 
-    /// Returns the root key, from which the secrets of API keys and rooms are derived. The root key depends on both
-    /// this token and the cluster table's random secret, so neither a stolen disk nor a guessed token is enough to
-    /// compute it.
-    pub fn root_key(&self, table: &ClusterTable) -> [u8; 32] {
-        self.proof(Purpose::RootKey, &[table.secret.bytes()])
-    }
-
+    /// Returns the proof of the first token.
     pub(crate) fn proof(&self, purpose: Purpose, parts: &[&[u8]]) -> [u8; 32] {
-        self.mac(purpose, parts).finalize().into_bytes().into()
+        self.first.proof(purpose, parts)
+    }
+
+    /// Verifies a proof of either token.
+    pub(crate) fn is_valid_proof(&self, proof: &[u8], purpose: Purpose, parts: &[&[u8]]) -> bool {
+        self.held().any(|token| token.is_valid_proof(proof, purpose, parts))
+    }
+
+    /// True if a data folder with this proof may be opened. The next token counts only after a change: a host whose two
+    /// tokens are swapped would otherwise encrypt secrets with a key that no other host has.
+    pub(crate) fn opens_folder(&self, proof: &[u8]) -> bool {
+        self.first.is_valid_proof(proof, Purpose::Folder, &[])
+            || self.is_valid_proof(proof, Purpose::ChangedFolder, &[])
+    }
+
+    pub(crate) fn held(&self) -> impl Iterator<Item = &SingleToken> {
+        std::iter::once(&*self.first).chain(self.next.as_deref())
+    }
+
+    fn new(bytes: Vec<u8>) -> ClusterToken {
+        let [fingerprint, claims_mask] = [Purpose::Fingerprint, Purpose::Claims]
+            .map(|purpose| mac(&bytes, purpose, &[]).finalize().into_bytes().into());
+        ClusterToken { first: Arc::new(SingleToken { bytes, fingerprint, claims_mask }), next: None }
+    }
+}
+
+impl SingleToken {
+    pub(crate) fn proof(&self, purpose: Purpose, parts: &[&[u8]]) -> [u8; 32] {
+        mac(&self.bytes, purpose, parts).finalize().into_bytes().into()
     }
 
     /// Verifies a proof in constant time.
     pub(crate) fn is_valid_proof(&self, proof: &[u8], purpose: Purpose, parts: &[&[u8]]) -> bool {
-        self.mac(purpose, parts).verify_slice(proof).is_ok()
+        mac(&self.bytes, purpose, parts).verify_slice(proof).is_ok()
     }
+}
 
-    fn mac(&self, purpose: Purpose, parts: &[&[u8]]) -> Hmac<Sha256> {
-        let mut mac = Hmac::<Sha256>::new_from_slice(&self.0).expect("HMAC takes keys of any length");
-        mac.update(match purpose {
-            Purpose::Peer => b"conclave peer 1".as_slice(),
-            Purpose::Meta => b"conclave meta 1",
-            Purpose::Probe => b"conclave probe 1",
-            Purpose::Folder => b"conclave folder 1",
-            Purpose::RootKey => b"conclave root key 1",
-        });
-        for part in parts {
-            // Prefix each part with its length, so that ("ab", "c") and ("a", "bc") give different HMACs.
-            mac.update(&(part.len() as u64).to_be_bytes());
-            mac.update(part);
-        }
-        mac
+fn mac(key: &[u8], purpose: Purpose, parts: &[&[u8]]) -> Hmac<Sha256> {
+    let mut mac = Hmac::<Sha256>::new_from_slice(key).expect("HMAC takes keys of any length");
+    mac.update(match purpose {
+        Purpose::Peer => b"conclave peer 1".as_slice(),
+        Purpose::Meta => b"conclave meta 1",
+        Purpose::Probe => b"conclave probe 1",
+        Purpose::Folder => b"conclave folder 1",
+        Purpose::RootKey => b"conclave root key 1",
+        Purpose::ChangedFolder => b"conclave changed folder 1",
+        Purpose::Fingerprint => b"conclave token fingerprint 1",
+        Purpose::Claims => b"conclave claims key 1",
+        Purpose::Seal => b"conclave sealed root key 1",
+    });
+    for part in parts {
+        // Prefix each part with its length, so that ("ab", "c") and ("a", "bc") give different HMACs.
+        mac.update(&(part.len() as u64).to_be_bytes());
+        mac.update(part);
     }
+    mac
 }
 
 impl FromStr for ClusterToken {
@@ -94,7 +151,7 @@ impl FromStr for ClusterToken {
 
     fn from_str(text: &str) -> Result<Self, TokenError> {
         if LENGTH.contains(&text.len()) {
-            Ok(ClusterToken(text.into()))
+            Ok(ClusterToken::new(text.into()))
         } else {
             Err(TokenError { length: text.len() })
         }

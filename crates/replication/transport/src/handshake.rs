@@ -22,7 +22,8 @@ pub const PROTOCOL_VERSION: u32 = 1;
 /// The identity that this node presents to its peers.
 pub struct LocalIdentity {
     node: NodeUuid,
-    cluster_proof: [u8; 32],
+    /// 32 bytes for each cluster token that this node holds: one, or two while the token changes.
+    cluster_proof: Vec<u8>,
     cluster: OnceLock<ClusterUuid>,
     pub(crate) gate: OnceLock<Arc<dyn PeerGate>>,
 }
@@ -38,7 +39,8 @@ pub struct ClusterMismatch {
 impl LocalIdentity {
     /// Creates the identity. `cluster_proof` is a secret that proves to peers that this node knows the cluster token.
     /// The caller derives it from the token and uses it for nothing else, so this crate never sees the token itself.
-    pub fn new(node: NodeUuid, cluster_proof: [u8; 32], cluster: Option<ClusterUuid>) -> Arc<Self> {
+    pub fn new(node: NodeUuid, cluster_proof: impl Into<Vec<u8>>, cluster: Option<ClusterUuid>) -> Arc<Self> {
+        let cluster_proof = cluster_proof.into();
         let identity = LocalIdentity { node, cluster_proof, cluster: OnceLock::new(), gate: OnceLock::new() };
         if let Some(cluster) = cluster {
             identity.cluster.get_or_init(|| cluster);
@@ -103,11 +105,23 @@ impl LocalIdentity {
         admitted.map_err(|reason| Status::unavailable(format!("node {node} at {address} is not admitted: {reason}")))
     }
 
+    /// Returns the hello that answers an accepted one. It must not reveal the proof of a token that the caller lacks.
+    pub(crate) fn answer(&self, hello: &PeerHello, lane: Lane) -> PeerHello {
+        let cluster_proof = Bytes::copy_from_slice(self.shared_proof(hello).unwrap_or_default());
+        PeerHello { cluster_proof, ..self.hello(None, lane) }
+    }
+
+    fn shared_proof(&self, hello: &PeerHello) -> Option<&[u8]> {
+        let is_shared =
+            |ours: &&[u8]| hello.cluster_proof.chunks(32).take(2).any(|theirs| is_same_secret(ours, theirs));
+        self.cluster_proof.chunks(32).find(is_shared)
+    }
+
     fn check_hello_fields(&self, hello: &PeerHello) -> Result<NodeUuid, HandshakeError> {
         if hello.protocol_version != PROTOCOL_VERSION {
             return Err(HandshakeError::Version { ours: PROTOCOL_VERSION, theirs: hello.protocol_version });
         }
-        if !is_same_secret(&self.cluster_proof, &hello.cluster_proof) {
+        if self.shared_proof(hello).is_none() {
             return Err(HandshakeError::Token);
         }
         if let (Some(ours), Some(theirs)) =
@@ -162,7 +176,7 @@ pub(crate) fn is_handshake_refusal(status: &Status) -> bool {
 }
 
 /// Compares two secrets in constant time.
-fn is_same_secret(ours: &[u8; 32], theirs: &[u8]) -> bool {
+fn is_same_secret(ours: &[u8], theirs: &[u8]) -> bool {
     ours.len() == theirs.len() && ours.iter().zip(theirs).fold(0, |difference, (a, b)| difference | (a ^ b)) == 0
 }
 
@@ -206,7 +220,9 @@ mod tests {
         let (ours, theirs) = pair();
         let hello = ours.hello(Some(THEIRS), Lane::Data);
         assert_eq!(theirs.accept(&hello), Ok((OURS, Lane::Data)));
-        let answer = theirs.hello(None, Lane::Data);
+        let changing = LocalIdentity::new(THEIRS, [[9; 32], [7; 32]].concat(), None);
+        let answer = changing.answer(&hello, Lane::Data);
+        assert_eq!(answer, theirs.answer(&hello, Lane::Data), "the answer hides the token that the caller lacks");
         assert_eq!(ours.confirm(&answer, Some(THEIRS)), Ok(THEIRS));
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use conclave_network::Caller;
 use conclave_proto::internal::v1::{
-    MuxMessage, PeerFrame,
+    MuxMessage, PeerFrame, PeerHello,
     peer_service_server::{PeerService, PeerServiceServer},
 };
 use conclave_raft::{Lane, PeerHandler};
@@ -78,11 +78,11 @@ impl PeerService for PeerMultiplexer {
         }
         let caller = request.extensions().get::<Caller>().cloned().unwrap_or(Caller::Anonymous);
         let mut inbound = request.into_inner();
-        let (peer, lane, admission, pending_check) = self.greet(&mut inbound, caller).await?;
+        let (peer, lane, answer, admission, pending_check) = self.greet(&mut inbound, caller).await?;
         // A capacity of 1 batches the frames: while one gRPC message waits to be sent, new frames accumulate for the
         // next message.
         let (outbound, messages) = mpsc::channel(1);
-        let hello = hello_message(self.context.identity.hello(None, lane), self.context.clocks.own());
+        let hello = hello_message(answer, self.context.clocks.own());
         outbound.try_send(Ok(hello)).map_err(|_| Status::internal("a new stream has no room"))?;
 
         let (answers, waiting) = mpsc::channel(ANSWER_QUEUE);
@@ -98,7 +98,7 @@ impl PeerMultiplexer {
         &self,
         inbound: &mut Streaming<MuxMessage>,
         caller: Caller,
-    ) -> Result<(NodeUuid, Lane, CancellationToken, Option<PostponedCertificateCheck>), Status> {
+    ) -> Result<(NodeUuid, Lane, PeerHello, CancellationToken, Option<PostponedCertificateCheck>), Status> {
         let first = timeout(self.context.options.connect_timeout, inbound.message())
             .await
             .map_err(|_| Status::deadline_exceeded("no hello came"))??
@@ -116,7 +116,7 @@ impl PeerMultiplexer {
         if let (Some(clock), None) = (first.clock, &pending_check) {
             self.context.clocks.record_peer_clock(peer, Timestamp(clock.wall_ms));
         }
-        Ok((peer, lane, admission, pending_check))
+        Ok((peer, lane, self.context.identity.answer(&hello, lane), admission, pending_check))
     }
 }
 

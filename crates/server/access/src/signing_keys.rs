@@ -13,7 +13,7 @@ use conclave_types::{ProjectId, Timestamp};
 /// this id.
 pub(crate) const OPERATOR_TOKEN_KID: &str = "cluster.operator";
 /// Prefix of the id of the key with which operators sign a project's participant tokens. The full key id is this prefix
-/// followed by the project's id.
+/// followed by the project's id, and after a change of the cluster token by a dot and the token's generation.
 const OPERATORS_KID_PREFIX: &str = "operator.";
 const OPERATOR_TOKEN_LIFETIME: Duration = Duration::from_secs(5 * 60);
 
@@ -29,11 +29,14 @@ impl KeyLookup for SigningKeys<'_> {
         if kid == OPERATOR_TOKEN_KID {
             return Some(operator_token_key(self.root));
         }
-        if let Some(project) = kid.strip_prefix(OPERATORS_KID_PREFIX) {
-            return Some(derived_key(self.root, kid, self.table.projects.get(&project.parse().ok()?)?));
+        if let Some((project, generation)) = parse_operator_kid(kid) {
+            let project = self.table.projects.get(&project.parse().ok()?)?;
+            return Some(derived_key(&self.root.at(generation)?, kid, project));
         }
         match self.table.access.key(kid) {
-            Some((project, key)) if key.format() != ApiKeyFormat::BuiltIn => Some(derived_key(self.root, kid, project)),
+            Some((project, key)) if key.format() != ApiKeyFormat::BuiltIn => {
+                Some(derived_key(&self.root.at(key.token_generation)?, kid, project))
+            }
             _ => self.table.token_key(&kid.parse().ok()?).map(token_key_from_cluster_table),
         }
     }
@@ -41,6 +44,8 @@ impl KeyLookup for SigningKeys<'_> {
     fn kind(&self, kid: &str) -> KeyKind {
         match self.table.access.key(kid).map(|(_, key)| key.format()) {
             Some(ApiKeyFormat::Meshagent) => KeyKind::MeshAgent,
+            // This key also signs the tokens of services, which have MeshAgent's form.
+            None if is_operator_signing_key(kid) => KeyKind::MeshAgent,
             Some(ApiKeyFormat::Conclave | ApiKeyFormat::Unspecified) => KeyKind::ApiKey,
             Some(ApiKeyFormat::BuiltIn) | None => KeyKind::BuiltIn,
         }
@@ -60,12 +65,12 @@ pub fn operator_token(table: &ClusterTable, cluster_token: &ClusterToken, now: T
         rights: Rights::default(),
         lifetime: OPERATOR_TOKEN_LIFETIME,
     };
-    conclave_auth::mint(&operator_token_key(&RootKey::new(cluster_token.root_key(table))), &spec, now)
+    conclave_auth::mint(&operator_token_key(&cluster_token.keyring(table)), &spec, now)
 }
 
 /// Returns the key with which an operator signs a project's participant tokens. Prefers the project's built-in key,
-/// because gateways of version 0.1.0 know no other key. Once the built-in key is rotated or revoked, returns a key that
-/// is derived from the cluster's root key.
+/// because gateways of version 0.1.0 know no other key. Once the built-in key is rotated or revoked, or the cluster token
+/// has changed, returns a key that is derived from the cluster's root key.
 pub fn signing_key_for_operator(
     table: &ClusterTable,
     cluster_token: &ClusterToken,
@@ -73,24 +78,25 @@ pub fn signing_key_for_operator(
 ) -> Result<TokenKey, ApiError> {
     check_project_exists(table, project)?;
     let mut keys = table.token_keys.values();
-    Ok(match keys.find(|key| key.project == *project && table.access.key(key.kid.as_str()).is_none()) {
+    let built_in = keys.find(|key| key.project == *project && table.access.key(key.kid.as_str()).is_none());
+    let root = cluster_token.keyring(table);
+    Ok(match built_in.filter(|_| root.generation() == 0) {
         Some(key) => token_key_from_cluster_table(key),
-        None => {
-            let root = RootKey::new(cluster_token.root_key(table));
-            derived_key(&root, &format!("{OPERATORS_KID_PREFIX}{project}"), project)
-        }
+        None => derived_key(&root, &operator_kid(project.as_str(), &root), project),
     })
 }
 
-/// Returns the key `kid` if it signs participant tokens of `project`. It may have been revoked.
+/// Returns the key `kid` if it signs participant tokens of `project`. It may have been revoked. The id `operator`
+/// stands for the key that operators derive from the cluster token in force.
 pub fn signing_key(table: &ClusterTable, cluster_token: &ClusterToken, project: &str, kid: &str) -> Option<TokenKey> {
-    let root = RootKey::new(cluster_token.root_key(table));
-    let key = SigningKeys { table, root: &root, audience: None }.key(kid)?;
+    let root = cluster_token.keyring(table);
+    let kid = if kid == "operator" { operator_kid(project, &root) } else { kid.to_owned() };
+    let key = SigningKeys { table, root: &root, audience: None }.key(&kid)?;
     (kid != OPERATOR_TOKEN_KID && key.project.as_str() == project).then_some(key)
 }
 
 pub(crate) fn check_project_exists(table: &ClusterTable, project: &ProjectId) -> Result<(), ApiError> {
-    match table.projects.contains(project) {
+    match table.projects.contains(project) && !table.access.of(project).deleting {
         true => Ok(()),
         false => Err(ApiError::new(ErrorReason::ProjectNotFound, format!("project {project} does not exist"))),
     }
@@ -101,7 +107,28 @@ pub(crate) fn is_operator_signing_key(kid: &str) -> bool {
     kid.starts_with(OPERATORS_KID_PREFIX)
 }
 
-pub(crate) fn derived_key(root: &RootKey, kid: &str, project: &ProjectId) -> TokenKey {
+/// True if `kid` names a key of operators that derives from a cluster token whose credentials are not revoked.
+pub(crate) fn is_valid_operator_key(table: &ClusterTable, kid: &str) -> bool {
+    parse_operator_kid(kid).is_some_and(|(_, generation)| generation >= table.token_history.first_valid_generation)
+}
+
+fn operator_kid(project: &str, root: &RootKey) -> String {
+    match root.generation() {
+        0 => format!("{OPERATORS_KID_PREFIX}{project}"),
+        generation => format!("{OPERATORS_KID_PREFIX}{project}.{generation}"),
+    }
+}
+
+/// Returns the project and the generation of the cluster token.
+fn parse_operator_kid(kid: &str) -> Option<(&str, u32)> {
+    let rest = kid.strip_prefix(OPERATORS_KID_PREFIX)?;
+    match rest.split_once('.') {
+        Some((project, generation)) => Some((project, generation.parse().ok()?)),
+        None => Some((rest, 0)),
+    }
+}
+
+fn derived_key(root: &RootKey, kid: &str, project: &ProjectId) -> TokenKey {
     TokenKey { kid: kid.to_owned(), project: project.clone(), secret: root.signing_secret(kid).into_bytes().into() }
 }
 

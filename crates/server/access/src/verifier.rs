@@ -77,7 +77,7 @@ impl Verifier {
         if let Some(entry) = cached.filter(|entry| now < entry.until && entry.identity.check(table, now).is_ok()) {
             return Ok(Verified::Caller(entry.identity));
         }
-        let root = RootKey::new(self.cluster_token.root_key(table));
+        let root = self.cluster_token.keyring(table);
         if let Some(id) = RoomKeyId::verify(&root, credential) {
             return Ok(Verified::RoomKey(id));
         }
@@ -92,7 +92,10 @@ impl Verifier {
         };
         identity.check(table, now)?;
         let identity = Arc::new(identity);
-        self.cache.lock().insert(credential, Entry { identity: identity.clone(), until, cluster: table.cluster });
+        // An operator token ends with its cluster token, which only the check of its signature notices.
+        if !matches!(identity.credential, Credential::OperatorToken) {
+            self.cache.lock().insert(credential, Entry { identity: identity.clone(), until, cluster: table.cluster });
+        }
         Ok(Verified::Caller(identity))
     }
 
@@ -155,6 +158,7 @@ fn verify_token(token: &str, kid: String, keys: &SigningKeys<'_>, now: Timestamp
 fn verify_api_key(parts: ApiKeyParts<'_>, table: &ClusterTable, root: &RootKey) -> Option<Identity> {
     let ApiKeyParts { kid, secret, project: uuid } = parts;
     let (project, key) = table.access.key(&kid).filter(|(_, key)| key.format() != ApiKeyFormat::BuiltIn)?;
+    let root = root.at(key.token_generation)?;
     if !root.is_signing_secret(&kid, secret) || uuid.is_some_and(|uuid| uuid != api_key::project_uuid(project)) {
         return None;
     }

@@ -1,10 +1,19 @@
-//! Uses the cluster secret to verify a caller's signed claims, and to sign and verify resume tokens. Also generates
-//! session ids.
+//! Verifies a caller's signed claims, signs and verifies resume tokens, and generates session ids.
 
-use conclave_auth::{Claims, ResumeToken, verify_claims};
+use conclave_auth::{Claims, ClaimsError, ResumeToken, verify_claims};
 use conclave_types::{SessionId, Timestamp};
 
 use crate::faults::Fault;
+
+/// Verifies claims that a gateway has signed with one of `keys`.
+pub fn verify_signed_claims(
+    keys: impl Iterator<Item = [u8; 32]>,
+    signed: &[u8],
+    now: Timestamp,
+) -> Result<Claims, Fault> {
+    let mut results = keys.map(|key| verify_claims(&key, signed, now));
+    Ok(results.find(|result| !matches!(result, Err(ClaimsError::Forged))).unwrap_or(Err(ClaimsError::Forged))?)
+}
 
 #[derive(Clone)]
 pub struct Secrets([u8; 32]);
@@ -12,10 +21,6 @@ pub struct Secrets([u8; 32]);
 impl Secrets {
     pub fn new(secret: [u8; 32]) -> Self {
         Secrets(secret)
-    }
-
-    pub fn verify_signed_claims(&self, signed: &[u8], now: Timestamp) -> Result<Claims, Fault> {
-        Ok(verify_claims(&self.0, signed, now)?)
     }
 
     pub fn sign_resume_token(&self, token: &ResumeToken) -> Vec<u8> {

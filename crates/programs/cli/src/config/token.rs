@@ -39,6 +39,21 @@ impl GivenToken {
         Ok(GivenToken { literal: literal.filter(|literal| *literal != preferred), preferred })
     }
 
+    /// Returns the forms that the token may have, the preferred one first.
+    pub fn forms(&self) -> Vec<ClusterToken> {
+        std::iter::once(self.preferred.clone()).chain(self.literal.clone()).collect()
+    }
+
+    pub fn from_file(path: &str) -> Result<GivenToken, String> {
+        super::parse::token_file(path).map_err(|rule| format!("it must be {rule}"))
+    }
+
+    /// Adds the token to which the cluster is changing, in its trimmed form.
+    pub fn with_next(self, next: Option<GivenToken>) -> GivenToken {
+        let add = |token: ClusterToken| token.with_next(next.as_ref().map(|next| next.preferred.clone()));
+        GivenToken { preferred: add(self.preferred), literal: self.literal.map(add) }
+    }
+
     pub(super) fn preferred(&self) -> &ClusterToken {
         &self.preferred
     }
@@ -84,6 +99,10 @@ impl FromStr for GivenToken {
 }
 
 impl HostConfig {
+    pub fn token_forms(&self) -> Vec<ClusterToken> {
+        self.given_token.forms()
+    }
+
     /// Lets the other hosts decide the form of the cluster token, unless the data folder has decided it.
     pub async fn with_resolved_token(mut self) -> Result<HostConfig, ConfigError> {
         if self.given_token.literal.is_some() {
@@ -106,7 +125,9 @@ async fn find_accepted_token(
     let mut answers = FuturesUnordered::new();
     for client in clients {
         for host in hosts {
-            answers.push(async move { client.host_status(host).await.map(|_| client.cluster_token().clone()) });
+            // A host that has the next token would accept either form together with it.
+            let alone = client.with_token(client.cluster_token().clone().with_next(None));
+            answers.push(async move { alone.host_status(host).await.map(|_| client.cluster_token().clone()) });
         }
     }
     let mut outcome = Ok(None);

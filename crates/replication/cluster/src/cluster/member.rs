@@ -92,6 +92,7 @@ impl Member {
             // same address.
             if folder.cluster().is_some() || table.node(self.endpoint.node).is_some() {
                 folder.learn_cluster(table.cluster)?;
+                folder.learn_token(&self.endpoint.token, &table)?;
                 self.remember_other_hosts(&table, folder);
             }
             if !(self.is_registered_correctly(&table)? && registered) {

@@ -101,7 +101,8 @@ fn new_key(
     let mut random = [0; 16];
     getrandom::fill(&mut random).map_err(|_| ApiError::internal("random bytes"))?;
     let id = uuid::Builder::from_random_bytes(random).into_uuid();
-    let secret = ctx.root().signing_secret(&id.to_string());
+    let root = ctx.root();
+    let secret = root.signing_secret(&id.to_string());
     let (format, written) = match settings.format() {
         ApiKeyFormat::Meshagent => (ApiKeyFormat::Meshagent, api_key::format_as_meshagent_key(id, project, &secret)),
         _ => (ApiKeyFormat::Conclave, api_key::write(id, &secret)),
@@ -112,6 +113,7 @@ fn new_key(
         created_ms: ctx.now.0,
         ends_ms: lifetime_ms.map(|lifetime| ctx.now.plus_ms(lifetime).0),
         revoked: false,
+        token_generation: root.generation(),
         lifetime_ms,
         ..settings
     };
