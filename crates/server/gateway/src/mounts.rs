@@ -1,4 +1,4 @@
-//! Finds the service that is mounted at a request's path.
+//! Finds the service that is mounted at a request's host name or path.
 
 use std::convert::Infallible;
 
@@ -9,19 +9,29 @@ use tower::util::BoxCloneSyncService;
 /// An HTTP service that never returns an error. It refuses a request by answering with an HTTP error response.
 pub type HttpService = BoxCloneSyncService<Request<Body>, Response<Body>, Infallible>;
 
-/// Services by path prefix; see [`Gateway::mount`](crate::Gateway::mount).
+/// Returns true for a request whose host name is not the gateway's own.
+pub type HostFilter = Box<dyn Fn(&Request<Body>) -> bool + Send + Sync>;
+
+/// Services by path prefix and by host name; see [`Gateway::mount`](crate::Gateway::mount).
 #[derive(Default)]
-pub struct Mounts(Vec<(&'static str, HttpService)>);
+pub struct Mounts {
+    paths: Vec<(&'static str, HttpService)>,
+    pub other_hosts: Option<(HostFilter, HttpService)>,
+}
 
 impl Mounts {
     pub fn add(&mut self, prefix: &'static str, service: HttpService) {
-        self.0.push((prefix, service));
-        self.0.sort_by_key(|(prefix, _)| std::cmp::Reverse(prefix.len()));
+        self.paths.push((prefix, service));
+        self.paths.sort_by_key(|(prefix, _)| std::cmp::Reverse(prefix.len()));
+    }
+
+    pub fn find_by_host(&self, request: &Request<Body>) -> Option<&HttpService> {
+        self.other_hosts.as_ref().filter(|(selects, _)| selects(request)).map(|(_, service)| service)
     }
 
     /// Returns the service with the longest prefix that matches `path`.
     pub fn find(&self, path: &str) -> Option<&HttpService> {
-        self.0.iter().find(|(prefix, _)| starts_with_segments(path, prefix)).map(|(_, service)| service)
+        self.paths.iter().find(|(prefix, _)| starts_with_segments(path, prefix)).map(|(_, service)| service)
     }
 }
 

@@ -1,0 +1,117 @@
+//! Implements `conclave routes …`.
+
+use anyhow::{Context, Result, ensure};
+use conclave_client::Client;
+use conclave_proto::v1::route_rule::Target;
+use conclave_proto::v1::{self, RouteFiles, RouteRule};
+use conclave_types::limits::MAX_PAGE_SIZE;
+use serde_json::{Value, json};
+
+use super::access_output::{self, time};
+use super::rooms;
+use crate::flags::routes::{RouteArgs, RouteSettings, RoutesCommand};
+use crate::flags::{ClientFlags, Output};
+
+const COLUMNS: [&str; 5] = ["domain", "room", "rules", "annotations", "create_time"];
+
+pub async fn run(flags: &ClientFlags, command: RoutesCommand) -> Result<()> {
+    let (client, output) = (flags.connect().await?, flags.output);
+    let route = match command {
+        RoutesCommand::List { room } => {
+            return list(&client, output, room.as_ref().map_or_else(|| "rooms/-".to_owned(), rooms::name)).await;
+        }
+        RoutesCommand::Delete(route) => {
+            client.call(v1::DeleteRouteRequest { name: name(&route) }).await?;
+            return access_output::one(output, &["domain", "deleted"], vec![json!(route.domain), json!(true)]);
+        }
+        RoutesCommand::Get(route) => client.call(v1::GetRouteRequest { name: name(&route) }).await?.route,
+        RoutesCommand::Create { route: RouteArgs { room, domain }, settings } => {
+            let annotations = settings.annotations.iter().cloned().collect();
+            let rules = rule(*settings).into_iter().collect();
+            client.call(v1::CreateRouteRequest { parent: rooms::name(&room), domain, rules, annotations }).await?.route
+        }
+        RoutesCommand::Update { route, settings, remove_path, move_to: new_room } => {
+            let annotations = settings.annotations.iter().cloned().collect();
+            let name = name(&route);
+            let old = client.call(v1::GetRouteRequest { name: name.clone() }).await?.route.unwrap_or_default();
+            let rules = changed_rules(old.rules, rule(*settings), remove_path)?;
+            client.call(v1::UpdateRouteRequest { name, new_room, rules, annotations, update_mask: None }).await?.route
+        }
+    };
+    access_output::one(output, &COLUMNS, record(output, route.context("the answer has no route")?))
+}
+
+async fn list(client: &Client, output: Output, parent: String) -> Result<()> {
+    let mut request = v1::ListRoutesRequest { parent, page_size: MAX_PAGE_SIZE, page_token: String::new() };
+    let mut records = Vec::new();
+    loop {
+        let page = client.call(request.clone()).await?;
+        records.extend(page.routes.into_iter().map(|route| record(output, route)));
+        if page.next_page_token.is_empty() {
+            return access_output::list(output, &COLUMNS, records);
+        }
+        request.page_token = page.next_page_token;
+    }
+}
+
+fn rule(settings: RouteSettings) -> Option<RouteRule> {
+    let RouteSettings { port, queue, files, path, exact, strip_prefix, public, index, not_found, cors, .. } = settings;
+    let [path, index, not_found] = [path, index, not_found].map(Option::unwrap_or_default);
+    let files = files.map(|folder| Target::Files(RouteFiles { folder, index, not_found, cors }));
+    let target = port.map(|port| Target::Port(port.into())).or(queue.map(Target::Queue)).or(files)?;
+    Some(RouteRule { path, exact, strip_prefix, public, target: Some(target) })
+}
+
+/// Returns an empty list if the rules stay as they are.
+fn changed_rules(mut rules: Vec<RouteRule>, new: Option<RouteRule>, removed: Option<String>) -> Result<Vec<RouteRule>> {
+    if new.is_none() && removed.is_none() {
+        return Ok(Vec::new());
+    }
+    let has_path = |rule: &RouteRule, path: &str| rule.path.trim_matches('/') == path.trim_matches('/');
+    if let Some(path) = removed {
+        ensure!(rules.iter().any(|rule| has_path(rule, &path)), "the route has no rule for {path}");
+        rules.retain(|rule| !has_path(rule, &path));
+    }
+    if let Some(new) = new {
+        rules.retain(|rule| !has_path(rule, &new.path) || rule.exact != new.exact);
+        rules.push(new);
+    }
+    ensure!(!rules.is_empty(), "a route needs a rule: delete the route instead");
+    Ok(rules)
+}
+
+fn name(route: &RouteArgs) -> String {
+    format!("{}/routes/{}", rooms::name(&route.room), route.domain)
+}
+
+fn record(output: Output, v1::Route { domain, room, rules, annotations, create_time, .. }: v1::Route) -> Vec<Value> {
+    let rules = match output {
+        Output::Table => rules.iter().map(rule_as_text).collect::<Vec<_>>().join(", ").into(),
+        _ => rules.into_iter().map(rule_as_json).collect(),
+    };
+    vec![json!(domain), json!(room), rules, json!(annotations), time(create_time)]
+}
+
+fn rule_as_text(rule: &RouteRule) -> String {
+    let target = match &rule.target {
+        Some(Target::Port(port)) => format!("port {port}"),
+        Some(Target::Queue(queue)) => format!("queue {queue}"),
+        Some(Target::Files(files)) => format!("files {}/", files.folder),
+        None => "unknown".to_owned(),
+    };
+    let exact = if rule.exact { "exactly " } else { "" };
+    format!("{exact}{} to {target}{}", rule.path, if rule.public { " (public)" } else { "" })
+}
+
+fn rule_as_json(RouteRule { path, exact, strip_prefix, public, target }: RouteRule) -> Value {
+    let mut rule = json!({"path": path, "exact": exact, "strip_prefix": strip_prefix, "public": public});
+    match target {
+        Some(Target::Port(port)) => rule["port"] = json!(port),
+        Some(Target::Queue(queue)) => rule["queue"] = json!(queue),
+        Some(Target::Files(RouteFiles { folder, index, not_found, cors })) => {
+            rule["files"] = json!({"folder": folder, "index": index, "not_found": not_found, "cors": cors});
+        }
+        None => {}
+    }
+    rule
+}

@@ -1,0 +1,161 @@
+//! Admits one request on a route, and accompanies its answer to the end.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use conclave_edge::{Account, Actor, Body, Caller, refusal, web};
+use conclave_proto::v1::{CredentialKind, Route};
+use futures::StreamExt;
+use futures::future::OptionFuture;
+use http::request::Parts;
+use http::{Response, StatusCode};
+use http_body::Body as _;
+use http_body_util::{BodyExt, StreamBody};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::{sleep, timeout};
+use tonic::{Code, Status};
+
+use super::Shared;
+use super::awake::BusyRoom;
+use super::failure::{Failure, Result};
+use crate::directory::Record;
+
+/// The name of a request in quotas and usage.
+pub const OPERATION: &str = "route";
+/// Maximum time for which a service may be silent before and within an answer.
+pub const SILENCE: Duration = Duration::from_secs(5 * 60);
+/// Time in which open answers may finish when the gateway stops.
+const GRACE: Duration = Duration::from_secs(2);
+/// Interval at which a long answer checks its credential. No signal announces an expiry or a revoked room key.
+const RECHECK: Duration = Duration::from_secs(2);
+
+pub struct Visit {
+    pub(super) shared: Arc<Shared>,
+    pub route: Route,
+    pub head: Parts,
+    /// The request's [normalized](crate::rules::normalize) path.
+    pub path: String,
+    /// Has all permissions in the route's project.
+    pub owner: Actor,
+    /// `None` for a public target.
+    pub caller: Option<Caller>,
+    pub account: Arc<dyn Account>,
+    /// Set once the request is admitted.
+    pub room: Option<Arc<BusyRoom>>,
+    _permit: OwnedSemaphorePermit,
+}
+
+/// The clients that a target serves.
+#[derive(PartialEq, Eq)]
+pub enum Audience {
+    Public,
+    Room,
+}
+
+impl From<bool> for Audience {
+    fn from(is_public: bool) -> Audience {
+        if is_public { Audience::Public } else { Audience::Room }
+    }
+}
+
+impl Visit {
+    pub(super) fn new(
+        shared: Arc<Shared>,
+        record: Record,
+        head: Parts,
+        path: String,
+        permit: OwnedSemaphorePermit,
+    ) -> Box<Visit> {
+        let Record { project, route } = record;
+        let owner = shared.edge.own_actor(&project);
+        let account = shared.edge.account(&project, &route.room, "");
+        Box::new(Visit { shared, route, head, path, owner, caller: None, account, room: None, _permit: permit })
+    }
+
+    /// Checks the credential and the quotas, and only then wakes the room.
+    pub async fn admit(&mut self, audience: Audience) -> Result<()> {
+        if audience == Audience::Room {
+            let caller = Box::pin(self.authenticate()).await?;
+            self.account = self.shared.edge.account_of(&caller, &self.route.room);
+            self.caller = Some(caller);
+        }
+        self.account.request(OPERATION).map_err(refusal)?;
+        self.room = Some(self.shared.awake.enter(&self.owner, &self.route));
+        Ok(())
+    }
+
+    /// Acts with the caller's permissions, or for a public target with all.
+    pub fn actor(&self) -> Actor {
+        self.caller.as_ref().map_or_else(|| self.owner.clone(), Caller::actor)
+    }
+
+    /// Reads a whole body. It counts against the gateway's budget until the permit is dropped.
+    pub async fn read(&self, body: Body, limit: usize) -> Result<(Bytes, OwnedSemaphorePermit)> {
+        let most = body.size_hint().upper().unwrap_or(u64::MAX).min(limit as u64);
+        let permit = self.shared.buffers.clone().try_acquire_many_owned(most as u32);
+        let permit = permit.map_err(|_| Failure::unavailable("the gateway is busy: try again"))?;
+        Ok((web::read_body(body, limit).await?, permit))
+    }
+
+    /// Completes when the answer must end, because the gateway stops or the credential has ended.
+    pub fn interrupted(&self) -> impl Future<Output = ()> + Send + Unpin + use<> {
+        let closing = self.shared.edge.closing().clone();
+        let ended = OptionFuture::from(self.caller.clone().map(credential_end));
+        Box::pin(async move {
+            tokio::select! {
+                () = closing.cancelled() => sleep(GRACE).await,
+                Some(()) = ended => {}
+            }
+        })
+    }
+
+    /// Passes each piece of an answer on as it arrives. An answer that is cut off ends with an error, so that the client
+    /// cannot take it for complete.
+    pub fn stream(self: Box<Self>, response: Response<Body>) -> Response<Body> {
+        if response.body().is_end_stream() {
+            return response;
+        }
+        let (head, body) = response.into_parts();
+        let frames =
+            futures::stream::try_unfold((body, self.interrupted(), self), |(mut body, mut end, visit)| async move {
+                let next = tokio::select! {
+                    next = timeout(SILENCE, body.frame()) => next.ok(),
+                    () = &mut end => None,
+                };
+                let frame = next.ok_or_else(|| Status::unavailable("the answer broke off"))?.transpose()?;
+                visit.account.sent(frame.as_ref().and_then(|frame| frame.data_ref()).map_or(0, Bytes::len));
+                Ok::<_, Status>(frame.map(|frame| (frame, (body, end, visit))))
+            });
+        Response::from_parts(head, Body::new(StreamBody::new(frames.boxed())))
+    }
+
+    async fn authenticate(&self) -> Result<Caller> {
+        let missing =
+            || Failure::new(StatusCode::UNAUTHORIZED, "send a token of the room as Authorization: Bearer TOKEN");
+        let caller = self.shared.edge.authenticate(web::bearer(&self.head.headers).ok_or_else(missing)?).await?;
+        let is_member = match caller.kind {
+            CredentialKind::Invite | CredentialKind::OperatorToken => false,
+            // Edges issue such keys for their own protocols.
+            CredentialKind::RoomKey => caller.scopes.iter().any(|scope| scope != "mesh"),
+            _ => true,
+        };
+        let foreign = || Failure::new(StatusCode::FORBIDDEN, "the credential does not cover the route's room");
+        if !is_member || *caller.project != *self.owner.project {
+            return Err(foreign());
+        }
+        match (self.shared.options.sign_in)(caller).await {
+            Err(error) if error.code == Code::NotFound => Err(foreign()),
+            caller => Some(caller?).filter(|caller| caller.covers(&self.route.room)).ok_or_else(foreign),
+        }
+    }
+}
+
+async fn credential_end(caller: Caller) {
+    loop {
+        sleep(RECHECK).await;
+        if caller.check().await.is_err_and(|error| error.code == Code::Unauthenticated) {
+            return;
+        }
+    }
+}
