@@ -1,0 +1,199 @@
+//! Keeps a project's images apart from all others in the engine's one store.
+//!
+//! The project's `registry/path:tag` is stored as `conclave.invalid/PROJECT/registry/path:tag`. An image has its public
+//! name only during a pull or a push, under a lock. Names below `localhost/` that the project lacks are the operator's.
+
+use std::fs::{File, TryLockError};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use bollard::auth::DockerCredentials;
+use bollard::models::ImageInspect;
+use bollard::query_parameters::{
+    CreateImageOptions, InspectImageOptions, PushImageOptions, RemoveImageOptions, TagImageOptions,
+};
+use bytes::Bytes;
+use futures::channel::mpsc;
+use futures::{StreamExt, TryStreamExt, future, stream};
+
+use super::engine::{Client, failure, patient, verbatim};
+use super::{Docker, PAUSE};
+use crate::error::or_gone;
+use crate::reference::Reference;
+use crate::{BackendError, Chunks, Credential, labels};
+
+const STORE: &str = "conclave.invalid";
+/// Lines of progress that wait for their reader. Further ones are dropped, because a transfer holds a lock.
+const QUEUED_LINES: usize = 256;
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3600);
+
+#[derive(Clone)]
+pub struct ProjectImages {
+    pub client: Client,
+    prefix: String,
+    locks: PathBuf,
+}
+
+#[derive(Clone, Copy)]
+pub enum Transfer {
+    Pull,
+    Push,
+}
+
+impl Docker {
+    pub(super) async fn images(&self, project: &str) -> Result<ProjectImages, BackendError> {
+        let client = self.engine.client().await?.clone();
+        let prefix = format!("{STORE}/{}/", self.project_name(project));
+        Ok(ProjectImages { client, prefix, locks: self.options.folder.join("locks") })
+    }
+}
+
+impl ProjectImages {
+    pub fn stored_name(&self, image: &Reference) -> String {
+        // The tags of tenants never begin with an underscore.
+        format!("{}{}:{}", self.prefix, image.repository().replace(':', "__"), image.version.replace("sha256:", "_"))
+    }
+
+    /// Returns the tenant's name of an image, or `None` if it is not this project's.
+    pub fn public_name(&self, stored: &str) -> Option<String> {
+        let (registry, rest) = stored.strip_prefix(&self.prefix)?.split_once('/')?;
+        let name = format!("{}/{}", registry.replace("__", ":"), rest.replace(":_", "@sha256:"));
+        Reference::parse(&name).ok().map(|image| image.familiar())
+    }
+
+    /// Returns the engine's name of an image that the project may use, without pulling it.
+    pub async fn find(&self, image: &Reference) -> Result<String, BackendError> {
+        let stored = self.stored_name(image);
+        if self.inspect(&stored).await?.is_some() {
+            Ok(stored)
+        } else if image.is_local() && self.inspect(&image.to_string()).await?.is_some() {
+            Ok(image.to_string())
+        } else {
+            Err(image.missing("the project has no such image; pull, build or load it first"))
+        }
+    }
+
+    /// Returns the engine's name of an image, which it pulls if necessary.
+    pub async fn resolve(&self, image: &Reference, credentials: &[Credential]) -> Result<String, BackendError> {
+        match self.find(image).await {
+            Err(BackendError::NoImage { .. }) if !image.is_local() => {
+                let mut progress = self.transfer(Transfer::Pull, image.clone(), credentials)?;
+                while progress.try_next().await?.is_some() {}
+                Ok(self.stored_name(image))
+            }
+            result => result,
+        }
+    }
+
+    /// Runs as a task that outlives its caller, because it must restore the public name in any case.
+    pub fn transfer(
+        &self,
+        transfer: Transfer,
+        image: Reference,
+        credentials: &[Credential],
+    ) -> Result<Chunks, BackendError> {
+        if image.is_local() || image.registry == STORE {
+            return Err(image.missing("its name has no registry; use a name such as registry.example/app:1"));
+        }
+        let login = image.credential(credentials).map(|credential| DockerCredentials {
+            username: Some(credential.username.clone()),
+            password: Some(credential.password.clone()),
+            serveraddress: Some(image.registry.clone()),
+            ..Default::default()
+        });
+        let (progress, lines) = mpsc::channel(QUEUED_LINES);
+        let images = self.clone();
+        let task = tokio::spawn(async move {
+            let name = image.to_string();
+            let _lock = images.lock(&name).await?;
+            let earlier = images.inspect(&name).await?.and_then(|found| found.id);
+            let copied =
+                tokio::time::timeout(TRANSFER_TIMEOUT, Box::pin(images.copy(transfer, &image, login, progress))).await;
+            match earlier {
+                // A digest always names the same content.
+                _ if name.contains('@') => {}
+                Some(id) => images.tag(&id, &name).await?,
+                None => _ = or_gone(images.untag(&name).await)?,
+            }
+            copied.map_err(|_| BackendError::Failed("the registry took more than an hour".into()))?
+        });
+        let outcome = stream::once(async { task.await.map_err(std::io::Error::from)? });
+        Ok(lines.map(Ok).chain(outcome.try_filter_map(|()| future::ok(None))).boxed())
+    }
+
+    /// Returns the engine's output with the names that the tenant knows.
+    pub fn without_prefix(&self, output: &str) -> String {
+        output.replace(&self.prefix, "")
+    }
+
+    pub async fn inspect(&self, name: &str) -> Result<Option<ImageInspect>, BackendError> {
+        or_gone(self.client.inspect_image(name, None::<InspectImageOptions>).await.map_err(failure))
+    }
+
+    /// Removes a name. The engine deletes the image with its last name, and refuses that while a container uses it.
+    pub async fn untag(&self, name: &str) -> Result<(), BackendError> {
+        self.client.remove_image(name, None::<RemoveImageOptions>, None).await.map(drop).map_err(failure)
+    }
+
+    async fn tag(&self, source: &str, name: &str) -> Result<(), BackendError> {
+        let (repo, tag) = name.rsplit_once(':').map(|(repo, tag)| (repo.to_owned(), tag.to_owned())).unzip();
+        self.client.tag_image(source, Some(TagImageOptions { repo, tag })).await.map_err(verbatim)
+    }
+
+    async fn copy(
+        &self,
+        transfer: Transfer,
+        image: &Reference,
+        login: Option<DockerCredentials>,
+        progress: mpsc::Sender<Bytes>,
+    ) -> Result<(), BackendError> {
+        let client = patient(&self.client);
+        let tag = Some(image.version.clone());
+        match transfer {
+            Transfer::Pull => {
+                let options = CreateImageOptions { from_image: Some(image.repository()), tag, ..Default::default() };
+                let steps = client.create_image(Some(options), None, login).map_ok(|step| [step.id, step.status]);
+                report(steps.boxed(), progress).await.map_err(|error| match error {
+                    BackendError::Failed(reason) => image.missing(reason),
+                    error => error,
+                })?;
+                self.tag(&image.to_string(), &self.stored_name(image)).await
+            }
+            Transfer::Push => {
+                self.tag(&self.find(image).await?, &image.to_string()).await?;
+                let steps =
+                    client.push_image(&image.repository(), Some(PushImageOptions { tag, platform: None }), login);
+                report(steps.map_ok(|step| [None, step.status]).boxed(), progress).await
+            }
+        }
+    }
+
+    /// Locks a public name against all workers that share the folder.
+    async fn lock(&self, name: &str) -> std::io::Result<File> {
+        tokio::fs::create_dir_all(&self.locks).await?;
+        // Three digits bound the number of files.
+        let file = File::create(self.locks.join(&labels::digest(name)[..3]))?;
+        loop {
+            match file.try_lock() {
+                Ok(()) => return Ok(file),
+                Err(TryLockError::WouldBlock) => tokio::time::sleep(PAUSE).await,
+                Err(TryLockError::Error(error)) => return Err(error),
+            }
+        }
+    }
+}
+
+/// The layer and the status of each step of a transfer.
+type Steps = stream::BoxStream<'static, Result<[Option<String>; 2], bollard::errors::Error>>;
+
+async fn report(mut steps: Steps, mut progress: mpsc::Sender<Bytes>) -> Result<(), BackendError> {
+    let mut last = String::new();
+    while let Some(step) = steps.try_next().await.map_err(verbatim)? {
+        let line = step.into_iter().flatten().collect::<Vec<_>>().join(": ");
+        if !line.is_empty() && line != last {
+            let _ = progress.try_send(format!("{line}\n").into());
+            last = line;
+        }
+    }
+    Ok(())
+}

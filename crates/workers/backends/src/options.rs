@@ -1,0 +1,48 @@
+//! The operator's settings of the back ends.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+/// Host name by which a container on a Docker engine reaches the engine's machine.
+pub const GATEWAY_HOST: &str = "conclave.internal";
+
+/// Upper bounds of each container.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Limits {
+    pub memory_bytes: u64,
+    /// Thousandths of a core.
+    pub cpu_millis: u32,
+    /// Processes and threads. On Kubernetes, the kubelet's `podPidsLimit` applies instead.
+    pub processes: u32,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Self { memory_bytes: 1 << 30, cpu_millis: 1000, processes: 512 }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub struct DockerOptions {
+    /// Tells apart the clusters that share an engine.
+    pub cluster: String,
+    /// The engine's Unix socket. The engine runs on this machine.
+    pub socket: PathBuf,
+    /// Folder for the content of mounts, which outlives the process.
+    pub folder: PathBuf,
+    /// A gateway that listens on loopback. The back end listens on the same port of each project's bridge, which is
+    /// [`GATEWAY_HOST`] to containers, and relays connections to this address.
+    pub relay_to: Option<SocketAddr>,
+    pub limits: Limits,
+}
+
+#[derive(Clone, Debug)]
+pub struct KubernetesOptions {
+    /// Tells apart the clusters that share a namespace.
+    pub cluster: String,
+    /// Namespace of tenants' pods.
+    pub namespace: String,
+    /// Image whose entry point is `conclave`.
+    pub sidecar_image: String,
+    pub limits: Limits,
+}
