@@ -1,0 +1,219 @@
+//! Handlers of `RoomRecordService`. An imported record passes the same checks as the request that could have made it.
+
+use conclave_auth::root_key::NONCE_BYTES;
+use conclave_auth::{Claims, SecretIdentity};
+use conclave_proto::messages::encode_required_message;
+use conclave_proto::methods::Call;
+use conclave_proto::v1::archive_record::Kind;
+use conclave_proto::v1::{self, ErrorReason};
+use conclave_room::archive::Archived;
+use conclave_room::operation::ImportRecords;
+use conclave_room::{Configure, Operation, Outcome, Refusal};
+use conclave_room_wire::archive;
+use conclave_room_wire::refusal::refused;
+use conclave_types::limits::{
+    MAX_COMMIT_RECORDS, MAX_GROUP_BYTES, MAX_MESSAGE_ID_BYTES, MAX_PAGE_SIZE, MAX_REASON_BYTES, MAX_SECRET_BYTES,
+};
+use conclave_types::{RoomName, ShardId};
+
+use super::calls::Unary;
+use super::context::Context;
+use super::handler::{self, Admission, Handler, read, write};
+use super::target::Room;
+use crate::archive::Pages;
+use crate::documents::versions::build_create_version_operation;
+use crate::faults::Fault;
+use crate::files::requests::check_size;
+use crate::queues::admission;
+use crate::serving::Serving;
+use crate::shard::broken;
+use crate::{files, rooms, scope, state};
+
+const STAGING_PREFIX: &str = "_system-import-";
+/// Bound on the consumer's name in the history of a dead letter.
+const MAX_CONSUMER_BYTES: usize = 1 << 10;
+
+impl Handler for v1::ReadRoomRecordsRequest {
+    type Target = Room;
+
+    async fn admit(self, ctx: &Context, _: Room) -> Admission<Self> {
+        read(ctx, |ctx| async move {
+            let v1::ReadRoomRecordsRequest { snapshot, page, keep_only, .. } = self;
+            let exports = &ctx.leading.exports;
+            if snapshot.is_empty() {
+                let (tables, _) = ctx.linearizable_snapshot().await?;
+                let snapshot = format!("{:x}", u128::from_be_bytes(random()?));
+                exports.add(
+                    &ctx.claims.project,
+                    ctx.room,
+                    &snapshot,
+                    Pages::new(tables, ctx.shard.group_id(), ctx.room),
+                )?;
+                return Ok(v1::ReadRoomRecordsResponse { snapshot, records: Vec::new(), more: true });
+            }
+            let pages = exports.find(ctx.room, &snapshot)?;
+            if keep_only {
+                return Ok(v1::ReadRoomRecordsResponse { snapshot, records: Vec::new(), more: true });
+            }
+            let (mut records, more) = ctx.shard.workers().request(move || pages.lock().read(page)).await??;
+            if !more {
+                exports.mark_finished(ctx.room, &snapshot);
+            }
+            records.iter_mut().try_for_each(|record| decrypt(&ctx, record))?;
+            Ok(v1::ReadRoomRecordsResponse { snapshot, records, more })
+        })
+    }
+}
+
+impl Unary for v1::FindStagingRoomRequest {
+    async fn serve(self, serving: &Serving, claims: Claims) -> Result<v1::FindStagingRoomResponse, Fault> {
+        scope::check(&claims, Self::METHOD.scope, scope::Resource::Room)?;
+        let (room, Room) = handler::resolve(&claims, &self)?;
+        let (shard, slot) = serving.shard_of(&claims, &room)?;
+        shard.read_barrier().await?;
+        let found = conclave_room::read::find_room(&shard.tables(), shard.group_id(), slot, &claims.project, &room);
+        if found.map_err(broken)?.is_some() {
+            return Err(refused(Refusal::RoomExists));
+        }
+        let start = u128::from(u64::from_be_bytes(random()?));
+        // One name in 16,384 has the slot.
+        let names = (start..).filter_map(|number| format!("{STAGING_PREFIX}{number:x}").parse::<RoomName>().ok());
+        let mut fitting = names.filter(move |name| conclave_placement::slot(&claims.project, name) == slot);
+        let name = shard.workers().request(move || fitting.next()).await?;
+        Ok(v1::FindStagingRoomResponse { room: name.ok_or_else(|| Fault::internal("a room's name"))?.to_string() })
+    }
+}
+
+impl Handler for v1::WriteRoomRecordsRequest {
+    type Target = Room;
+
+    async fn admit(self, ctx: &Context, _: Room) -> Admission<Self> {
+        check_size("records", MAX_COMMIT_RECORDS, self.records.len())?;
+        let publish_as = (!self.publish_as.is_empty()).then(|| self.publish_as.parse::<RoomName>()).transpose()?;
+        if let Some(name) = &publish_as {
+            name.check_not_system()?;
+            let has_slot = conclave_placement::slot(&ctx.claims.project, name) == ctx.room.slot;
+            if !has_slot || !ctx.room_name.as_str().starts_with(STAGING_PREFIX) {
+                return Err(Fault::field_invalid("publish_as", "must be the name that FindStagingRoom was given"));
+            }
+        }
+        let records = self.records.into_iter().map(|record| admit_record(ctx, record)).collect::<Result<_, _>>()?;
+        let operation =
+            ImportRecords { room: ctx.room, records, publish_as, max_shard_bytes: ctx.shard.max_file_bytes() };
+        write(operation, |_, outcome| match outcome {
+            Outcome::RoomUpdated { revision } => Ok(v1::WriteRoomRecordsResponse { revision: revision.0 }),
+            other => Err(Self::fault(other)),
+        })
+    }
+}
+
+impl Unary for v1::ScanProjectRoomsRequest {
+    async fn serve(self, serving: &Serving, claims: Claims) -> Result<v1::ScanProjectRoomsResponse, Fault> {
+        scope::check(&claims, Self::METHOD.scope, scope::Resource::Room)?;
+        let shard = serving.shard(ShardId::from_resource_name(&self.parent)?)?;
+        shard.read_barrier().await?;
+        let tables = shard.snapshot_tables();
+        let mut rooms = Vec::new();
+        let mut after = None;
+        while rooms.len() < MAX_PAGE_SIZE as usize {
+            let next =
+                conclave_room::read::next_room_of_project(&tables, shard.group_id(), &claims.project, after.as_ref());
+            let Some((uid, name)) = next.map_err(broken)? else { break };
+            rooms.push(name.to_string());
+            after = Some((uid.slot, name));
+        }
+        Ok(v1::ScanProjectRoomsResponse { rooms, shard_count: serving.shard_count()?.into() })
+    }
+}
+
+fn admit_record(ctx: &Context, mut record: v1::ArchiveRecord) -> Result<Archived, Fault> {
+    let name = record.name.clone();
+    let invalid =
+        |why: &str| Fault::new(ErrorReason::ArchiveInvalid, format!("the archive has a bad record {name:.128}: {why}"));
+    check_limits(ctx, &mut record).map_err(|fault| invalid(&fault.message))?;
+    let mut archived = archive::parse(record).map_err(|why| invalid(why.0))?;
+    let offset = ctx.leading.time.offset();
+    match &mut archived {
+        Archived::Secret(name, _, value) => {
+            let identity = SecretIdentity { project: &ctx.claims.project, room: ctx.room, name };
+            value.0 = ctx.root_key.encrypt_secret(identity, random::<NONCE_BYTES>()?, &value.0).into();
+        }
+        Archived::Entry(_, entry) => entry.expire_time = entry.expire_time.map(|time| offset.to_shard(time)),
+        Archived::Item(_, item) => {
+            item.due = item.due.map(|time| offset.to_shard(time));
+            item.expires = item.expires.map(|time| offset.to_shard(time));
+        }
+        _ => {}
+    }
+    // A replica stops at a log entry that it cannot parse, so the leader tries it first.
+    archive::record(ctx.room, archived).and_then(archive::parse).map_err(|why| invalid(why.0))
+}
+
+/// Also replaces the size of a version, by which hosts budget the memory for loading it.
+fn check_limits(ctx: &Context, record: &mut v1::ArchiveRecord) -> Result<(), Fault> {
+    match &mut record.kind {
+        Some(Kind::Room(settings)) => {
+            let v1::Room { metadata, annotations, message_retention, .. } = settings.room.clone().unwrap_or_default();
+            rooms::update_room(
+                ctx.room,
+                v1::UpdateRoomRequest { metadata, annotations, message_retention, ..Default::default() },
+            )?;
+            check_size("skipped_revisions", MAX_COMMIT_RECORDS, settings.skipped_revisions.len())?;
+            state::requests::update_limits(ctx.room, Some(settings.state_limits.unwrap_or_default()))?;
+            files::requests::update_limits(ctx.room, Some(settings.file_limits.unwrap_or_default())).map(drop)
+        }
+        Some(Kind::Entry(entry)) => state::requests::check_entry_value_and_headers(&entry.value, &entry.headers),
+        Some(Kind::Message(message)) => encode_required_message(message.content.as_ref()).map(drop),
+        Some(Kind::Queue(queue)) => {
+            admission::configure(ctx.room, record.name.parse()?, Configure::Create, queue.settings.clone()).map(drop)
+        }
+        Some(Kind::Item(item)) => {
+            let send = v1::SendItemsRequest { items: item.content.iter().cloned().collect(), ..Default::default() };
+            admission::send_items(ctx.room, record.name.parse()?, item.sender.parse()?, send, || {
+                ctx.leading.time.stamp()
+            })?;
+            item.dead_letter.iter().try_for_each(check_dead_letter)
+        }
+        Some(Kind::MessageId(id)) => check_size("id", MAX_MESSAGE_ID_BYTES, id.id.len()),
+        Some(Kind::Version(version)) => {
+            let request = v1::CreateDocumentVersionRequest { label: version.label.clone(), ..Default::default() };
+            if let Operation::CreateVersion(create) =
+                build_create_version_operation(&ctx.shard, ctx.room, record.name.parse()?, request)?
+            {
+                version.size_bytes = create.bytes;
+            }
+            Ok(())
+        }
+        Some(Kind::File(archived)) => {
+            let file = archived.file.clone().unwrap_or_default();
+            files::requests::check_embedded_data(&archived.data)?;
+            files::requests::declared_sha256(&file.sha256)?;
+            files::requests::attributes(file.content_type, file.metadata).map(drop)
+        }
+        Some(Kind::Secret(secret)) => check_size("value", MAX_SECRET_BYTES, secret.value.len()),
+        Some(Kind::Document(_) | Kind::Update(_) | Kind::Content(_)) | None => Ok(()),
+    }
+}
+
+fn check_dead_letter(dead: &v1::DeadLetter) -> Result<(), Fault> {
+    for failure in &dead.failures {
+        check_size("reason", MAX_REASON_BYTES, failure.reason.len())?;
+        check_size("consumer", MAX_CONSUMER_BYTES, failure.consumer.len())?;
+    }
+    check_size("group", MAX_GROUP_BYTES, dead.group.len())
+}
+
+fn decrypt(ctx: &Context, record: &mut v1::ArchiveRecord) -> Result<(), Fault> {
+    if let Some(Kind::Secret(secret)) = &mut record.kind {
+        let identity = SecretIdentity { project: &ctx.claims.project, room: ctx.room, name: &record.name.parse()? };
+        let value = ctx.root_key.decrypt_secret(identity, &secret.value);
+        secret.value = value.ok_or_else(|| Fault::internal("the decryption of a stored secret"))?.into();
+    }
+    Ok(())
+}
+
+fn random<const N: usize>() -> Result<[u8; N], Fault> {
+    let mut bytes = [0; N];
+    getrandom::fill(&mut bytes).map_err(|_| Fault::internal("randomness"))?;
+    Ok(bytes)
+}

@@ -1,0 +1,178 @@
+//! Reads a room as a sequence of chunks: its records, those of its tables, its schedules and its services.
+
+use std::mem::take;
+
+use conclave_client::Client;
+use conclave_edge::{Edge, refusal};
+use conclave_proto::status::ApiError;
+use conclave_proto::v1::archive_record::Kind;
+use conclave_proto::v1::{self, ArchiveChunk, ArchiveRecord, ErrorReason, ReadRoomRecordsRequest};
+use conclave_records::Result;
+use conclave_types::file::MAX_READ_BYTES;
+use prost::Message;
+use serde::{Deserialize, Serialize};
+
+use crate::frame::Frame;
+use crate::{system_client, tables_room, unless};
+
+/// Schedules or services in one chunk. Each may have the size of a state entry.
+pub const SETTINGS_PER_CHUNK: u32 = 12;
+
+/// The place of an export. A client holds it as a page token and could alter it, so it grants nothing.
+#[derive(Default, Serialize, Deserialize)]
+pub struct Position {
+    stage: Stage,
+    room_uid: String,
+    room_snapshot: String,
+    tables_snapshot: Option<String>,
+    page: u32,
+    page_token: String,
+}
+
+#[derive(Default, Clone, Copy, PartialEq, Serialize, Deserialize)]
+enum Stage {
+    #[default]
+    Room,
+    Tables,
+    Schedules,
+    Services,
+    End,
+}
+
+pub struct Export {
+    system: Client,
+    owner: Client,
+    /// The resource name of a room that the caller may export.
+    room: String,
+    pub includes_secrets: bool,
+}
+
+impl Export {
+    pub fn new(edge: &Edge, project: &str, room: &str) -> Result<Export> {
+        let owner = edge.own_actor(project).client()?;
+        Ok(Export { system: system_client(edge, project)?, owner, room: room.to_owned(), includes_secrets: false })
+    }
+
+    /// Returns the next chunk that has data, or the last one.
+    pub async fn next(&self, at: &mut Position) -> Result<Frame> {
+        let request = v1::GetRoomRequest { name: self.room.clone(), ..Default::default() };
+        let room_uid = self.owner.call_with_retries(request).await?.room.unwrap_or_default().uid;
+        if at.room_uid.is_empty() {
+            *at = self.take_snapshots(room_uid).await?;
+        } else if at.room_uid != room_uid {
+            return Err(interrupted("the room"));
+        }
+        let mut chunk = ArchiveChunk::default();
+        while chunk.encoded_len() == 0 && at.stage != Stage::End {
+            match at.stage {
+                Stage::Room => chunk.records = self.room_records(at).await?,
+                Stage::Tables => chunk.table_records = self.table_records(at).await?,
+                Stage::Schedules => chunk.schedules = self.schedules(at).await?,
+                Stage::Services | Stage::End => chunk.services = self.services(at).await?,
+            }
+        }
+        Ok(Frame { chunk, is_last: at.stage == Stage::End })
+    }
+
+    async fn take_snapshots(&self, room_uid: String) -> Result<Position> {
+        let snapshot = |parent| self.system.call_with_retries(ReadRoomRecordsRequest { parent, ..Default::default() });
+        let (room, tables) = tokio::join!(snapshot(self.room.clone()), snapshot(tables_room(&room_uid)));
+        let tables_snapshot = unless(ErrorReason::RoomNotFound, tables)?.map(|tables| tables.snapshot);
+        Ok(Position { room_uid, room_snapshot: room?.snapshot, tables_snapshot, ..Default::default() })
+    }
+
+    async fn room_records(&self, at: &mut Position) -> Result<Vec<ArchiveRecord>> {
+        if let Some(snapshot) = at.tables_snapshot.clone() {
+            let keep = ReadRoomRecordsRequest { parent: tables_room(&at.room_uid), snapshot, page: 0, keep_only: true };
+            self.system.call_with_retries(keep).await?;
+        }
+        let mut records = self.page(&self.room, at.room_snapshot.clone(), at, Stage::Tables).await?;
+        records.retain(|record| self.includes_secrets || !matches!(record.kind, Some(Kind::Secret(_))));
+        Ok(records)
+    }
+
+    async fn table_records(&self, at: &mut Position) -> Result<Vec<ArchiveRecord>> {
+        let Some(snapshot) = at.tables_snapshot.clone() else {
+            at.stage = Stage::Schedules;
+            return Ok(Vec::new());
+        };
+        let mut records = self.page(&tables_room(&at.room_uid), snapshot, at, Stage::Schedules).await?;
+        records.retain(is_table_data);
+        Ok(records)
+    }
+
+    /// Reads a page of a snapshot, with the content that lies in an object store.
+    async fn page(&self, room: &str, snapshot: String, at: &mut Position, next: Stage) -> Result<Vec<ArchiveRecord>> {
+        let request = ReadRoomRecordsRequest { parent: room.to_owned(), snapshot, page: at.page, keep_only: false };
+        let mut page = self.system.call_with_retries(request).await?;
+        for record in &mut page.records {
+            if let Some(Kind::Content(piece)) = &mut record.kind
+                && !piece.etag.is_empty()
+            {
+                let request = v1::ReadFileRequest {
+                    name: format!("{room}/files/{}", record.name),
+                    offset: piece.offset,
+                    length: MAX_READ_BYTES,
+                    etag: take(&mut piece.etag),
+                    ..Default::default()
+                };
+                let read = unless(ErrorReason::FileVersionGone, self.system.call_with_retries(request).await)?;
+                piece.data = read.ok_or_else(|| interrupted("a file in the object store"))?.data;
+            }
+        }
+        (at.stage, at.page) = if page.more { (at.stage, at.page.saturating_add(1)) } else { (next, 0) };
+        Ok(page.records)
+    }
+
+    async fn schedules(&self, at: &mut Position) -> Result<Vec<bytes::Bytes>> {
+        let request = v1::ListSchedulesRequest {
+            parent: self.room.clone(),
+            page_size: SETTINGS_PER_CHUNK,
+            page_token: take(&mut at.page_token),
+            ..Default::default()
+        };
+        let page = self.owner.call_with_retries(request).await?;
+        at.turn_page(page.next_page_token, Stage::Services);
+        // A service creates its own schedules again.
+        let own = page.schedules.iter().filter(|one| one.room_uid == at.room_uid && !one.name.contains("/_service_"));
+        Ok(own.map(|schedule| schedule.encode_to_vec().into()).collect())
+    }
+
+    async fn services(&self, at: &mut Position) -> Result<Vec<String>> {
+        let request = v1::ListServicesRequest {
+            parent: self.room.clone(),
+            page_size: SETTINGS_PER_CHUNK,
+            page_token: take(&mut at.page_token),
+            ..Default::default()
+        };
+        let page = self.owner.call_with_retries(request).await?;
+        at.turn_page(page.next_page_token, Stage::End);
+        Ok(page
+            .services
+            .into_iter()
+            .filter(|service| service.room_uid == at.room_uid)
+            .map(|service| service.spec)
+            .collect())
+    }
+}
+
+impl Position {
+    fn turn_page(&mut self, page_token: String, next: Stage) {
+        if page_token.is_empty() {
+            self.stage = next;
+        }
+        self.page_token = page_token;
+    }
+}
+
+/// True for the records that make up databases. The owner and the receipts belong to the original's table server.
+pub fn is_table_data(record: &ArchiveRecord) -> bool {
+    match &record.kind {
+        Some(Kind::Entry(entry)) => entry.key != "owner" && !entry.key.starts_with("receipts/"),
+        kind => matches!(kind, Some(Kind::Room(_) | Kind::Content(_) | Kind::File(_))),
+    }
+}
+
+fn interrupted(what: &str) -> conclave_client::ClientError {
+    refusal(ApiError::new(ErrorReason::ExportInterrupted, format!("{what} was replaced meanwhile: export again")))
+}
