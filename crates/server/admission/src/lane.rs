@@ -1,0 +1,175 @@
+//! Queues the requests for one host, and decides which one goes next.
+//!
+//! ```text
+//! enqueue ──► waiting ──► in flight ──► overdue
+//!                └────────────┴────────────┴──► removed
+//! ```
+//!
+//! Invariant: a project with nothing in flight has nothing waiting after [`Lane::dispatch`].
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use conclave_types::{ProjectId, RoomName};
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use crate::shares::{Backlog, Shares};
+use crate::window::{Tenancy, Window};
+use crate::{Answer, Flow};
+
+/// Time after which a request stops counting as in flight. It probably waits for an election or a stalled client.
+const OVERDUE_AFTER: Duration = Duration::from_secs(1);
+/// Weight of the earlier answers, against 1 for the newest, in a project's average size of answers.
+const EARLIER_ANSWERS: usize = 3;
+
+pub struct Lane {
+    window: Window,
+    projects: Shares<ProjectId, Project>,
+    requests: BTreeMap<u64, Request>,
+    in_flight: usize,
+}
+
+#[derive(Default)]
+struct Project {
+    /// The ids of each room's waiting requests. Ids rise in order of arrival.
+    rooms: Shares<Option<RoomName>, BTreeSet<u64>>,
+    /// Average size of recent answers. Each request is charged for it, because a small read can have a large answer.
+    answer_bytes: usize,
+}
+
+struct Request {
+    flow: Flow,
+    cost: usize,
+    /// Time of arrival while the request waits, and time of admission afterwards.
+    since: Instant,
+    state: State,
+}
+
+enum State {
+    /// Dropping the sender wakes the request.
+    Waiting(Option<oneshot::Sender<()>>),
+    InFlight,
+    Overdue,
+}
+
+impl Lane {
+    pub fn new(now: Instant) -> Self {
+        Lane { window: Window::new(now), projects: Shares::default(), requests: BTreeMap::new(), in_flight: 0 }
+    }
+
+    pub fn in_flight(&self) -> usize {
+        self.in_flight
+    }
+
+    pub fn count_waiting(&self) -> usize {
+        self.requests.values().filter(|request| matches!(request.state, State::Waiting(_))).count()
+    }
+
+    /// Returns the time at which the oldest waiting request of a room arrived.
+    pub fn waiting_since(&self, flow: &Flow) -> Option<Instant> {
+        let room = self.projects.get(&flow.project)?.backlog.rooms.get(&flow.room)?;
+        Some(self.requests.get(room.backlog.first()?)?.since)
+    }
+
+    pub fn enqueue(&mut self, id: u64, flow: &Flow, cost: usize, now: Instant) {
+        self.requests.insert(id, Request { flow: flow.clone(), cost, since: now, state: State::Waiting(None) });
+        self.account(flow, 0, |waiting| _ = waiting.insert(id));
+    }
+
+    /// Returns a channel that closes when the request is admitted, or `None` if it is admitted already.
+    pub fn watch(&mut self, id: u64) -> Option<oneshot::Receiver<()>> {
+        let State::Waiting(wake) = &mut self.requests.get_mut(&id)?.state else { return None };
+        let (tx, rx) = oneshot::channel();
+        *wake = Some(tx);
+        Some(rx)
+    }
+
+    /// Admits waiting requests while the window has space.
+    pub fn dispatch(&mut self, tenancy: Tenancy, now: Instant) {
+        while let Some((id, answer_bytes)) = self.next(tenancy, now) {
+            let request = self.requests.get_mut(&id).expect("a waiting id has a request");
+            request.cost += answer_bytes;
+            request.since = now;
+            request.state = State::InFlight;
+            let (flow, cost) = (request.flow.clone(), request.cost);
+            self.account(&flow, cost.cast_signed(), |waiting| _ = waiting.remove(&id));
+        }
+    }
+
+    /// Adds to the cost of a request in flight.
+    pub fn charge(&mut self, id: u64, cost: usize) {
+        if let Some(request @ Request { state: State::InFlight, .. }) = self.requests.get_mut(&id) {
+            request.cost += cost;
+            let flow = request.flow.clone();
+            self.account(&flow, cost.cast_signed(), |_| {});
+        }
+    }
+
+    /// Removes a request in any state. Only an answered request says something about the host's speed.
+    pub fn remove(&mut self, id: u64, answer: Option<Answer>, now: Instant) {
+        let Some(Request { flow, cost, since, state }) = self.requests.remove(&id) else { return };
+        let counted = if matches!(state, State::InFlight) { cost } else { 0 };
+        self.account(&flow, -counted.cast_signed(), |waiting| _ = waiting.remove(&id));
+        let Some(answer) = answer else { return };
+        self.window.record_finished(cost, now);
+        if answer.has_written {
+            self.window.record_write(now - since, now);
+        }
+        self.projects.update(&flow.project, |project| {
+            let average = &mut project.backlog.answer_bytes;
+            *average = (*average * EARLIER_ANSWERS + answer.bytes) / (EARLIER_ANSWERS + 1);
+        });
+    }
+
+    /// Stops counting overdue requests, and forgets idle projects and rooms.
+    pub fn sweep(&mut self, now: Instant) {
+        let mut overdue = Vec::new();
+        for request in self.requests.values_mut() {
+            if matches!(request.state, State::InFlight) && now - request.since >= OVERDUE_AFTER {
+                request.state = State::Overdue;
+                overdue.push((request.flow.clone(), request.cost));
+            }
+        }
+        for (flow, cost) in overdue {
+            self.account(&flow, -cost.cast_signed(), |_| {});
+        }
+        self.projects.forget_idle(|project| project.rooms.forget_idle(|_| {}));
+    }
+
+    /// Returns the request to admit now, if any, and the expected size of its answer.
+    fn next(&self, tenancy: Tenancy, now: Instant) -> Option<(u64, usize)> {
+        let (_, project) = self.projects.first()?;
+        let (_, room) = project.backlog.rooms.first()?;
+        let has_competitor = tenancy == Tenancy::Shared || project.backlog.rooms.count() > 1;
+        let window = self.window.bytes(tenancy, now);
+        // The last quarter is for rooms with nothing in flight, so that a stalled shard cannot fill the window.
+        let window = if room.in_flight == 0 { window } else { window / 4 * 3 };
+        let fits = self.in_flight < window || project.in_flight * self.projects.count() < window;
+        (fits || !has_competitor).then_some((*room.backlog.first()?, project.backlog.answer_bytes))
+    }
+
+    /// Adds `cost` to what the lane, the project and the room have in flight, and changes the room's waiting requests.
+    fn account(&mut self, flow: &Flow, cost: isize, change: impl FnOnce(&mut BTreeSet<u64>)) {
+        self.in_flight = self.in_flight.saturating_add_signed(cost);
+        self.projects.update(&flow.project, |project| {
+            project.in_flight = project.in_flight.saturating_add_signed(cost);
+            project.backlog.rooms.update(&flow.room, |room| {
+                room.in_flight = room.in_flight.saturating_add_signed(cost);
+                change(&mut room.backlog);
+            });
+        });
+    }
+}
+
+impl Backlog for Project {
+    fn is_empty(&self) -> bool {
+        self.rooms.first().is_none()
+    }
+}
+
+impl Backlog for BTreeSet<u64> {
+    fn is_empty(&self) -> bool {
+        BTreeSet::is_empty(self)
+    }
+}

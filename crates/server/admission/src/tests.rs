@@ -1,0 +1,145 @@
+//! Runs clients against a model of a host, in virtual time.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use conclave_types::NodeUuid;
+use parking_lot::Mutex;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::*;
+
+const MS: Duration = Duration::from_millis(1);
+const LARGE: usize = 64 << 10;
+const RUN: Duration = Duration::from_secs(10);
+
+fn flow(project: &str, room: usize) -> Flow {
+    Flow { host: None, project: project.parse().unwrap(), room: Some(format!("r{room}").parse().unwrap()) }
+}
+
+/// Serves requests in order of arrival, at 2 ms for `LARGE` bytes, and answers each after a further `latency`.
+#[derive(Clone)]
+struct Host {
+    admission: Arc<Admission>,
+    busy_until: Arc<Mutex<Instant>>,
+    latency: Duration,
+}
+
+impl Host {
+    fn new(latency: Duration) -> Self {
+        Host { admission: Arc::default(), busy_until: Arc::new(Mutex::new(Instant::now())), latency }
+    }
+
+    /// Runs clients with one room each. Returns the sorted durations of the calls that ended within `RUN`.
+    async fn load(&self, project: &str, clients: usize, request_bytes: usize, answer_bytes: usize) -> Vec<Duration> {
+        let end = Instant::now() + RUN;
+        let clients = (0..clients).map(|room| {
+            let (host, flow) = (self.clone(), flow(project, room));
+            async move {
+                let mut times = Vec::new();
+                loop {
+                    let began = Instant::now();
+                    let ticket = host.admission.admit(&flow, request_bytes).await;
+                    sleep_until(host.schedule(request_bytes + answer_bytes)).await;
+                    ticket.finish(Answer { bytes: answer_bytes, has_written: true });
+                    if Instant::now() > end {
+                        return times;
+                    }
+                    times.push(began.elapsed());
+                }
+            }
+        });
+        let mut times = clients.collect::<JoinSet<_>>().join_all().await.concat();
+        times.sort();
+        times
+    }
+
+    fn schedule(&self, bytes: usize) -> Instant {
+        let mut busy_until = self.busy_until.lock();
+        *busy_until = Instant::now().max(*busy_until) + 2 * MS * bytes as u32 / LARGE as u32;
+        *busy_until + self.latency
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn quiet_project_stays_fast_and_the_busy_one_keeps_the_host_busy() {
+    for (latency, request_bytes, answer_bytes) in [(MS, LARGE, 0), (MS, 0, LARGE), (40 * MS, LARGE, 0)] {
+        let host = Host::new(latency);
+        let (quiet, busy) =
+            tokio::join!(host.load("quiet", 1, 256, 0), host.load("busy", 500, request_bytes, answer_bytes));
+        let p99 = quiet[quiet.len() * 99 / 100];
+        assert!(p99 < 30 * MS + 4 * latency, "{p99:?} at {latency:?}; in order of arrival it would be 1 s");
+        assert!(busy.len() > 4_500, "{} of 5,000 calls at {latency:?}", busy.len());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn project_that_is_alone_gets_the_whole_host_and_no_room_starves() {
+    let times = Host::new(MS).load("only", 500, LARGE, 0).await;
+    assert!(times.len() > 4_990 && times[times.len() - 1] < 1_100 * MS, "{}, {:?}", times.len(), times.last());
+}
+
+#[tokio::test(start_paused = true)]
+async fn busy_projects_get_equal_parts_whatever_their_numbers_of_clients() {
+    let host = Host::new(MS);
+    let (few, many) = tokio::join!(host.load("few", 20, LARGE, 0), host.load("many", 500, LARGE, 0));
+    assert!(few.len().abs_diff(many.len()) < 500, "{} and {}", few.len(), many.len());
+}
+
+#[tokio::test(start_paused = true)]
+async fn unanswered_requests_hold_up_no_other_project_room_or_host_and_become_overdue() {
+    let admission = Arc::<Admission>::default();
+    drop(admission.enter(&flow("b", 0), 0));
+    let mut stalled: Vec<_> = (0..1_000).map(|_| admission.enter(&flow("a", 0), 0)).collect();
+    for other in [flow("b", 0), flow("a", 1), Flow { host: Some(NodeUuid([1; 16])), ..flow("a", 0) }] {
+        assert!(!admission.enter(&other, 0).is_waiting(), "{other:?}");
+    }
+    let began = Instant::now();
+    stalled.iter_mut().find(|ticket| ticket.is_waiting()).unwrap().turn().await;
+    assert_eq!(began.elapsed().as_secs(), 1);
+    assert!(!admission.is_congested(&flow("a", 0)));
+    sleep(5_000 * MS).await;
+    assert!(admission.is_congested(&flow("a", 0)) && !admission.is_congested(&flow("a", 1)));
+    sleep(5_000 * MS).await;
+    assert!(!admission.is_congested(&flow("a", 0)), "the project is alone again");
+    drop(stalled);
+    drop(admission.enter(&flow("b", 0), 0));
+    assert!(!admission.enter(&flow("a", 0), 0).is_waiting());
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_room_of_the_only_project_never_waits() {
+    let admission = Arc::<Admission>::default();
+    let tickets: Vec<_> = (0..1_000).map(|_| admission.enter(&flow("a", 0), LARGE)).collect();
+    assert!(!tickets.iter().any(Ticket::is_waiting));
+}
+
+#[tokio::test(start_paused = true)]
+async fn batch_of_a_session_counts_until_its_last_prompt_reply() {
+    let admission = Arc::<Admission>::default();
+    drop(admission.enter(&flow("b", 0), 0));
+    let is_full = || admission.enter(&flow("a", 0), 0).is_waiting();
+    let mut session = SessionTickets::new(admission.clone(), flow("a", 0));
+    session.add(10, Some(1));
+    session.enter();
+    session.add(4 * LARGE, Some(2));
+    session.add(10, None);
+    session.start();
+    session.add(10, None);
+    session.enter();
+    assert!(!session.is_waiting(), "a ping passes");
+    session.record_reply(1, Answer::default());
+    assert!(is_full());
+    session.record_reply(2, Answer::default());
+    assert!(!is_full());
+}
+
+#[test]
+fn project_that_has_all_places_leaves_others_their_share() {
+    let places = Places::new(8);
+    let take_all = |project: &str| std::iter::from_fn(|| places.take(&project.parse().unwrap())).collect::<Vec<_>>();
+    let taken = ["a", "b", "a"].map(take_all);
+    assert_eq!(taken.map(|places| places.len()), [8, 4, 0]);
+    assert_eq!(take_all("b").len(), 8);
+}

@@ -1,0 +1,71 @@
+//! Sizes the window: the cost that may be in flight to one host.
+//!
+//! The window is the cost that the host finishes within a target delay. By Little's law, it grows while requests take
+//! less than the target, and shrinks while they take longer.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// Time constant of the moving average of finished cost.
+const RATE_PERIOD: Duration = Duration::from_millis(250);
+/// The fastest write counts as the round trip for one to two of these periods.
+const ROUND_TRIP_PERIOD: Duration = Duration::from_secs(5);
+/// Target delay in round trips, so that slow disks and distant replicas stay busy.
+const ROUND_TRIPS: u32 = 3;
+/// Below this target, log entries and syncs would be shared by too few writes.
+const MIN_TARGET: Duration = Duration::from_millis(15);
+/// Bounds the feedback from a standing queue, which lengthens the measured round trip.
+const MAX_TARGET: Duration = Duration::from_millis(250);
+const MIN_WINDOW_BYTES: usize = 128 << 10;
+/// Factor by which the window is larger while only one project is active.
+const ALONE_FACTOR: usize = 16;
+
+/// Number of projects that have made requests recently.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Tenancy {
+    Alone,
+    Shared,
+}
+
+pub struct Window {
+    /// Exponentially decaying sum of the finished cost, as of `updated`.
+    finished: f64,
+    updated: Instant,
+    /// The fastest write of the previous period and of the current one.
+    fastest: [Option<Duration>; 2],
+    period_start: Instant,
+}
+
+impl Window {
+    pub fn new(now: Instant) -> Self {
+        Window { finished: 0.0, updated: now, fastest: [None; 2], period_start: now }
+    }
+
+    pub fn bytes(&self, tenancy: Tenancy, now: Instant) -> usize {
+        let round_trip = self.fastest.into_iter().flatten().min().unwrap_or_default();
+        let target = (ROUND_TRIPS * round_trip).clamp(MIN_TARGET, MAX_TARGET);
+        let bytes = ((self.finished_at(now) * target.div_duration_f64(RATE_PERIOD)) as usize).max(MIN_WINDOW_BYTES);
+        match tenancy {
+            Tenancy::Alone => ALONE_FACTOR * bytes,
+            Tenancy::Shared => bytes,
+        }
+    }
+
+    pub fn record_finished(&mut self, cost: usize, now: Instant) {
+        self.finished = self.finished_at(now) + cost as f64;
+        self.updated = now;
+    }
+
+    pub fn record_write(&mut self, took: Duration, now: Instant) {
+        if now - self.period_start >= ROUND_TRIP_PERIOD {
+            self.fastest = [self.fastest[1], None];
+            self.period_start = now;
+        }
+        self.fastest[1] = Some(self.fastest[1].map_or(took, |fastest| fastest.min(took)));
+    }
+
+    fn finished_at(&self, now: Instant) -> f64 {
+        self.finished * (-(now - self.updated).div_duration_f64(RATE_PERIOD)).exp()
+    }
+}
