@@ -3,6 +3,9 @@
 //! A page token holds a shard number and a position among that shard's rooms. When a shard's leader has listed the
 //! shard's last room, it returns a token that points to the next shard. The gateway queries one shard first, and then as
 //! many shards at once as the page is likely to need. It joins their answers in the order of the shards.
+//! If the project has few rooms for each shard, a [`survey`] finds the shards to skip.
+
+mod survey;
 
 use conclave_proto::page::RoomsPage;
 use conclave_proto::status::ApiError;
@@ -21,6 +24,8 @@ use crate::unary::{Call, malformed};
 const SHARDS_PER_PAGE: usize = 128;
 /// Maximum number of shards queried at once. Each answer can be as large as a page.
 const CONCURRENT_SHARDS: usize = 16;
+/// Number of remaining shards from which a survey is cheaper than querying them all.
+const MIN_SURVEYED_SHARDS: u16 = 4;
 
 /// Returns one page of rooms.
 pub async fn list_rooms(call: &Call<'_>, request: Run) -> Result<ListRoomsResponse, Status> {
@@ -34,18 +39,23 @@ pub async fn list_rooms(call: &Call<'_>, request: Run) -> Result<ListRoomsRespon
         _ => return Err(ApiError::field_invalid("page_size", "must be 1 to 1000").into()),
     };
     request.check_filters()?;
-    let shards = call.core.router.map().ok_or_else(ApiError::no_leader)?.shards.len();
+    let map = call.core.router.map().ok_or_else(ApiError::no_leader)?;
+    let shards = map.shards.len() as u16;
     let mut page = ListRoomsResponse { rooms: Vec::new(), next_page_token: request.page_token.clone() };
     let (page_size, mut bytes, mut asked) = (page_size as usize, 0, 0);
+    let mut empty = None;
     while asked < SHARDS_PER_PAGE {
         let first = RoomsPage::from_page_token(&page.next_page_token)?.shard.0;
-        if usize::from(first) >= shards {
+        if first >= shards {
             return Err(ApiError::field_invalid("page_token", "must be one that a list returned").into());
         }
+        if empty.is_none() && asked > 0 && page.rooms.len() <= asked && shards - first >= MIN_SURVEYED_SHARDS {
+            empty = Some(Box::pin(survey::empty_shards(call, &map, first..shards)).await);
+        }
+        let is_empty = |shard: u16| empty.as_ref().is_some_and(|empty| empty.contains(&shard));
         let width =
             shards_to_fill(page_size, page.rooms.len(), asked).min(shards_to_fill(MAX_PAGE_BYTES, bytes, asked));
-        let later =
-            (first + 1..shards as u16).map(|shard| RoomsPage { shard: ShardId(shard), after: None }.to_string());
+        let later = (first + 1..shards).filter(|shard| !is_empty(*shard)).map(start_of);
         let tokens: Vec<_> = [page.next_page_token.clone()].into_iter().chain(later).take(width).collect();
         let wanted = page_size - page.rooms.len();
         let parts = join_all(tokens.iter().map(|token| list_shard(call, &request, token, wanted))).await;
@@ -66,13 +76,23 @@ pub async fn list_rooms(call: &Call<'_>, request: Run) -> Result<ListRoomsRespon
                 return Ok(page);
             }
             page.rooms.extend(part.rooms);
-            page.next_page_token = part.next_page_token;
+            page.next_page_token = match part.next_page_token.parse() {
+                Ok(RoomsPage { shard, after: None }) => {
+                    (shard.0..shards).find(|shard| !is_empty(*shard)).map(start_of).unwrap_or_default()
+                }
+                _ => part.next_page_token,
+            };
             if page.next_page_token.is_empty() || page.rooms.len() == page_size {
                 return Ok(page);
             }
         }
     }
     Ok(page)
+}
+
+/// Returns the page token for the first room of a shard.
+fn start_of(shard: u16) -> String {
+    RoomsPage { shard: ShardId(shard), after: None }.to_string()
 }
 
 /// Estimates the number of further shards that fill `capacity`, given that `asked` shards have filled `used` of it.
@@ -94,7 +114,7 @@ async fn list_shard(
 ) -> Result<ListRoomsResponse, Status> {
     let shard = RoomsPage::from_page_token(token)?.shard;
     let request = ListRoomsRequest { page_size: wanted as u32, page_token: token.to_owned(), ..request.clone() };
-    let answer = call.forward_read_to_shard(shard, framed(&request)).await?;
+    let answer = call.forward_read_of_project(shard, framed(&request)).await?;
     let mut part = ListRoomsResponse::decode(answer.message()).map_err(|_| ApiError::internal("list rooms"))?;
     // Hosts before version 0.3.0 ignore the filters.
     part.rooms.retain(|room| request.selects(room));

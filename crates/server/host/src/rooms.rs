@@ -43,6 +43,7 @@ pub async fn list_rooms(
     shard_count: u16,
 ) -> Result<v1::ListRoomsResponse, Fault> {
     shard.read_barrier().await?;
+    let slots = shard.slots_of(project).await?;
     let mut listed = Page::new(fields::page_size(request.page_size)?);
     let (mut skipped, mut skipped_bytes) = (0, 0);
     let RoomsPage { shard: number, mut after } = page;
@@ -51,6 +52,7 @@ pub async fn list_rooms(
             &shard.snapshot_tables(),
             shard.group_id(),
             project,
+            &slots,
             after.clone(),
             LIST_STEP,
         )

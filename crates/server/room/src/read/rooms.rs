@@ -92,44 +92,62 @@ pub fn skipped_revisions(
 /// Returns up to `limit` rooms of a project, ordered by hash slot and name, starting after the position `after`.
 /// Omits system rooms.
 ///
-/// Rooms are stored under keys that start with the hash slot, followed by the project. The scan therefore seeks to the
-/// project's keys in each slot, and skips the rooms of other projects. The cost depends only on the number of slots in
-/// the shard and the number of rooms returned.
+/// Reads only `slots`, which must ascend. The cost depends on their number, and on the number of rooms returned.
 pub fn list_rooms(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
     project: &ProjectId,
+    slots: &[Slot],
     after: Option<(Slot, RoomName)>,
     limit: usize,
 ) -> Result<Vec<RoomRecord>, TableError> {
     let keys = Keys::new(group);
-    let mut from = match &after {
-        Some((slot, name)) => keys.directory(*slot, project, name),
-        None => keys.project_rooms_prefix(Slot(0), project),
-    };
     let mut rooms = Vec::new();
-    loop {
-        // Key to seek to when the scan reaches a room of another project.
-        let mut hop = None;
-        for pair in reads.scan(&from, &keys.room_directory_end_key()) {
+    for &slot in slots {
+        let prefix = keys.project_rooms_prefix(slot, project);
+        // No name starts with this byte.
+        let end = [&prefix[..], &[0xff]].concat();
+        let from = match &after {
+            Some((last, _)) if slot < *last => continue,
+            Some((last, name)) if slot == *last => [keys.directory(slot, project, name), vec![0]].concat(),
+            _ => prefix,
+        };
+        for pair in reads.scan(&from, &end) {
             if rooms.len() >= limit {
                 return Ok(rooms);
             }
             let (key, value) = pair?;
-            let (slot, owner, name) = keys.parse_room_directory_key(&key)?;
-            if owner != *project {
-                let next = if owner < *project { Some(slot) } else { slot.0.checked_add(1).map(Slot) };
-                hop = next.map(|slot| keys.project_rooms_prefix(slot, project));
-                break;
-            }
-            if !name.is_system() && after.as_ref() != Some(&(slot, name)) {
+            let (_, _, name) = keys.parse_room_directory_key(&key)?;
+            if !name.is_system() {
                 let uid = RoomUid { slot, number: RoomNumber::decode(value)? };
                 rooms.push(room(reads, group, uid)?.ok_or_else(|| damaged(RoomHeader::NAME, "missing for a name"))?);
             }
         }
-        match hop {
-            Some(next) => from = next,
-            None => return Ok(rooms),
-        }
     }
+    Ok(rooms)
+}
+
+/// A room's position in the directory of its shard.
+pub type DirectoryKey = (Slot, ProjectId, RoomName);
+
+/// Returns the positions of up to `limit` rooms of all projects, starting after the position `after`.
+pub fn directory_entries(
+    reads: &(impl TableReads + ?Sized),
+    group: GroupId,
+    after: Option<DirectoryKey>,
+    limit: usize,
+) -> Result<Vec<DirectoryKey>, TableError> {
+    let keys = Keys::new(group);
+    let from = match after {
+        Some((slot, project, name)) => [keys.directory(slot, &project, &name), vec![0]].concat(),
+        None => keys.prefix_of_rooms_in_slot(Slot(0)),
+    };
+    let pairs = reads.scan(&from, &keys.room_directory_end_key());
+    pairs.take(limit).map(|pair| keys.parse_room_directory_key(&pair?.0)).collect()
+}
+
+/// Parses a key of the directory. Returns `None`, without allocating, for any other key.
+pub fn parse_directory_key(group: GroupId, key: &[u8]) -> Option<DirectoryKey> {
+    let keys = Keys::new(group);
+    keys.is_in_directory(key).then(|| keys.parse_room_directory_key(key).ok())?
 }
