@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_admission::{Admission, Places};
 use conclave_telemetry::instruments::GatewayInstruments;
 use conclave_telemetry::metrics::{CLOCK_OFFSET, RETAINED, SESSIONS, SOCKETS, STREAMS};
 use conclave_telemetry::{Figures, Source, process};
@@ -16,6 +17,7 @@ use crate::GatewayOptions;
 use crate::clock_offset::ClockOffset;
 use crate::jitter::Jitter;
 use crate::levels::Levels;
+use crate::metering::Metering;
 use crate::pool::Pool;
 use crate::retained::ResendMemoryBudget;
 use crate::routing::Router;
@@ -34,7 +36,11 @@ pub struct Core {
     pub router: Router,
     pub levels: Arc<Levels>,
     pub pool: Pool,
+    pub admission: Arc<Admission>,
+    /// Shares `max_calls` among the projects.
+    pub call_places: Places,
     pub services: Services,
+    pub metering: Metering,
     pub retries: TpsBudget,
     pub retained: Arc<ResendMemoryBudget>,
     pub instruments: Arc<GatewayInstruments>,
@@ -62,6 +68,9 @@ impl Core {
             clock_offset: ClockOffset::default(),
             levels: Arc::default(),
             services: Services::default(),
+            metering: Metering::default(),
+            admission: Arc::default(),
+            call_places: Places::new(options.max_calls),
             pool: Pool::new(options.network.clone()),
             retries: TpsBudget::new(RETRY_WINDOW, RETRIES_PER_SECOND, RETRIED_SHARE),
             retained: ResendMemoryBudget::new(options.retained_bytes),
@@ -89,6 +98,7 @@ impl Source for Core {
             figures.set_milliseconds(&CLOCK_OFFSET, ahead_ms);
         }
         self.instruments.read(figures);
+        self.admission.read(figures);
         process::read(figures);
     }
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use conclave_auth::AccessibleRooms;
 use conclave_proto::limits;
 use conclave_proto::methods::{Kind, Method};
 use conclave_proto::status::ApiError;
@@ -25,7 +26,7 @@ use tracing::Instrument;
 use crate::auth::{Admit, Authority, Caller};
 use crate::core::Core;
 use crate::files::FileMethod;
-use crate::frames::framed;
+use crate::frames::{Run, framed};
 use crate::inflate::{Messages, inflate};
 use crate::list_rooms::list_rooms;
 use crate::mounts::{HttpService, Mounts};
@@ -91,7 +92,9 @@ impl Service<Request<Body>> for Entrance {
     }
 
     fn call(&mut self, request: Request<Body>) -> Handled {
-        if request.uri().path().starts_with("/conclave.v1.") {
+        if let Some(mounted) = self.mounts.find_by_host(&request) {
+            Box::pin(mounted.clone().oneshot(request))
+        } else if request.uri().path().starts_with("/conclave.v1.") {
             let calls = if is_native_grpc_request(&request) { &self.guarded } else { &self.web };
             Box::pin(calls.clone().oneshot(request))
         } else if let Some(method) = socket_calls::method_at(request.uri().path()) {
@@ -129,7 +132,8 @@ pub fn guarded_api(core: &Arc<Core>, authority: &Arc<Authority>) -> HttpService 
         // The time spent verifying a call's token already counts towards the concurrency limit. A session or server
         // stream stops counting once the gateway has spawned its task. `max_sessions` and `max_streams` limit how
         // many sessions and streams stay open.
-        .concurrency_limit(max_calls)
+        // The handler enforces `max_calls` itself. The second half is for projects that have less than their share.
+        .concurrency_limit(2 * max_calls)
         // Authentication is the last layer before the handler, so the handler receives only calls with a verified
         // token.
         .layer_fn(move |inner| Admit::new(admitting.clone(), inner))
@@ -156,6 +160,12 @@ async fn handle(core: Arc<Core>, authority: &Authority, request: Request<Body>) 
     if let Err(error) = caller.identity().check_may_call(method).and_then(|()| core.levels.check(method)) {
         return wire::refused(&error.into()).into();
     }
+    // A call with system claims may be part of another call, which already has one of the project's places.
+    let place = core.call_places.take(caller.project());
+    if place.is_none() && caller.claims.rooms != AccessibleRooms::System {
+        core.admission.refused.add(1);
+        return wire::refused(&ApiError::overloaded(OVERLOADED_FOR).into()).into();
+    }
     let messages = if method.kind == Kind::Session { Messages::Many } else { Messages::One };
     let body = inflate(&parts.headers, body, messages);
     wire::join_tracestate(&mut parts.headers);
@@ -166,14 +176,17 @@ async fn handle(core: Arc<Core>, authority: &Authority, request: Request<Body>) 
         _ => {}
     }
     let path = method.path;
-    let span = trace::gateway_call_span(path, &parts.headers);
+    let is_measured = !crate::metering::is_meter(&caller);
+    let span = if is_measured { trace::gateway_call_span(path, &parts.headers) } else { tracing::Span::none() };
     trace::inject(&span, &mut parts.headers);
     let call = Call::new(&core, &caller, path, &parts.headers);
     let began = core.clock.monotonic();
     let answer = answer(authority, &call, method, body).instrument(span.clone()).await;
     let code = answer.as_ref().map_or_else(|status| status.code() as i32, |_| 0);
     trace::ended(&span, code);
-    core.instruments.record_finished_call(path, code, core.clock.monotonic().saturating_sub(began));
+    if is_measured {
+        core.instruments.record_finished_call(path, code, core.clock.monotonic().saturating_sub(began));
+    }
     answer.unwrap_or_else(|status| wire::refused(&status)).into()
 }
 
@@ -189,6 +202,16 @@ async fn answer(authority: &Authority, call: &Call<'_>, method: &Method, body: B
         request = collect(body) => request?,
         error = end_of_access => return Err(error.into()),
     };
+    let answer = std::pin::pin!(dispatch(authority, call, method, request.clone()));
+    call.core.metering.unary(call.caller, method, &request, answer).await
+}
+
+async fn dispatch(
+    authority: &Authority,
+    call: &Call<'_>,
+    method: &Method,
+    request: Run,
+) -> Result<Response<Body>, Status> {
     if let Some(file_method) = FileMethod::of(method) {
         return Box::pin(file_method.answer(authority, call, request)).await;
     }

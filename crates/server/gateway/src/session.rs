@@ -32,6 +32,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_admission::{Flow, SessionTickets};
 use conclave_proto::envelope::{ClientEnvelope, peek_resource_name};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{GoAway, Hello, ServerFrame, server_frame};
@@ -48,6 +49,7 @@ use crate::auth::Caller;
 use crate::core::Core;
 use crate::frames::{Deframer, Run, framed};
 use crate::levels::Levels;
+use crate::metering::SessionMeter;
 use crate::unary;
 use crate::wire::{self, Onward, Part, Read};
 
@@ -75,7 +77,14 @@ pub fn connect(core: &Arc<Core>, caller: Caller, headers: &HeaderMap, body: Body
     }
     let (to_client, response_body) = wire::written();
     let onward = caller.onward(headers);
-    let client = Client { body, deframer: Deframer::new(MAX_FRAME_BYTES), rest: Run::default(), open: true, to_client };
+    let client = Client {
+        body,
+        deframer: Deframer::new(MAX_FRAME_BYTES),
+        rest: Run::default(),
+        meter: SessionMeter::default(),
+        open: true,
+        to_client,
+    };
     core.sessions.spawn(serve(core.clone(), caller, onward, client));
     wire::response(response_body)
 }
@@ -87,6 +96,7 @@ struct Client {
     /// Frames that the gateway read together with the client's first frame (Hello). They are forwarded to the host once
     /// the host has answered with Welcome.
     rest: Run,
+    meter: SessionMeter,
     /// True until the client closes its side of the stream.
     open: bool,
     to_client: mpsc::Sender<Part>,
@@ -95,6 +105,9 @@ struct Client {
 impl Client {
     /// Reads the client's next frames. Returns an empty batch when the client has finished sending.
     async fn read(&mut self) -> Result<Run, End> {
+        if let Some(run) = self.meter.take_delayed().await {
+            return Ok(run);
+        }
         match wire::read(&mut self.body).await {
             Read::Data(bytes) => {
                 self.deframer.push(bytes).map_err(|error| End::Status(unary::status_from_frame_error("frame", error)))
@@ -178,6 +191,9 @@ async fn serve(core: Arc<Core>, caller: Caller, onward: Onward, mut client: Clie
         end = drive(&core, &caller, &onward, &mut client, &mut session) => end,
     };
     let token = session.and_then(|session| session.resume_token);
+    if let End::Status(status) = &end {
+        client.meter.end(status);
+    }
     let parts = match end {
         End::ClientGone => return,
         End::Status(status) => vec![trailers_with_resume_token(status, token)],
@@ -217,13 +233,20 @@ async fn drive(
         Ok(attaching) => attaching,
         Err(status) => return End::Status(status),
     };
+    client.meter = match SessionMeter::open(&core.metering, caller, &session.hello).await {
+        Ok(meter) => meter,
+        Err(error) => return End::Status(error.into()),
+    };
     let mut lost = None;
     loop {
         let attached = match attaching.attach(session.hello(), lost.take()).await {
             Ok(attached) => attached,
             Err(status) => return End::Status(status),
         };
-        match Relay::new(client, session, attached).run(&core.router, attaching.shard).await {
+        let room = unary::parse_room_name_from_resource(&session.room).ok();
+        let flow = Flow { host: Some(attached.host.node), project: caller.project().clone(), room };
+        let tickets = SessionTickets::new(core.admission.clone(), flow);
+        match Relay::new(client, session, attached, tickets).run(&core.router, attaching.shard).await {
             relay::Stopped::End(end) => return end,
             relay::Stopped::Lost(failed) => {
                 tracing::debug!(failure = ?failed.failed.failure, "session lost its host");

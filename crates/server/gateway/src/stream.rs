@@ -25,6 +25,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_admission::Flow;
 use conclave_proto::envelope::{NO_CREATE, override_after_revision, peek_resource_name, peek_revision};
 use conclave_proto::events::EventBatch;
 use conclave_proto::methods::{Method, Resume};
@@ -39,6 +40,7 @@ use tonic::{Code, Status};
 use crate::auth::Caller;
 use crate::core::Core;
 use crate::frames::{Deframer, Run, framed, prefixed};
+use crate::metering::{note_failure, resource_of};
 use crate::pool::OpenStreamGuard;
 use crate::reply::{PendingStream, Reply};
 use crate::retained::ResendMemoryBudget;
@@ -88,6 +90,9 @@ async fn serve(
         error = caller.wait_for_end_of_access() => error.into(),
         status = drive(&core, &caller, &onward, method, body, &to_client, (&mut refuse, &mut asked)) => status,
     };
+    if let Some(asked) = &asked {
+        note_failure(&*asked.account, method.name, resource_of(&asked.request.message), &final_status);
+    }
     if let Some(asked) = asked.filter(|_| method.resume == Resume::AsConsumer && to_client.is_closed()) {
         asked.report_disconnect(&caller).await;
     }
@@ -167,6 +172,7 @@ struct StreamCall<'a> {
     method: &'static Method,
     shard: ShardId,
     request: Request,
+    account: Arc<dyn conclave_auth::meter::Account>,
     /// The revision of the last stream message forwarded to the client, or 0 if none.
     revision: u64,
 }
@@ -182,9 +188,14 @@ impl<'a> StreamCall<'a> {
         let request = unary::collect(body).await?;
         let resource = peek_resource_name(request.single()).map_err(ApiError::from)?.unwrap_or_default();
         let room = unary::parse_room_name_from_resource(resource)?;
+        let account = core.metering.connect(caller, method.name, resource)?;
         let request = Request::keep(request.single(), core.retained.clone())?;
         let shard = unary::shard_of(core, caller, &room).await?;
-        Ok(StreamCall { core, onward, method, shard, request, revision: 0 })
+        let host = core.router.first(shard).map(|host| host.node);
+        let flow = Flow { host, project: caller.project().clone(), room: Some(room) };
+        // A stream opens in its turn, but never counts as in flight.
+        drop(core.admission.admit(&flow, request.message.len()).await);
+        Ok(StreamCall { core, onward, method, shard, request, account, revision: 0 })
     }
 
     async fn attempt(&self, host: ShardHost) -> Result<Opened, Failed> {
@@ -256,6 +267,7 @@ impl<'a> StreamCall<'a> {
                     retry_loop.succeeded();
                     taken = Taken::Elements;
                 }
+                self.account.sent(run.bytes().len());
                 if let Err(status) = self.note(&run) {
                     return (taken, Stopped::Ended(status));
                 }

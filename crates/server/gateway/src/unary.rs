@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_admission::{Flow, Ticket};
 use conclave_proto::envelope::peek_resource_name;
 use conclave_proto::methods::Method;
 use conclave_proto::status::{ApiError, reason_of};
@@ -19,6 +20,7 @@ use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
 use tower::retry::budget::Budget;
 
+use crate::admission::may_wait;
 use crate::auth::Caller;
 use crate::core::Core;
 use crate::frames::{Deframer, FrameError, PREFIX_BYTES, Run};
@@ -32,6 +34,19 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum size of a host's response that the gateway buffers. The limit is only a safeguard: hosts keep responses
 /// within 4 MiB, the default limit of gRPC clients.
 const MAX_ANSWER_BYTES: usize = 40 << 20;
+/// Retry delay suggested to a caller whose room has a long queue.
+const CONGESTED_FOR: Duration = Duration::from_secs(1);
+
+/// The way in which a call takes part in fair admission.
+#[derive(Clone, Copy)]
+enum Turn<'a> {
+    /// The call is the cluster's own, and needs no turn.
+    Exempt,
+    /// The call counts for its project, and for its room if it has one, until it is answered.
+    UntilAnswer(Option<&'a RoomName>),
+    /// The call waits for its turn, but does not count as in flight, because it may wait for other clients.
+    StartOnly(&'a RoomName),
+}
 
 /// A unary call that is being forwarded.
 pub struct Call<'a> {
@@ -87,13 +102,19 @@ impl<'a> Call<'a> {
             && !method.at_most_once_field.is_some_and(|field| is_bool_field_true(message, field));
         let repeat = if is_known { Repeat::Idempotent } else { Repeat::NonIdempotent };
         let shard = shard_of(self.core, self.caller, &room).await?;
-        let answer = self.forward_with_retries(shard, request.into_bytes(), repeat, is_write).await;
+        let turn = if may_wait(method, message) { Turn::StartOnly(&room) } else { Turn::UntilAnswer(Some(&room)) };
+        let answer = self.forward_with_retries(shard, request.into_bytes(), repeat, is_write, turn).await;
         answer.map_err(|status| disable_unsafe_retry(status, repeat))
     }
 
     /// Forwards a read to a shard's leader, and retries it according to the rules in [`crate::retry`].
     pub async fn forward_read_to_shard(&self, shard: ShardId, request: Bytes) -> Result<Answer, Status> {
-        self.forward_with_retries(shard, request, Repeat::Idempotent, false).await
+        self.forward_with_retries(shard, request, Repeat::Idempotent, false, Turn::Exempt).await
+    }
+
+    /// Like [`Self::forward_read_to_shard`], for a read that counts as work of the caller's project.
+    pub async fn forward_read_of_project(&self, shard: ShardId, request: Bytes) -> Result<Answer, Status> {
+        self.forward_with_retries(shard, request, Repeat::Idempotent, false, Turn::UntilAnswer(None)).await
     }
 
     async fn forward_with_retries(
@@ -102,6 +123,7 @@ impl<'a> Call<'a> {
         request: Bytes,
         repeat: Repeat,
         is_write: bool,
+        turn: Turn<'_>,
     ) -> Result<Answer, Status> {
         self.core.retries.deposit();
         let retry_timeout =
@@ -111,10 +133,22 @@ impl<'a> Call<'a> {
         let mut in_doubt = false;
         loop {
             let host = retry_loop.target().map_err(|_| Status::from(ApiError::no_leader()))?;
-            let failed = match self
-                .run_until_deadline(self.attempt_unless_leader_changes(shard, &host, request.clone(), repeat))
-                .await
-            {
+            // Each attempt has its own ticket, so a call holds none while it waits for an election.
+            let ticket = self.take_ticket(&host, turn, request.len());
+            let mut ticket = ticket.map_err(|refusal| if in_doubt { ApiError::outcome_unknown() } else { refusal })?;
+            let attempt = async {
+                if let Some(ticket) = &mut ticket {
+                    self.wait_for_turn(ticket, shard, &host).await?;
+                }
+                let ticket = ticket.filter(|_| matches!(turn, Turn::UntilAnswer(_)));
+                let answer = self.attempt_unless_leader_changes(shard, &host, request.clone(), repeat).await;
+                if let Some(ticket) = ticket {
+                    let bytes = answer.as_ref().map_or(0, |answer| answer.data.len());
+                    ticket.finish(conclave_admission::Answer { bytes, has_written: is_write && answer.is_ok() });
+                }
+                answer
+            };
+            let failed = match self.run_until_deadline(std::pin::pin!(attempt)).await {
                 None => return Err(late(repeat)),
                 Some(Ok(answer)) => {
                     retry_loop.succeeded();
@@ -132,6 +166,33 @@ impl<'a> Call<'a> {
                     Verdict::NoHostAnswered if !in_doubt => ApiError::no_leader().into(),
                     Verdict::Unknown | Verdict::NoHostAnswered => ApiError::outcome_unknown().into(),
                 });
+            }
+        }
+    }
+
+    /// Queues the call for `host`. Fails if the call would wait too long.
+    fn take_ticket(&self, host: &ShardHost, turn: Turn<'_>, bytes: usize) -> Result<Option<Ticket>, ApiError> {
+        let room = match turn {
+            Turn::Exempt => return Ok(None),
+            Turn::UntilAnswer(room) => room,
+            Turn::StartOnly(room) => Some(room),
+        };
+        let flow = Flow { host: Some(host.node), project: self.caller.project().clone(), room: room.cloned() };
+        let ticket = self.core.admission.enter(&flow, bytes);
+        if ticket.is_waiting() && self.core.admission.is_congested(&flow) {
+            self.core.admission.refused.add(1);
+            return Err(ApiError::overloaded(CONGESTED_FOR));
+        }
+        Ok(Some(ticket))
+    }
+
+    /// Fails if another host becomes leader first. Any call may then go there, because it has not been sent.
+    async fn wait_for_turn(&self, ticket: &mut Ticket, shard: ShardId, host: &ShardHost) -> Result<(), Failed> {
+        tokio::select! {
+            biased;
+            () = ticket.turn() => Ok(()),
+            (leader, term) = self.core.router.wait_for_other_leader(shard, host.node) => {
+                Err(Failed::deposed(&leader, term))
             }
         }
     }
@@ -154,7 +215,8 @@ impl<'a> Call<'a> {
         }
     }
 
-    async fn attempt(&self, host: &ShardHost, request: Bytes) -> Result<Answer, Failed> {
+    /// Sends the request to one host, at once and without retries.
+    pub async fn attempt(&self, host: &ShardHost, request: Bytes) -> Result<Answer, Failed> {
         let timeout = self.deadline.map(|deadline| deadline.saturating_sub(self.core.clock.monotonic()));
         let request = self.onward.request(self.path, timeout, wire::single(request));
         let (response, _guard) = self.core.pool.call(&host.address, request).await?;
@@ -281,7 +343,7 @@ fn has_request_id(message: &[u8], field: u32) -> bool {
     last(message, field).is_some_and(|(kind, value)| kind == WireType::LengthDelimited && value.len() > 1)
 }
 
-fn is_bool_field_true(message: &[u8], field: u32) -> bool {
+pub fn is_bool_field_true(message: &[u8], field: u32) -> bool {
     last(message, field).is_some_and(|(_, value)| value != [0])
 }
 

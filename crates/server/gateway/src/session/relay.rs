@@ -12,6 +12,7 @@ use std::collections::VecDeque;
 use std::pin::pin;
 
 use bytes::{Bytes, BytesMut};
+use conclave_admission::{Answer, SessionTickets};
 use conclave_proto::envelope::{Body, ClientEnvelope, ServerEnvelope, body};
 use conclave_proto::methods::Method;
 use conclave_proto::status::ApiError;
@@ -21,6 +22,7 @@ use prost::Message;
 use tokio::sync::mpsc;
 use tonic::{Code, Status};
 
+use crate::admission::{prompt_sequence, reports_write};
 use crate::frames::{PREFIX_BYTES, Run, framed};
 use crate::retry::{Failure, Refusal};
 use crate::retry_loop::Failed;
@@ -51,6 +53,8 @@ pub struct Relay<'a> {
     host: Attached,
     /// Data queued for the host. The client is not read while this queue is non-empty.
     to_host: VecDeque<Bytes>,
+    /// Nothing is written to the host while the newest batch of `to_host` waits for its turn.
+    tickets: SessionTickets,
     /// Error frames that tell the client which subscriptions, and whether its participant, the gateway could not
     /// restore after a failover. The client receives these frames after the new host's Welcome frame.
     ended: Vec<Bytes>,
@@ -68,12 +72,12 @@ impl<'a> Relay<'a> {
     ///
     /// Subscriptions come before requests, so that the client gets each reply only after the events that happened
     /// before that reply.
-    pub fn new(client: &'a mut Client, session: &'a mut Session, host: Attached) -> Self {
+    pub fn new(client: &'a mut Client, session: &'a mut Session, host: Attached, tickets: SessionTickets) -> Self {
         let resumed = session.active_requests.resume();
         let stands = resumed.participant.iter().chain(&resumed.subscriptions);
         let frames = stands.chain(session.ledger.unanswered()).chain(&resumed.credit);
         let (to_host, ended) = (batch_frames_for_resend(frames), resumed.ended);
-        Relay { client, session, host, to_host, ended, to_client: VecDeque::new(), leave: None }
+        Relay { client, session, host, to_host, tickets, ended, to_client: VecDeque::new(), leave: None }
     }
 
     /// Relays until either side ends the stream, or until another host is known to lead the shard.
@@ -98,13 +102,15 @@ impl<'a> Relay<'a> {
                 return Err(self.lost(failed));
             }
             let host_sender = self.host.to_host.clone();
-            let write_host = !self.to_host.is_empty() || (!self.client.open && host_sender.is_some());
+            let is_waiting = self.tickets.is_waiting();
+            let write_host = !is_waiting && (!self.to_host.is_empty() || (!self.client.open && host_sender.is_some()));
             let read_client = self.client.open
                 && self.to_host.is_empty()
                 && self.to_client.len() < MAX_UNSENT_PARTS
                 && self.session.ledger.has_room();
             tokio::select! {
                 biased;
+                () = self.tickets.turn(), if is_waiting => self.tickets.start(),
                 permit = client_sender.reserve(), if !self.to_client.is_empty() => match permit {
                     Ok(permit) => permit.send(Part::Data(self.to_client.pop_front().expect("just seen"))),
                     Err(_) => return Err(Stopped::End(End::ClientGone)),
@@ -166,11 +172,15 @@ impl<'a> Relay<'a> {
     /// Queues the client's frames for the host. Keeps each frame that expects a reply, so that it can be resent after a
     /// failover.
     fn queue_client_frames_for_host(&mut self, run: Run) -> Result<(), Stopped> {
+        let ledger = &self.session.ledger;
+        self.to_client.extend(self.client.meter.refused.take_if(|_| !ledger.has_unanswered_durable_frame()));
+        let run = self.client.meter.admit(run);
         self.session.instruments.frames_in.add(run.messages().count() as u64);
         let run = if self.session.levels.is_upgrading() { self.reject_unsupported_methods(run) } else { run };
         for message in run.messages() {
             let envelope = ClientEnvelope::peek(run.payload(message.clone()))
                 .map_err(|error| Stopped::End(End::Status(ApiError::from(error).into())))?;
+            self.tickets.add(message.len(), prompt_sequence(&envelope));
             let class = if envelope.is_durable() { FrameClass::Durable } else { FrameClass::Transient };
             let expects_reply = envelope.sequence > 0
                 && self.session.ledger.keep(envelope.sequence, class, run.retain(message.clone()));
@@ -183,6 +193,10 @@ impl<'a> Relay<'a> {
         }
         if !run.is_empty() {
             self.to_host.push_back(run.into_bytes());
+            self.tickets.enter();
+            if !self.tickets.is_waiting() {
+                self.tickets.start();
+            }
         }
         Ok(())
     }
@@ -215,10 +229,15 @@ impl<'a> Relay<'a> {
     /// Queues the host's frames for sending to the client. Leaves out GoAway frames and duplicate replies.
     fn queue_host_frames_for_client(&mut self, run: Run) -> Result<(), Stopped> {
         self.session.instruments.frames_out.add(run.messages().count() as u64);
+        self.client.meter.account.sent(run.bytes().len());
         let mut withheld = Vec::new();
         for message in run.messages() {
             let envelope = ServerEnvelope::peek(run.payload(message.clone()))
                 .map_err(|error| Stopped::End(End::Status(internal("a host's frame", &error))))?;
+            if envelope.reply_to > 0 {
+                let reply = Answer { bytes: message.len(), has_written: reports_write(envelope.body) };
+                self.tickets.record_reply(envelope.reply_to, reply);
+            }
             if !self.passes(&envelope)? {
                 withheld.push(message);
             }
@@ -242,6 +261,9 @@ impl<'a> Relay<'a> {
         if envelope.reply_to > 0 {
             let Some(frame) = self.session.ledger.answer(envelope.reply_to) else { return Ok(!self.session.repeated) };
             self.session.active_requests.answered(envelope.reply_to, envelope.body, &frame[PREFIX_BYTES..]);
+            if let Some(reply) = envelope.body {
+                self.client.meter.account.answered(&frame[PREFIX_BYTES..], reply);
+            }
             return Ok(true);
         }
         match envelope.body {

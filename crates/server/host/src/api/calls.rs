@@ -2,16 +2,19 @@
 
 use std::sync::Arc;
 
+use conclave_admission::Answer;
 use conclave_auth::Claims;
-use conclave_proto::methods::Call;
+use conclave_proto::methods::{Call, Kind};
 use conclave_room::{Command, Operation, Origin, Outcome, read};
 use futures::StreamExt;
+use prost::Message;
 use tokio::sync::Notify;
 use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 
 use super::context::Context;
 use super::handler::{self, Admitted, Handler, Opening, StreamHandler};
+use super::turns;
 use crate::events::feed::{self, Element};
 use crate::faults::Fault;
 use crate::fields;
@@ -52,7 +55,16 @@ impl<R: Handler> Unary for R {
 impl PublicApi {
     pub async fn unary<R: Unary>(&self, request: Request<R>) -> Result<Response<R::Response>, Status> {
         let claims = self.serving.claims(request.metadata())?;
-        Ok(Response::new(request.into_inner().serve(&self.serving, claims).await?))
+        self.serving.backup_pauses.wait(&claims).await;
+        let request = request.into_inner();
+        let ticket = turns::admit(&self.serving, &claims, &R::METHOD, request.resource(), request.encoded_len()).await;
+        let ticket = ticket.filter(|_| !turns::may_wait(&request));
+        let response = request.serve(&self.serving, claims).await;
+        if let Some(ticket) = ticket {
+            let has_written = R::METHOD.kind == Kind::Write && response.is_ok();
+            ticket.finish(Answer { bytes: response.as_ref().map_or(0, Message::encoded_len), has_written });
+        }
+        Ok(Response::new(response?))
     }
 
     pub async fn stream<R>(&self, request: Request<R>) -> Result<Response<BoxStream<R::Response>>, Status>

@@ -26,11 +26,13 @@ mod replies;
 mod sending;
 mod subscriptions;
 mod termination;
+mod turns;
 mod window;
 
 use std::pin::Pin;
 
 use bytes::Bytes;
+use conclave_admission::SessionTickets;
 use conclave_proto::methods::revision_of;
 use conclave_proto::received::{ReceivedBody, ReceivedFrame};
 use conclave_proto::v1;
@@ -39,10 +41,10 @@ use conclave_proto::v1::server_frame::Body;
 use conclave_proto::wire::Malformed;
 use conclave_room::{Command, Operation, Origin, Outcome, Refusal, SessionFrame};
 use conclave_telemetry::trace::Passage;
-use conclave_types::limits::{MAX_BATCH_BYTES, MAX_CALL_BATCH_FRAMES, MAX_UNACKNOWLEDGED_FRAMES};
+use conclave_types::limits::{MAX_CALL_BATCH_FRAMES, MAX_UNACKNOWLEDGED_FRAMES};
 use conclave_types::{QueueName, Revision, Sequence};
+use futures::Stream;
 use futures::stream::{FuturesUnordered, StreamExt};
-use futures::{FutureExt, Stream};
 use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
@@ -65,8 +67,6 @@ use window::Window;
 const MAX_UNANSWERED: usize = MAX_UNACKNOWLEDGED_FRAMES;
 /// Maximum number of queue receives that may wait concurrently in one session.
 const MAX_WAITING_RECEIVES: usize = 256;
-/// Maximum number of write requests (durable frames) proposed as one batch.
-const GATHER_FRAMES: usize = 64;
 
 pub type Inbound = Pin<Box<dyn Stream<Item = Result<ReceivedFrame, Status>> + Send>>;
 
@@ -87,6 +87,9 @@ pub struct Session {
     /// them has reopened.
     reopening: FuturesUnordered<OpeningFuture>,
     window: Window,
+    tickets: SessionTickets,
+    /// The frame that waits for its turn. The host reads no further frame meanwhile.
+    held: Option<ReceivedFrame>,
     /// Cache of the last queue to which this session sent items without options. Holds the raw name from the request
     /// and the parsed name. The next send to the same queue reuses the parsed name.
     sent_to: Option<(Bytes, QueueName)>,
@@ -127,7 +130,7 @@ async fn reached(time: Option<Instant>) {
 }
 
 impl Session {
-    pub fn new(ctx: Context, at: Attachment, out: Outbound, calls: CallPort) -> Self {
+    pub fn new(ctx: Context, at: Attachment, out: Outbound, calls: CallPort, tickets: SessionTickets) -> Self {
         let termination = Termination::begin(&ctx, &at);
         Session {
             ctx,
@@ -140,6 +143,8 @@ impl Session {
             subscriptions: Subscriptions::default(),
             reopening: FuturesUnordered::new(),
             window: Window::default(),
+            tickets,
+            held: None,
             sent_to: None,
             gathered: Vec::new(),
             gathered_frames: Vec::new(),
@@ -192,6 +197,7 @@ impl Session {
             let paused_until = self.paused_until;
             let readable = open
                 && paused_until.is_none()
+                && self.held.is_none()
                 && self.pending_replies.len() < MAX_UNANSWERED
                 && self.receives.len() < MAX_WAITING_RECEIVES;
             tokio::select! {
@@ -207,10 +213,17 @@ impl Session {
                 Some((sequence, result)) = self.receives.next() => self.reply_to_receive_items(sequence, result).await?,
                 Some(opened) = self.reopening.next() => self.reopened(opened).await?,
                 next = inbound.next(), if readable => match next {
-                    Some(Ok(first)) => self.handle_available_frames(first, inbound).await?,
+                    Some(Ok(first)) => {
+                        let first = self.hold_unless_admitted(first);
+                        self.handle_available_frames(first, inbound).await?;
+                    }
                     Some(Err(status)) => return Err(End::Inbound(faults::inbound(&status))),
                     None => open = false,
                 },
+                () = self.tickets.turn(), if self.held.is_some() => {
+                    let first = self.held.take();
+                    self.handle_available_frames(first, inbound).await?;
+                }
                 () = reached(paused_until), if paused_until.is_some() => self.paused_until = None,
                 () = wake.notified(), if !self.subscriptions.is_pending() => self.subscriptions.woken(),
                 // This branch only waits until the outgoing queue has space for events. The branch drops its permit at
@@ -219,24 +232,6 @@ impl Session {
                 () = tokio::task::consume_budget(), if sent_events => {}
             }
         }
-    }
-
-    /// Handles a frame and any further frames that have already arrived, so that their writes share one Raft log entry.
-    async fn handle_available_frames(&mut self, first: ReceivedFrame, inbound: &mut Inbound) -> Result<(), End> {
-        self.ctx.leading.presence.renew(self.at.session);
-        self.take(first).await?;
-        // Frames of calls gather nothing, so the count of all frames must also end the loop.
-        for _ in 0..MAX_UNANSWERED {
-            if self.gathered_frames.len() >= GATHER_FRAMES || self.gathered_bytes >= MAX_BATCH_BYTES {
-                break;
-            }
-            match inbound.next().now_or_never() {
-                Some(Some(Ok(next))) => self.take(next).await?,
-                Some(Some(Err(status))) => return Err(End::Inbound(faults::inbound(&status))),
-                Some(None) | None => break,
-            }
-        }
-        self.queue_batched_commands().await
     }
 
     async fn take(&mut self, frame: ReceivedFrame) -> Result<(), End> {
@@ -434,6 +429,7 @@ impl Session {
     async fn answer(&mut self, answers: replies::Answers) -> Result<(), End> {
         let mut replies = Vec::with_capacity(answers.len());
         for (sequence, answer) in answers {
+            self.record_answer(sequence, &answer);
             let reply = match answer {
                 Ok(Answer::Body(body)) => Ok(body),
                 Ok(Answer::Outcome(_, Outcome::Refused(Refusal::Superseded))) => {

@@ -3,6 +3,7 @@
 use std::pin::Pin;
 use std::sync::Arc;
 
+use conclave_admission::{Flow, SessionTickets};
 use conclave_proto::limits;
 use conclave_proto::received::session_service_server::SessionService;
 use conclave_proto::received::{ReceivedBody, ReceivedFrame};
@@ -45,7 +46,9 @@ impl SessionService for PublicApi {
         }
         let calls = CallPort::new(&ctx, attachment.session);
         let replies = calls.merge(replies);
-        let session = Session::new(ctx.clone(), attachment, outbound, calls);
+        let flow = Flow { host: None, project: ctx.claims.project.clone(), room: Some(ctx.room_name.clone()) };
+        let tickets = SessionTickets::new(self.serving.admission.clone(), flow);
+        let session = Session::new(ctx.clone(), attachment, outbound, calls, tickets);
         drop(resuming);
         ctx.shard.spawn(session.run(Box::pin(inbound)));
         Ok(Response::new(Box::pin(replies)))
