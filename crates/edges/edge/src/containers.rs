@@ -1,0 +1,54 @@
+//! The streams of containers, which unary methods cannot carry. Their native service gives them to the other edges.
+
+use bytes::Bytes;
+use conclave_client::ClientError;
+pub use conclave_network::Connection;
+use futures::channel::mpsc;
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
+
+use crate::Caller;
+
+/// Opens streams to the container with the resource name `name`.
+pub trait ContainerStreams: Send + Sync {
+    /// Checks the caller's room and its scope `manage=containers`. The stream ends with the caller's credential.
+    fn attach(&self, caller: Caller, name: String, target: Target) -> BoxFuture<'_, Result<Attachment, ClientError>>;
+
+    /// Opens a TCP connection, and checks no permission. Fails with `CONTAINER_UNREACHABLE` while nothing listens.
+    fn connect(&self, project: &str, name: &str, port: u16) -> BoxFuture<'_, Result<Box<dyn Connection>, ClientError>>;
+}
+
+/// The part of a container that a stream leads to.
+#[derive(Debug, Clone)]
+pub enum Target {
+    Log {
+        follow: bool,
+        tail: Option<u32>,
+    },
+    /// A further program, with the width and height of its terminal.
+    Exec {
+        command: Vec<String>,
+        terminal: Option<(u16, u16)>,
+    },
+    Port(u16),
+}
+
+/// An open stream.
+pub struct Attachment {
+    /// Delivered only while `output` is polled. Dropping the sender ends the input.
+    pub input: mpsc::Sender<Input>,
+    pub output: BoxStream<'static, Result<Output, ClientError>>,
+}
+
+#[derive(Debug)]
+pub enum Input {
+    Bytes(Bytes),
+    Resize { width: u16, height: u16 },
+}
+
+#[derive(Debug)]
+pub enum Output {
+    Bytes(Bytes),
+    StandardError(Bytes),
+    Exit(i32),
+}

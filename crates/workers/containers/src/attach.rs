@@ -1,0 +1,164 @@
+//! Opens streams to a container's log, to a further program in it, and to its ports.
+
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::BytesMut;
+use conclave_auth::{AccessibleRooms, Claims, NEVER, Rights, Role};
+use conclave_backends::{Exec, ExecOutput, Logs, Process, TerminalSize};
+use conclave_client::ClientError;
+use conclave_edge::containers::{Attachment, Connection, ContainerStreams, Input, Output, Target};
+use conclave_edge::{Caller, refusal};
+use conclave_proto::status::ApiError;
+use conclave_proto::v1::ErrorReason;
+use futures::channel::mpsc;
+use futures::future::BoxFuture;
+use futures::stream::{self, BoxStream};
+use futures::{FutureExt, StreamExt, TryStreamExt};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tonic::Code;
+
+use crate::engine::Engine;
+use crate::error::{failure, need, of_backend};
+use crate::name::{Name, to_message};
+use crate::service::CONTAINERS;
+use crate::{Containers, Result, run};
+
+const READ_BYTES: usize = 64 << 10;
+/// Interval at which a stream verifies its credential, and counts as activity in its room.
+const RECHECK: Duration = Duration::from_secs(10);
+
+type Outputs = BoxStream<'static, Result<Output>>;
+/// The output, and the work that delivers the input.
+type Ends = (Outputs, BoxFuture<'static, ()>);
+
+impl ContainerStreams for Containers {
+    fn attach(&self, caller: Caller, name: String, target: Target) -> BoxFuture<'_, Result<Attachment>> {
+        Box::pin(async move {
+            let name = Name::parse(&caller.project, &name)?;
+            authorize(&caller, &name, &target)?;
+            let engine = self.engine().await?;
+            let permit = engine.edge.acquire_wait_permit()?;
+            let (input, inputs) = mpsc::channel(1);
+            let (output, feeding) = open(&engine, &caller, &name, target, inputs).await?;
+            let beside = async move {
+                let _permit = permit;
+                tokio::select! {
+                    error = feeding.then(|()| pending()) => error,
+                    error = Box::pin(supervise(engine, caller, name)) => error,
+                }
+            };
+            Ok(Attachment { input, output: until_failure(output, beside.boxed()) })
+        })
+    }
+
+    fn connect(&self, project: &str, name: &str, port: u16) -> BoxFuture<'_, Result<Box<dyn Connection>>> {
+        let name = Name::parse(project, name);
+        Box::pin(async move {
+            let connection = self.engine().await?.backend.connect(&name?.key(), port).await.map_err(of_backend)?;
+            Ok(Box::new(connection) as Box<dyn Connection>)
+        })
+    }
+}
+
+/// Polls `beside` along with the output, and ends the output with its error.
+pub fn until_failure(output: Outputs, beside: BoxFuture<'static, ClientError>) -> Outputs {
+    let next = |(mut output, mut beside): (Outputs, BoxFuture<'static, ClientError>)| async move {
+        let item = tokio::select! {
+            biased;
+            error = &mut beside => Err(error),
+            item = output.try_next() => item,
+        };
+        item.map(|item| item.map(|item| (item, (output, beside))))
+    };
+    stream::try_unfold((output, beside), next).boxed()
+}
+
+fn authorize(caller: &Caller, name: &Name, target: &Target) -> Result<()> {
+    need(caller.covers(&name.room), "a grant for this room")?;
+    let claims = Claims {
+        project: caller.project.parse::<conclave_types::ProjectId>().map_err(refusal)?,
+        participant: caller.name.parse::<conclave_types::ParticipantName>().map_err(refusal)?,
+        role: Role::default(),
+        rooms: AccessibleRooms::All,
+        rights: Rights::from_scopes(&caller.scopes).unwrap_or_default(),
+        expires: NEVER,
+    };
+    match target {
+        Target::Log { .. } => need(claims.may_read_records(CONTAINERS), "manage.read=containers"),
+        _ => need(claims.may_write_records(CONTAINERS), "manage=containers"),
+    }
+}
+
+async fn open(
+    engine: &Engine,
+    caller: &Caller,
+    name: &Name,
+    target: Target,
+    inputs: mpsc::Receiver<Input>,
+) -> Result<Ends> {
+    let key = name.key();
+    match target {
+        Target::Log { follow, tail } => {
+            let log = engine.backend.logs(&key, Logs { follow, tail }).await.map_err(of_backend)?;
+            Ok((log.map_ok(Output::Bytes).map_err(of_backend).boxed(), pending().boxed()))
+        }
+        Target::Exec { command, terminal } => {
+            let container = to_message(&engine.get(name).await?);
+            let is_open = !container.private || container.creator == caller.name;
+            let is_admin = caller.scopes.iter().any(|scope| scope == "admin");
+            need(is_open || is_admin, "admin, for another participant's private container")?;
+            let terminal = terminal.map(|(width, height)| TerminalSize { width, height });
+            let process = engine.backend.exec(&key, Exec { command, terminal }).await.map_err(of_backend)?;
+            Ok(of_process(process, inputs))
+        }
+        Target::Port(port) => Ok(of_connection(engine.backend.connect(&key, port).await.map_err(of_backend)?, inputs)),
+    }
+}
+
+fn of_process(process: Process, inputs: mpsc::Receiver<Input>) -> Ends {
+    let inputs = inputs.map(|input| match input {
+        Input::Bytes(bytes) => conclave_backends::Input::Bytes(bytes),
+        Input::Resize { width, height } => conclave_backends::Input::Resize(TerminalSize { width, height }),
+    });
+    let output = process.output.map_err(of_backend).map_ok(|output| match output {
+        ExecOutput::Stdout(bytes) => Output::Bytes(bytes),
+        ExecOutput::Stderr(bytes) => Output::StandardError(bytes),
+        ExecOutput::Exit(code) => Output::Exit(code),
+    });
+    (output.boxed(), inputs.map(Ok).forward(process.input).map(drop).boxed())
+}
+
+fn of_connection(connection: Box<dyn conclave_backends::Connection>, mut inputs: mpsc::Receiver<Input>) -> Ends {
+    let (reader, mut writer) = tokio::io::split(connection);
+    let output = stream::try_unfold(reader, |mut reader| async move {
+        let mut bytes = BytesMut::with_capacity(READ_BYTES);
+        let read = reader.read_buf(&mut bytes).await;
+        read.map(|count| (count > 0).then(|| (Output::Bytes(bytes.freeze()), reader)))
+    });
+    let feeding = async move {
+        while let Some(Input::Bytes(bytes)) = inputs.next().await {
+            writer.write_all(&bytes).await?;
+        }
+        writer.shutdown().await
+    };
+    let output = output.map_err(|error| failure(ErrorReason::ContainerUnreachable, &error.to_string()));
+    (output.boxed(), feeding.map(drop).boxed())
+}
+
+/// Keeps the room's run active. Returns when the credential ends or the gateway stops.
+async fn supervise(engine: Arc<Engine>, mut caller: Caller, name: Name) -> ClientError {
+    loop {
+        tokio::select! {
+            () = engine.edge.closing().cancelled() => return refusal(ApiError::draining()),
+            Ok(()) = caller.revocations.changed() => {}
+            () = tokio::time::sleep(RECHECK) => {}
+        }
+        match caller.check().await {
+            Err(error) if error.code == Code::Unauthenticated => return error,
+            // The next round tries again.
+            _ => drop(run::start_run(&engine, &name).await),
+        }
+    }
+}

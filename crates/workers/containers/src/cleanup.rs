@@ -1,0 +1,124 @@
+//! Removes containers: on request, at the end of their room run, and with their project.
+//!
+//! The end of a run removes the containers that exist then. Each container also has a chain of checks, stored before
+//! its creation, which finds it if its start was interrupted or outlasted the run.
+
+use std::future::ready;
+use std::time::Duration;
+
+use conclave_backends::{BackendError, Container, State, Stop};
+use conclave_edge::Transaction;
+use conclave_worker::{Dispatch, Event, Job, JobKind, Next, Worker, now_ms};
+use futures::future::join_all;
+
+use crate::engine::Engine;
+use crate::error::of_backend;
+use crate::name::{Name, PROJECT, ROOM, RUN, label};
+use crate::run::active_run;
+use crate::{Containers, Result, folders, lease};
+
+const SWEEP: JobKind = JobKind { name: "container-sweep", concurrency: 32, timeout: Duration::from_secs(600) };
+const CHECK: JobKind = JobKind { name: "container-check", concurrency: 64, ..SWEEP };
+const FIRST_CHECK_MS: u64 = 5_000;
+const CHECK_INTERVAL_MS: u64 = 60_000;
+
+/// Lets the worker remove containers, and keep their folders in step. Must be called inside a tokio runtime.
+pub fn add_jobs(worker: &mut Worker, containers: &Containers) {
+    if !containers.has_backend() {
+        return;
+    }
+    worker.listen(|_, events| ready(Ok(events.iter().filter_map(sweep_job).collect())));
+    let swept = containers.clone();
+    worker.handle(SWEEP, move |attempt| sweep(swept.clone(), attempt.job));
+    let checked = containers.clone();
+    worker.handle(CHECK, move |attempt| check(checked.clone(), attempt.job));
+    let following = Box::pin(folders::follow_all(containers.clone()));
+    tokio::spawn(worker.edge().closing().clone().run_until_cancelled_owned(following));
+}
+
+impl Containers {
+    /// Removes a project's containers, images and network. Can be repeated.
+    pub async fn delete_project(&self, project: &str) -> Result<()> {
+        if !self.has_backend() {
+            return Ok(());
+        }
+        let engine = self.engine().await?;
+        for container in engine.list(&[(PROJECT, project)]).await? {
+            folders::remove(&engine, &container.id).await?;
+        }
+        engine.backend.remove_project(project).await.map_err(of_backend)
+    }
+
+    /// Refuses further starts in this process, and removes all containers of the cluster.
+    pub async fn shut_down(&self) -> Result<()> {
+        let engine = self.engine().await?;
+        *engine.accepts_starts.write().await = false;
+        let all = engine.list(&[]).await?;
+        let removals = join_all(all.iter().map(|container| remove(&engine, container, Stop::Gracefully))).await;
+        removals.into_iter().collect()
+    }
+}
+
+/// Ends a container, brings its last files to the room, and removes it.
+pub async fn remove(engine: &Engine, container: &Container, stop: Stop) -> Result<()> {
+    if container.state == State::Running {
+        match engine.backend.stop(&container.id, stop).await {
+            Ok(()) | Err(BackendError::NotFound) => {}
+            Err(error) => return Err(of_backend(error)),
+        }
+    }
+    save_and_remove_folders(engine, &container.id).await?;
+    engine.backend.remove(&container.id).await.map_err(of_backend)
+}
+
+pub async fn schedule_check(engine: &Engine, name: &Name, run: &str) -> Result<()> {
+    let mut transaction = Transaction::default();
+    transaction
+        .send_job(Job::new(CHECK.name, &name.project, &name.key(), &(name, run)).due_at(now_ms() + FIRST_CHECK_MS));
+    Box::pin(transaction.commit(&engine.records(&name.project))).await.map(drop)
+}
+
+async fn save_and_remove_folders(engine: &Engine, key: &str) -> Result<()> {
+    match folders::finish(engine, key).await {
+        Err(error) if error.code == tonic::Code::Unavailable => return Err(error),
+        Err(error) => tracing::warn!(%error, container = key, "last files of a container did not reach its room"),
+        Ok(()) => {}
+    }
+    folders::remove(engine, key).await
+}
+
+fn sweep_job(event: &Event) -> Option<Dispatch> {
+    let run = event.data.get("run").filter(|_| event.kind == "run.ended")?;
+    Some(Dispatch { cause: event.id.clone(), job: Job::new(SWEEP.name, &event.project, &event.room, run) })
+}
+
+async fn sweep(containers: Containers, job: Job) -> Result<Next> {
+    let engine = containers.engine().await?;
+    let run: String = job.input()?;
+    let found = engine.list(&[(PROJECT, &job.project), (ROOM, &job.key), (RUN, &run)]).await?;
+    let removals = join_all(found.iter().map(|container| keep_if_wanted(&engine, Name::of(container), &run))).await;
+    removals.into_iter().try_for_each(|kept| kept.map(drop)).map(|()| Next::Done)
+}
+
+async fn check(containers: Containers, job: Job) -> Result<Next> {
+    let (name, run): (Name, String) = job.input()?;
+    let is_kept = keep_if_wanted(&*containers.engine().await?, name, &run).await?;
+    Ok(if is_kept { Next::Job(job.due_at(now_ms() + CHECK_INTERVAL_MS)) } else { Next::Done })
+}
+
+/// Removes the container of this run, unless it has started and the run is active. Returns true if it stays.
+async fn keep_if_wanted(engine: &Engine, name: Name, run: &str) -> Result<bool> {
+    let work = async {
+        let container = match engine.find(&name).await? {
+            None => return save_and_remove_folders(engine, &name.key()).await.map(|()| false),
+            Some(newer) if label(&newer, RUN) != run => return Ok(false),
+            Some(container) => container,
+        };
+        let is_active = active_run(engine, &name.project, &name.room).await?.is_some_and(|active| active.id == run);
+        if is_active && container.state != State::Created {
+            return Ok(true);
+        }
+        remove(engine, &container, Stop::Gracefully).await.map(|()| false)
+    };
+    lease::hold(engine, &name, Box::pin(work)).await
+}

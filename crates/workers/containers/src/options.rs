@@ -1,0 +1,43 @@
+//! The operator's settings.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use conclave_backends::{GATEWAY_HOST, Limits};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Options {
+    pub backend: BackendOptions,
+    /// The URL of the gateways, without a final slash.
+    pub gateway_url: String,
+    /// The PEM text of the CA behind `gateway_url`.
+    pub gateway_ca: Option<String>,
+    /// The host and port at which containers submit mail.
+    pub smtp: Option<(String, u16)>,
+    /// The image that runs in place of each of these names.
+    pub images: BTreeMap<String, String>,
+    pub limits: Limits,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum BackendOptions {
+    Docker { socket: PathBuf, folder: PathBuf },
+    Kubernetes { namespace: String, sidecar_image: String },
+}
+
+impl Options {
+    /// Returns the gateway's address if it is on loopback, which containers reach only through a relay.
+    pub(crate) fn relay_to(&self) -> Option<SocketAddr> {
+        let address = self.gateway_url.strip_prefix("http://")?.replace("localhost:", "127.0.0.1:");
+        address.parse().ok().filter(|address: &SocketAddr| address.ip().is_loopback())
+    }
+
+    pub(crate) fn url_in_containers(&self) -> String {
+        self.relay_to().map_or_else(|| self.gateway_url.clone(), |to| format!("http://{GATEWAY_HOST}:{}", to.port()))
+    }
+
+    pub(crate) fn image(&self, name: &str) -> String {
+        self.images.get(name).map_or(name, String::as_str).to_owned()
+    }
+}
