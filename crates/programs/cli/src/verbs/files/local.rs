@@ -11,7 +11,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
-use rustix::fs::{AtFlags, Mode, OFlags, mkdirat, openat, renameat, unlinkat};
+use rustix::fs::{AtFlags, Mode, OFlags, fchmod, mkdirat, openat, renameat, unlinkat};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 
@@ -21,10 +21,12 @@ use super::last_name;
 const RESERVED: &str = ".conclave-";
 /// `NONBLOCK` keeps a named pipe from blocking the command.
 const OPEN: OFlags = OFlags::NOFOLLOW.union(OFlags::CLOEXEC).union(OFlags::NONBLOCK);
+const SHARED: Mode = Mode::from_raw_mode(0o777);
 
 pub struct Folder {
     path: PathBuf,
     root: File,
+    is_shared: bool,
 }
 
 /// Identifies one state of a local file without reading it.
@@ -54,7 +56,18 @@ impl Folder {
     /// Opens the folder, and creates it if needed.
     pub fn create(path: &Path) -> Result<Folder> {
         let root = fs::create_dir_all(path).and_then(|()| File::open(path));
-        Ok(Folder { root: root.with_context(|| format!("cannot use the folder {path:?}"))?, path: path.to_owned() })
+        Ok(Folder {
+            root: root.with_context(|| format!("cannot use the folder {path:?}"))?,
+            path: path.to_owned(),
+            is_shared: false,
+        })
+    }
+
+    /// Lets every user change the folder and all that is created in it, as the unknown user of a container must.
+    pub fn shared(self) -> Folder {
+        // Only the owner may do this. Kubernetes owns its volumes, and opens them itself.
+        let _ = fchmod(&self.root, SHARED);
+        Folder { is_shared: true, ..self }
     }
 
     /// Keeps other processes from locking the folder until this one drops it.
@@ -111,7 +124,9 @@ impl Folder {
         let flags = OPEN | OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL;
         let file = openat(&parent, temporary_name.as_str(), flags, Mode::from_raw_mode(0o666)).map_err(explain)?;
         let draft = Draft { file: file.into(), parent, temporary_name, name: last_name(path).to_owned() };
-        if let Some(replaced) = self.open(path)? {
+        if self.is_shared {
+            fchmod(&draft.file, SHARED)?;
+        } else if let Some(replaced) = self.open(path)? {
             draft.file.set_permissions(fs::Permissions::from_mode(replaced.metadata()?.mode() & 0o777))?;
         }
         Ok(draft)
@@ -146,6 +161,7 @@ impl Folder {
         for name in names {
             if missing == MissingFolder::Create {
                 match mkdirat(&folder, name, Mode::from_raw_mode(0o777)) {
+                    Ok(()) if self.is_shared => fchmod(openat(&folder, name, OPEN, Mode::empty())?, SHARED)?,
                     Ok(()) | Err(Errno::EXIST) => {}
                     Err(error) => return Err(error),
                 }

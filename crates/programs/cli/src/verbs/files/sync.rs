@@ -3,6 +3,7 @@
 //! A *pass* compares both sides with the [`state`] after the previous pass, [`plan`]s one step for each path that has
 //! changed, and runs the [`steps`]. A pass may be killed at any point: the next one finds equal files by their content.
 
+mod mounted;
 mod plan;
 mod state;
 mod steps;
@@ -16,6 +17,7 @@ use conclave_proto::v1;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::Code;
 
+pub use self::mounted::open_mounted;
 use self::state::{Listing, State};
 use self::steps::Pass;
 use super::local::{Folder, report_skipped};
@@ -29,9 +31,11 @@ const MAX_BACKOFF: Duration = Duration::from_secs(10);
 
 struct Syncer<'a> {
     remote: &'a Remote,
-    output: Output,
+    /// `None` prints nothing.
+    output: Option<Output>,
     arguments: &'a SyncFilesArgs,
     folder: Folder,
+    state_folder: Folder,
     /// The room's files after a pass without steps, and a task that ends once they may have changed.
     unchanged: Option<(Listing, AbortOnDropHandle<()>)>,
     has_reported_skipped: bool,
@@ -40,7 +44,17 @@ struct Syncer<'a> {
 pub async fn run(remote: &Remote, output: Output, arguments: &SyncFilesArgs) -> Result<()> {
     let folder = Folder::create(&arguments.folder)?;
     folder.lock()?;
-    let mut syncer = Syncer { remote, output, arguments, folder, unchanged: None, has_reported_skipped: false };
+    let folder = if arguments.shared { folder.shared() } else { folder };
+    let state_folder = Folder::create(&arguments.folder)?;
+    let mut syncer = Syncer {
+        remote,
+        output: Some(output),
+        arguments,
+        folder,
+        state_folder,
+        unchanged: None,
+        has_reported_skipped: false,
+    };
     if arguments.watch {
         syncer.watch().await?;
         syncer.unchanged = None;
@@ -88,7 +102,7 @@ impl Syncer<'_> {
         if !std::mem::replace(&mut self.has_reported_skipped, true) {
             report_skipped(&skipped);
         }
-        let mut state = State::load(&self.folder, &listing)?;
+        let mut state = State::load(&self.state_folder, &listing)?;
         let mut steps = plan::plan(&state.files, &local, &listing.files);
         steps.retain(|_, step| !(self.arguments.read_only && step.changes_only_the_room()));
         if steps.is_empty() {
@@ -110,7 +124,7 @@ impl Syncer<'_> {
             batch.done.iter().flatten().for_each(|change| state.record(change));
             result = result.and(batch.check());
         }
-        state.save(&self.folder).and(result)
+        state.save(&self.state_folder).and(result)
     }
 }
 

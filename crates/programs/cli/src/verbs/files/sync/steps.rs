@@ -23,7 +23,7 @@ pub struct Pass<'a> {
     pub remote: &'a Remote,
     pub folder: &'a Folder,
     pub arguments: &'a SyncFilesArgs,
-    pub output: Output,
+    pub output: Option<Output>,
     pub bar: ProgressBar,
 }
 
@@ -130,8 +130,9 @@ impl Pass<'_> {
 
     fn report(&self, action: &str, path: &str) {
         let line = match self.output {
-            Output::Table => format!("{:<16} {path}", action.replace('_', " ")),
-            Output::Json => print::json_line(&json!({"action": action, "path": path})),
+            None => return,
+            Some(Output::Table) => format!("{:<16} {path}", action.replace('_', " ")),
+            Some(Output::Json) => print::json_line(&json!({"action": action, "path": path})),
         };
         // A closed output must not make a finished step count as failed.
         let _ = self.bar.suspend(|| print::line(&line));

@@ -1,0 +1,108 @@
+//! Configuration of the container back end, which gateways and workers share.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use conclave_containers::{BackendOptions, Limits, Options};
+
+use super::parse::{self, Rule};
+use super::{ConfigError, Layers, options};
+use crate::flags::DevFlags;
+
+const DOCKER_SOCKET: &str = "/var/run/docker.sock";
+
+pub(super) fn from_layers(layers: &Layers) -> Result<Option<Box<Options>>, ConfigError> {
+    let backend = match layers.optional(&options::CONTAINERS_BACKEND, backend)? {
+        None => return Ok(None),
+        Some("docker") => BackendOptions::Docker {
+            socket: layers.optional(&options::CONTAINERS_SOCKET, parse::file)?.map_or_else(usual_socket, Ok)?,
+            folder: layers.required(&options::CONTAINERS_FOLDER, |text| {
+                std::path::absolute(text).map_err(|_| "a folder".into())
+            })?,
+        },
+        Some(_) => BackendOptions::Kubernetes {
+            namespace: layers.required(&options::CONTAINERS_NAMESPACE, word)?,
+            sidecar_image: layers.required(&options::CONTAINERS_SIDECAR_IMAGE, word)?,
+        },
+    };
+    let read = |path: &str| std::fs::read_to_string(path).map_err(|error| format!("a readable file; {error}"));
+    Ok(Some(Box::new(Options {
+        backend,
+        gateway_url: layers.required(&options::CONTAINERS_GATEWAY_URL, url)?,
+        gateway_ca: layers.optional(&options::CONTAINERS_GATEWAY_CA, read)?,
+        smtp: layers.optional(&options::CONTAINERS_SMTP, host_and_port)?,
+        images: layers.optional(&options::CONTAINERS_IMAGES, images)?.unwrap_or_default(),
+        limits: Limits {
+            memory_bytes: u64::from(layers.required(&options::CONTAINERS_MEMORY_MIB, limit)?) << 20,
+            cpu_millis: layers.required(&options::CONTAINERS_CPU_MILLIS, limit)?,
+            processes: layers.required(&options::CONTAINERS_PROCESSES, limit)?,
+        },
+    })))
+}
+
+/// Leaves the gateway's URL and the folder empty unless a flag sets them, because only the running role knows them.
+pub(super) fn for_dev(flags: &DevFlags) -> Result<Option<Box<Options>>, ConfigError> {
+    let given = &flags.containers;
+    let valid =
+        vec![(&options::CONTAINERS_GATEWAY_URL, "http://dev".into()), (&options::CONTAINERS_FOLDER, "/".into())];
+    let Some(mut loaded) = from_layers(&Layers::gather(None, &[], [valid, given.given()].concat())?)? else {
+        return Ok(None);
+    };
+    if flags.tls {
+        return Err(ConfigError::Conflict {
+            problem: "the certificate of --tls is not valid for the name by which containers reach the gateway".into(),
+            remedy: "leave out --tls or --containers".into(),
+        });
+    }
+    if given.container_gateway_url.is_none() {
+        loaded.gateway_url.clear();
+    }
+    if let (BackendOptions::Docker { folder, .. }, None) = (&mut loaded.backend, &given.container_folder) {
+        folder.clear();
+    }
+    Ok(Some(loaded))
+}
+
+fn usual_socket() -> Result<PathBuf, ConfigError> {
+    if let Some(host) = std::env::var("DOCKER_HOST").ok().filter(|host| !host.is_empty()) {
+        return host.strip_prefix("unix://").map(PathBuf::from).ok_or_else(|| ConfigError::Conflict {
+            problem: "DOCKER_HOST does not start with unix://".into(),
+            remedy: "set containers.socket to the socket of an engine on this machine".into(),
+        });
+    }
+    let found = [DOCKER_SOCKET, "/run/podman/podman.sock"].into_iter().find(|socket| Path::new(socket).exists());
+    Ok(found.unwrap_or(DOCKER_SOCKET).into())
+}
+
+fn backend(text: &str) -> Result<&'static str, Rule> {
+    ["docker", "kubernetes"].into_iter().find(|name| *name == text).ok_or_else(|| "docker or kubernetes".into())
+}
+
+fn word(text: &str) -> Result<String, Rule> {
+    let is_word = !text.is_empty() && !text.contains(char::is_whitespace);
+    is_word.then(|| text.to_owned()).ok_or_else(|| "a name without spaces".into())
+}
+
+fn url(text: &str) -> Result<String, Rule> {
+    let is_base = |uri: http::Uri| {
+        matches!(uri.scheme_str(), Some("http" | "https")) && uri.path() == "/" && uri.query().is_none()
+    };
+    let base = text.parse().is_ok_and(is_base).then(|| text.trim_end_matches('/').to_owned());
+    base.ok_or_else(|| "an http:// or https:// URL without a path".into())
+}
+
+fn host_and_port(text: &str) -> Result<(String, u16), Rule> {
+    let port = parse::connectable_address(text)?.port();
+    Ok((text.rsplit_once(':').unwrap_or_default().0.to_owned(), port))
+}
+
+fn images(text: &str) -> Result<BTreeMap<String, String>, Rule> {
+    let pair = |entry: &str| entry.split_once('=').and_then(|(name, image)| word(name).ok().zip(word(image).ok()));
+    let entries = text.split(',').map(str::trim).filter(|entry| !entry.is_empty());
+    entries.map(|entry| pair(entry).ok_or_else(|| "a list of NAME=IMAGE".into())).collect()
+}
+
+/// Engines cannot start a container with less, and take 0 for no limit.
+fn limit(text: &str) -> Result<u32, Rule> {
+    text.parse().ok().filter(|number| *number >= 10).ok_or_else(|| "a number of at least 10".into())
+}

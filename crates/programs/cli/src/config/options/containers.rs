@@ -1,0 +1,135 @@
+//! Options of containers.
+
+use super::{Kind, Section, Spec};
+
+pub static CONTAINERS_BACKEND: Spec = Spec {
+    section: Section::Containers,
+    name: "backend",
+    flag: "containers",
+    kind: Kind::Text,
+    meaning: "Engine that runs containers: docker (also for Podman) or kubernetes. Without it, none run.",
+    default: None,
+    example: "docker",
+    since: "0.3.0",
+};
+
+pub static CONTAINERS_GATEWAY_URL: Spec = Spec {
+    section: Section::Containers,
+    name: "gateway_url",
+    flag: "container-gateway-url",
+    kind: Kind::Text,
+    meaning: "URL at which containers reach a gateway. With docker, one on loopback is relayed.",
+    default: None,
+    example: "http://127.0.0.1:7080",
+    since: "0.3.0",
+};
+
+pub static CONTAINERS_GATEWAY_CA: Spec = Spec {
+    section: Section::Containers,
+    name: "gateway_ca",
+    flag: "container-gateway-ca",
+    kind: Kind::Text,
+    meaning: "PEM file with the CA that containers trust for the gateway's URL.",
+    default: None,
+    example: "/etc/conclave/ca.crt",
+    since: "0.3.0",
+};
+
+pub static CONTAINERS_SMTP: Spec = Spec {
+    section: Section::Containers,
+    name: "smtp",
+    flag: "container-smtp",
+    kind: Kind::Text,
+    meaning: "Address at which containers submit mail. Without it, port 587 of the gateway's URL.",
+    default: None,
+    example: "mail.example.com:587",
+    since: "0.3.0",
+};
+
+pub static CONTAINERS_IMAGES: Spec = Spec {
+    section: Section::Containers,
+    name: "images",
+    flag: "container-images",
+    kind: Kind::List,
+    meaning: "Images that run in place of others, each as NAME=IMAGE.",
+    default: None,
+    example: "meshagent/cli:default=registry.example.com/agents:1",
+    since: "0.3.0",
+};
+
+pub static CONTAINERS_MEMORY_MIB: Spec = Spec {
+    section: Section::Containers,
+    name: "memory_mib",
+    flag: "container-memory-mib",
+    kind: Kind::Integer,
+    meaning: "Maximum memory of one container, in MiB.",
+    default: Some("1024"),
+    example: "1024",
+    since: "0.3.0",
+};
+
+pub static CONTAINERS_CPU_MILLIS: Spec = Spec {
+    section: Section::Containers,
+    name: "cpu_millis",
+    flag: "container-cpu-millis",
+    kind: Kind::Integer,
+    meaning: "Maximum processor time of one container, in thousandths of a core.",
+    default: Some("1000"),
+    example: "1000",
+    since: "0.3.0",
+};
+
+pub static CONTAINERS_PROCESSES: Spec = Spec {
+    section: Section::Containers,
+    name: "processes",
+    flag: "container-processes",
+    kind: Kind::Integer,
+    meaning: "With docker, the maximum number of processes and threads in one container.",
+    default: Some("512"),
+    example: "512",
+    since: "0.3.0",
+};
+
+pub static CONTAINERS_SOCKET: Spec = Spec {
+    section: Section::Containers,
+    name: "socket",
+    flag: "container-socket",
+    kind: Kind::Text,
+    meaning: "With docker, the engine's Unix socket. Without it, that of DOCKER_HOST, Docker or Podman.",
+    default: None,
+    example: "/run/podman/podman.sock",
+    since: "0.3.0",
+};
+
+pub static CONTAINERS_FOLDER: Spec = Spec {
+    section: Section::Containers,
+    name: "folder",
+    flag: "container-folder",
+    kind: Kind::Text,
+    meaning: "With docker, the folder for the content of mounts, which gateways and workers share.",
+    default: None,
+    example: "/var/lib/conclave-containers",
+    since: "0.3.0",
+};
+
+pub static CONTAINERS_NAMESPACE: Spec = Spec {
+    section: Section::Containers,
+    name: "namespace",
+    flag: "container-namespace",
+    kind: Kind::Text,
+    meaning: "With kubernetes, the namespace of the containers' pods.",
+    default: None,
+    example: "conclave-tenants",
+    since: "0.3.0",
+};
+
+pub static CONTAINERS_SIDECAR_IMAGE: Spec = Spec {
+    section: Section::Containers,
+    name: "sidecar_image",
+    flag: "container-sidecar-image",
+    kind: Kind::Text,
+    meaning: "With kubernetes, the image of Conclave that keeps room files in step.",
+    default: None,
+    example: "registry.example.com/conclave:0.3.0",
+    since: "0.3.0",
+};
