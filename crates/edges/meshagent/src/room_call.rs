@@ -51,11 +51,10 @@ pub async fn send(connection: &Connection, Arguments { name, url, arguments, api
     let edge = &connection.shared.edge;
     let caller = &connection.caller;
     let claims = claims_for(connection, &name, api)?;
-    let kid = claims["kid"].as_str().map_or_else(|| last_path_segment(&caller.source), str::to_owned);
     let request = SendRoomCallRequest {
         parent: connection.room.clone(),
         url,
-        token: edge.sign_token(&caller.project, &kid, &claims).await?,
+        token: sign(connection, &claims).await?,
         room_url: connection.room_url.clone(),
         arguments: Value::Object(arguments).to_string(),
         secret: String::new(),
@@ -65,7 +64,16 @@ pub async fn send(connection: &Connection, Arguments { name, url, arguments, api
     if error.is_empty() { Ok(Content::empty()) } else { Err(Error::new(Code::OperationFailed, error)) }
 }
 
-fn claims_for(connection: &Connection, name: &str, wanted: Option<Sections>) -> Result<Value> {
+/// Signs claims with the key of the caller's own token.
+pub async fn sign(Connection { shared, caller, .. }: &Connection, claims: &Value) -> Result<String> {
+    let kid = claims["kid"].as_str().map_or_else(|| last_path_segment(&caller.source), str::to_owned);
+    // The key that signs for operators and services has no resource name.
+    let kid = if kid.is_empty() { "operator" } else { &kid };
+    Ok(shared.edge.sign_token(&caller.project, kid, claims).await?)
+}
+
+/// Returns the claims of an agent that acts for the caller.
+pub fn claims_for(connection: &Connection, name: &str, wanted: Option<Sections>) -> Result<Value> {
     let Connection { caller, grants, .. } = connection;
     let no_token = || Error::new(Code::PermissionDenied, "room.call needs a participant token: join with one");
     let mut claims = caller.delegated_claims().ok_or_else(no_token)?;
@@ -96,7 +104,7 @@ fn claims_for(connection: &Connection, name: &str, wanted: Option<Sections>) -> 
     Ok(claims)
 }
 
-fn scope_of<'a>(claims: &'a Value, grant: &str) -> Option<&'a Value> {
+pub fn scope_of<'a>(claims: &'a Value, grant: &str) -> Option<&'a Value> {
     claims["grants"].as_array()?.iter().find(|entry| entry["name"] == grant)?.get("scope")
 }
 

@@ -1,5 +1,4 @@
-//! The toolkits `services`, `containers` and `mounts`. A room runs none of these, so their lists are empty, and all
-//! other tools are refused.
+//! The toolkit `mounts`. A room has no volumes, so their list is empty, and all other tools are refused.
 
 use serde_json::json;
 
@@ -9,14 +8,11 @@ use crate::dispatch;
 use crate::error::Result;
 
 pub async fn invoke(call: &mut Call) -> Result<Content> {
-    let (section, switch, list) = match (call.toolkit.as_str(), call.tool.as_str()) {
-        ("services", "list") => ("services", "list", json!({"services_json": [], "service_states": []})),
-        ("containers", "list_containers") => ("containers", "use_containers", json!({"containers": []})),
-        ("mounts", "list") => ("storage", "list", json!({"volumes": []})),
-        _ => return dispatch::unsupported(call).await,
-    };
-    if call.connection.grants.is_meshagent_token {
-        call.connection.grants.require(section, switch)?;
+    if call.tool != "list" {
+        return dispatch::unsupported(call).await;
     }
-    Ok(Content::json(list))
+    if call.connection.grants.is_meshagent_token {
+        call.connection.grants.require("storage", "list")?;
+    }
+    Ok(Content::json(json!({"volumes": []})))
 }
