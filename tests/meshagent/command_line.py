@@ -4,6 +4,7 @@ import asyncio
 import os
 
 import aiohttp
+import container_scenarios  # noqa: F401
 import database_commands  # noqa: F401
 import mail_scenarios  # noqa: F401
 import memory_commands  # noqa: F401

@@ -36,6 +36,8 @@ pub enum Need {
     Clocks,
     /// Only the namespaces, which keep another maker's program from reaching any other machine.
     Isolation,
+    /// A Podman engine at `DOCKER_HOST`; see `tests/containers/podman.sh`.
+    Podman,
 }
 
 /// Runs `test` in new network, mount and PID namespaces. Panics if the test fails or times out.
@@ -43,14 +45,15 @@ pub fn enclosed<F>(needs: &[Need], within: Duration, test: impl FnOnce() -> F)
 where
     F: Future<Output = Result<()>>,
 {
-    let ran = if needs.is_empty() {
+    // Podman's script prepares the namespaces itself.
+    let ran = if needs.is_empty() || (needs.contains(&Need::Podman) && std::env::var_os(INSIDE).is_some()) {
         run(within, test)
     } else if std::env::var_os(INSIDE).is_some() {
         prepare_new_namespaces().and_then(|()| run(within, test))
     } else if let Err(lack) = check(needs) {
         return report_skipped(&test_name(), &lack);
     } else {
-        rerun_test_in_namespaces(&test_name())
+        rerun_test_in_namespaces(&test_name(), needs)
     };
     if let Err(error) = ran {
         // Omit the backtrace, which adds nothing to the error's context chain.
@@ -79,10 +82,14 @@ fn run<F: Future<Output = Result<()>>>(within: Duration, test: impl FnOnce() -> 
     runtime.block_on(async { tokio::time::timeout(within, test()).await.context("the test took too long")? })
 }
 
-fn rerun_test_in_namespaces(name: &str) -> Result<()> {
+fn rerun_test_in_namespaces(name: &str, needs: &[Need]) -> Result<()> {
     let executable = std::env::current_exe()?;
     let mut command = Command::new("unshare");
-    command.args(UNSHARE).arg(executable).args(["--exact", name, "--nocapture", "--test-threads", "1"]);
+    command.args(UNSHARE);
+    if needs.contains(&Need::Podman) {
+        command.arg("bash").arg(crate::checkout::root().join("tests/containers/podman.sh"));
+    }
+    command.arg(executable).args(["--exact", name, "--nocapture", "--test-threads", "1"]);
     command.env(INSIDE, name).stdin(Stdio::null()).stdout(Stdio::piped());
     let output = command.spawn()?.wait_with_output()?;
     if output.status.success() && String::from_utf8_lossy(&output.stdout).contains(" 1 passed") {
@@ -106,6 +113,7 @@ fn check(needs: &[Need]) -> Result<()> {
                     .context("no right to bridges or firewalls")?;
             }
             Need::Isolation => {}
+            Need::Podman => require_tools(&["podman", "runc", "busybox", "iptables"])?,
             Need::Clocks => {
                 clock::library()?;
             }

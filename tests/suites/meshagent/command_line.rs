@@ -15,9 +15,8 @@ use tokio::process::Command;
 use super::fixture::{Fixture, ROOM};
 use super::sdk;
 
-/// The groups of the kit that Conclave passes, and the number of their scenarios.
-const GROUPS: &str = "project,keys,auth,rooms,room,secret,database,memory,mcp,agents,webhook,schedule,cron,call,mail";
-const SCENARIOS: usize = 43;
+/// Number of scenarios: all 45 of the kit, and those that `command_line.py` adds.
+const SCENARIOS: usize = 56;
 /// The port at which the kit plays the model providers. It is free, because the test has its own network.
 const MODEL_PORT: &str = "8099";
 const SMTP: &str = "127.0.0.1:2525";
@@ -26,16 +25,15 @@ const WITHIN: Duration = Duration::from_secs(400);
 #[test]
 fn kit_passes_and_the_newest_command_line_works() {
     match sdk::folder() {
-        Ok(_) => enclosed(&[Need::Isolation], WITHIN, run_both),
+        Ok(_) => enclosed(&[Need::Podman], WITHIN, run_both),
         Err(lack) => report_skipped(&test_name(), &lack),
     }
 }
 
 async fn run_both() -> Result<()> {
-    let mut fixture = Box::pin(start()).await?;
-    let _worker = Worker::start_and_wait(&fixture.cluster, &[("CONCLAVE_GATEWAY_OUTGOING_ALLOW", "loopback")]).await?;
+    let (mut fixture, _worker) = Box::pin(start()).await?;
     let _tables = conclave_tests::table_server::TableServer::start(&fixture.cluster, &[]).await?;
-    let options = ["--only", GROUPS, "--smtp", SMTP, "--model-port", MODEL_PORT];
+    let options = ["--image", "localhost/busybox:1", "--smtp", SMTP, "--model-port", MODEL_PORT];
     let (kit, newest) = tokio::join!(
         run(&fixture, "cli", "meshagent/command_line.py", &options, SCENARIOS),
         run(&fixture, "newest-cli", "meshagent/newest_command_line.py", &[], 3),
@@ -46,25 +44,37 @@ async fn run_both() -> Result<()> {
     Ok(())
 }
 
-async fn start() -> Result<Fixture> {
+async fn start() -> Result<(Fixture, Worker)> {
     let anthropic = format!("http://127.0.0.1:{MODEL_PORT}");
     let openai = format!("{anthropic}/v1");
     let environment = [
         STABLE_LEADERS,
+        ("CONCLAVE_GATEWAY_ROUTE_DOMAINS", "*.acceptance.test"),
         ("CONCLAVE_GATEWAY_SMTP_LISTEN", SMTP),
-        ("CONCLAVE_GATEWAY_OUTGOING_ALLOW", "loopback"),
         ("CONCLAVE_GATEWAY_OPENAI_URL", openai.as_str()),
         ("CONCLAVE_GATEWAY_OPENAI_KEY", "dummy"),
         ("CONCLAVE_GATEWAY_ANTHROPIC_URL", anthropic.as_str()),
         ("CONCLAVE_GATEWAY_ANTHROPIC_KEY", "dummy"),
     ];
-    let cluster = Cluster::start_with(1, 1, &environment).await?;
+    let mut cluster = Cluster::start_with(1, 1, &environment).await?;
+    let address = cluster.address();
+    let engine = std::env::var("DOCKER_HOST")?;
+    let shared = [
+        ("DOCKER_HOST", engine.as_str()),
+        ("CONCLAVE_CONTAINERS_BACKEND", "docker"),
+        ("CONCLAVE_CONTAINERS_GATEWAY_URL", address.as_str()),
+        ("CONCLAVE_CONTAINERS_FOLDER", "/var/lib/conclave-containers"),
+        ("CONCLAVE_GATEWAY_OUTGOING_ALLOW", "loopback"),
+    ];
+    shared.iter().for_each(|(name, value)| cluster.set_gateway_environment(name, Some(value)));
+    cluster.restart_gateway()?;
+    let worker = Worker::start_and_wait(&cluster, &shared).await?;
     let client = cluster.client_with_room("native", ROOM).await?;
     cluster.wait_for_latest_feature_level().await?;
     let mut fixture = Fixture { cluster, client, key: String::new() };
     let command = ["keys", "create", "--format", "meshagent", "--operator"];
     fixture.key = eventually("a key", || async { fixture.manage(&command) }).await?;
-    Ok(fixture)
+    Ok((fixture, worker))
 }
 
 /// Runs a script of `tests` in the virtual environment `packages`.

@@ -1,0 +1,228 @@
+"""Uses `conclave room container` against `conclave dev --containers` and a second gateway. Run it in `podman.sh`."""
+
+import json
+import os
+import pty
+import shlex
+import signal
+import subprocess
+import tempfile
+import termios
+import time
+import unittest
+import urllib.request
+from pathlib import Path
+
+BINARY = os.environ["CONCLAVE_BIN"]
+IMAGE = "localhost/busybox:1"
+FIRST, SECOND, WITHOUT_ENGINE = (f"http://127.0.0.1:{port}" for port in (7080, 7081, 7082))
+FOLDER = Path(tempfile.mkdtemp(dir="/var/lib"))
+ENV = {name: os.environ[name] for name in ("PATH", "DOCKER_HOST")}
+LOG = (FOLDER / "log").open("a")
+STAY = "trap exit TERM; sleep 300 & wait"
+WEB = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+servers = []
+
+
+def start(line, *more, **streams):
+    pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+    return subprocess.Popen([BINARY, *shlex.split(line), *more], env=ENV, text=True, **pipes | streams)
+
+
+def attempt(line, *more, given=""):
+    process = start(line, *more)
+    return *process.communicate(given, timeout=120), process.returncode
+
+
+def cli(line, *more, given=""):
+    out, err, status = attempt(line, *more, given=given)
+    assert status == 0, f"{line}: {status} {out} {err}"
+    return out.strip()
+
+
+def container(line, *more):
+    return cli(f"room container {line}", *more)
+
+
+def listed(line):
+    return json.loads(container(f"{line} --output json"))
+
+
+def refused(words, line):
+    _, err, status = attempt(f"room container {line}")
+    assert status != 0 and words in err, f"{line}: {status} {err}"
+
+
+def until(condition):
+    deadline = time.monotonic() + 60
+    while not condition():
+        assert time.monotonic() < deadline, "the condition never held"
+        time.sleep(0.1)
+
+
+def put(room, path, text):
+    cli(f"room files put {room} - {path}", given=text)
+
+
+def file(room, path):
+    return attempt(f"room files get {room} {path} -")[0]
+
+
+def token(*scopes, more=""):
+    return cli(f"token create --name bob {more}", *(f"--scope={scope}" for scope in scopes))
+
+
+def podman(line):
+    return subprocess.check_output(["podman", *line.split()], text=True).split()
+
+
+def setUpModule():
+    shared = f"--containers --container-folder {FOLDER}/mounts --container-images default={IMAGE},busybox={IMAGE}"
+    servers.append(start(f"dev --ephemeral --hosts 1 --shards 1 {shared}", stderr=LOG))
+    exports = next(line for line in servers[0].stdout if line.strip().startswith("export"))
+    ENV.update(word.split("=", 1) for word in exports.split() if word.startswith("CONCLAVE_"))
+    for url, more in ((SECOND, ""), (WITHOUT_ENGINE, f"--container-socket {FOLDER}/absent")):
+        line = f"gateway --listen {url.removeprefix('http://')} {shared} --container-gateway-url {FIRST} {more}"
+        servers.append(start(line, stdout=LOG, stderr=LOG))
+    for url in (FIRST, SECOND, WITHOUT_ENGINE):
+        until(lambda url=url: attempt(f"runs list --address {url}")[2] == 0)
+    cli("projects create other")
+    ENV["OTHER"] = token("admin", more="--project other")
+    for room in ("lab", "short", "yard"):
+        cli(f"rooms create {room}")
+        until(lambda room=room: attempt(f"rooms create {room} --token {ENV['OTHER']}")[2] == 0)
+
+    put("lab", "site/index.html", "first")
+    line = f"default --id box --private --files /site=site --with-token {token('rooms.read')} -- sh -c"
+    script = f"httpd -p 8000 -h /site; seq 3; {STAY}"
+    both = [start(f"room container --address {url} run lab {line}", script) for url in (FIRST, SECOND)]
+    answers = [process.communicate() for process in both]
+    assert answers == [("box\n", "")] * 2, answers
+
+
+def tearDownModule():
+    for server in reversed(servers):
+        server.terminate()
+        server.communicate(timeout=60)
+    log = (FOLDER / "log").read_text()
+    assert "panicked" not in log and "conclave_containers" not in log, log
+    assert podman("ps --all --quiet") == [], log
+
+
+class Containers(unittest.TestCase):
+    def test_two_starts_with_one_id_give_one_container(self):
+        self.assertEqual([(row["id"], row["state"]) for row in listed("list lab")], [("box", "running")])
+        until(lambda: container(f"logs lab box --tail 2 --address {SECOND}") == "2\n3")
+        headers = {"Authorization": f"Bearer {ENV['CONCLAVE_TOKEN']}"}
+        with WEB.open(urllib.request.Request(f"{FIRST}/v1/rooms/lab/containers/box/log", headers=headers)) as reply:
+            self.assertEqual(json.load(reply)["log"], "1\n2\n3\n")
+
+    def test_exec_carries_both_directions_and_reaches_the_gateway(self):
+        get = 'wget -qO- --header "Authorization: Bearer $CONCLAVE_TOKEN" $CONCLAVE_ADDRESS/v1/rooms/$CONCLAVE_ROOM'
+        text = "ü" * 500_000
+        out, err, status = attempt("room container exec lab box -- sh -c", f"cat; {get} >&2; exit 3", given=text)
+        self.assertEqual((len(out), "rooms/lab" in err, status), (len(text), True, 3), err)
+
+    def test_terminal_follows_its_size_and_is_restored(self):
+        keyboard, terminal = pty.openpty()
+        termios.tcsetwinsize(terminal, (30, 100))
+        before = termios.tcgetattr(terminal)
+        script = 'for size in "30 100" "40 120"; do until [ "$(stty size)" = "$size" ]; do sleep .05; done; echo @; done'
+        process = start("room container exec lab box -t -- sh -c", script, stdin=terminal, stdout=terminal)
+        os.set_blocking(keyboard, False)
+        with open(keyboard, "rb", buffering=0) as screen:
+            until(lambda: b"@" in (screen.read() or b""))
+            termios.tcsetwinsize(terminal, (40, 120))
+            process.send_signal(signal.SIGWINCH)
+            self.assertEqual((process.communicate(timeout=60)[1], process.returncode), ("", 0))
+            self.assertEqual(termios.tcgetattr(terminal), before)
+
+    def test_forwarded_port_serves_files_that_stay_in_step(self):
+        forward = start(f"room container forward lab box 0:8000 --output json --address {SECOND}")
+        url = f"http://{json.loads(forward.stdout.readline())['address']}"
+        self.assertEqual(WEB.open(url).read(), b"first")
+        put("lab", "site/index.html", "second")
+        (FOLDER / "private").write_text("of the machine")
+        container("exec lab box -- sh -c", f"ln -s {FOLDER}/private /site/link; echo made >/site/new")
+        until(lambda: WEB.open(url).read() == b"second" and file("lab", "site/new") == "made\n")
+        self.assertEqual(file("lab", "site/link"), "")
+        forward.kill()
+        forward.communicate()
+
+    def test_example_of_the_manual_serves_its_page(self):
+        example = (Path(__file__).parents[2] / "docs/containers.md").read_text("utf-8").split("```")[1]
+        *lines, last = example.replace("conclave ", "").replace(" lab", " manual").splitlines()[1:]
+        for line in lines:
+            cli(line, given="exit\n")
+        servers.append(start(last))
+        servers[-1].stdout.readline()
+        self.assertIn(b"UTC", WEB.open("http://127.0.0.1:8080").read())
+        self.assertEqual(listed("stop manual web --force")["exit_code"], 137)
+
+    def test_scopes_rooms_and_projects_limit_a_caller(self):
+        reader, writer = token("manage.read=containers"), token("manage=containers", "files.read=site/*")
+        refused("manage=containers", f"exec lab box --token {reader}")
+        refused("manage.read=containers", f"logs lab box --token {token('files')}")
+        refused("private", f"exec lab box --token {writer}")
+        refused("files=site/*", f"run lab default --files /site=site --token {writer}")
+        refused("files.read=*", f"run lab default --read-only-files /all --token {writer}")
+        refused("this room", f"logs lab box --token {token('admin', more='--room yard')}")
+        for line in ("logs yard box", *(f"{verb} lab box --token {ENV['OTHER']}" for verb in ("exec", "delete"))):
+            refused("does not exist", line)
+        self.assertEqual(listed(f"list lab --token {ENV['OTHER']}"), [])
+        following = start(f"room container logs lab box --follow --token {reader}")
+        self.assertEqual(following.stdout.readline(), "1\n")
+        cli(f"token revoke {reader}")
+        self.assertIn("revoked", following.communicate(timeout=60)[1])
+
+    def test_bad_input_is_named_and_leaves_nothing(self):
+        refused("localhost/missing:1", "run lab localhost/missing:1 --files /data")
+        refused("absent", "run lab default -- absent")
+        refused("id must be", "run lab default --id a/b")
+        refused("room_folder", "run lab default --files /data=../other")
+        refused("path", "run lab default --files data")
+        refused("room", "run nowhere default")
+        refused("engine is unavailable", f"run lab default --address {WITHOUT_ENGINE}")
+        refused("Dockerfile", "image build lab app:1")
+        self.assertEqual(len(listed("list lab")), 1)
+        self.assertEqual(len(list(FOLDER.glob("mounts/*/files/*"))), 1)
+
+    def test_quota_holds_and_the_end_of_a_run_removes_containers_after_their_last_files(self):
+        cli("quota set --containers 1 --room short")
+        script = "trap 'echo bye >/data/last; exit' TERM; while :; do seq 100; sleep .05; done"
+        made = container("run short default --files /data -- sh -c", script)
+        refused("quota", "run short default")
+        following = start(f"room container logs short {made} --follow")
+        self.assertEqual(following.stdout.readline(), "1\n")
+        [run] = json.loads(cli("runs list short --output json"))
+        cli(f"runs end short {run['id']}")
+        following.communicate(timeout=60)
+        until(lambda: listed("list short") == [])
+        self.assertEqual(file("short", "last"), "bye\n")
+
+    def test_image_is_built_pushed_and_pulled_by_another_project(self):
+        storage = {"filesystem": {"rootdirectory": f"{FOLDER}/registry"}}
+        settings = {"version": "0.1", "storage": storage, "http": {"addr": "127.0.0.1:5000"}}
+        (FOLDER / "registry.yml").write_text(json.dumps(settings))
+        servers.append(subprocess.Popen(["docker-registry", "serve", FOLDER / "registry.yml"], stdout=LOG, stderr=LOG))
+        tag, long, other = "127.0.0.1:5000/app:1", "n" * 120, f"--token {ENV['OTHER']}"
+        put("yard", "app/Dockerfile", f"\ufeffFROM {IMAGE}\r\nCOPY . /app\r\nUSER 1234\r\n")
+        put("yard", f"app/{long}/word", "baked")
+        container(f"image build yard {tag} app")
+        self.assertIn(tag, container("image list lab"))
+        self.assertNotIn(tag, container(f"image list yard {other}"))
+        container(f"image push yard {tag}")
+        container(f"image pull yard {tag} {other} --address {SECOND}")
+        cli(f"room files put yard - deep/out {other}", given="half ")
+        script = f"tee -a /data/deep/out </app/{long}/word && touch /data/deep/new && exit 7"
+        ended = attempt(f"room container run yard {tag} {other} --files /data --id once --wait -- sh -c", script)
+        self.assertEqual((ended[0].strip(), *ended[1:]), ("baked", "", 7))
+        self.assertEqual(cli(f"room files get yard deep/out - {other}"), "half baked")
+        container(f"delete yard once {other}")
+        build, push = listed(f"image jobs yard --address {SECOND}")
+        container(f"image cancel yard {build['id']}")
+        self.assertEqual(listed("image jobs yard"), [push])
+
+
+if __name__ == "__main__":
+    unittest.main(warnings="ignore")
