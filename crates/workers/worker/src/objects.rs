@@ -25,6 +25,7 @@ where
         let delete = delete.clone();
         async move {
             attempt.edge.require_effects().await?;
+            attempt.edge.require_no_backup().await?;
             delete(attempt.job.key).await.map(|()| Next::Done)
         }
     });

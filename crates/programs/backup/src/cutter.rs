@@ -1,0 +1,91 @@
+//! Cuts the records of a shard into parts, at places that depend only on the nearby records. A change therefore leaves
+//! the other parts as they were.
+
+use anyhow::Result;
+use conclave_proto::internal::v1::BackupRecord;
+use conclave_room::RoomState;
+use conclave_room::backup::{Meaning, meaning, room_of};
+use conclave_types::{RoomUid, ShardId};
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::SavedRoom;
+
+/// Mean size of a part that small rooms share. A larger room always ends its part.
+const SHARED_PART_BYTES: u64 = 32 << 10;
+/// Mean size of a part inside a large room.
+const PART_BYTES: u64 = 1 << 20;
+const FULL_PART_BYTES: u64 = 4 << 20;
+
+/// Something to save.
+pub enum Piece {
+    /// At least one record.
+    Records(ShardId, Vec<BackupRecord>),
+    Object {
+        key: String,
+        size_bytes: u32,
+        crc32c: u32,
+    },
+    Room(SavedRoom),
+}
+
+pub struct Cutter {
+    pub pieces: Vec<Piece>,
+    shard: ShardId,
+    part: Vec<BackupRecord>,
+    part_bytes: u64,
+    room: Option<RoomUid>,
+    room_bytes: u64,
+    header: Option<(RoomState, u64)>,
+}
+
+impl Cutter {
+    pub fn new(shard: ShardId) -> Cutter {
+        Cutter { pieces: Vec::new(), shard, part: Vec::new(), part_bytes: 0, room: None, room_bytes: 0, header: None }
+    }
+
+    pub fn push(&mut self, record: BackupRecord) -> Result<()> {
+        let room = room_of(self.shard.group(), &record.key);
+        if room != self.room {
+            let chance = |ended: RoomUid| xxh3_64(ended.to_string().as_bytes()) % SHARED_PART_BYTES;
+            if room.is_none() || self.room.is_none_or(|ended| chance(ended) < self.room_bytes) {
+                self.cut();
+            }
+            (self.room, self.room_bytes, self.header) = (room, 0, None);
+        }
+        if let Some(room) = room {
+            self.describe(room, &record)?;
+        }
+        let bytes = (record.key.len() + record.value.len()) as u64;
+        let ends_part = xxh3_64(&record.key) % PART_BYTES < bytes;
+        self.part.push(record);
+        self.part_bytes += bytes;
+        self.room_bytes += bytes;
+        if ends_part || self.part_bytes >= FULL_PART_BYTES {
+            self.cut();
+        }
+        Ok(())
+    }
+
+    /// Ends the current part.
+    pub fn cut(&mut self) {
+        if std::mem::take(&mut self.part_bytes) > 0 {
+            self.pieces.push(Piece::Records(self.shard, std::mem::take(&mut self.part)));
+        }
+    }
+
+    fn describe(&mut self, room: RoomUid, record: &BackupRecord) -> Result<()> {
+        match (meaning(self.shard.group(), room, &record.key, record.value.clone())?, self.header) {
+            (Meaning::RoomHeader { state, revision }, _) => self.header = Some((state, revision.0)),
+            (Meaning::RoomName { project, name }, Some((RoomState::Active, revision))) => {
+                let (project, name) = (project.to_string(), name.to_string());
+                self.pieces.push(Piece::Room(SavedRoom { project, name, uid: room.to_string(), revision }));
+            }
+            // The objects of a deleted room may be gone before their records.
+            (Meaning::Object { key, size_bytes, crc32c }, Some((state, _))) if state != RoomState::Deleting => {
+                self.pieces.push(Piece::Object { key, size_bytes, crc32c });
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}

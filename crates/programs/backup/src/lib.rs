@@ -1,0 +1,28 @@
+//! Creates, verifies, prunes and loads the backups of a cluster. `docs/design/backups.md` describes the format.
+//!
+//! This crate is a part of `conclave backup`. It must not know the storage engine in use, or the kinds of data in a
+//! room. Start at [`Repository`], then read [`create`] and [`restore`].
+
+mod manifest;
+mod repository;
+
+pub mod create;
+pub mod prune;
+pub mod restore;
+pub mod verify;
+
+mod cutter;
+mod folder;
+mod lock;
+mod progress;
+mod seal;
+mod snapshot;
+mod store;
+
+pub use manifest::{Manifest, SavedRoom};
+pub use repository::Repository;
+pub use seal::Key;
+pub use store::Location;
+
+/// Number of parts that are in transit at once. It bounds the memory.
+const PARTS_AT_ONCE: usize = 8;

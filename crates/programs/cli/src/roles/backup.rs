@@ -1,0 +1,147 @@
+//! Implements `conclave backup`. Like a worker, it reaches rooms through a gateway of its own that has no port.
+
+mod connection;
+mod restore;
+
+use std::io::Read;
+use std::path::Path;
+
+use anyhow::{Context, Result, ensure};
+use conclave_backup::create::Creation;
+use conclave_backup::prune::{Prune, Rule};
+use conclave_backup::{Key, Manifest, Repository, verify};
+use conclave_proto::time::timestamp;
+use conclave_types::system::ROOM_PREFIX;
+use conclave_types::{Timestamp, text};
+use futures::TryStreamExt;
+use serde_json::{Value, json};
+use tokio_util::sync::CancellationToken;
+
+use super::assembly::open_objects;
+use crate::config::process_environment;
+use crate::flags::Output;
+use crate::flags::backup::{BackupCommand, CreateArgs, PruneArgs, RepositoryFlags};
+use crate::verbs::print;
+use connection::Connection;
+
+const COLUMNS: [&str; 7] = ["id", "time", "cluster", "rooms", "size_bytes", "written_bytes", "missing_objects"];
+const MAX_KEY_FILE_BYTES: u64 = 4_096;
+
+pub async fn run(command: BackupCommand) -> Result<()> {
+    match command {
+        BackupCommand::Create(arguments) => Box::pin(create(&arguments)).await,
+        BackupCommand::List { common, backup: None } => list(&common).await,
+        BackupCommand::List { common, backup: Some(id) } => list_rooms(&common, &id).await,
+        BackupCommand::Verify(source) => {
+            let repository = open(&source.common)?;
+            let backup = repository.find(&source.backup).await?;
+            verify::run(&repository, &backup).await?;
+            report(source.common.output, &format!("Backup {} is intact.", backup.id()), &describe(&backup))
+        }
+        BackupCommand::Restore(arguments) => Box::pin(restore::cluster(&arguments)).await,
+        BackupCommand::RestoreRoom(arguments) => Box::pin(restore::room(&arguments)).await,
+        BackupCommand::AllowEffects(operator) => {
+            let cluster = Box::pin(Connection::open(&operator, None)).await?;
+            Box::pin(cluster.edge.release_effects()).await?;
+            print::line(&format!("Cluster {} may send webhooks and mail, and start services.", cluster.table.cluster))
+        }
+        BackupCommand::Prune(arguments) => prune(arguments).await,
+    }
+}
+
+async fn create(arguments: &CreateArgs) -> Result<()> {
+    let cluster = Box::pin(Connection::open(&arguments.operator, None)).await?;
+    let creation = Creation {
+        repository: open(&arguments.common)?,
+        client: cluster.client.clone(),
+        table: (*cluster.table).clone(),
+        edge: cluster.edge.clone(),
+        objects: open_objects(arguments.files.object_store.as_ref())?,
+        bytes_per_second: arguments.mib_per_second << 20,
+        is_full: arguments.full,
+        accepts_missing_objects: arguments.accept_missing_objects,
+        stop: stop_on_signal(),
+    };
+    let backup = creation.run().await?;
+    report(arguments.common.output, print::table(&COLUMNS, &[record(&backup)]).trim_end(), &describe(&backup))
+}
+
+async fn list(flags: &RepositoryFlags) -> Result<()> {
+    let repository = open(flags)?;
+    let mut records = Vec::new();
+    let mut problems = Vec::new();
+    for id in repository.ids().await? {
+        match repository.manifest(&id).await {
+            Ok(backup) => records.push(record(&backup)),
+            Err(error) => problems.push(format!("{error:#}")),
+        }
+    }
+    print::records(flags.output, &COLUMNS, &records)?;
+    ensure!(problems.is_empty(), "{}", problems.join("; "));
+    Ok(())
+}
+
+async fn list_rooms(flags: &RepositoryFlags, id: &str) -> Result<()> {
+    let repository = open(flags)?;
+    let mut rooms: Vec<_> = repository.rooms(&repository.find(id).await?).try_collect().await?;
+    rooms.retain(|room| !room.name.starts_with(ROOM_PREFIX));
+    rooms.sort_by(|a, b| (&a.project, &a.name).cmp(&(&b.project, &b.name)));
+    let records = rooms.iter().map(|room| vec![json!(room.project), json!(room.name), json!(room.revision)]);
+    print::records(flags.output, &["project", "room", "revision"], &records.collect::<Vec<_>>())
+}
+
+async fn prune(arguments: PruneArgs) -> Result<()> {
+    let PruneArgs { common, keep_last, keep_within, backup, dry_run } = arguments;
+    let keep = Rule::Keep { last: keep_last.unwrap_or(1) as usize, within: keep_within.unwrap_or_default() };
+    let rule = backup.map_or(keep, Rule::Delete);
+    let done = Prune { repository: open(&common)?, rule, is_dry_run: dry_run, stop: stop_on_signal() }.run().await?;
+    let verb = if dry_run { "would delete" } else { "deleted" };
+    let mut lines: Vec<_> = done.deleted.iter().map(|id| format!("{verb} {id}")).collect();
+    lines.push(format!("{verb} {} unused parts; backups kept: {}", done.deleted_parts, done.kept.len()));
+    let json = json!({ "kept": done.kept, "deleted": done.deleted, "deleted_parts": done.deleted_parts });
+    report(common.output, &lines.join("\n"), &json)
+}
+
+/// If any `BACKUP_AWS_*` variable is set, the repository ignores the `AWS_*` variables, which describe the files' store.
+fn open(flags: &RepositoryFlags) -> Result<Repository> {
+    let key = match &flags.key_file {
+        Some(path) => read_key(path).with_context(|| format!("--key-file {}", path.display()))?,
+        None => Key::none(),
+    };
+    let all = process_environment();
+    let own = all.iter().filter(|(name, _)| name.starts_with("BACKUP_AWS_"));
+    let own: Vec<_> = own.map(|(name, value)| (name.replacen("BACKUP_", "", 1), value.clone())).collect();
+    Repository::new(&flags.repository, key, if own.is_empty() { &all } else { &own }).context("--repository")
+}
+
+fn read_key(path: &Path) -> Result<Key> {
+    let mut bytes = Vec::new();
+    std::fs::File::open(path)?.take(MAX_KEY_FILE_BYTES + 1).read_to_end(&mut bytes)?;
+    ensure!(bytes.len() as u64 <= MAX_KEY_FILE_BYTES, "must have at most {MAX_KEY_FILE_BYTES} bytes");
+    Key::from_secret(text::trim_invisible(&text::decode(&bytes)?))
+}
+
+/// Returns a token that SIGTERM and SIGINT cancel, so that the command can clean up.
+fn stop_on_signal() -> CancellationToken {
+    let stop = CancellationToken::new();
+    let (signal, cancelled) = (super::shutdown_signal(), stop.clone());
+    tokio::spawn(async move { signal.await.map(|()| cancelled.cancel()) });
+    stop
+}
+
+fn report(output: Output, text: &str, json: &Value) -> Result<()> {
+    match output {
+        Output::Table => print::line(text),
+        Output::Json => print::text(&print::document(json)?),
+    }
+}
+
+fn describe(backup: &Manifest) -> Value {
+    COLUMNS.into_iter().zip(record(backup)).collect()
+}
+
+fn record(backup: &Manifest) -> Vec<Value> {
+    let texts = [backup.id(), timestamp(Timestamp(backup.time_ms)).to_string(), backup.cluster.clone()];
+    let numbers = [backup.rooms, backup.size_bytes, backup.written_bytes, backup.missing_objects];
+    texts.map(Value::from).into_iter().chain(numbers.map(Value::from)).collect()
+}

@@ -1,0 +1,85 @@
+//! Tells a backup the little that it must know about the records of a shard.
+//!
+//! A backup copies a whole key range, so it covers a new kind of data without a change here.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use conclave_types::{GroupId, ProjectId, Revision, RoomName, RoomNumber, RoomUid, Slot};
+
+use crate::codec::{Record, damaged};
+use crate::keys::{Keys, Tag};
+use crate::room::{RoomHeader, RoomNameAndLabels};
+use crate::{FilePart, PartBody, RoomState, TableError, object_prefix};
+
+/// The meaning of a record. A room's header is its first record, and its name the second.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Meaning {
+    RoomHeader {
+        state: RoomState,
+        revision: Revision,
+    },
+    RoomName {
+        project: ProjectId,
+        name: RoomName,
+    },
+    /// A part of a file in the object store. The key lacks the cluster's prefix.
+    Object {
+        key: String,
+        size_bytes: u32,
+        crc32c: u32,
+    },
+    Other,
+}
+
+/// Returns the keys of a shard's whole state, without those of the Raft layer.
+pub fn shard_range(group: GroupId) -> Range<Vec<u8>> {
+    let [high, low] = group.0.to_be_bytes();
+    vec![high, low, 1]..(group.0 + 1).to_be_bytes().to_vec()
+}
+
+/// Returns the keys that are needed to read one room. They include no timers.
+pub fn room_ranges(group: GroupId, room: RoomUid, project: &ProjectId, name: &RoomName) -> [Range<Vec<u8>>; 4] {
+    let keys = Keys::new(group);
+    let only = |key: Vec<u8>| key.clone()..[&key[..], &[0]].concat();
+    let [first, last] = [u32::MIN, u32::MAX].map(conclave_types::DocumentNumber);
+    [
+        only(keys.directory(room.slot, project, name)),
+        keys.room_header_key(room)..keys.room_data_key_range(room).end,
+        only(keys.shard()),
+        keys.local_document_key_prefix(room, first)..keys.end_of_local_document_keys(room, last),
+    ]
+}
+
+/// Returns the room whose data or documents a key belongs to.
+pub fn room_of(group: GroupId, key: &[u8]) -> Option<RoomUid> {
+    let keys = Keys::new(group);
+    if keys.split_room_data_key(key).is_err() {
+        return keys.parse_replica_local_key(key).ok().map(|(room, _)| room);
+    }
+    let (slot, rest) = key.get(3..)?.split_first_chunk()?;
+    Some(RoomUid {
+        slot: Slot(u16::from_be_bytes(*slot)),
+        number: RoomNumber(u64::from_be_bytes(*rest.first_chunk()?)),
+    })
+}
+
+/// Describes a record of `room`.
+pub fn meaning(group: GroupId, room: RoomUid, key: &[u8], value: Bytes) -> Result<Meaning, TableError> {
+    let Ok((tag, rest)) = Keys::new(group).split_room_data_key(key) else { return Ok(Meaning::Other) };
+    if tag == Tag::Header as u8 {
+        let RoomHeader { state, revision, .. } = RoomHeader::decode(value)?;
+        return Ok(Meaning::RoomHeader { state, revision });
+    }
+    if tag == Tag::Labels as u8 {
+        let RoomNameAndLabels { project, name, .. } = RoomNameAndLabels::decode(value)?;
+        return Ok(Meaning::RoomName { project, name });
+    }
+    if tag == Tag::FilePart as u8
+        && let FilePart { crc32c, body: PartBody::Object { name, size_bytes } } = FilePart::decode(value)?
+    {
+        let content = Keys::parse_trailing_content_id(rest.get(..8).ok_or_else(|| damaged(FilePart::NAME, "key"))?)?;
+        return Ok(Meaning::Object { key: format!("{}/{name}", object_prefix(room, content)), size_bytes, crc32c });
+    }
+    Ok(Meaning::Other)
+}
