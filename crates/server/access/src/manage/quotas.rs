@@ -1,0 +1,61 @@
+//! Sets, removes and lists quotas.
+
+use conclave_cluster::access::PROJECT_QUOTA;
+use conclave_proto::internal::v1::change_access::Change;
+use conclave_proto::status::ApiError;
+use conclave_proto::time::timestamp;
+use conclave_proto::v1;
+use conclave_types::{ParticipantName, ProjectId, RoomName};
+
+use super::{Context, Plan, parse_name_field};
+
+pub(super) fn put(ctx: &Context<'_>, request: v1::PutQuotaRequest) -> Result<Plan, ApiError> {
+    let project = project(ctx, &request.parent)?;
+    let quota = v1::Quota { update_time: Some(timestamp(ctx.now)), ..request.quota.unwrap_or_default() };
+    check_subject(ctx, "quota.subject", &quota.subject)?;
+    check_limits(&quota)?;
+    let (command, _) = ctx.change(&project, Change::PutQuota(quota.clone()))?;
+    Ok(Plan::new(command, v1::PutQuotaResponse { quota: Some(quota) }))
+}
+
+pub(super) fn delete(ctx: &Context<'_>, request: v1::DeleteQuotaRequest) -> Result<Plan, ApiError> {
+    let project = project(ctx, &request.parent)?;
+    check_subject(ctx, "subject", &request.subject)?;
+    let (command, _) = ctx.change(&project, Change::DeleteQuota(request.subject))?;
+    Ok(Plan::new(command, v1::DeleteQuotaResponse {}))
+}
+
+pub(super) fn list(ctx: &Context<'_>, request: v1::ListQuotasRequest) -> Result<Plan, ApiError> {
+    let quotas = ctx.table.access.of(&project(ctx, &request.parent)?).quotas.values().cloned().collect();
+    Ok(Plan::new(None, v1::ListQuotasResponse { quotas }))
+}
+
+fn project(ctx: &Context<'_>, parent: &str) -> Result<ProjectId, ApiError> {
+    if parent.is_empty() { ctx.manageable(ctx.caller.claims.project.clone()) } else { ctx.project(parent) }
+}
+
+/// Checks the subject's form, and that the caller may change its quota.
+fn check_subject(ctx: &Context<'_>, field: &'static str, subject: &str) -> Result<(), ApiError> {
+    match subject.split_once('/') {
+        None if subject == PROJECT_QUOTA => ctx.check_operator(),
+        Some(("rooms" | "participants", "*")) => Ok(()),
+        Some(("rooms", room)) => Ok(parse_name_field::<RoomName>(field, room)?.check_not_system()?),
+        Some(("participants", name)) => parse_name_field::<ParticipantName>(field, name).map(drop),
+        _ => Err(ApiError::field_invalid(field, "must be project, rooms/NAME or participants/NAME; NAME may be *")),
+    }
+}
+
+fn check_limits(quota: &v1::Quota) -> Result<(), ApiError> {
+    let v1::Quota { subject, requests_per_second, connections, rooms, stored_bytes, containers, .. } = quota;
+    let is_participant = subject.starts_with("participants/");
+    let is_empty = [requests_per_second, connections, rooms, stored_bytes, containers] == [&None; 5];
+    let rules = [
+        (is_empty, "quota", "must have at least one limit; DeleteQuota removes a quota"),
+        (*requests_per_second == Some(0), "quota.requests_per_second", "must be at least 1, or unset for no limit"),
+        (rooms.is_some() && subject != PROJECT_QUOTA, "quota.rooms", "applies only to the project"),
+        (stored_bytes.is_some() && is_participant, "quota.stored_bytes", "applies only to the project and to rooms"),
+        (containers.is_some() && is_participant, "quota.containers", "applies only to the project and to rooms"),
+    ];
+    let broken = rules.into_iter().find(|(is_broken, ..)| *is_broken);
+    broken.map_or(Ok(()), |(_, field, rule)| Err(ApiError::field_invalid(field, rule)))
+}

@@ -1,0 +1,86 @@
+//! Adds up the size of a room's content from the totals in its headers. Reads no payload.
+
+use conclave_types::{GroupId, ProjectId, RoomName, RoomNumber, RoomUid, Slot};
+
+use super::{document_versions, list_documents, list_queues, local_header};
+use crate::codec::Record;
+use crate::keys::Keys;
+use crate::message::MessageLogSummary;
+use crate::state::load;
+use crate::{FilesHeader, StateHeader, TableError, TableReads};
+
+/// Number of queues or documents that are read at once.
+const STEP: usize = 256;
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct RoomSize {
+    pub state_bytes: u64,
+    pub queue_bytes: u64,
+    pub message_bytes: u64,
+    /// Depends on how far this replica has compacted the documents.
+    pub document_bytes: u64,
+    pub file_bytes: u64,
+}
+
+/// Returns the project's room that follows `after`, which may be a system room. Skips other projects by seeking.
+pub fn next_room_of_project(
+    reads: &dyn TableReads,
+    group: GroupId,
+    project: &ProjectId,
+    after: Option<&(Slot, RoomName)>,
+) -> Result<Option<(RoomUid, RoomName)>, TableError> {
+    let keys = Keys::new(group);
+    let mut from = match after {
+        Some((slot, name)) => [keys.directory(*slot, project, name), vec![0]].concat(),
+        None => keys.project_rooms_prefix(Slot(0), project),
+    };
+    let end = keys.room_directory_end_key();
+    loop {
+        let Some((key, value)) = reads.scan(&from, &end).next().transpose()? else { return Ok(None) };
+        let (slot, owner, name) = keys.parse_room_directory_key(&key)?;
+        if owner == *project {
+            return Ok(Some((RoomUid { slot, number: RoomNumber::decode(value)? }, name)));
+        }
+        let Some(next) = slot.0.checked_add(u16::from(owner > *project)) else { return Ok(None) };
+        from = keys.project_rooms_prefix(Slot(next), project);
+    }
+}
+
+/// Measures a room. The cost grows with the number of its queues, documents and versions.
+pub fn room_size(reads: &dyn TableReads, group: GroupId, room: RoomUid) -> Result<RoomSize, TableError> {
+    let keys = Keys::new(group);
+    let files = FilesHeader::load(reads, &keys, room)?;
+    Ok(RoomSize {
+        state_bytes: load::<StateHeader>(reads, &keys.state_header(room))?.map_or(0, |state| state.bytes),
+        queue_bytes: queue_bytes(reads, group, room)?,
+        message_bytes: load::<MessageLogSummary>(reads, &keys.message_log(room))?.map_or(0, |log| log.bytes),
+        document_bytes: document_bytes(reads, group, room)?,
+        file_bytes: files.embedded_bytes + files.object_bytes,
+    })
+}
+
+fn queue_bytes(reads: &dyn TableReads, group: GroupId, room: RoomUid) -> Result<u64, TableError> {
+    let (mut bytes, mut after) = (0, None);
+    loop {
+        let queues = list_queues(reads, group, room, after, STEP)?;
+        bytes += queues.iter().map(|queue| queue.bytes).sum::<u64>();
+        let Some(last) = queues.get(STEP - 1) else { return Ok(bytes) };
+        after = Some(last.name.clone());
+    }
+}
+
+fn document_bytes(reads: &dyn TableReads, group: GroupId, room: RoomUid) -> Result<u64, TableError> {
+    let (mut bytes, mut after) = (0, None);
+    loop {
+        let documents = list_documents(reads, group, room, after, STEP)?;
+        for document in &documents {
+            let compacted = local_header(reads, group, room, document.number)?;
+            bytes +=
+                compacted.map_or(document.bytes, |base| base.base_bytes + document.bytes.saturating_sub(base.bytes));
+            let versions = document_versions(reads, group, room, document.number)?;
+            bytes += versions.iter().map(|version| version.bytes).sum::<u64>();
+        }
+        let Some(last) = documents.get(STEP - 1) else { return Ok(bytes) };
+        after = Some(last.path.clone());
+    }
+}

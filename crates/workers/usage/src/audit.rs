@@ -1,0 +1,164 @@
+//! Collects a project's audit events, and stores them as the entries `events/ID` of its system room `audit`.
+//!
+//! Ids sort by time. Storing an event again replaces it, so a retry is harmless and a refusal's count can grow.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant, SystemTime};
+
+use conclave_client::ClientError;
+use conclave_edge::{Room, Transaction};
+use conclave_proto::methods::Method;
+use conclave_proto::v1::{self, AuditEvent, PutEntryRequest};
+use prost::Message;
+use uuid::Uuid;
+
+use crate::methods::{field, text};
+
+pub const PREFIX: &str = "events/";
+pub const CHANGE: &str = "change";
+pub const REFUSAL: &str = "refusal";
+const KEPT_FOR: Duration = Duration::from_secs(90 * 24 * 60 * 60);
+/// Time within which equal refusals share one event.
+const WINDOW: Duration = Duration::from_secs(60);
+/// Number of different refusals in a window. All further ones share one event.
+const MAX_REFUSALS: usize = 30;
+const MAX_UNSTORED: usize = 20_000;
+const MAX_TEXT_BYTES: usize = 512;
+const EVENTS_PER_COMMIT: usize = 128;
+
+#[derive(Default)]
+pub struct Audit {
+    unstored: BTreeMap<String, AuditEvent>,
+    window_start: Option<Instant>,
+    refusals: Vec<AuditEvent>,
+}
+
+impl Audit {
+    /// Returns false if the event is lost, because too many wait.
+    pub fn add(&mut self, mut event: AuditEvent, now: Instant) -> bool {
+        for text in [&mut event.resource, &mut event.detail] {
+            *text = text[..text.floor_char_boundary(MAX_TEXT_BYTES)].to_owned();
+        }
+        let event = if event.kind == REFUSAL { self.merge(event, now) } else { stamped(event) };
+        let has_space = self.unstored.len() < MAX_UNSTORED;
+        if has_space {
+            self.unstored.insert(event.id.clone(), event);
+        }
+        has_space
+    }
+
+    fn merge(&mut self, mut event: AuditEvent, now: Instant) -> AuditEvent {
+        if self.window_start.is_none_or(|start| now - start >= WINDOW) {
+            (self.window_start, self.refusals) = (Some(now), Vec::new());
+        }
+        let is_equal = |known: &AuditEvent| {
+            (&known.participant, &known.credential, &known.method, &known.detail)
+                == (&event.participant, &event.credential, &event.method, &event.detail)
+        };
+        let index = self.refusals.iter().position(is_equal).unwrap_or(MAX_REFUSALS);
+        if let Some(known) = self.refusals.get_mut(index) {
+            known.count += 1;
+            return known.clone();
+        }
+        if self.refusals.len() == MAX_REFUSALS {
+            event = AuditEvent { kind: REFUSAL.into(), detail: "further refusals".into(), ..Default::default() };
+        }
+        let event = stamped(event);
+        self.refusals.push(event.clone());
+        event
+    }
+
+    /// Returns the number of commits that the waiting events need.
+    pub fn batches(&self) -> usize {
+        self.unstored.len().div_ceil(EVENTS_PER_COMMIT)
+    }
+
+    pub fn oldest_batch(&self) -> Vec<AuditEvent> {
+        self.unstored.values().take(EVENTS_PER_COMMIT).cloned().collect()
+    }
+
+    /// Forgets stored events, unless their count has grown meanwhile.
+    pub fn confirm(&mut self, stored: &[AuditEvent]) {
+        for event in stored {
+            if self.unstored.get(&event.id) == Some(event) {
+                self.unstored.remove(&event.id);
+            }
+        }
+    }
+}
+
+fn stamped(event: AuditEvent) -> AuditEvent {
+    let time = prost_types::Timestamp::from(SystemTime::now());
+    let id = format!("{:09x}{:08x}{:08x}", time.seconds, time.nanos, Uuid::new_v4().as_fields().0);
+    AuditEvent { id, time: Some(time), count: 1, ..event }
+}
+
+pub async fn store(room: &Room, events: &[AuditEvent]) -> Result<(), ClientError> {
+    let mut transaction = Transaction::default();
+    for event in events {
+        let (value, ttl) = (event.encode_to_vec().into(), KEPT_FOR.try_into().ok());
+        transaction.put_entry(&format!("{PREFIX}{}", event.id), PutEntryRequest { value, ttl, ..Default::default() });
+    }
+    transaction.commit(room).await.map(drop)
+}
+
+/// Describes a change whose resource does not say enough. Reads only fields that cannot hold a secret.
+pub fn detail_of_request(method: &Method, request: &[u8]) -> Option<String> {
+    Some(match method.name {
+        "RevokeParticipant" | "RestoreParticipant" | "RestoreToken" | "DeleteQuota" => text(request, 2).into(),
+        "CreateToken" => {
+            let v1::CreateTokenRequest { participant, room, scopes, .. } = Message::decode(request).ok()?;
+            format!("for {participant} in {}: {}", if room.is_empty() { "all rooms" } else { &room }, scopes.join(" "))
+        }
+        "CreateRoomKey" => {
+            let v1::CreateRoomKeyRequest { participant, scopes, .. } = Message::decode(request).ok()?;
+            format!("for {participant}: {}", scopes.join(" "))
+        }
+        "PutQuota" => {
+            let quota = v1::PutQuotaRequest::decode(request).ok()?.quota?;
+            let limits = [
+                ("requests_per_second", quota.requests_per_second),
+                ("connections", quota.connections),
+                ("rooms", quota.rooms),
+                ("stored_bytes", quota.stored_bytes),
+                ("containers", quota.containers),
+            ];
+            let limits = limits.iter().filter_map(|(name, limit)| limit.map(|limit| format!(" {name}={limit}")));
+            format!("{}:{}", quota.subject, limits.collect::<String>())
+        }
+        _ => return None,
+    })
+}
+
+/// Adds what only the response of a change tells, such as the name of a new key.
+pub fn complete(event: &mut AuditEvent, response: &[u8]) {
+    let first_name = text(field(response, 1), 1);
+    match event.method.as_str() {
+        "CreateRoomKey" | "RedeemInvite" => event.resource = text(response, 2).into(),
+        "RotateApiKey" => event.detail = format!("replaced by {first_name}"),
+        "RevokeToken" => event.detail = first_name.into(),
+        _ if ["rooms/", "projects/"].iter().any(|root| first_name.starts_with(root)) => {
+            event.resource = first_name.into()
+        }
+        _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn flood_of_refusals_makes_few_events_and_loses_no_count() {
+        let (mut audit, start) = (Audit::default(), Instant::now());
+        let refusal =
+            |number: usize| AuditEvent { kind: REFUSAL.into(), participant: number.to_string(), ..Default::default() };
+        assert!((0..5_000).all(|number| audit.add(refusal(number % 100), start)));
+        let batch = audit.oldest_batch();
+        assert_eq!((batch.len(), batch.iter().map(|event| event.count).sum()), (MAX_REFUSALS + 1, 5_000_u64));
+        audit.add(refusal(0), start);
+        audit.add(refusal(0), start + WINDOW);
+        audit.confirm(&batch);
+        assert_eq!(audit.oldest_batch().iter().map(|event| event.count).collect::<Vec<_>>(), [51, 1]);
+    }
+}
