@@ -402,6 +402,8 @@ spec:
           env:
             - name: CONCLAVE_CLUSTER_TOKEN_FILE
               value: /etc/conclave/token
+            - name: CONCLAVE_CLUSTER_NEXT_TOKEN_FILE
+              value: /etc/conclave/next-token
             - name: CONCLAVE_GATEWAY_HOSTS
               valueFrom:
                 configMapKeyRef: {name: conclave-rooms-hosts, key: contacts}
@@ -409,6 +411,8 @@ spec:
               value: 0.0.0.0:7080
             - name: CONCLAVE_GATEWAY_INSECURE
               value: "true"
+            - name: CONCLAVE_GATEWAY_ROUTE_DOMAINS
+              value: "*.apps.example.net,!rooms.example.org"
             - name: CONCLAVE_GATEWAY_MAIL_DOMAINS
               value: "mail.example.org,studio.example.org=studio"
             - name: CONCLAVE_GATEWAY_SMTP_LISTEN
@@ -517,12 +521,15 @@ spec:
             readOnlyRootFilesystem: true
       volumes:
         - name: token
-          secret:
-            secretName: conclave-rooms-cluster-token
+          projected:
             defaultMode: 0440
-            items:
-              - key: token
-                path: token
+            sources:
+              - secret:
+                  name: conclave-rooms-cluster-token
+                  items: [{key: "token", path: token}]
+              - secret:
+                  name: "next-token"
+                  items: [{key: "token", path: next-token}]
         - name: tls-smtp
           secret:
             secretName: mail-tls
@@ -606,6 +613,8 @@ spec:
           env:
             - name: CONCLAVE_CLUSTER_TOKEN_FILE
               value: /etc/conclave/token
+            - name: CONCLAVE_CLUSTER_NEXT_TOKEN_FILE
+              value: /etc/conclave/next-token
             - name: CONCLAVE_WORKER_HOSTS
               valueFrom:
                 configMapKeyRef: {name: conclave-rooms-hosts, key: contacts}
@@ -662,12 +671,15 @@ spec:
               mountPath: /var/cache/conclave
       volumes:
         - name: token
-          secret:
-            secretName: conclave-rooms-cluster-token
+          projected:
             defaultMode: 0440
-            items:
-              - key: token
-                path: token
+            sources:
+              - secret:
+                  name: conclave-rooms-cluster-token
+                  items: [{key: "token", path: token}]
+              - secret:
+                  name: "next-token"
+                  items: [{key: "token", path: next-token}]
         - name: cache
           emptyDir: {}
 ---
@@ -744,6 +756,8 @@ spec:
           env:
             - name: CONCLAVE_CLUSTER_TOKEN_FILE
               value: /etc/conclave/token
+            - name: CONCLAVE_CLUSTER_NEXT_TOKEN_FILE
+              value: /etc/conclave/next-token
             - name: CONCLAVE_WORKER_HOSTS
               valueFrom:
                 configMapKeyRef: {name: conclave-rooms-hosts, key: contacts}
@@ -798,12 +812,15 @@ spec:
               readOnly: true
       volumes:
         - name: token
-          secret:
-            secretName: conclave-rooms-cluster-token
+          projected:
             defaultMode: 0440
-            items:
-              - key: token
-                path: token
+            sources:
+              - secret:
+                  name: conclave-rooms-cluster-token
+                  items: [{key: "token", path: token}]
+              - secret:
+                  name: "next-token"
+                  items: [{key: "token", path: next-token}]
 ---
 # Source: conclave/templates/gateways.yaml
 apiVersion: autoscaling/v2
@@ -939,6 +956,54 @@ spec:
               app.kubernetes.io/instance: conclave
               app.kubernetes.io/component: host
       initContainers:
+        - name: restore
+          image: "registry.example/conclave@sha256:0f1e2d3c4b5a69788796a5b4c3d2e1f00f1e2d3c4b5a69788796a5b4c3d2e1f0"
+          imagePullPolicy: Always
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          envFrom:
+            - secretRef:
+                name: object-store
+            - prefix: BACKUP_
+              secretRef:
+                name: backup-store
+          volumeMounts:
+            - name: token
+              mountPath: /etc/conclave
+              readOnly: true
+            - {name: backup-key, mountPath: /etc/conclave-backup, readOnly: true}
+            - {name: data, mountPath: /data}
+          args: [backup, restore, --if-needed, --backup, "latest"]
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: CONCLAVE_HOST_ADVERTISE
+              value: $(POD_NAME).conclave-rooms-hosts:7100
+            - name: CONCLAVE_HOST_DATA
+              value: /data
+            - name: CONCLAVE_CLUSTER_INITIAL_HOSTS
+              value: "conclave-rooms-host-0.conclave-rooms-hosts:7100,conclave-rooms-host-1.conclave-rooms-hosts:7100,conclave-rooms-host-2.conclave-rooms-hosts:7100"
+            - name: CONCLAVE_BACKUP_REPOSITORY
+              value: "s3://rooms/backups"
+            - name: CONCLAVE_BACKUP_KEY_FILE
+              value: /etc/conclave-backup/key
+            - name: CONCLAVE_CLUSTER_TOKEN_FILE
+              value: /etc/conclave/token
+            - name: CONCLAVE_CLUSTER_NEXT_TOKEN_FILE
+              value: /etc/conclave/next-token
+            - name: CONCLAVE_CLUSTER_OBJECT_STORE
+              value: "s3://rooms/files"
+          resources:
+            limits:
+              memory: 2Gi
+            requests:
+              cpu: 500m
+              memory: 1Gi
         - image: registry.example/permissions:1
           name: permissions
           resources:
@@ -967,6 +1032,8 @@ spec:
                   fieldPath: metadata.name
             - name: CONCLAVE_CLUSTER_TOKEN_FILE
               value: /etc/conclave/token
+            - name: CONCLAVE_CLUSTER_NEXT_TOKEN_FILE
+              value: /etc/conclave/next-token
             - name: CONCLAVE_CLUSTER_INITIAL_HOSTS
               value: "conclave-rooms-host-0.conclave-rooms-hosts:7100"
             # A founder with an empty volume must find the hosts that joined later, or it would found a second cluster.
@@ -1063,12 +1130,17 @@ spec:
               readOnly: true
       volumes:
         - name: token
-          secret:
-            secretName: conclave-rooms-cluster-token
+          projected:
             defaultMode: 0440
-            items:
-              - key: token
-                path: token
+            sources:
+              - secret:
+                  name: conclave-rooms-cluster-token
+                  items: [{key: "token", path: token}]
+              - secret:
+                  name: "next-token"
+                  items: [{key: "token", path: next-token}]
+        - name: backup-key
+          secret: {secretName: "backup-key", defaultMode: 0440}
         - configMap:
             name: scripts
           name: scripts
@@ -1085,6 +1157,150 @@ spec:
         resources:
           requests:
             storage: 200Gi
+---
+# Source: conclave/templates/backup.yaml
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: conclave-rooms-backup
+  labels:
+    app.kubernetes.io/name: rooms
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.3.0-rc.1"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.3.0
+    app.kubernetes.io/component: backup
+    example.org/cost: shared
+  annotations:
+    example.org/owner: platform
+spec:
+  schedule: "0 */6 * * *"
+  timeZone: Etc/UTC
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 2
+      template:
+        metadata:
+          labels:
+            app.kubernetes.io/name: rooms
+            app.kubernetes.io/instance: conclave
+            app.kubernetes.io/component: backup
+            example.org/cost: shared
+          annotations:
+            example.org/owner: platform
+        spec:
+          serviceAccountName: conclave-rooms
+          automountServiceAccountToken: false
+          enableServiceLinks: false
+          imagePullSecrets:
+            - name: registry
+          securityContext:
+            fsGroup: 65532
+            fsGroupChangePolicy: OnRootMismatch
+            runAsGroup: 65532
+            runAsNonRoot: true
+            runAsUser: 65532
+            seccompProfile:
+              type: RuntimeDefault
+          nodeSelector:
+            example.org/edge: "true"
+          tolerations:
+            - key: example.org/edge
+              operator: Exists
+          restartPolicy: Never
+          # Old backups are deleted only after a new one has succeeded.
+          initContainers:
+            - name: create
+              image: "registry.example/conclave@sha256:0f1e2d3c4b5a69788796a5b4c3d2e1f00f1e2d3c4b5a69788796a5b4c3d2e1f0"
+              imagePullPolicy: Always
+              securityContext:
+                allowPrivilegeEscalation: false
+                readOnlyRootFilesystem: true
+                capabilities:
+                  drop: [ALL]
+              envFrom:
+                - secretRef:
+                    name: object-store
+                - prefix: BACKUP_
+                  secretRef:
+                    name: backup-store
+              volumeMounts:
+                - name: token
+                  mountPath: /etc/conclave
+                  readOnly: true
+                - {name: backup-key, mountPath: /etc/conclave-backup, readOnly: true}
+              args: [backup, create, --mib-per-second, "32"]
+              env:
+                - name: CONCLAVE_GATEWAY_HOSTS
+                  value: "conclave-rooms-host-0.conclave-rooms-hosts:7100,conclave-rooms-host-1.conclave-rooms-hosts:7100,conclave-rooms-host-2.conclave-rooms-hosts:7100"
+                - name: CONCLAVE_BACKUP_REPOSITORY
+                  value: "s3://rooms/backups"
+                - name: CONCLAVE_BACKUP_KEY_FILE
+                  value: /etc/conclave-backup/key
+                - name: CONCLAVE_CLUSTER_TOKEN_FILE
+                  value: /etc/conclave/token
+                - name: CONCLAVE_CLUSTER_NEXT_TOKEN_FILE
+                  value: /etc/conclave/next-token
+                - name: CONCLAVE_CLUSTER_OBJECT_STORE
+                  value: "s3://rooms/files"
+              resources:
+                limits:
+                  memory: 1Gi
+                requests:
+                  cpu: 50m
+                  memory: 128Mi
+          containers:
+            - name: prune
+              image: "registry.example/conclave@sha256:0f1e2d3c4b5a69788796a5b4c3d2e1f00f1e2d3c4b5a69788796a5b4c3d2e1f0"
+              imagePullPolicy: Always
+              securityContext:
+                allowPrivilegeEscalation: false
+                readOnlyRootFilesystem: true
+                capabilities:
+                  drop: [ALL]
+              envFrom:
+                - secretRef:
+                    name: object-store
+                - prefix: BACKUP_
+                  secretRef:
+                    name: backup-store
+              volumeMounts:
+                - name: token
+                  mountPath: /etc/conclave
+                  readOnly: true
+                - {name: backup-key, mountPath: /etc/conclave-backup, readOnly: true}
+              args: [backup, prune, --keep-last, "14"]
+              env:
+                - name: CONCLAVE_BACKUP_REPOSITORY
+                  value: "s3://rooms/backups"
+                - name: CONCLAVE_BACKUP_KEY_FILE
+                  value: /etc/conclave-backup/key
+                - name: CONCLAVE_CLUSTER_TOKEN_FILE
+                  value: /etc/conclave/token
+                - name: CONCLAVE_CLUSTER_NEXT_TOKEN_FILE
+                  value: /etc/conclave/next-token
+                - name: CONCLAVE_CLUSTER_OBJECT_STORE
+                  value: "s3://rooms/files"
+              resources:
+                limits:
+                  memory: 1Gi
+                requests:
+                  cpu: 50m
+                  memory: 128Mi
+          volumes:
+            - name: token
+              projected:
+                defaultMode: 0440
+                sources:
+                  - secret:
+                      name: conclave-rooms-cluster-token
+                      items: [{key: "token", path: token}]
+                  - secret:
+                      name: "next-token"
+                      items: [{key: "token", path: next-token}]
+            - name: backup-key
+              secret: {secretName: "backup-key", defaultMode: 0440}
 ---
 # Source: conclave/templates/exposure.yaml
 apiVersion: networking.k8s.io/v1
@@ -1576,6 +1792,8 @@ spec:
           value: "conclave-rooms-host-0.conclave-rooms-hosts:7100,conclave-rooms-host-1.conclave-rooms-hosts:7100,conclave-rooms-host-2.conclave-rooms-hosts:7100"
         - name: CONCLAVE_CLUSTER_TOKEN_FILE
           value: /etc/conclave/token
+        - name: CONCLAVE_CLUSTER_NEXT_TOKEN_FILE
+          value: /etc/conclave/next-token
       resources:
         requests:
           cpu: 50m
@@ -1588,12 +1806,15 @@ spec:
           readOnly: true
   volumes:
     - name: token
-      secret:
-        secretName: conclave-rooms-cluster-token
+      projected:
         defaultMode: 0440
-        items:
-          - key: token
-            path: token
+        sources:
+          - secret:
+              name: conclave-rooms-cluster-token
+              items: [{key: "token", path: token}]
+          - secret:
+              name: "next-token"
+              items: [{key: "token", path: next-token}]
 ---
 # Source: conclave/templates/scaling.yaml
 apiVersion: batch/v1
@@ -1705,6 +1926,8 @@ spec:
               value: "conclave-rooms-host-0.conclave-rooms-hosts:7100,conclave-rooms-host-1.conclave-rooms-hosts:7100,conclave-rooms-host-2.conclave-rooms-hosts:7100"
             - name: CONCLAVE_CLUSTER_TOKEN_FILE
               value: /etc/conclave/token
+            - name: CONCLAVE_CLUSTER_NEXT_TOKEN_FILE
+              value: /etc/conclave/next-token
           resources:
             requests:
               cpu: 50m
@@ -1717,12 +1940,15 @@ spec:
               readOnly: true
       volumes:
         - name: token
-          secret:
-            secretName: conclave-rooms-cluster-token
+          projected:
             defaultMode: 0440
-            items:
-              - key: token
-                path: token
+            sources:
+              - secret:
+                  name: conclave-rooms-cluster-token
+                  items: [{key: "token", path: token}]
+              - secret:
+                  name: "next-token"
+                  items: [{key: "token", path: next-token}]
 ---
 # Source: conclave/templates/scaling.yaml
 apiVersion: batch/v1
@@ -1815,6 +2041,8 @@ spec:
               value: "conclave-rooms-host-0.conclave-rooms-hosts:7100,conclave-rooms-host-1.conclave-rooms-hosts:7100,conclave-rooms-host-2.conclave-rooms-hosts:7100"
             - name: CONCLAVE_CLUSTER_TOKEN_FILE
               value: /etc/conclave/token
+            - name: CONCLAVE_CLUSTER_NEXT_TOKEN_FILE
+              value: /etc/conclave/next-token
           resources:
             requests:
               cpu: 50m
@@ -1827,12 +2055,15 @@ spec:
               readOnly: true
       volumes:
         - name: token
-          secret:
-            secretName: conclave-rooms-cluster-token
+          projected:
             defaultMode: 0440
-            items:
-              - key: token
-                path: token
+            sources:
+              - secret:
+                  name: conclave-rooms-cluster-token
+                  items: [{key: "token", path: token}]
+              - secret:
+                  name: "next-token"
+                  items: [{key: "token", path: next-token}]
 ---
 # Source: conclave/templates/scaling.yaml
 apiVersion: batch/v1
@@ -1946,6 +2177,8 @@ spec:
               value: "conclave-rooms-host-0.conclave-rooms-hosts:7100,conclave-rooms-host-1.conclave-rooms-hosts:7100,conclave-rooms-host-2.conclave-rooms-hosts:7100"
             - name: CONCLAVE_CLUSTER_TOKEN_FILE
               value: /etc/conclave/token
+            - name: CONCLAVE_CLUSTER_NEXT_TOKEN_FILE
+              value: /etc/conclave/next-token
           resources:
             requests:
               cpu: 50m
@@ -1958,12 +2191,15 @@ spec:
               readOnly: true
       volumes:
         - name: token
-          secret:
-            secretName: conclave-rooms-cluster-token
+          projected:
             defaultMode: 0440
-            items:
-              - key: token
-                path: token
+            sources:
+              - secret:
+                  name: conclave-rooms-cluster-token
+                  items: [{key: "token", path: token}]
+              - secret:
+                  name: "next-token"
+                  items: [{key: "token", path: next-token}]
 ---
 # Source: conclave/templates/scaling.yaml
 apiVersion: batch/v1
@@ -2056,6 +2292,8 @@ spec:
               value: "conclave-rooms-host-0.conclave-rooms-hosts:7100,conclave-rooms-host-1.conclave-rooms-hosts:7100,conclave-rooms-host-2.conclave-rooms-hosts:7100"
             - name: CONCLAVE_CLUSTER_TOKEN_FILE
               value: /etc/conclave/token
+            - name: CONCLAVE_CLUSTER_NEXT_TOKEN_FILE
+              value: /etc/conclave/next-token
           resources:
             requests:
               cpu: 50m
@@ -2068,9 +2306,12 @@ spec:
               readOnly: true
       volumes:
         - name: token
-          secret:
-            secretName: conclave-rooms-cluster-token
+          projected:
             defaultMode: 0440
-            items:
-              - key: token
-                path: token
+            sources:
+              - secret:
+                  name: conclave-rooms-cluster-token
+                  items: [{key: "token", path: token}]
+              - secret:
+                  name: "next-token"
+                  items: [{key: "token", path: next-token}]

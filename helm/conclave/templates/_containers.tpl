@@ -1,0 +1,45 @@
+{{/*
+Returns `containers` as JSON, with the names of its `namespace` and service `account`, and with `ca` if containers need
+the authority of the gateways' certificate. `helm upgrade --reuse-values` from an earlier chart leaves the values unset.
+*/}}
+{{- define "conclave.containers" -}}
+{{- $containers := deepCopy (.Values.containers | default dict) -}}
+{{- if $containers.enabled -}}
+{{- $name := include "conclave.name" . -}}
+{{- $account := include "conclave.serviceAccount" . -}}
+{{- $clients := (include "conclave.tls" . | fromJson).clients -}}
+{{- $_ := set $containers "namespace" ($containers.existingNamespace | default (printf "%s-containers" (printf "%s-%s" .Release.Namespace $name | trunc 52))) -}}
+{{- /* The default account gets no rights, because unrelated pods use it. */ -}}
+{{- $_ = set $containers "account" (eq $account "default" | ternary (printf "%s-containers" $name) $account) -}}
+{{- $_ = set $containers "ca" (and $clients.only (not $clients.publicCa)) -}}
+{{- end -}}
+{{- toJson $containers -}}
+{{- end -}}
+
+{{/* Returns "conclave.pod" for gateways and workers, which call Kubernetes if rooms run containers. */}}
+{{- define "conclave.podWithBackend" -}}
+{{- $containers := include "conclave.containers" . | fromJson -}}
+{{- if $containers.enabled -}}
+{{- $rights := dict "serviceAccountName" $containers.account "automountServiceAccountToken" true -}}
+{{- include "conclave.pod" . | fromYaml | merge $rights | toYaml -}}
+{{- else -}}
+{{- include "conclave.pod" . -}}
+{{- end -}}
+{{- end -}}
+
+{{/* Returns the variables of the section `containers`, or nothing. */}}
+{{- define "conclave.containerVariables" -}}
+{{- $containers := include "conclave.containers" . | fromJson -}}
+{{- if $containers.enabled -}}
+{{- $clients := (include "conclave.tls" . | fromJson).clients -}}
+{{- $plain := printf "http://%s.%s:%d" (include "conclave.gateway" .) .Release.Namespace (int .Values.gateways.service.grpcPort) -}}
+{{- $options := dict "backend" "kubernetes" "namespace" $containers.namespace "sidecar_image" (include "conclave.image" .) "gateway_url" ($clients.only | ternary $clients.url $plain) -}}
+{{- if $containers.ca -}}
+{{- $_ := set $options "gateway_ca" "/etc/conclave-tls/clients/ca.crt" -}}
+{{- end -}}
+{{- if (.Values.mail | default dict).enabled -}}
+{{- $_ := set $options "smtp" (printf "%s-mail.%s:587" (include "conclave.name" .) .Release.Namespace) -}}
+{{- end -}}
+{{- include "conclave.variables" (dict "section" "containers" "options" (mergeOverwrite $options (.Values.config.containers | default dict))) | trim -}}
+{{- end -}}
+{{- end -}}

@@ -1,0 +1,114 @@
+{{- $containers := include "conclave.containers" . | fromJson }}
+{{- if $containers.enabled }}
+{{- if eq $containers.namespace .Release.Namespace }}
+{{- fail "containers.existingNamespace must not be the namespace of the release: tenants' pods need one of their own" }}
+{{- end }}
+{{- if not .Values.networkPolicy.enabled }}
+{{- fail "containers.enabled needs networkPolicy.enabled, which keeps tenants' pods away from the hosts" }}
+{{- end }}
+{{- $name := printf "%s-containers" (include "conclave.name" .) }}
+{{- $metadata := include "conclave.metadata" (dict "root" . "name" $name "component" "containers") }}
+{{- $backends := dict "matchLabels" (include "conclave.release" . | fromYaml) "matchExpressions" (list (dict "key" "app.kubernetes.io/component" "operator" "In" "values" (list "gateway" "worker"))) }}
+{{- if not $containers.existingNamespace }}
+---
+apiVersion: v1
+kind: Namespace
+metadata:
+  {{- include "conclave.metadata" (dict "root" . "name" $containers.namespace "component" "containers" "labels" (dict "pod-security.kubernetes.io/enforce" "restricted")) | nindent 2 }}
+{{- end }}
+{{- if ne $containers.account (include "conclave.serviceAccount" .) }}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  {{- $metadata | nindent 2 }}
+automountServiceAccountToken: false
+{{- end }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  {{- $metadata | nindent 2 }}
+  namespace: {{ $containers.namespace }}
+rules:
+  - {apiGroups: [""], resources: [pods], verbs: [create, get, list, watch, patch, delete]}
+  - {apiGroups: [""], resources: [pods/log], verbs: [get]}
+  - {apiGroups: [""], resources: [pods/exec], verbs: [create, get]}
+  - {apiGroups: [""], resources: [secrets], verbs: [create]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  {{- $metadata | nindent 2 }}
+  namespace: {{ $containers.namespace }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
+subjects:
+  - {kind: ServiceAccount, name: {{ $containers.account }}, namespace: {{ .Release.Namespace }}}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  {{- $metadata | nindent 2 }}
+  namespace: {{ $containers.namespace }}
+spec:
+  podSelector: {}
+  policyTypes: [Ingress, Egress]
+  ingress:
+    - from:
+        - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: {{ .Release.Namespace }}}}
+          podSelector:
+            {{- toYaml $backends | nindent 12 }}
+  egress:
+    - ports:
+        - {port: 53, protocol: UDP}
+        - {port: 53, protocol: TCP}
+      {{- with dig "egress" "dnsTo" list .Values.networkPolicy }}
+      to:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+    - ports:
+        - port: 7080
+        - port: 2525
+      to:
+        - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: {{ .Release.Namespace }}}}
+          podSelector:
+            matchLabels:
+              {{- include "conclave.release" . | nindent 14 }}
+              app.kubernetes.io/component: gateway
+    {{- with $containers.egress }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+{{- /* Policies add up, so these two widen the optional ones of access.yaml. */}}
+{{- if dig "gateways" "enabled" false .Values.networkPolicy }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  {{- include "conclave.metadata" (dict "root" . "name" (printf "%s-in" $name) "component" "containers") | nindent 2 }}
+spec:
+  podSelector:
+    matchLabels:
+      {{- include "conclave.release" . | nindent 6 }}
+      app.kubernetes.io/component: gateway
+  policyTypes: [Ingress]
+  ingress:
+    - ports:
+        - port: clients
+      from:
+        - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: {{ $containers.namespace }}}}
+{{- end }}
+{{- if dig "egress" "enabled" false .Values.networkPolicy }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  {{- include "conclave.metadata" (dict "root" . "name" (printf "%s-out" $name) "component" "containers") | nindent 2 }}
+spec:
+  podSelector:
+    {{- toYaml $backends | nindent 4 }}
+  policyTypes: [Egress]
+  egress:
+    - to:
+        - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: {{ $containers.namespace }}}}
+{{- end }}
+{{- end }}
