@@ -127,7 +127,7 @@ class Containers(unittest.TestCase):
         keyboard, terminal = pty.openpty()
         termios.tcsetwinsize(terminal, (30, 100))
         before = termios.tcgetattr(terminal)
-        script = 'for size in "30 100" "40 120"; do until [ "$(stty size)" = "$size" ]; do sleep .05; done; echo @; done'
+        script = 'for s in "30 100" "40 120"; do until [ "$(stty size)" = "$s" ]; do sleep .05; done; echo @; done'
         process = start("room container exec lab box -t -- sh -c", script, stdin=terminal, stdout=terminal)
         os.set_blocking(keyboard, False)
         with open(keyboard, "rb", buffering=0) as screen:

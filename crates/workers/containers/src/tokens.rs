@@ -19,7 +19,8 @@ const LIFETIME_SECONDS: u64 = 366 * 86_400;
 /// The release of MeshAgent whose rules the tokens follow.
 const VERSION: &str = "0.56.0";
 /// The sections of the `api` grant that an agent has by default.
-const AGENT_SECTIONS: &str = "agents containers database dataset developer livekit llm memory messaging queues secrets services sqlite storage sync";
+const AGENT_SECTIONS: &str = "agents containers database dataset developer livekit llm memory messaging queues \
+                              secrets services sqlite storage sync";
 
 /// Signs a token in MeshAgent's form. Without `api`, it has an agent's grants. The caller checks all permissions.
 pub async fn sign_token(

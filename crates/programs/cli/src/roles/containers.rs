@@ -47,7 +47,7 @@ pub(super) async fn end_dev(containers: Containers, config: &DevConfig, tables: 
     };
     if containers.has_backend() {
         tokio::select! {
-            removed = Box::pin(removal) => removed.unwrap_or_else(|error| warn!(%error, "containers may be left behind")),
+            removed = Box::pin(removal) => removed.unwrap_or_else(|error| warn!(%error, "containers may remain")),
             _ = super::shutdown_signal() => {}
         }
     }
