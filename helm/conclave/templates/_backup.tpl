@@ -1,0 +1,78 @@
+{{/* Returns the variables that `conclave backup` needs for its repository and its cluster. */}}
+{{- define "conclave.backupVariables" -}}
+{{- $backup := .Values.backup -}}
+{{- $nodes := (include "conclave.tls" . | fromJson).nodes -}}
+{{- if eq (empty $backup.url) (empty $backup.claimName) -}}
+{{- fail "backup: set either backup.url or backup.claimName, as the place of the backups" -}}
+{{- end -}}
+- name: CONCLAVE_BACKUP_REPOSITORY
+  value: {{ $backup.url | default "/backups" | quote }}
+{{- if $backup.keySecret }}
+- name: CONCLAVE_BACKUP_KEY_FILE
+  value: /etc/conclave-backup/key
+{{- end }}
+{{- include "conclave.tokenVariables" . | nindent 0 }}
+{{- with (.Values.objectStore | default dict).url }}
+- name: CONCLAVE_CLUSTER_OBJECT_STORE
+  value: {{ . | quote }}
+{{- end }}
+{{- if $nodes.enabled }}
+{{ include "conclave.nodeTlsVariables" $nodes }}
+{{- end }}
+{{- end -}}
+
+{{/* Returns the common fields of such a container. They end with `volumeMounts`, to which the caller may add. */}}
+{{- define "conclave.backupContainer" -}}
+{{- $backup := .Values.backup -}}
+{{- $own := list -}}
+{{- with $backup.secretName }}{{ $own = list (dict "prefix" "BACKUP_" "secretRef" (dict "name" .)) }}{{ end -}}
+{{ include "conclave.container" . }}
+{{- with include "conclave.envFrom" (dict "Values" .Values "role" (dict "extraEnvFrom" $own)) }}
+envFrom:
+  {{- . | nindent 2 }}
+{{- end }}
+volumeMounts:
+  {{- include "conclave.tokenMount" . | nindent 2 }}
+  {{- if (include "conclave.tls" . | fromJson).nodes.enabled }}
+  {{- include "conclave.tlsMount" "nodes" | nindent 2 }}
+  {{- end }}
+  {{- if $backup.claimName }}
+  - {name: backup-repository, mountPath: /backups}
+  {{- end }}
+  {{- if $backup.keySecret }}
+  - {name: backup-key, mountPath: /etc/conclave-backup, readOnly: true}
+  {{- end }}
+{{- end -}}
+
+{{- define "conclave.backupVolumes" -}}
+{{- with .Values.backup.claimName }}
+- name: backup-repository
+  persistentVolumeClaim: {claimName: {{ quote . }}}
+{{- end }}
+{{- with .Values.backup.keySecret }}
+- name: backup-key
+  secret: {secretName: {{ quote . }}, defaultMode: 0440}
+{{- end }}
+{{- end -}}
+
+{{/* Returns the init container that restores into the first host's empty volume, and makes the other hosts wait. */}}
+{{- define "conclave.restoreContainer" -}}
+- name: restore
+  {{- include "conclave.backupContainer" . | nindent 2 }}
+    - {name: data, mountPath: /data}
+  args: [backup, restore, --if-needed, --backup, {{ quote .Values.backup.restore }}]
+  env:
+    - name: POD_NAME
+      valueFrom:
+        fieldRef:
+          fieldPath: metadata.name
+    - name: CONCLAVE_HOST_ADVERTISE
+      value: $(POD_NAME).{{ include "conclave.hosts" . }}:7100
+    - name: CONCLAVE_HOST_DATA
+      value: /data
+    - name: CONCLAVE_CLUSTER_INITIAL_HOSTS
+      value: {{ include "conclave.contacts" . | quote }}
+    {{- include "conclave.backupVariables" . | nindent 4 }}
+  resources:
+    {{- toYaml .Values.hosts.resources | nindent 4 }}
+{{- end -}}
