@@ -9,6 +9,7 @@ mod images;
 mod network;
 mod project_images;
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -17,6 +18,7 @@ use bollard::container::LogOutput;
 use bollard::models::{ContainerInspectResponse, ContainerStateStatusEnum, ContainerSummaryStateEnum};
 use bollard::query_parameters::{ListContainersOptions, LogsOptions, RemoveContainerOptions, StopContainerOptions};
 use futures::{StreamExt, TryStreamExt};
+use parking_lot::Mutex;
 
 use self::engine::{Engine, failure, patient};
 use crate::error::or_gone;
@@ -28,16 +30,26 @@ use crate::{
 
 /// Pause before the engine is asked again about something that is about to change.
 const PAUSE: Duration = Duration::from_millis(50);
+const MAX_CACHED_CONTAINERS: usize = 10_000;
+/// The most lines of a log in one chunk.
+const LINES_PER_CHUNK: usize = 64;
 
 /// Returns the back end. It connects at its first call.
 pub fn docker(options: DockerOptions) -> Arc<dyn Backend> {
-    Arc::new(Docker { engine: Engine::new(&options.socket), relays: Default::default(), options })
+    Arc::new(Docker {
+        engine: Engine::new(&options.socket),
+        relays: Default::default(),
+        ended: Default::default(),
+        options,
+    })
 }
 
 struct Docker {
     options: DockerOptions,
     engine: Engine,
     relays: network::Relays,
+    /// Ended containers by the engine's id. They never change, and the engine's list lacks their exit codes.
+    ended: Mutex<HashMap<String, Container>>,
 }
 
 #[async_trait]
@@ -86,7 +98,7 @@ impl Backend for Docker {
                 self.resume_relay(&container.project).await?;
                 containers.push(container);
             } else {
-                containers.extend(or_gone(self.inspect(&container.id).await)?);
+                containers.extend(or_gone(self.inspect_cached(summary.id.unwrap_or_default(), &container.id).await)?);
             }
         }
         containers.sort_by(|a, b| a.id.cmp(&b.id));
@@ -110,14 +122,14 @@ impl Backend for Docker {
         found.ok_or(BackendError::NotFound)
     }
 
+    /// Polls ever more slowly, because Podman 4.3 keeps a whole core busy for each open call of the API's own `wait`.
     async fn wait(&self, id: &str) -> Result<i32, BackendError> {
+        let began = tokio::time::Instant::now();
         loop {
             if let State::Exited { code, .. } = self.inspect(id).await?.state {
                 return Ok(code);
             }
-            // The answer does not matter: the next inspection tells an exit from a failure of the engine.
-            patient(self.engine.client().await?).wait_container(&self.name(id)?, None).boxed().next().await;
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep((began.elapsed() / 10).clamp(PAUSE, Duration::from_secs(1))).await;
         }
     }
 
@@ -126,7 +138,8 @@ impl Backend for Docker {
         let tail = logs.tail.map_or("all".into(), |lines| lines.to_string());
         let options = LogsOptions { follow: logs.follow, stdout: true, stderr: true, tail, ..Default::default() };
         let lines = patient(self.engine.client().await?).logs(&self.name(id)?, Some(options));
-        Ok(lines.map_ok(LogOutput::into_bytes).map_err(failure).boxed())
+        let batches = lines.map_ok(LogOutput::into_bytes).try_ready_chunks(LINES_PER_CHUNK);
+        Ok(batches.map_ok(|lines| lines.concat().into()).map_err(|error| failure(error.1)).boxed())
     }
 
     async fn exec(&self, id: &str, exec: Exec) -> Result<Process, BackendError> {
@@ -179,6 +192,21 @@ impl Docker {
     /// Returns the name of a project's network, which is also part of the names of its images.
     fn project_name(&self, project: &str) -> String {
         format!("conclave-{}", labels::digest(&format!("{}\0{project}", self.options.cluster)))
+    }
+
+    async fn inspect_cached(&self, engine_id: String, id: &str) -> Result<Container, BackendError> {
+        if let Some(container) = self.ended.lock().get(&engine_id) {
+            return Ok(container.clone());
+        }
+        let container = self.inspect(id).await?;
+        if matches!(container.state, State::Exited { .. }) {
+            let mut ended = self.ended.lock();
+            if ended.len() >= MAX_CACHED_CONTAINERS {
+                ended.clear();
+            }
+            ended.insert(engine_id, container.clone());
+        }
+        Ok(container)
     }
 
     async fn details(&self, id: &str) -> Result<ContainerInspectResponse, BackendError> {

@@ -128,7 +128,9 @@ async fn bad_specs(backend: &dyn Backend) -> Result<()> {
 }
 
 async fn images(backend: &dyn Backend) -> Result<()> {
-    let config = format!("{{version: 0.1, storage: {{inmemory: {{}}}}, http: {{addr: '{REGISTRY}'}}}}");
+    let config = format!(
+        "{{version: 0.1, storage: {{filesystem: {{rootdirectory: /run/registry}}}}, http: {{addr: '{REGISTRY}'}}}}"
+    );
     std::fs::write("/run/registry.yaml", config)?;
     let mut registry = Command::new("docker-registry");
     let mut registry =
