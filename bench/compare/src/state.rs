@@ -10,6 +10,7 @@ mod etcd;
 mod increment;
 mod ours;
 mod requests;
+pub mod rooms;
 mod rows;
 mod size;
 mod watch;

@@ -12,6 +12,7 @@ mod client;
 mod ours;
 mod paper;
 mod providers;
+pub mod rooms;
 mod rows;
 mod sites;
 mod update;

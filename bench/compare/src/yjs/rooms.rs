@@ -1,0 +1,51 @@
+//! Compares typing in 1,000 rooms, each with one document, a writer and a reader. An update ends at the reader.
+
+use anyhow::Result;
+use conclave_bench::load::Tally;
+use conclave_bench::report::Row;
+use conclave_tests::cluster::Cluster;
+use conclave_tests::neighbours::Tenant;
+use conclave_y_protocols::Dialect;
+use tokio::sync::Mutex;
+
+use super::client::{Address, Client};
+use super::sites::{self, Kit, Site};
+use super::update::{TYPED, typed};
+use super::work::System;
+use crate::rooms::{Peer, ROOMS, compare, round};
+
+pub async fn run() -> Result<Vec<Row>> {
+    let kit = Kit::find()?;
+    let theirs = async || {
+        let server = sites::Peer::hocuspocus(&kit).await?;
+        type_in_all(|room| server.address(&format!("r{room}"))).await
+    };
+    let ours = async |cluster: &Cluster, tenant: &Tenant| {
+        let address = |room| Address {
+            base: format!("ws://{}/yjs/r{room}", cluster.gateway_address()),
+            document: "notes".into(),
+            token: tenant.key.clone(),
+            dialect: Dialect::YWebsocket,
+        };
+        type_in_all(address).await
+    };
+    let system = System::Hocuspocus;
+    let peer = Peer { name: system.name(), version: system.version(&kit), fsync: system.fsync() };
+    compare("document update to another client", peer, theirs, ours).await
+}
+
+async fn type_in_all(address: impl Fn(usize) -> Address) -> Result<Tally> {
+    let mut pairs = Vec::new();
+    for address in (0..ROOMS).map(address) {
+        pairs.push(Mutex::new((Client::open(&address).await?.into_writer(), Client::open(&address).await?)));
+    }
+    round(async |room| {
+        let (writer, reader) = &mut *pairs[room].lock().await;
+        let clock = reader.held().clock;
+        writer.feed(&typed(clock / TYPED)).await?;
+        writer.flush().await?;
+        while reader.next().await?.clock == clock {}
+        Ok(())
+    })
+    .await
+}
