@@ -39,9 +39,9 @@ struct Maintained<T> {
 
 impl Rooms {
     /// Joins the room's run, or starts one.
-    pub async fn enter(&self, room: Room, uid: String) -> Arc<ActiveRoom> {
+    pub async fn enter(&self, room: Room, uid: String, identity: &str) -> Arc<ActiveRoom> {
         let active = self.get_or_insert(room, uid);
-        active.run.join(&active.room).await;
+        active.run.join(&active.room, identity).await;
         active
     }
 

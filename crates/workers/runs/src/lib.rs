@@ -11,6 +11,7 @@ mod service;
 
 mod activity;
 mod quiet;
+pub mod services;
 
 use std::time::Duration;
 

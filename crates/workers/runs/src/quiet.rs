@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::plan::{self, Plan};
 use crate::records::{Latest, RUNS, Run, latest_key};
+use crate::services::Work;
 
 pub const KIND: JobKind = JobKind { name: "run-check", concurrency: 128, timeout: Duration::from_secs(60) };
 /// Longest time between the two checks. Clients renew a default lease of presence more often.
@@ -24,18 +25,18 @@ struct Check {
     run: String,
     /// True if the previous check found the room quiet and empty.
     was_empty: bool,
+    /// The room's revision at the previous check, if the room has services.
+    #[serde(default)]
+    revision: Option<u64>,
 }
 
 /// Returns a check that is due at once, because only workers know the quiet time.
 pub fn first_job(project: &str, run: &Run) -> Job {
-    Job::new(KIND.name, project, &run.room, &Check { run: run.id.clone(), was_empty: false })
+    Job::new(KIND.name, project, &run.room, &Check { run: run.id.clone(), was_empty: false, revision: None })
 }
 
 pub async fn check(Attempt { edge, job, .. }: Attempt, quiet_ms: u64) -> Result<Next, ClientError> {
-    let Check { run, was_empty } = job.input()?;
-    let again = |due_ms: u64, was_empty: bool| {
-        Next::Job(Job::new(KIND.name, &job.project, &job.key, &Check { run: run.clone(), was_empty }).due_at(due_ms))
-    };
+    let Check { run, was_empty, revision: earlier_revision } = job.input()?;
     let store = edge.project_room(&job.project, RUNS);
     let latest = store.get::<Latest>(&latest_key(&job.key)).await?.map(|stored| stored.value).unwrap_or_default();
     // The hosts have delivered the job, so its time has come even if this machine's clock is behind.
@@ -43,10 +44,19 @@ pub async fn check(Attempt { edge, job, .. }: Attempt, quiet_ms: u64) -> Result<
     if !latest.is_active(&run) {
         return Ok(Next::Done);
     }
+    let room = store.sibling(&job.key);
+    let work = if latest.service_identities.is_empty() { Work::default() } else { Work::read(&room).await? };
+    let again = |due_ms: u64, was_empty: bool| {
+        let check = Check { run: run.clone(), was_empty, revision: work.revision };
+        Next::Job(Job::new(KIND.name, &job.project, &job.key, &check).due_at(due_ms))
+    };
+    if work.has_leases || work.revision != earlier_revision {
+        return Ok(again(now + quiet_ms, false));
+    }
     if now < latest.activity_ms + quiet_ms {
         return Ok(again(latest.activity_ms + quiet_ms, false));
     }
-    if is_occupied(&store.sibling(&job.key), &latest).await? {
+    if is_occupied(&room, &latest).await? {
         return Ok(again(now + quiet_ms, false));
     }
     if !was_empty {

@@ -8,7 +8,7 @@
 //! events/{id}/{order}  RunEvent
 //! ```
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use conclave_proto::time::timestamp;
@@ -46,6 +46,8 @@ pub struct Latest {
     /// Number of participants' events that the active run has recorded.
     pub events: u32,
     pub passive_identities: Vec<String>,
+    /// Token names of the room's services, which are passive too.
+    pub service_identities: BTreeSet<String>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -95,7 +97,7 @@ impl Latest {
 
     /// True if a participant with this token name starts a run and keeps it active.
     pub fn counts(&self, identity: &str) -> bool {
-        self.passive_identities.iter().all(|passive| passive != identity)
+        self.passive_identities.iter().all(|passive| passive != identity) && !self.service_identities.contains(identity)
     }
 }
 

@@ -36,6 +36,10 @@ async fn start(ctx: ServiceContext, request: v1::StartRunRequest) -> Result<v1::
     let cause = if request.cause.is_empty() { "request" } else { request.cause.as_str() };
     let now = now_ms();
     let decide = |plan: &mut Plan| {
+        // An edge announces each connection. A service that keeps reconnecting must not keep its room awake.
+        if cause == "participant" && !plan.latest.counts(ctx.claims.participant.as_str()) {
+            return;
+        }
         plan.start(&uid, cause, now);
         if now >= plan.latest.activity_ms + ACTIVITY_STEP_MS {
             plan.touch(now);

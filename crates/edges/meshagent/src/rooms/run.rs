@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use conclave_edge::Room;
-use conclave_proto::v1::StartRunRequest;
+use conclave_proto::v1::{StartRunRequest, StartRunResponse};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
@@ -27,15 +27,17 @@ impl Run {
         self.id.lock().clone()
     }
 
-    /// Learns the id of the active run, and starts one if there is none.
-    pub async fn join(&self, room: &Room) {
+    /// Learns the id of the active run, and starts one if there is none, unless `identity` is a service of the room.
+    pub async fn join(&self, room: &Room, identity: &str) {
         let mut asked_at = self.asked_at.lock().await;
         if asked_at.is_some_and(|time| time.elapsed() < REUSED_FOR) {
             return;
         }
         let request = StartRunRequest { parent: room.path(), cause: "participant".into(), ..Default::default() };
-        match timeout(START_TIMEOUT, Box::pin(room.call(request))).await {
-            Ok(Ok(started)) => *self.id.lock() = started.run.unwrap_or_default().id,
+        let actor = room.actor.edge.actor(&room.actor.project, identity);
+        match timeout(START_TIMEOUT, Box::pin(actor.call(request))).await {
+            Ok(Ok(StartRunResponse { run: Some(run) })) => *self.id.lock() = run.id,
+            Ok(Ok(_)) => return,
             failure => tracing::debug!(?failure, "room run was not started"),
         }
         *asked_at = Some(Instant::now());
