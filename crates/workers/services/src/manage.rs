@@ -1,0 +1,157 @@
+//! Handlers of the methods that create, change and delete services.
+
+use std::sync::Arc;
+
+use conclave_auth::free_names::label_of;
+use conclave_auth::{PathRights, Rank};
+use conclave_client::ClientError;
+use conclave_edge::{ServiceContext, Transaction, refusal};
+use conclave_proto::status::ApiError;
+use conclave_proto::v1::{self, ErrorReason, Service};
+use conclave_records::fields::{invalid, time_of};
+use conclave_records::{ALL_ROOMS, Result, put, rooms};
+use conclave_worker::now_ms;
+use uuid::Uuid;
+
+use crate::changes::{Change, delete_services};
+use crate::observe::{open_name, open_parent};
+use crate::records::{self, RoomServices, USED, id_of, serves};
+use crate::spec::{Reader, SCHEDULE_ANNOTATION, Spec, check_url};
+
+/// Maximum number of services of one room, and of the project itself. All start with a run.
+const MAX_SERVICES: usize = 32;
+
+/// The changes to one service.
+struct Edit {
+    spec: Option<Spec>,
+    paused: Option<bool>,
+    gateway_url: String,
+}
+
+pub async fn create(
+    ctx: ServiceContext,
+    request: v1::CreateServiceRequest,
+    reader: Arc<Reader>,
+) -> Result<v1::CreateServiceResponse> {
+    let room = &open_parent(&ctx, &request.parent)?;
+    let spec = reader.install(request.source.unwrap_or_default()).await?;
+    let title = spec.metadata.name.clone();
+    let edit = Edit::new(Some(spec), request.paused.then_some(true), request.gateway_url)?;
+    let room_uid = if room.room == ALL_ROOMS { String::new() } else { rooms::get(&room.actor, &room.room).await?.uid };
+    let (others, stale): (Vec<_>, Vec<_>) = room.own().await?.into_iter().partition(|other| serves(other, &room_uid));
+    for Service { room_uid, .. } in stale {
+        if rooms::find(&room.actor, &room.room, &room_uid).await?.is_none() {
+            Box::pin(delete_services(room, &room_uid)).await?;
+        }
+    }
+    if let Some(same) = others.iter().find(|other| other.title == title) {
+        if !request.replace {
+            return Err(title_taken());
+        }
+        return Ok(v1::CreateServiceResponse { service: Some(Box::pin(edit.commit(&ctx, room, &same.name)).await?) });
+    }
+    if others.len() >= MAX_SERVICES {
+        let message = format!("{} has reached its limit of {MAX_SERVICES} services: delete some", room.path());
+        return Err(refusal(ApiError::new(ErrorReason::RecordLimit, message).with("limit", MAX_SERVICES)));
+    }
+    // A renamed service keeps its id, so the derived one can be taken.
+    let derived = label_of(&title).ok().filter(|id| others.iter().all(|other| id_of(other) != *id));
+    let id = derived.unwrap_or_else(|| Uuid::new_v4().to_string());
+    let name = records::name(&room.room, &id);
+    let mut service = Service { name, room_uid, create_time: Some(time_of(now_ms())), ..Default::default() };
+    edit.apply(&ctx, &mut service)?;
+    let mut transaction = Change::announce(room, &id);
+    put(&mut transaction, USED, &true, None);
+    room.store.create(&service.name, &service, transaction).await?;
+    Ok(v1::CreateServiceResponse { service: Some(service) })
+}
+
+pub async fn update(
+    ctx: ServiceContext,
+    request: v1::UpdateServiceRequest,
+    reader: Arc<Reader>,
+) -> Result<v1::UpdateServiceResponse> {
+    let (room, _) = open_name(&ctx, &request.name)?;
+    let mut spec = None;
+    if let Some(source) = request.source {
+        let title = &spec.insert(reader.install(source).await?).metadata.name;
+        if room.own().await?.iter().any(|other| other.title == *title && other.name != request.name) {
+            return Err(title_taken());
+        }
+    }
+    let edit = Edit::new(spec, request.paused, request.gateway_url)?;
+    Ok(v1::UpdateServiceResponse { service: Some(Box::pin(edit.commit(&ctx, &room, &request.name)).await?) })
+}
+
+pub async fn delete(ctx: ServiceContext, request: v1::DeleteServiceRequest) -> Result<v1::DeleteServiceResponse> {
+    let (room, id) = open_name(&ctx, &request.name)?;
+    room.store.find(&request.name).await?;
+    room.store.delete(&request.name, &|_| Some(Change::announce(&room, id))).await?;
+    Ok(v1::DeleteServiceResponse {})
+}
+
+pub async fn render(request: v1::RenderServiceRequest, reader: Arc<Reader>) -> Result<v1::RenderServiceResponse> {
+    Ok(v1::RenderServiceResponse { spec: reader.render(request.source.unwrap_or_default()).await?.to_json() })
+}
+
+impl Edit {
+    fn new(mut spec: Option<Spec>, paused: Option<bool>, gateway_url: String) -> Result<Edit> {
+        if !gateway_url.is_empty() {
+            check_url("gateway_url", &gateway_url)?;
+        }
+        let enabled = spec.as_mut().and_then(|spec| spec.enabled.take());
+        Ok(Edit { spec, paused: paused.or(enabled.map(|enabled| !enabled)), gateway_url })
+    }
+
+    async fn commit(&self, ctx: &ServiceContext, room: &RoomServices, name: &str) -> Result<Service> {
+        let change = |service: &mut Service, transaction: &mut Transaction| {
+            *transaction = Change::announce(room, &id_of(service));
+            self.apply(ctx, service)
+        };
+        room.store.change(name, room.store.find(name).await?, &change).await
+    }
+
+    fn apply(&self, ctx: &ServiceContext, service: &mut Service) -> Result<()> {
+        if let Some(spec) = self.spec.as_ref().filter(|spec| spec.to_json() != service.spec) {
+            if service.room_uid.is_empty() && spec.schedules().is_ok_and(|schedules| !schedules.is_empty()) {
+                return Err(invalid(SCHEDULE_ANNOTATION, "needs a room: deploy the service to one"));
+            }
+            service.spec = spec.to_json();
+            service.etag = Uuid::new_v4().to_string();
+            service.title.clone_from(&spec.metadata.name);
+            service.ports = spec.port_messages();
+        }
+        if !self.gateway_url.is_empty() {
+            service.gateway_url.clone_from(&self.gateway_url);
+        }
+        service.paused = self.paused.unwrap_or(service.paused);
+        let only_pauses = service.paused && self.spec.is_none() && self.gateway_url.is_empty();
+        if only_pauses { Ok(()) } else { authorize(ctx, &Spec::of(service)?).map_err(refusal) }
+    }
+}
+
+/// Requires that the caller gains nothing by what the service gets.
+fn authorize(ctx: &ServiceContext, spec: &Spec) -> std::result::Result<(), ApiError> {
+    if ctx.rank >= Rank::Project {
+        return Ok(());
+    }
+    if spec.container.iter().any(|container| container.secrets.is_some() || container.pull_secret.is_some()) {
+        return Err(ApiError::scope_missing("an API key, for the secrets of the project"));
+    }
+    // A token may have any name, and so reach that name's secrets. Annotations can name queues and secrets.
+    let has_annotations = |port: &v1::ServicePort| {
+        !port.annotations.is_empty() || port.endpoints.iter().any(|endpoint| !endpoint.annotations.is_empty())
+    };
+    let acts_in_room = spec.container.is_some()
+        || spec.tokens().next().is_some()
+        || spec.port_messages().iter().any(has_annotations)
+        || spec.schedules().is_ok_and(|schedules| !schedules.is_empty());
+    let rights = &ctx.claims.rights;
+    let owns_room = rights.admin && rights.keys && rights.secrets == PathRights::All;
+    if acts_in_room && !owns_room { Err(ApiError::scope_missing("admin, keys and secrets")) } else { Ok(()) }
+}
+
+fn title_taken() -> ClientError {
+    let message = "a service with this metadata.name exists: update it, or use another name";
+    refusal(ApiError::new(ErrorReason::RecordExists, message))
+}

@@ -1,0 +1,261 @@
+//! Defines the spec of a service. It is the format of MeshAgent's files, and is stored as JSON.
+//!
+//! MeshAgent's clients write `null` for every absent field, so lists and switches are optional too.
+
+mod check;
+mod read;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use conclave_proto::v1::schedule_settings::Timing;
+use conclave_proto::v1::{ScheduleSettings, ServiceEndpoint, ServicePort};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+
+pub use check::check_url;
+pub use read::Reader;
+
+pub const SCHEDULE_ANNOTATION: &str = "meshagent.agent.schedule";
+/// Maximum number of ports, of tokens, of project secrets and of schedules. Each costs calls when a service starts.
+pub const MAX_PARTS: usize = 16;
+/// The number of a container's first port `*`, unless another port has it.
+const FIRST_CHOSEN_PORT: u16 = 8080;
+
+type Annotations = Option<BTreeMap<String, String>>;
+type Object = Map<String, Value>;
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Spec {
+    version: Option<String>,
+    kind: Option<String>,
+    id: Option<String>,
+    pub enabled: Option<bool>,
+    pub metadata: Metadata,
+    variables: Option<Vec<TemplateVariable>>,
+    pub agents: Option<Vec<Agent>>,
+    pub container: Option<Container>,
+    external: Option<External>,
+    ports: Option<Vec<Port>>,
+    files: Option<Vec<Value>>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Metadata {
+    pub name: String,
+    description: Option<String>,
+    repo: Option<String>,
+    icon: Option<String>,
+    annotations: Annotations,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct TemplateVariable {
+    name: String,
+    title: Option<String>,
+    description: Option<String>,
+    obscure: Option<bool>,
+    r#enum: Option<Vec<String>>,
+    optional: Option<bool>,
+    r#type: Option<String>,
+    annotations: Annotations,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Agent {
+    name: String,
+    description: Option<String>,
+    annotations: Annotations,
+    channels: Option<Object>,
+    email: Option<Object>,
+    heartbeat: Option<Object>,
+}
+
+/// The value of an agent's annotation `meshagent.agent.schedule`.
+#[derive(Deserialize)]
+struct AgentSchedule {
+    schedule: String,
+    queue: String,
+    payload: Option<Value>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct External {
+    url: Option<String>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Container {
+    pub image: Option<String>,
+    command: Option<String>,
+    pub working_dir: Option<String>,
+    pub environment: Option<Vec<Variable>>,
+    /// Ids of the project's secrets whose keys become variables.
+    pub secrets: Option<Vec<String>>,
+    pub pull_secret: Option<String>,
+    pub storage: Option<Storage>,
+    on_demand: Option<bool>,
+    pub writable_root_fs: Option<bool>,
+    pub private: Option<bool>,
+    /// `none` for a container without a token of its own.
+    pub template: Option<String>,
+    api_key: Option<Object>,
+    run_as: Option<Value>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Variable {
+    pub name: String,
+    pub value: Option<String>,
+    pub token: Option<Token>,
+    pub secret: Option<Secret>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Token {
+    pub identity: String,
+    pub role: Option<String>,
+    pub api: Option<Object>,
+}
+
+/// A secret of the room. With an identity, it is one that a MeshAgent participant of that name owns.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Secret {
+    pub identity: Option<String>,
+    pub id: String,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Storage {
+    pub room: Option<Vec<Mount>>,
+    pub images: Option<Vec<Mount>>,
+    pub files: Option<Vec<Mount>>,
+    pub empty_dirs: Option<Vec<Mount>>,
+    project: Option<Vec<Value>>,
+    volumes: Option<Vec<Value>>,
+    configs: Option<Vec<Value>>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Mount {
+    pub path: String,
+    pub read_only: Option<bool>,
+    pub subpath: Option<String>,
+    pub image: Option<String>,
+    pub text: Option<String>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Port {
+    /// A number, or `*`.
+    num: Option<Value>,
+    r#type: Option<String>,
+    pub liveness: Option<String>,
+    pub published: Option<bool>,
+    public: Option<bool>,
+    annotations: Annotations,
+    pub endpoints: Option<Vec<Endpoint>>,
+    host_port: Option<u16>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Endpoint {
+    pub path: String,
+    /// The token with which the endpoint is called into the room.
+    pub meshagent: Option<Token>,
+    /// Agents read this from the list of services.
+    mcp: Option<Object>,
+    annotations: Annotations,
+}
+
+impl Spec {
+    pub fn is_on_demand(&self) -> bool {
+        self.container.as_ref().is_some_and(|container| container.on_demand == Some(true))
+    }
+
+    /// Returns the address of an external service, without a final slash.
+    pub fn url(&self) -> Option<String> {
+        let url = self.external.as_ref()?.url.as_deref()?.trim().trim_end_matches('/');
+        Some(if url.contains("://") { url.to_owned() } else { format!("https://{url}") })
+    }
+
+    /// Returns the ports with their numbers. Each container has its own address, so any unused number serves for `*`.
+    pub fn ports(&self) -> Vec<(u16, &Port)> {
+        let ports = self.ports.as_deref().unwrap_or_default();
+        let is_unused = |number: &u16| ports.iter().all(|port| port.number() != Some(*number));
+        let mut unused = (FIRST_CHOSEN_PORT..u16::MAX).filter(is_unused);
+        ports.iter().filter_map(|port| Some((port.number().or_else(|| unused.next())?, port))).collect()
+    }
+
+    pub fn port_messages(&self) -> Vec<ServicePort> {
+        let endpoint = |endpoint: &Endpoint| ServiceEndpoint {
+            path: endpoint.path.clone(),
+            annotations: endpoint.annotations.clone().unwrap_or_default(),
+        };
+        let message = |(number, port): (u16, &Port)| ServicePort {
+            number: number.into(),
+            published: port.published == Some(true),
+            public: port.public == Some(true),
+            url: self.url().unwrap_or_default(),
+            annotations: port.annotations.clone().unwrap_or_default(),
+            endpoints: port.endpoints.iter().flatten().map(endpoint).collect(),
+        };
+        self.ports().into_iter().map(message).collect()
+    }
+
+    /// Returns the tokens of the variables, and then those of the endpoints.
+    pub fn tokens(&self) -> impl Iterator<Item = &Token> {
+        let endpoints = self.ports.iter().flatten().flat_map(|port| port.endpoints.iter().flatten());
+        let variables = self.environment().iter().filter_map(|variable| variable.token.as_ref());
+        variables.chain(endpoints.filter_map(|endpoint| endpoint.meshagent.as_ref()))
+    }
+
+    pub fn environment(&self) -> &[Variable] {
+        self.container.as_ref().and_then(|container| container.environment.as_deref()).unwrap_or_default()
+    }
+
+    pub fn schedules(&self) -> serde_json::Result<Vec<ScheduleSettings>> {
+        let settings = |text: &String| {
+            let AgentSchedule { schedule, queue, payload } = serde_json::from_str(text)?;
+            Ok(ScheduleSettings {
+                queue,
+                timing: Some(Timing::Cron(schedule)),
+                body: payload.unwrap_or(Object::new().into()).to_string().into(),
+                content_type: "application/json".into(),
+                ..Default::default()
+            })
+        };
+        let annotations = self.agents.iter().flatten().filter_map(|agent| agent.annotations.as_ref());
+        annotations.filter_map(|all| all.get(SCHEDULE_ANNOTATION)).map(settings).collect()
+    }
+}
+
+impl Container {
+    /// Splits the command as a shell does. Returns `None` if a quote is not closed.
+    pub fn arguments(&self) -> Option<Vec<String>> {
+        shlex::split(self.command.as_deref().unwrap_or_default())
+    }
+}
+
+impl Port {
+    pub fn number(&self) -> Option<u16> {
+        match self.num.as_ref()? {
+            Value::String(text) => text.parse().ok(),
+            number => number.as_u64()?.try_into().ok(),
+        }
+    }
+}
