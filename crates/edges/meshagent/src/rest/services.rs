@@ -1,0 +1,98 @@
+//! Translates services and templates to `SupervisorService`.
+
+use std::collections::BTreeMap;
+
+use conclave_proto::v1::list_services_request::View;
+use conclave_proto::v1::{self, ServiceSource};
+use futures::FutureExt;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::{DELETE, Failure, GET, POST, PUT, Request, Result, Route};
+use crate::services::{read_all, spec_of};
+
+pub const ROUTES: &[Route] = &[
+    (POST, "services", "services.create", |request| create(request).boxed()),
+    (GET, "services", "services.list", |request| list(request).boxed()),
+    (GET, "services/{id}", "services.get", |request| get(request).boxed()),
+    (GET, "services/by-name/{name}", "services.get", |request| find(request).boxed()),
+    (PUT, "services/{id}", "services.update", |request| update(request).boxed()),
+    (DELETE, "services/{id}", "services.delete", |request| delete(request).boxed()),
+    (POST, "rooms/{room}/services", "services.create", |request| create(request).boxed()),
+    (GET, "rooms/{room}/services", "services.list", |request| list(request).boxed()),
+    (GET, "rooms/{room}/services/{id}", "services.get", |request| get(request).boxed()),
+    (GET, "rooms/{room}/services/by-name/{name}", "services.get", |request| find(request).boxed()),
+    (PUT, "rooms/{room}/services/{id}", "services.update", |request| update(request).boxed()),
+    (DELETE, "rooms/{room}/services/{id}", "services.delete", |request| delete(request).boxed()),
+    (POST, "/templates/render", "templates.render", |request| render(request).boxed()),
+];
+
+const PROJECT: &str = "rooms/-";
+
+#[derive(Deserialize)]
+struct Template {
+    template: Option<String>,
+    values: Option<BTreeMap<String, String>>,
+}
+
+async fn create(request: &Request) -> Result<Value> {
+    let parent = parent(request).await?;
+    let source = Some(source(request)?);
+    let create = v1::CreateServiceRequest { parent, source, gateway_url: gateway_url(request), ..Default::default() };
+    Ok(spec_of(&request.actor().call(create).await?.service.unwrap_or_default()))
+}
+
+async fn list(request: &Request) -> Result<Value> {
+    let services = read_all(&request.actor(), &parent(request).await?, View::Unspecified).await?;
+    Ok(json!({"services": services.iter().map(spec_of).collect::<Vec<_>>()}))
+}
+
+async fn get(request: &Request) -> Result<Value> {
+    let name = name(request).await?;
+    Ok(spec_of(&request.actor().call(v1::GetServiceRequest { name }).await?.service.unwrap_or_default()))
+}
+
+async fn find(request: &Request) -> Result<Value> {
+    let services = read_all(&request.actor(), &parent(request).await?, View::Unspecified).await?;
+    let title = request.parameter("name");
+    let found = services.iter().find(|service| service.title == title);
+    found.map(spec_of).ok_or_else(|| Failure::not_found("service", title))
+}
+
+async fn update(request: &Request) -> Result<Value> {
+    let name = name(request).await?;
+    let source = Some(source(request)?);
+    let update = v1::UpdateServiceRequest { name, source, paused: None, gateway_url: gateway_url(request) };
+    Ok(spec_of(&request.actor().call(update).await?.service.unwrap_or_default()))
+}
+
+async fn delete(request: &Request) -> Result<Value> {
+    let name = name(request).await?;
+    request.actor().call(v1::DeleteServiceRequest { name }).await?;
+    Ok(json!({}))
+}
+
+async fn render(request: &Request) -> Result<Value> {
+    let render = v1::RenderServiceRequest { parent: PROJECT.into(), source: Some(source(request)?) };
+    Ok(serde_json::from_str(&request.actor().call(render).await?.spec).unwrap_or_default())
+}
+
+fn source(request: &Request) -> Result<ServiceSource> {
+    let Template { template, values } = request.json()?;
+    Ok(match template {
+        Some(text) => ServiceSource { text, template: true, values: values.unwrap_or_default() },
+        None => ServiceSource { text: request.json::<Value>()?.to_string(), ..Default::default() },
+    })
+}
+
+async fn parent(request: &Request) -> Result<String> {
+    if request.parameter("room").is_empty() { Ok(PROJECT.into()) } else { Ok(Box::pin(request.room()).await?.name) }
+}
+
+async fn name(request: &Request) -> Result<String> {
+    Ok(format!("{}/services/{}", parent(request).await?, request.parameter("id")))
+}
+
+fn gateway_url(request: &Request) -> String {
+    request.base_url().strip_suffix("/meshagent").unwrap_or_default().to_owned()
+}
