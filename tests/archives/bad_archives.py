@@ -110,5 +110,5 @@ def run():
 
     Path("made.room").write_bytes(archive(ROOM, entry({}), MESSAGE, QUEUE, item(1, {}), rest=field(4, b"no spec")))
     conclave("rooms import made made.room")
-    assert conclave("room state get made key") == "value"
+    assert call("made/state/key?values=text")["entry"]["text"] == "value"
     assert "a service was left out" in answer("made/imports")

@@ -40,7 +40,8 @@ def fill():
     call("lab/state:limits", "PATCH", limits={"maxEntries": 777})
     # The first edit is large enough for a compaction, so the versions have different bases.
     for label, text in [("first", "x" * 400_000), ("second", "y"), ("third", "z" * 400_000)]:
-        call("lab/documents/plan:edit", "POST", edits=[{"position": 0, "deleteUnits": int(label != "first"), "insert": text}])
+        edit = {"position": 0, "deleteUnits": int(label != "first"), "insert": text}
+        call("lab/documents/plan:edit", "POST", root="text", edits=[edit])
         call("lab/documents/plan:versions", "POST", label=label)
     type_text("before", "before")
     for key in ["a", "a", "lock", "$outbox"]:
@@ -156,8 +157,8 @@ def old_clients_meet_the_imported_room(original):
 
 
 def parc(path, body=None):
-    method, data = ("POST", json.dumps(body).encode()) if body else ("GET", None)
-    return json.loads(fetch(f"{ORIGINAL}/parc/rooms{path}", method, data))
+    method, encoded = ("POST", json.dumps(body).encode()) if body else ("GET", None)
+    return json.loads(fetch(f"{ORIGINAL}/parc/rooms{path}", method, encoded))
 
 
 def edges_serve_forks():
@@ -166,10 +167,11 @@ def edges_serve_forks():
     conclave("rooms fork game rematch")
     assert parc("/rematch")["id"] == "rematch" and "ada" in parc("/rematch/context")["agents"]
 
-    account = {"CONCLAVE_MESH_KEY": conclave("token create --project shop --name ada --scope mesh"), "HOME": os.getcwd()}
+    key = conclave("token create --project shop --name ada --scope mesh")
+    account = {"CONCLAVE_MESH_KEY": key, "HOME": os.getcwd()}
     creation = {"name": "meshcode_create_meshwork", "arguments": {"name": "team"}}
     request = json.dumps({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": creation}).encode()
-    headers = {"Authorization": f"Bearer {account['CONCLAVE_MESH_KEY']}", "Content-Type": "application/json"}
+    headers = {"Authorization": f"Bearer {key}", "Content-Type": "application/json"}
     urlopen(Request(f"{ORIGINAL}/mcp", request, headers), timeout=60).read()
     conclave("mesh task add team Cook", **account)
     conclave("rooms fork team crew")

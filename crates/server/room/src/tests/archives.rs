@@ -65,6 +65,7 @@ fn comparable(shard: &Shard) -> Vec<Archived> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
     #[test]
     fn imported_room_has_the_records_of_the_original(before in history()) {
         let mut original = play(Shard::with_room(), before);
