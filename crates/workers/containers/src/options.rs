@@ -11,8 +11,8 @@ pub struct Options {
     pub backend: BackendOptions,
     /// The URL of the gateways, without a final slash.
     pub gateway_url: String,
-    /// The PEM text of the CA behind `gateway_url`.
-    pub gateway_ca: Option<String>,
+    /// The PEM file with the CA behind `gateway_url`. Each start reads it, so it can be renewed.
+    pub gateway_ca: Option<PathBuf>,
     /// The host and port at which containers submit mail.
     pub smtp: Option<(String, u16)>,
     /// The image that runs in place of each of these names.

@@ -10,7 +10,7 @@ use conclave_types::FilePath;
 use prost::Message;
 
 use crate::engine::Engine;
-use crate::error::{at_most, invalid, need};
+use crate::error::{at_most, failure, invalid, need};
 use crate::folders::{self, Plan, PlannedFolder};
 use crate::name::{self, Name};
 use crate::tokens::FileAccess;
@@ -20,7 +20,7 @@ use crate::{Result, meshagent_room_name};
 const MAX_REQUEST_BYTES: usize = 512 << 10;
 const MAX_MOUNTS: usize = 32;
 pub const MAX_LABEL_BYTES: usize = 256;
-const CA_PATH: &str = "/etc/conclave/ca.crt";
+const CA_PATH: &str = Source::GATEWAY_CA;
 const SUBMISSION_PORT: u16 = 587;
 
 /// A request to run a container, with its context.
@@ -152,7 +152,10 @@ impl Start<'_> {
             mounts.push(Mount { path: mount.path.clone(), read_only: mount.read_only, source });
         }
         if let Some(ca) = &engine.options.gateway_ca {
-            mounts.push(Mount { path: CA_PATH.into(), read_only: true, source: Source::File(ca.clone().into_bytes()) });
+            let unreadable =
+                |error| failure(v1::ErrorReason::ContainerFailed, &format!("containers.gateway_ca: {error}"));
+            let source = Source::File(std::fs::read(ca).map_err(unreadable)?);
+            mounts.push(Mount { path: CA_PATH.into(), read_only: true, source });
         }
         folders::create(engine, &name.key(), &plan).await?;
         Ok(mounts)

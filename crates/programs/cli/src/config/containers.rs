@@ -25,11 +25,10 @@ pub(super) fn from_layers(layers: &Layers) -> Result<Option<Box<Options>>, Confi
             sidecar_image: layers.required(&options::CONTAINERS_SIDECAR_IMAGE, word)?,
         },
     };
-    let read = |path: &str| std::fs::read_to_string(path).map_err(|error| format!("a readable file; {error}"));
     Ok(Some(Box::new(Options {
         backend,
         gateway_url: layers.required(&options::CONTAINERS_GATEWAY_URL, url)?,
-        gateway_ca: layers.optional(&options::CONTAINERS_GATEWAY_CA, read)?,
+        gateway_ca: layers.optional(&options::CONTAINERS_GATEWAY_CA, parse::file)?,
         smtp: layers.optional(&options::CONTAINERS_SMTP, host_and_port)?,
         images: layers.optional(&options::CONTAINERS_IMAGES, images)?.unwrap_or_default(),
         limits: Limits {
