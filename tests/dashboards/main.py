@@ -123,6 +123,7 @@ def load(cluster: Cluster, seconds: float) -> None:
         cluster.run("room", "messaging", "broadcast", "studio", "--text", "I am here")
         cluster.run("room", "queue", "get", "studio", "unknown")
         cluster.run("runs", "start", "studio")
+        cluster.run("rooms", "create", "beyond-the-quota")
         cluster.run("room", "files", "put", "studio", str(cluster.folder / "cover.png"), "cover.png")
         cluster.run("room", "files", "get", "studio", "cover.png", str(cluster.folder / "copy.png"))
 
@@ -140,6 +141,7 @@ def start_and_load(cluster: Cluster) -> None:
         cluster.start("room", "queue", "tail", room, "jobs", "--ack")
         cluster.start("room", "messaging", "listen", room)
         cluster.start("room", "messaging", "follow", room)
+    wait_for("a quota", cluster.run, "quota", "set", "--rooms", str(len(ROOMS)))
     load(cluster, LOAD_SECONDS / 2)
     hosts[-1].terminate()
     load(cluster, HOST_AWAY_SECONDS)
