@@ -182,7 +182,9 @@ def audit_names_changes_and_merges_refusals(shop):
     shop.ok(f"DELETE {LAB}")
 
     changes = shop.audit("--kind change")
-    expected = "CreateApiKey CreateRoom CreateToken CreateRoomKey PutSecret CreateSchedule RevokeToken PutQuota DeleteRoom"
+    expected = (
+        "CreateApiKey CreateRoom CreateToken CreateRoomKey PutSecret CreateSchedule RevokeToken PutQuota DeleteRoom"
+    )
     assert " ".join(event["method"] for event in changes) == expected, changes
     assert changes[0]["credential"] == "operator", changes
     assert changes[0]["resource"] == f"projects/{shop.name}/{changes[1]['credential']}", changes

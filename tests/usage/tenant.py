@@ -58,7 +58,9 @@ class Tenant:
         eventually(lambda: self.ok(f"GET {self.path}/quotas") == self.ok(f"GET {self.path}/quotas", gateway=1))
 
     def token(self, participant, scopes=("admin",), room=""):
-        return self.ok(f"POST {self.path}/tokens", {"participant": participant, "scopes": scopes, "room": room})["token"]
+        return self.ok(f"POST {self.path}/tokens", {"participant": participant, "scopes": scopes, "room": room})[
+            "token"
+        ]
 
     def open(self, line, body=None, *, gateway=0, token=None, headers=None):
         """Sends a request, and returns the response with its body unread. Closing it closes the connection."""
