@@ -13,7 +13,9 @@ import uuid
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 BINARY = os.environ["CONCLAVE_BIN"]
-FLAGS = "--ephemeral --hosts 1 --shards 1 --listen 127.0.0.1:0 --route-domains *.apps.test,!api.apps.test,shop.test=shop"
+FLAGS = (
+    "--ephemeral --hosts 1 --shards 1 --listen 127.0.0.1:0 --route-domains *.apps.test,!api.apps.test,shop.test=shop"
+)
 
 
 class Refused(Exception):
@@ -41,7 +43,9 @@ class Service(BaseHTTPRequestHandler):
         else:
             size = len(self.rfile.read(int(self.headers["Content-Length"] or 0)))
             seen = {"path": self.path, "size": size} | {name.lower(): value for name, value in self.headers.items()}
-            self.wfile.write(b"HTTP/1.1 200 OK\r\nSet-Cookie: a=1\r\nSet-Cookie: b=2\r\n\r\n" + json.dumps(seen).encode())
+            self.wfile.write(
+                b"HTTP/1.1 200 OK\r\nSet-Cookie: a=1\r\nSet-Cookie: b=2\r\n\r\n" + json.dumps(seen).encode()
+            )
 
     def do_POST(self):
         self.do_GET()
@@ -49,7 +53,11 @@ class Service(BaseHTTPRequestHandler):
 
 def start_cluster():
     command = ["setpriv", "--pdeathsig", "TERM", BINARY, "dev", *FLAGS.split()]
-    dev = subprocess.Popen(command, env={"PATH": os.environ["PATH"]}, stdout=subprocess.PIPE, text=True)
+    environment = {"PATH": os.environ["PATH"]}
+    if "WITH_CONTAINERS" in os.environ:
+        command.append("--containers")
+        environment["DOCKER_HOST"] = os.environ["DOCKER_HOST"]
+    dev = subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, text=True)
     atexit.register(dev.wait)
     atexit.register(dev.terminate)
     return dict(re.findall(r"(CONCLAVE_\w+)=(\S+)", next(line for line in dev.stdout if "export " in line)))

@@ -1,4 +1,4 @@
-"""Uses routes as their owners and visitors do. The kit `meshagent-cli` covers a route to a container."""
+"""Uses routes as their owners and visitors do."""
 
 import http.client
 import json
@@ -13,7 +13,15 @@ class Domains(Stage):
         with ThreadPoolExecutor(4) as pool:
             attempts = [pool.submit(self.route, "create", "--queue a") for _ in range(4)]
         self.assertEqual(sum("is taken" in str(attempt.exception()) for attempt in attempts), 3)
-        for domain in ["api.apps.test", "API.apps.test.", "shop.test", "other.test", "127.0.0.1", "localhost", "ü.apps.test"]:
+        for domain in [
+            "api.apps.test",
+            "API.apps.test.",
+            "shop.test",
+            "other.test",
+            "127.0.0.1",
+            "localhost",
+            "ü.apps.test",
+        ]:
             self.assertRaisesRegex(Refused, "domain", conclave, f"routes create {self.room} {domain} --port 80")
         conclave("projects create shop")
         shop = conclave("keys create --project shop")
@@ -55,7 +63,12 @@ class Domains(Stage):
     def test_meshagents_route_spec_is_served_and_read_back(self):
         self.api("PUT", "/files/site/index.html", "home")
         paths = [{"path": "/", "targetContent": {"subpath": "site"}}, {"path": "/api", "targetPort": 80}]
-        spec = {"metadata": {"name": "a"}, "domain": self.domain, "backend": {"room": {"name": self.room}}, "paths": paths}
+        spec = {
+            "metadata": {"name": "a"},
+            "domain": self.domain,
+            "backend": {"room": {"name": self.room}},
+            "paths": paths,
+        }
         owner = {"token": conclave("keys create --project default --format meshagent"), "Host": "api.apps.test"}
         routes = "/meshagent/accounts/projects/default/routes"
         for body, status in [({"spec": spec}, 200), ({"spec": spec}, 409), ({"spec": 1}, 400), ({"port": []}, 400)]:
@@ -72,7 +85,11 @@ class Targets(Stage):
             self.api("PUT", f"/files/site/{path}", path)
         self.route("create", "--files site --public --not-found missing.html --cors")
         self.route("update", "--path /staff --files site/staff")
-        for path, status, text in [("/", 200, "index.html"), ("/docs/", 200, "docs/index.html"), ("/.env", 404, "missing.html")]:
+        for path, status, text in [
+            ("/", 200, "index.html"),
+            ("/docs/", 200, "docs/index.html"),
+            ("/.env", 404, "missing.html"),
+        ]:
             page = self.visit(path)
             self.assertEqual((page.status, page.read().decode()), (status, text))
         self.assertEqual(self.visit("/docs?a=1").headers["Location"], "./docs/?a=1")
@@ -81,10 +98,15 @@ class Targets(Stage):
         self.assertEqual((script["Content-Security-Policy"], script["Access-Control-Allow-Origin"]), (None, "*"))
         self.assertEqual(self.visit("/app.js", If_None_Match=script["ETag"]).status, 304)
         self.assertEqual(self.visit("/app.js", Range="bytes=1-2").read(), b"pp")
-        for path, status in [("//%73taff/pay.txt", 401), ("/staff%2Fpay.txt", 401), ("/%2e%2e/a", 400), ("/" + "a" * 999, 404)]:
+        for path, status in [
+            ("//%73taff/pay.txt", 401),
+            ("/staff%2Fpay.txt", 401),
+            ("/%2e%2e/a", 400),
+            ("/" + "a" * 999, 404),
+        ]:
             self.assertEqual(self.visit(path).status, status, path)
         self.assertEqual(self.visit("/staff/pay.txt", token=self.member()).status, 403)
-        self.assertEqual(self.visit("/staff/pay.txt", token=self.member("files.read")).status, 200)
+        self.assertEqual(self.visit("/staff/pay.txt", token=self.member("files.read=site/*")).status, 200)
 
     def test_only_an_admitted_request_wakes_the_room_and_becomes_one_item(self):
         self.route("create", "--queue orders")

@@ -20,7 +20,7 @@ pub struct BusyRooms(Mutex<HashMap<String, Arc<BusyRoom>>>);
 
 #[derive(Default)]
 pub struct BusyRoom {
-    /// The ports that have answered within the present interval.
+    /// The ports that were looked up within the present interval.
     pub ports: Mutex<HashMap<u32, Published>>,
 }
 

@@ -8,7 +8,10 @@ use conclave_edge::{Body, last_path_segment};
 use conclave_proto::v1::list_services_request::View;
 use conclave_proto::v1::service_status::State;
 use conclave_proto::v1::{ListServicesRequest, RouteRule, ServicePort, WakeServiceRequest};
-use http::{Response, StatusCode};
+use http::{Request, Response, StatusCode};
+use hyper::body::Incoming;
+use hyper::client::conn::http1::SendRequest;
+use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 
 use super::awake::CAUSE;
@@ -23,6 +26,8 @@ const VALIDATION_ANNOTATION: &str = "meshagent.request.validation.method";
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// Pause before a service that does not listen is woken again.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
+/// Maximum number of connections to one port that are kept for further requests.
+const MAX_KEPT_CONNECTIONS: usize = 64;
 
 #[derive(Clone)]
 pub struct Published {
@@ -31,11 +36,14 @@ pub struct Published {
     port: Arc<ServicePort>,
     /// The container that has last accepted a connection.
     container: Option<String>,
+    /// A new connection costs a call to the engine. These close with the cached port, before a server's idle timeout.
+    connections: Arc<Mutex<Vec<SendRequest<Body>>>>,
 }
 
 pub async fn answer(mut visit: Box<Visit>, rule: &RouteRule, number: u32, body: Body) -> Result<Response<Body>> {
-    let published = match visit.shared.awake.recent_port(&visit.route, number) {
-        Some(published) => published,
+    let recent = visit.shared.awake.recent_port(&visit.route, number);
+    let published = match &recent {
+        Some(published) => published.clone(),
         None => Box::pin(find(&visit, number)).await?,
     };
     let port = published.port.clone();
@@ -52,6 +60,10 @@ pub async fn answer(mut visit: Box<Visit>, rule: &RouteRule, number: u32, body: 
         }
     };
     visit.admit(audience).await?;
+    // Storing a cached port again could keep it for ever.
+    if let (None, Some(room)) = (recent, &visit.room) {
+        room.ports.lock().insert(number, published.clone());
+    }
     if let Some(queue) = annotation(&port, &path, QUEUE_ANNOTATION) {
         return Box::pin(queue::send_wrapped(&visit, queue, body)).await;
     }
@@ -60,9 +72,7 @@ pub async fn answer(mut visit: Box<Visit>, rule: &RouteRule, number: u32, body: 
         if !port.url.is_empty() {
             return proxy::send_outside(&visit, request).await;
         }
-        let connection = timeout(START_TIMEOUT, connect(&visit, published)).await;
-        let late = |_| Failure::new(StatusCode::GATEWAY_TIMEOUT, "the service did not start in time: try again");
-        proxy::send(connection.map_err(late)??, request).await
+        send(&visit, &published, request).await
     });
     let silent = |_| Failure::new(StatusCode::GATEWAY_TIMEOUT, "the service did not answer in time");
     let response = tokio::select! {
@@ -87,7 +97,7 @@ async fn find(visit: &Visit, number: u32) -> Result<Published> {
         for service in page.services.into_iter().filter(|service| !service.paused) {
             if let Some(port) = service.ports.into_iter().find(|port| port.published && port.number == number) {
                 let service = format!("{}/services/{}", request.parent, last_path_segment(&service.name));
-                return Ok(Published { service, port: Arc::new(port), container: None });
+                return Ok(Published { service, port: Arc::new(port), container: None, connections: Arc::default() });
             }
         }
         if page.next_page_token.is_empty() {
@@ -97,8 +107,27 @@ async fn find(visit: &Visit, number: u32) -> Result<Published> {
     }
 }
 
+async fn send(visit: &Visit, published: &Published, request: Request<Body>) -> Result<Response<Incoming>> {
+    let idle = published.connections.lock().extract_if(.., |sender| sender.is_ready()).next();
+    let mut sender = match idle {
+        Some(sender) => sender,
+        None => {
+            let late = |_| Failure::new(StatusCode::GATEWAY_TIMEOUT, "the service did not start in time: try again");
+            let connection = timeout(START_TIMEOUT, connect(visit, published)).await.map_err(late)??;
+            proxy::handshake(connection).await?
+        }
+    };
+    let response = sender.send_request(request).await.map_err(proxy::broken)?;
+    let mut kept = published.connections.lock();
+    kept.retain(|sender| !sender.is_closed());
+    if kept.len() < MAX_KEPT_CONNECTIONS {
+        kept.push(sender);
+    }
+    Ok(response)
+}
+
 /// Retries only the connection. A request is never sent twice.
-async fn connect(visit: &Visit, published: Published) -> Result<Box<dyn Connection>> {
+async fn connect(visit: &Visit, published: &Published) -> Result<Box<dyn Connection>> {
     let number = published.port.number;
     let containers = &visit.shared.options.containers;
     if let Some(container) = &published.container
@@ -114,8 +143,11 @@ async fn connect(visit: &Visit, published: Published) -> Result<Box<dyn Connecti
             State::Running => {
                 let container = format!("rooms/{}/containers/{}", visit.route.room, status.container_id);
                 if let Ok(connection) = containers.connect(&visit.owner.project, &container, number as u16).await {
-                    if let Some(room) = &visit.room {
-                        room.ports.lock().insert(number, Published { container: Some(container), ..published });
+                    if let Some(room) = &visit.room
+                        && let Some(cached) = room.ports.lock().get_mut(&number)
+                        && cached.service == published.service
+                    {
+                        cached.container = Some(container);
                     }
                     return Ok(connection);
                 }

@@ -6,6 +6,7 @@ use conclave_edge::{Body, refusal, web};
 use http::header::{AUTHORIZATION, CONNECTION, COOKIE, HOST, UPGRADE};
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode};
 use hyper::body::Incoming;
+use hyper::client::conn::http1::SendRequest;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 
@@ -51,14 +52,15 @@ pub fn request(visit: &Visit, base: &str, prefix: &str, body: Body) -> Result<Re
     Ok(request)
 }
 
-pub async fn send(connection: Box<dyn Connection>, request: Request<Body>) -> Result<Response<Incoming>> {
-    let (mut sender, driver) = hyper::client::conn::http1::handshake(TokioIo::new(connection)).await.map_err(broken)?;
-    // The task ends when the answer is complete, upgraded or dropped.
+pub async fn handshake(connection: Box<dyn Connection>) -> Result<SendRequest<Body>> {
+    let (sender, driver) = hyper::client::conn::http1::handshake(TokioIo::new(connection)).await.map_err(broken)?;
+    // The task ends with an upgrade, or once the sender and the last answer are dropped.
     tokio::spawn(driver.with_upgrades());
-    sender.send_request(request).await.map_err(broken)
+    Ok(sender)
 }
 
 pub async fn send_outside(visit: &Visit, request: Request<Body>) -> Result<Response<Incoming>> {
+    Box::pin(visit.shared.edge.require_effects()).await?;
     let (mut head, body) = request.into_parts();
     head.headers.remove(HOST);
     let (body, _permit) = visit.read(body, MAX_EXTERNAL_BODY_BYTES).await?;
@@ -157,6 +159,6 @@ fn add_upgrade(headers: &mut HeaderMap) {
 }
 
 /// Omits the cause, which may name addresses that a visitor must not learn.
-fn broken<E>(_: E) -> Failure {
+pub fn broken<E>(_: E) -> Failure {
     Failure::new(StatusCode::BAD_GATEWAY, "the service cannot be reached, or gave no valid answer")
 }
