@@ -30,7 +30,9 @@ processes = {}
 
 
 def shell(script):
-    return subprocess.run(["sh", "-ec", script], env=ENVIRONMENT, capture_output=True, text=True, timeout=60, check=False)
+    return subprocess.run(
+        ["sh", "-ec", script], env=ENVIRONMENT, capture_output=True, text=True, timeout=60, check=False
+    )
 
 
 def run(script):

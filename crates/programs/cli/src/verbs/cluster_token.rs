@@ -48,7 +48,7 @@ pub async fn run(command: ClusterTokenCommand) -> Result<()> {
 }
 
 async fn switch(client: &OperatorClient, table: &ClusterTable, now: Timestamp) -> Result<TableRevision> {
-    let token = client.meta_client().cluster_token();
+    let token = client.meta_client().cluster_token().clone();
     let missing = "give the new token with --next-token-file; it must differ from the cluster token";
     let (next, change) = token.next_token().zip(token.change(table, now)).context(missing)?;
     let with_next = client.meta_client().with_token(next);

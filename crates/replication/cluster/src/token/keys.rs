@@ -94,8 +94,8 @@ mod tests {
     use tonic::metadata::MetadataMap;
 
     use super::*;
-    use crate::proof::{METADATA_KEY, check_in_force, token_proof_header_value};
     use crate::apply::tests::founded;
+    use crate::proof::{METADATA_KEY, check_in_force, token_proof_header_value};
     use crate::token_history::change_token;
 
     fn token(number: u32) -> ClusterToken {
