@@ -54,8 +54,11 @@ pub async fn run(arguments: &[String]) -> Result<Vec<Row>> {
 async fn measure(bench: &Bench, client: &Client, added: Range<u32>, rows: &mut Vec<Row>) -> Result<f64> {
     let rooms = added.end;
     let fill = |number| async move {
-        client.call(CreateRoomRequest { name: format!("rooms/room-{number}"), ..Default::default() }).await?;
-        put_files(client, &format!("room-{number}"), 4).await
+        let room = format!("room-{number}");
+        let create =
+            CreateRoomRequest { name: format!("rooms/{room}"), request_id: room.clone(), ..Default::default() };
+        eventually("a room", || async { Ok(client.call(create.clone()).await?) }).await?;
+        put_files(client, &room, 4).await
     };
     stream::iter(added).map(Ok).try_for_each_concurrent(ROOMS_AT_ONCE, fill).await?;
     sleep(QUIET).await;
@@ -111,7 +114,8 @@ async fn write_p99_ms(client: &Client, mut has_ended: impl FnMut() -> Result<boo
     while !has_ended()? {
         ticks.tick().await;
         let started = Instant::now();
-        client.call(PutEntryRequest { name: "rooms/probe/state/key".into(), ..Default::default() }).await?;
+        let put = PutEntryRequest { name: "rooms/probe/state/key".into(), ..Default::default() };
+        eventually("a write", || async { Ok(client.call(put.clone()).await?) }).await?;
         latency_us.record(started.elapsed().as_micros() as u64)?;
     }
     Ok(latency_us.value_at_quantile(0.99) as f64 / 1_000.0)

@@ -14,8 +14,23 @@ from pathlib import Path
 import bad_input
 
 from stage import (
-    COPY, ENVIRONMENT, HERE, ORIGINAL, Refused, api, conclave, data, fetch, log, refused, serve, stage, start,
-    start_original, suspended_backup, until,
+    COPY,
+    ENVIRONMENT,
+    HERE,
+    ORIGINAL,
+    Refused,
+    api,
+    conclave,
+    data,
+    fetch,
+    log,
+    refused,
+    serve,
+    stage,
+    start,
+    start_original,
+    suspended_backup,
+    until,
 )
 
 PAGE = (HERE / "../../docs/backup.md").read_text("utf-8")
@@ -94,7 +109,9 @@ def fill():
     receiver = serve(socketserver.ThreadingTCPServer(("127.0.0.1", 0), Receiver))
     conclave(f"webhooks create audit --url http://{receiver}/ --events room.created")
     ports = [{"num": int(receiver.split(":")[1]), "endpoints": [{"path": "/", "meshagent": {"identity": "clerk"}}]}]
-    Path("clerk.json").write_text(json.dumps({"metadata": {"name": "clerk"}, "external": {"url": f"http://{receiver}"}, "ports": ports}))
+    Path("clerk.json").write_text(
+        json.dumps({"metadata": {"name": "clerk"}, "external": {"url": f"http://{receiver}"}, "ports": ports})
+    )
     conclave("services deploy busy-0 clerk.json")
     type_text(ORIGINAL, "saved,", "saved,")
     return [conclave("keys create --project default"), conclave("room keys create lab --name bot --scope rooms.read")]

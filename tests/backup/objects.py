@@ -9,8 +9,21 @@ import socketserver
 from urllib.parse import urlsplit
 
 from stage import (
-    COPY, ENVIRONMENT, ORIGINAL, api, conclave, data, fetch, log, refused, serve, stage, start, start_original,
-    suspended_backup, until,
+    COPY,
+    ENVIRONMENT,
+    ORIGINAL,
+    api,
+    conclave,
+    data,
+    fetch,
+    log,
+    refused,
+    serve,
+    stage,
+    start,
+    start_original,
+    suspended_backup,
+    until,
 )
 
 STORE = {name: os.environ[name] for name in ["AWS_ENDPOINT_URL", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"]}
@@ -47,7 +60,9 @@ def main():
     fetch(f"{ORIGINAL}/v1/rooms/lab/files/big", "PUT", KEPT)
 
     failing = {f"BACKUP_{name}": value for name, value in STORE.items()}
-    failing["BACKUP_AWS_ENDPOINT_URL"] = f"http://{serve(socketserver.ThreadingTCPServer(('127.0.0.1', 0), FailingProxy))}"
+    failing["BACKUP_AWS_ENDPOINT_URL"] = (
+        f"http://{serve(socketserver.ThreadingTCPServer(('127.0.0.1', 0), FailingProxy))}"
+    )
     refused("backup create --object-store s3://conclave/other", "missing or damaged")
     refused("backup create --repository s3://conclave/failing", "the object store failed at parts/", **failing)
     assert data("backup list") == data("backup list --repository s3://conclave/failing") == []

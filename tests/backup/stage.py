@@ -75,7 +75,9 @@ def refused(line, saying, **variables):
 
 
 def fetch(url, method="GET", body=None):
-    request = urllib.request.Request(url, body, {"Authorization": f"Bearer {ENVIRONMENT['CONCLAVE_TOKEN']}"}, method=method)
+    request = urllib.request.Request(
+        url, body, {"Authorization": f"Bearer {ENVIRONMENT['CONCLAVE_TOKEN']}"}, method=method
+    )
     try:
         with urllib.request.urlopen(request, timeout=60) as response:
             return response.read()

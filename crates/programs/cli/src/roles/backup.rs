@@ -102,7 +102,7 @@ async fn prune(arguments: PruneArgs) -> Result<()> {
     report(common.output, &lines.join("\n"), &json)
 }
 
-/// If any `BACKUP_AWS_*` variable is set, the repository ignores the `AWS_*` variables, which describe the files' store.
+/// If any `BACKUP_AWS_*` variable is set, the repository ignores the `AWS_*` variables of the files' store.
 fn open(flags: &RepositoryFlags) -> Result<Repository> {
     let key = match &flags.key_file {
         Some(path) => read_key(path).with_context(|| format!("--key-file {}", path.display()))?,
