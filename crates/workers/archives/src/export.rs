@@ -176,3 +176,46 @@ pub fn is_table_data(record: &ArchiveRecord) -> bool {
 fn interrupted(what: &str) -> conclave_client::ClientError {
     refusal(ApiError::new(ErrorReason::ExportInterrupted, format!("{what} was replaced meanwhile: export again")))
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use conclave_proto::methods::{Kind, METHODS};
+
+    const ARCHIVED: &[&str] =
+        &["DatabaseService", "MemoryService", "ScheduleService", "SupervisorService", "TableService"];
+
+    const LEFT_OUT: &[(&str, &str)] = &[
+        ("ArchiveService", "an import records only the progress of a copy"),
+        ("ContainerService", "containers end with the room's run"),
+        ("FileUrlService", "signed URLs are not stored"),
+        ("ImageService", "images belong to the project"),
+        ("IncomingWebhookService", "a URL leads to one room"),
+        ("MailboxService", "an address leads to one room"),
+        ("ModelService", "usage belongs to the project"),
+        ("RouteService", "a domain leads to one room"),
+        ("RunService", "runs record the use of the original room"),
+        ("SpoolService", "spools are temporary"),
+        ("UsageService", "usage and audit records belong to the project"),
+        ("WebhookService", "a copy must not post to the original's receivers"),
+    ];
+
+    /// Native services keep their records outside the room, so the export of the room's keys misses them.
+    #[test]
+    fn each_native_service_is_archived_or_left_out_with_a_reason() {
+        let native: BTreeSet<&str> = METHODS
+            .iter()
+            .filter(|method| method.kind == Kind::Service)
+            .map(|method| method.path.rsplit(['/', '.']).nth(1).expect("a path names its service"))
+            .collect();
+        let mut listed = ARCHIVED.to_vec();
+        listed.extend(LEFT_OUT.iter().map(|(service, _reason)| *service));
+        listed.sort_unstable();
+        assert_eq!(
+            Vec::from_iter(native),
+            listed,
+            "export the records of a new service or leave them out, and say which here and in docs/archives.md"
+        );
+    }
+}
