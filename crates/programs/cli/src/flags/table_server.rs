@@ -7,8 +7,18 @@ use super::roles::present;
 use crate::config::options::{self, Spec};
 
 /// Starts of the names of the flags that concern a table server. The help hides the other flags of a worker.
-const SHOWN: [&str; 9] =
-    ["config", "hosts", "cluster-token", "node-tls", "probe-listen", "log", "lease", "object-store", "tables"];
+const SHOWN: [&str; 10] = [
+    "config",
+    "hosts",
+    "cluster-token",
+    "next-token",
+    "node-tls",
+    "probe-listen",
+    "log",
+    "lease",
+    "object-store",
+    "tables",
+];
 
 #[derive(Debug, Clone, Default, Args)]
 #[command(mut_args(hide_unless_relevant))]
