@@ -175,6 +175,7 @@ def main():
     ENVIRONMENT.update(
         CONCLAVE_BACKUP_REPOSITORY="backups",
         CONCLAVE_BACKUP_KEY_FILE="backup-key",
+        CONCLAVE_CLUSTER_BALANCE_LEADERS_AFTER="off",
         CONCLAVE_GATEWAY_OUTGOING_ALLOW="loopback",
         CONCLAVE_GATEWAY_MAIL_DOMAINS="rooms.test",
         CONCLAVE_GATEWAY_MAIL_RELAY=f"smtp://{serve(socketserver.TCPServer(('127.0.0.1', 0), Relay))}",

@@ -56,6 +56,10 @@ impl Cutter {
             self.describe(room, &record)?;
         }
         let bytes = (record.key.len() + record.value.len()) as u64;
+        // Keep the bulk of a large room apart from its header and from small rooms, which change more often.
+        if (self.room_bytes..self.room_bytes + bytes).contains(&SHARED_PART_BYTES) {
+            self.cut();
+        }
         let ends_part = xxh3_64(&record.key) % PART_BYTES < bytes;
         self.part.push(record);
         self.part_bytes += bytes;

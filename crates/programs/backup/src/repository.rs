@@ -113,8 +113,10 @@ impl Repository {
 
     async fn check_header(&self) -> Result<()> {
         let header = self.store.get(HEADER, MAX_FILE_BYTES).await?;
-        let header: Value =
-            parse(HEADER, &header.with_context(|| format!("there is no {HEADER}: check --repository"))?)?;
+        let header: Value = parse(
+            HEADER,
+            &header.with_context(|| format!("--repository has no {HEADER}: check it, or take a first backup"))?,
+        )?;
         let format = header["format"].as_u64().with_context(|| format!("{HEADER} is damaged: it names no format"))?;
         ensure!(
             format == FORMAT,
