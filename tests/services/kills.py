@@ -1,0 +1,56 @@
+"""Kills workers while they start and stop services. Needs the cluster for itself."""
+
+import os
+
+from cluster import engine_containers, lasting, until
+
+ROUNDS = 6 if "CONCLAVE_FULL" in os.environ else 0
+
+
+def kill_at_the_next_change(cluster, cause):
+    """Kills the worker as soon as the engine shows that it has begun its work."""
+
+    def states():
+        return {container["Id"]: container["State"] for container in engine_containers()}
+
+    before = states()
+    cause()
+    until("the worker is at work", lambda: states() != before, 0.01)
+    cluster.replace_worker()
+
+
+def each_runs_once(cluster):
+    def settled():
+        statuses = [cluster.status("kills", name) for name in ("own", "shared")]
+        if any(status["state"] != "STATE_RUNNING" for status in statuses):
+            return False
+        listed = sorted(container["id"] for container in cluster.containers("kills"))
+        return listed == sorted(status["containerId"] for status in statuses) and [c["State"] for c in engine_containers()] == ["running"] * 2
+
+    until("each service runs once", settled, 0.3)
+
+
+def killed_workers_leave_each_service_once_and_then_nothing(cluster):
+    for run in cluster.active_runs("-"):
+        cluster.post(f"-/runs/{run['id']}:end")
+    until("the engine is empty", lambda: not engine_containers(), 0.3)
+    cluster.post("kills")
+    cluster.deploy("kills", "own", container=lasting(storage={"files": [{"path": "/a", "text": "a"}], "room": [{"path": "/data"}]}))
+    cluster.deploy("-", "shared", container=lasting())
+    kill_at_the_next_change(cluster, lambda: cluster.post("kills/participants", lease="300s"))
+    # The goal changes while the killed worker's start is unfinished.
+    cluster.post("kills/services/own:restart")
+    each_runs_once(cluster)
+    for number in range(ROUNDS):
+        kill_at_the_next_change(cluster, lambda number=number: cluster.deploy("-", "shared", container=lasting(f"echo {number}")))
+        kill_at_the_next_change(cluster, lambda: (cluster.end_run("kills"), cluster.post("kills/runs")))
+        kill_at_the_next_change(cluster, lambda: cluster.post("kills/services/own:restart"))
+        each_runs_once(cluster)
+    kill_at_the_next_change(cluster, lambda: cluster.end_run("kills"))
+    until("no container is left", lambda: not engine_containers(), 0.3)
+    if ROUNDS:
+        # Files without a container are found by a check that runs once a minute.
+        until("no file is left", lambda: not [files for _, _, files in os.walk(cluster.folder / "containers") if files])
+    for name in ("own", "shared"):
+        cluster.wait_for("kills", name, "STOPPED")
+    cluster.cli("services delete - shared")
