@@ -1,6 +1,7 @@
 //! Connects a gateway or a worker to its container engine.
 
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::Result;
 use conclave_cluster::TableWatch;
@@ -9,6 +10,9 @@ use conclave_edge::{Edge, Environment, Limits};
 use tracing::warn;
 
 use crate::config::{DevConfig, DevDataLocation, EdgesConfig};
+
+/// Signals within this time count as one, because `timeout` signals both its child and the process group.
+const REPEATED_SIGNAL_WINDOW: Duration = Duration::from_secs(1);
 
 /// Makes no request, so a node starts while its engine is away.
 pub(super) fn open(environment: &Environment, config: &EdgesConfig, tables: TableWatch) -> Containers {
@@ -45,10 +49,14 @@ pub(super) async fn end_dev(containers: Containers, config: &DevConfig, tables: 
         }
         anyhow::Ok(())
     };
+    let second_signal = async {
+        tokio::time::sleep(REPEATED_SIGNAL_WINDOW).await;
+        super::shutdown_signal().await
+    };
     if containers.has_backend() {
         tokio::select! {
             removed = Box::pin(removal) => removed.unwrap_or_else(|error| warn!(%error, "containers may remain")),
-            _ = super::shutdown_signal() => {}
+            _ = second_signal => warn!("containers may remain, because a second signal ended their removal"),
         }
     }
 }
