@@ -101,7 +101,8 @@ async fn find(visit: &Visit, number: u32) -> Result<Published> {
             }
         }
         if page.next_page_token.is_empty() {
-            return Err(Failure::unavailable(format!("no service of the room publishes the port {number}")));
+            let remedy = "mark the port as published, or resume its service";
+            return Err(Failure::unavailable(format!("no service of the room publishes the port {number}: {remedy}")));
         }
         request.page_token = page.next_page_token;
     }
