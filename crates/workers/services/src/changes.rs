@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::goal::{self, Unchanged};
 use crate::launch;
 use crate::records::{self, RoomServices, USED, id_of};
-use crate::spec::{MAX_PARTS, Spec};
+use crate::spec::{MAX_PARTS, SCHEDULE_ANNOTATION, Spec};
 use crate::supervise::unless_gone;
 
 pub const KIND: JobKind = JobKind { name: "service-change", concurrency: 128, timeout: Duration::from_secs(120) };
@@ -28,6 +28,7 @@ pub enum Change {
     Run,
     Service {
         id: String,
+        has_schedules: bool,
     },
     RoomDeleted {
         uid: String,
@@ -43,11 +44,12 @@ impl Change {
         Job { ordered: true, ..Job::new(KIND.name, project, room, self) }
     }
 
-    /// Returns a transaction that announces the change of a service.
-    pub fn announce(room: &RoomServices, id: &str) -> Transaction {
+    /// Returns a transaction that announces the change of a service. `specs` are those before and after it.
+    pub fn announce(room: &RoomServices, id: &str, specs: &[&str]) -> Transaction {
+        let has_schedules = specs.iter().any(|spec| spec.contains(SCHEDULE_ANNOTATION));
         let change = match room.room.as_str() {
             ALL_ROOMS => Change::Project { page_token: String::new() },
-            _ => Change::Service { id: id.into() },
+            _ => Change::Service { id: id.into(), has_schedules },
         };
         let mut transaction = Transaction::default();
         transaction.send_job(change.job(&room.actor.project, &room.room));
@@ -81,8 +83,8 @@ pub async fn apply(Attempt { edge, job, .. }: Attempt) -> Result<Next> {
     let change = job.input::<Change>()?;
     match &change {
         Change::Project { page_token } => return Box::pin(tell_active_rooms(room, page_token.clone())).await,
-        Change::Run => {}
-        Change::Service { id } => Box::pin(update_schedules(room, id)).await?,
+        Change::Run | Change::Service { has_schedules: false, .. } => {}
+        Change::Service { id, .. } => Box::pin(update_schedules(room, id)).await?,
         Change::RoomDeleted { uid } => Box::pin(delete_services(room, uid)).await?,
     }
     let mut ids: BTreeSet<String> = room.instances().await?.into_iter().map(|instance| instance.id).collect();
@@ -92,7 +94,7 @@ pub async fn apply(Attempt { edge, job, .. }: Attempt) -> Result<Next> {
         ids.insert(id_of(&service));
     }
     change_identities(&edge, &job.project, &room.room, &|all| all.clone_from(&identities)).await?;
-    if let Change::Service { id } = change {
+    if let Change::Service { id, .. } = change {
         ids = [id].into();
     }
     for id in ids {

@@ -11,7 +11,7 @@ use conclave_records::Result;
 use conclave_records::fields::invalid;
 use conclave_runs::services::change_identities;
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::records::RoomServices;
 use crate::spec::{Container, Mount, Secret, Spec, Storage, Token};
@@ -77,6 +77,10 @@ pub async fn sign(room: &RoomServices, token: &Token) -> Result<String> {
     let api = token.api.clone().map(|mut sections| {
         // This section opens the account that has the token's name, outside of the room.
         sections.remove("mesh");
+        // The releases of MeshAgent that write `database` have no section `llm`, and their agents may use all models.
+        if sections.contains_key("database") {
+            sections.entry("llm").or_insert_with(|| json!({}));
+        }
         Value::Object(sections)
     });
     let role = token.role.as_deref().unwrap_or("agent");

@@ -60,7 +60,7 @@ pub async fn create(
     let name = records::name(&room.room, &id);
     let mut service = Service { name, room_uid, create_time: Some(time_of(now_ms())), ..Default::default() };
     edit.apply(&ctx, &mut service)?;
-    let mut transaction = Change::announce(room, &id);
+    let mut transaction = Change::announce(room, &id, &[service.spec.as_str()]);
     put(&mut transaction, USED, &true, None);
     room.store.create(&service.name, &service, transaction).await?;
     Ok(v1::CreateServiceResponse { service: Some(service) })
@@ -86,7 +86,9 @@ pub async fn update(
 pub async fn delete(ctx: ServiceContext, request: v1::DeleteServiceRequest) -> Result<v1::DeleteServiceResponse> {
     let (room, id) = open_name(&ctx, &request.name)?;
     room.store.find(&request.name).await?;
-    room.store.delete(&request.name, &|_| Some(Change::announce(&room, id))).await?;
+    room.store
+        .delete(&request.name, &|service: &Service| Some(Change::announce(&room, id, &[service.spec.as_str()])))
+        .await?;
     Ok(v1::DeleteServiceResponse {})
 }
 
@@ -104,9 +106,11 @@ impl Edit {
     }
 
     async fn commit(&self, ctx: &ServiceContext, room: &RoomServices, name: &str) -> Result<Service> {
-        let change = |service: &mut Service, transaction: &mut Transaction| {
-            *transaction = Change::announce(room, &id_of(service));
-            self.apply(ctx, service)
+        let change = |service: &mut Service, transaction: &mut Transaction| -> Result<()> {
+            let before = service.spec.clone();
+            self.apply(ctx, service)?;
+            *transaction = Change::announce(room, &id_of(service), &[before.as_str(), service.spec.as_str()]);
+            Ok(())
         };
         room.store.change(name, room.store.find(name).await?, &change).await
     }

@@ -91,8 +91,10 @@ async fn wake(client: &Client, target: &ServiceArgs) -> Result<()> {
         match status.state() {
             State::Running => return Ok(()),
             State::Starting if status.error.is_empty() => eprintln!("waiting for a worker to start the service"),
-            State::Starting => eprintln!("waiting: {}", status.error.escape_debug()),
-            State::Backoff => bail!("the service has failed, and will be restarted: {}", status.error.escape_debug()),
+            State::Starting => eprintln!("waiting: {}", status.error.replace(char::is_control, " ")),
+            State::Backoff => {
+                bail!("the service has failed, and will be restarted: {}", status.error.replace(char::is_control, " "))
+            }
             State::Stopped | State::Unspecified => bail!("the service is paused or runs on demand: resume or run it"),
         }
     }
@@ -102,6 +104,9 @@ async fn wake(client: &Client, target: &ServiceArgs) -> Result<()> {
 fn read_source(SourceArgs { room, file, values }: SourceArgs) -> Result<(String, ServiceSource)> {
     let path = || file.display().to_string();
     let text = conclave_types::text::decode(&payload::read_file(&file).with_context(path)?).with_context(path)?;
+    if let Some((key, _)) = values.iter().find(|(key, _)| !text.contains(key.as_str())) {
+        bail!("{} does not use the value {key:?}: correct its name, or leave it out", path());
+    }
     let names_template = |line: &str| {
         let words = line.split([':', ' ', '\t', '"', '\'', ',', '{']).filter(|word| !word.is_empty());
         words.take(2).eq(["kind", "ServiceTemplate"])
