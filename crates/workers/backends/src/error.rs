@@ -32,6 +32,12 @@ pub enum BackendError {
 }
 
 impl BackendError {
+    /// Adds the root cause, because HTTP clients say only that they could not connect.
+    pub(crate) fn unavailable(error: &dyn std::error::Error) -> Self {
+        let cause = std::iter::successors(error.source(), |cause| cause.source()).last();
+        Self::Unavailable(cause.map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}")))
+    }
+
     pub(crate) fn invalid(field: &'static str, problem: impl Into<String>) -> Self {
         Self::Invalid { field, problem: problem.into() }
     }

@@ -212,6 +212,6 @@ fn failure(error: kube::Error) -> BackendError {
             409 | 429 | 500.. => BackendError::Unavailable(status.message),
             _ => BackendError::Failed(status.message),
         },
-        error => BackendError::Unavailable(error.to_string()),
+        error => BackendError::unavailable(&error),
     }
 }

@@ -52,7 +52,9 @@ async fn beside_podman() -> Result<()> {
         std::os::unix::fs::symlink(std::env::var("DOCKER_HOST")?.trim_start_matches("unix://"), &options.socket)?;
         assert_eq!(backend.list(&Labels::new()).await?, []);
     }
-    tokio::try_join!(Box::pin(containers(backend)), Box::pin(images(backend)), Box::pin(bad_specs(backend)))?;
+    // Podman 4.3 sometimes kills a build's RUN step while other containers start or stop.
+    Box::pin(images(backend)).await?;
+    tokio::try_join!(Box::pin(containers(backend)), Box::pin(bad_specs(backend)))?;
     assert_eq!(docker(DockerOptions { cluster: "other".into(), ..options }).list(&Labels::new()).await?, []);
     for project in ["a", "b"] {
         backend.remove_project(project).await?;

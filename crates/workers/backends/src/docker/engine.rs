@@ -64,6 +64,6 @@ pub fn verbatim(error: Error) -> BackendError {
         Error::DockerResponseServerError { message, .. } | Error::DockerStreamError { error: message } => {
             BackendError::Failed(message.trim().to_owned())
         }
-        error => BackendError::Unavailable(error.to_string()),
+        error => BackendError::unavailable(&error),
     }
 }
