@@ -1,0 +1,46 @@
+#!/bin/bash
+# shellcheck disable=SC1091 # Sourced files are found at run time.
+# Makes the image of deploy/Dockerfile around a binary that was built here, and gives it to every node:
+# `image.sh CHECKOUT BINARY TAG...` makes localhost/conclave:TAG.
+set -euo pipefail
+. "$(dirname "$(readlink -f "$0")")/common.sh"
+checkout=$1 binary=$2 tags=("${@:3}")
+work="$CONCLAVE_KUBERNETES/image"
+buildah=(buildah --root "$work/store" --runroot "$work/run")
+
+# A file system as an image of one layer: `layer NAME FILES [ENTRYPOINT]`.
+layer() {
+    ! "${buildah[@]}" inspect --type image "localhost/$1" >/dev/null 2>&1 || return 0
+    local container
+    container=$("${buildah[@]}" from scratch)
+    "${buildah[@]}" add --quiet "$container" "$2" /
+    "${buildah[@]}" config --entrypoint "${3:-}" "$container"
+    "${buildah[@]}" commit --quiet --rm "$container" "localhost/$1"
+}
+
+give() {
+    local node
+    rm -f "$work/image.tar"
+    "${buildah[@]}" push --quiet "localhost/$1" "docker-archive:$work/image.tar:localhost/$1"
+    for node in "$CONCLAVE_KUBERNETES"/node-*; do
+        nsenter --target "$(holder "$(basename "$node")")" --mount ctr --namespace k8s.io images import "$work/image.tar"
+    done
+}
+
+mkdir -p "$work/build"
+
+# What holds the network of a pod while its containers come and go.
+echo 'int main(void) { for (;;) pause(); }' | cc -static -include unistd.h -x c -o "$work/pause" -
+layer pause:1 "$work/pause" '["/pause"]'
+give pause:1
+
+# The first stage of the recipe is the build, which is done; the second stands on packages of this system, not on an image.
+[ -e "$work/system.tar" ] || mmdebstrap --quiet --variant=minbase "$(. /etc/os-release; echo "$VERSION_CODENAME")" "$work/system.tar"
+layer system:1 "$work/system.tar"
+objcopy --strip-debug "$binary" "$work/build/conclave"
+sed '/^FROM rust/,/^FROM debian/{/^FROM debian/!d}' "$checkout/deploy/Dockerfile" >"$work/Dockerfile"
+for tag in "${tags[@]}"; do
+    "${buildah[@]}" build --quiet --pull=false --isolation chroot --from localhost/system:1 \
+        --build-context "build=$work/build" --build-arg "VERSION=$tag" --file "$work/Dockerfile" --tag "localhost/conclave:$tag" "$work/build"
+    give "conclave:$tag"
+done

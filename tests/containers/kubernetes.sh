@@ -1,0 +1,106 @@
+#!/bin/bash
+# The step `containers` of `cargo xtask kube`: `kubernetes.sh IMAGE`, where IMAGE is Conclave's own.
+# Expects the release `conclave` in the namespace `rooms`. Every address here belongs to that release or its containers.
+# shellcheck disable=SC2016 # Scripts in single quotes run in pods.
+set -Eeuo pipefail
+image=$1
+tenants=rooms-conclave-containers
+room=story-$RANDOM
+project=default
+trap 'echo "line $LINENO failed" >&2' ERR
+
+conclave() {
+    kubectl --namespace rooms exec --stdin deployment/conclave-gateway -- sh -c \
+        'CONCLAVE_TOKEN=$(conclave token create --name kube --project "$0" --scope admin --scope keys --scope secrets)
+        export CONCLAVE_TOKEN; exec conclave "$@"' "$project" "$@"
+}
+
+eventually() {
+    local deadline=$((SECONDS + 120))
+    until "$@" >/dev/null 2>&1; do
+        [ $SECONDS -lt $deadline ] || { "$@"; return; }
+        sleep 1
+    done
+}
+
+# `prints PATTERN COMMAND...` succeeds if the output matches, whatever the command's status.
+prints() {
+    local output
+    output=$("${@:2}" 2>&1 || true)
+    [[ $output =~ $1 ]] || { echo "${*:2}: expected $1, got: $output" >&2 && return 1; }
+}
+
+nothing_is_left() {
+    prints '^No resources' kubectl --namespace $tenants get pods,secrets
+}
+
+inside() {
+    conclave room container exec $room box -- bash -c "$1"
+}
+
+upgrade() {
+    helm upgrade conclave helm/conclave --namespace rooms --reset-then-reuse-values --set "$1" >/dev/null
+    for role in gateway worker; do kubectl --namespace rooms rollout status deployment/conclave-$role; done
+    eventually prints '^$' kubectl --namespace rooms get pods --output 'jsonpath={..deletionTimestamp}'
+}
+
+exec </dev/null
+upgrade containers.enabled=true,config.containers.memory_mib=256,config.worker.run_quiet=30s
+conclave rooms create $room
+conclave services deploy $room - <<END
+version: v1
+kind: Service
+metadata: {name: clerk}
+container:
+  image: $image
+  command: >-
+    bash -c 'trap "echo saved >/data/last.txt; exit" TERM;
+    conclave room queue receive $room jobs --wait 30s --ack >/data/done.txt; sleep 600 & wait'
+  storage: {room: [{path: /data}]}
+END
+eventually nothing_is_left
+conclave schedules create $room report --queue jobs --json '"the item"' --at "$(date --utc --date '5 seconds' +%FT%TZ)"
+eventually prints Running kubectl --namespace $tenants get pods
+eventually nothing_is_left
+conclave services delete $room clerk
+prints 'the item' conclave room files get $room done.txt -
+prints saved conclave room files get $room last.txt -
+echo "checked: a schedule started the service, which wrote its files and ended with the room's run"
+
+# Each `exec` prolongs the room's run.
+server='$s = IO::Socket::INET->new(LocalPort => 80, Listen => 5); $| = 1; print "up\n"; close $c while $c = $s->accept'
+conclave room container run $room "$image" --id box --files /data -- perl -MIO::Socket::INET -e "$server"
+eventually prints up conclave room container logs $room box
+prints 'the item' inside 'cat /data/done.txt'
+prints 'QUIET.*code 3' inside 'tr a-z A-Z; exit 3' <<<quiet
+prints /dev/pts conclave room container exec $room box -t -- tty
+prints 'CapBnd:.0{16}.*NoNewPrivs:.1' inside 'cat /proc/self/status'
+prints 'No such file' inside 'ls /var/run/secrets'
+prints 'Read-only' inside 'touch /var/tmp/new'
+prints 268435456 inside 'cd /sys/fs/cgroup; cat memory.max memory/memory.limit_in_bytes'
+prints '(^|[^ ])100000' inside 'cd /sys/fs/cgroup; cat cpu.max cpu/cpu.cfs_quota_us 2>/dev/null'
+
+visit() {
+    echo "timeout 3 bash -c '</dev/tcp/$1/$2' 2>/dev/null && echo reached || echo blocked"
+}
+host=$(kubectl --namespace rooms get pod conclave-host-0 --output 'jsonpath={.status.podIP}')
+box=$(inside 'hostname -i')
+prints reached inside "$(visit conclave-gateway.rooms 7080)"
+prints blocked inside "$(visit "$host" 7100)"
+prints reached kubectl --namespace rooms exec deployment/conclave-gateway -- bash -c "$(visit "$box" 80)"
+kubectl --namespace rooms exec deployment/conclave-gateway -- conclave projects create $room >/dev/null
+project=$room conclave rooms create other
+project=$room prints blocked conclave room container run other "$image" --wait -- bash -c "$(visit "$box" 80)"
+for right in "get secrets --namespace $tenants" "create pods --namespace rooms"; do
+    # shellcheck disable=SC2086
+    prints '^no' kubectl auth can-i $right --as system:serviceaccount:rooms:conclave-containers
+done
+echo "checked: a container stays within its limits"
+
+prints 'missing:1 is not available' conclave room container run $room localhost/missing:1
+prints 'Kubernetes back end cannot list images' conclave room container image list $room
+conclave room container stop $room box
+prints up conclave room container logs $room box
+eventually nothing_is_left
+echo "checked: refusals name their reason, and no pod or secret is left"
+upgrade containers.enabled=false
