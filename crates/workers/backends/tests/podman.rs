@@ -94,7 +94,9 @@ async fn containers(backend: &dyn Backend) -> Result<()> {
     let expected = "INPUT\nCapBnd:\t0000000000000000\nNoNewPrivs:\t1\nwrote /scratch/new\nwrote /tmp/new\n\
         gateway\n40\n67108864\n90000\nexit 3";
     assert_eq!(report, expected);
-    let terminal = exec(backend, "read line; stty size", Some(TerminalSize { width: 91, height: 17 })).await?;
+    // The engine applies a size a moment after it has accepted it.
+    let script = "read line; until stty size 2>&1 | grep 91; do :; done";
+    let terminal = exec(backend, script, Some(TerminalSize { width: 91, height: 17 })).await?;
     assert!(terminal.ends_with("17 91\r\nexit 0"), "{terminal:?}");
 
     let visit = format!("nc -w 1 {address} 80 -e true");
