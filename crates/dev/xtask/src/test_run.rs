@@ -2,8 +2,10 @@
 //!
 //! The checks that need no compiler come first, and a finding ends the run. cargo-nextest runs the Rust tests, as
 //! `.config/nextest.toml` schedules them. Most of them wait more than they compute, so the simulation and the build
-//! of the latest release run beside them. The tests that need that release come last.
+//! of the latest release run beside them. The tests that need that release come last. In the same way, the tests
+//! compile beside the kit `released`.
 
+mod idle;
 mod simulation;
 
 use std::ffi::OsString;
@@ -33,7 +35,15 @@ pub fn everything(build: &QuickBuild, steps: &mut Steps) -> Result<()> {
     if steps.have_failed() {
         return Ok(());
     }
-    let (artifacts, mut environment) = prepare(build, steps)?;
+    let (artifacts, mut environment) = prepare(build, steps, &["--bins"])?;
+    thread::scope(|scope| {
+        let building = scope.spawn(|| {
+            idle::lower_this_thread();
+            build.build_for_tests(&ALL_TESTS)
+        });
+        steps.counted("acceptance kit released", released_kit(build.cargo.root(), &artifacts.binary("conclave")?))?;
+        steps.timed("building the tests", || join(building))
+    })?;
     checks::of_test_build(build, steps)?;
     if small_or_full(false, true) {
         checks::of_other_builds(build, steps)?;
@@ -42,13 +52,13 @@ pub fn everything(build: &QuickBuild, steps: &mut Steps) -> Result<()> {
     let (sweep, idle_steps) = (artifacts.binary("conclave-sweep")?, steps.parallel("in idle time: "));
     let (idle_steps, release) = thread::scope(|scope| {
         let idle = scope.spawn(|| -> Result<_> {
+            idle::lower_this_thread();
             // The simulation comes first, because a build would lock the build folder while cargo-nextest starts.
             let mut idle_steps = simulation::run(&sweep, idle_steps)?;
             let release = build_release(build, &mut idle_steps, released::LATEST);
             Ok((idle_steps, release))
         });
         nextest(build, steps, &environment, "current", &[])?;
-        steps.counted("acceptance kit released", released_kit(build.cargo.root(), &artifacts.binary("conclave")?))?;
         steps.timed("waiting for the steps in idle time", || join(idle))
     })?;
     steps.add_results_of(idle_steps);
@@ -58,17 +68,17 @@ pub fn everything(build: &QuickBuild, steps: &mut Steps) -> Result<()> {
 
 /// Runs only cargo-nextest, with `arguments`. The suite `upgrade` starts from `release`.
 pub fn selection(build: &QuickBuild, steps: &mut Steps, release: &Release, arguments: &[String]) -> Result<()> {
-    let (_, mut environment) = prepare(build, steps)?;
+    let (_, mut environment) = prepare(build, steps, &ALL_TESTS)?;
     environment.extend(build_release(build, steps, release));
     nextest(build, steps, &environment, "default", arguments)
 }
 
-/// Builds and installs what the tests need. A dependency that stays missing makes its tests report a skip.
-fn prepare(build: &QuickBuild, steps: &mut Steps) -> Result<(Artifacts, Environment)> {
+/// Builds `targets`, and installs what the tests need. A dependency that stays missing makes its tests report a skip.
+fn prepare(build: &QuickBuild, steps: &mut Steps, targets: &[&str]) -> Result<(Artifacts, Environment)> {
     let (artifacts, mut environment) = thread::scope(|scope| {
         // Installing mostly waits for downloads.
         let installing = scope.spawn(|| install_suite_dependencies(&build.cargo));
-        let artifacts = steps.timed("building the product and all tests", || build.build_for_tests(&ALL_TESTS));
+        let artifacts = steps.timed("building", || build.build_for_tests(targets));
         (artifacts, steps.timed("installing what the suites need", || join(installing)))
     });
     let artifacts = artifacts?;

@@ -6,17 +6,14 @@
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::Result;
 
 use crate::scale::small_or_full;
 use crate::steps::Steps;
 
 /// Runs the program `sweep` for some seeds, the determinism check, and the scenarios with lease expiries,
-/// growth and copied disks. Lowers the calling thread's scheduling priority, and does not restore it.
+/// growth and copied disks.
 pub fn run(sweep: &Path, mut steps: Steps) -> Result<Steps> {
-    if let Err(error) = use_only_idle_cpu_time() {
-        eprintln!("the simulation runs at normal priority and may slow down the other tests: {error:#}");
-    }
     for (name, arguments) in [
         // Even seeds send large items, and multiples of four fill disks.
         ("seeds", &["--seeds", small_or_full("2..5", "0..12")][..]),
@@ -31,38 +28,4 @@ pub fn run(sweep: &Path, mut steps: Steps) -> Result<Steps> {
         steps.counted(name, command)?;
     }
     Ok(steps)
-}
-
-/// Gives the calling thread Linux's idle scheduling policy. The processes that the thread starts inherit the policy.
-/// Unlike a process with a high nice value, they give up their core as soon as another process wakes.
-fn use_only_idle_cpu_time() -> Result<()> {
-    let thread = std::fs::read_link("/proc/thread-self").context("cannot read /proc/thread-self")?;
-    let id = thread.file_name().context("/proc/thread-self names no thread")?;
-    let status = Command::new("chrt").args(["--idle", "--pid", "0"]).arg(id).status().context("cannot run chrt")?;
-    ensure!(status.success(), "chrt failed: {status}");
-    Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Returns the scheduling policy of a process that the calling thread starts.
-    fn scheduling_policy_of_child_process() -> String {
-        let output = Command::new("sh").args(["-c", "chrt --pid $$"]).output().unwrap();
-        String::from_utf8(output.stdout)
-            .unwrap()
-            .split_whitespace()
-            .find(|word| word.starts_with("SCHED_"))
-            .unwrap()
-            .to_owned()
-    }
-
-    #[test]
-    fn idle_scheduling_policy_applies_only_to_processes_started_by_the_calling_thread() {
-        let before = scheduling_policy_of_child_process();
-        let lowered = || use_only_idle_cpu_time().map(|()| scheduling_policy_of_child_process()).unwrap();
-        assert_eq!(std::thread::scope(|scope| scope.spawn(lowered).join().unwrap()), "SCHED_IDLE");
-        assert_eq!(scheduling_policy_of_child_process(), before);
-    }
 }
