@@ -23,8 +23,9 @@ pub const STORE: &str = "librocksdb-sys";
 
 /// Crates that run in the simulation. They must not link RocksDB, because the simulation cannot control the threads of
 /// a C++ library.
-pub const SIMULATED: [&str; 29] = [
+pub const SIMULATED: [&str; 30] = [
     "conclave-types",
+    "conclave-admission",
     "conclave-calls",
     "conclave-outgoing",
     "conclave-objects",
@@ -65,7 +66,7 @@ pub const WITHOUT_STATE_MACHINE: [&str; 2] = ["conclave-client", "conclave-gatew
 
 /// Each crate with the workspace crates that it may depend on, lowest layer first. Every crate must be listed here or
 /// in `UNSHIPPED`.
-pub const EDGES: [(&str, &[&str]); 44] = [
+pub const EDGES: [(&str, &[&str]); 52] = [
     ("conclave-types", &[]),
     ("conclave-network", &[]),
     ("conclave-faults", &[]),
@@ -168,9 +169,11 @@ pub const EDGES: [(&str, &[&str]); 44] = [
             "conclave-storage",
             "conclave-raft",
             "conclave-transport",
+            "conclave-auth",
         ],
     ),
     ("conclave-access", &["conclave-types", "conclave-proto", "conclave-auth", "conclave-oidc", "conclave-cluster"]),
+    ("conclave-admission", &["conclave-telemetry", "conclave-types"]),
     (
         "conclave-host",
         &[
@@ -189,6 +192,7 @@ pub const EDGES: [(&str, &[&str]); 44] = [
             "conclave-cluster",
             "conclave-telemetry",
             "conclave-calls",
+            "conclave-admission",
         ],
     ),
     (
@@ -207,6 +211,86 @@ pub const EDGES: [(&str, &[&str]); 44] = [
             "conclave-telemetry",
             "conclave-websocket",
             "conclave-calls",
+            "conclave-admission",
+        ],
+    ),
+    (
+        "conclave-usage",
+        &[
+            "conclave-auth",
+            "conclave-client",
+            "conclave-edge",
+            "conclave-proto",
+            "conclave-telemetry",
+            "conclave-types",
+        ],
+    ),
+    (
+        "conclave-archives",
+        &[
+            "conclave-auth",
+            "conclave-client",
+            "conclave-edge",
+            "conclave-proto",
+            "conclave-records",
+            "conclave-types",
+            "conclave-usage",
+            "conclave-worker",
+        ],
+    ),
+    (
+        "conclave-backup",
+        &[
+            "conclave-cluster",
+            "conclave-edge",
+            "conclave-objects",
+            "conclave-placement",
+            "conclave-proto",
+            "conclave-room",
+            "conclave-storage",
+            "conclave-types",
+        ],
+    ),
+    ("conclave-backends", &[]),
+    (
+        "conclave-containers",
+        &[
+            "conclave-auth",
+            "conclave-backends",
+            "conclave-client",
+            "conclave-edge",
+            "conclave-proto",
+            "conclave-records",
+            "conclave-types",
+            "conclave-usage",
+            "conclave-worker",
+        ],
+    ),
+    (
+        "conclave-routes",
+        &[
+            "conclave-auth",
+            "conclave-client",
+            "conclave-edge",
+            "conclave-proto",
+            "conclave-records",
+            "conclave-types",
+            "conclave-worker",
+        ],
+    ),
+    (
+        "conclave-services",
+        &[
+            "conclave-auth",
+            "conclave-client",
+            "conclave-containers",
+            "conclave-edge",
+            "conclave-proto",
+            "conclave-records",
+            "conclave-runs",
+            "conclave-schedules",
+            "conclave-types",
+            "conclave-worker",
         ],
     ),
     (
@@ -245,6 +329,12 @@ pub const EDGES: [(&str, &[&str]); 44] = [
             "conclave-schedules",
             "conclave-webhooks",
             "conclave-mail",
+            "conclave-archives",
+            "conclave-backup",
+            "conclave-containers",
+            "conclave-routes",
+            "conclave-services",
+            "conclave-usage",
         ],
     ),
     ("conclave-xtask", &[]),
@@ -263,7 +353,7 @@ pub const UNSHIPPED: [&str; 7] = [
 
 /// Third-party libraries, each paired with the workspace crates that may depend on it directly. Upgrading a library
 /// therefore affects only the listed crates.
-pub const OWNED: [(&str, &[&str]); 35] = [
+pub const OWNED: [(&str, &[&str]); 39] = [
     ("rocksdb", &["conclave-storage-rocksdb"]),
     ("openraft", &["conclave-raft"]),
     ("openraft-macros", &["conclave-raft"]),
@@ -294,6 +384,10 @@ pub const OWNED: [(&str, &[&str]); 35] = [
     ("mail-builder", &["conclave-mail"]),
     ("mail-parser", &["conclave-mail"]),
     ("smtp-proto", &["conclave-mail"]),
+    ("bollard", &["conclave-backends"]),
+    ("kube", &["conclave-backends"]),
+    ("k8s-openapi", &["conclave-backends"]),
+    ("minijinja", &["conclave-services"]),
     ("cel", &["conclave-parc"]),
     ("arrow-array", &["conclave-tables"]),
     ("datafusion", &["conclave-tables"]),
