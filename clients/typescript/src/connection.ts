@@ -3,7 +3,7 @@
 import type { DescMethod } from "@bufbuild/protobuf";
 
 import { Closed, ConclaveError, ConnectionFailed, messageOf } from "./errors.js";
-import { NotApplied, Overloaded, TokenExpired, TokenInvalid, TokenRevoked } from "./generated/errors.js";
+import { NotApplied, Overloaded, RateLimited, TokenExpired, TokenInvalid, TokenRevoked } from "./generated/errors.js";
 import { withTrace } from "./trace.js";
 import { type Transport, type Wire, unreachable } from "./transport.js";
 import { Deframer, TRAILERS } from "./transport/framing.js";
@@ -135,7 +135,7 @@ export class Retries {
     allow(error: unknown): error is ConclaveError {
         if (needsNewToken(error))
             return typeof this.connection.tokenSource !== "string" && this.#renewals < MAX_RENEWALS;
-        if (error instanceof Overloaded || error instanceof NotApplied) return true;
+        if (error instanceof Overloaded || error instanceof RateLimited || error instanceof NotApplied) return true;
         return isTransient(error) && this.connection.hasAnswered;
     }
 

@@ -10,7 +10,7 @@ _CLASSES = {kind.reason: kind for kind in errors.ConclaveError.__subclasses__()}
 _TRANSIENT_CODES = {
     grpc.StatusCode[name].value[0] for name in ["UNAVAILABLE", "DEADLINE_EXCEEDED", "CANCELLED", "INTERNAL", "UNKNOWN"]
 }
-_TRANSIENT_REASONS = {"OVERLOADED", "NOT_APPLIED", "STALE_EPOCH"}
+_TRANSIENT_REASONS = {"OVERLOADED", "RATE_LIMITED", "NOT_APPLIED", "STALE_EPOCH"}
 TOKEN_REMEDY = "Set `token` or CONCLAVE_TOKEN to a new token from `conclave token create`."
 
 

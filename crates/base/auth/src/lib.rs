@@ -12,6 +12,7 @@ pub mod delegation;
 mod edge_key;
 pub mod file_url;
 pub mod free_names;
+pub mod meter;
 pub mod resume;
 pub mod room_key;
 pub mod root_key;

@@ -64,7 +64,7 @@ impl ClientError {
     /// True if reopening the stream may succeed after this error. False if the error is permanent.
     pub(crate) fn is_transient(&self) -> bool {
         match self.reason {
-            Some(ErrorReason::Overloaded | ErrorReason::StaleEpoch) => true,
+            Some(ErrorReason::Overloaded | ErrorReason::RateLimited | ErrorReason::StaleEpoch) => true,
             Some(_) => self.code == Code::Unavailable,
             None => matches!(self.code, Code::Unavailable | Code::Unknown | Code::Internal | Code::Cancelled),
         }

@@ -1,13 +1,16 @@
 //! Keeps keys, tokens and secrets out of the `Debug` output of the generated messages, and so out of logs.
 
 /// The public messages that carry a key, a token or the value of a secret.
-const MESSAGES: [&str; 17] = [
+const MESSAGES: &[&str] = &[
     "CreateApiKeyResponse",
     "RotateApiKeyResponse",
     "CreateTokenResponse",
     "RevokeTokenRequest",
     "PutSecretRequest",
     "GetSecretResponse",
+    "ArchivedSecret",
+    "ExportRoomResponse",
+    "WriteRoomImportRequest",
     "CreateRoomKeyResponse",
     "RedeemInviteRequest",
     "RedeemInviteResponse",
@@ -19,6 +22,8 @@ const MESSAGES: [&str; 17] = [
     "CreateIncomingWebhookResponse",
     "UpdateIncomingWebhookRequest",
     "SendRoomCallRequest",
+    "RegistryLogin",
+    "RunContainerRequest",
 ];
 
 /// Returns the protobuf paths of the messages in `MESSAGES`. prost must not derive `Debug` for these messages.
@@ -37,5 +42,5 @@ pub fn generate() -> String {
             }}\n"
         )
     };
-    MESSAGES.map(debug).concat()
+    MESSAGES.iter().copied().map(debug).collect()
 }

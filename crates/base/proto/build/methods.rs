@@ -65,6 +65,7 @@ fn call(service: &Service, method: &Method) -> String {
                 kind: Kind::{}, scope: Scope::{}, resume: Resume::{}, feature_level: FeatureLevel({feature_level}),
                 request_id_field: {}, at_most_once_field: {}, frame_field: {},
             }};
+            #[allow(clippy::misnamed_getters)]
             fn resource(&self) -> &str {{ {resource} }}
             {request_id} {resume_after}
         }}",

@@ -31,7 +31,7 @@ macro_rules! section {
 }
 
 /// All sections, in the order in which `docs/telemetry.md` lists them.
-pub static SECTIONS: [&Section; 12] = [
+pub static SECTIONS: [&Section; 13] = [
     &CLUSTER,
     &REPLICAS_OF_A_HOST,
     &WRITES,
@@ -39,6 +39,7 @@ pub static SECTIONS: [&Section; 12] = [
     &QUEUES,
     &TOOLS,
     &GATEWAY,
+    &ADMISSION,
     &EDGES,
     &WORKERS,
     &CLOCKS,
@@ -64,6 +65,10 @@ const BY_OPERATION: &[Label] = &[
 
 /// The ways in which an operation of an edge can end.
 pub const EDGE_OUTCOMES: [&str; 4] = ["ok", "refused", "failed", "cancelled"];
+
+/// The limits of a quota that a gateway applies.
+pub const QUOTA_LIMITS: [&str; 4] = ["requests_per_second", "connections", "rooms", "stored_bytes"];
+const BY_LIMIT: &[Label] = &[Label { name: "limit", values: Values::OneOf(&QUOTA_LIMITS) }];
 
 /// Names of the gRPC status codes, indexed by number.
 pub const CODES: [&str; 17] = [
@@ -117,6 +122,9 @@ section! { CLUSTER "The cluster, as a host knows it":
          cluster.";
     MOVES_ENDED "conclave.moves.ended" PersistentCounter, Count("move"), &[],
         "Moves that have ended since the cluster was created. Each host reports the number of the whole cluster.";
+    BACKUP_TIME "conclave.backup.last_success" Gauge, Seconds, &[],
+        "Time of the snapshot of the last good backup, since 1970; 0 if all attempts failed. Absent before the first \
+         attempt, and on hosts without a replica of this record.";
 }
 
 section! { REPLICAS_OF_A_HOST "Replicas of a host":
@@ -249,6 +257,18 @@ section! { GATEWAY "Gateway":
         "WebSockets of editors that are open.";
     RETAINED "conclave.retained" Gauge, Bytes, &[],
         "Bytes of clients that are kept to be sent again if a host is lost.";
+    QUOTA_REFUSED "conclave.quota.refused" Counter, Count("request"), BY_LIMIT,
+        "Requests that a quota refused. The audit names the project and the caller.";
+    QUOTA_DELAYED "conclave.quota.delayed" Counter, Count("pause"), &[],
+        "Pauses of sessions that have reached a request rate.";
+    USAGE_REQUESTS "conclave.usage.requests" Counter, Count("request"), &[],
+        "Requests that were stored as the usage of a project.";
+    USAGE_UNSTORED "conclave.usage.unstored" Gauge, Count("project"), &[],
+        "Projects whose usage or audit events the gateway has failed to store, and still keeps in memory.";
+    AUDIT_EVENTS "conclave.audit.events" Counter, Count("event"), &[],
+        "Audit events that were stored.";
+    AUDIT_DROPPED "conclave.audit.dropped" Counter, Count("event"), &[],
+        "Audit events that were lost because too many waited to be stored.";
 }
 
 section! { TLS "Hosts and gateways with TLS":
@@ -284,6 +304,17 @@ section! { WORKERS "Outboxes and workers":
          operations of the edge `worker`.";
     JOBS_RUNNING "conclave.jobs.running" Gauge, Count("job"), &[],
         "Jobs that this worker is running.";
+}
+
+section! { ADMISSION "Fair admission, in hosts and gateways":
+    ADMISSION_WAITING "conclave.admission.waiting" Gauge, Count("request"), &[],
+        "Calls and batches of session frames that wait for their turn.";
+    ADMISSION_WAIT "conclave.admission.wait" Histogram(TIMES), Seconds, &[],
+        "Time until a request got its turn. Requests that did not wait are not counted.";
+    ADMISSION_IN_FLIGHT "conclave.admission.in_flight" Gauge, Bytes, &[],
+        "Cost of the admitted requests that have no answer yet: their bytes, plus a fixed amount for each.";
+    ADMISSION_REFUSED "conclave.admission.refused" Counter, Count("call"), &[],
+        "Calls that a gateway refused with OVERLOADED because their project or room had too many calls waiting.";
 }
 
 section! { CLOCKS "Clocks":

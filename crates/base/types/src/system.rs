@@ -6,10 +6,27 @@ use crate::{NameError, RoomName, ShardId};
 pub const ROOM_PREFIX: &str = "_system-";
 /// The project that holds the system rooms of the whole cluster. It need not be in the cluster table.
 pub const CLUSTER_PROJECT: &str = "system";
+/// The only participant that reaches a project while it is being deleted, and only then.
+pub const DELETION_PARTICIPANT: &str = "conclave-deletion";
 /// Each value that is put under this key in a system room also becomes an event in the shard's outbox.
 pub const SUBMISSION_KEY: &str = "$outbox";
 /// Type of the outbox event for a value under [`SUBMISSION_KEY`].
 pub const SUBMITTED: &str = "submitted";
+
+/// Purpose of the cluster's system room that holds the three keys below.
+pub const EFFECTS_PURPOSE: &str = "effects";
+/// Key of the entry that exists while effects outside the cluster are held back. Its value is the reason.
+pub const HOLD_KEY: &str = "hold";
+/// Start of the keys of the entries that exist while backups run.
+pub const RUNNING_BACKUPS_PREFIX: &str = "backup/running/";
+/// Key of the time of the last good backup, in milliseconds since 1970; 0 if all attempts failed.
+pub const LAST_BACKUP_KEY: &str = "backup/last";
+
+/// Returns the project and the name of the room for [`EFFECTS_PURPOSE`].
+pub fn effects_room() -> (crate::ProjectId, RoomName) {
+    let name = format!("{ROOM_PREFIX}cluster-{EFFECTS_PURPOSE}");
+    (CLUSTER_PROJECT.parse().expect("a valid name"), name.parse().expect("a valid name"))
+}
 
 /// Number of events in a shard's outbox from which on it drops new notifications.
 pub const MAX_OUTBOX_EVENTS: u64 = 1_000_000;

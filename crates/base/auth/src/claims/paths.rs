@@ -13,6 +13,11 @@ impl Claims {
         self.rights.admin || self.rights.files.access(path) == Some(Access::Edit)
     }
 
+    /// True if the claims allow reading all files whose paths start with this prefix.
+    pub fn may_read_files_with_prefix(&self, prefix: &str) -> bool {
+        self.rights.admin || self.rights.files.grants_all_paths_under(prefix)
+    }
+
     /// True if the claims allow reading at least one path.
     pub fn may_read_any_file(&self) -> bool {
         self.rights.admin || self.rights.files.grants_any_path()

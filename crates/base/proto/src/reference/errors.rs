@@ -91,9 +91,11 @@ fn repeat(reason: ErrorReason) -> &'static str {
         | ErrorReason::StaleEpoch
         | ErrorReason::Draining
         | ErrorReason::ToolUnavailable
+        | ErrorReason::EngineUnavailable
         | ErrorReason::ObjectStoreUnavailable
         | ErrorReason::ProviderUnavailable => "yes, after a moment",
-        ErrorReason::Overloaded => "yes, after the time in `RetryInfo`",
+        ErrorReason::Overloaded | ErrorReason::RateLimited => "yes, after the time in `RetryInfo`",
+        ErrorReason::QuotaExceeded => "yes, once the use is below the quota",
         ErrorReason::OutcomeUnknown | ErrorReason::Internal => "only with the same `request_id`",
         ErrorReason::ClockSkew => "yes, at another gateway",
         ErrorReason::NotApplied => "yes, as a new frame",

@@ -67,6 +67,7 @@ fn metric_label_names_match_the_documented_list() {
             "edge",
             "family",
             "file",
+            "limit",
             "membership",
             "method",
             "operation",
