@@ -2,6 +2,7 @@
 //! identity providers. It holds no secret.
 
 mod change;
+pub(crate) mod generations;
 #[cfg(test)]
 mod tests;
 
@@ -10,14 +11,17 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use conclave_proto::internal::v1::{self as wire, ApiKeyRecord};
-use conclave_proto::v1::IdentityProvider;
+use conclave_proto::v1::{IdentityProvider, Quota};
 use conclave_types::{ProjectId, Timestamp};
 
 use crate::table::{TableError, wire::project};
 pub(crate) use change::apply;
 pub use change::{AccessRefusal, ChangeAccess};
 
-/// The credentials of all projects. A project without API keys, revocations and providers has no entry.
+/// The subject of the quota for a whole project.
+pub const PROJECT_QUOTA: &str = "project";
+
+/// The credentials and quotas of all projects. A project without any has no entry.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Access {
     projects: BTreeMap<ProjectId, Arc<ProjectAccess>>,
@@ -41,6 +45,10 @@ pub struct ProjectAccess {
     pub revoked_tokens: BTreeMap<[u8; 16], Timestamp>,
     /// Identity providers by their ids.
     pub providers: BTreeMap<String, Arc<IdentityProvider>>,
+    /// Quotas by their subjects.
+    pub quotas: BTreeMap<String, Quota>,
+    /// True while workers remove the project's data. The project then accepts no credential.
+    pub deleting: bool,
 }
 
 static EMPTY: ProjectAccess = ProjectAccess {
@@ -48,6 +56,8 @@ static EMPTY: ProjectAccess = ProjectAccess {
     revoked_participants: BTreeSet::new(),
     revoked_tokens: BTreeMap::new(),
     providers: BTreeMap::new(),
+    quotas: BTreeMap::new(),
+    deleting: false,
 };
 
 /// True if the key was revoked, or if it expires at or before `now`.
@@ -119,6 +129,8 @@ impl ProjectAccess {
             revoked_participants: self.revoked_participants.iter().cloned().collect(),
             revoked_tokens: self.revoked_tokens.iter().map(token).collect(),
             providers: self.providers.iter().map(provider).collect(),
+            quotas: self.quotas.values().cloned().collect(),
+            deleting: self.deleting,
         }
     }
 
@@ -129,6 +141,8 @@ impl ProjectAccess {
             revoked_participants: access.revoked_participants.into_iter().collect(),
             revoked_tokens: access.revoked_tokens.iter().map(revoked_token_from_wire).collect::<Result<_, _>>()?,
             providers: access.providers.into_iter().map(provider).collect(),
+            quotas: access.quotas.into_iter().map(|quota| (quota.subject.clone(), quota)).collect(),
+            deleting: access.deleting,
         })
     }
 }

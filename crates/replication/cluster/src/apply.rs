@@ -119,6 +119,10 @@ pub fn apply(table: Option<&ClusterTable>, command: &MetaCommand) -> Result<Appl
         MetaCommand::ChangeAccess(change) => access::apply(&mut next, change)?,
         MetaCommand::SetNodeState { node, state } => node_state::set(&mut next, *node, *state)?,
         MetaCommand::ChangePlacement(change) => moves::change_placement(&mut next, change)?,
+        MetaCommand::ChangeToken(change) => crate::token_history::change_token(&mut next, change)?,
+        MetaCommand::RevokeGenerations { first_valid, now } => {
+            access::generations::revoke(&mut next, *first_valid, *now)?;
+        }
     }
     if next == *table {
         return Ok(Applied::Unchanged);
@@ -150,6 +154,7 @@ fn found(bootstrap: &Bootstrap) -> Result<ClusterTable, MetaRefusal> {
         shards,
         projects: BTreeSet::from([project]),
         token_keys: BTreeMap::from([(bootstrap.token_key.kid.clone(), bootstrap.token_key.clone())]),
+        token_history: Default::default(),
         access: Access::default(),
         moves: Moves::default(),
     };

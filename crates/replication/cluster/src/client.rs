@@ -97,6 +97,15 @@ impl MetaClient {
         MetaClient { token, cluster: None, proof, network }
     }
 
+    pub fn network(&self) -> &Network {
+        &self.network
+    }
+
+    /// Returns a client on the same network that proves another token.
+    pub fn with_token(&self, token: ClusterToken) -> Self {
+        MetaClient::over(self.network.clone(), token)
+    }
+
     pub fn cluster_token(&self) -> &ClusterToken {
         &self.token
     }
@@ -258,7 +267,8 @@ impl MetaClient {
         Ok(stream.map_err(|status| failure(address, &status))?.into_inner())
     }
 
-    fn request<T>(&self, message: T, timeout: Option<Duration>) -> Request<T> {
+    /// Adds the proof of the cluster token to a message.
+    pub fn request<T>(&self, message: T, timeout: Option<Duration>) -> Request<T> {
         let mut request = Request::new(message);
         request.metadata_mut().insert(proof::METADATA_KEY, self.proof.clone());
         if let Some(timeout) = timeout {
@@ -271,7 +281,8 @@ impl MetaClient {
         Ok(MetaServiceClient::new(self.connect(address).await?).max_decoding_message_size(MAX_TABLE_BYTES))
     }
 
-    async fn connect(&self, address: &str) -> Result<Channel, MetaClientError> {
+    /// Opens a connection to a host's internal listener.
+    pub async fn connect(&self, address: &str) -> Result<Channel, MetaClientError> {
         let unreachable = |reason: String| MetaClientError::Unreachable { address: address.into(), reason };
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .map_err(|error| unreachable(error.to_string()))?

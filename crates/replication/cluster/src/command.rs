@@ -7,10 +7,11 @@ mod wire;
 
 use std::collections::BTreeSet;
 
-use conclave_types::{ClusterUuid, FeatureLevel, GroupId, NodeUuid, ProjectId, ShardId};
+use conclave_types::{ClusterUuid, FeatureLevel, GroupId, NodeUuid, ProjectId, ShardId, Timestamp};
 
 use crate::access::ChangeAccess;
 use crate::table::{ClusterTable, Node, NodeState, Replica, Secret, TableRevision, TokenKey};
+use crate::token_history::TokenChange;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MetaCommand {
@@ -50,6 +51,12 @@ pub enum MetaCommand {
         state: NodeState,
     },
     ChangePlacement(Box<ChangePlacement>),
+    ChangeToken(Box<TokenChange>),
+    /// Revokes the credentials that derive from the cluster tokens before generation `first_valid`.
+    RevokeGenerations {
+        first_valid: u32,
+        now: Timestamp,
+    },
 }
 
 /// One round of decisions about replica moves, made by the leader of the metadata group; see [`crate::balance`].

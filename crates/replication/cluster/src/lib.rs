@@ -35,6 +35,7 @@ pub mod starts;
 pub mod table;
 pub mod table_client;
 pub mod token;
+pub mod token_history;
 
 pub use apply::{Applied, MOVES_FEATURE_LEVEL, MetaRefusal};
 pub use balance::BalanceOptions;

@@ -65,6 +65,13 @@ pub fn table_of_one_host(former: &ClusterTable, cluster: ClusterUuid, host: Node
     Ok(table)
 }
 
+/// Returns the write that puts the table of a backup into a new store, for [`newest_table`] to find.
+pub fn storing(table: &ClusterTable) -> WriteBatch {
+    let mut writes = WriteBatch::new();
+    writes.put(Family::State, machine::TABLE_KEY, table.encode());
+    writes
+}
+
 /// Returns the writes that store a [`table_of_one_host`], discard all Raft logs, and forget the former cluster's
 /// replicas and peers. The host records its new shard replicas when it first reads the table.
 pub fn installing(engine: &dyn Engine, table: &ClusterTable) -> Result<WriteBatch, EngineError> {

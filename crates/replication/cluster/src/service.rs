@@ -99,7 +99,7 @@ type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 #[tonic::async_trait]
 impl MetaService for MetaEndpoint {
     async fn probe(&self, request: Request<ProbeRequest>) -> Result<Response<ProbeResponse>, Status> {
-        proof::check(&self.token, request.metadata())?;
+        let token = proof::shared_token(&self.token, request.metadata())?;
         let request = request.into_inner();
         let caller =
             node_uuid("node_uuid", &request.node_uuid).map_err(|error| Status::invalid_argument(error.to_string()))?;
@@ -117,7 +117,7 @@ impl MetaService for MetaEndpoint {
             None => false,
         };
         let hosts_hash = self.hosts_hash.map(|hash| Bytes::copy_from_slice(&hash)).unwrap_or_default();
-        let proof = self.token.proof(Purpose::Probe, &[&request.nonce, &self.node.0, &hosts_hash]);
+        let proof = token.proof(Purpose::Probe, &[&request.nonce, &self.node.0, &hosts_hash]);
         Ok(Response::new(ProbeResponse {
             node_uuid: Bytes::copy_from_slice(&self.node.0),
             initialised: has_log || table.is_some(),
@@ -137,7 +137,7 @@ impl MetaService for MetaEndpoint {
         &self,
         request: Request<WatchTableRequest>,
     ) -> Result<Response<Self::WatchTableStream>, Status> {
-        proof::check(&self.token, request.metadata())?;
+        proof::check_in_force(&self.token, self.table.borrow().as_deref(), request.metadata())?;
         let known = TableRevision(request.into_inner().known_revision);
         // If the table changes several times while a response is being sent, send only the newest revision next. The
         // client needs no intermediate revisions.
@@ -152,7 +152,7 @@ impl MetaService for MetaEndpoint {
     }
 
     async fn read_table(&self, request: Request<ReadTableRequest>) -> Result<Response<ReadTableResponse>, Status> {
-        proof::check(&self.token, request.metadata())?;
+        proof::check_in_force(&self.token, self.table.borrow().as_deref(), request.metadata())?;
         let group = self.group().ok_or_else(|| status(CommitError::NotLeader { leader: None }))?;
         group.read_barrier().await.map_err(|error| Status::unavailable(error.to_string()))?;
         let table = self.table.borrow().clone().ok_or_else(|| Status::unavailable("the cluster does not exist yet"))?;
@@ -177,7 +177,7 @@ impl MetaService for MetaEndpoint {
     }
 
     async fn propose(&self, request: Request<ProposeRequest>) -> Result<Response<ProposeResponse>, Status> {
-        proof::check(&self.token, request.metadata())?;
+        proof::check_in_force(&self.token, self.table.borrow().as_deref(), request.metadata())?;
         let ProposeRequest { command, feature_level, cluster_uuid } = request.into_inner();
         let command = MetaCommand::from_wire(command.unwrap_or_default())
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
@@ -193,6 +193,11 @@ impl MetaService for MetaEndpoint {
         // reach the log, and not when they are applied.
         if matches!(command, MetaCommand::SetNodeState { .. } | MetaCommand::ChangePlacement(_))
             && let Some(Err(refusal)) = table.as_deref().map(require_replica_move_support)
+        {
+            return Err(Status::failed_precondition(refusal.to_string()));
+        }
+        if matches!(command, MetaCommand::ChangeToken(_) | MetaCommand::RevokeGenerations { .. })
+            && let Some(Err(refusal)) = table.as_deref().map(crate::token_history::require_support)
         {
             return Err(Status::failed_precondition(refusal.to_string()));
         }

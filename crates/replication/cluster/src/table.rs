@@ -57,6 +57,7 @@ pub struct ClusterTable {
     /// store the secrets of API keys.
     pub token_keys: BTreeMap<KeyId, TokenKey>,
     pub access: Access,
+    pub token_history: crate::token_history::TokenHistory,
     pub moves: Moves,
 }
 
@@ -363,6 +364,7 @@ pub(crate) mod tests {
                 .collect(),
             projects: BTreeSet::from([project.clone()]),
             token_keys: BTreeMap::from([(kid.clone(), TokenKey { kid, project, secret: Secret::new([6; 32]) })]),
+            token_history: Default::default(),
             access: Access::default(),
             moves: Moves::default(),
         }

@@ -13,7 +13,7 @@ use conclave_proto::v1::{GetCallerRequest, IdentityProvider, RedeemInviteRequest
 use conclave_types::Timestamp;
 
 use crate::manage::parse_name_field;
-use crate::signing_keys::{check_project_exists, is_operator_signing_key};
+use crate::signing_keys::{check_project_exists, is_valid_operator_key};
 
 /// A caller whose credential was verified.
 #[derive(Debug, Clone)]
@@ -122,7 +122,7 @@ impl Identity {
         let access = table.access.of(&self.claims.project);
         let key_end = |kid: &str| match access.keys.get(kid) {
             Some(key) if !is_revoked_or_expired(key, now) => Ok(key.ends_ms.map(Timestamp)),
-            None if is_operator_signing_key(kid) || table.token_keys.keys().any(|known| known.as_str() == kid) => {
+            None if is_valid_operator_key(table, kid) || table.token_keys.keys().any(|known| known.as_str() == kid) => {
                 Ok(None)
             }
             _ => Err(ApiError::token_revoked("key")),
@@ -133,6 +133,9 @@ impl Identity {
         };
         let (end, token) = match &self.credential {
             Credential::OperatorToken | Credential::Edge => return Ok(None),
+            _ if access.deleting || !table.projects.contains(&self.claims.project) => {
+                return Err(ApiError::token_revoked("project"));
+            }
             Credential::ApiKey { kid, .. } => return key_end(kid),
             Credential::Token { delegators, .. } if delegators.iter().any(is_revoked) => {
                 return Err(ApiError::token_revoked("token of the participant that called this service"));
@@ -162,6 +165,7 @@ impl Identity {
     /// Checking the credential's scopes (permissions) would not be enough, because some methods need no scope.
     pub fn check_may_call(&self, method: &Method) -> Result<(), ApiError> {
         let allowed = match self.credential {
+            Credential::OperatorToken if method.path.starts_with("/conclave.v1.UsageService/") => true,
             Credential::OperatorToken => method.kind == Kind::Project,
             Credential::RoomKey(RoomKeyId { is_invite: true, .. }) => {
                 [GetCallerRequest::METHOD.path, RedeemInviteRequest::METHOD.path].contains(&method.path)

@@ -4,6 +4,7 @@
 mod api_keys;
 mod projects;
 mod providers;
+mod quotas;
 mod tokens;
 
 use conclave_auth::{NEVER, RootKey};
@@ -47,13 +48,17 @@ pub fn plan(ctx: &Context<'_>, method: &Method, request: &[u8]) -> Result<Plan, 
     let is_api_key = matches!(ctx.caller.credential, Credential::ApiKey { .. });
     match method.scope {
         Scope::None => {}
+        _ if ctx.caller.is_deletion() && method.name == "DeleteProject" => {}
         Scope::Project if is_api_key || ctx.caller.is_operator() => {}
+        // Workers apply the quota of containers.
+        Scope::Project if method.name == "ListQuotas" && matches!(ctx.caller.credential, Credential::Edge) => {}
         Scope::Project => return Err(ApiError::scope_missing("project")),
         _ => ctx.check_operator()?,
     }
     let call = Asked { ctx, method, request };
     call.to(projects::get_caller)
         .or_else(|| call.to(projects::create))
+        .or_else(|| call.to(projects::delete))
         .or_else(|| call.to(projects::list))
         .or_else(|| call.to(api_keys::create))
         .or_else(|| call.to(api_keys::list))
@@ -68,6 +73,9 @@ pub fn plan(ctx: &Context<'_>, method: &Method, request: &[u8]) -> Result<Plan, 
         .or_else(|| call.to(providers::put))
         .or_else(|| call.to(providers::delete))
         .or_else(|| call.to(providers::list))
+        .or_else(|| call.to(quotas::put))
+        .or_else(|| call.to(quotas::delete))
+        .or_else(|| call.to(quotas::list))
         .unwrap_or_else(|| Err(ApiError::unimplemented("the method")))
 }
 
@@ -97,7 +105,7 @@ impl Plan {
 
 impl Context<'_> {
     fn root(&self) -> RootKey {
-        RootKey::new(self.cluster_token.root_key(self.table))
+        self.cluster_token.keyring(self.table)
     }
 
     fn check_operator(&self) -> Result<(), ApiError> {
@@ -161,6 +169,7 @@ fn api_error_from_refusal(refusal: MetaRefusal) -> ApiError {
 
 fn full(what: &str, limit: usize) -> ApiError {
     let remedy = match what {
+        _ if what.contains("quotas") => "remove some, or use the subjects rooms/* and participants/*",
         "revoked tokens" => "remove those that have expired with RestoreToken, or revoke a key instead of its tokens",
         _ => "remove some, or revoke a key instead of its tokens",
     };

@@ -38,6 +38,7 @@ pub async fn verification() -> Verification {
         shards: Vec::new(),
         projects: BTreeSet::from([project.clone()]),
         token_keys: BTreeMap::new(),
+        token_history: Default::default(),
         access: Default::default(),
     };
     let key = signing_key_for_operator(&table, &cluster_token, &project).expect("the project exists");

@@ -5,13 +5,18 @@ use conclave_cluster::ClusterTable;
 use conclave_proto::methods::{Call, Method};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::ReceiveOutboxEventsRequest;
-use conclave_types::system::CLUSTER_PROJECT;
+use conclave_types::system::{CLUSTER_PROJECT, DELETION_PARTICIPANT};
 
 use crate::manage::parse_name_field;
 use crate::signing_keys::check_project_exists;
 use crate::{Credential, Identity};
 
 impl Identity {
+    /// True for the worker that removes the data of a deleted project.
+    pub(crate) fn is_deletion(&self) -> bool {
+        self.claims.rooms == AccessibleRooms::System && self.claims.participant.as_str() == DELETION_PARTICIPANT
+    }
+
     /// Builds the identity for [`EdgeGrant::System`](conclave_auth::EdgeGrant::System).
     pub fn of_system(project: &str, participant: &str, table: &ClusterTable) -> Result<Identity, ApiError> {
         // An older replica would stop at a log entry that names a system room.
@@ -27,8 +32,13 @@ impl Identity {
             rights: Rights::owner(),
             expires: NEVER,
         };
-        if project != CLUSTER_PROJECT {
+        let is_deletion = participant == DELETION_PARTICIPANT;
+        if project != CLUSTER_PROJECT && !(is_deletion && table.access.of(&claims.project).deleting) {
             check_project_exists(table, &claims.project)?;
+            if is_deletion {
+                let reason = conclave_proto::v1::ErrorReason::ConditionFailed;
+                return Err(ApiError::new(reason, "the project is not being deleted"));
+            }
         }
         Ok(Identity { claims: claims.into(), credential: Credential::Edge })
     }

@@ -215,7 +215,7 @@ async fn token_is_refused_without_expiry_unless_signed_by_a_meshagent_key_or_if_
 }
 
 #[tokio::test]
-async fn only_project_methods_are_handled_here_and_only_they_accept_an_operator_token() {
+async fn only_project_methods_are_handled_here_and_only_they_and_usage_accept_an_operator_token() {
     let scene = Scene::new();
     let caller = scene.verify(&scene.operator()).await.unwrap();
     let ctx = Context { table: &scene.table, cluster_token: &scene.cluster_token, caller: &caller, now: scene.now };
@@ -223,7 +223,7 @@ async fn only_project_methods_are_handled_here_and_only_they_accept_an_operator_
         let is_handled = plan(&ctx, method, &[]).err().is_none_or(|error| error.reason != ErrorReason::Unimplemented);
         assert_eq!(
             [is_handled, caller.check_may_call(method).is_ok()],
-            [method.kind == Kind::Project; 2],
+            [method.kind == Kind::Project, method.kind == Kind::Project || method.path.contains(".UsageService/")],
             "{}",
             method.name
         );

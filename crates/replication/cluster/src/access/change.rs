@@ -14,7 +14,7 @@ use conclave_types::limits::{
 use conclave_types::{FeatureLevel, ProjectId, Timestamp};
 use prost::Message;
 
-use super::{Access, ProjectAccess, is_revoked_or_expired, revoked_token_from_wire};
+use super::{Access, PROJECT_QUOTA, ProjectAccess, is_revoked_or_expired, revoked_token_from_wire};
 use crate::apply::MetaRefusal;
 use crate::table::{ClusterTable, KeyId, TableError, wire::project};
 
@@ -27,6 +27,10 @@ const ENDED_KEY_KEPT_MS: u64 = 30 * 24 * HOUR_MS;
 const EXPIRED_TOKEN_KEPT_MS: u64 = HOUR_MS;
 /// Size in bytes up to which API keys and identity providers may fill the cluster table's credentials.
 const MAX_KEY_AND_PROVIDER_BYTES: usize = MAX_ACCESS_BYTES / 4 * 3;
+/// Maximum number of a project's quotas of rooms and participants.
+const MAX_QUOTAS: usize = 64;
+/// Size in bytes up to which such quotas may fill the cluster table. The quota of a whole project always fits.
+const MAX_QUOTA_BYTES: usize = MAX_ACCESS_BYTES / 4;
 
 /// A command that changes the credentials of one project.
 #[derive(Debug, Clone, PartialEq)]
@@ -75,6 +79,20 @@ pub(crate) fn apply(table: &mut ClusterTable, command: &ChangeAccess) -> Result<
     let mut access = table.access.of(project).clone();
     let mut max_bytes = MAX_KEY_AND_PROVIDER_BYTES;
     match change {
+        Change::BeginDeletion(_) if table.feature_level < FeatureLevel(3) => {
+            return Err(TableError::new("feature_level", "must be at least 3 to delete a project").into());
+        }
+        Change::BeginDeletion(_) => {
+            table.token_keys.retain(|_, key| key.project != *project);
+            access = ProjectAccess { deleting: true, ..ProjectAccess::default() };
+            max_bytes = usize::MAX;
+        }
+        Change::FinishDeletion(_) if access.deleting => {
+            table.projects.remove(project);
+            access = ProjectAccess::default();
+        }
+        Change::FinishDeletion(_) => {}
+        _ if access.deleting => return Err(AccessRefusal::UnknownProject(project.clone()).into()),
         Change::CreateKey(key) => create_key(table, &mut access, key)?,
         Change::EndKey(end) => {
             expire_or_revoke_key(table, &mut access, command, end)?;
@@ -102,6 +120,14 @@ pub(crate) fn apply(table: &mut ClusterTable, command: &ChangeAccess) -> Result<
         Change::RestoreParticipant(name) => drop(access.revoked_participants.remove(name)),
         Change::PutProvider(provider) => put_provider(&table.access, &mut access, project, provider)?,
         Change::DeleteProvider(id) => drop(access.providers.remove(id)),
+        Change::PutQuota(_) | Change::DeleteQuota(_) if table.feature_level < FeatureLevel(3) => {
+            return Err(TableError::new("feature_level", "must be at least 3 to change a quota").into());
+        }
+        Change::PutQuota(quota) => {
+            access.quotas.insert(quota.subject.clone(), quota.clone());
+            max_bytes = if quota.subject == PROJECT_QUOTA { usize::MAX } else { MAX_QUOTA_BYTES };
+        }
+        Change::DeleteQuota(subject) => drop(access.quotas.remove(subject)),
     }
     remove_obsolete_records(table, &mut access, *now);
     check_project_limits(table.access.of(project), &access, *now)?;
@@ -192,6 +218,7 @@ fn check_project_limits(before: &ProjectAccess, after: &ProjectAccess, now: Time
             ("revoked tokens", MAX_REVOKED_TOKENS, access.revoked_tokens.len()),
             ("revoked participants", MAX_REVOKED_PARTICIPANTS, access.revoked_participants.len()),
             ("identity providers", MAX_IDENTITY_PROVIDERS, access.providers.len()),
+            ("quotas", MAX_QUOTAS, access.quotas.keys().filter(|subject| *subject != PROJECT_QUOTA).count()),
         ]
     };
     for ((_, _, before), (what, limit, after)) in counts(before).into_iter().zip(counts(after)) {
@@ -209,6 +236,7 @@ enum Space {
     Shared,
     KeysAndProviders,
     Revocations,
+    Quotas,
 }
 
 impl Space {
@@ -216,6 +244,7 @@ impl Space {
         match change {
             _ if level < FeatureLevel(3) => Space::Shared,
             Change::RevokeToken(_) | Change::RevokeParticipant(_) => Space::Revocations,
+            Change::PutQuota(_) | Change::DeleteQuota(_) => Space::Quotas,
             _ => Space::KeysAndProviders,
         }
     }
@@ -224,9 +253,10 @@ impl Space {
         let counted = |all: wire::ProjectAccess| match self {
             Space::Shared => all,
             Space::KeysAndProviders => {
-                wire::ProjectAccess { revoked_participants: Vec::new(), revoked_tokens: Vec::new(), ..all }
+                wire::ProjectAccess { revoked_participants: vec![], revoked_tokens: vec![], quotas: vec![], ..all }
             }
-            Space::Revocations => wire::ProjectAccess { keys: Vec::new(), providers: Vec::new(), ..all },
+            Space::Revocations => wire::ProjectAccess { keys: vec![], providers: vec![], quotas: vec![], ..all },
+            Space::Quotas => wire::ProjectAccess { quotas: all.quotas, ..Default::default() },
         };
         access.to_wire().into_iter().map(|project| counted(project).encoded_len()).sum()
     }
@@ -236,6 +266,7 @@ impl Space {
             Space::Shared => "bytes of credentials in the cluster",
             Space::KeysAndProviders => "bytes of keys and identity providers in the cluster",
             Space::Revocations => "bytes of revocations in the cluster",
+            Space::Quotas => "bytes of quotas in the cluster",
         }
     }
 }

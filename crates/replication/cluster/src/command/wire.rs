@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use conclave_proto::internal::v1::{self as wire, meta_command::Command};
-use conclave_types::{ClusterUuid, FeatureLevel, ShardId};
+use conclave_types::{ClusterUuid, FeatureLevel, ShardId, Timestamp};
 use prost::Message;
 
 use super::{Bootstrap, ChangePlacement, MetaCommand, PendingReplicaMove, PlannedShard};
@@ -12,6 +12,7 @@ use crate::table::moves::{
 };
 use crate::table::wire::{count_to_u32, node_uuid, project, store, uuid};
 use crate::table::{Node, NodeState, Replica, Secret, TableError, TableRevision, TokenKey};
+use crate::token_history::TokenChange;
 
 impl MetaCommand {
     pub fn encode(&self) -> Bytes {
@@ -52,6 +53,13 @@ impl MetaCommand {
                 state: state.to_wire().into(),
             }),
             MetaCommand::ChangePlacement(change) => Command::ChangePlacement(change.to_wire()),
+            MetaCommand::ChangeToken(change) => Command::ChangeToken(change.to_wire()),
+            MetaCommand::RevokeGenerations { first_valid, now } => {
+                Command::RevokeGenerations(wire::RevokeGenerations {
+                    first_valid_generation: *first_valid,
+                    now_ms: now.0,
+                })
+            }
         };
         wire::MetaCommand { command: Some(command) }
     }
@@ -70,6 +78,11 @@ impl MetaCommand {
             Command::CreateProject(create) => MetaCommand::CreateProject { project: project(&create.project)? },
             Command::CreateTokenKey(create) => MetaCommand::CreateTokenKey { key: token_key(create.token_key)? },
             Command::ChangeAccess(change) => MetaCommand::ChangeAccess(Box::new(ChangeAccess::from_wire(change)?)),
+            Command::ChangeToken(change) => MetaCommand::ChangeToken(Box::new(TokenChange::from_wire(&change)?)),
+            Command::RevokeGenerations(revoke) => MetaCommand::RevokeGenerations {
+                first_valid: revoke.first_valid_generation,
+                now: Timestamp(revoke.now_ms),
+            },
             Command::SetNodeState(set) => MetaCommand::SetNodeState {
                 node: node_uuid("node_uuid", &set.node_uuid)?,
                 state: NodeState::from_wire(set.state())?,

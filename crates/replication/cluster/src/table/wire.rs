@@ -12,6 +12,7 @@ use crate::identity::store::FIRST_STORE;
 use super::moves::{Move, Moves, lost_nodes_from_wire, lost_nodes_to_wire};
 use super::{ClusterTable, Node, NodeState, Replica, Secret, Shard, ShardState, TableError, TableRevision, TokenKey};
 use crate::access::Access;
+use crate::token_history::TokenHistory;
 
 impl ClusterTable {
     pub fn encode(&self) -> Vec<u8> {
@@ -41,6 +42,7 @@ impl ClusterTable {
             moves: self.moves.running.iter().map(|(group, running)| running.to_wire(*group)).collect(),
             lost_nodes: lost_nodes_to_wire(&self.moves.lost),
             ended_moves: self.moves.ended,
+            token_history: self.token_history.to_wire(),
         }
     }
 
@@ -63,6 +65,7 @@ impl ClusterTable {
                 key.kid.clone()
             })?,
             access: Access::from_wire(table.access)?,
+            token_history: TokenHistory::from_wire(table.token_history)?,
             moves: Moves {
                 running: table.moves.iter().map(Move::from_wire).collect::<Result<_, _>>()?,
                 lost: lost_nodes_from_wire(&table.lost_nodes)?,

@@ -18,13 +18,31 @@ pub(super) fn create(ctx: &Context<'_>, request: v1::CreateProjectRequest) -> Re
     if ctx.table.projects.len() >= MAX_PROJECTS && !ctx.table.projects.contains(&project) {
         return Err(full("projects", MAX_PROJECTS));
     }
-    let response = |existed| v1::CreateProjectResponse { project: Some(describe(&project)), existed };
+    if ctx.table.access.of(&project).deleting {
+        let message = format!("project {project} is being deleted: wait until it has left the list of projects");
+        return Err(ApiError::new(v1::ErrorReason::ConditionFailed, message));
+    }
+    let response = |existed| v1::CreateProjectResponse { project: Some(describe(ctx, &project)), existed };
     let plan = Plan::new(Some(MetaCommand::CreateProject { project: project.clone() }), response(false));
     Ok(Plan { response_if_unchanged: Some(response(true).encode_to_vec()), ..plan })
 }
 
 pub(super) fn list(ctx: &Context<'_>, _: v1::ListProjectsRequest) -> Result<Plan, ApiError> {
-    Ok(Plan::new(None, v1::ListProjectsResponse { projects: ctx.table.projects.iter().map(describe).collect() }))
+    let projects = ctx.table.projects.iter().map(|project| describe(ctx, project)).collect();
+    Ok(Plan::new(None, v1::ListProjectsResponse { projects }))
+}
+
+/// An operator begins a deletion, and the worker that has removed the data finishes it.
+pub(super) fn delete(ctx: &Context<'_>, request: v1::DeleteProjectRequest) -> Result<Plan, ApiError> {
+    let project = parse_project_name("name", &request.name)?;
+    if project.as_str() == conclave_types::system::CLUSTER_PROJECT {
+        return Err(ApiError::field_invalid("name", "must not be the project that holds the cluster's own rooms"));
+    }
+    if matches!(ctx.caller.credential, Credential::ApiKey { .. }) && ctx.caller.claims.project == project {
+        return Err(ApiError::field_invalid("name", "must not be the project of the key: use the cluster token"));
+    }
+    let change = if ctx.caller.is_deletion() { super::Change::FinishDeletion } else { super::Change::BeginDeletion };
+    Ok(Plan::new(ctx.change(&project, change(true))?.0, v1::DeleteProjectResponse {}))
 }
 
 pub(super) fn get_caller(ctx: &Context<'_>, _: v1::GetCallerRequest) -> Result<Plan, ApiError> {
@@ -65,6 +83,7 @@ pub(super) fn get_caller(ctx: &Context<'_>, _: v1::GetCallerRequest) -> Result<P
     Ok(Plan::new(None, v1::GetCallerResponse { caller: Some(caller) }))
 }
 
-fn describe(project: &ProjectId) -> v1::Project {
-    v1::Project { name: format!("projects/{project}"), uuid: project_uuid(project).to_string() }
+fn describe(ctx: &Context<'_>, project: &ProjectId) -> v1::Project {
+    let deleting = ctx.table.access.of(project).deleting;
+    v1::Project { name: format!("projects/{project}"), uuid: project_uuid(project).to_string(), deleting }
 }

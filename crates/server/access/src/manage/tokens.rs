@@ -14,7 +14,7 @@ use conclave_proto::v1;
 use conclave_types::{ParticipantName, ProjectId, Timestamp};
 
 use super::{Context, DAY_MS, Plan, expire_time, parse_bounded_duration_ms, parse_name_field};
-use crate::signing_keys::derived_key;
+use crate::signing_keys::signing_key;
 use crate::verifier::{MAX_CREDENTIAL_BYTES, find_provider_named_in_token};
 use crate::{Credential, signing_key_for_operator};
 
@@ -39,7 +39,7 @@ pub(super) fn create(ctx: &Context<'_>, request: v1::CreateTokenRequest) -> Resu
     };
     let key = match &ctx.caller.credential {
         Credential::ApiKey { kid, .. } if ctx.caller.claims.project == project => {
-            derived_key(&ctx.root(), kid, &project)
+            signing_key(ctx.table, ctx.cluster_token, project.as_str(), kid).ok_or_else(ApiError::token_invalid)?
         }
         // Refuse an operator's API key from another project. That key cannot sign tokens for this project, and a token
         // signed with a different key would stay valid after the caller's key is revoked.
