@@ -38,7 +38,8 @@ impl Authority {
     pub fn new(core: Arc<Core>, meta: MetaClient, table: TableWatch) -> Self {
         let verifier = Verifier::new(meta.cluster_token().clone(), core.options.token_audience.clone());
         let file_objects = FileObjects::new(&core, &table);
-        let revocations = Arc::new(Revocations { table, room_keys: Default::default() });
+        let revocations =
+            Arc::new(Revocations { table, token: meta.cluster_token().clone(), room_keys: Default::default() });
         Authority { core, meta, verifier, revocations, gone_room_keys: Default::default(), file_objects }
     }
 

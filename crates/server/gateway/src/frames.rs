@@ -125,6 +125,11 @@ impl Run {
         Run(kept.into_iter().map(|message| &self.0[message]).collect::<Vec<_>>().concat().into())
     }
 
+    /// Splits this batch at the byte at which one of its messages starts.
+    pub fn split_at_message(mut self, start: usize) -> (Run, Run) {
+        (Run(self.0.split_to(start)), self)
+    }
+
     /// Splits this batch into its first message and the remaining messages.
     pub fn split_first(mut self) -> (Run, Run) {
         let end = self.messages().next().map_or(0, |message| message.end);

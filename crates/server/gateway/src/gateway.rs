@@ -76,9 +76,20 @@ impl Gateway {
         self.mounts.add(prefix, service);
     }
 
+    /// Gives a service all requests that `filter` selects, whatever their paths. The gateway serves nothing of its own
+    /// under these host names.
+    pub fn mount_hosts(&mut self, filter: crate::mounts::HostFilter, service: HttpService) {
+        self.mounts.other_hosts = Some((filter, service));
+    }
+
     /// Passes the methods with `KIND_SERVICE` to `handler`, for as long as the caller keeps the handler alive.
     pub fn mount_services(&self, handler: &Arc<crate::ServiceHandler>) {
         self.core.services.set(handler);
+    }
+
+    /// Shows all calls to `meter`, for as long as the caller keeps the meter alive.
+    pub fn mount_meter(&self, meter: &Arc<dyn conclave_auth::meter::Meter>) {
+        self.core.metering.set(meter);
     }
 
     /// Returns a network in which every address leads to this gateway's gRPC API, without a socket. Calls need a
@@ -134,11 +145,15 @@ impl Gateway {
             let most = core.options.max_connection_age.as_millis() as u64;
             core.jitter.random_duration_in_ms_range(most - most / 10..most)
         };
+        let clients = async {
+            server::serve(entrance.clone(), incoming, max_age, cancel.clone()).await;
+            core.metering.meter().close().await;
+        };
         let server = async {
             tokio::select! {
                 biased;
-                () = server::serve(entrance.clone(), incoming, max_age, cancel.clone()) => {}
-                () = in_process.serve(entrance) => {}
+                () = clients => {}
+                () = in_process.serve(entrance.clone()) => {}
             }
             // Upgraded WebSockets outlive their HTTP connections, so wait for them separately.
             core.sockets.wait().await;

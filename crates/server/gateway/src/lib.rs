@@ -12,6 +12,7 @@
 //!
 //! Other protocols are served by services that other crates [mount](Gateway::mount) on the gateway.
 
+mod admission;
 mod auth;
 mod calls;
 mod clock_offset;
@@ -25,6 +26,7 @@ mod inflate;
 mod jitter;
 mod levels;
 mod list_rooms;
+mod metering;
 mod mounts;
 mod options;
 mod pool;

@@ -9,7 +9,8 @@ const RETAINED_BYTES: usize = 64 << 20;
 
 #[derive(Debug, Clone)]
 pub struct GatewayOptions {
-    /// Maximum number of concurrent unary calls. Further calls fail with OVERLOADED. Default 4,096.
+    /// Maximum number of concurrent unary calls. Further calls fail with OVERLOADED, except those of a project with
+    /// less than an equal share, which may fill as many places again. Default 4,096.
     pub max_calls: usize,
     /// Maximum number of concurrent sessions. Further sessions fail with OVERLOADED. Default 50,000.
     pub max_sessions: usize,

@@ -42,6 +42,14 @@ pub async fn answer(authority: &Authority, call: &Call<'_>, method: &Method, req
             _ => tracing::info!(method = method.name, by, revision, "projects changed"),
         }
         wait_until_visible(authority, &table, command, outcome).await?;
+        if let MetaCommand::ChangeAccess(change) = command
+            && method.name == "DeleteProject"
+            && caller.is_operator()
+        {
+            // The caller repeats the call if no job was sent.
+            let sent = crate::services::answer_in_project(call, method, &change.project, request.single()).await;
+            sent.map_err(|_| ApiError::outcome_unknown())?;
+        }
         response = plan.response_if_unchanged.filter(|_| !outcome.changed).unwrap_or(response);
     }
     let length = u32::try_from(response.len()).map_err(|_| ApiError::internal("the size of a response"))?;

@@ -47,3 +47,17 @@ pub async fn forward_to_shard(call: &Call<'_>, request: Run) -> Result<Answer, S
     let shard = ShardId::from_resource_name(parent).map_err(ApiError::from)?;
     call.forward_read_to_shard(shard, request.into_bytes()).await
 }
+
+/// Lets the native services continue an operator's call that concerns `project`.
+pub async fn answer_in_project(
+    call: &Call<'_>,
+    method: &Method,
+    project: &conclave_types::ProjectId,
+    request: &[u8],
+) -> Result<Vec<u8>, Status> {
+    let handler = call.core.services.0.get().and_then(Weak::upgrade);
+    let handler = handler.ok_or_else(|| ApiError::unimplemented("the method"))?;
+    let caller = call.caller.identity();
+    let claims = Arc::new(conclave_auth::Claims { project: project.clone(), ..(*caller.claims).clone() });
+    handler(ServiceCall { method: *method, claims, rank: caller.rank(), request: request.to_vec() }).await
+}

@@ -41,6 +41,7 @@ pub fn empty_table() -> ClusterTable {
         shards: Vec::new(),
         projects: Default::default(),
         token_keys: Default::default(),
+        token_history: Default::default(),
         access: Default::default(),
     }
 }

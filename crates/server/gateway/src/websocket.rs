@@ -85,9 +85,15 @@ impl SocketContext {
             |what: &str, error: &dyn std::fmt::Display| Close::new(Close::MALFORMED, format!("{what}: {error}"));
         let name: RoomName = room.parse().map_err(|error| malformed("the room", &error))?;
         let path: DocumentPath = document.parse().map_err(|error| malformed("the document", &error))?;
-        let caller = self.authority.authenticate(token).await.map_err(|error| Close::of(error.code, &error.message))?;
+        let caller = self.authority.authenticate(token).await.map_err(|error| {
+            self.core.metering.meter().unauthenticated("/conclave.v1.DocumentService/OpenDocument", &error);
+            Close::of(error.code, &error.message)
+        })?;
         if !caller.claims.covers_room(&name) || !caller.claims.may_open_document(&path) {
-            return Err(Close::new(Close::FORBIDDEN, "the token does not allow to open this document"));
+            let (resource, why) =
+                (format!("rooms/{room}/documents/{document}"), "the token does not allow to open this document");
+            self.core.metering.account(&caller, &resource).denied("OpenDocument", &resource, why);
+            return Err(Close::new(Close::FORBIDDEN, why));
         }
         let read_only = !caller.claims.may_edit_document(&path);
         Ok(Admitted { caller, room: format!("rooms/{room}"), document: document.to_owned(), read_only })

@@ -10,6 +10,7 @@
 mod context;
 mod handler;
 mod target;
+mod turns;
 
 mod calls;
 mod services;
@@ -17,14 +18,17 @@ mod session;
 
 mod commit;
 mod consumers;
+mod directory;
 mod documents;
 mod files;
+mod measure;
 mod messaging;
 mod outbox;
 mod participants;
 mod queues;
 mod room_key_lookup;
 mod room_keys;
+mod room_records;
 mod rooms;
 mod secrets;
 mod sessions;

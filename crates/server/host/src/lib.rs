@@ -19,6 +19,8 @@ mod documents;
 mod events;
 mod files;
 mod outbox;
+
+mod archive;
 mod presence;
 mod queues;
 mod rooms;
@@ -26,6 +28,7 @@ mod state;
 
 mod shard;
 
+mod backup;
 mod maintenance;
 
 // Helpers that the other modules of this crate share.

@@ -183,6 +183,8 @@ impl Host {
             leadership_changed: watch::channel(()).0,
             unopened: RwLock::default(),
             rebuilds: AtomicU64::new(0),
+            admission: Arc::default(),
+            backup_pauses: Default::default(),
             token: options.token.clone(),
             root_key: Default::default(),
             instruments: options.instruments,
@@ -357,6 +359,7 @@ impl Host {
             .add_routes(api::add_services(pages, self.serving.clone()))
             .add_service(peer_service_checking_certificates(&self.transport, raft.handler(), directory))
             .add_service(self.cluster.meta_service())
+            .add_service(crate::backup::service(admin.clone()))
             .add_service(AdminServiceServer::new(admin));
         let serve = self.serve.clone();
         self.tasks.spawn(async move {

@@ -42,6 +42,7 @@ pub fn check(claims: &Claims, scope: Scope, resource: Resource<'_>) -> Result<()
         (Scope::SecretsRead, Resource::Secret(name)) => need(claims.may_read_secret(name), "secrets"),
         (Scope::SecretsWrite, Resource::Secret(name)) => need(claims.may_write_secret(name), "secrets, not read-only"),
         (Scope::Keys, _) => need(claims.may_manage_room_keys(), "keys"),
+        (Scope::System, _) => need(claims.rooms == conclave_auth::AccessibleRooms::System, "system"),
         (Scope::CallsCall, _) => need(claims.may_call_any_toolkit(), "calls.call"),
         (Scope::CallsServe, _) => need(claims.may_serve_calls(), "calls.serve"),
         (
@@ -58,7 +59,6 @@ pub fn check(claims: &Claims, scope: Scope, resource: Resource<'_>) -> Result<()
             | Scope::Project
             | Scope::ManageRead
             | Scope::ManageWrite
-            | Scope::System
             | Scope::Operator
             | Scope::Unspecified,
             _,
@@ -70,7 +70,7 @@ pub fn check(claims: &Claims, scope: Scope, resource: Resource<'_>) -> Result<()
 /// before the room is looked up, so that a caller without the permission does not learn whether the room exists.
 pub fn check_room_level_scope(claims: &Claims, scope: Scope) -> Result<(), Fault> {
     match scope {
-        Scope::RoomsRead | Scope::RoomsWrite | Scope::RoomsList => check(claims, scope, Resource::Room),
+        Scope::RoomsRead | Scope::RoomsWrite | Scope::RoomsList | Scope::System => check(claims, scope, Resource::Room),
         _ => Ok(()),
     }
 }

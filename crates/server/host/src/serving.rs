@@ -2,11 +2,11 @@
 //! claims of each request.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, OnceLock};
 
 use conclave_auth::{CLAIMS_HEADER, Claims, RootKey};
-use conclave_cluster::{ClusterTable, ClusterToken, ShardState};
+use conclave_cluster::{ClusterTable, ClusterToken, ShardState, TableRevision};
 use conclave_proto::envelope::STREAM_HEADER;
 use conclave_proto::v1::ErrorReason;
 use conclave_telemetry::instruments::HostInstruments;
@@ -31,11 +31,12 @@ pub struct Serving {
     pub unopened: RwLock<BTreeMap<ShardId, Unopened>>,
     /// Number of Raft membership changes that this host has completed as a group's leader.
     pub rebuilds: AtomicU64,
+    pub backup_pauses: crate::backup::Pauses,
     pub instruments: Arc<HostInstruments>,
+    pub admission: Arc<conclave_admission::Admission>,
     pub token: ClusterToken,
-    /// Root key from which other secrets are derived. It is computed at first use from the cluster token and the secret
-    /// in the cluster table. Neither input ever changes, so the key can be cached.
-    pub root_key: OnceLock<RootKey>,
+    /// Root key from which other secrets are derived, and the revision of the table from which it was computed.
+    pub root_key: RwLock<Option<(TableRevision, RootKey)>>,
 }
 
 /// A replica that could not be opened.
@@ -53,11 +54,13 @@ impl Serving {
     }
 
     pub fn root_key(&self) -> Result<RootKey, Fault> {
-        if let Some(key) = self.root_key.get() {
+        let table = self.table.borrow().clone().ok_or_else(Fault::no_leader)?;
+        if let Some((_, key)) = self.root_key.read().as_ref().filter(|(revision, _)| *revision == table.revision) {
             return Ok(key.clone());
         }
-        let table = self.table.borrow().clone().ok_or_else(Fault::no_leader)?;
-        Ok(self.root_key.get_or_init(|| RootKey::new(self.token.root_key(&table))).clone())
+        let key = self.token.keyring(&table);
+        *self.root_key.write() = Some((table.revision, key.clone()));
+        Ok(key)
     }
 
     /// Returns this host's replica of the room's shard, and the room's hash slot. Fails if this host has no such
@@ -96,13 +99,14 @@ impl Serving {
     pub fn claims(&self, metadata: &MetadataMap) -> Result<Claims, Fault> {
         let header = metadata.get_bin(CLAIMS_HEADER).ok_or_else(Fault::token_missing)?;
         let bytes = header.to_bytes().map_err(|_| Fault::token_invalid())?;
-        let secrets = self.secrets()?;
+        let table = self.table.borrow().clone().ok_or_else(Fault::no_leader)?;
+        let verify = |now| secrets::verify_signed_claims(self.token.accepted_claims_keys(&table), &bytes, now);
         let [earlier, later] = self.time.middle();
-        let opened = secrets.verify_signed_claims(&bytes, earlier).or_else(|fault| match fault.reason {
-            ErrorReason::ClockSkew => secrets.verify_signed_claims(&bytes, later),
+        let opened = verify(earlier).or_else(|fault| match fault.reason {
+            ErrorReason::ClockSkew => verify(later),
             _ => Err(fault),
         });
-        let hosts = self.table.borrow().as_ref().map_or(0, |table| table.nodes_not_removed().count());
+        let hosts = table.nodes_not_removed().count();
         opened.map_err(|fault| match fault.reason {
             ErrorReason::TokenExpired | ErrorReason::ClockSkew
                 if !self.time.knows_clocks_of_majority_of_hosts(hosts) =>

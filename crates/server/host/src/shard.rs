@@ -2,6 +2,7 @@
 //! while the replica is leader.
 
 pub mod clock_check;
+mod directory;
 mod disk_reserve;
 pub mod leader_clock;
 pub mod leadership;

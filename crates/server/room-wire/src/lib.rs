@@ -7,6 +7,7 @@
 
 pub mod log;
 
+pub mod archive;
 pub mod entries;
 pub mod files;
 pub mod items;

@@ -13,6 +13,9 @@ pub fn refused(refusal: Refusal) -> ApiError {
     let (reason, message) = match refusal {
         Refusal::RoomNotFound => (ErrorReason::RoomNotFound, "the room does not exist"),
         Refusal::RoomExists => (ErrorReason::RoomExists, "a room of this name exists"),
+        Refusal::ArchiveInconsistent => {
+            (ErrorReason::ArchiveInvalid, "the archive's records contradict each other: export the room again")
+        }
         Refusal::EtagMismatch => (ErrorReason::EtagMismatch, "the etag is not the room's present one: read again"),
         Refusal::QueueNotFound => (ErrorReason::QueueNotFound, "the queue does not exist"),
         Refusal::QueueLimit => (ErrorReason::QueueLimit, "the room holds as many queues as it may"),

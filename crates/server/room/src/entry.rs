@@ -16,6 +16,7 @@ pub(crate) mod delete;
 pub(crate) mod delete_prefix;
 pub(crate) mod expire;
 pub(crate) mod header;
+pub(crate) mod import;
 pub(crate) mod put;
 pub(crate) mod update_limits;
 pub(crate) mod write;

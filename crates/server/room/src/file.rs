@@ -20,6 +20,7 @@ pub(crate) mod create_upload;
 pub(crate) mod delete;
 pub(crate) mod delete_upload;
 pub(crate) mod finish_upload;
+pub(crate) mod import;
 pub(crate) mod keep_version;
 pub(crate) mod move_file;
 pub(crate) mod put;

@@ -214,6 +214,10 @@ impl Keys {
         key
     }
 
+    pub fn is_in_directory(&self, key: &[u8]) -> bool {
+        self.strip(key, CLASS_DIRECTORY).is_some()
+    }
+
     pub fn room_directory_end_key(&self) -> Vec<u8> {
         self.class(CLASS_DIRECTORY + 1, 0)
     }
@@ -267,7 +271,7 @@ impl Keys {
     }
 
     /// Returns the range of a room's storage keys for one kind of record, which `tag` identifies.
-    fn room_key_range_with_tag(&self, room: RoomUid, tag: Tag) -> Range<Vec<u8>> {
+    pub fn room_key_range_with_tag(&self, room: RoomUid, tag: Tag) -> Range<Vec<u8>> {
         let from = self.room(room, tag, 0);
         let mut to = from.clone();
         if let Some(last) = to.last_mut() {
@@ -332,7 +336,7 @@ fn escape(bytes: &[u8], key: &mut Vec<u8>) {
 }
 
 /// Reads one escaped string from the front of `rest`. Returns `None` if the string is malformed.
-fn unescape(rest: &mut &[u8]) -> Option<Vec<u8>> {
+pub(crate) fn unescape(rest: &mut &[u8]) -> Option<Vec<u8>> {
     let mut bytes = Vec::new();
     loop {
         match take::<1>(rest)? {

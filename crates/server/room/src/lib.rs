@@ -14,10 +14,13 @@ pub mod outcome;
 pub mod apply;
 pub mod read;
 
+pub mod archive;
+
 pub(crate) mod transaction;
 
 pub(crate) mod room;
 
+pub mod backup;
 pub(crate) mod jump;
 
 pub(crate) mod queue;

@@ -12,6 +12,7 @@
 //! counts the trimmed messages and each message stores its number. Readers find the number of an older message by
 //! counting.
 
+pub(crate) mod import;
 pub(crate) mod post;
 pub(crate) mod trim;
 

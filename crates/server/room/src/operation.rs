@@ -105,6 +105,7 @@ operations! {
     KeepFileVersion in file::keep_version = None,
     UpdateOutbox in outbox::update = None,
     DeleteEntries in entry::delete_prefix = Some(70),
+    ImportRecords in archive::import = Some(120),
     Advance in advance = None,
 }
 

@@ -228,6 +228,8 @@ pub enum CancelResult {
 pub enum Refusal {
     RoomNotFound,
     RoomExists,
+    /// An imported record contradicts an earlier one, or has a number that no room can have reached.
+    ArchiveInconsistent,
     EtagMismatch,
     QueueNotFound,
     QueueExists,

@@ -39,6 +39,7 @@ pub(crate) mod delivery_history;
 pub(crate) mod expire;
 pub(crate) mod extend;
 pub(crate) mod header;
+pub(crate) mod import;
 pub(crate) mod item;
 pub(crate) mod item_ranges;
 pub(crate) mod lease;

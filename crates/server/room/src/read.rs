@@ -16,6 +16,7 @@ mod room_keys;
 mod rooms;
 mod secrets;
 mod sessions;
+mod sizes;
 mod versions;
 
 use conclave_types::{GroupId, RoomUid, Timestamp};
@@ -41,6 +42,7 @@ pub use room_keys::*;
 pub use rooms::*;
 pub use secrets::*;
 pub use sessions::*;
+pub use sizes::*;
 pub use versions::*;
 
 /// Returns the shard's clock: the highest timestamp of any applied log entry, or 0 before the first entry.

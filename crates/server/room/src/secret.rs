@@ -8,6 +8,7 @@
 //! values.
 
 pub(crate) mod delete;
+pub(crate) mod import;
 pub(crate) mod put;
 
 use std::fmt;

@@ -3,6 +3,7 @@
 mod audit;
 mod harness;
 
+mod archives;
 mod changes;
 mod commits;
 mod documents;

@@ -75,7 +75,10 @@ where
                     head.extensions.insert(caller);
                     inner.call(Request::from_parts(head, body)).await
                 }
-                Err(error) => Ok(wire::refused(&error.into()).into()),
+                Err(error) => {
+                    authority.core.metering.meter().unauthenticated(head.uri.path(), &error);
+                    Ok(wire::refused(&error.into()).into())
+                }
             }
         })
     }

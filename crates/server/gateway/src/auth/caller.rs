@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use conclave_access::{Credential, Identity};
 use conclave_auth::{CLAIMS_HEADER, Claims};
-use conclave_cluster::TableWatch;
+use conclave_cluster::{ClusterToken, TableWatch};
 use conclave_proto::status::ApiError;
 use conclave_types::{Clock, ProjectId};
 use futures::StreamExt;
@@ -25,6 +25,7 @@ const MAX_SLEEP_MS: u64 = 30 * 24 * 60 * 60 * 1_000;
 /// The sources from which a call in progress learns that its credential was revoked.
 pub(super) struct Revocations {
     pub table: TableWatch,
+    pub token: ClusterToken,
     pub room_keys: RoomKeysInUse,
 }
 
@@ -65,7 +66,9 @@ impl Caller {
     #[cfg(test)]
     pub fn of(claims: Claims, clock: Arc<dyn Clock>) -> Caller {
         let credential = Credential::ApiKey { kid: String::new(), operator: false };
-        let revocations = Revocations { table: tokio::sync::watch::channel(None).1, room_keys: Default::default() };
+        let token = ClusterToken::random().unwrap();
+        let revocations =
+            Revocations { table: tokio::sync::watch::channel(None).1, token, room_keys: Default::default() };
         Caller::new(Arc::new(Identity { claims: claims.into(), credential }), [0; 32], clock, revocations.into())
     }
 
@@ -170,7 +173,12 @@ impl ClaimsSigner {
     /// signature for only one minute, so the gateway signs the claims again for each retry.
     pub fn header(&self) -> (HeaderName, HeaderValue) {
         let Shared { secret, identity, clock, .. } = &*self.0;
-        let text = conclave_auth::claims_header_value(secret, &identity.lock().claims, clock.wall());
+        // The cluster token may have changed since the caller was verified.
+        let key = match self.0.revocations.table.borrow().as_deref() {
+            Some(table) if table.secret.bytes() == secret => self.0.revocations.token.claims_key(table),
+            _ => *secret,
+        };
+        let text = conclave_auth::claims_header_value(&key, &identity.lock().claims, clock.wall());
         (HeaderName::from_static(CLAIMS_HEADER), HeaderValue::try_from(text).expect("base64 is a header value"))
     }
 }

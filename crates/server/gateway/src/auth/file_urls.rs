@@ -96,7 +96,7 @@ impl Authority {
     }
 
     fn root_key(&self, table: &ClusterTable) -> RootKey {
-        RootKey::new(self.meta.cluster_token().root_key(table))
+        self.meta.cluster_token().keyring(table)
     }
 }
 

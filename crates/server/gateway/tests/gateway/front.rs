@@ -190,6 +190,7 @@ fn table(hosts: &[String]) -> ClusterTable {
         shards: (0..SHARDS).map(shard).collect(),
         projects: BTreeSet::from([project.clone()]),
         token_keys: BTreeMap::from([(kid.clone(), TokenKey { kid, project, secret: Secret::new([6; 32]) })]),
+        token_history: Default::default(),
         access: Default::default(),
     }
 }

@@ -60,7 +60,7 @@ pub async fn wait_for_turn<'a>(
 
 fn content_bytes(operation: &Operation) -> usize {
     match operation {
-        Operation::PutFile(_) | Operation::UploadPart(_) => operation.payload_bytes(),
+        Operation::PutFile(_) | Operation::UploadPart(_) | Operation::ImportRecords(_) => operation.payload_bytes(),
         Operation::Commit(commit) => commit.writes.iter().map(content_bytes).sum(),
         _ => 0,
     }

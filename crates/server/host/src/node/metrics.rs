@@ -46,7 +46,9 @@ impl Source for Admin {
         }
         crate::maintenance::clocks::add_metrics(figures, &self.serving);
         crate::outbox::add_metrics(figures, &self.serving);
+        crate::backup::add_metrics(figures, &self.serving);
         self.serving.instruments.read(figures);
+        self.serving.admission.read(figures);
         process::read(figures);
     }
 }

@@ -36,6 +36,7 @@ fn table() -> ClusterTable {
         shards: vec![shard; 2],
         projects: Default::default(),
         token_keys: Default::default(),
+        token_history: Default::default(),
         access: Default::default(),
         moves: Default::default(),
     };

@@ -53,6 +53,7 @@ fn adds_data(operation: &Operation) -> bool {
         | Operation::UploadPart(_)
         | Operation::MoveFile(_)
         | Operation::PutSecret(_)
+        | Operation::ImportRecords(_)
         | Operation::CreateRoomKey(_)
         | Operation::RedeemInvite(_) => true,
         Operation::UpdateRoom(update) => update.metadata.is_some() || update.annotations.is_some(),

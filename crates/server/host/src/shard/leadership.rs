@@ -56,6 +56,7 @@ pub struct LeaderState {
     pub awareness: Awareness,
     pub documents: Documents,
     pub turns: Turns,
+    pub exports: crate::archive::Exports,
     /// Limits the number of open server-streaming calls on the shard to [`MAX_STREAMS`].
     pub server_streams: Arc<Semaphore>,
     /// Cancelled when this leader state becomes invalid: the replica lost leadership, or Raft refused a log entry that
@@ -101,6 +102,7 @@ impl LeaderState {
             awareness: Awareness::new(time),
             documents: Documents::default(),
             turns: Turns::default(),
+            exports: Default::default(),
             server_streams: Arc::new(Semaphore::new(MAX_STREAMS)),
             ended,
         });
@@ -110,6 +112,8 @@ impl LeaderState {
         tasks.spawn(async move { own.ended.run_until_cancelled(own.presence.run(&own.hub)).await });
         let own = leading.clone();
         tasks.spawn(async move { own.ended.run_until_cancelled(own.awareness.run(&own.hub)).await });
+        let own = leading.clone();
+        tasks.spawn(async move { own.ended.run_until_cancelled(own.exports.expire()).await });
         leading
     }
 

@@ -57,6 +57,7 @@ mod tests {
             shards: Vec::new(),
             projects: BTreeSet::new(),
             token_keys: BTreeMap::new(),
+            token_history: Default::default(),
             access: Default::default(),
         };
         ClusterFeatureLevel::of(watch::channel(Some(Arc::new(table))).1)

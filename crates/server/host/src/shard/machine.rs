@@ -27,6 +27,7 @@ use tracing::error;
 use crate::documents::edited::Edited;
 use crate::documents::marks::Marks;
 use crate::queues::counts::{CumulativeQueueCounts, QueueOperationKind, Tally};
+use crate::shard::directory::ProjectSlots;
 use crate::shard::leadership::LeaderState;
 use crate::shard::tables::EngineTables;
 
@@ -40,6 +41,7 @@ pub struct SharedShardState {
     pub marks: Marks,
     /// Edited documents for which a version has yet to be saved automatically.
     pub edited: Edited,
+    pub project_slots: ProjectSlots,
     /// Running totals of queue item counts. They cover only the time in which this replica was the leader.
     pub queues: CumulativeQueueCounts,
     /// Number of Raft snapshots that have replaced this replica's state since the replica started.
@@ -54,6 +56,7 @@ impl Default for SharedShardState {
             next_advance: watch::channel(None).0,
             marks: Marks::default(),
             edited: Edited::default(),
+            project_slots: ProjectSlots::default(),
             queues: CumulativeQueueCounts::default(),
             snapshots_installed: AtomicU64::new(0),
             instruments: Arc::default(),
@@ -160,6 +163,7 @@ impl StateMachine for ShardMachine {
         self.changed_deadline = self.changed_deadline.into_iter().chain(deadline).min();
         writes.reserve(changed.iter().map(|(key, value)| (key.len(), value.as_ref().map_or(0, Bytes::len))));
         for (key, value) in changed {
+            self.signals.project_slots.note_key(self.group, &key);
             match value {
                 Some(value) => writes.put_without_copying(Family::State, key, value),
                 None => writes.delete(Family::State, key),

@@ -4,6 +4,7 @@
 //! its peers and diverge. To detect unknown fields, the decoder checks that the known fields account for all bytes of
 //! the message.
 
+mod archive;
 mod entries;
 mod files;
 mod outbox;
@@ -14,9 +15,9 @@ use conclave_proto::internal::v1 as wire;
 use conclave_proto::wire::{Fields, Malformed};
 use conclave_room::operation::{
     AddToEntry, CancelItems, CreateDocument, CreateRoomKey, CreateUpload, CreateVersion, DeleteDocument, DeleteEntries,
-    DeleteEntry, DeleteFile, DeleteQueue, DeleteSecret, DeleteUpload, DeleteVersion, FinishUpload, KeepFileVersion,
-    MoveFile, MoveItems, PurgeItems, PutEntry, PutFile, PutSecret, RecordStreamEventCommand, RedeemInvite,
-    RenameDocument, RevokeRoomKey, UpdateFileLimits, UpdateOutbox, UpdateStateLimits, UploadPart,
+    DeleteEntry, DeleteFile, DeleteQueue, DeleteSecret, DeleteUpload, DeleteVersion, FinishUpload, ImportRecords,
+    KeepFileVersion, MoveFile, MoveItems, PurgeItems, PutEntry, PutFile, PutSecret, RecordStreamEventCommand,
+    RedeemInvite, RenameDocument, RevokeRoomKey, UpdateFileLimits, UpdateOutbox, UpdateStateLimits, UploadPart,
 };
 use conclave_room::{ConsumerStreamEvent, Operation};
 use conclave_types::Revision;
@@ -90,6 +91,7 @@ rare_operations! {
     53 => UpdateFileLimits,
     54 => KeepFileVersion,
     90 => UpdateOutbox,
+    120 => ImportRecords,
 }
 
 /// Decodes a message, and refuses it if it has an unknown field at any depth.

@@ -17,7 +17,7 @@ const MAX_RANGES: usize = 250;
 
 /// Ranges of revisions that a room never had, in ascending order. Most rooms have none, and store no record.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct SkippedRevisions(Vec<Range<Revision>>);
+pub struct SkippedRevisions(pub(crate) Vec<Range<Revision>>);
 
 impl SkippedRevisions {
     pub fn contains(&self, revision: Revision) -> bool {

@@ -47,6 +47,7 @@ pub(super) fn write_refusal(refusal: Refusal, writer: &mut Writer) {
         Refusal::InviteNotFound => 37,
         Refusal::InviteUsed => 38,
         Refusal::File(_) => 39,
+        Refusal::ArchiveInconsistent => 120,
     });
     match refusal {
         Refusal::DeliveryUnknown { index }
@@ -105,6 +106,7 @@ pub(super) fn read_refusal(reader: &mut Reader) -> Result<Refusal, TableError> {
         37 => Refusal::InviteNotFound,
         38 => Refusal::InviteUsed,
         39 => Refusal::File(FileRefusal::read(reader)?),
+        120 => Refusal::ArchiveInconsistent,
         _ => return Err(reader.damaged("unknown refusal")),
     })
 }

@@ -102,5 +102,6 @@ fn list_of_rooms_omits_system_rooms() {
     let mut shard = Shard::with_room();
     shard.run(create_room("_system-runs"));
     let room = read::room(&shard.tables, GROUP, ROOM).unwrap().unwrap();
-    assert_eq!(read::list_rooms(&shard.tables, GROUP, &room.project, None, 10).unwrap(), [room]);
+    let slots: Vec<_> = (0..conclave_types::limits::SLOTS).map(conclave_types::Slot).collect();
+    assert_eq!(read::list_rooms(&shard.tables, GROUP, &room.project, &slots, None, 10).unwrap(), [room]);
 }

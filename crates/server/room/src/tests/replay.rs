@@ -72,7 +72,7 @@ fn command() -> impl Strategy<Value = Command> {
     })
 }
 
-fn queue_operation_strategy() -> impl Strategy<Value = Operation> {
+pub(super) fn queue_operation_strategy() -> impl Strategy<Value = Operation> {
     let of = || prop::collection::vec((1..8u64, 1..3u32), 1..4);
     let options = (0..3u8, 0..3u8, prop::option::of(1..2_000u64), 0..3u8, 0..3u8).prop_map(
         |(priority, delay, ttl_ms, group, message)| ItemOptions {
@@ -193,7 +193,7 @@ fn commit_steps() -> impl Strategy<Value = Vec<Step>> {
     })
 }
 
-fn document_operation() -> impl Strategy<Value = Operation> {
+pub(super) fn document_operation() -> impl Strategy<Value = Operation> {
     let name = || prop::sample::select(vec!["a", "b", "c"]);
     prop_oneof![
         6 => (name(), 1..3u64, 0..4u64, 1..3u64, prop::bool::weighted(0.3))

@@ -172,7 +172,8 @@ fn rooms_of_one_project_are_listed_in_pages() {
     }
     let list = |project: &str, after: Option<(u16, &str)>, limit| {
         let after = after.map(|(slot, name)| (Slot(slot), name.parse().unwrap()));
-        let rooms = read::list_rooms(&shard.tables, GROUP, &project.parse().unwrap(), after, limit).unwrap();
+        let slots = [2, 3, 4, 9].map(Slot);
+        let rooms = read::list_rooms(&shard.tables, GROUP, &project.parse().unwrap(), &slots, after, limit).unwrap();
         rooms.into_iter().map(|room| room.name.to_string()).collect::<Vec<_>>()
     };
     assert_eq!(list("b", None, 10), ["r0", "r1", "r4"]);
@@ -183,6 +184,9 @@ fn rooms_of_one_project_are_listed_in_pages() {
     assert_eq!(list("a", None, 10), ["r2", "r5"]);
     assert_eq!(list("c", Some((2, "r6")), 10), ["r3"]);
     assert_eq!(list("b", None, 0), [""; 0]);
+    let all = read::directory_entries(&shard.tables, GROUP, None, 10).unwrap();
+    assert_eq!(all.len(), 7);
+    assert_eq!(read::directory_entries(&shard.tables, GROUP, Some(all[2].clone()), 2).unwrap(), all[3..5]);
 }
 
 pub(super) fn set_room(operation: &mut Operation, uid: RoomUid) {
