@@ -49,7 +49,7 @@ impl Actor {
 
     /// Makes one unary call; see [`Edge::call`].
     pub async fn call<R: Call>(&self, request: R) -> Result<R::Response, ClientError> {
-        self.edge.call(&self.credential, request).await
+        self.edge.call_for(Some(self.project.clone()), &self.credential, request).await
     }
 
     /// Returns a handle for a room of the project, which need not exist. `name` has no prefix `rooms/`.

@@ -1,5 +1,6 @@
 //! Holds what all requests to one edge share, and makes the edge's calls to its gateway.
 
+use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -25,8 +26,8 @@ use crate::{Body, HttpService, unavailable};
 
 /// Number of connections to the gateway. One task serves each connection, so several use more cores.
 const CONNECTIONS: usize = 16;
-/// Maximum number of concurrent calls from one edge to the gateway. The gateway has its own limit on the concurrent
-/// calls of all its clients. This number leaves most of that capacity to other clients.
+/// Maximum number of concurrent calls of one project from one edge to the gateway. The gateway has its own limit on the
+/// concurrent calls of all its clients. This number leaves most of that capacity to other clients.
 const MAX_CALLS: usize = 512;
 /// Time after which an unanswered call stops counting against `MAX_CALLS`. Otherwise, calls that wait for a shard
 /// without a leader could use up the limit and block all other calls.
@@ -52,6 +53,7 @@ pub struct Environment {
     /// True if the gateway's port uses TLS.
     pub tls: bool,
     pub outgoing: Arc<Outgoing>,
+    pub meter: Arc<dyn conclave_auth::meter::Meter>,
 }
 
 /// The budgets of one edge at one gateway. Edges share no budget, so the clients of one cannot shut out another's.
@@ -83,7 +85,8 @@ pub(crate) struct Shared {
     pub system_rooms: crate::system::SystemRooms,
     clients: Vec<Client>,
     next_client: AtomicUsize,
-    calls: Arc<Semaphore>,
+    /// The budget of each project, so that no project waits behind another one's calls.
+    calls: parking_lot::Mutex<BTreeMap<Option<Arc<str>>, Arc<Semaphore>>>,
 }
 
 impl Edge {
@@ -94,7 +97,7 @@ impl Edge {
         Edge(Arc::new(Shared {
             clients: (0..CONNECTIONS).map(connect).map(Client::with_request_ids).collect(),
             next_client: AtomicUsize::new(0),
-            calls: Arc::new(Semaphore::new(MAX_CALLS)),
+            calls: Default::default(),
             waits: Arc::new(Semaphore::new(limits.max_waits)),
             mirror_budget: Budget::new(limits.mirror_bytes),
             system_rooms: Default::default(),
@@ -143,8 +146,27 @@ impl Edge {
 
     /// Makes one unary call within the edge's budget of calls, and within 15 s. A write gets a request id.
     pub async fn call<R: Call>(&self, credential: &str, request: R) -> Result<R::Response, ClientError> {
+        self.call_for(None, credential, request).await
+    }
+
+    /// Returns the budget of a project, or of the calls whose project is not known.
+    fn call_budget(&self, project: Option<Arc<str>>) -> Arc<Semaphore> {
+        let mut budgets = self.0.calls.lock();
+        if !budgets.contains_key(&project) {
+            budgets.retain(|_, budget| Arc::strong_count(budget) > 1);
+        }
+        budgets.entry(project).or_insert_with(|| Arc::new(Semaphore::new(MAX_CALLS))).clone()
+    }
+
+    /// Like [`Self::call`], within the budget of `project`.
+    pub(crate) async fn call_for<R: Call>(
+        &self,
+        project: Option<Arc<str>>,
+        credential: &str,
+        request: R,
+    ) -> Result<R::Response, ClientError> {
         let client = self.client_in_current_trace(credential)?;
-        let calls = self.0.calls.clone();
+        let calls = self.call_budget(project);
         let call = async move {
             let permit = calls.acquire().await;
             let mut call = pin!(client.call(request));

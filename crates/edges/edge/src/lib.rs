@@ -12,10 +12,12 @@
 
 mod actor;
 mod caller;
+pub mod containers;
 mod edge;
 mod effects;
 pub mod files;
 pub mod jobs;
+mod metering;
 mod metrics;
 mod mirror;
 mod room;
@@ -28,6 +30,7 @@ pub mod web;
 
 pub use actor::Actor;
 pub use caller::{Caller, last_path_segment};
+pub use conclave_auth::meter::{Account, Unmetered};
 pub use conclave_outgoing as outgoing;
 pub use conclave_websocket as websocket;
 pub use edge::{Edge, Environment, Limits};

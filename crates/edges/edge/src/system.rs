@@ -23,7 +23,7 @@ type RoomKey = (Arc<str>, Arc<str>);
 
 /// The system rooms that are known to exist. Each project has only a fixed number of them.
 #[derive(Default)]
-pub(crate) struct SystemRooms(Mutex<HashSet<RoomKey>>);
+pub(crate) struct SystemRooms(Mutex<HashSet<RoomKey>>, Mutex<Option<tokio::sync::watch::Receiver<()>>>);
 
 impl Edge {
     /// Returns the project's system room for one purpose, such as `runs`. The first call creates the room.
@@ -76,6 +76,13 @@ impl Room {
     }
 
     fn is_known(&self) -> bool {
+        // A change of credentials may be the deletion of a project, whose name can return without its rooms.
+        let SystemRooms(known, changes) = &self.actor.edge.0.system_rooms;
+        let mut changes = changes.lock();
+        let changes = changes.get_or_insert_with(|| self.actor.edge.0.environment.revocations.clone());
+        if changes.borrow_and_update().has_changed() {
+            known.lock().clear();
+        }
         self.actor.edge.0.system_rooms.0.lock().contains(&self.key())
     }
 

@@ -51,8 +51,10 @@ fn route<'a>(
     path: &'a [&'a str],
     body: &'a Bytes,
 ) -> (&'static str, BoxFuture<'a, Result<Response<Body>>>) {
-    let caller =
-        async move { Caller::authenticate(shared.clone(), web::bearer(&request.headers)?).await.map(Arc::new) };
+    let meshwork = if let ["meshworks", name, ..] = path { Some(*name) } else { None };
+    let caller = async move {
+        Caller::authenticate(shared.clone(), web::bearer(&request.headers)?, meshwork).await.map(Arc::new)
+    };
     let base_url = web::base_url(request, shared.edge.tls());
     let uri = &request.uri;
     if let Some(route) = tool_routes::find(request.method.as_str(), path) {

@@ -19,6 +19,7 @@ const ROOM_KEY_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 pub(crate) struct Caller {
     pub shared: Arc<Shared>,
     pub verified: conclave_edge::Caller,
+    pub usage: Arc<dyn conclave_edge::Account>,
     /// Accesses rooms under the caller's name, with every permission.
     pub access: conclave_edge::Actor,
     /// The participant's name. If the caller has an account and is not a guest, this is also the owner name of the
@@ -53,8 +54,11 @@ fn refusal(error: ClientError) -> Error {
 }
 
 impl Caller {
-    pub async fn authenticate(shared: Arc<Shared>, key: String) -> Result<Caller> {
+    /// Verifies the key, and counts one request for the meshwork that it names.
+    pub async fn authenticate(shared: Arc<Shared>, key: String, meshwork: Option<&str>) -> Result<Caller> {
         let caller = shared.edge.authenticate(&key).await.map_err(refusal)?;
+        let usage = shared.edge.account_of(&caller, meshwork.or(caller.room.as_deref()).unwrap_or_default());
+        usage.request("mesh").map_err(conclave_edge::refusal)?;
         let is_account = caller.scopes.iter().any(|scope| scope == "mesh" || scope == "admin");
         let member = match caller.kind {
             CredentialKind::Invite => {
@@ -64,11 +68,18 @@ impl Caller {
             CredentialKind::RoomKey => Some(last_path_segment(&caller.source)),
             _ => {
                 let remedy = "the key lacks the scope `mesh`; make one with `conclave token create --scope mesh`";
+                usage.denied("mesh", "", remedy);
                 return Err(Error::new(Code::Forbidden, remedy));
             }
         };
         let access = shared.edge.actor(&caller.project, &caller.name);
-        Ok(Caller { shared, access, name: caller.name.clone(), member, verified: caller })
+        Ok(Caller { shared, access, name: caller.name.clone(), member, verified: caller, usage })
+    }
+
+    /// Admits a waiting call or an event stream. The request counts as a connection from now on.
+    pub fn begin_waiting(&self) -> Result<tokio::sync::OwnedSemaphorePermit> {
+        self.usage.connect("mesh.wait").map_err(conclave_edge::refusal)?;
+        Ok(self.shared.edge.acquire_wait_permit()?)
     }
 
     /// Verifies the caller's key again, because the key may be revoked during a long-running call.

@@ -40,6 +40,7 @@ pub(crate) enum Code {
     NoSlot,
     NotFound,
     NotLinked,
+    RateLimited,
     Revoked,
     TaskClosed,
     TaskTaken,
@@ -87,7 +88,7 @@ impl Error {
             | TaskClosed | TaskTaken | VersionConflict => StatusCode::CONFLICT,
             InviteGone => StatusCode::GONE,
             MessageTooLong | TooLarge | ValueTooLong => StatusCode::PAYLOAD_TOO_LARGE,
-            InboxFull => StatusCode::TOO_MANY_REQUESTS,
+            InboxFull | RateLimited => StatusCode::TOO_MANY_REQUESTS,
             Unavailable => StatusCode::SERVICE_UNAVAILABLE,
         }
     }
@@ -108,6 +109,8 @@ impl From<ClientError> for Error {
         match error.reason {
             Some(ErrorReason::RoomNotFound) => Error::new(Code::MeshworkUnknown, "the meshwork does not exist"),
             Some(ErrorReason::StateFull | ErrorReason::RoomKeyLimit) => Error::new(Code::LimitReached, error.message),
+            Some(ErrorReason::QuotaExceeded) => Error::new(Code::LimitReached, error.message),
+            Some(ErrorReason::RateLimited) => Error::new(Code::RateLimited, error.message),
             _ => Error::unavailable(error.message),
         }
     }

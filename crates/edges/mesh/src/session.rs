@@ -77,7 +77,7 @@ impl Session {
         // If the call does not say which editor window it comes from, derive a window name from the caller's key. All
         // such calls with the same key then count as one window.
         let window = if window.is_empty() { digest(&[&key]) } else { window };
-        let caller = Arc::new(Caller::authenticate(shared, key).await?);
+        let caller = Arc::new(Caller::authenticate(shared, key, mesh.as_deref()).await?);
         let Some(mesh) = mesh.or_else(|| caller.verified.room.clone().filter(|_| caller.is_guest())) else {
             return match agent {
                 None => Ok(Session { caller, actor: None, hold, trace }),
@@ -117,7 +117,11 @@ impl Session {
     /// `wait`; any other tool runs to its end.
     pub async fn call(self, tool: &'static str, arguments: Map<String, Value>, ids: CallIds) -> Result<Answer> {
         let operation = self.caller.shared.edge.operation(tool, &self.trace);
+        let usage = self.caller.usage.clone();
         let answer = self.run(tool, Arguments::new(arguments), ids).instrument(operation.span()).await;
+        if let Some(error) = answer.as_ref().err().filter(|error| error.status() == StatusCode::FORBIDDEN) {
+            usage.denied(&format!("mesh.{tool}"), "", &error.message);
+        }
         operation.finish(answer.as_ref().map_or_else(Error::status, |_| StatusCode::OK));
         answer
     }

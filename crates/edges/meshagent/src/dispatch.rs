@@ -28,8 +28,8 @@ const TOOLKITS: &[Route] = &[
     ("database", |call| crate::dataset::invoke(call).boxed()),
     ("sqlite", |call| crate::sqlite::invoke(call).boxed()),
     ("memory", |call| crate::memory::invoke(call).boxed()),
-    ("containers", |call| workloads::invoke(call).boxed()),
-    ("services", |call| workloads::invoke(call).boxed()),
+    ("containers", |call| crate::containers::invoke(call).boxed()),
+    ("services", |call| crate::services::invoke(call).boxed()),
     ("mounts", |call| workloads::invoke(call).boxed()),
     ("livekit", |call| livekit::invoke(call).boxed()),
 ];
@@ -57,6 +57,10 @@ pub async fn run(mut call: Call) {
     };
     let operation = call.connection.shared.edge.operation(name, &HeaderMap::new());
     let result = handler(&mut call).instrument(operation.span()).await;
+    if let Err(Error { code: Code::PermissionDenied, text, .. }) = &result {
+        let account = call.connection.shared.edge.account_of(&call.connection.caller, "");
+        account.denied(&format!("meshagent.{name}"), &call.connection.room, text);
+    }
     operation.finish(match &result {
         Ok(_) => Outcome::Ok,
         Err(_) if call.connection.closed.is_cancelled() => Outcome::Cancelled,

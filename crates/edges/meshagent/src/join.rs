@@ -60,7 +60,7 @@ pub async fn join(shared: &Arc<Shared>, token: &str, room_name: &str, room_url: 
     let room = format!("rooms/{native_name}");
     let session = Session::open(&client, &room).await?;
     let own_room = shared.edge.own_actor(&caller.project).room(&native_name);
-    let active_room = shared.rooms.enter(own_room, session.room_uid()).await;
+    let active_room = shared.rooms.enter(own_room, session.room_uid(), &caller.name).await;
     let closed = shared.edge.closing().child_token();
     let guard = closed.clone().drop_guard();
     let (outbox, unwritten) = outbox::channel();

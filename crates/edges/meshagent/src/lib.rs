@@ -14,6 +14,7 @@
 mod aliases;
 mod call;
 mod connection;
+mod containers;
 mod content;
 mod dataset;
 mod developer;
@@ -40,6 +41,7 @@ mod room_call;
 mod rooms;
 mod secrets;
 mod serve;
+mod services;
 mod sqlite;
 mod storage;
 mod sync;
@@ -53,6 +55,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::routing::any;
+use conclave_edge::containers::ContainerStreams;
 use conclave_edge::{Edge, HttpService, web};
 use http::StatusCode;
 
@@ -83,17 +86,24 @@ struct Shared {
     options: Options,
     models: HttpService,
     refusals: handshake::RefusalLog,
+    containers: Arc<dyn ContainerStreams>,
     rooms: rooms::Rooms,
     sync: sync::Shared,
 }
 
 /// Returns the edge's HTTP service. `models` is the service of the model proxy.
-pub fn service(edge: Edge, options: Options, models: HttpService) -> HttpService {
+pub fn service(
+    edge: Edge,
+    options: Options,
+    models: HttpService,
+    containers: Arc<dyn ContainerStreams>,
+) -> HttpService {
     let shared = Arc::new(Shared {
         edge,
         options,
         models,
         refusals: Default::default(),
+        containers,
         rooms: Default::default(),
         sync: Default::default(),
     });
@@ -103,6 +113,7 @@ pub fn service(edge: Edge, options: Options, models: HttpService) -> HttpService
         .route("/meshagent/openai/{*path}", any(models::answer))
         .route("/meshagent/anthropic/{*path}", any(models::answer))
         .route("/meshagent/files/{*path}", any(storage::api::answer))
+        .route("/meshagent/tunnel/{*path}", any(containers::tunnel::answer))
         .fallback(not_found);
     web::service(router.merge(rest::routes()).with_state(shared))
 }

@@ -10,10 +10,12 @@ mod projects;
 mod request;
 mod room_list;
 mod rooms;
+mod routes;
 mod runs;
 mod scheduled_tasks;
 mod secrets;
 mod sent_mail;
+mod services;
 mod tokens;
 mod webhooks;
 
@@ -50,8 +52,10 @@ const RESOURCES: &[&[Route]] = &[
     scheduled_tasks::ROUTES,
     webhooks::ROUTES,
     mailboxes::ROUTES,
+    routes::ROUTES,
     sent_mail::ROUTES,
     secrets::ROUTES,
+    services::ROUTES,
 ];
 
 pub fn routes() -> Router<Arc<Shared>> {
@@ -63,7 +67,7 @@ pub fn routes() -> Router<Arc<Shared>> {
         let parent = if path.starts_with('/') { "/meshagent" } else { "/meshagent/accounts/projects/{project}/" };
         let answer = move |State(shared): State<Arc<Shared>>, parameters: RawPathParams, request: extract::Request| {
             let operation = shared.edge.operation(name, request.headers());
-            operation.answer(Box::pin(run(handler, shared, parameters, request)))
+            operation.answer(Box::pin(run((name, handler), shared, parameters, request)))
         };
         router = router.route(&format!("{parent}{path}"), on(method, answer));
     }
@@ -75,15 +79,28 @@ pub fn respond(result: Result<Value>) -> Response<Body> {
 }
 
 async fn run(
-    handler: Handler,
+    (name, handler): (&'static str, Handler),
     shared: Arc<Shared>,
     parameters: RawPathParams,
     request: extract::Request,
 ) -> Response<Body> {
-    match Request::accept(shared, parameters, request).await {
-        Ok(request) => respond(handler(&request).await),
-        Err(failure) => failure.response(),
-    }
+    let is_deletion = request.method() == http::Method::DELETE;
+    // These changes stay in the edge's own records, so the gateway does not see them.
+    let is_audited = name.starts_with("project_secrets.") && !request.method().is_safe();
+    let path = request.uri().path().to_owned();
+    let answer = async {
+        let request = Request::accept(shared, parameters, request).await?;
+        let usage = request.shared.edge.account_of(&request.account.caller, "");
+        if !is_deletion {
+            usage.request(name).map_err(conclave_edge::refusal)?;
+        }
+        let value = handler(&request).await?;
+        if is_audited {
+            usage.changed(name, &path);
+        }
+        Ok(value)
+    };
+    respond(answer.await)
 }
 
 /// Tells the command line where the files API is. Needs no credential.

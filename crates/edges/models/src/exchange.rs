@@ -42,6 +42,8 @@ impl Exchange {
             None => shared.edge.authenticate(credential(head).unwrap_or_default()).await?,
         };
         let patterns = patterns(caller.kind, &caller.scopes)?;
+        let usage = shared.edge.account_of(&caller, caller.room.as_deref().unwrap_or_default());
+        usage.request("models").map_err(|error| Failure::new(StatusCode::TOO_MANY_REQUESTS, error.message))?;
         let provider = match endpoint.api {
             Api::OpenAi => shared.options.openai.clone(),
             Api::Anthropic => shared.options.anthropic.clone(),

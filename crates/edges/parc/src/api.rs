@@ -142,7 +142,19 @@ async fn serve_room(
     if caller.is_none() && !is_open {
         return Err(Error::authentication_required());
     }
-    match route {
+    let (edge, room) = (&visit.shared.edge, visit.room.clone());
+    let usage = match &caller {
+        Some(caller) => edge.account_of(caller, &room.name),
+        None => edge.account(&room.actor.project, &room.name, ""),
+    };
+    if route == RoomRoute::Wait {
+        usage.connect("parc.wait").map_err(conclave_edge::refusal)?;
+    }
+    if route != RoomRoute::Delete {
+        usage.request("parc").map_err(conclave_edge::refusal)?;
+    }
+    let changes_rights = matches!(route, RoomRoute::UpdateAgent(_));
+    let result = match route {
         RoomRoute::Get => rooms::describe(&visit).await,
         RoomRoute::Delete => Box::pin(rooms::delete(&visit, id)).await,
         RoomRoute::Join => to_the_end(agents::join(visit, body)).await,
@@ -156,7 +168,13 @@ async fn serve_room(
         RoomRoute::RotateViewToken => to_the_end(rooms::rotate_view_token(visit)).await,
         RoomRoute::GenerateViewToken => rooms::generate_view_token(&visit).await,
         RoomRoute::Import => to_the_end(import::import(visit, body)).await,
+    };
+    match &result {
+        Ok(_) if changes_rights => usage.changed("parc.update_agent", &room.path()),
+        Err(Error { status: 403, body }) => usage.denied("parc", &room.path(), body["error"].as_str().unwrap_or("")),
+        _ => {}
     }
+    result
 }
 
 /// Finishes work of several calls even if the client leaves, so that no unused room key stays behind.

@@ -78,6 +78,8 @@ impl From<ClientError> for Error {
         let refusal = match (error.reason, error.code) {
             (Some(ErrorReason::RoomNotFound), _) => return Error::room_not_found(),
             (Some(ErrorReason::TooLarge), _) => Error::new(413, "too_large"),
+            (Some(ErrorReason::RateLimited), _) => Error::new(429, "rate_limited").with("retry_after", 1),
+            (Some(ErrorReason::QuotaExceeded), _) => Error::new(429, "quota_exceeded"),
             (Some(ErrorReason::StateFull | ErrorReason::RoomKeyLimit), _) => Error::new(409, "room_full"),
             (_, Code::InvalidArgument) => Error::new(400, "invalid_field"),
             _ => return Error::unavailable(&error.message),

@@ -43,3 +43,18 @@ async fn remove(attempt: Attempt) -> Result<Next, ClientError> {
         page_token = next;
     }
 }
+
+/// Frees all addresses of a deleted project.
+pub async fn delete_project(edge: &conclave_edge::Edge, project: &str) -> Result<(), ClientError> {
+    let directory = Directory::of(edge);
+    loop {
+        let (mailboxes, _) = directory.page(project, None, MAX_PAGE_SIZE, String::new()).await?;
+        if mailboxes.is_empty() {
+            return Ok(());
+        }
+        for listed in mailboxes {
+            let stored = directory.get(&listed.address).await?.filter(|stored| stored.value.project == project);
+            directory.replace(stored.as_ref(), None).await?;
+        }
+    }
+}

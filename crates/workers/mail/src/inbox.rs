@@ -23,6 +23,7 @@ const ATTEMPTS: usize = 3;
 
 pub async fn store(envelope: &Envelope, mailbox: &Mailbox, mail: &Mail) -> Result<(), Reply> {
     let room = mailbox.actor(&envelope.edge).room(&mailbox.room);
+    envelope.edge.account(&mailbox.project, &mailbox.room, "").request("mail").map_err(conclave_edge::refusal)?;
     let path = format!("{MAIL_FOLDER}{}.eml", Uuid::new_v4());
     let trace = format!("Return-Path: <{}>\r\nDelivered-To: {}\r\n{}", envelope.from, mailbox.address, mail.received);
     let size = (trace.len() + mail.content.len()) as u64;

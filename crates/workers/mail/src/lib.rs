@@ -27,7 +27,7 @@ mod relay;
 mod sent;
 
 pub use address::Domains;
-pub use cleanup::add_jobs;
+pub use cleanup::{add_jobs, delete_project};
 pub use relay::Relay;
 pub use service::add_methods;
 pub use smtp::{Server, SignIn};

@@ -45,6 +45,11 @@ impl<T: Message + Default + Clone + PartialEq> Store<T> {
         Store { room: edge.project_room(project, collection.purpose), collection, record: PhantomData }
     }
 
+    /// Opens a system room of the cluster, for records whose names are unique across projects.
+    pub fn of_cluster(edge: &Edge, collection: &'static Collection) -> Store<T> {
+        Store { room: edge.cluster_room(collection.purpose), collection, record: PhantomData }
+    }
+
     /// Reads a record. `name` may come from a client.
     pub async fn get(&self, name: &str) -> Result<Option<Versioned<T>>> {
         self.collection.parse(name)?;

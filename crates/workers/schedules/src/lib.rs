@@ -15,3 +15,4 @@ mod watermark;
 
 pub use run::add_jobs;
 pub use service::add_methods;
+pub use timetable::Timetable;

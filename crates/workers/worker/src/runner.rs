@@ -157,6 +157,10 @@ impl Runner {
         let attempt = Attempt { edge: self.room.actor.edge.clone(), job, number };
         match timeout(self.kind.timeout, (self.handler)(attempt)).await {
             Ok(Ok(next)) => Ending::Success(next),
+            // The jobs of a deleted project end. A first attempt may only have missed the project's creation.
+            Ok(Err(error)) if number > 1 && error.reason == Some(conclave_proto::v1::ErrorReason::ProjectNotFound) => {
+                Ending::Success(Next::Done)
+            }
             Ok(Err(error)) => Ending::Failure(error.to_string()),
             Err(_) => Ending::Failure("the job did not end in time".into()),
         }

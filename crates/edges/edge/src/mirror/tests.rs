@@ -64,6 +64,7 @@ fn room() -> Room {
         revocations: watch::channel(()).1,
         closing: Default::default(),
         tls: false,
+        meter: Arc::new(crate::Unmetered),
         outgoing: Arc::new(Outgoing::new(Default::default())),
     };
     Edge::new("test", environment, Limits { mirror_bytes: 15_000, ..Limits::default() }).own_actor("shop").room("lab")

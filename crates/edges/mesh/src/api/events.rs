@@ -47,11 +47,11 @@ struct Feed {
 pub(super) async fn open(caller: Arc<Caller>, name: &str, request: &Parts) -> Result<Response<Body>> {
     let resumed = request.headers.get("last-event-id").and_then(|id| id.to_str().ok()?.parse().ok());
     let after_revision = resumed.or(number_in_query(&request.uri, "after")?).unwrap_or(0);
-    let (meshwork, shared) = (caller.open_as_member(name).await?.0, &caller.shared);
+    let (meshwork, _) = caller.open_as_member(name).await?;
     let too_many = format!("a meshwork has at most {MAX_EVENT_STREAMS} event streams at one gateway; close one");
     let feed =
         meshwork.mirror.feeds.clone().try_acquire_owned().map_err(|_| Error::new(Code::LimitReached, too_many))?;
-    let _permits = [feed, shared.edge.acquire_wait_permit()?];
+    let _permits = [feed, caller.begin_waiting()?];
     let topics = vec![Topic::Messages.into(), Topic::State.into()];
     let watch = WatchRoomRequest { name: meshwork.room.path(), after_revision, topics };
     let stream = match caller.access.client()?.watch_room(watch).await {

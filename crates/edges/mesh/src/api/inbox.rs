@@ -65,7 +65,7 @@ pub(super) async fn mark_read(caller: Arc<Caller>, meshwork: &str, mut body: Fie
 
 async fn wait_for_message(actor: &Actor, after: u64, duration: Duration) -> Result<()> {
     let edge = &actor.caller.shared.edge;
-    let _permit = edge.acquire_wait_permit()?;
+    let _permit = actor.caller.begin_waiting()?;
     let mut time_is_over = pin!(sleep(duration));
     let mut key_ends = pin!(actor.caller.key_ends());
     loop {

@@ -41,7 +41,8 @@ pub(super) async fn add(caller: &Caller, meshwork: &str, mut body: Fields) -> Re
         transaction.put(&key::person(account), &Person { role });
         Ok(fields(json!({"name": format!("{PERSON}{account}"), "created": known.is_none()})))
     });
-    added.await
+    let resource = format!("{}/people/{account}", meshwork.room.path());
+    added.await.inspect(|_| caller.usage.changed("mesh.add_person", &resource))
 }
 
 pub(super) async fn remove(caller: &Caller, meshwork: &str, uri: &Uri) -> Result<Answer> {
@@ -55,7 +56,8 @@ pub(super) async fn remove(caller: &Caller, meshwork: &str, uri: &Uri) -> Result
         transaction.delete(&key::person(account));
         Ok(fields(json!({"name": name, "found": board.people.contains_key(account)})))
     });
-    removed.await
+    let resource = format!("{}/people/{account}", meshwork.room.path());
+    removed.await.inspect(|_| caller.usage.changed("mesh.remove_person", &resource))
 }
 
 /// Returns the account that `NAME` or `@NAME` stands for.

@@ -66,7 +66,7 @@ pub(crate) async fn wait(actor: &Arc<Actor>, after: Option<u64>, duration: Durat
     if (1..after.unwrap_or(0)).contains(&actor.meshwork.mirror.revision()) {
         return Err(Error::invalid("after", "is higher than any message's id; pass the `after` of the last answer"));
     }
-    let _permit = actor.caller.shared.edge.acquire_wait_permit()?;
+    let _permit = actor.caller.begin_waiting()?;
     let key_lasts = actor.caller.verified.expires.and_then(|end| SystemTime::try_from(end).ok());
     let key_lasts = key_lasts.map(|end| end.duration_since(SystemTime::now()).unwrap_or_default());
     let duration = duration.min(key_lasts.unwrap_or(duration));

@@ -115,7 +115,7 @@ async fn read(request: &Request, parent: String, wanted: usize) -> Result<(Vec<M
     }
 }
 
-async fn native_room(request: &Request, name: &str) -> Result<String> {
+pub async fn native_room(request: &Request, name: &str) -> Result<String> {
     Ok(request.directory().find(name).await?.ok_or_else(|| Failure::not_found("room", name))?.name)
 }
 

@@ -115,6 +115,7 @@ async fn send_once(
 ) -> Result<(), ClientError> {
     let actor = store.room.actor.edge.own_actor(&store.room.actor.project);
     let room = INCOMING.parse(&webhook.name)?.room;
+    actor.edge.account(&actor.project, room, "").request("webhook").map_err(conclave_edge::refusal)?;
     rooms::find(&actor, room, &webhook.room_uid).await?.ok_or_else(|| INCOMING.not_found())?;
     let mark = (!item.message_id.is_empty()).then(|| format!("seen/{}", item.message_id));
     let mut marking = Transaction::default();
