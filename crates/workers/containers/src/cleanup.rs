@@ -110,7 +110,11 @@ async fn check(containers: Containers, job: Job) -> Result<Next> {
 async fn keep_if_wanted(engine: &Engine, name: Name, run: &str) -> Result<bool> {
     let work = async {
         let container = match engine.find(&name).await? {
-            None => return save_and_remove_folders(engine, &name.key()).await.map(|()| false),
+            None => {
+                save_and_remove_folders(engine, &name.key()).await?;
+                // An interrupted start or removal can leave the content of mounts without a container.
+                return engine.backend.remove(&name.key()).await.map(|()| false).map_err(of_backend);
+            }
             Some(newer) if label(&newer, RUN) != run => return Ok(false),
             Some(container) => container,
         };
