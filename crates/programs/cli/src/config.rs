@@ -9,6 +9,7 @@
 //! validated values, so callers do not check them again.
 
 mod address;
+mod containers;
 mod dev;
 mod edges;
 mod error;
@@ -316,7 +317,9 @@ fn token(layers: &Layers) -> Result<GivenToken, ConfigError> {
     let given = layers.optional(&options::CLUSTER_TOKEN, parse::token)?;
     let from_file = layers.optional(&options::CLUSTER_TOKEN_FILE, parse::token_file)?;
     match (given, from_file) {
-        (Some(token), None) | (None, Some(token)) => Ok(token),
+        (Some(token), None) | (None, Some(token)) => {
+            Ok(token.with_next(layers.optional(&options::CLUSTER_NEXT_TOKEN_FILE, parse::token_file)?))
+        }
         (None, None) => Err(ConfigError::Missing {
             field: options::CLUSTER_TOKEN.field(),
             remedy: "set it, or cluster.token_file, to the same secret on every node of the cluster".to_owned(),

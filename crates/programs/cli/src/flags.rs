@@ -4,8 +4,12 @@
 //! configuration file and the environment variables, so all three sources share the same validation and error messages.
 //! Client commands do not use [`crate::config`], so clap parses their flags directly.
 
+mod archives;
+pub mod backup;
 mod client;
+pub mod cluster_token;
 mod commit;
+mod containers;
 mod credential;
 mod dev;
 mod duration;
@@ -28,9 +32,11 @@ mod recover;
 mod roles;
 mod room;
 mod room_keys;
+pub mod routes;
 mod runs;
 pub mod schedules;
 mod secrets;
+pub mod services;
 mod sql;
 mod state;
 mod sync;
@@ -38,14 +44,17 @@ pub mod table;
 mod table_server;
 mod token;
 mod tools;
+mod usage;
 pub mod webhooks;
 mod worker;
 
 use clap::{Parser, Subcommand};
 
 use crate::doctor::DoctorArgs;
+pub use archives::ArchivesCommand;
 pub use client::{ClientFlags, Labels, Output, Payload, Retention, RoomsCommand, WatchTopic};
 pub use commit::CommitArgs;
+pub use containers::{ContainerArgs, ContainerCommand, ContainerFlags, ImageCommand, RunContainerArgs, TagArgs};
 pub use credential::{CredentialArgs, SecretText};
 pub use dev::DevFlags;
 pub use duration::{parse as parse_duration, written as written_duration};
@@ -86,6 +95,7 @@ pub use table::TableCommand;
 pub use table_server::{EngineFlags, TableServerFlags};
 pub use token::{CreateToken, InspectToken, RestoreToken, RevokeToken, TokenCommand};
 pub use tools::{CallToolArgs, ToolsCommand};
+pub use usage::{AuditFilter, QuotaCommand, QuotaSubject, UsageCommand};
 pub use worker::{JobsFlags, WorkerFlags};
 
 /// A self-hosted cluster of rooms.
@@ -129,12 +139,26 @@ pub enum Command {
         #[command(subcommand)]
         command: RunsCommand,
     },
+    /// Give rooms domains that lead to their services, queues and files
+    Routes {
+        #[command(flatten)]
+        client: ClientFlags,
+        #[command(subcommand)]
+        command: routes::RoutesCommand,
+    },
     /// Give rooms mail addresses, and send mail from them
     Mailboxes {
         #[command(flatten)]
         client: ClientFlags,
         #[command(subcommand)]
         command: MailboxesCommand,
+    },
+    /// Run programs while a room is in use
+    Services {
+        #[command(flatten)]
+        client: ClientFlags,
+        #[command(subcommand)]
+        command: services::ServicesCommand,
     },
     /// Send items to queues at chosen times
     Schedules {
@@ -155,7 +179,7 @@ pub enum Command {
         #[command(subcommand)]
         command: TokenCommand,
     },
-    /// Create and list projects (needs the cluster token or an operator key)
+    /// Create, list and delete projects (needs the cluster token or an operator key)
     #[command(after_help = project::CREDENTIAL_HELP)]
     Projects {
         #[command(flatten)]
@@ -179,6 +203,8 @@ pub enum Command {
         #[command(subcommand)]
         command: ParticipantAccessCommand,
     },
+    #[command(flatten)]
+    Usage(Box<UsageCommand>),
     /// List a project's requests and tokens at the model proxy, by day and model (needs an API key)
     ModelUsage {
         #[command(flatten)]
@@ -213,6 +239,11 @@ pub enum Command {
     Leader(LeaderArgs),
     /// Print the hosts, the status of their storage, and any problems of their replicas (needs the cluster token)
     Status(StatusArgs),
+    /// Change the cluster token without downtime (needs the cluster token)
+    ClusterToken {
+        #[command(subcommand)]
+        command: cluster_token::ClusterTokenCommand,
+    },
     /// List, drain, remove and resume hosts (needs the cluster token)
     Node {
         #[command(subcommand)]
@@ -220,6 +251,11 @@ pub enum Command {
     },
     /// Make a new cluster from the data folder of one stopped host, and report what may be lost
     Recover(Box<RecoverArgs>),
+    /// Create, list, verify, restore and prune backups of a cluster
+    Backup {
+        #[command(subcommand)]
+        command: backup::BackupCommand,
+    },
     /// Check this machine and a host or gateway configuration, and suggest fixes
     Doctor(DoctorArgs),
     /// Print the version, the Git commit and the version of the data format

@@ -31,6 +31,7 @@ fn main() -> ExitCode {
             | Command::Tables(_)
             | Command::Doctor(_)
             | Command::Recover(_)
+            | Command::Backup { .. }
     ) {
         open_files::raise_limit();
     }
@@ -78,7 +79,9 @@ async fn run(command: Command) -> Result<()> {
         Command::Room { client, command } => verbs::run_room(&client, command).await,
         Command::Runs { client, command } => verbs::runs::run(&client, command).await,
         Command::Mailboxes { client, command } => Box::pin(verbs::mailboxes::run(&client, command)).await,
+        Command::Routes { client, command } => Box::pin(verbs::routes::run(&client, command)).await,
         Command::Schedules { client, command } => Box::pin(verbs::schedules::run(&client, command)).await,
+        Command::Services { client, command } => Box::pin(verbs::services::run(&client, command)).await,
         Command::Webhooks { client, command } => Box::pin(verbs::webhooks::run(&client, command)).await,
         Command::Token { command } => verbs::token::run(command).await,
         Command::Projects { flags, command } => verbs::projects::run(&flags, command).await,
@@ -86,6 +89,7 @@ async fn run(command: Command) -> Result<()> {
         Command::Participants { flags, command } => {
             verbs::revocations::revoke_or_restore_participant(&flags, command).await
         }
+        Command::Usage(command) => Box::pin(verbs::usage::run(*command)).await,
         Command::ModelUsage { flags, period } => verbs::model_usage::list(&flags, period.unwrap_or_default()).await,
         Command::Revocations { flags } => verbs::revocations::list(&flags).await,
         Command::Providers { flags, command } => verbs::providers::run(&flags, command).await,
@@ -94,7 +98,9 @@ async fn run(command: Command) -> Result<()> {
         Command::Leader(leader) => verbs::operator::print_leader(leader).await,
         Command::Status(status) => verbs::status::print_status(status).await,
         Command::Node { command } => verbs::node::run(command).await,
+        Command::ClusterToken { command } => Box::pin(verbs::cluster_token::run(command)).await,
         Command::Recover(arguments) => verbs::recover::run(&arguments),
+        Command::Backup { command } => Box::pin(roles::run_backup(command)).await,
         Command::Doctor(arguments) => doctor::run(arguments).await,
         Command::Version => {
             print_version();

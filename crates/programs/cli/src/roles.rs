@@ -1,6 +1,8 @@
 //! Runs a process as a host, a gateway, a worker or a development cluster.
 
 mod assembly;
+mod backup;
+mod containers;
 mod dev;
 mod edges;
 mod gateway;
@@ -13,6 +15,7 @@ mod smtp;
 #[cfg(feature = "rocksdb")]
 mod store;
 mod tls_metrics;
+mod usage;
 mod worker;
 
 use anyhow::{Context, Result};
@@ -24,6 +27,7 @@ use crate::config::{Address, process_environment};
 #[cfg(not(feature = "rocksdb"))]
 use memory_store as store;
 
+pub use backup::run as run_backup;
 pub use dev::run as run_dev;
 pub use gateway::run as run_gateway;
 pub use host::run as run_host;

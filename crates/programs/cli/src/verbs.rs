@@ -1,6 +1,7 @@
 //! Implements the client and operator commands.
 
 pub mod api_keys;
+pub mod cluster_token;
 pub mod mailboxes;
 pub mod model_usage;
 pub mod node;
@@ -10,15 +11,20 @@ pub mod projects;
 pub mod providers;
 pub mod recover;
 pub mod revocations;
+pub mod routes;
 pub mod runs;
 pub mod schedules;
+pub mod services;
 pub mod status;
 pub mod token;
+pub mod usage;
 pub mod webhooks;
 
 mod access_output;
+mod archives;
 mod body;
 mod commit;
+mod containers;
 mod credential;
 mod documents;
 mod events;
@@ -44,6 +50,7 @@ use anyhow::Result;
 
 use crate::flags::{ClientFlags, RoomCommand, RoomsCommand};
 pub use failure::{exit_status, explain};
+pub use files::open_mounted;
 
 /// Runs `conclave rooms …`.
 pub async fn run_rooms_command(flags: &ClientFlags, command: RoomsCommand) -> Result<()> {
@@ -59,6 +66,7 @@ pub async fn run_room(flags: &ClientFlags, command: RoomCommand) -> Result<()> {
         RoomCommand::Sync { command } => documents::run(&flags.connect().await?, output, command).await,
         RoomCommand::State { command } => state::run(&flags.connect().await?, output, command).await,
         RoomCommand::Files { command } => Box::pin(files::run(flags, command)).await,
+        RoomCommand::Container { command } => Box::pin(containers::run(flags, command)).await,
         RoomCommand::Sql { command } => Box::pin(sql::run(&flags.connect().await?, output, command)).await,
         RoomCommand::Table { command } => Box::pin(table::run(&flags.connect().await?, output, command)).await,
         RoomCommand::Memory { command } => Box::pin(memory::run(&flags.connect().await?, output, command)).await,

@@ -62,6 +62,7 @@ pub fn load_dev(flags: &DevFlags) -> Result<DevConfig, ConfigError> {
     let jobs = Layers::gather(None, &[], [flags.jobs.given(), flags.engines.given()].concat())?;
     let models = ModelsConfig::for_dev(&flags.models, super::process_environment())?;
     let mail = MailConfig::for_dev(&flags.mail, super::process_environment())?;
+    let route_domains = value("route-domains", &flags.route_domains, str::parse)?;
     Ok(DevConfig {
         hosts: value("hosts", &flags.hosts, hosts)?,
         shards: value("shards", &flags.shards, parse::shards)?,
@@ -70,7 +71,10 @@ pub fn load_dev(flags: &DevFlags) -> Result<DevConfig, ConfigError> {
         jobs: JobsConfig::from_layers(&jobs)?,
         tables: super::table_server::from_layers(&jobs)?,
         object_store: jobs.optional(&options::CLUSTER_OBJECT_STORE, str::parse)?,
-        edges: EdgesConfig::for_dev(project.clone(), mesh_claim_ttl, models, mail),
+        edges: EdgesConfig {
+            containers: super::containers::for_dev(flags)?,
+            ..EdgesConfig::for_dev(project.clone(), mesh_claim_ttl, models, mail, route_domains)
+        },
         project,
         log: value("log", &flags.log, parse::log_filter)?,
         data,

@@ -23,6 +23,8 @@ pub struct EdgesConfig {
     pub mesh_claim_ttl: Duration,
     pub meshagent_tool_timeout: Duration,
     pub mail: Box<MailConfig>,
+    pub containers: Option<Box<conclave_containers::Options>>,
+    pub route_domains: conclave_routes::Domains,
     pub models: Box<ModelsConfig>,
     pub parc_project: ProjectId,
     pub parc_anyone_creates: bool,
@@ -31,6 +33,10 @@ pub struct EdgesConfig {
 }
 
 impl EdgesConfig {
+    pub fn defaults() -> Result<EdgesConfig, ConfigError> {
+        EdgesConfig::from_layers(&Layers::gather(None, &[], Vec::new())?)
+    }
+
     pub(super) fn from_layers(layers: &Layers) -> Result<EdgesConfig, ConfigError> {
         let mirror_mib = layers.required(&options::GATEWAY_MIRROR_MIB, |text| up_to(MAX_MIRROR_MIB, text))?;
         let rooms_per_minute = |text: &str| up_to(MAX_ROOMS_PER_MINUTE, text);
@@ -41,6 +47,8 @@ impl EdgesConfig {
             mesh_claim_ttl: layers.required(&options::GATEWAY_MESH_CLAIM_TTL, parse::mesh_claim_ttl)?,
             meshagent_tool_timeout: layers.required(&options::GATEWAY_MESHAGENT_TOOL_TIMEOUT, tool_timeout)?,
             mail: Box::new(MailConfig::from_layers(layers)?),
+            containers: super::containers::from_layers(layers)?,
+            route_domains: layers.optional(&options::GATEWAY_ROUTE_DOMAINS, str::parse)?.unwrap_or_default(),
             models: Box::new(ModelsConfig::from_layers(layers)?),
             parc_project: layers.required(&options::GATEWAY_PARC_PROJECT, parse::project)?,
             parc_anyone_creates: layers.required(&options::GATEWAY_PARC_ANYONE_CREATES, parse::boolean)?,
@@ -55,6 +63,7 @@ impl EdgesConfig {
         mesh_claim_ttl: Duration,
         models: ModelsConfig,
         mail: MailConfig,
+        route_domains: conclave_routes::Domains,
     ) -> EdgesConfig {
         EdgesConfig {
             outgoing: address_rule("loopback").expect("a valid range"),
@@ -62,6 +71,8 @@ impl EdgesConfig {
             mesh_claim_ttl,
             meshagent_tool_timeout: conclave_meshagent::Options::default().tool_timeout,
             mail: Box::new(mail),
+            containers: None,
+            route_domains,
             models: Box::new(models),
             parc_project: project,
             parc_anyone_creates: true,

@@ -31,7 +31,7 @@ impl Layers {
         flags: Vec<(&'static Spec, String)>,
     ) -> Result<Layers, ConfigError> {
         let mut layers = Layers::default();
-        for spec in options::ALL {
+        for &spec in options::ALL {
             if let Some(default) = spec.default {
                 layers.set(spec, default.to_owned(), Source::Default);
             }

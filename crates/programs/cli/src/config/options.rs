@@ -7,6 +7,7 @@
 //! - by the command-line flag that its `Spec` names.
 
 mod cluster;
+mod containers;
 mod disk;
 mod edges;
 mod files;
@@ -20,6 +21,7 @@ mod tls;
 mod worker;
 
 pub use cluster::*;
+pub use containers::*;
 pub use disk::*;
 pub use edges::*;
 pub use files::*;
@@ -45,10 +47,13 @@ pub enum Section {
     Worker,
     /// Options of a single table server.
     Tables,
+    /// Options that are equal on all gateways and workers.
+    Containers,
 }
 
 impl Section {
-    pub const ALL: [Section; 5] = [Section::Cluster, Section::Host, Section::Gateway, Section::Worker, Section::Tables];
+    pub const ALL: [Section; 6] =
+        [Section::Cluster, Section::Host, Section::Gateway, Section::Worker, Section::Tables, Section::Containers];
 
     pub fn name(self) -> &'static str {
         match self {
@@ -57,6 +62,7 @@ impl Section {
             Section::Gateway => "gateway",
             Section::Worker => "worker",
             Section::Tables => "tables",
+            Section::Containers => "containers",
         }
     }
 
@@ -108,9 +114,10 @@ impl Spec {
 }
 
 /// All options, in the order of the sample configuration.
-pub static ALL: [&Spec; 81] = [
+pub static ALL: &[&Spec] = &[
     &CLUSTER_TOKEN,
     &CLUSTER_TOKEN_FILE,
+    &CLUSTER_NEXT_TOKEN_FILE,
     &CLUSTER_INITIAL_HOSTS,
     &CLUSTER_SHARDS,
     &CLUSTER_PROJECT,
@@ -153,6 +160,7 @@ pub static ALL: [&Spec; 81] = [
     &GATEWAY_TOKEN_AUDIENCE,
     &GATEWAY_MESH_CLAIM_TTL,
     &GATEWAY_OUTGOING_ALLOW,
+    &GATEWAY_ROUTE_DOMAINS,
     &GATEWAY_MIRROR_MIB,
     &GATEWAY_MESHAGENT_TOOL_TIMEOUT,
     &GATEWAY_OPENAI_URL,
@@ -190,19 +198,31 @@ pub static ALL: [&Spec; 81] = [
     &TABLES_TIME_LIMIT,
     &TABLES_MEMORY_MIB,
     &TABLES_MAX_ROOMS,
+    &CONTAINERS_BACKEND,
+    &CONTAINERS_GATEWAY_URL,
+    &CONTAINERS_GATEWAY_CA,
+    &CONTAINERS_SMTP,
+    &CONTAINERS_IMAGES,
+    &CONTAINERS_MEMORY_MIB,
+    &CONTAINERS_CPU_MILLIS,
+    &CONTAINERS_PROCESSES,
+    &CONTAINERS_SOCKET,
+    &CONTAINERS_FOLDER,
+    &CONTAINERS_NAMESPACE,
+    &CONTAINERS_SIDECAR_IMAGE,
 ];
 
 pub fn find(section: Section, name: &str) -> Option<&'static Spec> {
-    ALL.into_iter().find(|spec| spec.section == section && spec.name == name)
+    ALL.iter().copied().find(|spec| spec.section == section && spec.name == name)
 }
 
 /// Returns the option that the user most likely meant by the unknown `name` in `section`. Prefers an option with
 /// exactly that name in another section. If there is none, returns the option in `section` with the most similar name.
 pub fn nearest(section: Section, name: &str) -> &'static Spec {
     let name = name.to_lowercase();
-    let misplaced = ALL.into_iter().find(|spec| spec.name == name || spec.flag.replace('-', "_") == name);
+    let misplaced = ALL.iter().copied().find(|spec| spec.name == name || spec.flag.replace('-', "_") == name);
     let likeness = |spec: &Spec| (strsim::normalized_damerau_levenshtein(spec.name, &name) * 1_000.0) as u32;
-    let own = ALL.into_iter().filter(|spec| spec.section == section);
+    let own = ALL.iter().copied().filter(|spec| spec.section == section);
     misplaced.or_else(|| own.max_by_key(|spec| likeness(spec))).unwrap_or(&CLUSTER_TOKEN)
 }
 
@@ -212,8 +232,8 @@ mod tests {
 
     #[test]
     fn every_option_can_be_looked_up_by_name_and_has_a_unique_environment_variable() {
-        let mut variables: Vec<String> = ALL.into_iter().map(Spec::variable).collect();
-        for spec in ALL {
+        let mut variables: Vec<String> = ALL.iter().copied().map(Spec::variable).collect();
+        for &spec in ALL {
             assert!(std::ptr::eq(find(spec.section, spec.name).unwrap(), spec), "{}", spec.field());
             assert!(spec.default.is_none_or(|default| default == spec.example), "{}", spec.field());
         }

@@ -319,7 +319,8 @@ fn sample_config_with_its_options_uncommented_is_valid_for_host_and_gateway() {
         _ => line.to_owned(),
     });
     // Drop `token_file`, because it conflicts with the sample's `token`.
-    let chosen: Vec<String> = values.filter(|line| !line.starts_with("token_file")).collect();
+    let chosen: Vec<String> =
+        values.filter(|line| !line.starts_with("token_file") && !line.starts_with("next_token_file")).collect();
     let folder = tempfile::tempdir().unwrap();
     let path = write(folder.path(), "conclave.toml", &chosen.join("\n"));
     let mut flags = HostFlags::default();

@@ -121,6 +121,8 @@ pub enum RoomsCommand {
         #[arg(long, value_parser = parse_etag)]
         etag: Option<String>,
     },
+    #[command(flatten)]
+    Archives(super::ArchivesCommand),
     /// Follow what happens in a room: documents, messages, queues, state, files and participants
     Watch {
         room: RoomName,

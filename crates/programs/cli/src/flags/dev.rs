@@ -30,10 +30,15 @@ pub struct DevFlags {
     /// Time after an MCP agent's last sign of life at which its claims on tasks end: 2s to 24h
     #[arg(long, value_name = "DURATION", default_value = "30m")]
     pub mesh_claim_ttl: String,
+    /// Host names that routes may have, each as NAME or NAME=PROJECT; `*.` covers one label, and !NAME excludes one
+    #[arg(long, value_name = "NAMES", default_value = "*.localhost")]
+    pub route_domains: String,
     #[command(flatten)]
     pub models: Box<super::ModelFlags>,
     #[command(flatten)]
     pub mail: Box<super::MailFlags>,
+    #[command(flatten)]
+    pub containers: Box<super::ContainerFlags>,
     #[command(flatten)]
     pub jobs: super::JobsFlags,
     #[command(flatten)]

@@ -120,6 +120,9 @@ pub struct SyncFilesArgs {
     /// Never change the room
     #[arg(long)]
     pub read_only: bool,
+    /// Let every local user read, change and run the downloaded files, as the user of a container must
+    #[arg(long)]
+    pub shared: bool,
     /// Keep running; SIGINT or SIGTERM ends the command after a last pass
     #[arg(long)]
     pub watch: bool,

@@ -26,6 +26,9 @@ pub struct OperatorFlags {
     /// File that contains the cluster token
     #[arg(long, value_name = "FILE", env = "CONCLAVE_CLUSTER_TOKEN_FILE", conflicts_with = "cluster_token")]
     cluster_token_file: Option<String>,
+    /// File that contains the token to which the cluster is changing
+    #[arg(long, value_name = "FILE", env = "CONCLAVE_CLUSTER_NEXT_TOKEN_FILE", value_parser = GivenToken::from_file)]
+    next_token_file: Option<GivenToken>,
     /// Certificate (PEM) to present to hosts that use TLS
     #[arg(long, value_name = "FILE", env = "CONCLAVE_CLUSTER_NODE_TLS_CERT")]
     node_tls_cert: Option<PathBuf>,
@@ -58,8 +61,8 @@ impl OperatorFlags {
 
     pub fn token(&self) -> Result<GivenToken, ConfigError> {
         match (&self.cluster_token, &self.cluster_token_file) {
-            (Some(token), _) => Ok(token.clone()),
-            (None, Some(path)) => read_token_file(path),
+            (Some(token), _) => Ok(token.clone().with_next(self.next_token_file.clone())),
+            (None, Some(path)) => Ok(read_token_file(path)?.with_next(self.next_token_file.clone())),
             (None, None) => Err(ConfigError::Missing {
                 field: "the cluster token".to_owned(),
                 remedy:

@@ -46,6 +46,17 @@ pub enum ProjectsCommand {
         /// Name of the project: 1 to 63 characters of a-z, 0-9 and hyphen
         name: ProjectId,
     },
+    /// Delete a project with all its rooms, keys and other data; this cannot be undone
+    Delete {
+        /// Name of the project
+        name: ProjectId,
+        /// Confirm the deletion
+        #[arg(long, required = true)]
+        yes: bool,
+        /// Return at once, while workers remove the data
+        #[arg(long)]
+        no_wait: bool,
+    },
     /// List all projects
     List,
 }

@@ -18,6 +18,9 @@ pub struct HostAndGatewayFlags {
     /// File that contains the cluster token
     #[arg(long, value_name = "FILE")]
     pub cluster_token_file: Option<String>,
+    /// File that contains the token to which the cluster is changing
+    #[arg(long, value_name = "FILE")]
+    pub next_token_file: Option<String>,
     /// This node's certificate (PEM), for mutual TLS between nodes
     #[arg(long, value_name = "FILE")]
     pub node_tls_cert: Option<String>,
@@ -151,6 +154,9 @@ pub struct GatewayFlags {
     /// addresses or CIDR ranges
     #[arg(long, value_name = "RANGES")]
     pub outgoing_allow: Option<String>,
+    /// Host names that routes may have, each as NAME or NAME=PROJECT; `*.` covers one label, and !NAME excludes one
+    #[arg(long, value_name = "NAMES")]
+    pub route_domains: Option<String>,
     /// Memory in which each edge keeps copies of room state, in MiB: 1 to 1048576
     #[arg(long, value_name = "MIB")]
     pub mirror_mib: Option<String>,
@@ -161,6 +167,8 @@ pub struct GatewayFlags {
     pub models: Box<super::ModelFlags>,
     #[command(flatten)]
     pub mail: Box<super::MailFlags>,
+    #[command(flatten)]
+    pub containers: Box<super::ContainerFlags>,
     /// Project that holds the rooms of the parc API
     #[arg(long, value_name = "PROJECT")]
     pub parc_project: Option<String>,
@@ -185,6 +193,7 @@ impl HostFlags {
             (&options::CLUSTER_TOKEN, &self.common.cluster_token),
             (&options::CLUSTER_TOKEN_FILE, &self.common.cluster_token_file),
             (&options::CLUSTER_INITIAL_HOSTS, &self.initial_hosts),
+            (&options::CLUSTER_NEXT_TOKEN_FILE, &self.common.next_token_file),
             (&options::CLUSTER_SHARDS, &self.shards),
             (&options::CLUSTER_PROJECT, &self.project),
             (&options::CLUSTER_HEARTBEAT_MS, &self.heartbeat_ms),
@@ -232,6 +241,7 @@ impl GatewayFlags {
             (&options::GATEWAY_TLS_ACCEPT_PLAIN, &self.tls_accept_plain),
             (&options::GATEWAY_LISTEN, &self.common.listen),
             (&options::GATEWAY_HOSTS, &self.hosts),
+            (&options::CLUSTER_NEXT_TOKEN_FILE, &self.common.next_token_file),
             (&options::GATEWAY_INSECURE, &self.common.insecure),
             (&options::GATEWAY_REFLECTION, &self.reflection),
             (&options::GATEWAY_PAGE, &self.page),
@@ -240,6 +250,7 @@ impl GatewayFlags {
             (&options::CLUSTER_OBJECT_STORE, &self.object_store),
             (&options::GATEWAY_MESH_CLAIM_TTL, &self.mesh_claim_ttl),
             (&options::GATEWAY_OUTGOING_ALLOW, &self.outgoing_allow),
+            (&options::GATEWAY_ROUTE_DOMAINS, &self.route_domains),
             (&options::GATEWAY_MIRROR_MIB, &self.mirror_mib),
             (&options::GATEWAY_MESHAGENT_TOOL_TIMEOUT, &self.meshagent_tool_timeout),
             (&options::GATEWAY_PARC_PROJECT, &self.parc_project),
@@ -252,6 +263,7 @@ impl GatewayFlags {
         .into_iter()
         .chain(self.models.given())
         .chain(self.mail.given())
+        .chain(self.containers.given())
         .collect()
     }
 }

@@ -39,6 +39,11 @@ pub enum RoomCommand {
         #[command(subcommand)]
         command: FilesCommand,
     },
+    /// Run containers for the room, and manage their images
+    Container {
+        #[command(subcommand)]
+        command: super::ContainerCommand,
+    },
     /// Create, query, change, import and export the room's SQLite databases
     Sql {
         #[command(subcommand)]

@@ -22,6 +22,7 @@ fn every_host_and_gateway_option_has_a_flag() {
             options::Section::Host => &["host"],
             options::Section::Gateway => &["gateway"],
             options::Section::Tables => &["tables"],
+            options::Section::Containers => &["gateway", "worker"],
             options::Section::Worker => &["worker"],
         };
         for role in roles {
@@ -44,18 +45,22 @@ fn every_host_and_gateway_flag_sets_an_option() {
                 --data=a --join=a --zone=a --insecure --log=a --log-format=a --compact-after-entries=a --keep-log-entries=a \
                 --node-tls-cert=a --node-tls-key=a --node-tls-ca=a --node-tls-mode=a --probe-listen=a \
                 --replace-after=a --balance-leaders-after=a --copy-mib-per-second=a --disk-reserve-mib=a \
-                --shard-files-gib=a";
+                --shard-files-gib=a --next-token-file=a";
     let Command::Host(host) = parse(&line.split_whitespace().collect::<Vec<_>>().join(" ")).unwrap().command else {
         panic!("another command")
     };
     assert_eq!(host.given().len(), flags("host"));
 
     let line = "conclave gateway --cluster-token=a --cluster-token-file=a --listen=a --hosts=a --insecure=false \
+                --next-token-file=a --route-domains=a \
                 --reflection --page --metrics --token-audience=a --object-store=a --log=a --log-format=a \
                 --node-tls-cert=a --node-tls-key=a --node-tls-ca=a --node-tls-mode=a --probe-listen=a \
                 --tls-cert=a --tls-key=a --tls-client-ca=a --tls-accept-plain --mesh-claim-ttl=a --outgoing-allow=a \
                 --mirror-mib=a --parc-project=a --parc-anyone-creates --parc-anyone-reads --parc-rooms-per-minute=a \
                 --openai-memory-models=a --openai-embedding-model=a \
+                --containers --container-gateway-url=a --container-gateway-ca=a --container-smtp=a \
+                --container-images=a --container-memory-mib=a --container-cpu-millis=a --container-processes=a \
+                --container-socket=a --container-folder=a --container-namespace=a --container-sidecar-image=a \
                 --openai-url=a --openai-key=a --anthropic-url=a --anthropic-key=a --livekit-url=a --livekit-key=a \
                 --smtp-listen=a --smtp-tls-cert=a --smtp-tls-key=a --mail-domains=a --mail-relay=a --mail-per-hour=a \
                 --livekit-secret=a --meshagent-tool-timeout=a";

@@ -21,6 +21,9 @@ pub struct WorkerFlags {
     /// File that contains the cluster token
     #[arg(long, value_name = "FILE")]
     pub cluster_token_file: Option<String>,
+    /// File that contains the token to which the cluster is changing
+    #[arg(long, value_name = "FILE")]
+    pub next_token_file: Option<String>,
     /// This node's certificate (PEM), for mutual TLS between nodes
     #[arg(long, value_name = "FILE")]
     pub node_tls_cert: Option<String>,
@@ -47,6 +50,8 @@ pub struct WorkerFlags {
     pub log_format: Option<String>,
     #[command(flatten)]
     pub jobs: JobsFlags,
+    #[command(flatten)]
+    pub containers: Box<super::ContainerFlags>,
 }
 
 /// Flags shared by `worker` and `dev`.
@@ -79,6 +84,7 @@ impl WorkerFlags {
             (&options::WORKER_HOSTS, &self.hosts),
             (&options::CLUSTER_TOKEN, &self.cluster_token),
             (&options::CLUSTER_TOKEN_FILE, &self.cluster_token_file),
+            (&options::CLUSTER_NEXT_TOKEN_FILE, &self.next_token_file),
             (&options::CLUSTER_NODE_TLS_CERT, &self.node_tls_cert),
             (&options::CLUSTER_NODE_TLS_KEY, &self.node_tls_key),
             (&options::CLUSTER_NODE_TLS_CA, &self.node_tls_ca),
@@ -88,7 +94,7 @@ impl WorkerFlags {
             (&options::WORKER_LOG, &self.log),
             (&options::WORKER_LOG_FORMAT, &self.log_format),
         ]);
-        [own, self.jobs.given()].concat()
+        [own, self.containers.given(), self.jobs.given()].concat()
     }
 }
 

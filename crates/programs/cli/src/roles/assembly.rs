@@ -10,6 +10,7 @@ use conclave_edge::outgoing::Outgoing;
 use conclave_gateway::{Gateway, GatewayOptions, ServiceHandler};
 use conclave_network::Incoming;
 use conclave_objects::{Objects, StoreUrl};
+use conclave_usage::Ledger;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -22,6 +23,8 @@ pub(super) struct Assembly {
     pub table: TableClient,
     pub gateway: Gateway,
     pub environment: Environment,
+    pub containers: conclave_containers::Containers,
+    pub ledger: Ledger,
     revocations: watch::Sender<()>,
     edges_config: Box<EdgesConfig>,
 }
@@ -54,19 +57,33 @@ impl Assembly {
             revocations: revocations.subscribe(),
             closing,
             tls: false,
+            meter: Arc::new(conclave_edge::Unmetered),
             outgoing: Arc::new(Outgoing::new(edges_config.outgoing.clone())),
         };
-        Ok(Assembly { table, gateway, environment, revocations, edges_config: Box::new(edges_config.clone()) })
+        let ledger = Ledger::new(environment.clone());
+        let environment = Environment { meter: Arc::new(ledger.clone()), ..environment };
+        gateway.mount_meter(&environment.meter);
+        let containers = super::containers::open(&environment, edges_config, table.table());
+        Ok(Assembly {
+            containers,
+            ledger,
+            table,
+            gateway,
+            environment,
+            revocations,
+            edges_config: Box::new(edges_config.clone()),
+        })
     }
 
     /// Serves `clients` and the clients in this process, until `stop` is cancelled.
     pub async fn serve(self, clients: Incoming, stop: CancellationToken) {
-        let Assembly { table, gateway, environment, revocations, edges_config } = self;
-        let services: Arc<ServiceHandler> = services::handler(&environment, &edges_config);
+        let Assembly { containers, ledger, table, gateway, environment, revocations, edges_config } = self;
+        let services: Arc<ServiceHandler> = services::handler(&ledger, &environment, &containers, &edges_config);
         gateway.mount_services(&services);
         tokio::select! {
             () = Box::pin(gateway.serve(clients, stop)) => {}
             () = edges::signal_revocations(table.table(), revocations) => {}
+            () = super::usage::run(&ledger, table.table()) => {}
         }
         table.shutdown().await;
     }

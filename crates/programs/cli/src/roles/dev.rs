@@ -68,6 +68,7 @@ pub async fn run(config: DevConfig) -> Result<()> {
     let node_tls = certificates.as_ref().map(Certificates::node);
     let objects = open_objects(config.object_store.as_ref())?;
     let (url, mut ports) = listen_for_clients(&config, certificates.as_ref()).await?;
+    let config = super::containers::complete_dev(config, &url, &folder)?;
 
     let cluster = cluster_config(&config, &token);
     let mut hosts = Vec::new();
@@ -93,6 +94,7 @@ pub async fn run(config: DevConfig) -> Result<()> {
         stop.clone(),
     )?;
     ports.figures.extend(node.worker.figures());
+    let containers = node.assembly.containers.clone();
     ports.figures.push(node.add_table_server(config.tables.clone()));
     let tables_ready = OptionFuture::from(node.tables.as_ref().map(conclave_table_server::Server::ready));
     let working = tokio::spawn(node.serve());
@@ -111,6 +113,7 @@ pub async fn run(config: DevConfig) -> Result<()> {
         warn!(%error, "the greeting could not be printed");
     }
     shutdown_signal().await?;
+    super::containers::end_dev(containers, &config, hosts[0].host.table()).await;
     stop.cancel();
     serving.await??;
     working.await??;

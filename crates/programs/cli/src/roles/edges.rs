@@ -10,7 +10,12 @@ use tokio::sync::watch;
 use crate::config::EdgesConfig;
 
 /// Serves the paths of all edges on the gateway's port.
-pub(super) fn mount(gateway: &mut Gateway, environment: &Environment, config: &EdgesConfig) {
+pub(super) fn mount(
+    gateway: &mut Gateway,
+    environment: &Environment,
+    containers: &conclave_containers::Containers,
+    config: &EdgesConfig,
+) {
     let limits = Limits { mirror_bytes: config.mirror_bytes, ..Limits::default() };
     let mut mount = |name, paths: &[&'static str], service: &dyn Fn(Edge) -> HttpService| {
         let edge = Edge::new(name, environment.clone(), limits);
@@ -22,13 +27,14 @@ pub(super) fn mount(gateway: &mut Gateway, environment: &Environment, config: &E
     let mesh = conclave_mesh::Options { claim_ttl: config.mesh_claim_ttl };
     mount("mesh", &conclave_mesh::PATHS, &|edge| conclave_mesh::service(edge, mesh.clone()));
     mount("hooks", &conclave_webhooks::PATHS, &conclave_webhooks::service);
+    mount("containers", &conclave_containers::PATHS, &|edge| conclave_containers::service(edge, containers.clone()));
     mount("http", &conclave_http::PATHS, &|edge| conclave_http::service(edge, Default::default()));
     let proxy = &config.models.proxy;
     let models = mount("models", &conclave_models::PATHS, &|edge| conclave_models::service(edge, proxy.clone()));
     let livekit = config.models.livekit.clone();
     let meshagent = conclave_meshagent::Options { tool_timeout: config.meshagent_tool_timeout, livekit };
     mount("meshagent", &conclave_meshagent::PATHS, &|edge| {
-        conclave_meshagent::service(edge, meshagent.clone(), models.clone())
+        conclave_meshagent::service(edge, meshagent.clone(), models.clone(), Arc::new(containers.clone()))
     });
     let parc = conclave_parc::Options {
         project: config.parc_project.to_string(),
@@ -37,13 +43,29 @@ pub(super) fn mount(gateway: &mut Gateway, environment: &Environment, config: &E
         rooms_per_minute: config.parc_rooms_per_minute,
     };
     mount("parc", &conclave_parc::PATHS, &|edge| conclave_parc::service(edge, parc.clone()));
+
+    let edge = Edge::new("routes", environment.clone(), limits);
+    gateway.add_figures(vec![Arc::new(edge.clone())]);
+    let domains = config.route_domains.clone();
+    let sign_in = conclave_meshagent::admit_sender;
+    let options =
+        conclave_routes::Options { domains: domains.clone(), containers: Arc::new(containers.clone()), sign_in };
+    let routes = conclave_routes::service(edge, options);
+    gateway
+        .mount_hosts(Box::new(move |request| domains.of_request(request.uri(), request.headers()).is_some()), routes);
 }
 
 /// Returns a signer that uses the keys of the newest cluster table.
 pub(super) fn token_signer(tables: TableWatch, cluster_token: ClusterToken) -> TokenSigner {
     Arc::new(move |project: &str, kid: &str, claims: &serde_json::Value| {
         let table = tables.borrow().clone()?;
-        Some(conclave_access::signing_key(&table, &cluster_token, project, kid)?.sign(claims))
+        let key = conclave_access::signing_key(&table, &cluster_token, project, kid)?;
+        // `kid` may stand for a key with another id.
+        let mut claims = claims.clone();
+        if let Some(claimed) = claims.get_mut("kid") {
+            *claimed = key.kid.as_str().into();
+        }
+        Some(key.sign(&claims))
     })
 }
 
@@ -64,7 +86,10 @@ pub(super) async fn signal_revocations(mut tables: TableWatch, revocations: watc
 
 /// True if both tables have the same projects, keys, revocations and identity providers.
 fn accept_same_credentials(one: &ClusterTable, other: &ClusterTable) -> bool {
-    one.projects == other.projects && one.token_keys == other.token_keys && one.access == other.access
+    one.projects == other.projects
+        && one.token_keys == other.token_keys
+        && one.access == other.access
+        && one.token_history == other.token_history
 }
 
 #[cfg(test)]
@@ -88,6 +113,7 @@ mod tests {
             shards: Vec::new(),
             projects: projects.iter().map(|project| project.parse().unwrap()).collect(),
             token_keys: Default::default(),
+            token_history: Default::default(),
             access: Default::default(),
             moves: Default::default(),
         }))

@@ -95,9 +95,10 @@ pub(super) async fn serve(
 ) -> Result<()> {
     let serves_metrics = options.metrics;
     let mut assembly = Assembly::new(hosts, token, options, &edges_config, stop.clone())?;
-    let Assembly { table, gateway, environment, .. } = &mut assembly;
+    assembly.gateway.add_figures(vec![Arc::new(assembly.ledger.clone())]);
+    let Assembly { containers, table, gateway, environment, .. } = &mut assembly;
     environment.tls = listeners.tls;
-    edges::mount(gateway, environment, &edges_config);
+    edges::mount(gateway, environment, containers, &edges_config);
     let smtp = listeners.smtp.map(|port| port.serve(gateway, environment));
     gateway.add_figures(listeners.figures);
     export(gateway.figures());

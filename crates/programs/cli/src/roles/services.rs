@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use conclave_containers::Containers;
 use conclave_edge::{Edge, Environment, Limits, Services, refusal};
 use conclave_gateway::{FileObjects, ServiceHandler};
 use conclave_worker::Worker;
@@ -9,13 +10,23 @@ use conclave_worker::Worker;
 use crate::config::{EdgesConfig, JobsConfig};
 
 /// Returns the handler of all methods with `KIND_SERVICE`.
-pub(super) fn handler(environment: &Environment, config: &EdgesConfig) -> Arc<ServiceHandler> {
+pub(super) fn handler(
+    ledger: &conclave_usage::Ledger,
+    environment: &Environment,
+    containers: &Containers,
+    config: &EdgesConfig,
+) -> Arc<ServiceHandler> {
     let mut services = Services::new(Edge::new("services", environment.clone(), Limits::default()));
     conclave_runs::add_methods(&mut services);
+    conclave_containers::add_methods(&mut services, containers);
+    conclave_archives::add_methods(&mut services);
     conclave_schedules::add_methods(&mut services);
+    conclave_services::add_methods(&mut services);
     conclave_webhooks::add_methods(&mut services);
     conclave_mail::add_methods(&mut services, &config.mail.options);
+    conclave_routes::add_methods(&mut services, config.route_domains.clone());
     conclave_models::add_methods(&mut services);
+    conclave_usage::add_methods(&mut services, ledger);
     let tables = Edge::new("tables", environment.clone(), Limits::default());
     let models = conclave_table_server::MemoryModels {
         proxy: conclave_models::service(tables.clone(), config.models.proxy.clone()),
@@ -27,11 +38,22 @@ pub(super) fn handler(environment: &Environment, config: &EdgesConfig) -> Arc<Se
 }
 
 /// Returns a worker with all listeners and handlers.
-pub(super) fn worker(environment: &Environment, config: &JobsConfig, objects: Option<FileObjects>) -> Worker {
+pub(super) fn worker(
+    environment: &Environment,
+    containers: &Containers,
+    config: &JobsConfig,
+    objects: Option<FileObjects>,
+) -> Worker {
     let mut worker = Worker::new(Edge::new("worker", environment.clone(), Limits::default()), config.lease);
     conclave_mail::add_jobs(&mut worker);
+    conclave_archives::add_jobs(&mut worker);
+    conclave_routes::add_jobs(&mut worker);
     conclave_runs::add_jobs(&mut worker, config.run_quiet);
+    let deletion = Edge::new(conclave_archives::projects::EDGE, environment.clone(), Limits::default());
+    conclave_archives::projects::add_jobs(&mut worker, deletion, project_cleanup(containers.clone()));
+    conclave_containers::add_jobs(&mut worker, containers);
     conclave_schedules::add_jobs(&mut worker);
+    conclave_services::add_jobs(&mut worker, containers);
     conclave_webhooks::add_jobs(&mut worker, config.webhooks.clone());
     conclave_table_server::add_jobs(&mut worker);
     conclave_worker::objects::schedule_deletions(&mut worker, config.object_grace);
@@ -43,4 +65,16 @@ pub(super) fn worker(environment: &Environment, config: &JobsConfig, objects: Op
         });
     }
     worker
+}
+
+/// Removes what a deleted project has outside its own rooms.
+fn project_cleanup(containers: conclave_containers::Containers) -> Arc<conclave_archives::projects::Cleanup> {
+    Arc::new(move |edge, project| {
+        let containers = containers.clone();
+        Box::pin(async move {
+            conclave_mail::delete_project(&edge, &project).await?;
+            containers.delete_project(&project).await?;
+            conclave_routes::delete_project(edge, project).await
+        })
+    })
 }

@@ -74,7 +74,7 @@ async fn run_node(service: &str, config: WorkerConfig, tables: Option<TableOptio
 
 /// A worker and its gateway. Also used by the `dev` role.
 pub(super) struct Node {
-    assembly: Assembly,
+    pub assembly: Assembly,
     pub worker: Worker,
     runs_jobs: bool,
     pub tables: Option<TableServer>,
@@ -92,7 +92,8 @@ impl Node {
         // One call is always waiting for each shard's outbox.
         let options = GatewayOptions { max_calls: options.max_calls + usize::from(MAX_SHARDS), ..options };
         let assembly = Assembly::new(hosts, token, options, edges, stop)?;
-        let worker = services::worker(&assembly.environment, jobs, assembly.gateway.file_objects());
+        let worker =
+            services::worker(&assembly.environment, &assembly.containers, jobs, assembly.gateway.file_objects());
         Ok(Node { assembly, worker, runs_jobs: true, tables: None })
     }
 
@@ -108,6 +109,9 @@ impl Node {
         let Node { assembly, worker, runs_jobs, tables } = self;
         let table = assembly.table.table();
         let finished = CancellationToken::new();
+        let ledger = assembly.ledger.clone();
+        let survey = runs_jobs.then(|| tokio::spawn(async move { ledger.survey().await }));
+        let _survey = survey.map(tokio_util::task::AbortOnDropHandle::new);
         let serving = assembly.serve(Incoming::Other(stream::pending().boxed()), finished.clone());
         let working = async move {
             let _stops_gateway = finished.drop_guard();

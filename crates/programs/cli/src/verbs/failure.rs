@@ -130,6 +130,7 @@ fn remedy(reason: ErrorReason) -> Option<&'static str> {
         ErrorReason::FilesFull => "see `conclave room files limits` and `conclave room files uploads`",
         ErrorReason::UploadNotFound | ErrorReason::UploadMismatch => "upload the file again, while it does not change",
         ErrorReason::CursorAhead => "begin again without --after-revision",
+        ErrorReason::QuotaExceeded | ErrorReason::RateLimited => "see `conclave quota list` and `conclave usage`",
         ErrorReason::ParticipantNotFound => "see who is attached with `conclave room participants list`",
         ErrorReason::ParticipantNameHeld => {
             "wait for the other's lease to end, take the name over with --replace, or use another name"

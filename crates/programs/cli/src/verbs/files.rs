@@ -13,6 +13,7 @@ use conclave_proto::v1;
 use serde_json::{Value, json};
 
 use self::remote::Remote;
+pub use self::sync::open_mounted;
 use super::access_output::{optional, time};
 use super::events::{self, RECONNECT_FOR};
 use super::print;

@@ -166,7 +166,7 @@ async fn set_states(client: &OperatorClient, nodes: &[&Node], state: NodeState) 
 
 /// Commits a command to the metadata group. Retries if the group elects another leader or moves to other hosts
 /// meanwhile.
-async fn propose(client: &OperatorClient, command: &MetaCommand) -> Result<TableRevision> {
+pub(super) async fn propose(client: &OperatorClient, command: &MetaCommand) -> Result<TableRevision> {
     let mut last = MetaClientError::NoAddress;
     for _ in 0..PROPOSE_ATTEMPTS {
         let table = newest_table(client)?;

@@ -37,6 +37,7 @@ pub async fn run(client: &Client, output: Output, command: RoomsCommand) -> Resu
             return Ok(());
         }
         RoomsCommand::Watch { room, topics, follow } => return watch(client, output, &room, &topics, &follow).await,
+        RoomsCommand::Archives(command) => return Box::pin(super::archives::run(client, output, command)).await,
     };
     print::records(output, &COLUMNS, &rooms.iter().map(record).collect::<Vec<_>>())
 }

@@ -24,6 +24,17 @@ pub static CLUSTER_TOKEN_FILE: Spec = Spec {
     since: "0.1.0",
 };
 
+pub static CLUSTER_NEXT_TOKEN_FILE: Spec = Spec {
+    section: Section::Cluster,
+    name: "next_token_file",
+    flag: "next-token-file",
+    kind: Kind::Text,
+    meaning: "A file that holds the token to which the cluster is changing. Set it only during that change.",
+    default: None,
+    example: "/etc/conclave/next-token",
+    since: "0.3.0",
+};
+
 pub static CLUSTER_INITIAL_HOSTS: Spec = Spec {
     section: Section::Cluster,
     name: "initial_hosts",

@@ -79,3 +79,14 @@ pub static GATEWAY_PARC_ROOMS_PER_MINUTE: Spec = Spec {
     example: "60",
     since: "0.3.0",
 };
+
+pub static GATEWAY_ROUTE_DOMAINS: Spec = Spec {
+    section: Section::Gateway,
+    name: "route_domains",
+    flag: "route-domains",
+    kind: Kind::List,
+    meaning: "Host names or wildcards that routes may have, each as NAME or NAME=PROJECT; !NAME stays the gateway's.",
+    default: None,
+    example: "*.apps.example.net",
+    since: "0.3.0",
+};

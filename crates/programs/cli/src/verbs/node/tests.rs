@@ -34,6 +34,7 @@ pub(crate) fn cluster_table_with_hosts(addresses: &[&str]) -> ClusterTable {
         shards: vec![Shard { epoch: Epoch(1), state: ShardState::Active, replicas, preferred_leader: ReplicaId(1) }],
         projects: Default::default(),
         token_keys: Default::default(),
+        token_history: Default::default(),
         access: Default::default(),
         moves: Default::default(),
     }
