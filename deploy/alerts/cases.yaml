@@ -398,6 +398,20 @@ tests:
             summary: "The clock of a host or gateway differs from the hosts' majority by more than a second.",
             runbook: "docs/alerts.md#conclaveclockoffset"}}]}
 
+  - name: one cluster's backup becomes 26 hours old, and in another only a lagging host reports an old one
+    interval: 1m
+    input_series:
+      - {series: 'conclave_backup_last_success_seconds{job="conclave", instance="a"}', values: -93300x40}
+      - {series: 'conclave_backup_last_success_seconds{job="conclave-saved", instance="a"}', values: -93300x40}
+      - {series: 'conclave_backup_last_success_seconds{job="conclave-saved", instance="b"}', values: -60x40}
+    alert_rule_test:
+      - {alertname: ConclaveBackupOld, eval_time: 34m, exp_alerts: []}
+      - {alertname: ConclaveBackupOld, eval_time: 37m, exp_alerts: [{
+          exp_labels: {severity: warning, job: conclave},
+          exp_annotations: {
+            summary: "The last good backup is too old, or no backup has succeeded.",
+            runbook: "docs/alerts.md#conclavebackupold"}}]}
+
   - name: one cluster's outbox only grows, and another's is busy
     interval: 1m
     input_series:

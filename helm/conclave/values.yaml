@@ -24,13 +24,14 @@ commonAnnotations: {}
 nameOverride: ""
 fullnameOverride: ""
 
-# Shared secret with which the nodes authenticate each other, 16 to 1024 bytes. It cannot change once the cluster
-# exists.
+# Shared secret with which the nodes authenticate each other, 16 to 1024 bytes.
 clusterToken:
   # Name of an existing Secret. Use this if a tool other than helm applies the manifests.
   existingSecret: ""
   # Key of the token in the Secret.
   key: token
+  # Secret with the token to which the cluster is changing, under the same key. docs/cluster-token.md has the steps.
+  nextSecret: ""
   # The token, for a Secret that the chart creates. If neither value nor existingSecret is set, a random token is
   # generated at installation and kept.
   value: ""
@@ -108,6 +109,38 @@ objectStore:
   # Secret whose keys become variables of gateways and workers, such as AWS_ENDPOINT, AWS_REGION, AWS_ACCESS_KEY_ID and
   # AWS_SECRET_ACCESS_KEY.
   secretName: ""
+
+# Backups of the whole cluster. They need either `url` or `claimName`.
+backup:
+  # Cron expression in UTC, such as "0 2 * * *". Empty for no backups.
+  schedule: ""
+  # s3://BUCKET or s3://BUCKET/PREFIX.
+  url: ""
+  # Secret with the AWS_* variables for `url`, if they differ from those of `objectStore`.
+  secretName: ""
+  # An existing PersistentVolumeClaim. During a restore, all hosts mount it.
+  claimName: ""
+  # Secret whose entry `key` encrypts the backups.
+  keySecret: ""
+  # Number of backups to keep.
+  keepLast: 14
+  # Rate at which a backup reads the cluster.
+  mibPerSecond: 32
+  # Age of the last good backup at which ConclaveBackupOld fires.
+  maxAgeHours: 26
+  # Id of the backup with which a new installation starts, or `latest`. Clear it afterwards.
+  restore: ""
+  resources:
+    requests:
+      cpu: 50m
+      memory: 128Mi
+    limits:
+      memory: 1Gi
+
+# Domains that lead to rooms; see docs/routes.md.
+routes:
+  # Host names or wildcards that routes may have, each as NAME or NAME=PROJECT; !NAME stays the gateway's own.
+  domains: []
 
 # Mailboxes. For outgoing mail, set CONCLAVE_GATEWAY_MAIL_RELAY from a Secret, through `gateways.extraEnvFrom`.
 mail:
@@ -286,6 +319,19 @@ tables:
     limits:
       memory: 4Gi
 
+# Lets rooms run services and containers, as pods in a namespace of their own (docs/container-back-ends.md). Their
+# limits are config.containers.memory_mib and cpu_millis.
+containers:
+  enabled: false
+  # A namespace that you made for these pods alone; it should enforce the Pod Security Standard `restricted`.
+  existingNamespace: ""
+  # NetworkPolicy egress rules of these pods, besides DNS and the gateways.
+  egress:
+    - to:
+        - ipBlock:
+            cidr: 0.0.0.0/0
+            except: [10.0.0.0/8, 100.64.0.0/10, 169.254.0.0/16, 172.16.0.0/12, 192.168.0.0/16]
+
 # An Ingress in front of the gateways. With tls.clients, its controller needs annotations to connect to them with TLS.
 ingress:
   enabled: false
@@ -352,7 +398,7 @@ monitoring:
   prometheusRule:
     enabled: false
     labels: {}
-  # Two dashboards as config maps, which the sidecar of Grafana's chart finds by their label.
+  # Three dashboards as config maps, which the sidecar of Grafana's chart finds by their label.
   dashboards:
     enabled: false
     labels:
@@ -360,8 +406,8 @@ monitoring:
     annotations: {}
 
 serviceAccount:
-  # Conclave does not call the Kubernetes API. Without a service account of their own, pods use the namespace's default
-  # account. No pod mounts the account's token.
+  # Without a service account of their own, pods use the namespace's default account. No pod mounts a token, except
+  # gateways and workers with containers.enabled. These then never use the default account.
   create: false
   name: ""
   annotations: {}

@@ -11,6 +11,9 @@ commonLabels: {example.org/cost: shared}
 commonAnnotations: {example.org/owner: platform}
 clusterToken:
   value: a-token-for-tests-only
+  nextSecret: next-token
+routes:
+  domains: ["*.apps.example.net"]
 config:
   cluster:
     shards: 512
@@ -52,6 +55,7 @@ config:
     log_format: json
 mail: {enabled: true, domains: [mail.example.org, studio.example.org=studio], tlsSecret: mail-tls, service: {type: LoadBalancer}}
 objectStore: {url: "s3://rooms/files", secretName: object-store}
+backup: {schedule: "0 */6 * * *", url: "s3://rooms/backups", secretName: backup-store, keySecret: backup-key, maxAgeHours: 8, restore: latest}
 workers: {count: 3, podLabels: {tier: background}}
 hosts:
   count: 5

@@ -77,13 +77,35 @@ securityContext:
 {{- end -}}
 
 {{- define "conclave.tokenVolume" -}}
+{{- $key := .Values.clusterToken.existingSecret | empty | ternary "token" .Values.clusterToken.key -}}
 - name: token
+{{- if .Values.clusterToken.nextSecret }}
+  projected:
+    defaultMode: 0440
+    sources:
+      - secret:
+          name: {{ include "conclave.tokenSecret" . }}
+          items: [{key: {{ $key | quote }}, path: token}]
+      - secret:
+          name: {{ .Values.clusterToken.nextSecret | quote }}
+          items: [{key: {{ .Values.clusterToken.key | quote }}, path: next-token}]
+{{- else }}
   secret:
     secretName: {{ include "conclave.tokenSecret" . }}
     defaultMode: 0440
     items:
-      - key: {{ .Values.clusterToken.existingSecret | empty | ternary "token" .Values.clusterToken.key }}
+      - key: {{ $key }}
         path: token
+{{- end }}
+{{- end -}}
+
+{{- define "conclave.tokenVariables" -}}
+- name: CONCLAVE_CLUSTER_TOKEN_FILE
+  value: /etc/conclave/token
+{{- if .Values.clusterToken.nextSecret }}
+- name: CONCLAVE_CLUSTER_NEXT_TOKEN_FILE
+  value: /etc/conclave/next-token
+{{- end }}
 {{- end -}}
 
 {{- define "conclave.tokenMount" -}}

@@ -114,8 +114,7 @@ spec:
               value: {{ dig "scaling" "timeout" "1h" $values.hosts | quote }}
             - name: CONCLAVE_GATEWAY_HOSTS
               value: {{ include "conclave.contacts" $root | quote }}
-            - name: CONCLAVE_CLUSTER_TOKEN_FILE
-              value: /etc/conclave/token
+            {{- include "conclave.tokenVariables" $root | nindent 12 }}
             {{- if $nodes.enabled }}
             {{- include "conclave.nodeTlsVariables" $nodes | nindent 12 }}
             {{- end }}

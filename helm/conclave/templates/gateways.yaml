@@ -85,7 +85,7 @@ spec:
     metadata:
       {{- include "conclave.podMetadata" (dict "root" . "component" "gateway" "role" $gateways) | nindent 6 }}
     spec:
-      {{- include "conclave.pod" . | nindent 6 }}
+      {{- include "conclave.podWithBackend" . | nindent 6 }}
       {{- with include "conclave.scheduling" $gateways | trim }}
       {{- . | nindent 6 }}
       {{- end }}
@@ -108,8 +108,7 @@ spec:
           {{- include "conclave.container" (dict "Values" .Values "Chart" .Chart "tag" $gateways.tag "digest" $gateways.digest) | nindent 10 }}
           args: [gateway]
           env:
-            - name: CONCLAVE_CLUSTER_TOKEN_FILE
-              value: /etc/conclave/token
+            {{- include "conclave.tokenVariables" . | nindent 12 }}
             - name: CONCLAVE_GATEWAY_HOSTS
               {{- if lt (int (include "conclave.installed" . | fromJson).founders) 3 }}
               valueFrom:
@@ -142,6 +141,12 @@ spec:
             - name: CONCLAVE_GATEWAY_PROBE_LISTEN
               value: 0.0.0.0:7081
             {{- end }}
+            {{- with (.Values.routes | default dict).domains }}
+            {{- $own := $.Values.ingress.host | default "" }}
+            {{- $excluded := contains "." $own | ternary (list (print "!" $own)) list }}
+            - name: CONCLAVE_GATEWAY_ROUTE_DOMAINS
+              value: {{ concat . $excluded | uniq | join "," | quote }}
+            {{- end }}
             {{- with $mail.domains }}
             - name: CONCLAVE_GATEWAY_MAIL_DOMAINS
               value: {{ join "," . | quote }}
@@ -161,6 +166,9 @@ spec:
               value: {{ . | quote }}
             {{- end }}
             {{- with include "conclave.variables" (dict "section" "gateway" "options" .Values.config.gateway) | trim }}
+            {{- . | nindent 12 }}
+            {{- end }}
+            {{- with include "conclave.containerVariables" . }}
             {{- . | nindent 12 }}
             {{- end }}
             {{- with $gateways.extraEnv }}

@@ -82,10 +82,14 @@ spec:
             matchLabels:
               {{- include "conclave.release" . | nindent 14 }}
               app.kubernetes.io/component: host
-      {{- if or $tls.nodes.enabled $hosts.initContainers }}
+      {{- $restore := (.Values.backup | default dict).restore }}
+      {{- if or $tls.nodes.enabled $restore $hosts.initContainers }}
       initContainers:
         {{- if $tls.nodes.enabled }}
         {{- include "conclave.certificateSidecar" . | nindent 8 }}
+        {{- end }}
+        {{- if $restore }}
+        {{- include "conclave.restoreContainer" . | nindent 8 }}
         {{- end }}
         {{- with $hosts.initContainers }}
         {{- toYaml . | nindent 8 }}
@@ -100,8 +104,7 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
-            - name: CONCLAVE_CLUSTER_TOKEN_FILE
-              value: /etc/conclave/token
+            {{- include "conclave.tokenVariables" . | nindent 12 }}
             - name: CONCLAVE_CLUSTER_INITIAL_HOSTS
               value: {{ include "conclave.hostAddresses" (dict "root" . "count" $founders) | quote }}
             {{- if lt $founders 3 }}
@@ -196,6 +199,9 @@ spec:
         {{- include "conclave.tokenVolume" . | nindent 8 }}
         {{- if $tls.nodes.enabled }}
         {{- include "conclave.hostTlsVolumes" . | nindent 8 }}
+        {{- end }}
+        {{- with and $restore (include "conclave.backupVolumes" . | trim) }}
+        {{- . | nindent 8 }}
         {{- end }}
         {{- with $hosts.extraVolumes }}
         {{- toYaml . | nindent 8 }}

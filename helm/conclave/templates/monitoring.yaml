@@ -40,6 +40,20 @@ metadata:
 spec:
   {{- /* The rules watch only this release. They get its number of hosts, because a pod that is gone is no target. */}}
   {{- $alerts := $.Files.Get "alerts/rules.yaml" | replace "job=~\"conclave.*\"" (printf "job=%q" $job) | fromYaml }}
+  {{- $backup := $.Values.backup | default dict }}
+  {{- range $group := $alerts.groups }}
+  {{- range .rules }}
+  {{- if eq (.alert | default "") "ConclaveBackupOld" }}
+  {{- $hours := $backup.maxAgeHours | default 26 | int }}
+  {{- $_ := set . "expr" (replace "26 * 3600" (printf "%d * 3600" $hours) .expr) }}
+  {{- if $backup.schedule }}
+  {{- /* A CronJob that never starts leaves no metric. */}}
+  {{- $never := dict "expr" (printf "absent(conclave_backup_last_success_seconds{job=%q})" $job) "for" (printf "%dh" $hours) "labels" (dict "backup" "none") }}
+  {{- $_ = set $group "rules" (append $group.rules (merge $never .)) }}
+  {{- end }}
+  {{- end }}
+  {{- end }}
+  {{- end }}
   {{- range (first $alerts.groups).rules }}
   {{- if eq (.record | default "") "job:conclave_hosts:expected" }}
   {{- $_ := set . "expr" (printf "label_replace(vector(%d), \"job\", %q, \"\", \"\")" (int $.Values.hosts.count) $job) }}

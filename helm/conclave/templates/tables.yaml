@@ -44,8 +44,7 @@ spec:
           {{- include "conclave.container" (dict "Values" .Values "Chart" .Chart "tag" $tables.tag "digest" $tables.digest) | nindent 10 }}
           args: [tables]
           env:
-            - name: CONCLAVE_CLUSTER_TOKEN_FILE
-              value: /etc/conclave/token
+            {{- include "conclave.tokenVariables" . | nindent 12 }}
             - name: CONCLAVE_WORKER_HOSTS
               {{- if lt (int (include "conclave.installed" . | fromJson).founders) 3 }}
               valueFrom:

@@ -4,7 +4,7 @@
 {{- $keptToken := dig "data" "token" "" ($kept | default dict) }}
 {{- $given := .Values.clusterToken.value | b64enc }}
 {{- if and $keptToken $given (ne $keptToken $given) }}
-{{- fail (printf "clusterToken.value: the cluster was founded with another token, which secret %s holds, and cannot change it: leave the value empty" $name) }}
+{{- fail (printf "clusterToken.value: the cluster was founded with another token, which secret %s holds, so leave the value empty; clusterToken.nextSecret changes the token" $name) }}
 {{- end }}
 {{- if and .Release.IsUpgrade (not $keptToken) (not $given) }}
 {{- fail (printf "clusterToken: secret %s was not found, and the hosts refuse any other token than the one in it: bring it back, or give clusterToken.value. A dry run on the client cannot see it: use --dry-run=server" $name) }}

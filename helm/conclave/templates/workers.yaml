@@ -2,6 +2,7 @@
 {{- $resources := dict "requests" (dict "cpu" "50m" "memory" "64Mi") "limits" (dict "memory" "1Gi") }}
 {{- $workers := .Values.workers | default dict }}
 {{- $tls := include "conclave.tls" . | fromJson }}
+{{- $containers := include "conclave.containers" . | fromJson }}
 {{- /* Images before 0.3.0 have no such role. */}}
 {{- if not (regexMatch "^v?0\\.[12]\\." (coalesce $workers.tag .Values.image.tag .Chart.AppVersion)) }}
 apiVersion: apps/v1
@@ -23,7 +24,7 @@ spec:
     metadata:
       {{- include "conclave.podMetadata" (dict "root" . "component" "worker" "role" $workers) | nindent 6 }}
     spec:
-      {{- include "conclave.pod" . | nindent 6 }}
+      {{- include "conclave.podWithBackend" . | nindent 6 }}
       {{- with include "conclave.scheduling" $workers | trim }}
       {{- . | nindent 6 }}
       {{- end }}
@@ -44,8 +45,7 @@ spec:
           {{- include "conclave.container" (dict "Values" .Values "Chart" .Chart "tag" $workers.tag "digest" $workers.digest) | nindent 10 }}
           args: [worker]
           env:
-            - name: CONCLAVE_CLUSTER_TOKEN_FILE
-              value: /etc/conclave/token
+            {{- include "conclave.tokenVariables" . | nindent 12 }}
             - name: CONCLAVE_WORKER_HOSTS
               {{- if lt (int (include "conclave.installed" . | fromJson).founders) 3 }}
               valueFrom:
@@ -66,6 +66,9 @@ spec:
             {{- . | nindent 12 }}
             {{- end }}
             {{- with include "conclave.variables" (dict "section" "worker" "options" .Values.config.worker) | trim }}
+            {{- . | nindent 12 }}
+            {{- end }}
+            {{- with include "conclave.containerVariables" . }}
             {{- . | nindent 12 }}
             {{- end }}
             {{- with $workers.extraEnv }}
@@ -95,6 +98,9 @@ spec:
             {{- toYaml ($workers.resources | default $resources) | nindent 12 }}
           volumeMounts:
             {{- include "conclave.tokenMount" . | nindent 12 }}
+            {{- if $containers.ca }}
+            {{- include "conclave.tlsMount" "clients" | nindent 12 }}
+            {{- end }}
             {{- if $tls.nodes.enabled }}
             {{- include "conclave.tlsMount" "nodes" | nindent 12 }}
             {{- end }}
@@ -106,6 +112,9 @@ spec:
         {{- end }}
       volumes:
         {{- include "conclave.tokenVolume" . | nindent 8 }}
+        {{- if $containers.ca }}
+        {{- include "conclave.tlsVolume" (dict "name" "clients" "secret" $tls.clients.secret "keys" (list "ca.crt")) | nindent 8 }}
+        {{- end }}
         {{- if $tls.nodes.enabled }}
         {{- /* Hosts see a worker as a gateway, so both use one certificate. */}}
         {{- include "conclave.tlsVolume" (dict "name" "nodes" "secret" $tls.nodes.gatewaySecret "caBundle" $tls.nodes.caBundle "keys" (list "tls.crt" "tls.key" "ca.crt")) | nindent 8 }}

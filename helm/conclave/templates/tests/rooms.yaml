@@ -40,8 +40,7 @@ spec:
           {{- end }}
         - name: CONCLAVE_GATEWAY_HOSTS
           value: {{ include "conclave.contacts" . | quote }}
-        - name: CONCLAVE_CLUSTER_TOKEN_FILE
-          value: /etc/conclave/token
+        {{- include "conclave.tokenVariables" . | nindent 8 }}
         {{- if $tls.nodes.enabled }}
         {{- include "conclave.nodeTlsVariables" $tls.nodes | nindent 8 }}
         {{- end }}
