@@ -7,6 +7,7 @@
 //! rows, and [`ratio`] compares two systems.
 
 pub mod availability;
+pub mod backup;
 pub mod bench;
 pub mod commit;
 pub mod curves;
@@ -20,6 +21,7 @@ pub mod jobs;
 pub mod load;
 pub mod mesh;
 pub mod moves;
+pub mod neighbours;
 pub mod open_loop;
 pub mod parc;
 pub mod plot;

@@ -52,6 +52,12 @@ cargo xtask bench [what]
              parc's waits and invocations, and puts by HTTP beside puts by gRPC; about three minutes
   jobs [--waiting 100000] [--due 1000]
              the processor time of schedules that wait, and the time to send the items of those that are due at once
+  neighbours [--clients 256]
+             a quiet project's p99 beside a project that writes, reads, uploads, edits documents or fans out
+  etcd rooms, nats rooms, yjs rooms
+             writes over 1,000 rooms with default settings, beside etcd, NATS JetStream or Hocuspocus
+  backup [--small-mib 512] [--large-mib 5120]
+             memory and written bytes of backups at two sizes, writes beside them, and the fork of a room of 10 MiB
   sustained [work] [--long]
              eight clients that each send one batch at a time, for minutes, with a plot in bench/results; one work can be
              named, as 64KiBx8 or backlog; --long sends each for ten minutes, and one for an hour
@@ -101,6 +107,8 @@ async fn run(what: &str) -> Result<()> {
         "mesh",
         "parc",
         "jobs",
+        "backup",
+        "neighbours",
     ];
     if !known.contains(&what) && !apart.contains(&what) {
         bail!("there is no bench `{what}`\n\n{USAGE}");
@@ -117,8 +125,17 @@ async fn run(what: &str) -> Result<()> {
     if what == "parc" {
         return publish(what, &parc::run(&std::env::args().skip(2).collect::<Vec<_>>()).await?);
     }
+    if what == "backup" {
+        return publish(
+            what,
+            &Box::pin(conclave_bench::backup::run(&std::env::args().skip(2).collect::<Vec<_>>())).await?,
+        );
+    }
     if what == "jobs" {
         return publish(what, &jobs::run(&std::env::args().skip(2).collect::<Vec<_>>()).await?);
+    }
+    if what == "neighbours" {
+        return publish(what, &conclave_bench::neighbours::run(&std::env::args().skip(2).collect::<Vec<_>>()).await?);
     }
     if what == "moves" {
         return publish(what, &moves::run(&std::env::args().skip(2).collect::<Vec<_>>()).await?);

@@ -11,13 +11,17 @@ use crate::report::Row;
 
 /// Names and titles of the benchmarks in the summary, in order. The benchmark `all` runs several others, such as
 /// `send`, and those have no entry of their own.
-const RUNS: [(&str, &str); 23] = [
+const RUNS: [(&str, &str); 28] = [
     ("all", "A cluster of three hosts and a gateway"),
     ("curves", "Over load, listeners, documents and rooms"),
     ("nats", "Queues beside NATS JetStream"),
     ("rabbitmq", "Queues beside RabbitMQ"),
     ("yjs", "Documents beside Hocuspocus and y-websocket"),
     ("etcd", "Key-value state beside etcd"),
+    ("etcd-rooms", "1,000 rooms beside etcd"),
+    ("nats-rooms", "1,000 rooms beside NATS JetStream"),
+    ("yjs-rooms", "1,000 rooms beside Hocuspocus"),
+    ("neighbours", "A quiet project beside a busy one"),
     ("calls", "Calls beside NATS request-reply"),
     ("files", "Files beside the object store of NATS"),
     ("tables", "Tables beside LanceDB, and memories on LoCoMo"),
@@ -26,6 +30,7 @@ const RUNS: [(&str, &str); 23] = [
     ("tls", "TLS and token verification"),
     ("mesh", "Agents that wait over MCP"),
     ("jobs", "Schedules"),
+    ("backup", "Backups and forks"),
     ("parc", "parc and the HTTP API"),
     ("failover", "The leader's host is killed"),
     ("transfer", "The leader's host is stopped"),

@@ -6,6 +6,7 @@ import struct
 from pathlib import Path
 
 from copies import answer, call
+
 from stage import conclave, data, log, refused, start
 
 BLOCK = 1 << 17

@@ -1,6 +1,7 @@
 """Deletes the project in which the other scenarios ran."""
 
 from copies import answer, call
+
 from stage import ENVIRONMENT, conclave, data, refused
 
 

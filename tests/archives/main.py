@@ -6,6 +6,7 @@ import sys
 import bad_archives
 import copies
 import deletion
+
 from stage import ENVIRONMENT, conclave, stage, start, start_original
 
 

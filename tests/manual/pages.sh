@@ -31,6 +31,25 @@ page_access() {
     prints backend ada bot
 }
 
+page_archives() {
+    example 1
+    prints lab-copy lab-fork
+}
+
+page_quotas() {
+    example 1
+    prints 5368709120
+    conclave quota delete
+    conclave quota delete --room '*'
+    conclave quota delete --participant '*'
+}
+
+page_usage() {
+    example 1
+    example 2
+    prints connection_seconds CreateRoom
+}
+
 # Starts an unlocked GNOME Keyring on a session bus of its own.
 start_keychain() {
     export DBUS_SESSION_BUS_ADDRESS=unix:path=$PWD/bus
@@ -237,6 +256,17 @@ page_recovery() {
 page_runs() {
     example 1 ID '"$(field ".[0].id" runs list my-room)"'
     prints run.started
+}
+
+page_routes() {
+    example 1
+    prints 'Fresh bread' 'two loaves'
+}
+
+page_services() {
+    example 1
+    example 2
+    prints 'clerk +true' greeter-plain
 }
 
 page_schedules() {

@@ -28,6 +28,9 @@ OTHER_TESTS = {
     *["commits", "files", "http", "memory", "quickstart", "sql", "state", "table-files"],  # suites/quickstart.rs
     *["calls", "meshagent-tools"],  # clients/python/tests/test_docs.py, which can offer their tools
     "kubernetes",  # cargo xtask kube
+    "containers",  # tests/containers/test_commands.py
+    "cluster-token",  # tests/cluster_token/change.py
+    "backup",  # tests/backup/disaster.py
 }
 
 

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from cluster import ADDRESS, MODEL_PORT, Cluster
 from kills import killed_workers_leave_each_service_once_and_then_nothing
+
 from scenarios import ALL
 
 HERE = Path(__file__).absolute().parent

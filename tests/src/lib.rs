@@ -14,6 +14,7 @@ pub mod ledger;
 pub mod many_clients;
 pub mod member;
 pub mod mesh;
+pub mod neighbours;
 pub mod node;
 pub mod object_store;
 pub mod process;

@@ -5,6 +5,7 @@
 //! cluster; `cargo xtask kube` does that.
 
 mod binary;
+mod containers;
 mod installed;
 mod kit;
 mod manifest;

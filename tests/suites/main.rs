@@ -3,16 +3,21 @@
 //! Each test expects a process of its own, and `.config/nextest.toml` decides which tests may run at the same time.
 
 mod access;
+mod archives;
+mod backup;
 mod bad_input;
 mod calls;
 mod chart;
 mod checkers;
 mod clients;
+mod cluster_token;
 mod commits;
+mod containers;
 mod crash_matrix;
 mod damage;
 mod documents;
 mod editors;
+mod fairness;
 mod faults;
 mod files;
 mod folders;
@@ -36,7 +41,9 @@ mod parc_import;
 mod power;
 mod queues;
 mod quickstart;
+mod routes;
 mod secrets;
+mod services;
 mod slow_disk;
 mod sql;
 mod store;
@@ -46,4 +53,5 @@ mod tls;
 mod torture;
 mod trace;
 mod upgrade;
+mod usage;
 mod workers;

@@ -17,6 +17,7 @@ mod libraries;
 mod nats;
 mod ours;
 mod rabbitmq;
+mod rooms;
 mod servers;
 mod state;
 mod sustained;
@@ -49,6 +50,7 @@ cargo xtask bench calls      calls beside NATS request-reply, and idle SDK conne
 cargo xtask bench libraries  workers beside BullMQ and nats-py; both, or one of: typescript python
 cargo xtask bench tables     tables beside LanceDB, and the recall of memories; both, or one of: lancedb locomo
 cargo xtask bench files      files beside the object store of NATS, and beside small writes; or one of: rate latency
+cargo xtask bench etcd rooms writes over 1,000 rooms with default settings; also `nats rooms` and `yjs rooms`
 
 With CONCLAVE_BENCH_BEFORE=<binary>, `nats` and `yjs` do their works beside that earlier build of ours instead.
 ";
@@ -68,6 +70,17 @@ async fn main() -> ExitCode {
 
 async fn run(what: &str) -> Result<()> {
     let groups: Vec<String> = std::env::args().skip(2).collect();
+    if groups == ["rooms"] {
+        let rows = match what {
+            "etcd" => Box::pin(state::rooms::run()).await?,
+            "nats" => Box::pin(rooms::beside_nats()).await?,
+            "yjs" => Box::pin(yjs::rooms::run()).await?,
+            _ => bail!("there is no comparison `{what} rooms`\n\n{USAGE}"),
+        };
+        let path = report::publish(Path::new(RESULTS), &format!("{what}-rooms"), &rows)?;
+        println!("\n{}\n{}", report::machine(), path.display());
+        return Ok(());
+    }
     let is_sustained = what == "nats" && groups == ["sustained"];
     let takes_groups = is_sustained || matches!(what, "files" | "yjs" | "etcd" | "calls" | "libraries" | "tables");
     ensure!(takes_groups || groups.is_empty(), "there is no comparison `{what} {}`\n\n{USAGE}", groups.join(" "));

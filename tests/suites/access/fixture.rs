@@ -35,7 +35,12 @@ pub struct Fixture {
 
 impl Fixture {
     pub async fn start(hosts: usize) -> Result<Fixture> {
-        let cluster = Cluster::start_with(hosts, 2, &[("CONCLAVE_GATEWAY_TOKEN_AUDIENCE", AUDIENCE)]).await?;
+        let cluster = Cluster::start_with(
+            hosts,
+            2,
+            &[("CONCLAVE_GATEWAY_TOKEN_AUDIENCE", AUDIENCE), ("CONCLAVE_GATEWAY_ROUTE_DOMAINS", "*.routes.test")],
+        )
+        .await?;
         let managing_gateway = cluster.start_extra_gateway()?;
         cluster.wait_for_latest_feature_level().await?;
         let table = cluster.table().await?;

@@ -126,6 +126,9 @@ impl Credentials {
         let is_frame = method.frame_field.is_some();
         let (valid, other_project_reason) = match sample.scope {
             Scope::Operator => (&fixture.operator_token, Some(ScopeMissing)),
+            Scope::ByRequest if method.path.contains("ArchiveService") => {
+                (&fixture.key, sample.needs_existing_room.then_some(sample.reason_if_absent))
+            }
             Scope::System => (&fixture.key, Some(ScopeMissing)),
             Scope::Project => (&fixture.key, Some(ScopeMissing)),
             _ => (&self.valid, sample.needs_existing_room.then_some(sample.reason_if_absent)),
@@ -145,7 +148,8 @@ impl Credentials {
         // With an invite as its credential, a client may only ask who the caller is, or redeem the invite.
         // RedeemInvite is refused in this test, because the sample request names a room other than the invite's room.
         let describes_caller = method.kind == Kind::Project && method.scope == Scope::None;
-        let operator_reason = (method.kind != Kind::Project).then_some(ScopeMissing);
+        let serves_operators = method.kind == Kind::Project || method.path.contains(".UsageService/");
+        let operator_reason = (!serves_operators).then_some(ScopeMissing);
         // No credential of a user has the scope `system`.
         let valid = Cell::new(valid, (sample.scope == Scope::System).then_some(ScopeMissing));
         let needs_session = method.scope == Scope::CallsServe;
@@ -268,6 +272,8 @@ impl Cell {
                 ensure!(shown.is_none(), "the response contains {shown:?}");
                 Ok("OK".to_owned())
             }
+            // The cluster has no container engine, which only an authorized caller learns.
+            Err(ClientError { reason: Some(ErrorReason::ContainersUnsupported), .. }) => Ok("OK".to_owned()),
             Err(error) => Ok(error.reason.map_or_else(|| error.to_string(), |reason| reason_name(reason).to_owned())),
         }
     }

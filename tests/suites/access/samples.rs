@@ -1,10 +1,14 @@
 //! Builds one valid request for each method of the public API, and creates the data that the request needs.
 
+mod archives;
+mod containers;
 mod databases;
 mod files;
 mod hooks;
 mod mail;
 mod memories;
+mod routes;
+mod services;
 mod tables;
 
 use anyhow::{Context, Result, bail};
@@ -57,14 +61,21 @@ pub async fn prepare(fixture: &Fixture, client: &Client, method: &Method, room: 
         }
         "RoomKeyService" => room_key_samples(client, room).await?,
         "ModelService" => vec![sample(request!(ListModelUsageRequest { parent: PROJECT }))],
+        "MeasureService" => vec![sample(request!(MeasureRoomsRequest { parent: "shards/0" }))],
+        "QuotaService" | "UsageService" => quotas_and_usage(),
         "MemoryService" => Box::pin(memories::samples(client, room)).await?,
         "MailboxService" => Box::pin(mail::samples(client, room)).await?,
+        "ContainerService" | "ImageService" => containers::samples(room),
+        "RouteService" => Box::pin(routes::samples(client, room)).await?,
         "ScheduleService" => hooks::schedules(client, room).await?,
         "WebhookService" => hooks::webhooks(fixture, client, method.name, room).await?,
         "IncomingWebhookService" => hooks::incoming_webhooks(client, room).await?,
         "DatabaseService" | "SpoolService" => databases::samples(client, room).await?,
         "TableService" => Box::pin(tables::samples(client, method.name, room)).await?,
         "RunService" => runs(client, room).await?,
+        "SupervisorService" => Box::pin(services::samples(&fixture.user(&fixture.key).await?, room)).await?,
+        "ArchiveService" => Box::pin(archives::samples(fixture, room)).await?,
+        "RoomRecordService" => archives::records(room),
         "OutboxService" => vec![sample(request!(ReceiveOutboxEventsRequest { parent: "shards/0" }))],
         "ProjectService" => projects(fixture).await?,
         service => bail!("add sample requests for {service} to samples.rs"),
@@ -288,6 +299,8 @@ async fn projects(fixture: &Fixture) -> Result<Vec<Sample>> {
     let samples = [
         sample(GetCallerRequest {}),
         sample(request!(CreateProjectRequest { name: "projects/new" })),
+        // The row of CreateProject comes first.
+        sample(request!(DeleteProjectRequest { name: "projects/new" })),
         sample(ListProjectsRequest {}),
         sample(request!(CreateApiKeyRequest { parent: PROJECT })),
         sample(request!(ListApiKeysRequest { parent: PROJECT })),
@@ -304,4 +317,16 @@ async fn projects(fixture: &Fixture) -> Result<Vec<Sample>> {
         sample(request!(ListIdentityProvidersRequest { parent: PROJECT })),
     ];
     Ok(samples.map(Sample::not_needing_existing_room).into())
+}
+
+fn quotas_and_usage() -> Vec<Sample> {
+    let quota = request!(Quota { subject: "rooms/unused", containers: 1_u64 });
+    vec![
+        sample(request!(PutQuotaRequest { parent: PROJECT, quota: quota })),
+        sample(request!(DeleteQuotaRequest { parent: PROJECT, subject: "rooms/unused" })),
+        sample(request!(ListQuotasRequest { parent: PROJECT })),
+        sample(request!(ListUsageRequest { parent: PROJECT })),
+        sample(request!(ListRoomSizesRequest { parent: PROJECT })),
+        sample(request!(ListAuditEventsRequest { parent: PROJECT })),
+    ]
 }

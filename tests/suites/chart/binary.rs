@@ -17,6 +17,9 @@ use crate::chart::manifest::{environment, named, role, write_secret};
 /// Options of the binary that the chart never sets. Instead of `cluster.token`, the chart passes the token as a file.
 const NOT_USED: [&str; 1] = ["cluster.token"];
 
+/// Options that only the Docker back end reads.
+const DOCKER_ONLY: [&str; 3] = ["containers.socket", "containers.folder", "containers.processes"];
+
 /// Options that come with their keys from a Secret, through `gateways.extraEnvFrom`.
 const FROM_SECRET: [&str; 4] = ["gateway.openai_", "gateway.anthropic_", "gateway.livekit_", "gateway.mail_relay"];
 
@@ -41,12 +44,11 @@ fn options() -> Result<BTreeSet<String>> {
 fn chart_sets_no_unknown_option_and_can_set_every_option_that_it_needs() -> Result<()> {
     let Some(kit) = kit("chart_sets_no_unknown_option_and_can_set_every_option_that_it_needs") else { return Ok(()) };
     let mut set = BTreeSet::new();
-    for (case, name) in ["everything", "tls-secrets"]
-        .into_iter()
-        .flat_map(|case| ["host", "gateway", "worker", "tables"].map(|name| (case, name)))
-    {
-        let manifests = kit.read(&golden(case))?;
-        let (container, pod) = role(&manifests, name)?;
+    let containers = kit.manifests(&["--values", &values("containers")])?;
+    let cases = [kit.read(&golden("everything"))?, kit.read(&golden("tls-secrets"))?, containers];
+    let roles = ["host", "gateway", "worker", "tables"];
+    for (manifests, name) in cases.iter().flat_map(|case| roles.map(|name| (case, name))) {
+        let (container, pod) = role(manifests, name)?;
         for (variable, _) in environment(container, &pod)? {
             if let Some((section, option)) = variable.strip_prefix("CONCLAVE_").and_then(|rest| rest.split_once('_')) {
                 set.insert(format!("{section}.{option}").to_lowercase());
@@ -55,7 +57,7 @@ fn chart_sets_no_unknown_option_and_can_set_every_option_that_it_needs() -> Resu
     }
     let mut options = options()?;
     options.retain(|option| !FROM_SECRET.iter().any(|start| option.starts_with(start)));
-    for option in NOT_USED {
+    for option in NOT_USED.into_iter().chain(DOCKER_ONLY) {
         ensure!(options.remove(option), "{option} is no option any more");
     }
     let unknown: Vec<_> = set.difference(&options).collect();
@@ -94,6 +96,7 @@ fn the_binary_accepts_the_settings_in_the_manifests() -> Result<()> {
                 match value.strip_prefix("/etc/conclave-tls/") {
                     Some(file) => command.env(variable, mounts.join(file)),
                     None if variable.ends_with("_PROBE_LISTEN") => command.env(variable, "127.0.0.1:0"),
+                    None if variable.ends_with("_NEXT_TOKEN_FILE") => command.env(variable, &token),
                     None => command.env(variable, value),
                 };
             }

@@ -117,6 +117,11 @@ async fn real_faults_trigger_alerts_and_every_metric_in_the_alert_rules_has_data
             .wait_until_alerts_stop_firing(&names.filter(|name| !name.starts_with("ConclaveDisk")).collect::<Vec<_>>())
             .await?;
 
+        let hosts = monitored.cluster.host_address(0).to_owned();
+        let token = conclave_tests::cluster::CLUSTER_TOKEN;
+        let backup =
+            ["backup", "create", "--repository=/dev/null/backups", "--hosts", &hosts, "--cluster-token", token];
+        anyhow::ensure!(monitored.cluster.run(&backup).is_err(), "a backup without a folder succeeded");
         drop(worker);
         monitored.cluster.client_with_room("worker", "unreported").await?;
         monitored.wait_until_firing("ConclaveOutboxStalled").await?;
@@ -125,6 +130,7 @@ async fn real_faults_trigger_alerts_and_every_metric_in_the_alert_rules_has_data
         let connections = monitored.use_up_file_descriptors().await?;
         monitored.wait_until_firing("ConclaveGatewayMissing").await?;
         monitored.wait_until_firing("ConclaveFileDescriptorsLow").await?;
+        monitored.wait_until_firing("ConclaveBackupOld").await?;
         monitored.wait_until_alerts_stop_firing(&OUTAGE).await?;
         drop(connections);
 

@@ -101,6 +101,7 @@ pub fn start_gateway(table: &TableClient, tasks: &mut JoinSet<()>) -> Edge {
         revocations: watch::channel(()).1,
         closing: Default::default(),
         tls: false,
+        meter: Arc::new(conclave_edge::Unmetered),
         outgoing: Arc::new(Outgoing::new(Default::default())),
     };
     tasks.spawn(gateway.serve(Incoming::Other(stream::pending().boxed()), Default::default()));

@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use crate::bounded;
 
 /// All benchmarks in the order in which they run. Those that leave the machine's state unchanged come first.
-const RUNS: [&str; 22] = [
+const RUNS: [&str; 27] = [
     "all",
     "curves",
     "commit",
@@ -16,11 +16,16 @@ const RUNS: [&str; 22] = [
     "mesh",
     "parc",
     "jobs",
+    "backup",
     "yjs",
     "nats",
     "nats sustained",
     "rabbitmq",
     "etcd",
+    "etcd rooms",
+    "nats rooms",
+    "yjs rooms",
+    "neighbours",
     "calls",
     "files",
     "tables",

@@ -6,6 +6,7 @@
 mod cluster;
 mod health;
 mod page;
+mod restore;
 mod steps;
 mod upgrade;
 

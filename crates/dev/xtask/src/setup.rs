@@ -57,7 +57,7 @@ const fn wanted(purpose: Purpose, what: &'static str, package: &'static str, is_
     Need { what, package, purpose, required: false, is_here }
 }
 
-const NEEDS: [Need; 21] = [
+const NEEDS: &[Need] = &[
     required(Purpose::Trial, "a C compiler", "gcc", || is_program_installed("cc")),
     required(Purpose::Build, "a C++ compiler", "g++", || is_program_installed("c++")),
     required(Purpose::Build, "libclang", "libclang-dev", has_libclang),
@@ -76,13 +76,20 @@ const NEEDS: [Need; 21] = [
     wanted(Purpose::Faults, "Node", "nodejs npm", crate::packages::has_node),
     wanted(Purpose::Faults, "ShellCheck", "shellcheck", || is_program_installed("shellcheck")),
     wanted(Purpose::Faults, "a keychain", "gnome-keyring dbus-daemon dbus-bin", has_keychain),
+    wanted(Purpose::Faults, "Podman", PODMAN, has_podman),
+    wanted(Purpose::Faults, "a registry of images", "docker-registry", || is_program_installed("docker-registry")),
     required(Purpose::RabbitMq, "RabbitMQ", "rabbitmq-server", || is_program_installed("rabbitmq-server")),
     required(Purpose::Etcd, "etcd", "etcd-server", || is_program_installed("etcd")),
     required(Purpose::Redis, "Redis", "redis-server", || is_program_installed("redis-server")),
 ];
 
+/// The packages that `tests/containers/podman.sh` needs.
+const PODMAN: &str = "podman runc busybox-static containernetworking-plugins";
+
 /// Debian packages that would start background services on installation, with the names of those services.
-const SERVICES: [(&str, &str); 4] = [
+const SERVICES: [(&str, &str); 6] = [
+    (PODMAN, "podman.service podman.socket podman-auto-update.timer"),
+    ("docker-registry", "docker-registry"),
     ("rabbitmq-server", "rabbitmq-server epmd.service epmd.socket"),
     ("prometheus", "prometheus"),
     ("etcd-server", "etcd"),
@@ -232,6 +239,10 @@ fn has_protoc() -> bool {
     let mut protoc = Command::new("protoc");
     protoc.args(["--descriptor_set_out=/dev/null", "google/protobuf/timestamp.proto"]);
     protoc.stderr(Stdio::null()).status().is_ok_and(|status| status.success())
+}
+
+fn has_podman() -> bool {
+    ["podman", "runc", "busybox", "/usr/lib/cni/bridge"].into_iter().all(is_program_installed)
 }
 
 fn has_keychain() -> bool {

@@ -31,8 +31,9 @@ pub fn eventually<T>(mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
 
 /// Returns the records that `conclave status` prints with these flags.
 pub fn status(cluster: &Cluster, flags: &str) -> Result<Vec<Value>> {
-    let output = cluster
-        .output(&format!("kubectl --namespace rooms exec conclave-host-0 -- conclave status {flags} --output json"))?;
+    let output = cluster.output(&format!(
+        "kubectl --namespace rooms exec conclave-host-0 -c host -- conclave status {flags} --output json"
+    ))?;
     serde_json::from_str(&output).with_context(|| format!("conclave status {flags} printed {output}"))
 }
 

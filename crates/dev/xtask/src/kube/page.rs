@@ -66,7 +66,7 @@ mod tests {
     #[test]
     fn test_steps_run_exactly_the_command_blocks_marked_in_the_kubernetes_docs() {
         let page = Page::read(&crate::checkout::root().unwrap()).unwrap();
-        let source = [include_str!("steps.rs"), include_str!("upgrade.rs")].concat();
+        let source = [include_str!("steps.rs"), include_str!("upgrade.rs"), include_str!("restore.rs")].concat();
         let calls = ["documented_code_block(\"", "run_while_clients_write(trial, \""];
         let calls = calls.into_iter().flat_map(|call| source.split(call).skip(1));
         let used: BTreeSet<&str> = calls.filter_map(|rest| rest.split('"').next()).collect();

@@ -33,7 +33,7 @@ pub struct Step {
     hosts: Option<usize>,
 }
 
-pub static STEPS: [Step; 18] = [
+pub static STEPS: [Step; 20] = [
     Step { name: "image", action: load_image, hosts: None },
     Step { name: "install-released", action: upgrade::install_released_version, hosts: None },
     Step { name: "upgrade-one-host", action: upgrade::upgrade_one_host, hosts: None },
@@ -42,6 +42,7 @@ pub static STEPS: [Step; 18] = [
     Step { name: "upgrade", action: upgrade::upgrade_everything, hosts: Some(3) },
     Step { name: "install", action: |trial| trial.install_from(&checkout::root()?, NEW_TAG), hosts: Some(3) },
     Step { name: "test", action: |trial| trial.run_documented_code_block("test"), hosts: Some(3) },
+    Step { name: "containers", action: run_containers, hosts: Some(3) },
     Step { name: "scale-up", action: scale_up, hosts: Some(5) },
     Step { name: "zones", action: spread_over_zones, hosts: Some(5) },
     Step { name: "scale-down", action: scale_down, hosts: Some(3) },
@@ -51,6 +52,7 @@ pub static STEPS: [Step; 18] = [
     Step { name: "lose-node", action: check_recovery_from_node_loss, hosts: Some(3) },
     Step { name: "lose-volume", action: check_recovery_from_lost_volume, hosts: Some(3) },
     Step { name: "reinstall", action: |trial| trial.run_documented_code_block("reinstall"), hosts: Some(4) },
+    Step { name: "restore", action: super::restore::delete_namespace_and_restore, hosts: Some(3) },
     Step { name: "remove", action: remove, hosts: None },
 ];
 
@@ -133,7 +135,7 @@ impl Trial<'_> {
 }
 
 /// Returns `commands`, preceded by a shell function that adds the test's values to each `helm install`.
-fn with_installation_values(commands: &str, tag: &str) -> String {
+pub fn with_installation_values(commands: &str, tag: &str) -> String {
     let values = format!("--set image.tag={tag},config.cluster.shards={SHARDS},{QUICK_VALUES}");
     let helm = format!(r#"helm() {{ [ "$1" != install ] || set -- "$@" {values}; command helm "$@"; }}"#);
     format!("{helm}\n{commands}")
@@ -144,6 +146,10 @@ fn load_image(trial: &Trial) -> Result<()> {
     let binary = cargo.named_or_shipped_binary()?;
     super::cluster::add_engine_to_image(&cargo.named_or_shipped_engine()?)?;
     trial.cluster.load_image(&checkout::root()?, &binary, NEW_TAG)
+}
+
+fn run_containers(trial: &Trial) -> Result<()> {
+    trial.cluster.run(&format!("tests/containers/kubernetes.sh localhost/conclave:{NEW_TAG}"))
 }
 
 fn scale_up(trial: &Trial) -> Result<()> {
