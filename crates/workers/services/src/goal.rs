@@ -53,12 +53,13 @@ pub async fn decide(
             return Ok((current, goal));
         }
         let before = current.value;
+        let is_same_run = before.goal.split('/').next() == key.split('/').next();
         let mut instance = Instance {
             id: id.into(),
             goal: key,
             chain: Uuid::new_v4().to_string(),
             had_container: before.had_container || !before.status.container_id.is_empty(),
-            is_replacement: !before.goal.is_empty(),
+            is_replacement: is_same_run,
             ..Instance::default()
         };
         instance.status.restart_count = if is_same { before.status.restart_count.saturating_add(1) } else { 0 };
