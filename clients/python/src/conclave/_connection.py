@@ -45,7 +45,17 @@ _Rules = v1.MethodRules
 _REPEATABLE = {_Rules.KIND_READ, _Rules.KIND_READ_ALL_SHARDS, _Rules.KIND_LIMITS, _Rules.KIND_EPHEMERAL}
 #: The names of further methods that are safe to repeat without a request id.
 _HARMLESS = re.compile(r"\.(Get|List|Describe|Sign|Read|Search|Watch|Export|Recall|QueryMemory)|Spool$")
-_SLOW = ("DatabaseService.", "TableService.", "MemoryService.", "SpoolService.", "MailboxService.SendMail")
+_SLOW = (
+    "ArchiveService.",
+    "ContainerService.",
+    "DatabaseService.",
+    "ImageService.",
+    "MailboxService.SendMail",
+    "MemoryService.",
+    "SpoolService.",
+    "SupervisorService.WakeService",
+    "TableService.",
+)
 _IN_DOUBT = (errors.Unreachable, errors.OutcomeUnknown, errors.Internal)
 
 
