@@ -27,9 +27,10 @@ import { type Abortable, Condition, Fifo, onAbort } from "./waiting.js";
 const CALL_TIMEOUT_MS = 12_000;
 /** Leaves time to move a part of a file over a slow line. */
 const TRANSFER_TIMEOUT_MS = 120_000;
-/** An import or an index build may take ten minutes, and a mail waits for its relay. */
+/** An import, a pull or an index build may take ten minutes, and a mail waits for its relay. */
 const SLOW_CALL_TIMEOUT_MS = 660_000;
 const TABLE_SERVICES = ["DatabaseService", "TableService", "MemoryService", "SpoolService"];
+const SLOW_SERVICES = [...TABLE_SERVICES, "ArchiveService", "ContainerService", "ImageService", "SupervisorService"];
 /** The cluster remembers a request id for ten minutes. A later retry could apply the write twice. */
 const MAX_RETRY_MS = 500_000;
 /** The names of methods that are safe to repeat without a request id. */
@@ -135,7 +136,7 @@ async function unary(connection: Connection, method: DescMethod, request: Reques
 }
 
 function timeoutMs(method: DescMethod, { wait, timeout }: Request): number {
-    if (TABLE_SERVICES.includes(method.parent.name) || method === methods.sendMail) return SLOW_CALL_TIMEOUT_MS;
+    if (SLOW_SERVICES.includes(method.parent.name) || method === methods.sendMail) return SLOW_CALL_TIMEOUT_MS;
     if (method === methods.uploadPart || method === methods.readFile) return TRANSFER_TIMEOUT_MS;
     const runMs = timeout ? durationMs(timeout) : method === methods.callTool ? 60_000 : 0;
     return CALL_TIMEOUT_MS + runMs + (wait ? durationMs(wait) : 0);

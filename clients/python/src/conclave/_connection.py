@@ -53,7 +53,7 @@ _SLOW = (
     "MailboxService.SendMail",
     "MemoryService.",
     "SpoolService.",
-    "SupervisorService.WakeService",
+    "SupervisorService.",
     "TableService.",
 )
 _IN_DOUBT = (errors.Unreachable, errors.OutcomeUnknown, errors.Internal)
