@@ -1672,6 +1672,15 @@ spec:
       for: 5m
       labels:
         severity: warning
+    - alert: ConclaveBackupOld
+      annotations:
+        runbook: docs/alerts.md#conclavebackupold
+        summary: The last good backup is too old, or no backup has succeeded.
+      expr: time() - max by (job) (conclave_backup_last_success_seconds{job="rooms/conclave-rooms"})
+        > 8 * 3600
+      for: 30m
+      labels:
+        severity: warning
     - alert: ConclaveOutboxStalled
       annotations:
         runbook: docs/alerts.md#conclaveoutboxstalled
@@ -1680,6 +1689,15 @@ spec:
         and resets(conclave_outbox_pending{job="rooms/conclave-rooms"}[5m]) == 0)
       for: 10m
       labels:
+        severity: warning
+    - alert: ConclaveBackupOld
+      annotations:
+        runbook: docs/alerts.md#conclavebackupold
+        summary: The last good backup is too old, or no backup has succeeded.
+      expr: absent(conclave_backup_last_success_seconds{job="rooms/conclave-rooms"})
+      for: 8h
+      labels:
+        backup: none
         severity: warning
 ---
 # Source: conclave/templates/scaling.yaml

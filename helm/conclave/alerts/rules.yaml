@@ -226,6 +226,15 @@ groups:
           summary: The clock of a host or gateway differs from the hosts' majority by more than a second.
           runbook: docs/alerts.md#conclaveclockoffset
 
+      - alert: ConclaveBackupOld
+        expr: |-
+          time() - max by (job) (conclave_backup_last_success_seconds{job=~"conclave.*"}) > 26 * 3600
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The last good backup is too old, or no backup has succeeded.
+          runbook: docs/alerts.md#conclavebackupold
+
       - alert: ConclaveOutboxStalled
         expr: |-
           count by (job) (conclave_outbox_pending{job=~"conclave.*"} > 0 and resets(conclave_outbox_pending{job=~"conclave.*"}[5m]) == 0)
