@@ -1,4 +1,4 @@
-//! Checks that the web page's built files in the repository are identical to a fresh build from their source.
+//! Checks that the console's types are right, and that its committed assets equal a fresh build.
 
 use std::fs;
 use std::io::Write;
@@ -8,7 +8,6 @@ use std::process::Command;
 /// Environment variable in which `cargo xtask test` passes the folder of the npm packages. If it is unset, the folder
 /// `web` is used.
 const FOLDER: &str = "CONCLAVE_PAGE";
-const BUILD: &str = include_str!("../web/build.mjs");
 
 /// Returns the folder with the page's npm packages, or the reason why they are unavailable.
 fn packages(own: &Path) -> Result<PathBuf, &'static str> {
@@ -35,8 +34,7 @@ fn committed_assets_match_a_build_of_their_source() {
     };
     let made = tempfile::tempdir().unwrap();
     let mut node = Command::new("node");
-    node.args(["--input-type=module", "--eval", BUILD, "--"]).arg(home.join("web")).arg(made.path());
-    let output = node.current_dir(packages).output().unwrap();
+    let output = node.arg(home.join("web/build.mjs")).arg(made.path()).env(FOLDER, packages).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 
     let names = |folder: &Path| {
@@ -45,7 +43,7 @@ fn committed_assets_match_a_build_of_their_source() {
         names
     };
     let assets = home.join("assets");
-    assert_eq!(names(made.path()), names(&assets));
+    assert_eq!(names(made.path()), names(&assets), "run `cargo xtask page`");
     for name in names(&assets) {
         let is_same = fs::read(made.path().join(&name)).unwrap() == fs::read(assets.join(&name)).unwrap();
         assert!(is_same, "{} is not what its source makes: run `cargo xtask page`", name.display());
