@@ -14,6 +14,7 @@ cd "$folder/build/clients/python"
 "$python" -m hatchling build --target wheel --directory "$folder/dist"
 "$python" -m pip install --quiet --disable-pip-version-check --no-index --no-deps --target "$folder/site" "$folder"/dist/*.whl
 cp README.md "$folder/build/docs/python-readme.md"
+cp "$root/README.md" "$folder/build/docs/readme.md"
 mv tests "$folder/build/docs" "$folder"
 cd "$folder"
 rm -r build
