@@ -1,0 +1,64 @@
+// Short notices at the bottom of the window.
+
+import { CircleAlert, CircleCheck } from "lucide-react";
+import { useEffect, useRef } from "react";
+
+import { Store, useStore } from "../data/store";
+
+/** The library ends some messages with the option or variable to check, which the console does not have. */
+const ADVICE_FOR_PROGRAMS = /[:;.] [^:;.]*CONCLAVE_(TOKEN|ADDRESS).*/;
+const SHOWN_MS = { good: 3000, bad: 9000 };
+const latest = new Store<{ text: string; tone: "good" | "bad" } | undefined>(undefined);
+
+export function toast(text: string, tone: "good" | "bad" = "good"): void {
+    latest.set({ text, tone });
+}
+
+/** Returns an error as a sentence, which names a missing scope. */
+export function describeError(error: unknown): string {
+    const message = (error instanceof Error ? error.message : String(error)).replace(ADVICE_FOR_PROGRAMS, "");
+    const scope = (error as { metadata?: Record<string, string> } | undefined)?.metadata?.scope;
+    const sentence = message.replace(/^[a-z](?=[a-z]* )/, (first) => first.toUpperCase()).replace(/\.?$/, ".");
+    return scope && !message.includes(scope) ? `${sentence} It needs the scope ${scope}.` : sentence;
+}
+
+export function copy(source: string | (() => string)): void {
+    const write = async () => {
+        const text = typeof source === "string" ? source : source();
+        if (navigator.clipboard) return navigator.clipboard.writeText(text);
+        // Pages on plain HTTP have no `navigator.clipboard`.
+        const fill = (event: ClipboardEvent) => {
+            event.clipboardData?.setData("text/plain", text);
+            event.preventDefault();
+        };
+        document.addEventListener("copy", fill);
+        const isCopied = document.execCommand("copy");
+        document.removeEventListener("copy", fill);
+        if (!isCopied) throw new Error("the browser refused to copy");
+    };
+    write().then(
+        () => toast("Copied"),
+        (error) => toast(describeError(error), "bad"),
+    );
+}
+
+export function Toasts() {
+    const shown = useStore(latest);
+    const box = useRef<HTMLDivElement>(null);
+    useEffect(() => {
+        // Opening it again puts it above any dialog.
+        box.current?.togglePopover(false);
+        if (!shown) return;
+        box.current?.togglePopover(true);
+        const timer = setTimeout(() => latest.set(undefined), SHOWN_MS[shown.tone]);
+        return () => clearTimeout(timer);
+    }, [shown]);
+    return (
+        <div aria-live="polite">
+            <div ref={box} popover="manual" className="toast">
+                {shown?.tone === "bad" ? <CircleAlert /> : <CircleCheck />}
+                {shown?.text}
+            </div>
+        </div>
+    );
+}

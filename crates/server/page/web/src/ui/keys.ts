@@ -1,0 +1,35 @@
+// Keyboard shortcuts.
+
+import { type KeyboardEvent as ReactKeyboardEvent, useEffect, useEffectEvent } from "react";
+
+/** Handles a key, unless a dialog, a menu or a field has the keyboard. */
+export function useKey(key: string, handle: () => void): void {
+    const listener = useEffectEvent((event: KeyboardEvent) => {
+        if (event.key !== key || event.defaultPrevented || event.ctrlKey || event.metaKey) return;
+        if (document.querySelector("dialog[open], .menu:popover-open")) return;
+        const [target] = event.composedPath();
+        if (
+            target instanceof Element &&
+            target.matches("input:not([type=checkbox]), textarea, select, [contenteditable]")
+        )
+            return;
+        event.preventDefault();
+        handle();
+    });
+    useEffect(() => {
+        addEventListener("keydown", listener);
+        return () => removeEventListener("keydown", listener);
+    }, []);
+}
+
+/** Returns a handler with which the arrow keys move the focus among the elements that match `selector`. */
+export function arrowKeys(selector: string, [back, forward] = ["ArrowUp", "ArrowDown"]) {
+    return (event: ReactKeyboardEvent<HTMLElement>) => {
+        if (event.key !== back && event.key !== forward) return;
+        const items = Array.from(event.currentTarget.querySelectorAll<HTMLElement>(selector));
+        const index = items.indexOf(event.target as HTMLElement);
+        if (index < 0) return;
+        event.preventDefault();
+        items[index + (event.key === back ? -1 : 1)]?.focus();
+    };
+}
