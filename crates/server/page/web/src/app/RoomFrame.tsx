@@ -1,0 +1,102 @@
+// The head and the tabs that all screens of a room share.
+
+import { RoomNotFound } from "conclave-client";
+import { ArrowUp, Hash, History } from "lucide-react";
+import type { ComponentType } from "react";
+
+import { RoomContext, caller, can, cli, formatNumber, paths, setParams, useCall, useOpenRoom } from "../data";
+import { Banner, Button, Card, Empty, Page, Tabs } from "../ui";
+import { Boundary } from "./Boundary";
+import { later } from "./later";
+import { roomTabs } from "./places";
+import { RoomActions } from "./RoomActions";
+import { Redirect } from "./Routes";
+
+const SCREENS = new Map<string, ComponentType>([
+    ["", later(() => import("../screens/overview/Overview"))],
+    ["actions", later(() => import("../screens/parc/Actions"))],
+    ["documents", later(() => import("../screens/documents/Documents"))],
+    ["queues", later(() => import("../screens/queues/Queues"))],
+    ["state", later(() => import("../screens/state/State"))],
+    ["messages", later(() => import("../screens/messages/Messages"))],
+    ["files", later(() => import("../screens/files/Files"))],
+    ["tables", later(() => import("../screens/tables/Tables"))],
+    ["schedules", later(() => import("../screens/schedules/Schedules"))],
+    ["services", later(() => import("../screens/services/Services"))],
+    ["people", later(() => import("../screens/people/People"))],
+    ["settings", later(() => import("../screens/settings/Settings"))],
+]);
+const Queue = later(() => import("../screens/queues/Queue"));
+/** The tabs that can show the room at an earlier revision. */
+const WITH_HISTORY = ["", "documents", "state", "messages"];
+
+export default function RoomFrame({ room, tab, queue }: { room: string; tab: string; queue: string }) {
+    const open = useOpenRoom(room);
+    const { at } = open;
+    const described = useCall(
+        "getRoom",
+        { name: open.parent, withSummary: true },
+        { live: ["documents", "queues", "state"], enabled: can("rooms.read") },
+    ).data?.room;
+    const crumbs = [{ label: "Rooms", to: paths.project(caller.room ? "" : "rooms") }];
+    if (open.error instanceof RoomNotFound) {
+        return (
+            <Page title={room} crumbs={crumbs}>
+                <Card fill>
+                    <Empty icon={Hash} title="This room does not exist" code={cli("rooms", "create", room)}>
+                        It may have been deleted. This command creates it.
+                    </Empty>
+                </Card>
+            </Page>
+        );
+    }
+
+    const allowed = roomTabs();
+    if (tab === "" && allowed[0]?.id) return <Redirect to={paths.room(room, allowed[0].id)} />;
+    const isParc = Object.keys({ ...described?.annotations, ...described?.metadata }).some((key) =>
+        key.startsWith("parc"),
+    );
+    if (isParc || tab === "actions") allowed.splice(1, 0, { id: "actions", label: "Actions" });
+    const summary = at ? undefined : described?.summary;
+    const counts: Record<string, bigint | undefined> = {
+        documents: summary?.documentCount,
+        queues: summary?.queueCount,
+        state: summary?.entryCount,
+    };
+    const tabs = allowed.map(({ id, label }) => ({
+        id,
+        label,
+        count: counts[id] || undefined,
+        to: paths.room(room, id, { at }),
+    }));
+    const Screen = SCREENS.get(tab);
+    if (!Screen) return <Redirect to={paths.room(room)} />;
+    if (queue) crumbs.push({ label: room, to: paths.room(room, "", { at }) });
+    return (
+        <RoomContext value={open}>
+            <Page
+                title={queue || room}
+                crumbs={crumbs}
+                live={open.error ? undefined : open.isConnected}
+                actions={<RoomActions />}
+                tabs={<Tabs label="Room" tabs={tabs} value={tab} />}
+            >
+                {at !== undefined && <Past at={at} tab={tab} />}
+                <Boundary key={`${tab}/${queue}`}>{queue ? <Queue queue={queue} /> : <Screen />}</Boundary>
+            </Page>
+        </RoomContext>
+    );
+}
+
+function Past({ at, tab }: { at: bigint; tab: string }) {
+    const back = (
+        <Button small icon={ArrowUp} onClick={() => setParams({ at: undefined })}>
+            Back to now
+        </Button>
+    );
+    return (
+        <Banner icon={History} title={`The room at revision ${formatNumber(at)}.`} actions={back}>
+            The past is read-only. {!WITH_HISTORY.includes(tab) && "This tab has no history, and shows the present."}
+        </Banner>
+    );
+}

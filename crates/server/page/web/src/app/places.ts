@@ -1,0 +1,78 @@
+// The places of the console, for the routes, the sidebar and Ctrl K.
+
+import {
+    Archive,
+    Bot,
+    Gauge,
+    Hash,
+    House,
+    KeyRound,
+    LayoutGrid,
+    type LucideIcon,
+    ScrollText,
+    Server,
+} from "lucide-react";
+
+import { caller, can, paths, project, shortName } from "../data";
+
+export interface Place {
+    label: string;
+    icon: LucideIcon;
+    to: string;
+}
+
+/** The tabs of a room, each with the scopes of which the caller needs one. */
+const ROOM_TABS: Record<string, string[]> = {
+    Overview: ["rooms.read"],
+    Documents: ["sync.read"],
+    Queues: ["queues.list"],
+    State: ["state.read"],
+    Messages: ["messaging.read"],
+    Files: ["files.read"],
+    Tables: ["tables.read", "sql.read"],
+    Schedules: ["manage.read=schedules"],
+    Services: ["manage.read=services"],
+    People: ["messaging.list", "keys"],
+    Settings: ["rooms.read", "secrets.read"],
+};
+
+export function roomTabs(): { id: string; label: string }[] {
+    const allowed = Object.entries(ROOM_TABS).filter(([, scopes]) => scopes.some((scope) => can(scope)));
+    return allowed.map(([label]) => ({ id: label === "Overview" ? "" : label.toLowerCase(), label }));
+}
+
+export function hasTeams(): boolean {
+    return can("mesh") || can("mesh.watch");
+}
+
+/** Returns the places that the caller may open, by their group in the sidebar. */
+export function places(): Record<"main" | "project" | "operator", Place[]> {
+    const inProject = (label: string, icon: LucideIcon) => ({ label, icon, to: paths.project(label.toLowerCase()) });
+    const onlyIf = (isAllowed: unknown, ...list: Place[]) => (isAllowed ? list : []);
+    return {
+        main: [
+            ...onlyIf(can("rooms.list"), { label: "Home", icon: House, to: paths.project() }),
+            ...onlyIf(
+                (project && !caller.room && roomTabs().length > 0) || can("rooms.list"),
+                inProject("Rooms", LayoutGrid),
+            ),
+            ...onlyIf(caller.room, {
+                label: shortName(caller.room),
+                icon: Hash,
+                to: paths.room(shortName(caller.room)),
+            }),
+            ...onlyIf(hasTeams(), inProject("Teams", Bot)),
+        ],
+        project: onlyIf(
+            project && can("project"),
+            inProject("Access", KeyRound),
+            inProject("Usage", Gauge),
+            inProject("Audit", ScrollText),
+        ),
+        operator: onlyIf(
+            can("operator"),
+            { label: "Cluster", icon: Server, to: paths.cluster() },
+            { label: "Backups", icon: Archive, to: paths.cluster("backups") },
+        ),
+    };
+}
