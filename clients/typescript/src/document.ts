@@ -41,6 +41,7 @@ export class SharedDocument {
     #isEnded = false;
     #unsaved: Uint8Array[] = [];
     #savedCount = 0;
+    #savedRevision = 0n;
     #hasOfflineEdits: boolean;
     /** The server's state vector at the latest `Live`. */
     #serverVector?: Uint8Array;
@@ -91,6 +92,11 @@ export class SharedDocument {
     /** The present path, which follows a renaming. */
     get path(): string {
         return this.#path;
+    }
+
+    /** The revision of this copy's last saved edit; `0n` before the first. */
+    get savedRevision(): bigint {
+        return this.#savedRevision;
     }
 
     /** Waits until all edits so far are on a majority of disks. */
@@ -162,10 +168,11 @@ export class SharedDocument {
                 (bytes += update.length) <= MAX_MERGED_BYTES || index === 0;
             const batch = this.#unsaved.slice(0, MAX_MERGED_UPDATES).filter(fits);
             try {
-                await push(name, Y.mergeUpdates(batch)).catch((error) => {
+                const { revision } = await push(name, Y.mergeUpdates(batch)).catch((error) => {
                     if (!(error instanceof NeedSync)) throw error;
                     return push(name, Y.encodeStateAsUpdate(this.doc, this.#serverVector));
                 });
+                this.#savedRevision = revision;
                 this.#savedCount += this.#unsaved.splice(0, batch.length).length;
                 this.#changed.notify();
             } catch (error) {
