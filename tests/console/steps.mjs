@@ -1,0 +1,48 @@
+// Steps that the tests of a room's data share.
+
+import { readFile } from "node:fs/promises";
+
+import { FULL, clipboard, look, press } from "./rig.mjs";
+
+export const dialog = (page) => page.getByRole("dialog").last();
+export const panel = (page) => page.getByRole("complementary", { name: "Details" });
+export const field = (scope, label) => scope.getByLabel(label, { exact: true });
+
+/** Like `look`, for the lesser views, which the small form leaves out. */
+export const glance = (page, name) => (FULL || process.env.CONSOLE_THEMES) && look(page, name);
+
+/** Opens a row, and takes the pointer away, under which rows would stand still. */
+export async function openRow(page, hasText) {
+    await page.getByRole("row").filter({ hasText }).first().click();
+    await page.mouse.move(0, 0);
+}
+
+/** Fills in the open dialog, presses its button, and waits until it closes. */
+export async function submit(page, button, fields = {}) {
+    for (const [label, value] of Object.entries(fields)) await field(dialog(page), label).fill(value);
+    await press(dialog(page), button);
+    await page.mouse.move(0, 0);
+    await dialog(page).waitFor({ state: "detached" });
+}
+
+export async function choose(page, menu, name) {
+    await press(page, menu);
+    await page.getByRole("menuitem", { name }).click();
+}
+
+export async function copiedCommand(page, scope = dialog(page)) {
+    await press(scope, "Copy as command");
+    return clipboard(page);
+}
+
+/** Runs the code that an empty screen shows. */
+export async function runShownCode(page, person, name) {
+    const code = await page.locator(".empty pre").textContent();
+    await glance(page, `${name}-empty`);
+    await person.sh(code);
+}
+
+export async function downloaded(page, start) {
+    const [download] = await Promise.all([page.waitForEvent("download"), start()]);
+    return readFile(await download.path());
+}
