@@ -1,4 +1,4 @@
-// Opens the web page in Chromium windows and controls them through JSON lines.
+// Opens web pages in Chromium windows and controls them through JSON lines.
 //
 //   node browser.mjs <chromium>
 //
@@ -20,36 +20,8 @@ const ARGUMENTS = ['--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1', '
 
 const browser = await chromium.launch({ executablePath: process.argv.at(-1), args: ARGUMENTS })
 const windows = []
-/** Hosts that the page sent requests to, and the errors and warnings that the developer console would show. */
-const hosts = new Set()
+/** The errors and warnings that the developer console would show. */
 const complaints = []
-
-/** Returns the visible content of the page as text. Runs inside the browser. */
-const seen = () => {
-  const at = (id) => document.getElementById(id)
-  const texts = (selector, root = document) => Array.from(root.querySelectorAll(selector), (one) => one.innerText.trim())
-  // The editor has no shadow root until the user has entered the room.
-  const editor = at('editor').shadowRoot ?? at('editor')
-  const lines = Array.from(editor.querySelectorAll('.cm-line'), (line) => {
-    const bare = line.cloneNode(true)
-    for (const cursor of bare.querySelectorAll('.cm-ySelectionCaret, .cm-placeholder')) cursor.remove()
-    return bare.textContent.replaceAll('\u2060', '')
-  })
-  return {
-    address: location.href,
-    title: document.title,
-    state: at('state').dataset.state,
-    refusal: at('refusal').innerText,
-    name: at('name').value,
-    text: lines.join('\n'),
-    cursors: texts('.cm-ySelectionInfo', editor),
-    durability: at('durability').dataset.state ?? '',
-    revision: Number(at('durability').dataset.revision ?? 0),
-    people: texts('#people .who'),
-    log: texts('#log .what'),
-    posted: at('posted').innerText
-  }
-}
 
 /** Puts something into the clipboard and presses the keys that paste it. */
 const paste = async (page, type, content) => {
@@ -96,8 +68,6 @@ const commands = {
     })
     const page = await context.newPage()
     page.setDefaultTimeout(WITHIN_MS)
-    page.on('request', (request) => hosts.add(new URL(request.url()).host || request.url()))
-    page.on('websocket', (socket) => hosts.add(new URL(socket.url()).host))
     page.on('pageerror', (error) => complaints.push(String(error)))
     page.on('console', (line) => {
       if (['error', 'warning'].includes(line.type())) complaints.push(`${line.type()}: ${line.text()}`)
@@ -105,27 +75,14 @@ const commands = {
     await page.goto(url)
     return windows.push(page) - 1
   },
-  read: ({ window }) => windows[window].evaluate(seen),
   type: async ({ window, text }) => {
     await windows[window].locator('[contenteditable=true]').focus()
     await windows[window].keyboard.press('Control+End')
     await windows[window].keyboard.type(text)
   },
-  paste: ({ window, text }) => paste(windows[window], 'text/plain', text),
   pastePicture: async ({ window, bytes }) =>
     paste(windows[window], 'text/html', `<img src="${await picture(windows[window], bytes)}">`),
   texts: ({ window, selector }) => windows[window].locator(selector).allInnerTexts(),
-  press: ({ window, key }) => windows[window].keyboard.press(key),
-  rename: async ({ window, name }) => {
-    await windows[window].locator('#name').fill(name)
-    await windows[window].locator('#name').press('Enter')
-  },
-  post: async ({ window, text }) => {
-    await windows[window].locator('#message').fill(text)
-    await windows[window].locator('#message').press('Enter')
-  },
-  reload: ({ window }) => windows[window].reload(),
-  close: ({ window }) => windows[window].close({ runBeforeUnload: true }),
   // Saves one screenshot that shows all windows side by side.
   picture: async ({ path }) => {
     const shots = await Promise.all(windows.map((page) => page.screenshot()))
@@ -137,7 +94,7 @@ const commands = {
     await page.screenshot({ path })
     await page.close()
   },
-  heard: () => ({ hosts: [...hosts], complaints })
+  complaints: () => complaints
 }
 
 const say = (line) => process.stdout.write(JSON.stringify(line) + '\n')

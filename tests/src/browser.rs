@@ -1,4 +1,4 @@
-//! Drives browser windows for tests of the web page: Debian's Chromium, controlled by playwright-core in a Node
+//! Drives browser windows for tests of editors: Debian's Chromium, controlled by playwright-core in a Node
 //! process.
 //!
 //! The Node program is `tests/browser/browser.mjs`. If Chromium, Node or the package is missing, a test prints a notice
@@ -10,7 +10,6 @@ use std::process::Stdio;
 
 use anyhow::{Context, Result, bail, ensure};
 use conclave_workload::patience::POLL;
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -73,39 +72,6 @@ pub struct WindowOptions {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Window(u64);
 
-/// Contents of the page in one window.
-#[derive(Debug, Clone, Deserialize)]
-pub struct PageState {
-    pub address: String,
-    pub title: String,
-    /// Combined state of the page's two connections: `idle`, `connecting`, `live` or `refused`.
-    pub state: String,
-    /// Error text that the page shows when the server has refused its connection.
-    pub refusal: String,
-    /// Display name of the window's user.
-    pub name: String,
-    /// Text of the document.
-    pub text: String,
-    /// Names shown at the cursors of other users.
-    pub cursors: Vec<String>,
-    /// Save status of the edits made in this window: `none`, `waiting` (not yet durable) or `kept` (durable).
-    pub durability: String,
-    /// Revision of the last edit made in this browser window that is known to be durable.
-    pub revision: u64,
-    pub people: Vec<String>,
-    pub log: Vec<String>,
-    /// Status text that the page shows for the last room message posted from this window.
-    pub posted: String,
-}
-
-/// Network hosts that the browser's windows contacted, and the errors and warnings in their consoles.
-#[derive(Debug, Clone, Deserialize)]
-pub struct BrowserActivity {
-    pub hosts: Vec<String>,
-    /// Errors and warnings in the JavaScript consoles of the browser's windows.
-    pub complaints: Vec<String>,
-}
-
 /// A running browser. Dropping it kills the process.
 #[derive(Debug)]
 pub struct Browser {
@@ -129,20 +95,6 @@ impl Browser {
         Ok(Window(self.ask(open).await?))
     }
 
-    pub async fn read(&mut self, window: Window) -> Result<PageState> {
-        self.ask(json!({"do": "read", "window": window.0})).await
-    }
-
-    /// Waits until the window's contents satisfy the predicate.
-    pub async fn until(
-        &mut self,
-        window: Window,
-        what: &str,
-        predicate: impl Fn(&PageState) -> bool,
-    ) -> Result<PageState> {
-        self.poll_until_response_matches(json!({"do": "read", "window": window.0}), what, predicate).await
-    }
-
     /// Waits until the texts of the elements matching a CSS selector satisfy the predicate. Returns the texts.
     pub async fn wait_for_element_texts(
         &mut self,
@@ -159,34 +111,9 @@ impl Browser {
         self.ask(json!({"do": "type", "window": window.0, "text": text})).await
     }
 
-    /// Pastes a text at the cursor.
-    pub async fn paste(&mut self, window: Window, text: &str) -> Result<()> {
-        self.ask(json!({"do": "paste", "window": window.0, "text": text})).await
-    }
-
     /// Pastes a picture at the cursor, as a data URL of this many bytes.
     pub async fn paste_picture(&mut self, window: Window, bytes: usize) -> Result<()> {
         self.ask(json!({"do": "pastePicture", "window": window.0, "bytes": bytes})).await
-    }
-
-    pub async fn press(&mut self, window: Window, key: &str) -> Result<()> {
-        self.ask(json!({"do": "press", "window": window.0, "key": key})).await
-    }
-
-    pub async fn rename(&mut self, window: Window, name: &str) -> Result<()> {
-        self.ask(json!({"do": "rename", "window": window.0, "name": name})).await
-    }
-
-    pub async fn post(&mut self, window: Window, text: &str) -> Result<()> {
-        self.ask(json!({"do": "post", "window": window.0, "text": text})).await
-    }
-
-    pub async fn reload(&mut self, window: Window) -> Result<()> {
-        self.ask::<Value>(json!({"do": "reload", "window": window.0})).await.map(drop)
-    }
-
-    pub async fn close(&mut self, window: Window) -> Result<()> {
-        self.ask(json!({"do": "close", "window": window.0})).await
     }
 
     /// Saves a PNG screenshot of all windows side by side.
@@ -194,8 +121,9 @@ impl Browser {
         self.ask(json!({"do": "picture", "path": path})).await
     }
 
-    pub async fn heard(&mut self) -> Result<BrowserActivity> {
-        self.ask(json!({"do": "heard"})).await
+    /// Returns the errors and warnings in the JavaScript consoles of all windows.
+    pub async fn complaints(&mut self) -> Result<Vec<String>> {
+        self.ask(json!({"do": "complaints"})).await
     }
 
     /// Repeats a command until its response satisfies the predicate.

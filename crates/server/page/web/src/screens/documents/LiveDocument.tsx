@@ -1,0 +1,217 @@
+// An open document, with its editors and the state of this window's edits.
+
+import { DocumentNotFound } from "conclave-client";
+import { CloudUpload, Lock, Pencil, Trash2 } from "lucide-react";
+import { useEffect, useMemo, useState } from "react";
+
+import {
+    can,
+    cli,
+    displayName,
+    formatNumber,
+    operands,
+    raw,
+    setParams,
+    useParam,
+    useRoom,
+    useRoomEvents,
+} from "../../data";
+import {
+    Action,
+    Card,
+    Failure,
+    Icon,
+    Loading,
+    Menu,
+    Segmented,
+    TextField,
+    Who,
+    describeError,
+    useObstacle,
+} from "../../ui";
+import { useStore } from "../../data/store";
+import { Content } from "./Content";
+import { Draft, type DraftStatus, textRoots } from "./draft";
+import { Editor, useEditors } from "./Editor";
+
+const NAME_KEY = "conclave.name";
+const MAX_SHOWN_EDITORS = 4;
+
+export function LiveDocument({ path }: { path: string }) {
+    const { parent } = useRoom();
+    const draft = useDraft(path);
+    const status = useStore(draft.status);
+    const { shared, error } = status;
+    const [ownName, setOwnName] = useState(sessionStorage.getItem(NAME_KEY) ?? "");
+    useEffect(() => sessionStorage.setItem(NAME_KEY, ownName), [ownName]);
+    const editors = useEditors(shared?.awareness, ownName.trim() || displayName());
+    const obstacle = useObstacle(`sync=${path}`);
+    const views = useViews(draft);
+    const [chosen, choose] = useState("text");
+    const view = views.includes(chosen) ? chosen : views[0]!;
+    if (!shared)
+        return (
+            <Card fill title={path}>
+                {error ? <Failure error={error} /> : <Loading />}
+            </Card>
+        );
+
+    const actions = (
+        <>
+            <span className="inline wrap" role="group" aria-label="Editors">
+                {editors.slice(0, MAX_SHOWN_EDITORS).map((name, index) => (
+                    <Who key={index} name={name} role="user" />
+                ))}
+                {editors.length > MAX_SHOWN_EDITORS && `and ${editors.length - MAX_SHOWN_EDITORS} more`}
+            </span>
+            {views.length > 1 && (
+                <Segmented
+                    label="View"
+                    options={views.map((id) => ({ id, label: id || "Tree" }))}
+                    value={view}
+                    onChange={choose}
+                />
+            )}
+            <DocumentMenu path={path} />
+        </>
+    );
+    const footer = view && (
+        <>
+            <span
+                className="inline grow muted"
+                role="status"
+                aria-label="Saving"
+                aria-live={error ? "assertive" : "off"}
+            >
+                {obstacle ? (
+                    <>
+                        <Lock />
+                        Read-only. {obstacle}
+                    </>
+                ) : (
+                    <Saving {...status} />
+                )}
+            </span>
+            <TextField
+                bare
+                label="Name at your cursor"
+                placeholder="Name at your cursor"
+                value={ownName}
+                onChange={setOwnName}
+            />
+        </>
+    );
+    return (
+        <Card fill title={path} actions={actions} footer={footer}>
+            {view ? (
+                <Editor
+                    draft={draft}
+                    root={view}
+                    awareness={shared.awareness}
+                    readOnly={Boolean(obstacle) || error instanceof DocumentNotFound}
+                />
+            ) : (
+                <Content name={`${parent}/documents/${path}`} />
+            )}
+        </Card>
+    );
+}
+
+function useDraft(path: string): Draft {
+    const { session } = useRoom();
+    const mayWrite = can(`sync=${path}`);
+    // A copy that joins a new session is pushed, which a reader may not do.
+    const draft = useMemo(() => new Draft(), [mayWrite || session]);
+    const create = useParam("create")[0] !== "" && mayWrite;
+    useEffect(() => {
+        const left = new AbortController();
+        const { signal } = left;
+        if (session) void draft.sync(session, path, { create, signal });
+        addEventListener("beforeunload", (event) => draft.status.value.hasUnsaved && event.preventDefault(), {
+            signal,
+        });
+        return () => left.abort();
+    }, [session, draft]);
+    useRoomEvents((events) => {
+        // Without this scope, the events include old renamings.
+        if (!can("rooms.read") && (draft.status.value.shared?.path ?? path) === path) return;
+        for (const { kind } of events) {
+            if (kind.case === "documentChange" && kind.value.document === path && kind.value.newDocument)
+                setParams({ path: kind.value.newDocument }, { replace: true });
+        }
+    });
+    return draft;
+}
+
+/** Returns the names of the texts, and an empty name for the tree if the document has other content. */
+function useViews({ doc }: Draft): string[] {
+    const [rootCount, setRootCount] = useState(0);
+    useEffect(() => {
+        setRootCount(0);
+        const count = doc.on("update", () =>
+            setRootCount([...doc.share.values()].filter((type) => type._start || type._map.size).length),
+        );
+        return () => doc.off("update", count);
+    }, [doc]);
+    return useMemo(() => {
+        const texts = textRoots(doc);
+        return texts.length < doc.share.size ? [...texts, ""] : texts;
+    }, [doc, rootCount]);
+}
+
+function Saving({ error, hasUnsaved, revision }: DraftStatus) {
+    if (error instanceof DocumentNotFound)
+        return (
+            <>
+                <Icon tone="bad" />
+                This document was deleted.
+            </>
+        );
+    if (error)
+        return (
+            <>
+                <Icon tone="bad" />
+                Not saved: {describeError(error)}
+            </>
+        );
+    if (hasUnsaved)
+        return (
+            <>
+                <CloudUpload />
+                Saving…
+            </>
+        );
+    return (
+        <>
+            <Icon tone="good" />
+            {revision ? `Saved at revision ${formatNumber(revision)}` : "Up to date"}
+        </>
+    );
+}
+
+function DocumentMenu({ path }: { path: string }) {
+    const { room, parent } = useRoom();
+    const [newPath, setNewPath] = useState(path);
+    const name = `${parent}/documents/${path}`;
+    return (
+        <Menu small variant="quiet" label="Document actions">
+            <Action
+                label="Rename…"
+                icon={Pencil}
+                scope={`sync=${path}`}
+                command={cli("room", "sync", "rename", operands(room, path, newPath))}
+                run={() => raw.renameDocument({ name, newName: `${parent}/documents/${newPath}` })}
+            >
+                <TextField required label="New path" value={newPath} onChange={setNewPath} />
+            </Action>
+            <Action
+                label="Delete…"
+                icon={Trash2}
+                scope={`sync=${path}`}
+                loses={`${path} is lost, with all its versions.`}
+                command={cli("room", "sync", "delete", operands(room, path))}
+                run={() => raw.deleteDocument({ name }).then(() => setParams({ path: "", create: "" }))}
+            />
+        </Menu>
+    );
+}
