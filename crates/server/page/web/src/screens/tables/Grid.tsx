@@ -1,0 +1,65 @@
+// Rows with any columns. A row opens to show its whole values.
+import { useMemo, useState } from "react";
+
+import { type Read, preview, usePagedRead } from "../../data";
+import { type Column, Dialog, Section, Table, ValueView } from "../../ui";
+import { type Cell, PAGE_ROWS, type Result } from "./results";
+
+const MIN_COLUMN_WIDTH = 130;
+
+export function Grid({ columns, rows, read }: Result & { read?: Read<unknown> }) {
+    const [opened, setOpened] = useState<Cell[]>();
+    const indexes = useMemo(() => [...rows.keys()], [rows]);
+    const drawn = columns.map((title, column): Column<number> => ({
+        title,
+        className: "mono",
+        cell: (index) => <CellText cell={rows[index]?.[column]} />,
+    }));
+    return (
+        <div className="tables-grid" style={{ minWidth: columns.length * MIN_COLUMN_WIDTH }}>
+            <Table
+                label="Rows"
+                read={read}
+                rows={indexes}
+                keyOf={String}
+                columns={drawn}
+                onOpen={(index) => setOpened(rows[index])}
+                empty="No rows."
+            />
+            {opened && (
+                <Dialog wide title="Row" onClose={() => setOpened(undefined)}>
+                    {opened.map(({ text }, index) =>
+                        text === null ? (
+                            <Section key={index} title={columns[index]} note="NULL" />
+                        ) : (
+                            <ValueView key={index} title={columns[index]} value={text} />
+                        ),
+                    )}
+                </Dialog>
+            )}
+        </div>
+    );
+}
+
+/** Loads pages as the grid scrolls. `source` names all inputs of `readPage`. */
+export function PagedGrid({
+    source,
+    readPage,
+    everyMs,
+}: {
+    source: unknown[];
+    readPage(offset: number): Promise<Result>;
+    everyMs?: number;
+}) {
+    const readAt = async (token: string) => {
+        const page = await readPage(Number(token));
+        return { ...page, nextPageToken: page.rows.length < PAGE_ROWS ? "" : String(Number(token) + PAGE_ROWS) };
+    };
+    const read = usePagedRead(["rows", ...source], readAt, (page) => page.rows, { everyMs });
+    return <Grid columns={read.data?.[0]?.columns ?? []} rows={read.rows} read={read} />;
+}
+
+function CellText({ cell }: { cell?: Cell }) {
+    if (!cell || cell.text === null) return <i className="muted">NULL</i>;
+    return <span className={cell.isNumber ? "toned tone-violet" : undefined}>{preview(cell.text)}</span>;
+}

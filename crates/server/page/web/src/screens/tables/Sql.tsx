@@ -1,0 +1,85 @@
+// Runs SQL over a room's tables, or in one database. Writing needs a confirmation.
+
+import { Download, Pencil, Play } from "lucide-react";
+import { useState } from "react";
+
+import { cli, download, operands, plural, useParam, useRoom } from "../../data";
+import { Action, Button, Code, CopyCommand, ErrorNote, TextArea, useWrite } from "../../ui";
+import { Grid } from "./Grid";
+import { type Result, csvOf, queryDatabase, queryTables } from "./results";
+
+/** A longer statement stays out of the address. */
+const MAX_LINKED_LENGTH = 2000;
+
+export function Sql({ database, namespace = "", example }: { database?: string; namespace?: string; example: string }) {
+    const { room, parent } = useRoom();
+    const [linked, setLinked] = useParam("sql", "", { replace: true });
+    const [sql = linked || example, setSql] = useState<string>();
+    const [result, setResult] = useState<Result>();
+    const [error, setError] = useState<unknown>();
+    const query = useWrite(setError);
+    const run = async ({ readOnly }: { readOnly: boolean }) => {
+        setError(undefined);
+        setResult(undefined);
+        setLinked(sql.length <= MAX_LINKED_LENGTH ? sql : "");
+        setResult(
+            await (database
+                ? queryDatabase(parent, database, sql, readOnly)
+                : queryTables(parent, namespace, sql, readOnly)),
+        );
+    };
+    const read = () => query.run(() => run({ readOnly: true }));
+    const command = database
+        ? cli("room", "sql", "run", operands(room, database, sql))
+        : cli("room", "table", "query", namespace !== "" && `--namespace=${namespace}`, operands(room, sql));
+    return (
+        <>
+            <div className="section tables-sql">
+                <TextArea
+                    bare
+                    mono
+                    label="SQL"
+                    value={sql}
+                    onChange={setSql}
+                    onKeyDown={({ key, ctrlKey, metaKey }) => key === "Enter" && (ctrlKey || metaKey) && read()}
+                />
+                <ErrorNote error={error} />
+                <div className="inline wrap">
+                    <span className="muted grow" role="status">
+                        {query.isRunning ? "Running…" : result ? summaryOf(result) : "Ctrl Enter runs a query."}
+                    </span>
+                    {result?.rows[0] && (
+                        <Button icon={Download} onClick={() => download("result.csv", csvOf(result))}>
+                            CSV
+                        </Button>
+                    )}
+                    <CopyCommand command={command} />
+                    <Action
+                        label="Run as write…"
+                        icon={Pencil}
+                        scope={database ? `sql=${database}` : "tables"}
+                        command={command}
+                        run={() => run({ readOnly: false })}
+                        loses={
+                            database
+                                ? "Rows that the statement changes or deletes are lost."
+                                : "A dropped table is lost. Changed rows stay in the table's earlier versions."
+                        }
+                    >
+                        <Code code={sql} />
+                    </Action>
+                    <Button variant="primary" icon={Play} disabled={query.isRunning} onClick={read}>
+                        Run query
+                    </Button>
+                </div>
+            </div>
+            {result?.rows[0] && <Grid {...result} />}
+        </>
+    );
+}
+
+function summaryOf({ rows, changes, isCut }: Result): string {
+    return changes === undefined
+        ? `${isCut ? "The first " : ""}${plural(rows.length, "row")}`
+        : `${plural(changes, "row")} changed`;
+}
