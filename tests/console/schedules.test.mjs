@@ -1,0 +1,36 @@
+// The screen Schedules.
+
+import { MARKUP, assert, look, press, project, see, test } from "./rig.mjs";
+import { choose, copiedCommand, field, glance, openRow, panel, runShownCode, submit } from "./steps.mjs";
+
+const shop = await project("schedules");
+const [ada, bela] = await Promise.all([shop.person("Ada"), shop.person("Bela")]);
+await bela.room("checkout");
+const page = await ada.open("rooms/checkout/schedules");
+const stored = async (id) => (await ada.raw.getSchedule({ name: `rooms/checkout/schedules/${id}` })).schedule;
+
+test("a schedule is created and run, beside that of another person", async () => {
+    await runShownCode(page, bela, "schedules");
+    await press(page, "New schedule");
+    await submit(page, "Save", { Name: "digest", Queue: "emails", Expression: "0 9 29 2 *", Body: MARKUP });
+    await press(page, "Run now");
+    await see(page, "Every 1 h", MARKUP, "-02-29 09:00:00", "Sent by hand");
+    assert.match(await bela.sh("conclave room queue peek checkout emails"), /<img src/);
+    await look(page, "schedules");
+});
+
+test("an edit keeps the next run, and its command works", async () => {
+    const before = await stored("report");
+    await openRow(page, "report");
+    await choose(page, "Schedule actions", "Edit");
+    await glance(page, "schedules-edit");
+    await field(page, "Body").fill("it's time");
+    await ada.sh(await copiedCommand(page));
+    assert.equal(Buffer.from((await stored("report")).settings.body).toString(), "it's time");
+    await submit(page, "Save", { Queue: "reports" });
+    await see(panel(page), "reports");
+    assert.deepEqual((await stored("report")).nextRunTime, before.nextRunTime);
+    await choose(page, "Schedule actions", "Pause");
+    await submit(page, "Pause");
+    await see(panel(page), "Paused");
+});
