@@ -19,6 +19,7 @@ mod join;
 mod lookup;
 pub mod marks;
 pub mod pages;
+pub mod past;
 pub mod paths;
 mod restore;
 pub mod versions;

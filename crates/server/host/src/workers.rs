@@ -44,6 +44,7 @@ impl Blocking {
 pub struct Workers {
     requests: Arc<Semaphore>,
     loads: Arc<Semaphore>,
+    scans: Arc<Semaphore>,
     cores: u32,
     blocking: Blocking,
     paged_json_cache: PagedJsonCache,
@@ -59,6 +60,7 @@ impl Workers {
         Workers {
             requests: places(),
             loads: places(),
+            scans: Arc::new(Semaphore::new(cores.div_ceil(2))),
             cores: cores as u32,
             blocking,
             paged_json_cache: PagedJsonCache::default(),
@@ -74,6 +76,11 @@ impl Workers {
     /// Runs `work` on the worker pool for jobs that process encoded Yjs updates. `work` must not load a Yjs document.
     pub async fn request<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, Fault> {
         run(&self.requests, 1, self.blocking, work).await
+    }
+
+    /// Runs `work`, which passes over a room's history. Such jobs get half of the cores, and never delay a document's.
+    pub async fn scan<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, Fault> {
+        run(&self.scans, 1, self.blocking, work).await
     }
 
     /// Runs `work`, which loads a document of size `bytes`. Gives `work` enough stack to load a deeply nested document

@@ -44,19 +44,28 @@ pub async fn describe(
         revision: part.revision().unwrap_or(header.document.revision),
         pointer: request.pointer,
     };
+    let Page { json, next_page_token } = page_of_json(shard, whole, source, part).await?;
+    let (document, revision) = (Some(resource(room_name, &header.document)), header.revision.0);
+    Ok(v1::DescribeDocumentResponse { document, json, revision, next_page_token })
+}
+
+pub(super) async fn page_of_json(
+    shard: &Shard,
+    whole: DocumentReader,
+    source: Source,
+    part: Part,
+) -> Result<Page, Fault> {
     let paged_json_cache = shard.workers().paged_json_cache();
     let json = match paged_json_cache.find(&source) {
         Some(json) => json,
         None => {
-            let (bytes, wanted) = (whole.size_at_saved_version(version)?, source.clone());
+            let (bytes, wanted) = (whole.size_at_saved_version(source.version)?, source.clone());
             shard.workers().load(bytes, move || json(&whole, &wanted)).await??
         }
     };
     let page = part.cut(&json, source.revision)?;
     paged_json_cache.follow(source, json, &page);
-    let Page { json, next_page_token } = page;
-    let (document, revision) = (Some(resource(room_name, &header.document)), header.revision.0);
-    Ok(v1::DescribeDocumentResponse { document, json, revision, next_page_token })
+    Ok(page)
 }
 
 fn json(whole: &DocumentReader, source: &Source) -> Result<Arc<str>, Fault> {

@@ -71,7 +71,7 @@ pub async fn list(
     Ok(v1::ListDocumentVersionsResponse { versions: listed, next_page_token, revision: whole.header()?.revision.0 })
 }
 
-fn resource(version: &VersionView) -> v1::DocumentVersion {
+pub(super) fn resource(version: &VersionView) -> v1::DocumentVersion {
     v1::DocumentVersion {
         version: version.version.0,
         create_time: Some(timestamp(version.create_time)),
