@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::board::Board;
-use crate::caller::{Caller, Membership};
+use crate::caller::Caller;
 use crate::error::{Code, Error, Result};
 use crate::limits::AnswerSize;
 use crate::meshwork::Meshwork;
@@ -59,11 +59,7 @@ impl Actor {
     /// Acts under the caller's own name: as a person, or for a guest as the guest's agent.
     pub async fn in_person(caller: Arc<Caller>, meshwork: &str) -> Result<Actor> {
         let (meshwork, membership) = caller.open_as_member(meshwork).await?;
-        let agent = match membership {
-            Membership::Owner => format!("{PERSON}{}", meshwork.identity()?.owner),
-            Membership::Person => format!("{PERSON}{}", caller.name),
-            Membership::Guest { agent } => agent,
-        };
+        let agent = caller.name_in(&meshwork, &membership)?;
         let calls = meshwork.mirror.calls_of(&agent);
         Ok(Actor { calls, caller, meshwork, agent, window: None, size: AnswerSize::API })
     }

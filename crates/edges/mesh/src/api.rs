@@ -2,13 +2,15 @@
 
 mod agents;
 mod body;
-mod events;
+pub(crate) mod events;
 mod inbox;
 pub(crate) mod invites;
 pub(crate) mod join_page;
 pub(crate) mod members;
 mod meshworks;
 mod people;
+mod spectators;
+mod summaries;
 mod tool_routes;
 
 use std::sync::Arc;
@@ -52,8 +54,14 @@ fn route<'a>(
     body: &'a Bytes,
 ) -> (&'static str, BoxFuture<'a, Result<Response<Body>>>) {
     let meshwork = if let ["meshworks", name, ..] = path { Some(*name) } else { None };
+    let serves_spectators = request.method == http::Method::GET
+        && matches!(path, ["me" | "meshworks"] | ["meshworks", _, "board" | "events" | "messages"]);
     let caller = async move {
-        Caller::authenticate(shared.clone(), web::bearer(&request.headers)?, meshwork).await.map(Arc::new)
+        let key = web::bearer(&request.headers)?;
+        match serves_spectators {
+            true => Caller::authenticate_reader(shared.clone(), key, meshwork).await.map(Arc::new),
+            false => Caller::authenticate(shared.clone(), key, meshwork).await.map(Arc::new),
+        }
     };
     let base_url = web::base_url(request, shared.edge.tls());
     let uri = &request.uri;
@@ -129,6 +137,19 @@ fn route<'a>(
         ("DELETE", ["meshworks", name, "people"]) => {
             ("api.remove_person", Box::pin(async move { people::remove(&*caller.await?, name, uri).await.map(ok) }))
         }
+        ("POST", ["meshworks", name, "spectators"]) => (
+            "api.create_spectator",
+            Box::pin(async move {
+                spectators::create(&*caller.await?, name, body::parse(body)?, &base_url).await.map(created)
+            }),
+        ),
+        ("GET", ["meshworks", name, "spectators"]) => {
+            ("api.list_spectators", Box::pin(async move { spectators::list(&*caller.await?, name).await.map(ok) }))
+        }
+        ("DELETE", ["meshworks", name, "spectators", id]) => (
+            "api.revoke_spectator",
+            Box::pin(async move { spectators::revoke(&*caller.await?, name, id).await.map(ok) }),
+        ),
         _ => {
             let unknown = Error::new(Code::NotFound, "the management API has no such method and path");
             ("api.unknown", Box::pin(async move { caller.await.and(Err(unknown)) }))

@@ -1,4 +1,4 @@
-//! Identifies the account or guest that a key belongs to, and decides which meshworks that caller may open.
+//! Identifies the account, guest or spectator that a key belongs to, and decides which meshworks it may open.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,11 +10,13 @@ use tokio::time::sleep;
 
 use crate::error::{Code, Error, Result};
 use crate::meshwork::{self, Meshwork};
+use crate::records::PERSON;
 use crate::room::Room;
 use crate::shared::Shared;
 
 /// Time between two checks of a room key during a long call. No signal arrives when such a key is revoked.
 const ROOM_KEY_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+pub(crate) const WATCH_SCOPE: &str = "mesh.watch";
 
 pub(crate) struct Caller {
     pub shared: Arc<Shared>,
@@ -25,8 +27,10 @@ pub(crate) struct Caller {
     /// The participant's name. If the caller has an account and is not a guest, this is also the owner name of the
     /// caller's meshworks.
     pub name: String,
-    /// The id of the caller's `Member` record, if the caller is an invited guest. `None` if the caller is an account.
+    /// The id of the caller's `Member` record, if the caller is an invited guest.
     pub member: Option<String>,
+    /// True if the key may only watch. Only [`Caller::authenticate_reader`] returns such a caller.
+    pub is_spectator: bool,
 }
 
 /// A caller's relation to one meshwork.
@@ -37,6 +41,28 @@ pub(crate) enum Membership {
     Guest {
         agent: String,
     },
+    Spectator,
+}
+
+impl Membership {
+    pub fn kind(&self) -> &'static str {
+        match self {
+            Membership::Owner => "owner",
+            Membership::Person => "person",
+            Membership::Guest { .. } => "guest",
+            Membership::Spectator => "spectator",
+        }
+    }
+
+    pub fn is_person(&self) -> bool {
+        matches!(self, Membership::Owner | Membership::Person)
+    }
+
+    /// A message between two meshworks is visible only to people, and to the guest that runs its recipient.
+    pub fn sees_message(&self, from: &str, to: &str) -> bool {
+        let is_recipient = matches!(self, Membership::Guest { agent } if agent == to);
+        self.is_person() || is_recipient || !(from.contains('/') || to.contains('/'))
+    }
 }
 
 /// True if `name` has the form of an API key's participant name: `key-` and the start of the key's id.
@@ -54,17 +80,29 @@ fn refusal(error: ClientError) -> Error {
 }
 
 impl Caller {
-    /// Verifies the key, and counts one request for the meshwork that it names.
+    /// Verifies the key, and counts one request for the meshwork that it names. Refuses spectators.
     pub async fn authenticate(shared: Arc<Shared>, key: String, meshwork: Option<&str>) -> Result<Caller> {
+        let caller = Caller::authenticate_reader(shared, key, meshwork).await?;
+        if caller.is_spectator {
+            let remedy = "a spectator's key can only watch; this needs the scope `mesh`";
+            caller.usage.denied("mesh", "", remedy);
+            return Err(Error::new(Code::Forbidden, remedy));
+        }
+        Ok(caller)
+    }
+
+    /// Like [`Caller::authenticate`], for the few routes that also serve spectators.
+    pub async fn authenticate_reader(shared: Arc<Shared>, key: String, meshwork: Option<&str>) -> Result<Caller> {
         let caller = shared.edge.authenticate(&key).await.map_err(refusal)?;
         let usage = shared.edge.account_of(&caller, meshwork.or(caller.room.as_deref()).unwrap_or_default());
         usage.request("mesh").map_err(conclave_edge::refusal)?;
         let is_account = caller.scopes.iter().any(|scope| scope == "mesh" || scope == "admin");
+        let is_spectator = !is_account && caller.scopes.iter().any(|scope| scope == WATCH_SCOPE);
         let member = match caller.kind {
             CredentialKind::Invite => {
                 return Err(Error::new(Code::Unauthorized, "this is an invite; redeem it with `conclave mesh join`"));
             }
-            _ if is_account => None,
+            _ if is_account || is_spectator => None,
             CredentialKind::RoomKey => Some(last_path_segment(&caller.source)),
             _ => {
                 let remedy = "the key lacks the scope `mesh`; make one with `conclave token create --scope mesh`";
@@ -73,7 +111,7 @@ impl Caller {
             }
         };
         let access = shared.edge.actor(&caller.project, &caller.name);
-        Ok(Caller { shared, access, name: caller.name.clone(), member, verified: caller, usage })
+        Ok(Caller { shared, access, name: caller.name.clone(), member, is_spectator, verified: caller, usage })
     }
 
     /// Admits a waiting call or an event stream. The request counts as a connection from now on.
@@ -111,9 +149,18 @@ impl Caller {
         self.member.is_some()
     }
 
-    /// Returns `guest` or `owner`, as shown for this caller in responses.
+    /// True if the caller may read and write the rooms of meshworks directly, and so gains nothing by joining one.
+    pub fn is_admin(&self) -> bool {
+        self.verified.scopes.iter().any(|scope| scope == "admin")
+    }
+
+    /// Returns `guest`, `spectator` or `owner`, as shown for this caller in responses.
     pub fn kind(&self) -> &'static str {
-        if self.is_guest() { "guest" } else { "owner" }
+        match self.member {
+            Some(_) => "guest",
+            None if self.is_spectator => "spectator",
+            None => "owner",
+        }
     }
 
     pub fn require_account(&self) -> Result<()> {
@@ -140,7 +187,9 @@ impl Caller {
     /// Opens a meshwork, if the caller is its owner or one of its guests.
     pub async fn open(&self, name: &str) -> Result<Meshwork> {
         match self.open_as_member(name).await? {
-            (_, Membership::Person) => Err(Error::new(Code::Forbidden, "only the meshwork's owner can do this")),
+            (_, Membership::Person | Membership::Spectator) => {
+                Err(Error::new(Code::Forbidden, "only the meshwork's owner can do this"))
+            }
             (meshwork, _) => Ok(meshwork),
         }
     }
@@ -159,10 +208,21 @@ impl Caller {
     pub fn membership(&self, meshwork: &Meshwork) -> Result<Membership> {
         match self.agent_assigned_to_guest(meshwork)? {
             Some(agent) => Ok(Membership::Guest { agent }),
+            None if self.is_spectator => meshwork.identity().map(|_| Membership::Spectator),
             None if self.is_account(&meshwork.identity()?.owner) => Ok(Membership::Owner),
             None if meshwork.read(|board| board.people.contains_key(&self.name)) => Ok(Membership::Person),
             None => Err(meshwork::unknown(meshwork.name())),
         }
+    }
+
+    /// Returns the caller's name in messages and tasks. A spectator's is empty.
+    pub fn name_in(&self, meshwork: &Meshwork, membership: &Membership) -> Result<String> {
+        Ok(match membership {
+            Membership::Owner => format!("{PERSON}{}", meshwork.identity()?.owner),
+            Membership::Person => format!("{PERSON}{}", self.name),
+            Membership::Guest { agent } => agent.clone(),
+            Membership::Spectator => String::new(),
+        })
     }
 
     /// Returns the only agent as which a guest may act, or `None` if the caller is an account and not a guest.

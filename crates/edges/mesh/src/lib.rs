@@ -6,7 +6,7 @@
 //!
 //! A window is *live* while it has the right to act as its agent. The *bridge* is the editor's local MCP server. An
 //! *account* owns meshworks, and a *guest* joins one by an invite. A *person* is an account that takes part under its
-//! own name. The *scratchpad* holds notes that all members of a meshwork share.
+//! own name. A *spectator* can only watch. The *scratchpad* holds notes that all members of a meshwork share.
 //! A *mirror* keeps a gateway's copy of a meshwork's small records, the *board*, up to date.
 //!
 //! This crate is a client of the room API. All state that a later request needs is stored in rooms, so any gateway can
@@ -80,6 +80,12 @@ pub fn service(edge: Edge, options: Options) -> HttpService {
             let path = request.uri().path();
             Ok(if path.trim_end_matches('/') == "/mcp" {
                 Box::pin(mcp::handle(shared, request)).await
+            } else if let Some(meshwork) = api::events::socket::meshwork_of(&request) {
+                let operation = shared.edge.operation("api.events", request.headers());
+                let accepted = api::events::socket::accept(shared, meshwork, request);
+                let response = accepted.unwrap_or_else(|error| web::error(&error));
+                operation.finish(response.status());
+                response
             } else if path.starts_with(api::PREFIX) {
                 Box::pin(HttpService::clone(&api).oneshot(request)).await?
             } else if path.starts_with(api::join_page::PREFIX) {

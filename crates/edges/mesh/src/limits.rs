@@ -7,7 +7,7 @@ pub(crate) const MAX_LINKS: usize = 50;
 pub(crate) const MAX_OPEN_TASKS: usize = 10_000;
 pub(crate) const MAX_NOTES: u64 = 100;
 pub(crate) const MAX_PAD_ENTRIES: usize = 1_000;
-/// Maximum number of open streams of server-sent events that one gateway serves for one meshwork.
+/// Maximum number of event streams that one gateway serves to a meshwork's members, and again to its spectators.
 pub(crate) const MAX_EVENT_STREAMS: usize = 100;
 /// A closed task is deleted once this many newer tasks have been created. The task's reports stay in the room's log.
 pub(crate) const KEPT_TASKS: u64 = 10_000;

@@ -37,6 +37,8 @@ pub(crate) struct TeamCalls {
     pub calls: UnwrittenToolCalls,
     /// Limits the number of event streams that this gateway serves for one meshwork. Each open stream holds one permit.
     pub feeds: Arc<Semaphore>,
+    /// The same for spectators, so that a popular link cannot shut out the team's members.
+    pub spectator_feeds: Arc<Semaphore>,
     /// Notified when the records of some tasks may have become outdated.
     pub tasks_outdated: Notify,
 }
@@ -99,6 +101,7 @@ impl Default for TeamCalls {
             calls_by_agent: Mutex::default(),
             calls: UnwrittenToolCalls::default(),
             feeds: Arc::new(Semaphore::new(MAX_EVENT_STREAMS)),
+            spectator_feeds: Arc::new(Semaphore::new(MAX_EVENT_STREAMS)),
             tasks_outdated: Notify::new(),
         }
     }

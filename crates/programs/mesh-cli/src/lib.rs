@@ -31,7 +31,7 @@ use conclave_outgoing::proxy;
 
 use crate::api::Refusal;
 use crate::verbs::{
-    board, files, invites, join, members, messages, notes, people, print, projects, removal, status, tasks,
+    board, files, invites, join, members, messages, notes, people, print, projects, removal, spectators, status, tasks,
 };
 
 const SMALL_BINARY: &str = "conclave-mesh";
@@ -110,6 +110,8 @@ enum Verb {
     Documents(files::DocumentsArgs),
     /// List, add or remove the people of a meshwork
     People(people::PeopleArgs),
+    /// List, create or revoke the links with which others watch a meshwork in a browser
+    Spectators(spectators::SpectatorsArgs),
     /// Remove an agent with its notes, invites and guests
     RemoveAgent(removal::AgentArgs),
     /// End the link between two meshworks
@@ -208,6 +210,7 @@ async fn run_verb(verb: Verb, address: Option<&str>, program: &Program) -> Resul
         Verb::Files(args) => files::files(args, address).await,
         Verb::Documents(args) => files::documents(args, address).await,
         Verb::People(args) => people::run(args, address).await,
+        Verb::Spectators(args) => spectators::run(args, address).await,
         Verb::RemoveAgent(args) => removal::agent(args, address).await,
         Verb::Unlink(args) => removal::link(args, address).await,
         Verb::Delete(args) => removal::meshwork(args, address).await,
@@ -274,6 +277,7 @@ mod tests {
             "memory shop backend style tabs",
             "scratchpad shop plan --delete",
             "people shop --add max --role reviews",
+            "spectators shop --add --days 7",
             "files shop logo.png --save logo.png",
         ] {
             assert!(parse(line).is_ok(), "{line}");

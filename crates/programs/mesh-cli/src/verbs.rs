@@ -11,6 +11,7 @@ pub(crate) mod people;
 pub(crate) mod print;
 pub(crate) mod projects;
 pub(crate) mod removal;
+pub(crate) mod spectators;
 pub(crate) mod status;
 pub(crate) mod tasks;
 mod team;

@@ -7,7 +7,6 @@ use http::Uri;
 use serde_json::json;
 
 use super::body::Fields;
-use super::events::guest_sees_message;
 use super::number_in_query;
 use crate::actor::{Actor, describe as describe_window, end_lease};
 use crate::board::Page;
@@ -46,10 +45,11 @@ pub(super) async fn read(caller: Arc<Caller>, meshwork: &str, agent: Option<&str
     }
     let actor = Actor::in_person(caller, meshwork).await?;
     agent.map_or(Ok(()), |agent| actor.check_may_inspect(agent))?;
+    let reader = actor.caller.membership(&actor.meshwork)?;
     let mut page = actor.meshwork.read(|board| {
         let letters = board.letters().filter(|letter| letter.id < before).filter(|letter| match agent {
             Some(agent) => board.involves(letter, agent),
-            None => actor.is_person() || guest_sees_message(&letter.envelope.from, &letter.envelope.to, &actor.agent),
+            None => reader.sees_message(&letter.envelope.from, &letter.envelope.to),
         });
         match after {
             Some(after) => Page::of(letters.filter(|letter| letter.id > after), limit as usize, actor.size.bytes),

@@ -28,13 +28,13 @@ use crate::transaction::Transaction;
 const DEFAULT_DAYS: u64 = 7;
 /// Maximum lifetime in days of an invite, and of a guest's key that expires. The limit equals the longest time to live
 /// that a key-value entry can have.
-const MAX_DAYS: u64 = 366;
+pub(super) const MAX_DAYS: u64 = 366;
 const MAX_DISPLAY_NAME_BYTES: usize = 128;
 const MAX_INVITE_BYTES: usize = 256;
 /// Maximum number of invites in a listing.
 const MAX_LISTED: usize = 10_000;
 
-fn days(count: u64) -> Duration {
+pub(super) fn days(count: u64) -> Duration {
     Duration::from_secs(count * 24 * 60 * 60)
 }
 
@@ -197,7 +197,7 @@ pub(super) async fn find(shared: &Arc<Shared>, text: &str) -> Result<(Room, u32,
     }
 }
 
-fn parse_room_key_number(room_key: &str) -> Result<u32> {
+pub(super) fn parse_room_key_number(room_key: &str) -> Result<u32> {
     last_path_segment(room_key).parse().map_err(|_| Error::unavailable("the cluster named a room key without a number"))
 }
 

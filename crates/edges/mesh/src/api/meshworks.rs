@@ -18,11 +18,11 @@ use crate::web;
 
 const ROOMS_PER_PAGE: u32 = 1_000;
 /// Number of meshworks whose agent lists are fetched concurrently.
-const CONCURRENT_LISTINGS: usize = 16;
+pub(super) const CONCURRENT_LISTINGS: usize = 16;
 
 pub(super) async fn me(caller: &Caller) -> Result<Answer> {
-    let meshwork = caller.verified.room.as_ref().filter(|_| caller.is_guest());
-    let agent = match meshwork {
+    let meshwork = caller.verified.room.as_ref().filter(|_| caller.is_guest() || caller.is_spectator);
+    let agent = match meshwork.filter(|_| caller.is_guest()) {
         Some(name) => caller.agent_assigned_to_guest(&caller.open(name).await?)?,
         None => None,
     };
@@ -41,6 +41,9 @@ pub(super) async fn me(caller: &Caller) -> Result<Answer> {
 /// Lists the meshworks in which the caller can run agents. With `joined=true`, also lists those to which the caller was
 /// added as a person; that costs one read for each other meshwork of the project.
 pub(super) async fn list(caller: &Caller, uri: &Uri) -> Result<Answer> {
+    if caller.is_spectator || web::query(uri, "summary").as_deref() == Some("true") {
+        return super::summaries::list(caller).await;
+    }
     let mut names = match &caller.verified.room {
         Some(only) => match caller.open_as_member(only).await {
             Err(error) if error.code == Code::MeshworkUnknown => Vec::new(),
@@ -60,10 +63,11 @@ pub(super) async fn list(caller: &Caller, uri: &Uri) -> Result<Answer> {
 
 /// Returns the sorted names of the project's meshworks, each with whether the caller owns it. A meshwork is a room with
 /// an annotation that names its owner.
-async fn meshworks_of_project(caller: &Caller) -> Result<Vec<(String, bool)>> {
+pub(super) async fn meshworks_of_project(caller: &Caller) -> Result<Vec<(String, bool)>> {
     let (mut names, mut page_token) = (Vec::new(), String::new());
     loop {
-        let request = ListRoomsRequest { page_size: ROOMS_PER_PAGE, page_token, ..Default::default() };
+        let annotations = vec![ANNOTATION.to_owned()];
+        let request = ListRoomsRequest { page_size: ROOMS_PER_PAGE, page_token, annotations, ..Default::default() };
         let page = caller.access.call(request).await?;
         for room in &page.rooms {
             let owner = room.annotations.get(ANNOTATION);
@@ -105,8 +109,9 @@ pub(super) async fn board(caller: Arc<Caller>, name: &str) -> Result<Answer> {
     board.extend(tasks::list(&actor, &Arguments::default()).await?);
     // The board holds two lists. Each has a route of its own for further pages.
     board.remove("next_page");
-    let unread = actor.meshwork.read(|board| board.unread(&actor.agent));
-    board.extend(fields(json!({"you": actor.agent, "unread": unread, "revision": revision})));
+    let you = (!actor.caller.is_spectator).then_some(&actor.agent);
+    let unread = you.map(|you| actor.meshwork.read(|board| board.unread(you)));
+    board.extend(fields(json!({"you": you, "unread": unread, "revision": revision})));
     Ok(board)
 }
 

@@ -28,7 +28,7 @@ pub(super) async fn add(caller: &Caller, meshwork: &str, mut body: Fields) -> Re
     let name = body.required_text("name", MAX_NAME_BYTES + 1)?;
     let role = body.text("role", MAX_ROLE_BYTES)?;
     body.finish("name and role")?;
-    let meshwork = caller.open(meshwork).await?;
+    let meshwork = open_to_change(caller, meshwork, &name).await?;
     let account = account_of(&meshwork, &name)?;
     let added = meshwork.change_board(|board, transaction| {
         let known = board.people.get(account);
@@ -48,7 +48,7 @@ pub(super) async fn add(caller: &Caller, meshwork: &str, mut body: Fields) -> Re
 pub(super) async fn remove(caller: &Caller, meshwork: &str, uri: &Uri) -> Result<Answer> {
     caller.require_account()?;
     let name = web::query(uri, "name").ok_or_else(|| Error::invalid("name", "is missing"))?;
-    let meshwork = caller.open(meshwork).await?;
+    let meshwork = open_to_change(caller, meshwork, &name).await?;
     let account = account_of(&meshwork, &name)?;
     let removed = meshwork.change_board(|board, transaction| {
         let name = format!("{PERSON}{account}");
@@ -58,6 +58,14 @@ pub(super) async fn remove(caller: &Caller, meshwork: &str, uri: &Uri) -> Result
     });
     let resource = format!("{}/people/{account}", meshwork.room.path());
     removed.await.inspect(|_| caller.usage.changed("mesh.remove_person", &resource))
+}
+
+/// Opens the meshwork for its owner, or for an administrator of the project who joins or leaves.
+async fn open_to_change(caller: &Caller, meshwork: &str, person: &str) -> Result<Meshwork> {
+    if caller.is_admin() && caller.covers(meshwork) && person.strip_prefix(PERSON).unwrap_or(person) == caller.name {
+        return Ok(Meshwork::open(caller.room(meshwork)).await?.0);
+    }
+    caller.open(meshwork).await
 }
 
 /// Returns the account that `NAME` or `@NAME` stands for.

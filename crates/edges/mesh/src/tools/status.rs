@@ -52,7 +52,7 @@ pub(super) fn take_over(actor: &Actor, transaction: &mut Transaction) -> Result<
 
 /// Returns the answer of the `status` tool: a page of the meshwork's agents, its people, and the state of each link.
 pub(crate) async fn status(actor: &Actor, arguments: &Arguments) -> Result<Answer> {
-    let (meshwork, is_guest) = (&actor.meshwork, actor.caller.is_guest());
+    let (meshwork, hides_links) = (&actor.meshwork, actor.caller.is_guest() || actor.caller.is_spectator);
     let you = actor.window.is_some().then_some(actor.agent.as_str());
     let (mut answer, links) = meshwork.read(|board| {
         // In a large meshwork, shorten each agent's role and report, so that more rows fit into the answer.
@@ -71,11 +71,11 @@ pub(crate) async fn status(actor: &Actor, arguments: &Arguments) -> Result<Answe
             "more": Some(names.len() - agents.len()).filter(|more| *more > 0),
             "next_page": names.get(agents.len()),
         });
-        (fields(answer), Vec::from_iter(board.links.keys().filter(|_| !is_guest).cloned()))
+        (fields(answer), Vec::from_iter(board.links.keys().filter(|_| !hides_links).cloned()))
     });
     let states = try_join_all(links.iter().map(|target| link_state(meshwork, target))).await?;
     let link = |(target, state)| json!({"meshwork": target, "state": state});
-    let links = (!is_guest).then(|| links.iter().zip(states).map(link).collect::<Vec<Value>>());
+    let links = (!hides_links).then(|| links.iter().zip(states).map(link).collect::<Vec<Value>>());
     answer.extend(fields(json!({"links": links})));
     Ok(answer)
 }
@@ -112,7 +112,7 @@ pub(crate) fn last_seen(board: &Board, agent: &str) -> Option<String> {
     times.into_iter().flatten().max_by_key(|time| time.seconds).map(format_time)
 }
 
-fn status_of(board: &Board, agent: &str) -> &'static str {
+pub(crate) fn status_of(board: &Board, agent: &str) -> &'static str {
     let Some(live) = board.live.get(agent) else { return "offline" };
     let window = &live.value.window;
     if board.waits.get(agent).is_some_and(|wait| wait.value.window == *window) {
