@@ -80,6 +80,8 @@ pub struct Rights {
     /// Lets the credential sign in at the gateway's MCP endpoint as an account, which can own teams of AI agents.
     /// Grants nothing over gRPC.
     pub mesh: bool,
+    /// Lets a spectator watch a team of AI agents. Grants nothing over gRPC.
+    pub mesh_watch: bool,
 }
 
 /// Permissions for calls between participants. The default grants none.
@@ -106,6 +108,8 @@ pub struct QueueRights {
     pub send: Queues,
     /// Queues whose items the participant may receive and acknowledge.
     pub receive: Queues,
+    /// Queues whose items the participant may look at, in addition to those of `receive`.
+    pub read: Queues,
     /// Allows listing queues and reading their details, including their sizes.
     pub list: bool,
 }
@@ -232,6 +236,11 @@ impl Claims {
     /// Scope `queues.receive`.
     pub fn may_receive_from_queue(&self, queue: &QueueName) -> bool {
         self.rights.admin || self.rights.queues.receive.hold(queue)
+    }
+
+    /// Scope `queues.read`, which `queues.receive` includes.
+    pub fn may_read_queue(&self, queue: &QueueName) -> bool {
+        self.may_receive_from_queue(queue) || self.rights.queues.read.hold(queue)
     }
 
     /// Scope `queues.list`.

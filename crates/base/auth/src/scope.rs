@@ -53,6 +53,9 @@ struct QueuesSection {
     send: Option<Vec<String>>,
     #[serde(default)]
     receive: Option<Vec<String>>,
+    /// Unlike the other lists, this one grants nothing if it is absent, because older tokens lack it.
+    #[serde(default = "no_queues", skip_serializing_if = "is_no_queues")]
+    read: Option<Vec<String>>,
     #[serde(default = "granted")]
     list: bool,
 }
@@ -117,6 +120,14 @@ struct AdminSection {
     config: bool,
 }
 
+fn no_queues() -> Option<Vec<String>> {
+    Some(Vec::new())
+}
+
+fn is_no_queues(names: &Option<Vec<String>>) -> bool {
+    *names == no_queues()
+}
+
 fn granted() -> bool {
     true
 }
@@ -135,6 +146,7 @@ impl ApiGrantJson {
             Some(section) => QueueRights {
                 send: parse_granted_queues(section.send.as_deref())?,
                 receive: parse_granted_queues(section.receive.as_deref())?,
+                read: parse_granted_queues(section.read.as_deref())?,
                 list: section.list,
             },
         };
@@ -167,6 +179,7 @@ impl ApiGrantJson {
             queues: (rights.queues != QueueRights::default()).then(|| QueuesSection {
                 send: allowed_queue_names(&rights.queues.send),
                 receive: allowed_queue_names(&rights.queues.receive),
+                read: allowed_queue_names(&rights.queues.read),
                 list: rights.queues.list,
             }),
             messaging: (rights.messaging != MessagingRights::default()).then_some(MessagingSection {
@@ -247,7 +260,10 @@ mod tests {
         assert_eq!(rooms.rooms, RoomRights { read: true, write: false, list: true });
         assert_eq!(rooms.queues, QueueRights::default());
         let queues = rights(r#"{"queues": {}}"#);
-        assert_eq!(queues.queues, QueueRights { send: Queues::All, receive: Queues::All, list: true });
+        assert_eq!(
+            queues.queues,
+            QueueRights { send: Queues::All, receive: Queues::All, read: Queues::None, list: true }
+        );
         let messaging = rights(r#"{"messaging": {}}"#);
         assert_eq!(messaging.messaging, MessagingRights { broadcast: true, list: true, send: true, read: true });
         assert_eq!(messaging.sync, PathRights::None);

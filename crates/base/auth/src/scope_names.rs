@@ -8,12 +8,13 @@ use crate::claims::{GrantedPath, PathPattern, PathRights, Queues, Rights};
 
 /// The valid scopes, as listed in the error for an unknown scope.
 pub const SCOPES: &str = "admin, rooms.read, rooms.write, rooms.list, queues.send, queues.send=QUEUE, queues.receive, \
-                          queues.receive=QUEUE, queues.list, messaging.broadcast, messaging.send, messaging.read, \
+                          queues.receive=QUEUE, queues.read, queues.read=QUEUE, queues.list, \
+                          messaging.broadcast, messaging.send, messaging.read, \
                           messaging.list, sync, sync=PATH, sync.read=PATH, state, state=KEY, state.read=KEY, files, \
                           files=PATH, files.read=PATH, calls.call, calls.call=TOOLKIT, calls.serve, manage, \
                           manage=SERVICE, manage.read=SERVICE, models, models=MODEL, sql, sql=NAME, sql.read=NAME, \
                           tables, tables=NAME, tables.read=NAME, memory, memory=NAME, memory.read=NAME, secrets, \
-                          secrets=NAME, secrets.read=NAME, keys, mesh";
+                          secrets=NAME, secrets.read=NAME, keys, mesh, mesh.watch";
 /// Maximum number of scopes in one request field.
 pub const MAX_SCOPES: usize = 64;
 /// Maximum total length of the scopes in one request field.
@@ -103,7 +104,7 @@ impl Rights {
         Some(())
     }
 
-    fn flags(&mut self) -> [(&'static str, &mut bool); 12] {
+    fn flags(&mut self) -> [(&'static str, &mut bool); 13] {
         [
             ("admin", &mut self.admin),
             ("rooms.read", &mut self.rooms.read),
@@ -117,11 +118,16 @@ impl Rights {
             ("calls.serve", &mut self.calls.serve),
             ("keys", &mut self.keys),
             ("mesh", &mut self.mesh),
+            ("mesh.watch", &mut self.mesh_watch),
         ]
     }
 
-    fn queue_rights_by_scope_name(&mut self) -> [(&'static str, &mut Queues); 2] {
-        [("queues.send", &mut self.queues.send), ("queues.receive", &mut self.queues.receive)]
+    fn queue_rights_by_scope_name(&mut self) -> [(&'static str, &mut Queues); 3] {
+        [
+            ("queues.send", &mut self.queues.send),
+            ("queues.receive", &mut self.queues.receive),
+            ("queues.read", &mut self.queues.read),
+        ]
     }
 
     fn path_rights_by_scope_name(&mut self) -> [(&'static str, &mut PathRights); 10] {

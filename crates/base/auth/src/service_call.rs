@@ -19,7 +19,7 @@ pub struct ServiceCall {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rank {
     Participant,
-    /// An API key of the project, or an edge that acts with all permissions.
+    /// An API key of the project, a person with the scope `project`, or an edge that acts with all permissions.
     Project,
     Operator,
 }

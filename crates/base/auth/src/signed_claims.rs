@@ -93,6 +93,7 @@ fn to_wire(claims: &Claims, now: Timestamp) -> wire::Claims {
         secrets,
         keys,
         mesh: _,
+        mesh_watch: _,
     } = &claims.rights;
     wire::Claims {
         project: claims.project.to_string(),
@@ -108,6 +109,7 @@ fn to_wire(claims: &Claims, now: Timestamp) -> wire::Claims {
             rooms_list: rooms.list,
             queue_send: queues_to_wire(&queues.send),
             queue_receive: queues_to_wire(&queues.receive),
+            queue_read: queues_to_wire(&queues.read),
             queue_list: queues.list,
             messaging_broadcast: messaging.broadcast,
             messaging_list: messaging.list,
@@ -168,6 +170,7 @@ fn from_wire(message: wire::Claims) -> Option<Claims> {
             queues: QueueRights {
                 send: queues_from_wire(rights.queue_send)?,
                 receive: queues_from_wire(rights.queue_receive)?,
+                read: queues_from_wire(rights.queue_read)?,
                 list: rights.queue_list,
             },
             messaging: MessagingRights {
@@ -188,6 +191,7 @@ fn from_wire(message: wire::Claims) -> Option<Claims> {
             secrets: path_rights_from_wire(rights.secrets),
             keys: rights.keys,
             mesh: false,
+            mesh_watch: false,
         },
         expires: Timestamp(message.expires_ms),
     })
@@ -232,7 +236,7 @@ mod tests {
             rights: Rights {
                 admin: false,
                 rooms: RoomRights { read: true, write: false, list: true },
-                queues: QueueRights { send: only, receive: Queues::All, list: false },
+                queues: QueueRights { send: only, receive: Queues::All, read: Queues::All, list: false },
                 messaging: MessagingRights { broadcast: false, list: true, send: false, read: true },
                 sync: PathRights::Paths(vec![GrantedPath { pattern: "notes/*".into(), read_only: true }]),
                 state: PathRights::Paths(vec![

@@ -32,7 +32,7 @@ pub fn everything() -> Rights {
     Rights {
         admin: false,
         rooms: RoomRights { read: true, write: true, list: true },
-        queues: QueueRights { send: Queues::All, receive: Queues::All, list: true },
+        queues: QueueRights { send: Queues::All, receive: Queues::All, read: Queues::None, list: true },
         messaging: MessagingRights { broadcast: true, list: true, send: true, read: true },
         sync: PathRights::All,
         state: PathRights::All,
@@ -46,6 +46,7 @@ pub fn everything() -> Rights {
         secrets: PathRights::All,
         keys: true,
         mesh: true,
+        mesh_watch: true,
     }
 }
 
@@ -63,6 +64,7 @@ pub fn without(scope: &str) -> Rights {
         "queues.list" => rights.queues.list = false,
         "queues.send" => rights.queues.send = Queues::None,
         "queues.receive" => rights.queues.receive = Queues::None,
+        "queues.read" => (rights.queues.read, rights.queues.receive) = (Queues::None, Queues::None),
         other => panic!("{other} is no scope of this table"),
     }
     rights
@@ -127,8 +129,10 @@ pub fn queues(place: &Fixture) -> Vec<Call> {
     let bearer =
         |rights| format!("Bearer {}", place.token("guest", AccessibleRooms::All, rights).expect("a token is made"));
     let others = || Queues::Only(["other".parse().expect("a queue")].into());
-    let of_another_queue =
-        Rights { queues: QueueRights { send: others(), receive: others(), list: false }, ..everything() };
+    let of_another_queue = Rights {
+        queues: QueueRights { send: others(), receive: others(), read: others(), list: false },
+        ..everything()
+    };
     let tokens = [bearer(Rights::default()), bearer(of_another_queue)];
     let consuming = || call("consume without the scope", CONSUME, consume(QUEUE), needs("queues.receive"));
     let mut all: Vec<Call> = Vec::new();

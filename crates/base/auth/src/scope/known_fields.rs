@@ -10,7 +10,7 @@ use crate::token::{TokenError, shortened};
 /// The fields of each section, including those that only MeshAgent uses.
 const SECTIONS: &[(&str, &[&str])] = &[
     ("rooms", &["read", "write", "list"]),
-    ("queues", &["send", "receive", "list"]),
+    ("queues", &["send", "receive", "read", "list"]),
     ("messaging", &["broadcast", "list", "send", "read"]),
     ("sync", &["paths"]),
     ("state", &["paths"]),
@@ -24,6 +24,7 @@ const SECTIONS: &[(&str, &[&str])] = &[
     ("secrets", &["paths", "request_oauth_token"]),
     ("keys", &[]),
     ("mesh", &[]),
+    ("mesh_watch", &[]),
     ("storage", &["paths", "files"]),
     (
         "agents",

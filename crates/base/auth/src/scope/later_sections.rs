@@ -35,6 +35,8 @@ pub(super) struct ScopeSectionsAddedLater {
     keys: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none", default)]
     mesh: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    mesh_watch: Option<Value>,
     /// The `files` section under the name that another product, MeshAgent, uses in its tokens. A path in this section
     /// matches as a prefix even without a trailing `*`.
     #[serde(skip_serializing, default)]
@@ -116,6 +118,7 @@ impl ScopeSectionsAddedLater {
             secrets,
             keys: is_granted(&self.keys),
             mesh: is_granted(&self.mesh),
+            mesh_watch: is_granted(&self.mesh_watch),
             ..Rights::default()
         }
     }
@@ -142,6 +145,7 @@ impl ScopeSectionsAddedLater {
             }),
             keys: rights.keys.then(|| json!({})),
             mesh: rights.mesh.then(|| json!({})),
+            mesh_watch: rights.mesh_watch.then(|| json!({})),
             storage: None,
             agents: None,
         }
