@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use conclave_auth::delegation::Delegator;
-use conclave_auth::{AccessibleRooms, Claims, NEVER, Rights, Role, RoomKeyId, TokenId};
+use conclave_auth::{AccessibleRooms, Claims, NEVER, Rank, Rights, Role, RoomKeyId, TokenId};
 use conclave_cluster::ClusterTable;
 use conclave_cluster::access::is_revoked_or_expired;
 use conclave_proto::internal::v1::RoomKeyGrant;
@@ -13,7 +13,7 @@ use conclave_proto::v1::{GetCallerRequest, IdentityProvider, RedeemInviteRequest
 use conclave_types::Timestamp;
 
 use crate::manage::parse_name_field;
-use crate::signing_keys::{check_project_exists, is_valid_operator_key};
+use crate::signing_keys::{check_project_exists, is_console_key, is_valid_operator_key};
 
 /// A caller whose credential was verified.
 #[derive(Debug, Clone)]
@@ -41,6 +41,7 @@ pub enum Credential {
         provider: String,
         settings: Arc<IdentityProvider>,
         id: TokenId,
+        rank: Rank,
     },
     /// A room key or an invite. The revocation of such a key is recorded only in its room, and not in the cluster
     /// table.
@@ -122,6 +123,7 @@ impl Identity {
         let access = table.access.of(&self.claims.project);
         let key_end = |kid: &str| match access.keys.get(kid) {
             Some(key) if !is_revoked_or_expired(key, now) => Ok(key.ends_ms.map(Timestamp)),
+            None if is_console_key(kid) => Ok(None),
             None if is_valid_operator_key(table, kid) || table.token_keys.keys().any(|known| known.as_str() == kid) => {
                 Ok(None)
             }
@@ -141,7 +143,7 @@ impl Identity {
                 return Err(ApiError::token_revoked("token of the participant that called this service"));
             }
             Credential::Token { kid, id, .. } => (key_end(kid)?, Some(id)),
-            Credential::ProviderToken { provider, settings, id } => match access.providers.get(provider) {
+            Credential::ProviderToken { provider, settings, id, .. } => match access.providers.get(provider) {
                 Some(present) if Arc::ptr_eq(present, settings) || present == settings => (None, Some(id)),
                 _ => return Err(ApiError::token_revoked("identity provider's permission")),
             },
@@ -158,7 +160,7 @@ impl Identity {
 
     /// True if the caller may manage all projects.
     pub fn is_operator(&self) -> bool {
-        matches!(self.credential, Credential::OperatorToken | Credential::ApiKey { operator: true, .. })
+        self.rank() == Rank::Operator
     }
 
     /// Restricts invites and operator tokens to the few methods that they are meant for. Other credentials always pass.
@@ -166,6 +168,7 @@ impl Identity {
     pub fn check_may_call(&self, method: &Method) -> Result<(), ApiError> {
         let allowed = match self.credential {
             Credential::OperatorToken if method.path.starts_with("/conclave.v1.UsageService/") => true,
+            Credential::OperatorToken if method.path.starts_with("/conclave.v1.ClusterService/") => true,
             Credential::OperatorToken => method.kind == Kind::Project,
             Credential::RoomKey(RoomKeyId { is_invite: true, .. }) => {
                 [GetCallerRequest::METHOD.path, RedeemInviteRequest::METHOD.path].contains(&method.path)

@@ -11,6 +11,7 @@ mod cache;
 mod identity;
 pub mod manage;
 pub mod measure;
+pub mod sign_in;
 mod signing_keys;
 mod system;
 #[cfg(test)]
@@ -19,5 +20,5 @@ mod verifier;
 
 pub use conclave_oidc::guard as provider_guard;
 pub use identity::{Credential, Identity};
-pub use signing_keys::{operator_token, signing_key, signing_key_for_operator};
+pub use signing_keys::{console_token, operator_token, signing_key, signing_key_for_operator};
 pub use verifier::{Verified, Verifier};

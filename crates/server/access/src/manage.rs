@@ -45,11 +45,10 @@ pub struct Plan {
 /// Checks a call of a `ProjectService` method, and returns the command to commit, if any, and the response to send.
 /// `request` is the encoded request message.
 pub fn plan(ctx: &Context<'_>, method: &Method, request: &[u8]) -> Result<Plan, ApiError> {
-    let is_api_key = matches!(ctx.caller.credential, Credential::ApiKey { .. });
     match method.scope {
         Scope::None => {}
         _ if ctx.caller.is_deletion() && method.name == "DeleteProject" => {}
-        Scope::Project if is_api_key || ctx.caller.is_operator() => {}
+        Scope::Project if ctx.caller.manages_project() => {}
         // Workers apply the quota of containers.
         Scope::Project if method.name == "ListQuotas" && matches!(ctx.caller.credential, Credential::Edge) => {}
         Scope::Project => return Err(ApiError::scope_missing("project")),

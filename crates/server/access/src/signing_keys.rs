@@ -15,6 +15,8 @@ pub(crate) const OPERATOR_TOKEN_KID: &str = "cluster.operator";
 /// Prefix of the id of the key with which operators sign a project's participant tokens. The full key id is this prefix
 /// followed by the project's id, and after a change of the cluster token by a dot and the token's generation.
 const OPERATORS_KID_PREFIX: &str = "operator.";
+/// Prefix of the id of the key that signs a [`console_token`]. The project's id follows it.
+const CONSOLE_KID_PREFIX: &str = "cluster.console.";
 const OPERATOR_TOKEN_LIFETIME: Duration = Duration::from_secs(5 * 60);
 
 /// The signing keys of a cluster, including keys that are no longer valid.
@@ -28,6 +30,9 @@ impl KeyLookup for SigningKeys<'_> {
     fn key(&self, kid: &str) -> Option<TokenKey> {
         if kid == OPERATOR_TOKEN_KID {
             return Some(operator_token_key(self.root));
+        }
+        if let Some(project) = kid.strip_prefix(CONSOLE_KID_PREFIX) {
+            return Some(derived_key(self.root, kid, self.table.projects.get(&project.parse().ok()?)?));
         }
         if let Some((project, generation)) = parse_operator_kid(kid) {
             let project = self.table.projects.get(&project.parse().ok()?)?;
@@ -68,6 +73,22 @@ pub fn operator_token(table: &ClusterTable, cluster_token: &ClusterToken, now: T
     conclave_auth::mint(&operator_token_key(&cluster_token.keyring(table)), &spec, now)
 }
 
+/// Returns a participant token that also has the scopes `project` and `operator`. It ends with the cluster token.
+pub fn console_token(
+    table: &ClusterTable,
+    cluster_token: &ClusterToken,
+    project: &ProjectId,
+    spec: &NewTokenContents,
+    now: Timestamp,
+) -> String {
+    let key = derived_key(&cluster_token.keyring(table), &format!("{CONSOLE_KID_PREFIX}{project}"), project);
+    conclave_auth::mint(&key, spec, now)
+}
+
+pub(crate) fn is_console_key(kid: &str) -> bool {
+    kid.starts_with(CONSOLE_KID_PREFIX)
+}
+
 /// Returns the key with which an operator signs a project's participant tokens. Prefers the project's built-in key,
 /// because gateways of version 0.1.0 know no other key. Once the built-in key is rotated or revoked, or the cluster token
 /// has changed, returns a key that is derived from the cluster's root key.
@@ -92,7 +113,7 @@ pub fn signing_key(table: &ClusterTable, cluster_token: &ClusterToken, project: 
     let root = cluster_token.keyring(table);
     let kid = if kid == "operator" { operator_kid(project, &root) } else { kid.to_owned() };
     let key = SigningKeys { table, root: &root, audience: None }.key(&kid)?;
-    (kid != OPERATOR_TOKEN_KID && key.project.as_str() == project).then_some(key)
+    (kid != OPERATOR_TOKEN_KID && !is_console_key(&kid) && key.project.as_str() == project).then_some(key)
 }
 
 pub(crate) fn check_project_exists(table: &ClusterTable, project: &ProjectId) -> Result<(), ApiError> {

@@ -8,7 +8,7 @@ use conclave_proto::v1::ReceiveOutboxEventsRequest;
 use conclave_types::system::{CLUSTER_PROJECT, DELETION_PARTICIPANT};
 
 use crate::manage::parse_name_field;
-use crate::signing_keys::check_project_exists;
+use crate::signing_keys::{check_project_exists, is_console_key};
 use crate::{Credential, Identity};
 
 impl Identity {
@@ -43,10 +43,17 @@ impl Identity {
         Ok(Identity { claims: claims.into(), credential: Credential::Edge })
     }
 
+    /// True if the caller may manage the credentials of its project.
+    pub(crate) fn manages_project(&self) -> bool {
+        self.rank() >= Rank::Project && !matches!(self.credential, Credential::Edge)
+    }
+
     /// Returns the authority that the credential has beyond its scopes.
     pub fn rank(&self) -> Rank {
-        match self.credential {
-            _ if self.is_operator() => Rank::Operator,
+        match &self.credential {
+            Credential::OperatorToken | Credential::ApiKey { operator: true, .. } => Rank::Operator,
+            Credential::Token { kid, .. } if is_console_key(kid) => Rank::Operator,
+            Credential::ProviderToken { rank, .. } => *rank,
             Credential::ApiKey { .. } | Credential::Edge => Rank::Project,
             _ => Rank::Participant,
         }

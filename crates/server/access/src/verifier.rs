@@ -92,8 +92,10 @@ impl Verifier {
         };
         identity.check(table, now)?;
         let identity = Arc::new(identity);
-        // An operator token ends with its cluster token, which only the check of its signature notices.
-        if !matches!(identity.credential, Credential::OperatorToken) {
+        // An operator token or console token ends with its cluster token, which only the check of its signature notices.
+        if !(identity.is_operator()
+            && matches!(identity.credential, Credential::OperatorToken | Credential::Token { .. }))
+        {
             self.cache.lock().insert(credential, Entry { identity: identity.clone(), until, cluster: table.cluster });
         }
         Ok(Verified::Caller(identity))
@@ -108,16 +110,17 @@ impl Verifier {
         let (project, provider, settings) =
             find_provider_named_in_token(token, table).ok_or_else(|| self.report_unknown_provider(token, table))?;
         let mut verifying = pin!(self.providers.verify(token, project, settings, now));
-        let claims = match poll_fn(|context| Poll::Ready(verifying.as_mut().poll(context))).await {
-            Poll::Ready(claims) => claims?.into(),
+        let (claims, rank) = match poll_fn(|context| Poll::Ready(verifying.as_mut().poll(context))).await {
+            Poll::Ready(verified) => verified?,
             Poll::Pending => {
                 let busy = ApiError::new(ErrorReason::ProviderUnavailable, "too many calls wait for public keys");
                 let _waiting = self.waiting.try_acquire().map_err(|_| busy.with("issuer", &settings.issuer))?;
-                verifying.await?.into()
+                verifying.await?
             }
         };
         let (provider, settings) = (provider.to_owned(), settings.clone());
-        Ok(Identity { claims, credential: Credential::ProviderToken { provider, settings, id: TokenId::of(token) } })
+        let credential = Credential::ProviderToken { provider, settings, id: TokenId::of(token), rank };
+        Ok(Identity { claims: claims.into(), credential })
     }
 
     /// Returns the error for a token that matches no provider. Only the log tells whether the issuer is known.

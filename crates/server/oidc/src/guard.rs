@@ -6,9 +6,10 @@
 //! Such settings are therefore sent and stored with a guard: a first rule that matches every token and has an unknown
 //! role. An old gateway refuses to store that rule, and refuses every token that matches it.
 
+use conclave_auth::Rank;
 use conclave_proto::v1::{IdentityProvider, IdentityRule};
 
-use crate::rules::claims_of_rule;
+use crate::rules::{claims_of_rule, rank_of_rule};
 
 /// Role of the guard. Cluster tables store this text, so it must not change.
 const GUARD_ROLE: &str = "needs-a-gateway-of-feature-level-3";
@@ -19,8 +20,10 @@ pub fn field_of_level_3(provider: &IdentityProvider) -> Option<&'static str> {
         ("audience_claim", !provider.audience_claim.is_empty()),
         ("email_verified_claim", !provider.email_verified_claim.is_empty()),
         ("jwks", !provider.jwks.is_empty()),
+        ("client_id", !provider.client_id.is_empty()),
         ("participant_claim", provider.participant_claim.starts_with('/')),
         ("rules", provider.rules.iter().flat_map(claims_of_rule).any(|claim| claim.starts_with('/'))),
+        ("rules", provider.rules.iter().any(|rule| rank_of_rule(rule) > Rank::Participant)),
     ];
     fields.into_iter().find_map(|(field, is_new)| is_new.then_some(field))
 }

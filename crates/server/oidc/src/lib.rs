@@ -13,10 +13,11 @@ mod key_cache;
 mod key_set;
 mod rules;
 mod settings;
+pub mod sign_in;
 mod token;
 mod url;
 
-use conclave_auth::Claims;
+use conclave_auth::{Claims, Rank};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::IdentityProvider;
 use conclave_types::{ProjectId, Timestamp};
@@ -24,6 +25,7 @@ use conclave_types::{ProjectId, Timestamp};
 pub use crate::audience_log::AudienceLog;
 use crate::key_cache::KeyCache;
 use crate::key_set::{KeySet, SignatureCheck};
+pub use crate::rules::rank_of_rule;
 pub use crate::settings::check_settings;
 pub use crate::token::{MAX_TOKEN_BYTES, UnverifiedToken};
 
@@ -40,7 +42,7 @@ impl Verifier {
         Verifier::default()
     }
 
-    /// Verifies a token of `provider` and returns the claims that the provider's rules give to the token. `now` is the
+    /// Verifies a token of `provider` and returns the claims and the rank that its rules give to it. `now` is the
     /// wall clock. Waits for the provider only if the token's signing key is not cached. The future may be dropped at
     /// any time.
     ///
@@ -53,7 +55,7 @@ impl Verifier {
         project: &ProjectId,
         provider: &IdentityProvider,
         now: Timestamp,
-    ) -> Result<Claims, ApiError> {
+    ) -> Result<(Claims, Rank), ApiError> {
         let token = UnverifiedToken::parse(token).filter(|token| token.names(provider));
         let token = token.ok_or_else(ApiError::token_invalid)?;
         if provider.jwks.is_empty() {

@@ -1,6 +1,6 @@
 //! Maps the claims of a verified token to a participant and its rights, by the provider's rules.
 
-use conclave_auth::{AccessibleRooms, Claims, Rights, Role};
+use conclave_auth::{AccessibleRooms, Claims, Rank, Rights, Role};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{ClaimCondition, ErrorReason, IdentityProvider, IdentityRule};
 use conclave_types::{NameError, ParticipantName, ProjectId, Timestamp};
@@ -15,7 +15,7 @@ pub fn claims_from_provider_token(
     project: &ProjectId,
     provider: &IdentityProvider,
     expires: Timestamp,
-) -> Result<Claims, ApiError> {
+) -> Result<(Claims, Rank), ApiError> {
     let participant = participant(token, provider)?;
     let matching =
         configured_rules(provider).iter().find_map(|rule| Some((rule, rooms_granted_by_rule(rule, token, provider)?)));
@@ -24,8 +24,26 @@ pub fn claims_from_provider_token(
     // rule.
     let unknown = || invalid("the provider's rule for this token has a role or scope that this gateway does not know");
     let role = role(rule).ok_or_else(unknown)?;
-    let rights = Rights::from_scopes(&rule.scopes).map_err(|_| unknown())?;
-    Ok(Claims { project: project.clone(), participant, role, rooms, rights, expires })
+    let rank = rank_of_rule(rule);
+    let rights = match rank {
+        Rank::Participant => Rights::from_scopes(&rule.scopes).map_err(|_| unknown())?,
+        Rank::Project | Rank::Operator => Rights::owner(),
+    };
+    Ok((Claims { project: project.clone(), participant, role, rooms, rights, expires }, rank))
+}
+
+/// Returns the authority that a rule gives beyond rooms.
+pub fn rank_of_rule(rule: &IdentityRule) -> Rank {
+    rule.scopes.iter().filter_map(|scope| rank_of_scope(scope)).max().unwrap_or(Rank::Participant)
+}
+
+/// Parses the two scopes that only rules can grant.
+pub fn rank_of_scope(scope: &str) -> Option<Rank> {
+    match scope {
+        "project" => Some(Rank::Project),
+        "operator" => Some(Rank::Operator),
+        _ => None,
+    }
 }
 
 /// Returns the role that a rule gives, or `None` if the rule names an unknown role.

@@ -7,7 +7,8 @@ use conclave_types::{ParticipantName, RoomName};
 use prost::Message;
 
 use crate::key_set::KeySet;
-use crate::rules::role;
+use crate::rules::{rank_of_scope, role};
+use crate::sign_in::origin;
 use crate::url::{URL_RULE, parse_url};
 
 /// Maximum encoded size of a provider's settings. Every node holds the settings of all providers.
@@ -41,6 +42,7 @@ pub fn check_settings(provider: &IdentityProvider) -> Result<(), ApiError> {
     check_text(&field("audience_claim"), &provider.audience_claim)?;
     check_text(&field("email_verified_claim"), &provider.email_verified_claim)?;
     check_text(&field("participant_claim"), &provider.participant_claim)?;
+    check_sign_in(provider)?;
     let prefix = &provider.participant_prefix;
     check_limit(&field("participant_prefix"), MAX_PREFIX_BYTES, prefix.len())?;
     if !prefix.is_empty() && prefix.parse::<ParticipantName>().is_err() {
@@ -55,6 +57,33 @@ pub fn check_settings(provider: &IdentityProvider) -> Result<(), ApiError> {
     }
     let without_name = IdentityProvider { name: String::new(), ..provider.clone() };
     check_limit("identity_provider", MAX_SETTINGS_BYTES, without_name.encoded_len())
+}
+
+fn check_sign_in(provider: &IdentityProvider) -> Result<(), ApiError> {
+    let field = |name: &str| format!("identity_provider.{name}");
+    let IdentityProvider { issuer, client_id, display_name, sign_in_scope, token_origin, .. } = provider;
+    check_text(&field("client_id"), client_id)?;
+    for (name, text) in
+        [("display_name", display_name), ("sign_in_scope", sign_in_scope), ("token_origin", token_origin)]
+    {
+        check_text(&field(name), text)?;
+        if client_id.is_empty() && !text.is_empty() {
+            return Err(ApiError::field_invalid(&field(name), "must be empty unless client_id is set"));
+        }
+    }
+    if !client_id.is_empty() && origin(issuer).is_none() {
+        return Err(ApiError::field_invalid(&field("issuer"), "must have a DNS name or an IPv4 address for sign-in"));
+    }
+    if !token_origin.is_empty() && origin(token_origin).as_ref() != Some(token_origin) {
+        return Err(ApiError::field_invalid(
+            &field("token_origin"),
+            "must be like https://id.example.com, without a path",
+        ));
+    }
+    if !sign_in_scope.is_empty() && !sign_in_scope.split(' ').any(|scope| scope == "openid") {
+        return Err(ApiError::field_invalid(&field("sign_in_scope"), "must contain openid, between spaces"));
+    }
+    Ok(())
 }
 
 fn check_rule(rule_field: &str, rule: &IdentityRule) -> Result<(), ApiError> {
@@ -72,7 +101,20 @@ fn check_rule(rule_field: &str, rule: &IdentityRule) -> Result<(), ApiError> {
     }
     check_text(&field("room_claim"), &rule.room_claim)?;
     role(rule).ok_or_else(|| ApiError::field_invalid(&field("role"), "must be user, agent, tool or empty"))?;
-    Rights::from_request_scopes(&field("scopes"), &rule.scopes).map(drop)
+    let (ranks, scopes): (Vec<_>, Vec<_>) =
+        rule.scopes.iter().cloned().partition(|scope| rank_of_scope(scope).is_some());
+    if let Some(rank) = ranks.first() {
+        // A public provider issues tokens to the whole world.
+        if rule.conditions.is_empty() {
+            let problem = format!("must not be empty in a rule that grants {rank}: name a group or a person");
+            return Err(ApiError::field_invalid(&field("conditions"), &problem));
+        }
+        if !rule.room.is_empty() || !rule.room_claim.is_empty() {
+            let problem = format!("has {rank}, which covers all rooms: remove room and room_claim");
+            return Err(ApiError::field_invalid(&field("scopes"), &problem));
+        }
+    }
+    Rights::from_request_scopes(&field("scopes"), &scopes).map(drop)
 }
 
 fn check_url(field: &str, url: &str) -> Result<(), ApiError> {

@@ -11,7 +11,7 @@ use prost::Message;
 
 use super::{Context, Plan, expire_time, full, parse_project_name};
 use crate::Credential;
-use crate::signing_keys::is_operator_signing_key;
+use crate::signing_keys::{is_console_key, is_operator_signing_key};
 
 pub(super) fn create(ctx: &Context<'_>, request: v1::CreateProjectRequest) -> Result<Plan, ApiError> {
     let project = parse_project_name("name", &request.name)?;
@@ -38,7 +38,9 @@ pub(super) fn delete(ctx: &Context<'_>, request: v1::DeleteProjectRequest) -> Re
     if project.as_str() == conclave_types::system::CLUSTER_PROJECT {
         return Err(ApiError::field_invalid("name", "must not be the project that holds the cluster's own rooms"));
     }
-    if matches!(ctx.caller.credential, Credential::ApiKey { .. }) && ctx.caller.claims.project == project {
+    if !matches!(ctx.caller.credential, Credential::OperatorToken | Credential::Edge)
+        && ctx.caller.claims.project == project
+    {
         return Err(ApiError::field_invalid("name", "must not be the project of the key: use the cluster token"));
     }
     let change = if ctx.caller.is_deletion() { super::Change::FinishDeletion } else { super::Change::BeginDeletion };
@@ -52,8 +54,13 @@ pub(super) fn get_caller(ctx: &Context<'_>, _: v1::GetCallerRequest) -> Result<P
         AccessibleRooms::All | AccessibleRooms::System => String::new(),
         AccessibleRooms::One(room) => format!("rooms/{room}"),
     };
-    let key_name =
-        |kid: &str| if is_operator_signing_key(kid) { String::new() } else { format!("{project}/apiKeys/{kid}") };
+    let key_name = |kid: &str| {
+        if is_operator_signing_key(kid) || is_console_key(kid) {
+            String::new()
+        } else {
+            format!("{project}/apiKeys/{kid}")
+        }
+    };
     let (kind, source, token_id) = match &ctx.caller.credential {
         Credential::Token { kid, id, .. } => (CredentialKind::Token, key_name(kid), Some(id)),
         Credential::ApiKey { kid, .. } => (CredentialKind::ApiKey, key_name(kid), None),
@@ -68,6 +75,10 @@ pub(super) fn get_caller(ctx: &Context<'_>, _: v1::GetCallerRequest) -> Result<P
         Credential::OperatorToken => (CredentialKind::OperatorToken, String::new(), None),
     };
     let key_end = ctx.caller.check_revocation(ctx.table, ctx.now)?;
+    let api_key = match &ctx.caller.credential {
+        Credential::ApiKey { kid, .. } => ctx.table.access.key(kid),
+        _ => None,
+    };
     let caller = v1::Caller {
         credential: kind.into(),
         project: if kind == CredentialKind::OperatorToken { String::new() } else { project },
@@ -79,6 +90,8 @@ pub(super) fn get_caller(ctx: &Context<'_>, _: v1::GetCallerRequest) -> Result<P
         source,
         token_id: token_id.map(ToString::to_string).unwrap_or_default(),
         operator: ctx.caller.is_operator(),
+        manages_project: ctx.caller.manages_project(),
+        display_name: api_key.map(|(_, key)| key.display_name.clone()).unwrap_or_default(),
     };
     Ok(Plan::new(None, v1::GetCallerResponse { caller: Some(caller) }))
 }

@@ -1,6 +1,8 @@
 //! Adds, removes and lists identity providers.
 
+use conclave_auth::Rank;
 use conclave_oidc::guard::{field_of_level_3, with_guard, without_guard};
+use conclave_oidc::rank_of_rule;
 use conclave_proto::internal::v1::ProviderRecord;
 use conclave_proto::internal::v1::change_access::Change;
 use conclave_proto::status::ApiError;
@@ -36,7 +38,11 @@ pub(super) fn put(ctx: &Context<'_>, request: v1::PutIdentityProviderRequest) ->
 
 pub(super) fn delete(ctx: &Context<'_>, request: v1::DeleteIdentityProviderRequest) -> Result<Plan, ApiError> {
     let (project, id) = ctx.child(&request.name, COLLECTION)?;
-    let existed = ctx.table.access.of(&project).providers.contains_key(&id);
+    let present = ctx.table.access.of(&project).providers.get(&id);
+    if present.is_some_and(|provider| provider.rules.iter().any(|rule| rank_of_rule(rule) == Rank::Operator)) {
+        ctx.check_operator()?;
+    }
+    let existed = present.is_some();
     let (command, _) = ctx.change(&project, Change::DeleteProvider(id))?;
     Ok(Plan::new(command, v1::DeleteIdentityProviderResponse { existed }))
 }

@@ -1,5 +1,6 @@
 //! Tests how identity providers are stored and found.
 
+use conclave_auth::{AccessibleRooms, NewTokenContents, Rights, Role};
 use conclave_oidc::guard::with_guard;
 use conclave_proto::v1::{self, ErrorReason};
 use conclave_types::FeatureLevel;
@@ -7,6 +8,7 @@ use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use serde_json::json;
 
 use super::{DEMO, Scene};
+use crate::{console_token, sign_in, signing_key};
 
 /// The example key of RFC 8037, in PKCS #8.
 const PRIVATE_KEY: &str =
@@ -63,4 +65,84 @@ async fn provider_is_found_only_by_its_audience_claim() {
     assert_eq!(scene.refusal(&token("client_id")).await, None);
     let error = scene.verify(&token("aud")).await.unwrap_err();
     assert!(error.reason == ErrorReason::TokenInvalid && error.message.contains("audience_claim"), "{error}");
+}
+
+/// Returns settings in which the person with a scope's name gets that scope.
+fn with_ranks() -> v1::IdentityProvider {
+    let rule = |scope: &str| v1::IdentityRule {
+        conditions: vec![v1::ClaimCondition { claim: "sub".into(), value: scope.into() }],
+        scopes: vec![scope.into()],
+        ..Default::default()
+    };
+    v1::IdentityProvider {
+        client_id: "web".into(),
+        rules: ["admin", "project", "operator"].map(rule).into(),
+        ..settings()
+    }
+}
+
+#[tokio::test]
+async fn rules_grant_project_and_operator_and_only_operators_change_them() {
+    let mut scene = Scene::new();
+    put(&mut scene, with_ranks()).await.unwrap();
+    let key = EncodingKey::from_ed_der(&hex::decode(PRIVATE_KEY).unwrap());
+    for (name, manages, operates) in [("admin", false, false), ("project", true, false), ("operator", true, true)] {
+        let claims = json!({"iss": ISSUER, "sub": name, "exp": 1_800_000_000, "client_id": "app"});
+        let token = jsonwebtoken::encode(&Header::new(Algorithm::EdDSA), &claims, &key).unwrap();
+        let caller = scene.call(&token, v1::GetCallerRequest {}).await.unwrap().caller.unwrap();
+        assert_eq!((caller.participant.as_str(), caller.manages_project, caller.operator), (name, manages, operates));
+        for (operator, is_allowed) in [(false, manages), (true, operates)] {
+            let create = v1::CreateApiKeyRequest { parent: DEMO.into(), operator, ..Default::default() };
+            assert_eq!(scene.call(&token, create).await.is_ok(), is_allowed, "{name}");
+        }
+        let replace = v1::PutIdentityProviderRequest { name: settings().name, identity_provider: Some(with_ranks()) };
+        assert_eq!(scene.call(&token, replace).await.is_ok(), operates, "{name}");
+        let delete = v1::DeleteIdentityProviderRequest { name: settings().name };
+        assert_eq!(scene.call(&token, delete).await.is_ok(), operates, "{name}");
+    }
+    assert!(Rights::from_scopes(&["project"]).is_err() && Rights::from_scopes(&["operator"]).is_err());
+}
+
+#[tokio::test]
+async fn unsafe_sign_in_settings_are_refused() {
+    let changes: [fn(&mut v1::IdentityProvider); 6] = [
+        |provider| provider.rules[2].conditions.clear(),
+        |provider| provider.rules[1].room = "lab".into(),
+        |provider| provider.issuer = "https://id.invalid;sandbox".into(),
+        |provider| provider.token_origin = "https://*.invalid".into(),
+        |provider| provider.sign_in_scope = "email".into(),
+        |provider| provider.display_name = std::mem::take(&mut provider.client_id),
+    ];
+    for change in changes {
+        let mut provider = with_ranks();
+        change(&mut provider);
+        assert_eq!(put(&mut Scene::new(), provider).await, Err(ErrorReason::FieldInvalid));
+    }
+}
+
+#[tokio::test]
+async fn only_providers_with_a_client_id_are_public_and_their_rules_are_not() {
+    let mut scene = Scene::new();
+    put(&mut scene, settings()).await.unwrap();
+    assert_eq!(sign_in::settings_json(&scene.table), r#"{"providers":[]}"#);
+    put(&mut scene, v1::IdentityProvider { token_origin: "https://t.invalid".into(), ..with_ranks() }).await.unwrap();
+    assert_eq!(sign_in::origins(&scene.table), [ISSUER, "https://t.invalid"]);
+    let public = sign_in::settings_json(&scene.table);
+    assert!(public.contains(r#""token":"access_token""#) && !public.contains("operator"), "{public}");
+}
+
+#[tokio::test]
+async fn console_token_is_a_named_operator_and_edges_cannot_sign_one() {
+    let mut scene = Scene::new();
+    let spec = NewTokenContents {
+        participant: "dev".parse().unwrap(),
+        role: Role::User,
+        rooms: AccessibleRooms::All,
+        rights: Rights::owner(),
+        lifetime: std::time::Duration::from_secs(60),
+    };
+    let token = console_token(&scene.table, &scene.cluster_token, &"demo".parse().unwrap(), &spec, scene.now);
+    let caller = scene.call(&token, v1::GetCallerRequest {}).await.unwrap().caller.unwrap();
+    assert!(caller.operator && caller.manages_project && caller.participant == "dev" && caller.project == DEMO);
+    assert!(signing_key(&scene.table, &scene.cluster_token, "demo", "cluster.console.demo").is_none());
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use conclave_access::{Credential, Identity};
 use conclave_auth::file_url::{FileGrant, Signer};
 use conclave_auth::{
-    AccessibleRooms, Claims, GrantedPath, PathPattern, PathRights, Rights, RoomKeyId, RootKey, TokenId,
+    AccessibleRooms, Claims, GrantedPath, PathPattern, PathRights, Rank, Rights, RoomKeyId, RootKey, TokenId,
 };
 use conclave_cluster::ClusterTable;
 use conclave_proto::resource::FileResource;
@@ -84,7 +84,7 @@ impl Authority {
                 let present = table.access.of(&claims.project).providers.get(&provider).cloned();
                 let unchanged = present.filter(|present| checksum(present) == settings);
                 let settings = unchanged.ok_or_else(|| ApiError::token_revoked("identity provider's permission"))?;
-                Credential::ProviderToken { provider, settings, id: TokenId(id) }
+                Credential::ProviderToken { provider, settings, id: TokenId(id), rank: Rank::Participant }
             }
             Signer::RoomKey { room_uid, number } => {
                 let room = room_uid.parse().map_err(|_| ApiError::token_invalid())?;
@@ -117,7 +117,7 @@ fn signer(credential: &Credential) -> Result<Signer, ApiError> {
     Ok(match credential.clone() {
         Credential::Token { kid, id, delegators } => Signer::Token { kid, id: id.0, delegators },
         Credential::ApiKey { kid, .. } => Signer::ApiKey { kid },
-        Credential::ProviderToken { provider, settings, id } => {
+        Credential::ProviderToken { provider, settings, id, .. } => {
             Signer::ProviderToken { provider, settings: checksum(&settings), id: id.0 }
         }
         Credential::RoomKey(id) => Signer::RoomKey { room_uid: id.room.to_string(), number: id.number },

@@ -129,7 +129,10 @@ impl TestProvider {
     }
 
     pub async fn verify(&self, token: &str) -> Result<Claims, ApiError> {
-        self.verifier.verify(token, &"acme".parse().unwrap(), &self.settings, Timestamp(NOW_SECONDS * 1000)).await
+        self.verifier
+            .verify(token, &"acme".parse().unwrap(), &self.settings, Timestamp(NOW_SECONDS * 1000))
+            .await
+            .map(|(claims, _)| claims)
     }
 
     /// Returns the reason for which the token is refused, or `None` if the token is accepted.

@@ -24,7 +24,6 @@ fn read_recipe(title: &str, keys: &str) -> IdentityProvider {
     let block = section.split_once("```toml").unwrap().1.split_once("```").unwrap().0;
     let file: Value = toml::from_str(&block.replace("KEY_SET", keys)).unwrap();
     IdentityProvider {
-        name: String::new(),
         issuer: text(&file["issuer"]),
         audience: text(&file["audience"]),
         audience_claim: text(&file["audience_claim"]),
@@ -44,6 +43,7 @@ fn read_recipe(title: &str, keys: &str) -> IdentityProvider {
             role: text(&rule["role"]),
             scopes: list(&rule["scopes"], text),
         }),
+        ..Default::default()
     }
 }
 

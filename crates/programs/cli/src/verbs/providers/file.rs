@@ -26,6 +26,10 @@ pub fn parse(bytes: &[u8]) -> Result<v1::IdentityProvider> {
         participant_claim: provider.participant_claim,
         participant_prefix: provider.participant_prefix,
         email_verified_claim: provider.email_verified_claim,
+        client_id: provider.client_id,
+        display_name: provider.display_name,
+        sign_in_scope: provider.sign_in_scope,
+        token_origin: provider.token_origin,
         rules: provider.rules.into_iter().map(Rule::into_proto).collect(),
     })
 }
@@ -49,6 +53,10 @@ pub fn to_json(provider: &v1::IdentityProvider) -> Value {
         ("audience_claim", &provider.audience_claim),
         ("email_verified_claim", &provider.email_verified_claim),
         ("jwks", &provider.jwks),
+        ("client_id", &provider.client_id),
+        ("display_name", &provider.display_name),
+        ("sign_in_scope", &provider.sign_in_scope),
+        ("token_origin", &provider.token_origin),
     ] {
         if !value.is_empty() {
             settings[field] = json!(value);
@@ -69,6 +77,10 @@ struct Provider {
     email_verified_claim: String,
     participant_claim: String,
     participant_prefix: String,
+    client_id: String,
+    display_name: String,
+    sign_in_scope: String,
+    token_origin: String,
     rules: Vec<Rule>,
 }
 
