@@ -21,6 +21,7 @@ mod consumers;
 mod directory;
 mod documents;
 mod files;
+mod history;
 mod measure;
 mod messaging;
 mod outbox;
