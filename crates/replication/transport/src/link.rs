@@ -26,6 +26,7 @@ use conclave_raft::{Lane, PeerAddress, PeerError};
 use conclave_types::{NodeUuid, Timestamp};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
+use tokio::task::yield_now;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
@@ -293,6 +294,8 @@ async fn send_calls(
                 let Some(first) = first else {
                     return PeerError::Unreachable("the transport has stopped".into());
                 };
+                // Let the other ready groups add their calls, which then share one message and one system call.
+                yield_now().await;
                 room.send(pack(first, queue, context.options.message_bytes, |outgoing| {
                     pending.admit(outgoing, &mut next_id)
                 }));

@@ -12,6 +12,7 @@ use conclave_proto::internal::v1::{
 use conclave_raft::{Lane, PeerHandler};
 use conclave_types::{NodeUuid, Timestamp};
 use tokio::sync::mpsc;
+use tokio::task::yield_now;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
@@ -181,6 +182,8 @@ impl PeerStream {
             tokio::select! {
                 first = answers.recv() => {
                     let Some(first) = first else { return };
+                    // One sync completes the appends of many groups. Let their answers share a message.
+                    yield_now().await;
                     room.send(Ok(pack(first, &mut answers, self.context.options.message_bytes, Some)));
                 }
                 _ = tick.tick(), if self.lane == Lane::Control => {
