@@ -25,7 +25,7 @@ const MAX_UNANNOUNCED_COMMITS: u64 = 8;
 
 type Request = AppendEntriesRequest<Raft>;
 
-/// Wraps the stream of append requests to one follower, so that the follower learns of each commit up to `delay` late.
+/// Wraps the stream of append requests to one follower, so that the follower learns of each commit about `delay` late.
 ///
 /// The first request is passed on unchanged, because it may be a probe for the point where the leader's and the
 /// follower's logs diverge. openraft sends further requests only after the first one has succeeded, so they are never
@@ -56,9 +56,11 @@ impl Session {
             return Some(self.announce(request));
         }
         let due = *self.due.get_or_insert_with(|| Instant::now() + self.delay);
+        // An append of its own costs as much as an entry, so the notice waits the full delay for an entry to carry it.
+        let alone_at = Instant::now() + self.delay;
         while request.entries.is_empty() {
             // Cancelling `next()` on timeout is safe: a request that openraft is still building stays in the stream.
-            let Ok(Some(next)) = timeout_at(due, self.requests.next()).await else {
+            let Ok(Some(next)) = timeout_at(alone_at, self.requests.next()).await else {
                 return Some(self.announce(request));
             };
             request = next;
