@@ -224,6 +224,8 @@ fn raft(dice: &mut Dice) -> RaftOptions {
     RaftOptions {
         heartbeat_interval: Duration::from_millis(heartbeat),
         heartbeat_min_interval: Duration::from_millis(if dice.roll(2) == 0 { 0 } else { heartbeat * 3 / 4 }),
+        // Short enough that groups rest and wake in the gaps of the load.
+        rest_after: Duration::from_millis(heartbeat * (1 + election % 4) / 2),
         election_timeout_min: Duration::from_millis(election),
         election_timeout_max: Duration::from_millis(election * 3 / 2),
         max_payload_entries: *dice.pick(&[1, 16, 256]),

@@ -6,6 +6,7 @@ mod failover;
 mod handover;
 mod keeper;
 mod leader_contact;
+mod role_changes;
 mod shared_barrier;
 mod status;
 
@@ -35,6 +36,7 @@ pub use errors::{
 pub(crate) use failover::Failover;
 pub(crate) use keeper::Keeper;
 pub(crate) use leader_contact::LastLeaderContact;
+pub(crate) use role_changes::watch_role;
 pub(crate) use shared_barrier::SharedReadBarrier;
 pub use status::{GroupStatus, LeaderTerm, Leadership};
 
@@ -43,6 +45,7 @@ use crate::apply::Applier;
 use crate::apply_lane::StateWriteLock;
 use crate::group_log::GroupLog;
 use crate::node::Shared;
+use crate::rest::Rest;
 use crate::types::{Answer, LeaderId, Payload, Raft};
 use crate::{PeerAddress, Reply};
 
@@ -71,6 +74,7 @@ pub(crate) struct Replica {
     pub(crate) read_barrier: SharedReadBarrier,
     pub(crate) acknowledged: Arc<Acknowledged>,
     pub(crate) heard: Arc<LastLeaderContact>,
+    pub(crate) rest: Arc<Rest>,
     pub(crate) failover: Arc<Failover>,
     /// True during a leadership transfer. New proposals are rejected, so that a follower can catch up fully.
     pub(crate) handing_over: AtomicBool,
@@ -131,6 +135,7 @@ impl Group {
     /// leader's lease is expired. Once a follower has answered, openraft accepts proposals again, in the same term. So
     /// openraft could reject this payload and still append the caller's next payload.
     pub async fn begin(&self, payload: Bytes, bound_to: Option<LeaderTerm>) -> Result<Proposed, ProposeError> {
+        self.wake().await;
         let replica = self.0.clone();
         let mut leading = replica.leading.clone();
         let tenure = replica.tenure(&mut leading, bound_to)?;
@@ -153,6 +158,17 @@ impl Group {
     /// before the call.
     pub async fn read_barrier(&self) -> Result<(), ReadBarrierError> {
         self.0.read_barrier.wait(|| self.clone().confirm_leadership()).await
+    }
+
+    /// Ends or postpones this leader's [rest](crate::rest), and returns true if it has rested. openraft's lease has then
+    /// run out, and openraft appends nothing until a quorum has answered a heartbeat.
+    async fn wake(&self) -> bool {
+        let has_rested = self.0.rest.wake_leader();
+        let leads = self.0.leading.borrow().is_some();
+        if has_rested && leads && self.read_barrier().await.is_ok() {
+            self.0.rest.record_renewed_lease();
+        }
+        has_rested
     }
 
     async fn confirm_leadership(self) -> Result<(), ReadBarrierError> {
@@ -205,12 +221,14 @@ impl Group {
     /// treats a learner as caught up if it lags by at most a few thousand entries. If the whole log is shorter than
     /// that, even a learner that never answered counts as caught up.
     pub async fn add_learner(&self, replica: ReplicaId, address: PeerAddress) -> Result<(), MembershipError> {
+        self.wake().await;
         let added = self.0.gate.run(self.0.raft.add_learner(replica.0, address, false)).await;
         added.map(|_| ()).map_err(|error| self.0.to_membership_error(error))
     }
 
     /// Removes learners from the group.
     pub async fn remove_learners(&self, learners: BTreeSet<ReplicaId>) -> Result<(), MembershipError> {
+        self.wake().await;
         let learners: BTreeSet<u64> = learners.into_iter().map(|replica| replica.0).collect();
         let removed = self.0.gate.run(self.0.raft.change_membership(ChangeMembers::RemoveNodes(learners), false)).await;
         removed.map(|_| ()).map_err(|error| self.0.to_membership_error(error))
@@ -219,6 +237,7 @@ impl Group {
     /// Makes exactly the replicas in `voters` the group's voters, and removes the other voters from the group. Each
     /// replica in `voters` must already be a voter or a learner. Fails if the membership changes concurrently.
     pub async fn change_members(&self, voters: BTreeSet<ReplicaId>) -> Result<(), MembershipError> {
+        self.wake().await;
         let last_membership_log_id = *self.0.metrics().membership_config.log_id();
         let unchanged = [Precondition::LastMembershipLogId { last_membership_log_id }];
         let voters: BTreeSet<u64> = voters.into_iter().map(|replica| replica.0).collect();

@@ -15,6 +15,7 @@ use crate::disk_claims;
 use crate::group::Replica;
 use crate::node::Shared;
 use crate::peers::PeerFuture;
+use crate::pulse;
 use crate::snapshot::incoming::{ReceivedSnapshotPart, SnapshotPartOutcome, SnapshotTrailer, Transfer};
 use crate::types::{Snapshot, SnapshotMeta, Vote};
 use crate::wire::{self, WireError, kind};
@@ -38,6 +39,9 @@ impl PeerHandler for Handler {
             // The data in a damaged store cannot be trusted, so this node rejects all calls from peers.
             if shared.is_damaged() {
                 return Err(PeerError::Refused("the store of this node is damaged".into()));
+            }
+            if call.kind == kind::PULSE {
+                return Ok(encode(pulse::answer(&shared, decode(call.body)?)));
             }
             let replica = shared.replica(call.group).filter(|replica| replica.id == call.to);
             let Some(replica) = replica else {
@@ -99,6 +103,7 @@ impl Replica {
         // the leader, and must not delay this replica's next election.
         if !matches!(response, Err(AppendError::HigherVote(_))) {
             self.heard.record();
+            self.rest.wake_follower(&self.raft);
             self.log.update_fully_replicated_index(held_by_all);
         }
         let disk = disk_claims::own_report(&*self.node.engine);
@@ -137,7 +142,8 @@ impl Replica {
     async fn answer_pre_vote(&self, body: Bytes) -> Result<Bytes, PeerError> {
         let vote = self.own_vote();
         let request = wire::vote_request_from_wire(decode(body)?, vote)?;
-        let response = if self.failover.is_presumed_dead_leader_alive(vote) {
+        let is_leased = self.rest.is_leased(self.node.options.election_timeout_max);
+        let response = if is_leased || self.failover.is_presumed_dead_leader_alive(vote) {
             let (_, last) = self.log.bounds();
             VoteResponse::new(vote, last, false)
         } else {

@@ -30,7 +30,9 @@ mod log_store;
 mod milestones;
 mod network;
 mod pace;
+mod pulse;
 mod recovery;
+mod rest;
 mod snapshot;
 #[cfg(test)]
 mod store_suite;

@@ -7,7 +7,7 @@
 use std::fmt;
 use std::future::Future;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -51,6 +51,8 @@ pub(crate) struct Peers {
     pub(crate) log: Arc<GroupLog>,
     pub(crate) gate: Arc<OpenraftCallGate>,
     pub(crate) acknowledged: Arc<Acknowledged>,
+    /// Set while this replica leads without a quorum, and must let its followers elect another leader.
+    pub(crate) is_mute: Arc<AtomicBool>,
     pub(crate) replica: ReplicaId,
 }
 
@@ -60,6 +62,7 @@ pub(crate) struct Peer {
     log: Arc<GroupLog>,
     gate: Arc<OpenraftCallGate>,
     acknowledged: Arc<Acknowledged>,
+    is_mute: Arc<AtomicBool>,
     from: ReplicaId,
     to: ReplicaId,
     address: PeerAddress,
@@ -80,6 +83,7 @@ impl Peers {
             log: self.log.clone(),
             gate: self.gate.clone(),
             acknowledged: self.acknowledged.clone(),
+            is_mute: self.is_mute.clone(),
             from: self.replica,
             to: ReplicaId(target),
             address: address.clone(),
@@ -135,6 +139,9 @@ impl Peer {
         // A node with a damaged store must not request votes or replicate its log.
         if self.node.is_damaged() {
             return Err(CallError::Peer(PeerError::Refused("the store of this node is damaged".into())));
+        }
+        if matches!(kind, kind::APPEND | kind::SNAPSHOT_PART) && self.is_mute.load(Ordering::Relaxed) {
+            return Err(CallError::Peer(PeerError::Refused("this leader has lost its quorum".into())));
         }
         let body = Bytes::from(body.encode_to_vec());
         let call = PeerCall { group: self.log.group, to: self.to, from: self.from, kind, body };

@@ -1,9 +1,9 @@
 //! All groups of one process: they share an engine, a log queue and a transport.
 
-use std::collections::HashMap;
-use std::collections::hash_map::Entry;
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Once};
 
 use conclave_faults::{Bug, planted};
 use conclave_storage::{Engine, EngineError, Family, WriteBatch};
@@ -17,7 +17,7 @@ use crate::acknowledged::Acknowledged;
 use crate::apply::{Applier, Opened};
 use crate::apply_lane::StateWriteLock;
 use crate::catch_up::CatchUpBudget;
-use crate::group::{Failover, Keeper, LastLeaderContact, OpenraftCallGate, Replica, Running};
+use crate::group::{Failover, Keeper, LastLeaderContact, OpenraftCallGate, Replica, Running, watch_role};
 use crate::group_log::GroupLog;
 use crate::handler::Handler;
 use crate::keys;
@@ -28,6 +28,8 @@ use crate::log_store::LogStore;
 use crate::log_writer::{LogQueue, log_writer};
 use crate::network::{Peers, SnapshotTransferIdGenerator};
 use crate::pace::RateLimiter;
+use crate::pulse;
+use crate::rest::Rest;
 use crate::snapshot::incoming::Incoming;
 use crate::{Group, Leadership, LogSyncer, LogWriter, PeerHandler, PeerTransport, RaftOptions, StateMachine};
 
@@ -48,6 +50,8 @@ pub enum OpenReplicaError {
 /// The Raft groups of one process. Each group runs until it is shut down, even if the `RaftNode` is dropped.
 pub struct RaftNode {
     shared: Arc<Shared>,
+    /// The pulses start with the first replica, because the node may be created outside of a runtime.
+    pulses: Once,
 }
 
 /// State shared by a node's groups, their peer clients and the call handler.
@@ -55,7 +59,7 @@ pub(crate) struct Shared {
     pub(crate) options: RaftOptions,
     /// Start time of the node. All groups schedule their heartbeats relative to this time, so that several groups'
     /// heartbeats can be sent together.
-    began: Instant,
+    pub(crate) began: Instant,
     pub(crate) transport: Arc<dyn PeerTransport>,
     pub(crate) snapshot_sends: Semaphore,
     pub(crate) incoming: Mutex<Incoming>,
@@ -71,7 +75,7 @@ pub(crate) struct Shared {
     cache: Arc<LogCacheBudget>,
     catch_up_budget: Arc<CatchUpBudget>,
     /// This node's replicas by group. The value is `None` while a group is being opened or erased.
-    groups: RwLock<HashMap<GroupId, Option<Arc<Replica>>>>,
+    groups: RwLock<BTreeMap<GroupId, Option<Arc<Replica>>>>,
 }
 
 impl RaftNode {
@@ -99,7 +103,7 @@ impl RaftNode {
             groups: RwLock::default(),
             options,
         };
-        (Arc::new(RaftNode { shared: Arc::new(shared) }), writer, syncer)
+        (Arc::new(RaftNode { shared: Arc::new(shared), pulses: Once::new() }), writer, syncer)
     }
 
     /// Returns the handler that answers peers' calls to the groups of this node.
@@ -128,11 +132,13 @@ impl RaftNode {
         let Opened { applier, progress, gone } = opened;
         let gate = Arc::new(OpenraftCallGate::default());
         let acknowledged = Arc::new(Acknowledged::default());
+        let is_mute = Arc::new(AtomicBool::new(false));
         let peers = Peers {
             node: shared.clone(),
             log: log.clone(),
             gate: gate.clone(),
             acknowledged: acknowledged.clone(),
+            is_mute: is_mute.clone(),
             replica,
         };
         let raft = openraft::Raft::build(replica.0, Arc::new(config), peers, LogStore(log.clone()), applier).await;
@@ -142,6 +148,8 @@ impl RaftNode {
         let (leading, watched_leading) = watch::channel(None);
         let scrub = LogScrub::new(log.clone(), shared.scrub_turn.clone(), shared.options.scrub_bytes_per_second);
         let heard = Arc::new(LastLeaderContact::default());
+        let rest = Arc::new(Rest::new(shared.options.rest_after));
+        self.pulses.call_once(|| drop(tokio::spawn(pulse::run(Arc::downgrade(shared)))));
         let keeper = Keeper {
             replica,
             raft: raft.clone(),
@@ -151,6 +159,8 @@ impl RaftNode {
             options: shared.options.clone(),
             node_began: shared.began,
             applied: progress,
+            rest: rest.clone(),
+            is_mute,
             leadership,
             leading,
             state: Default::default(),
@@ -163,6 +173,7 @@ impl RaftNode {
             gate: gate.clone(),
             node: shared.clone(),
             heard: heard.clone(),
+            rest: rest.clone(),
             waiver: Mutex::default(),
         });
         let keeper = tokio::spawn(run_background_work(keeper, failover.clone(), stopped));
@@ -180,6 +191,7 @@ impl RaftNode {
             appends: Semaphore::new(MAX_CONCURRENT_APPENDS),
             acknowledged,
             heard,
+            rest,
             failover,
             handing_over: AtomicBool::new(false),
             read_barrier: Default::default(),
@@ -232,16 +244,21 @@ impl RaftNode {
 /// Runs a replica's maintenance task (`keeper`) until that task ends. Meanwhile `failover` watches whether the process
 /// of the replica's leader has died.
 async fn run_background_work(keeper: Keeper, failover: Arc<Failover>, stop: oneshot::Receiver<()>) {
+    let role = watch_role(&keeper.raft);
     tokio::select! {
         biased;
-        () = keeper.run(stop) => {}
-        never = failover.run() => match never {},
+        () = keeper.run(role.clone(), stop) => {}
+        never = failover.run(role) => match never {},
     }
 }
 
 impl Shared {
     pub(crate) fn replica(&self, group: GroupId) -> Option<Arc<Replica>> {
         self.groups.read().get(&group).cloned().flatten()
+    }
+
+    pub(crate) fn replicas(&self) -> Vec<Arc<Replica>> {
+        self.groups.read().values().flatten().cloned().collect()
     }
 
     pub(crate) fn forget(&self, group: GroupId) {

@@ -18,13 +18,16 @@ pub struct RaftOptions {
     /// A heartbeat is skipped if the follower received an append within this time. Default 200 ms; with zero, no
     /// heartbeat is skipped.
     pub heartbeat_min_interval: Duration,
+    /// Time without a write after which a group stops its own heartbeats, and shares one call with all idle groups
+    /// between two nodes. The next write then takes one more round trip. Default 3 s.
+    pub rest_after: Duration,
     /// Bounds of the random election timeout. A follower that hears nothing from its leader first waits for the
     /// leader's lease (`election_timeout_max`), then for this timeout, and then starts an election. Default 600 ms to
     /// 900 ms: a silent leader is replaced in 1.5 to 1.8 s. Followers skip both waits if the leader's process is known
     /// to have ended.
     pub election_timeout_min: Duration,
     pub election_timeout_max: Duration,
-    /// Maximum delay before a leader tells its followers about a new commit index. Default 100 ms. Most queue items are
+    /// Typical delay before a leader tells its followers about a new commit index. Default 100 ms. Most queue items are
     /// sent and consumed within that time. A follower then applies an item's send and its acknowledgement in one batch,
     /// and never needs to write the item to its state.
     pub commit_delay: Duration,
@@ -70,6 +73,7 @@ impl Default for RaftOptions {
         RaftOptions {
             heartbeat_interval: Duration::from_millis(300),
             heartbeat_min_interval: Duration::from_millis(200),
+            rest_after: Duration::from_secs(3),
             election_timeout_min: Duration::from_millis(600),
             election_timeout_max: Duration::from_millis(900),
             commit_delay: Duration::from_millis(100),
@@ -98,6 +102,7 @@ impl RaftOptions {
         RaftOptions {
             heartbeat_interval: Duration::from_millis(50),
             heartbeat_min_interval: Duration::ZERO,
+            rest_after: Duration::from_millis(200),
             election_timeout_min: Duration::from_millis(150),
             election_timeout_max: Duration::from_millis(300),
             commit_delay: Duration::from_millis(20),
@@ -125,6 +130,16 @@ impl RaftOptions {
         if group == GroupId::META { META_COMMIT_DELAY } else { self.commit_delay }
     }
 
+    /// True if a leader must send nothing, given how long its quorum has been `silent`.
+    ///
+    /// A leader that lost its quorum may still reach some followers, and would keep them from electing a new leader. So
+    /// once its lease has ended, it alternates between being mute and sending, each for longer than an election takes.
+    pub(crate) fn must_leader_be_mute(&self, silent: Duration) -> bool {
+        let period = 2 * self.election_timeout_max + Duration::from_millis(500);
+        let without_lease = silent.checked_sub(self.election_timeout_max);
+        without_lease.is_some_and(|time| (time.as_millis() / period.as_millis()).is_multiple_of(2))
+    }
+
     /// Converts these options to an openraft config, adding the fixed settings.
     pub(crate) fn openraft(&self, group: GroupId) -> Result<Config, ConfigError> {
         let election_timeout_max = millis(self.election_timeout_max);
@@ -150,10 +165,8 @@ impl RaftOptions {
             // A restarted replica always begins as a follower. With this option, a former leader would start an election
             // at once and without a pre-vote, and so depose a leader that the others have elected in the meantime.
             enable_leader_restore: Some(false),
-            // A leader that lost its quorum may still reach some followers. Its heartbeats would keep those followers
-            // from electing a new leader. So a leader without a quorum alternates between sending heartbeats and
-            // staying silent, each for this many milliseconds.
-            quorum_loss_probe_interval: Some(2 * election_timeout_max + 500),
+            // openraft would take a resting leader for one without a quorum. The background task does this job instead.
+            quorum_loss_probe_interval: None,
             ..Config::default()
         }
         .validate()

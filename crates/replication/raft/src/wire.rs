@@ -20,6 +20,7 @@ pub(crate) mod kind {
     pub(crate) const PRE_VOTE: u32 = 3;
     pub(crate) const TRANSFER: u32 = 4;
     pub(crate) const SNAPSHOT_PART: u32 = 5;
+    pub(crate) const PULSE: u32 = 6;
 }
 
 /// Error for a malformed message from a peer.

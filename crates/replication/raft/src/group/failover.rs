@@ -14,12 +14,14 @@ use conclave_types::{GroupId, ReplicaId};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::raft::TransferLeaderRequest;
 use parking_lot::Mutex;
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use super::{LastLeaderContact, OpenraftCallGate, OpenraftHandle};
 use crate::PeerAddress;
 use crate::node::Shared;
-use crate::types::Vote;
+use crate::rest::Rest;
+use crate::types::{StoredMembership, Vote};
 
 /// After their leader has gone, the followers take turns at asking for pre-votes. This is the number of turns in one
 /// heartbeat interval. A turn takes 30 ms by default, which is enough for one follower's request to reach the others
@@ -38,6 +40,7 @@ pub(crate) struct Failover {
     pub(crate) gate: Arc<OpenraftCallGate>,
     pub(crate) node: Arc<Shared>,
     pub(crate) heard: Arc<LastLeaderContact>,
+    pub(crate) rest: Arc<Rest>,
     pub(crate) waiver: Mutex<Option<LeaseWaiver>>,
 }
 
@@ -53,15 +56,15 @@ pub(crate) struct LeaseWaiver {
 
 impl Failover {
     /// Watches each leader that this replica follows. Never returns; the caller drops the future to stop.
-    pub(crate) async fn run(&self) -> Infallible {
-        let mut server = self.raft.server_metrics();
+    pub(crate) async fn run(&self, mut role: watch::Receiver<()>) -> Infallible {
+        let server = self.raft.server_metrics();
         loop {
             let metrics = server.borrow_watched().clone();
             let leader = metrics.current_leader.filter(|leader| *leader != self.replica.0);
             let address = leader.and_then(|leader| metrics.membership_config.get_node(&leader)).cloned();
             tokio::select! {
                 biased;
-                changed = server.changed() => if changed.is_err() {
+                changed = role.changed() => if changed.is_err() {
                     return pending().await;
                 },
                 () = self.wait_until_gone(address) => self.waive_lease_and_start_election(metrics.vote).await,
@@ -103,28 +106,31 @@ impl Failover {
         let leader = vote.leader_id.node_id;
         tracing::debug!(group = self.group.0, leader, "the leader's process has ended; waiving its lease");
         *self.waiver.lock() = Some(LeaseWaiver { vote, at: Instant::now(), has_granted_pre_vote: false });
+        self.rest.waive_lease();
         // Tell this replica that leadership is being transferred to another replica. That is openraft's only way to end
         // the leader's lease early, and it has no other effect on this replica. openraft ignores the request if the
         // vote has changed. An error can be ignored, because it means that this replica is stopping.
         let _ = self.gate.run(self.raft.handle_transfer_leader(TransferLeaderRequest::new(vote, leader, None))).await;
 
-        let followers: Vec<u64> = {
-            let membership = self.raft.server_metrics().borrow_watched().membership_config.clone();
-            membership.voter_ids().filter(|voter| *voter != leader).collect()
-        };
+        let members = self.raft.server_metrics().borrow_watched().membership_config.clone();
+        let Some((turns_before, turns)) = self.turn(&members, leader) else { return };
         let turn = self.node.options.heartbeat_interval / TURNS_PER_HEARTBEAT;
-        let Some(position) = followers.iter().position(|voter| *voter == self.replica.0) else { return };
-        // The followers ask for pre-votes one after the other. Their order differs between groups, so that the new
-        // leaders are spread over the surviving nodes.
-        let turns_before = (position + usize::from(self.group.0)) % followers.len();
-        let mut pause = turn * (turns_before as u32 + 1);
+        let mut pause = turn * (turns_before + 1);
         for attempt in 0..ATTEMPTS {
             sleep(pause).await;
             if !self.is_election_needed(vote) || self.raft.trigger().elect(true).await.is_err() {
                 return;
             }
-            pause = turn * followers.len() as u32 * (1 << attempt);
+            pause = turn * turns * (1 << attempt);
         }
+    }
+
+    /// Returns how many followers of `leader` ask for pre-votes before this one, and how many there are. Their order
+    /// differs between groups, so that the new leaders are spread over the surviving nodes.
+    pub(crate) fn turn(&self, members: &StoredMembership, leader: u64) -> Option<(u32, u32)> {
+        let followers: Vec<u64> = members.voter_ids().filter(|voter| *voter != leader).collect();
+        let position = followers.iter().position(|voter| *voter == self.replica.0)?;
+        Some((((position + usize::from(self.group.0)) % followers.len()) as u32, followers.len() as u32))
     }
 
     /// True if the leader identified by `vote` has still not been heard from, and this replica knows of no election to

@@ -22,6 +22,7 @@ impl Group {
     /// rejects new proposals and lets pending proposals finish. This replica asks the voter only once to take over. If
     /// that request is lost, the group has no leader until the next election.
     pub async fn transfer_leader(&self) -> Result<ReplicaId, LeadershipTransferError> {
+        self.wake().await;
         let voters = self.0.metrics().membership_config.voter_ids().map(ReplicaId).collect();
         self.0.transfer_leadership_when_caught_up(&voters, Instant::now() + self.0.node.options.transfer_timeout).await
     }
@@ -40,6 +41,10 @@ impl Group {
         let options = &replica.node.options;
         if replica.leading.borrow().is_none() {
             return Err(LeadershipTransferError::NotLeader);
+        }
+        if self.wake().await {
+            // Only a quorum has answered so far. The check below reports a target that stays silent.
+            let _ = replica.wait_for_caught_up_target(targets, Instant::now() + options.heartbeat_interval).await;
         }
         if replica.find_leadership_transfer_target(&replica.metrics(), targets, options.caught_up_entries).is_none() {
             return Err(LeadershipTransferError::NoTarget);

@@ -1,6 +1,6 @@
 //! The background task of one replica. The task:
 //! - publishes leadership changes,
-//! - triggers a leader's heartbeats,
+//! - triggers a leader's heartbeats, and wakes a resting follower whose leader is silent,
 //! - purges the log,
 //! - verifies the log once after startup,
 //! - stops the replica if the store is damaged.
@@ -10,6 +10,7 @@
 //! an isolated leader therefore fail promptly.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use conclave_faults::{Bug, planted};
@@ -19,7 +20,7 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::metrics::RaftServerMetrics;
 use openraft::{Instant as _, ServerState};
 use tokio::sync::{oneshot, watch};
-use tokio::time::{Instant, MissedTickBehavior, interval, interval_at};
+use tokio::time::{Instant, MissedTickBehavior, interval, interval_at, sleep_until};
 
 use super::{LeaderTerm, Leadership, OpenraftHandle};
 use crate::RaftOptions;
@@ -27,6 +28,7 @@ use crate::apply::ApplyProgress;
 use crate::catch_up::{BudgetShare, CatchUpBudget};
 use crate::group_log::GroupLog;
 use crate::log_scrub::LogScrub;
+use crate::rest::Rest;
 use crate::stored_log::index_after;
 use crate::types::Raft;
 
@@ -48,6 +50,8 @@ pub(crate) struct Keeper {
     pub(crate) options: RaftOptions,
     pub(crate) node_began: Instant,
     pub(crate) applied: watch::Receiver<ApplyProgress>,
+    pub(crate) rest: Arc<Rest>,
+    pub(crate) is_mute: Arc<AtomicBool>,
     pub(crate) leadership: watch::Sender<Leadership>,
     pub(crate) leading: watch::Sender<Option<LeaderTerm>>,
     pub(crate) state: BackgroundTaskState,
@@ -69,8 +73,8 @@ pub(crate) struct BackgroundTaskState {
 
 impl Keeper {
     /// Loops until `stop` fires or the replica ends.
-    pub(crate) async fn run(mut self, mut stop: oneshot::Receiver<()>) {
-        let mut server = self.raft.server_metrics();
+    pub(crate) async fn run(mut self, mut role: watch::Receiver<()>, mut stop: oneshot::Receiver<()>) {
+        let server = self.raft.server_metrics();
         let mut compacted = self.raft.watch_snapshot_progress();
         let every = self.options.heartbeat_interval;
         let turn = u32::from(self.log.group.0) % HEARTBEAT_BATCHES;
@@ -89,8 +93,12 @@ impl Keeper {
             self.publish(&metrics);
             self.update_fully_replicated_index();
             self.compact_log_if_grown_enough().await;
+            let election_due = self.rest.check_follower(&self.raft, metrics.vote);
+            let is_resting = election_due.is_some() || self.rest.is_leader_resting();
             tokio::select! {
-                changed = server.changed() => if changed.is_err() { break },
+                changed = role.changed() => if changed.is_err() { break },
+                () = self.rest.changed.notified() => {}
+                () = sleep_until(election_due.unwrap_or(self.node_began)), if election_due.is_some() => {}
                 changed = self.applied.changed() => if changed.is_err() { break },
                 changed = compacted.changed(), if self.state.purge_due => {
                     if changed.is_err() {
@@ -100,18 +108,15 @@ impl Keeper {
                     self.purge().await;
                 }
                 () = self.scrub.due(), if !self.scrub.is_done() => self.scrub().await,
-                // Wake up periodically to check whether the store is damaged. On an idle follower, no other event wakes
-                // this task.
-                _ = look.tick() => {
+                // Wake up periodically to check whether the store is damaged. A resting replica need not: damage ends
+                // the pulses, and thereby the rest.
+                _ = look.tick(), if !is_resting || self.state.catch_up_share.is_some() => {
                     if self.state.catch_up_share.is_some() {
                         self.purge().await;
                     }
                 }
-                // Ask openraft to send heartbeats. openraft may skip a follower that just got an append, and may send
-                // none if the leader has lost its quorum. The request fails only if openraft's core task has ended.
-                // This loop then ends too, so the error is ignored.
-                _ = heartbeat.tick(), if self.state.led_since.is_some() => {
-                    let _ = self.raft.trigger().heartbeat().await;
+                _ = heartbeat.tick(), if self.state.led_since.is_some() && !self.rest.is_leader_resting() => {
+                    self.send_heartbeats().await;
                 }
                 _ = &mut stop => break,
             }
@@ -122,6 +127,16 @@ impl Keeper {
             && *fatal != openraft::errors::Fatal::Stopped
         {
             tracing::error!(group = self.log.group.0, replica = self.replica.0, %fatal, "the replica has stopped");
+        }
+    }
+
+    /// openraft may skip a follower that just got an append.
+    async fn send_heartbeats(&mut self) {
+        let metrics = self.raft.server_metrics().borrow_watched().clone();
+        self.publish(&metrics);
+        if !self.is_mute.load(Ordering::Relaxed) && !self.rest.is_leader_resting() {
+            // The request fails only if openraft's core task has ended, and this task then ends too.
+            let _ = self.raft.trigger().heartbeat().await;
         }
     }
 
@@ -180,6 +195,8 @@ impl Keeper {
         if !leads {
             if self.state.led_since.take().is_some() {
                 self.log.catching_up.clear();
+                self.rest.forget_pulses();
+                self.is_mute.store(false, Ordering::Relaxed);
             }
             return None;
         }
@@ -189,19 +206,23 @@ impl Keeper {
             _ => {
                 let now = Instant::now();
                 self.state.led_since = Some((term, now));
+                self.rest.forget_pulses();
                 now
             }
         };
-        self.quorum_is_responsive(metrics, since).then_some(term)
+        let silent = self.time_without_quorum_response(metrics, since);
+        self.is_mute.store(self.options.must_leader_be_mute(silent), Ordering::Relaxed);
+        (silent < self.max_time_without_quorum_response() || planted(Bug::ReadWithoutBarrier)).then_some(term)
     }
 
-    fn quorum_is_responsive(&self, metrics: &RaftServerMetrics<Raft>, since: Instant) -> bool {
-        if metrics.membership_config.voter_ids().eq([self.replica.0]) || planted(Bug::ReadWithoutBarrier) {
-            return true;
+    fn time_without_quorum_response(&self, metrics: &RaftServerMetrics<Raft>, led_since: Instant) -> Duration {
+        // A leader that rests is woken by the first pulse that fails.
+        if metrics.membership_config.voter_ids().eq([self.replica.0]) || self.rest.is_leader_resting() {
+            return Duration::ZERO;
         }
+        let since_pulse = self.rest.confirmed_at().unwrap_or(led_since).elapsed();
         let acknowledged = self.raft.data_metrics().borrow_watched().last_quorum_acked;
-        let silent = acknowledged.map_or(Duration::MAX, |at| at.elapsed()).min(since.elapsed());
-        silent < self.max_time_without_quorum_response()
+        acknowledged.map_or(Duration::MAX, |at| at.elapsed()).min(since_pulse)
     }
 
     /// Returns how long a leader may go without answers from a quorum before it stops acting as leader. The limit is

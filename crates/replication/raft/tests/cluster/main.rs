@@ -13,6 +13,7 @@ mod leadership;
 mod local_writes;
 mod membership;
 mod proposals;
+mod resting;
 mod rollback;
 mod shutdown;
 mod snapshots;
