@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use conclave_proto::v1::{DeleteRoomRequest, ListRoomsRequest};
+use conclave_proto::v1::{DeleteRoomRequest, ErrorReason, GetEntryRequest, ListRoomsRequest, PutEntryRequest};
 use conclave_tests::claims::within;
 use conclave_tests::cluster::Cluster;
 use conclave_tests::neighbours::{LARGE_BYTES, Load, Tenant, percentile};
 use conclave_tests::scale::small_or_full;
 use conclave_tests::web::Web;
 use conclave_workload::patience::eventually;
+use futures::future::try_join_all;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
@@ -115,6 +116,32 @@ async fn listing_that_skips_empty_shards_misses_no_room_after_changes_and_restar
         assert_eq!(list(&large, "", 7).await?, names(0..200));
         assert_eq!(list(&large, "r19", 0).await?, names((190..200).chain([19])));
         Ok(())
+    }))
+    .await
+}
+
+/// So many writes at once travel from the gateway to the host in bundles.
+#[tokio::test]
+async fn concurrent_writes_of_two_projects_keep_their_own_values_and_refusals() -> Result<()> {
+    within(Box::pin(async {
+        let cluster = Cluster::start(1, 4).await?;
+        let tenants = [Tenant::create(&cluster, "one", 3).await?, Tenant::create(&cluster, "other", 4).await?];
+        try_join_all((0..400_usize).map(async |number| {
+            let (tenant, room) = (&tenants[number % 2], number / 2 % 5);
+            let (name, value) = (format!("rooms/r{room}/state/k{}", number / 2), number.to_string());
+            let put = PutEntryRequest { name: name.clone(), value: value.clone().into(), ..Default::default() };
+            let put = tenant.client.put_entry(put).await;
+            if room < tenant.rooms {
+                put?;
+                let found = tenant.client.get_entry(GetEntryRequest { name, ..Default::default() }).await?;
+                assert_eq!(found.entry.unwrap_or_default().value, value);
+            } else {
+                assert_eq!(put.unwrap_err().reason, Some(ErrorReason::RoomNotFound));
+            }
+            anyhow::Ok(())
+        }))
+        .await
+        .map(drop)
     }))
     .await
 }

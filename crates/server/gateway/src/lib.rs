@@ -14,6 +14,7 @@
 
 mod admission;
 mod auth;
+mod bundles;
 mod calls;
 mod clock_offset;
 mod core;

@@ -16,6 +16,7 @@ use tonic::body::Body;
 use tonic::transport::{Channel, Endpoint};
 use tower::ServiceExt;
 
+use crate::bundles::Bundler;
 use crate::retry::Failure;
 
 const CONNECTIONS_PER_HOST: usize = 4;
@@ -38,7 +39,9 @@ pub struct Pool {
 }
 
 #[derive(Debug)]
-struct HostConnections {
+pub struct HostConnections {
+    address: Arc<str>,
+    pub bundler: Bundler,
     connections: Vec<Connection>,
 }
 
@@ -73,17 +76,10 @@ impl Pool {
             tracing::warn!(address = %address, "host address is not a valid URI");
             return Err(Failure::NotSent);
         };
-        let (channel, guard) = host.least_loaded_connection();
-        match channel.oneshot(request).await {
-            Ok(response) => Ok((response, guard)),
-            Err(error) => {
-                tracing::debug!(address = %address, error = %DisplayErrorChain(&error), "call to host failed");
-                Err(failure(&error))
-            }
-        }
+        host.call(request).await
     }
 
-    fn host(&self, address: &Arc<str>) -> Option<Arc<HostConnections>> {
+    pub fn host(&self, address: &Arc<str>) -> Option<Arc<HostConnections>> {
         let mut hosts = self.hosts.lock();
         if let Some(host) = hosts.get(address) {
             return Some(host.clone());
@@ -98,7 +94,7 @@ impl Pool {
 }
 
 impl HostConnections {
-    fn new(address: &str, network: &Network) -> Option<Self> {
+    fn new(address: &Arc<str>, network: &Network) -> Option<Self> {
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .ok()?
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
@@ -111,7 +107,22 @@ impl HostConnections {
             channel: network.connect_lazy_coalescing(&endpoint, CONNECT_TIMEOUT),
             streams: Arc::default(),
         };
-        Some(HostConnections { connections: (0..CONNECTIONS_PER_HOST).map(|_| connection()).collect() })
+        Some(HostConnections {
+            address: address.clone(),
+            bundler: Bundler::default(),
+            connections: (0..CONNECTIONS_PER_HOST).map(|_| connection()).collect(),
+        })
+    }
+
+    pub async fn call(&self, request: http::Request<Body>) -> Result<Opened, Failure> {
+        let (channel, guard) = self.least_loaded_connection();
+        match channel.oneshot(request).await {
+            Ok(response) => Ok((response, guard)),
+            Err(error) => {
+                tracing::debug!(address = %self.address, error = %DisplayErrorChain(&error), "call to host failed");
+                Err(failure(&error))
+            }
+        }
     }
 
     fn least_loaded_connection(&self) -> (Channel, OpenStreamGuard) {
@@ -225,7 +236,7 @@ mod tests {
     fn calls_spread_over_the_connections() {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         let _entered = runtime.enter();
-        let host = HostConnections::new("127.0.0.1:1", &Network::System).unwrap();
+        let host = HostConnections::new(&"127.0.0.1:1".into(), &Network::System).unwrap();
         let guards: Vec<_> = (0..8).map(|_| host.least_loaded_connection().1).collect();
         assert!(host.connections.iter().all(|connection| connection.streams.load(Ordering::Relaxed) == 2));
         drop(guards);

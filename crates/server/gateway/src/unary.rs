@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use conclave_admission::{Flow, Ticket};
 use conclave_proto::envelope::peek_resource_name;
-use conclave_proto::methods::Method;
+use conclave_proto::methods::{Kind, Method};
 use conclave_proto::status::{ApiError, reason_of};
 use conclave_proto::v1::ErrorReason;
 use conclave_types::limits::MAX_UNARY_BYTES;
@@ -22,6 +22,7 @@ use tower::retry::budget::Budget;
 
 use crate::admission::may_wait;
 use crate::auth::Caller;
+use crate::bundles::Write;
 use crate::core::Core;
 use crate::frames::{Deframer, FrameError, PREFIX_BYTES, Run};
 use crate::retry::{Repeat, may_be_returned_before_duplicate_check};
@@ -33,7 +34,7 @@ use crate::wire::{self, Onward, Read};
 const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum size of a host's response that the gateway buffers. The limit is only a safeguard: hosts keep responses
 /// within 4 MiB, the default limit of gRPC clients.
-const MAX_ANSWER_BYTES: usize = 40 << 20;
+pub const MAX_ANSWER_BYTES: usize = 40 << 20;
 /// Retry delay suggested to a caller whose room has a long queue.
 const CONGESTED_FOR: Duration = Duration::from_secs(1);
 
@@ -67,6 +68,11 @@ pub struct Answer {
 }
 
 impl Answer {
+    fn of_message(data: Bytes) -> Answer {
+        let head = wire::response(Body::empty()).into_parts().0.headers;
+        Answer { head, data, trailers: Some(wire::trailers(&Status::ok(""))) }
+    }
+
     pub fn into_response(self) -> http::Response<Body> {
         let body = Full::new(self.data).with_trailers(async move { self.trailers.map(Ok) });
         let mut response = http::Response::new(Body::new(body));
@@ -208,11 +214,22 @@ impl<'a> Call<'a> {
     ) -> Result<Answer, Failed> {
         tokio::select! {
             biased;
-            answer = self.attempt(host, request) => answer,
+            answer = self.attempt_in_bundle_or_alone(host, request) => answer,
             (leader, term) = self.core.router.wait_for_other_leader(shard, host.node), if repeat == Repeat::Idempotent => {
                 Err(Failed::deposed(&leader, term))
             }
         }
+    }
+
+    async fn attempt_in_bundle_or_alone(&self, host: &ShardHost, request: Bytes) -> Result<Answer, Failed> {
+        let is_write = Method::by_path(self.path).is_some_and(|method| method.kind == Kind::Write);
+        let write = is_write.then(|| self.core.pool.host(&host.address)).flatten().map(Write::begin);
+        if let Some(write) = &write
+            && let Some(answer) = write.send_in_bundle(self.path, || self.onward.claims_if_untraced(), &request).await
+        {
+            return answer.map(Answer::of_message);
+        }
+        self.attempt(host, request).await
     }
 
     /// Sends the request to one host, at once and without retries.

@@ -21,9 +21,10 @@ use crate::auth::ClaimsSigner;
 const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
 const GRPC_TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
 const STREAM: HeaderName = HeaderName::from_static(STREAM_HEADER);
+const TRACEPARENT: HeaderName = HeaderName::from_static("traceparent");
 const TRACESTATE: HeaderName = HeaderName::from_static("tracestate");
 /// Request headers that are forwarded to the host: only the trace context.
-const FORWARDED_HEADERS: [HeaderName; 2] = [HeaderName::from_static("traceparent"), TRACESTATE];
+const FORWARDED_HEADERS: [HeaderName; 2] = [TRACEPARENT, TRACESTATE];
 
 /// Header with the delay in milliseconds before gRPC's automatic retry; -1 disables the retry. gRPC libraries decide on
 /// retries by this header, and read neither Conclave's error reasons nor `RetryInfo`.
@@ -80,9 +81,7 @@ impl Onward {
     /// Copies the headers listed in `FORWARDED_HEADERS` from the caller's request. The host receives claims signed by
     /// `signer` instead of the caller's token.
     pub fn new(caller: &HeaderMap, signer: ClaimsSigner) -> Self {
-        let mut headers = HeaderMap::with_capacity(6);
-        headers.insert(TE, HeaderValue::from_static("trailers"));
-        headers.insert(CONTENT_TYPE, GRPC);
+        let mut headers = HeaderMap::new();
         for name in FORWARDED_HEADERS {
             if let Some(value) = caller.get(&name) {
                 headers.insert(name, value.clone());
@@ -99,21 +98,33 @@ impl Onward {
         self
     }
 
+    /// Returns the signed claims, unless the host also needs a trace context.
+    pub fn claims_if_untraced(&self) -> Option<HeaderValue> {
+        (!self.headers.contains_key(TRACEPARENT)).then(|| self.signer.header().1)
+    }
+
     /// Builds a request to a host. `timeout` is the time remaining until the caller's deadline.
     pub fn request(&self, path: &'static str, timeout: Option<Duration>, body: Body) -> http::Request<Body> {
-        let mut request = http::Request::new(body);
-        *request.method_mut() = http::Method::POST;
-        *request.version_mut() = http::Version::HTTP_2;
-        *request.uri_mut() = http::Uri::from_static(path);
-        let mut headers = self.headers.clone();
+        let mut request = request(path, body);
+        let headers = request.headers_mut();
+        headers.extend(self.headers.clone());
         let (name, claims) = self.signer.header();
         headers.insert(name, claims);
         if let Some(timeout) = timeout {
             headers.insert(GRPC_TIMEOUT, format_grpc_timeout(timeout));
         }
-        *request.headers_mut() = headers;
         request
     }
+}
+
+/// Builds a gRPC request without claims.
+pub fn request(path: &'static str, body: Body) -> http::Request<Body> {
+    let mut request = http::Request::new(body);
+    *request.method_mut() = http::Method::POST;
+    *request.version_mut() = http::Version::HTTP_2;
+    *request.uri_mut() = http::Uri::from_static(path);
+    request.headers_mut().extend([(TE, HeaderValue::from_static("trailers")), (CONTENT_TYPE, GRPC)]);
+    request
 }
 
 /// Joins several `tracestate` headers into one, as W3C Trace Context specifies.

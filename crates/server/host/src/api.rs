@@ -12,6 +12,7 @@ mod handler;
 mod target;
 mod turns;
 
+mod bundles;
 mod calls;
 mod services;
 mod session;

@@ -2,16 +2,21 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
+use conclave_proto::internal::v1::bundle_service_server::BundleServiceServer;
 use conclave_proto::internal::v1::consumer_service_server::ConsumerServiceServer;
 use conclave_proto::internal::v1::directory_service_server::DirectoryServiceServer;
 use conclave_proto::internal::v1::room_key_lookup_service_server::RoomKeyLookupServiceServer;
+use conclave_proto::methods::{Call, Kind};
 use conclave_proto::received::session_service_server::SessionServiceServer;
 use conclave_proto::v1;
 use conclave_types::limits::{MAX_FRAME_BYTES, MAX_UNARY_BYTES};
+use futures::future::BoxFuture;
 use tonic::codegen::BoxStream;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status};
 
+use super::bundles::{self, Bundles};
 use super::calls::PublicApi;
 use super::cancel_as_error::PeerCancellationAsStreamError;
 use super::shed::Shed;
@@ -29,6 +34,7 @@ pub fn add_services(routes: Routes, serving: Arc<Serving>) -> Routes {
     let consumers = ConsumerServiceServer::new(api.clone()).max_decoding_message_size(MAX_REQUEST_BYTES);
     let sessions = SessionServiceServer::new(api.clone()).max_decoding_message_size(MAX_FRAME_BYTES + ENVELOPE_BYTES);
     add_public_services(routes, &api)
+        .add_service(BundleServiceServer::new(Bundles::new(api.clone(), MAX_UNARY_CALLS)))
         .add_service(Shed::new(consumers, MAX_UNARY_CALLS))
         .add_service(Shed::new(DirectoryServiceServer::new(api.clone()), MAX_UNARY_CALLS))
         .add_service(Shed::new(RoomKeyLookupServiceServer::new(api), MAX_UNARY_CALLS))
@@ -53,6 +59,21 @@ macro_rules! services {
                 self.stream(request).await
             })*
         })*
+
+        /// Starts the write with this gRPC path on an encoded request. Returns `None` if there is no such write.
+        pub fn start_write<'a>(
+            api: &'a PublicApi,
+            path: &[u8],
+            request: Request<Bytes>,
+        ) -> Option<BoxFuture<'a, Result<Bytes, Status>>> {
+            $($(if const { matches!(v1::$request::METHOD.kind, Kind::Write) } {
+                let serve = |request| v1::$module::$service::$method(api, request);
+                if path == v1::$request::METHOD.path.as_bytes() {
+                    return Some(Box::pin(bundles::transcode(request, serve)));
+                }
+            })*)*
+            None
+        }
 
         fn add_public_services(routes: Routes, api: &PublicApi) -> Routes {
             routes$(.add_service(Shed::new(
