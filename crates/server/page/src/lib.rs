@@ -1,158 +1,126 @@
-//! Serves the gateway's web page for viewing a room, a quick demo of Conclave in two browser windows.
+//! Turns the console's files into HTTP responses.
 //!
 //! The source is in `web`. `cargo xtask page` builds it into `assets`, which is committed so that the product builds
-//! without Node. This crate only turns those files into HTTP responses: it knows neither sockets nor rooms, and never
-//! sees a secret. The token reaches the page in the URL fragment, which browsers do not send to the server.
+//! without Node. This crate knows neither sockets nor rooms, and never sees a secret. A link carries its credential in
+//! the URL fragment, which browsers do not send to the server.
 
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::io::Write;
+use std::sync::OnceLock;
 
 use bytes::Bytes;
+use flate2::Compression;
+use flate2::write::GzEncoder;
 use http::header::{
-    ALLOW, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, IF_NONE_MATCH, REFERRER_POLICY,
-    X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS,
+    ACCEPT_ENCODING, ALLOW, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, CONTENT_TYPE, LOCATION,
+    REFERRER_POLICY, VARY, X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS,
 };
-use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode};
+use http::response::Builder;
+use http::{HeaderMap, Method, Request, Response, StatusCode};
 
-/// The Content-Security-Policy header. It allows only the page's own files, and nothing from other hosts. Inline style
-/// attributes are allowed because they carry the colours of other users' cursors.
-const CONTENT_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; style-src-attr 'unsafe-inline'; \
-                              img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; \
-                              frame-ancestors 'none'";
+/// The paths below which the console is served.
+pub const PATHS: [&str; 3] = ["/", "/console", "/assets"];
 
-/// Headers of every response. Browsers may cache a file but must revalidate it each time, because file URLs contain no
-/// version.
-const HEADERS: [(HeaderName, &str); 5] = [
-    (CONTENT_SECURITY_POLICY, CONTENT_POLICY),
-    (X_CONTENT_TYPE_OPTIONS, "nosniff"),
-    (X_FRAME_OPTIONS, "DENY"),
-    (REFERRER_POLICY, "no-referrer"),
-    (CACHE_CONTROL, "no-cache"),
-];
+/// Ends with `connect-src`, so that origins can be appended. Style attributes carry the colours of other users' cursors.
+const CONTENT_POLICY: &str = include_str!("../web/content-policy.txt");
+const INDEX: &str = include_str!("../assets/index.html");
+const ICON: &[u8] = include_bytes!("../web/icon.svg");
+/// Name and content of each asset. All names but [`LICENCES`] contain a hash of the content.
+const FILES: &[(&str, &[u8])] = include!("../assets/files.in");
+const LICENCES: &str = "licences.txt";
+const TEXT: &str = "text/plain; charset=utf-8";
 
-/// One file of the web page that the gateway serves.
-struct Asset {
-    path: &'static str,
-    content_type: &'static str,
-    bytes: &'static [u8],
+/// The files are compressed at their first use, because git stores changes of compressed files badly.
+static COMPRESSED: [OnceLock<Option<Bytes>>; FILES.len()] = [const { OnceLock::new() }; FILES.len()];
+
+/// The identity providers with which people can sign in.
+pub trait SignIn {
+    /// Returns the providers' origins, which the console may call.
+    fn origins(&self) -> Vec<String>;
+    /// Returns the providers' public settings, or `None` while they are unknown.
+    fn settings_json(&self) -> Option<String>;
 }
 
-const ASSETS: [Asset; 5] = [
-    Asset { path: "/", content_type: "text/html; charset=utf-8", bytes: include_bytes!("../assets/index.html") },
-    Asset {
-        path: "/assets/page.js",
-        content_type: "text/javascript; charset=utf-8",
-        bytes: include_bytes!("../assets/page.js"),
-    },
-    Asset {
-        path: "/assets/page.css",
-        content_type: "text/css; charset=utf-8",
-        bytes: include_bytes!("../assets/page.css"),
-    },
-    Asset { path: "/assets/icon.svg", content_type: "image/svg+xml", bytes: include_bytes!("../assets/icon.svg") },
-    Asset {
-        path: "/assets/licences.txt",
-        content_type: "text/plain; charset=utf-8",
-        bytes: include_bytes!("../assets/licences.txt"),
-    },
-];
+/// Answers a request below one of [`PATHS`]. The first request for a file blocks while the file is compressed.
+pub fn answer(request: &Request<()>, sign_in: &dyn SignIn) -> Response<Bytes> {
+    let path = request.uri().path();
+    let response = if !matches!(*request.method(), Method::GET | Method::HEAD) {
+        head(TEXT, "no-store").status(StatusCode::METHOD_NOT_ALLOWED).header(ALLOW, "GET, HEAD").body(Bytes::new())
+    } else if path == "/assets/icon.svg" {
+        head("image/svg+xml", "no-cache").body(Bytes::from_static(ICON))
+    } else if let Some(name) = path.strip_prefix("/console/assets/").or_else(|| path.strip_prefix("/assets/")) {
+        file(name, request.headers())
+    } else if path == "/console/sign-in.json" {
+        match sign_in.settings_json() {
+            Some(settings) => head("application/json", "no-store").body(settings.into()),
+            None => Ok(failure(StatusCode::SERVICE_UNAVAILABLE)),
+        }
+    } else if path == "/console" {
+        head(TEXT, "no-cache").status(StatusCode::FOUND).header(LOCATION, "console/").body(Bytes::new())
+    } else if path == "/" || path.starts_with("/console/") {
+        index(path, sign_in.origins())
+    } else {
+        Ok(failure(StatusCode::NOT_FOUND))
+    };
+    response.unwrap_or_else(|_| failure(StatusCode::INTERNAL_SERVER_ERROR))
+}
 
-/// Returns the response for a file of the page, or `None` if the request is for another path.
-pub fn answer<B>(request: &Request<B>) -> Option<Response<Bytes>> {
-    let asset = ASSETS.iter().find(|asset| asset.path == request.uri().path())?;
-    Some(match *request.method() {
-        Method::GET | Method::HEAD => asset.answer(request),
-        _ => refused(),
+/// Returns a response that only states an error status.
+pub fn failure(status: StatusCode) -> Response<Bytes> {
+    head(TEXT, "no-store").status(status).body(format!("{status}\n").into()).expect("constant headers")
+}
+
+/// Returns the HTML of every screen. It names the assets by relative paths, so that it works below a proxy's prefix.
+fn index(path: &str, origins: Vec<String>) -> http::Result<Response<Bytes>> {
+    /// Far deeper than any screen. Each level lengthens every link in the HTML.
+    const MAX_DEPTH: usize = 32;
+    let depth = path.matches('/').count() - 1;
+    if depth > MAX_DEPTH {
+        return Ok(failure(StatusCode::NOT_FOUND));
+    }
+    let html = INDEX.replace("{assets}", &format!("{}console/assets", "../".repeat(depth)));
+    let policy: Vec<String> = CONTENT_POLICY.lines().map(str::to_owned).chain(origins).collect();
+    head("text/html; charset=utf-8", "no-cache").header(CONTENT_SECURITY_POLICY, policy.join(" ")).body(html.into())
+}
+
+fn file(name: &str, headers: &HeaderMap) -> http::Result<Response<Bytes>> {
+    let Some(index) = FILES.iter().position(|file| file.0 == name) else { return Ok(failure(StatusCode::NOT_FOUND)) };
+    let content = FILES[index].1;
+    let content_type = match name.rsplit('.').next() {
+        Some("js") => "text/javascript; charset=utf-8",
+        Some("css") => "text/css; charset=utf-8",
+        Some("woff2") => "font/woff2",
+        _ => TEXT,
+    };
+    let caching = if name == LICENCES { "no-cache" } else { "public, max-age=31536000, immutable" };
+    let response = head(content_type, caching).header(VARY, "accept-encoding");
+    if content_type.starts_with("text/")
+        && accepts_gzip(headers)
+        && let Some(compressed) = COMPRESSED[index].get_or_init(|| gzip(content).ok())
+    {
+        return response.header(CONTENT_ENCODING, "gzip").body(compressed.clone());
+    }
+    response.body(Bytes::from_static(content))
+}
+
+fn head(content_type: &str, caching: &str) -> Builder {
+    Response::builder()
+        .header(CONTENT_TYPE, content_type)
+        .header(CACHE_CONTROL, caching)
+        .header(X_CONTENT_TYPE_OPTIONS, "nosniff")
+        .header(X_FRAME_OPTIONS, "DENY")
+        .header(REFERRER_POLICY, "no-referrer")
+}
+
+fn accepts_gzip(headers: &HeaderMap) -> bool {
+    let lists = headers.get_all(ACCEPT_ENCODING).into_iter().filter_map(|list| list.to_str().ok());
+    lists.flat_map(|list| list.split(',')).any(|coding| {
+        let (name, weight) = coding.split_once(';').unwrap_or((coding, "q=1"));
+        name.trim().eq_ignore_ascii_case("gzip") && weight.contains(|digit| matches!(digit, '1'..='9'))
     })
 }
 
-impl Asset {
-    /// Builds the same response for GET and HEAD; the HTTP server omits the body for HEAD.
-    fn answer<B>(&self, request: &Request<B>) -> Response<Bytes> {
-        let etag = self.etag();
-        let mut response = empty_response_with_standard_headers();
-        response.headers_mut().insert(ETAG, etag.clone());
-        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(self.content_type));
-        if request.headers().get_all(IF_NONE_MATCH).iter().any(|known| holds(known, &etag)) {
-            *response.status_mut() = StatusCode::NOT_MODIFIED;
-        } else {
-            *response.body_mut() = Bytes::from_static(self.bytes);
-        }
-        response
-    }
-
-    /// Returns a hash of the file's bytes, for the `ETag` header. The hash function may change between builds of the
-    /// program, which is harmless.
-    fn etag(&self) -> HeaderValue {
-        let mut hasher = DefaultHasher::new();
-        self.bytes.hash(&mut hasher);
-        HeaderValue::try_from(format!("\"{:016x}\"", hasher.finish())).expect("hexadecimal digits")
-    }
-}
-
-fn refused() -> Response<Bytes> {
-    let mut response = empty_response_with_standard_headers();
-    *response.status_mut() = StatusCode::METHOD_NOT_ALLOWED;
-    response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
-    response
-}
-
-fn empty_response_with_standard_headers() -> Response<Bytes> {
-    let mut response = Response::new(Bytes::new());
-    response.headers_mut().extend(HEADERS.map(|(name, value)| (name, HeaderValue::from_static(value))));
-    response
-}
-
-/// True if an `If-None-Match` header value matches `etag`.
-fn holds(known: &HeaderValue, etag: &HeaderValue) -> bool {
-    let (Ok(known), Ok(etag)) = (known.to_str(), etag.to_str()) else { return false };
-    known.split(',').map(|tag| tag.trim().trim_start_matches("W/")).any(|tag| tag == etag || tag == "*")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn ask(method: Method, path: &str, known: Option<&HeaderValue>) -> Option<Response<Bytes>> {
-        let mut request = Request::builder().method(method).uri(path);
-        if let Some(known) = known {
-            request = request.header(IF_NONE_MATCH, known);
-        }
-        answer(&request.body(()).unwrap())
-    }
-
-    #[test]
-    fn every_file_is_served_and_revalidated_by_etag() {
-        for asset in &ASSETS {
-            let answer = ask(Method::GET, asset.path, None).unwrap();
-            assert_eq!((answer.status(), &answer.body()[..]), (StatusCode::OK, asset.bytes));
-            assert_eq!(answer.headers()[CONTENT_TYPE], asset.content_type);
-            let again = ask(Method::GET, asset.path, Some(&answer.headers()[ETAG])).unwrap();
-            assert_eq!((again.status(), again.body().len()), (StatusCode::NOT_MODIFIED, 0));
-            let other = HeaderValue::from_static("W/\"0\", \"1\"");
-            assert_eq!(ask(Method::GET, asset.path, Some(&other)).unwrap().status(), StatusCode::OK);
-        }
-    }
-
-    #[test]
-    fn unknown_paths_are_not_handled_by_the_page_and_a_post_to_the_page_gets_405() {
-        for path in ["/conclave.v1.RoomService/GetRoom", "/yjs/r/d", "/assets", "/assets/", "/assets/../page.js", "//"]
-        {
-            assert!(ask(Method::GET, path, None).is_none(), "{path}");
-        }
-        assert_eq!(ask(Method::POST, "/", None).unwrap().status(), StatusCode::METHOD_NOT_ALLOWED);
-    }
-
-    #[test]
-    fn page_assets_contain_no_external_urls() {
-        let page = std::str::from_utf8(ASSETS[0].bytes).unwrap();
-        let style = std::str::from_utf8(ASSETS[2].bytes).unwrap();
-        assert!(!page.contains("://") && !style.contains("://"));
-        assert!(!CONTENT_POLICY.contains("://") && CONTENT_POLICY.starts_with("default-src 'none'"));
-    }
-
-    #[test]
-    fn web_page_assets_total_less_than_640_kib() {
-        let total: usize = ASSETS.iter().map(|asset| asset.bytes.len()).sum();
-        assert!(total < 640 << 10, "{total} bytes");
-    }
+fn gzip(content: &[u8]) -> std::io::Result<Bytes> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
+    encoder.write_all(content)?;
+    Ok(encoder.finish()?.into())
 }

@@ -4,6 +4,7 @@ import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync
 import { basename, join } from "node:path";
 
 import { licences } from "./licences.mjs";
+import { shrink } from "./shrink.mjs";
 import { WEB, esbuild } from "./stage.mjs";
 
 const ENTRY = "src/main.tsx";
@@ -24,6 +25,8 @@ export async function bundle(work, folder, options = {}) {
         minify: true,
         target: ["chrome120", "firefox128", "safari17.2"],
         loader: { ".woff2": "file", ".svg": "dataurl" },
+        plugins: [shrink],
+        charset: "utf8",
         legalComments: "none",
         logLevel: "warning",
         metafile: true,

@@ -13,7 +13,8 @@ export const ROOT = join(WEB, "../../../..");
 const MODULES = resolve(process.env.CONCLAVE_PAGE ?? WEB, "node_modules");
 const LIBRARY = "clients/typescript";
 
-export const esbuild = createRequire(MODULES)("esbuild");
+export const require = createRequire(MODULES);
+export const esbuild = require("esbuild");
 
 /** Fills the empty folder `work`, and generates the library's stubs from the protos. */
 export function stage(work) {

@@ -1,0 +1,26 @@
+// A plugin for esbuild that keeps the first screen within its budget of bytes.
+
+import { readFileSync } from "node:fs";
+
+import { require } from "./stage.mjs";
+
+/** All characters below the surrogates. A font keeps those that it has. */
+const CHARACTERS = Array.from({ length: 0xd800 }, (_, code) => String.fromCharCode(code)).join("");
+/** The weights in use. Code needs no ligatures either. */
+const TEXT_FONT = { variationAxes: { wght: { min: 400, max: 600 } } };
+const CODE_FONT = { variationAxes: { wght: 400 }, noLayoutClosure: true };
+
+export const shrink = {
+    name: "shrink",
+    setup({ onLoad }) {
+        onLoad({ filter: /-latin-wght-normal\.woff2$/ }, async ({ path }) => {
+            const options = path.includes("jetbrains-mono") ? CODE_FONT : TEXT_FONT;
+            return { contents: await require("subset-font")(readFileSync(path), CHARACTERS, options), loader: "file" };
+        });
+        // The protos' descriptors compress far better as plain bytes than in base64.
+        onLoad({ filter: /_pb\.ts$/ }, ({ path }) => {
+            const plain = (_, base64) => `fileDesc(btoa(${JSON.stringify(atob(base64))})`;
+            return { contents: readFileSync(path, "utf8").replace(/fileDesc\("([^"]+)"/, plain), loader: "ts" };
+        });
+    },
+};
