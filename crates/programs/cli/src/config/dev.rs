@@ -18,6 +18,8 @@ const DEFAULT_DATA: &str = "conclave-data";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DevConfig {
+    /// True if the demo's programs run.
+    pub demo: bool,
     /// Number of hosts: 1 or 3.
     pub hosts: u16,
     pub data: DevDataLocation,
@@ -68,6 +70,7 @@ pub fn load_dev(flags: &DevFlags) -> Result<DevConfig, ConfigError> {
         shards: value("shards", &flags.shards, parse::shards)?,
         listen: value("listen", &flags.listen, if flags.tls { localhost } else { loopback })?,
         tls: flags.tls,
+        demo: flags.demo,
         jobs: JobsConfig::from_layers(&jobs)?,
         tables: super::table_server::from_layers(&jobs)?,
         object_store: jobs.optional(&options::CLUSTER_OBJECT_STORE, str::parse)?,

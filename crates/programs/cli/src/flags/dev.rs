@@ -6,6 +6,9 @@ use clap::Args;
 
 #[derive(Debug, Clone, Args)]
 pub struct DevFlags {
+    /// Run a demo: a shop with workers, a team of scripted agents and a parc room
+    #[arg(long)]
+    pub demo: bool,
     /// Number of hosts: 1 or 3
     #[arg(long, default_value = "3")]
     pub hosts: String,

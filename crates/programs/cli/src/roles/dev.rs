@@ -6,22 +6,23 @@
 //! Later starts must reuse these values, because the cluster recognizes its hosts by them.
 
 mod certificates;
+mod tokens;
 
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use conclave_auth::{AccessibleRooms, NewTokenContents, Rights, Role};
+use conclave_auth::Role;
+use conclave_client::Client;
 use conclave_cluster::{BalanceOptions, ClusterToken, DataFolder, Origin};
+use conclave_demo::Demo;
 use conclave_gateway::GatewayOptions;
-use conclave_host::Host;
 use conclave_raft::RaftOptions;
 use conclave_telemetry::{Identity, LogFormat};
-use conclave_types::ParticipantName;
-use futures::future::OptionFuture;
+use conclave_tls::ClientTls;
+use futures::future::{BoxFuture, OptionFuture};
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -32,16 +33,13 @@ use super::host::{Connections, RunningHost};
 use super::{bind, gateway, host, shutdown_signal, start_telemetry, store, worker};
 use crate::config::{ClusterConfig, DevConfig, DevDataLocation, LogBounds, RaftTimings, network_to_hosts};
 use crate::verbs::print;
-use crate::verbs::token::create_signed_token;
 use certificates::Certificates;
+use tokens::{DEVELOPER, Tokens};
 
 const PLAN: &str = "dev.json";
-/// Timeout for the first election and the creation of the cluster table.
-const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(30);
-/// Room that the web page creates and opens. The example commands that `conclave dev` prints create a room with a
+/// Room that the console creates and opens. The example commands that `conclave dev` prints create a room with a
 /// different name.
 const PAGE_ROOM: &str = "lobby";
-const TOKEN_LIFETIME: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
 /// Settings of a development cluster that are saved across restarts.
 #[derive(Debug, Serialize, Deserialize)]
@@ -98,21 +96,31 @@ pub async fn run(config: DevConfig) -> Result<()> {
     ports.figures.push(node.add_table_server(config.tables.clone()));
     let tables_ready = OptionFuture::from(node.tables.as_ref().map(conclave_table_server::Server::ready));
     let working = tokio::spawn(node.serve());
-    let options = GatewayOptions { reflection: true, page: true, metrics: true, ..options };
-    let edges = config.edges.clone();
+    let options = GatewayOptions { reflection: true, metrics: true, ..options };
+    let mut edges = config.edges.clone();
+    edges.backup_repository = Some(std::path::absolute(folder.join("backups"))?.display().to_string());
     let (exporting, gateway_named) = (telemetry.clone(), named("gateway".to_owned()));
     let export = move |figures| exporting.export(gateway_named, figures);
     let serving =
         tokio::spawn(gateway::serve(plan.hosts.clone(), token.clone(), options, edges, ports, export, stop.clone()));
 
-    let participant_token = create_dev_admin_token(&hosts[0].host, &token, &config).await?;
+    let tokens = Tokens::of(&hosts[0].host, token, config.project.clone()).await?;
     tables_ready.await;
-    let greeting = greeting(&folder, &plan, &url, &config, &participant_token, certificates.as_ref());
-    if let Err(error) = print::text(&greeting) {
-        // The parent process may have closed stdout. The cluster is still useful to clients, so keep running.
-        warn!(%error, "the greeting could not be printed");
-    }
-    shutdown_signal().await?;
+    let greeting = greeting(&folder, &plan, &url, &config, &tokens, certificates.as_ref())?;
+    let welcome = async {
+        let demo = if config.demo { Some(prepare_demo(&url, &tokens, certificates.as_ref()).await?) } else { None };
+        if let Err(error) = print::text(&greeting) {
+            // The parent process may have closed stdout. The cluster is still useful to clients, so keep running.
+            warn!(%error, "the greeting could not be printed");
+        }
+        OptionFuture::from(demo).await;
+        std::future::pending::<Result<()>>().await
+    };
+    let outcome = tokio::select! {
+        biased;
+        told = shutdown_signal() => told,
+        failed = Box::pin(welcome) => failed,
+    };
     super::containers::end_dev(containers, &config, hosts[0].host.table()).await;
     stop.cancel();
     serving.await??;
@@ -123,7 +131,7 @@ pub async fn run(config: DevConfig) -> Result<()> {
     // Stop all hosts concurrently. If they stopped one by one, the remaining hosts would hold needless elections to
     // replace the stopped leaders.
     futures::future::try_join_all(hosts.into_iter().map(RunningHost::stop)).await?;
-    Ok(())
+    outcome
 }
 
 /// Returns the settings of the hosts: the defaults, except for what the flags of `conclave dev` set.
@@ -154,6 +162,7 @@ async fn listen_for_clients(
     let tls = certificates.map(Certificates::gateway);
     let scheme = if tls.is_some() { "https" } else { "http" };
     let mut listeners = gateway::Listeners::new(listeners, tls.as_ref())?;
+    listeners.console = true;
     listeners.smtp = super::smtp::Port::open(&config.edges.mail, tls.as_ref()).await?;
     Ok((format!("{scheme}://{address}"), listeners))
 }
@@ -228,20 +237,16 @@ async fn plan(folder: &Path, hosts: u16) -> Result<(Plan, Vec<TcpListener>)> {
     Ok((plan, listeners))
 }
 
-async fn create_dev_admin_token(host: &Host, cluster_token: &ClusterToken, config: &DevConfig) -> Result<String> {
-    let mut table = host.table();
-    let born = tokio::time::timeout(BOOTSTRAP_TIMEOUT, table.wait_for(Option::is_some)).await;
-    let table = born.context("the cluster was not born in time: look at the log with --log info")??.clone();
-    let table = table.context("the table went away")?;
-    let participant: ParticipantName = "dev".parse()?;
-    let spec = NewTokenContents {
-        participant,
-        role: Role::default(),
-        rooms: AccessibleRooms::All,
-        rights: Rights::owner(),
-        lifetime: TOKEN_LIFETIME,
-    };
-    create_signed_token(&table, cluster_token, &config.project, &spec)
+/// Creates the demo's rooms, and returns a future that runs its programs.
+async fn prepare_demo(
+    url: &str,
+    tokens: &Tokens,
+    certificates: Option<&Certificates>,
+) -> Result<BoxFuture<'static, ()>> {
+    let tls = certificates.map(|certificates| ClientTls::from_files(Some(&certificates.ca()), None)).transpose()?;
+    let gateway = Client::connect_lazy_over(&tls.map(|tls| tls.network()).unwrap_or_default(), url)?.channel();
+    let token = |name: &str, role| tokens.for_participant(name, role);
+    Demo { gateway, owner: DEVELOPER, token: &token }.prepare().await.context("cannot start the demo")
 }
 
 /// Builds the getting-started text. The text has a shell `export` line, which includes the host addresses and the
@@ -252,10 +257,10 @@ fn greeting(
     plan: &Plan,
     address: &str,
     config: &DevConfig,
-    token: &str,
+    tokens: &Tokens,
     certificates: Option<&Certificates>,
-) -> String {
-    format!(
+) -> Result<String> {
+    Ok(format!(
         "Conclave: {hosts} hosts and a gateway, data in {data}
 
   address  {address}
@@ -265,7 +270,7 @@ fn greeting(
   project  {project}
   token    {token}
 {ca}
-In a browser, in two windows: write in one, and see it in the other. Behind the # nothing is sent or logged.
+A shared document, for two browser windows: write in one, and see it in the other.
 
   {address}/#room={PAGE_ROOM}&token={token}
 
@@ -281,8 +286,15 @@ A MeshAgent program joins that room with these variables.
 
   {meshagent_ca}MESHAGENT_API_URL={address}/meshagent MESHAGENT_ROOM_URL={sockets}/meshagent MESHAGENT_ROOM=my-room MESHAGENT_TOKEN={token}
 
+Open the console. This link has all rights; the browser does not send the part behind the #.
+
+  {address}/console/{screen}#token={console_token}
+
 Ctrl-C ends the cluster; {end}
 ",
+        token = tokens.for_participant(DEVELOPER, Role::User)?,
+        console_token = tokens.for_console()?,
+        screen = if config.demo { format!("p/{}/rooms/{}", config.project, conclave_demo::ROOM) } else { String::new() },
         hosts = config.hosts,
         data = if store::KEEPS_DATA { folder.display().to_string() } else { "memory".to_owned() },
         project = config.project,
@@ -299,7 +311,7 @@ Ctrl-C ends the cluster; {end}
             DevDataLocation::Folder(_) => "the data stays.",
             DevDataLocation::Ephemeral => "nothing survives that: rooms, documents and queues are gone then.",
         },
-    )
+    ))
 }
 
 /// Returns a shell assignment that appends this binary's folder to `PATH`. Returns an empty string if `PATH` already
