@@ -1,0 +1,140 @@
+// Drives one Chromium, and records what no page may do: throw, break the content policy, or call another host.
+
+import { existsSync, readFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { delimiter, join, resolve } from "node:path";
+import { fileURLToPath } from "node:url";
+
+import { FULL, WAIT_MS, after, temporaryFolder } from "./support.mjs";
+
+const PACKAGES = process.env.CONCLAVE_BROWSER ?? fileURLToPath(new URL("../../browser", import.meta.url));
+const require = createRequire(resolve(PACKAGES, "package.json"));
+const AXE = readFileSync(require.resolve("axe-core/axe.min.js"), "utf8");
+const WIDE = { width: 1440, height: 900 };
+const PHONE = { width: 390, height: 844 };
+export const PICTURES = process.env.CONSOLE_PICTURES;
+
+/** Faults that fail the running test at its end. */
+export const faults = [];
+/** Open pages. */
+export const pages = new Set();
+let launched;
+
+export function browser() {
+    return (launched ??= require("playwright-core").chromium.launch({
+        executablePath: process.env.PATH.split(delimiter)
+            .map((folder) => join(folder, "chromium"))
+            .find(existsSync),
+        args: [
+            "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+            "--disable-gpu",
+            "--disable-software-rasterizer",
+            "--font-render-hinting=none",
+            "--disable-lcd-text",
+        ],
+        env: { PATH: process.env.PATH, HOME: temporaryFolder(), TMPDIR: temporaryFolder(), LANG: "C.UTF-8" },
+    }));
+}
+
+/**
+ * Opens a URL as a new person, with storage of their own, and returns Playwright's page.
+ *
+ * `allow` lists the URLs of other servers that the page may call. `prepare(page)` runs before the page loads.
+ */
+export async function open(url, { dark = false, phone = false, allow = [], prepare, ...options } = {}) {
+    const context = await (
+        await browser()
+    ).newContext({
+        viewport: phone ? PHONE : WIDE,
+        colorScheme: dark ? "dark" : "light",
+        locale: "en-US",
+        timezoneId: "UTC",
+        permissions: ["clipboard-read", "clipboard-write"],
+        ...options,
+    });
+    after(() => context.close());
+    context.setDefaultTimeout(WAIT_MS);
+    context.setDefaultNavigationTimeout(3 * WAIT_MS);
+    const hosts = ["", ...[url, ...allow].map((url) => new URL(url).host)];
+    const checkHost = (call) =>
+        hosts.includes(new URL(call.url()).host) || faults.push(`foreign request: ${call.url()}`);
+    context.on("request", checkHost);
+    context.on("weberror", (event) => faults.push(`page error: ${event.error().stack || event.error()}`));
+    context.on("console", (message) => {
+        // Chromium also logs refused and broken calls, which tests cause on purpose.
+        const isNetwork = /^(Failed to load resource|WebSocket)/.test(message.text());
+        if (message.type() === "error" && !isNetwork) faults.push(`logged error: ${message.text()}`);
+    });
+    context.on("page", (page) => pages.add(page.on("websocket", checkHost).on("close", () => pages.delete(page))));
+    const page = await context.newPage();
+    await prepare?.(page);
+    await page.goto(url);
+    return page;
+}
+
+/** Goes to a URL of the console without loading the page again. */
+export function go(page, url) {
+    return page.evaluate((url) => {
+        history.pushState(null, "", url);
+        dispatchEvent(new PopStateEvent("popstate"));
+    }, url);
+}
+
+const visible = (scope, text) => scope.getByText(text).filter({ visible: true }).first();
+
+/** Waits until a page or a locator shows all texts, which are parts of texts or regular expressions. */
+export async function see(scope, ...texts) {
+    for (const text of texts) await visible(scope, text).waitFor();
+}
+
+export const gone = (scope, text) => visible(scope, text).waitFor({ state: "detached" });
+export const press = (scope, name) => scope.getByRole("button", { name, exact: true }).click();
+export const clipboard = (page) => page.evaluate(() => navigator.clipboard.readText());
+
+/** Records axe's serious and critical findings. */
+export async function axe(page, name = page.url()) {
+    if (!(await page.evaluate(() => "axe" in window))) await page.evaluate(AXE);
+    const found = await page.evaluate(async () => {
+        // Colours in transition have no meaningful contrast.
+        for (const animation of document.getAnimations()) {
+            if (Number.isFinite(animation.effect.getComputedTiming().endTime)) animation.finish();
+        }
+        const { violations } = await window.axe.run({ resultTypes: ["violations"], preload: false, selectors: false });
+        return violations
+            .filter(({ impact }) => impact === "serious" || impact === "critical")
+            .map(({ id, nodes }) => `${id}, ${nodes.length} times: ${nodes[0].html}\n${nodes[0].failureSummary}`);
+    });
+    faults.push(...found.map((fault) => `axe on ${name}: ${fault}`));
+}
+
+/** Saves NAME.png, if pictures are wanted. */
+export async function picture(page, name) {
+    if (!PICTURES) return;
+    await page.evaluate(() => document.querySelector(".toast")?.togglePopover(false));
+    await page.screenshot({ path: join(PICTURES, `${name}.png`), caret: "initial", timeout: 3 * WAIT_MS });
+}
+
+/** Runs axe, checks that the screen fits its window, and takes a picture. The full form adds the other theme and a phone. */
+export async function look(page, name) {
+    await inspect(page, name);
+    if (!FULL && !process.env.CONSOLE_THEMES) return;
+    const size = page.viewportSize();
+    const isDark = await page.evaluate(() => matchMedia("(prefers-color-scheme: dark)").matches);
+    const [own, other] = isDark ? ["dark", "light"] : ["light", "dark"];
+    await page.emulateMedia({ colorScheme: other });
+    await inspect(page, `${name}-${other}`);
+    await page.emulateMedia({ colorScheme: own });
+    await page.setViewportSize(PHONE);
+    await inspect(page, `${name}-phone`);
+    await page.setViewportSize(size);
+}
+
+async function inspect(page, name) {
+    const excess = await page.evaluate(async () => {
+        await new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)));
+        return document.documentElement.scrollWidth - innerWidth;
+    });
+    if (excess > 0) faults.push(`${name} is ${excess} px wider than its window`);
+    if (!process.env.CONSOLE_NO_AXE) await axe(page, name);
+    await picture(page, name);
+}

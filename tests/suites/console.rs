@@ -1,0 +1,28 @@
+//! Runs the browser tests in `tests/console`, which start their own cluster.
+
+use std::time::Duration;
+
+use conclave_tests::browser::Kit;
+use conclave_tests::cluster::binary;
+use conclave_tests::console;
+use conclave_tests::node::{report_skipped, test_name};
+use conclave_tests::scale::small_or_full;
+use conclave_tests::site::{Need, enclosed};
+
+#[test]
+fn every_screen_and_rule_of_the_console_works_in_chromium() {
+    if let Err(missing) = Kit::find() {
+        return report_skipped(&test_name(), &missing);
+    }
+    let within = Duration::from_secs(small_or_full(700, 2_300));
+    enclosed(&[Need::Isolation], within, || async { console::run("run.mjs", &[], &binary()?).await });
+}
+
+#[test]
+fn the_console_shows_the_log_of_a_service_in_a_container() {
+    if let Err(missing) = Kit::find() {
+        return report_skipped(&test_name(), &missing);
+    }
+    let within = Duration::from_secs(300);
+    enclosed(&[Need::Podman], within, || async { console::run("run.mjs", &["podman/logs"], &binary()?).await });
+}
