@@ -111,8 +111,9 @@ fn service(service: &Service) -> String {
 }
 
 fn unary<'a>(methods: impl IntoIterator<Item = &'a Method>) -> String {
-    let unary =
-        methods.into_iter().filter(|method| !matches!(method.kind.as_str(), "STREAM" | "SESSION" | "CALL_STREAM"));
+    let unary = methods
+        .into_iter()
+        .filter(|method| !matches!(method.kind.as_str(), "STREAM" | "SESSION" | "CALL_STREAM" | "SERVICE_WATCH"));
     lines(unary, |method| signature(method) + ";")
 }
 

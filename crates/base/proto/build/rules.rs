@@ -102,10 +102,13 @@ fn check(method: &Method, descriptor: &MethodDescriptor) -> Result<(), &'static 
         ),
         (method.at_most_once.is_none() || kind == "RECEIVE", "only a receive may have FIELD_ROLE_AT_MOST_ONCE"),
         (
-            descriptor.is_server_streaming() == matches!(kind, "STREAM" | "SESSION" | "CALL_STREAM"),
+            descriptor.is_server_streaming() == matches!(kind, "STREAM" | "SESSION" | "CALL_STREAM" | "SERVICE_WATCH"),
             "it must return a stream if, and only if, it has KIND_STREAM",
         ),
-        ((kind == "STREAM") == (resume != "UNSPECIFIED"), "streams, and only they, need `resume`"),
+        (
+            matches!(kind, "STREAM" | "SERVICE_WATCH") == (resume != "UNSPECIFIED"),
+            "streams, and only they, need `resume`",
+        ),
         (
             kind != "STREAM" || number("after_revision") == resume.starts_with("AFTER_REVISION").then_some(2),
             "a stream that resumes after a revision, and no other, needs `after_revision` as field 2",

@@ -20,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::lock::{LIFETIME_MS, Lock, RENEW_EVERY};
 use crate::manifest::check_level;
+use crate::progress::note;
 use crate::snapshot::HostLost;
 use crate::{Manifest, Repository};
 
@@ -109,7 +110,7 @@ impl Creation {
         loop {
             match Box::pin(copy::run(self, &mut table, expected_bytes, &written)).await {
                 Err(error) if error.is::<HostLost>() && attempts < MAX_ATTEMPTS => {
-                    eprintln!("notice: {error:#}; continuing with a new snapshot");
+                    note(&format!("notice: {error:#}; continuing with a new snapshot"));
                     attempts += 1;
                 }
                 result => return result,

@@ -1,12 +1,13 @@
 //! Creates, verifies, prunes and loads the backups of a cluster. `docs/design/backups.md` describes the format.
 //!
-//! This crate is a part of `conclave backup`. It must not know the storage engine in use, or the kinds of data in a
-//! room. Start at [`Repository`], then read [`create`] and [`restore`].
+//! This crate is used by `conclave backup` and by gateways. It must not know the storage engine in use, or the kinds of
+//! data in a room. Start at [`Repository`], then read [`create`] and [`restore`].
 
 mod manifest;
 mod repository;
 
 pub mod create;
+pub mod progress;
 pub mod prune;
 pub mod restore;
 pub mod verify;
@@ -14,12 +15,11 @@ pub mod verify;
 mod cutter;
 mod folder;
 mod lock;
-mod progress;
 mod seal;
 mod snapshot;
 mod store;
 
-pub use manifest::{Manifest, SavedRoom};
+pub use manifest::{Manifest, SavedRoom, is_id};
 pub use repository::Repository;
 pub use seal::Key;
 pub use store::Location;

@@ -26,6 +26,9 @@ const FORMAT: u64 = 1;
 /// Leaves room for the overhead of content that does not compress.
 const MAX_FILE_BYTES: u64 = 2 * MAX_CONTENT_BYTES as u64;
 
+/// The number of a page of a backup's index, and that of an entry in the page.
+type Position = (usize, usize);
+
 /// Clones are cheap.
 #[derive(Clone)]
 pub struct Repository {
@@ -52,6 +55,16 @@ impl Repository {
         Ok(ids)
     }
 
+    /// Like [`Repository::ids`], but accepts a repository that is still unused.
+    pub async fn ids_if_any(&self) -> Result<Vec<String>> {
+        let is_unused = self.store.get(HEADER, 1).await?.is_none() && self.store.list("backups").await?.is_empty();
+        if is_unused { Ok(Vec::new()) } else { self.ids().await }
+    }
+
+    pub fn is_encrypted(&self) -> bool {
+        self.key.encrypts()
+    }
+
     /// Returns the backup with this id, or the newest for `latest`.
     pub async fn find(&self, id: &str) -> Result<Manifest> {
         let found = self.ids().await?.into_iter().rfind(|known| known == id || id == "latest");
@@ -65,15 +78,25 @@ impl Repository {
 
     /// Returns the rooms of a backup, including system rooms.
     pub fn rooms(&self, backup: &Manifest) -> BoxStream<'static, Result<SavedRoom>> {
-        let room = |entry| async { Ok(if let Entry::Room(room) = entry { Some(room) } else { None }) };
-        self.entries(backup).try_filter_map(room).boxed()
+        self.rooms_from(backup, (0, 0)).map_ok(|(_, room)| room).boxed()
+    }
+
+    /// Continues a listing of rooms at `start`, without reading the earlier pages of the index.
+    pub fn rooms_from(&self, backup: &Manifest, start: Position) -> BoxStream<'static, Result<(Position, SavedRoom)>> {
+        let room = |(at, entry)| async move { Ok(if let Entry::Room(room) = entry { Some((at, room)) } else { None }) };
+        self.entries_from(backup, start).try_filter_map(room).boxed()
     }
 
     pub(crate) fn entries(&self, backup: &Manifest) -> BoxStream<'static, Result<Entry>> {
-        let pages = stream::iter(backup.index.clone()).zip(stream::repeat(self.clone()));
-        let pages = pages.then(|(part, repository)| async move {
+        self.entries_from(backup, (0, 0)).map_ok(|(_, entry)| entry).boxed()
+    }
+
+    fn entries_from(&self, backup: &Manifest, start: Position) -> BoxStream<'static, Result<(Position, Entry)>> {
+        let pages = stream::iter(backup.index.clone()).enumerate().skip(start.0).zip(stream::repeat(self.clone()));
+        let pages = pages.then(move |((page, part), repository)| async move {
             let entries: Vec<Entry> = parse(&part, &repository.read_part(&part).await?)?;
-            anyhow::Ok(stream::iter(entries).map(anyhow::Ok))
+            let entries = stream::iter(entries).enumerate().skip(if page == start.0 { start.1 } else { 0 });
+            anyhow::Ok(entries.map(move |(number, entry)| anyhow::Ok(((page, number), entry))))
         });
         pages.try_flatten().boxed()
     }

@@ -32,7 +32,7 @@ use crate::service::MetaEndpoint;
 use crate::table::ClusterTable;
 use avoided::AvoidedMoveTargets;
 use decide::{Rules, Waits, decide};
-use health::Health;
+pub use health::Health;
 use leaders::LoadMeter;
 pub use progress::{MoveProgress, MoveStep, Progress, progress};
 

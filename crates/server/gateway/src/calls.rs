@@ -1,4 +1,4 @@
-//! Serves `CallTool` and `StreamTool` for clients without a session.
+//! Serves `CallTool` and `StreamTool` for clients without a session, and the watches of native services.
 //!
 //! The gateway is the calling end of such a call, so the call continues when the room's leader changes.
 
@@ -29,6 +29,8 @@ use running::RunningCall;
 
 /// Retry delay suggested to a client whose call was rejected because of overload.
 const OVERLOADED_FOR: Duration = Duration::from_secs(1);
+/// Pause between two states of a watch.
+const WATCH_PAUSE: Duration = Duration::from_secs(1);
 
 /// Starts a call. Like a stream, it has its own task, so that slow tools do not use up the limit on unary calls.
 pub fn open(core: &Arc<Core>, caller: Caller, method: &'static Method, headers: HeaderMap, body: Body) -> Reply {
@@ -38,7 +40,10 @@ pub fn open(core: &Arc<Core>, caller: Caller, method: &'static Method, headers: 
     let (parts, response_body) = wire::written();
     let (refuse, refused) = oneshot::channel();
     let client = Client { parts, refuse: Some(refuse) };
-    core.streams.spawn(serve(core.clone(), caller, method, headers, body, client));
+    match method.kind {
+        Kind::ServiceWatch => core.streams.spawn(Box::pin(watch(core.clone(), caller, method, headers, body, client))),
+        _ => core.streams.spawn(serve(core.clone(), caller, method, headers, body, client)),
+    };
     Reply::Pending(PendingStream { refused, body: response_body })
 }
 
@@ -50,8 +55,12 @@ struct Client {
 
 impl Client {
     async fn send(&mut self, message: impl Message) -> Result<(), Status> {
+        self.send_framed(framed(&message)).await
+    }
+
+    async fn send_framed(&mut self, message: bytes::Bytes) -> Result<(), Status> {
         self.refuse = None;
-        self.parts.send(Part::Data(framed(&message))).await.map_err(|_| client_gone())
+        self.parts.send(Part::Data(message)).await.map_err(|_| client_gone())
     }
 
     async fn end(self, status: Status) {
@@ -95,6 +104,30 @@ async fn serve(core: Arc<Core>, caller: Caller, method: &Method, headers: Header
         core.leaving.spawn(call.close());
     }
     client.end(status).await;
+}
+
+/// Serves a method with `KIND_SERVICE_WATCH`. A slow client only gets fewer states.
+async fn watch(core: Arc<Core>, caller: Caller, method: &Method, headers: HeaderMap, body: Body, mut client: Client) {
+    let parts = client.parts.clone();
+    let call = unary::Call::new(&core, &caller, method.path, &headers);
+    let status = tokio::select! {
+        biased;
+        () = parts.closed() => client_gone(),
+        () = core.closing.cancelled() => ApiError::draining().into(),
+        error = caller.wait_for_end_of_access() => error.into(),
+        Err(status) = send_states(&call, method, body, &mut client) => status,
+    };
+    crate::metering::note_failure(&*core.metering.account(&caller, ""), method.name, "", &status);
+    client.end(status).await;
+}
+
+async fn send_states(call: &unary::Call<'_>, method: &Method, body: Body, client: &mut Client) -> Result<(), Status> {
+    let request = unary::collect(body).await?;
+    loop {
+        let state = crate::services::answer(call, method, request.clone()).await?;
+        client.send_framed(state).await?;
+        tokio::time::sleep(WATCH_PAUSE).await;
+    }
 }
 
 async fn send_last(call: &mut RunningCall, client: &mut Client) -> Result<(), Status> {

@@ -59,7 +59,7 @@ pub fn add_metrics(figures: &mut Figures, serving: &Serving) {
     }
 }
 
-fn last_backup_ms(serving: &Serving) -> Option<i64> {
+pub fn last_backup_ms(serving: &Serving) -> Option<i64> {
     let (project, name) = effects_room();
     let slot = conclave_placement::slot(&project, &name);
     let shard = serving.shard(conclave_placement::shard_of(slot, serving.shard_count().ok()?)).ok()?;

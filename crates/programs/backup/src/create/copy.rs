@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep_until};
 use super::Creation;
 use crate::cutter::{Cutter, Piece};
 use crate::manifest::{Entry, token_check};
-use crate::progress::Progress;
+use crate::progress::{Progress, note};
 use crate::repository::part_name;
 use crate::snapshot::{self, HostSnapshot};
 use crate::store::Store;
@@ -45,7 +45,7 @@ pub async fn run(
 ) -> Result<Manifest> {
     let time_ms = now_ms();
     let hosts = snapshot::take(&creation.client, table).await?;
-    eprintln!("took a snapshot of {} shards", table.shard_count());
+    note(&format!("took a snapshot of {} shards", table.shard_count()));
     let progress = Progress::new("read", expected_bytes);
     let copier = Copier { creation, progress, written, next_read: Instant::now().into() };
     let (tx, rx) = mpsc::channel(0);

@@ -10,6 +10,7 @@ use conclave_edge::outgoing::Outgoing;
 use conclave_gateway::{Gateway, GatewayOptions, ServiceHandler};
 use conclave_network::Incoming;
 use conclave_objects::{Objects, StoreUrl};
+use conclave_operations::Operations;
 use conclave_usage::Ledger;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -25,6 +26,8 @@ pub(super) struct Assembly {
     pub environment: Environment,
     pub containers: conclave_containers::Containers,
     pub ledger: Ledger,
+    /// Set only in a gateway that has a port.
+    pub operations: Option<Arc<Operations>>,
     revocations: watch::Sender<()>,
     edges_config: Box<EdgesConfig>,
 }
@@ -70,6 +73,7 @@ impl Assembly {
             table,
             gateway,
             environment,
+            operations: None,
             revocations,
             edges_config: Box::new(edges_config.clone()),
         })
@@ -77,11 +81,25 @@ impl Assembly {
 
     /// Serves `clients` and the clients in this process, until `stop` is cancelled.
     pub async fn serve(self, clients: Incoming, stop: CancellationToken) {
-        let Assembly { containers, ledger, table, gateway, environment, revocations, edges_config } = self;
-        let services: Arc<ServiceHandler> = services::handler(&ledger, &environment, &containers, &edges_config);
+        let Assembly { containers, ledger, table, gateway, environment, operations, revocations, edges_config } = self;
+        let services: Arc<ServiceHandler> =
+            services::handler(&ledger, &environment, &containers, operations.as_ref(), &edges_config);
         gateway.mount_services(&services);
+        // The gateway stops after its backup task, which needs it to clean up.
+        let stop_gateway = if operations.is_some() { CancellationToken::new() } else { stop.clone() };
+        let operate = async {
+            if let Some(operations) = &operations {
+                stop.run_until_cancelled(operations.observer.run(&table)).await;
+                if let Some(backups) = &operations.backups {
+                    backups.close().await;
+                }
+                stop_gateway.cancel();
+            }
+            std::future::pending().await
+        };
         tokio::select! {
-            () = Box::pin(gateway.serve(clients, stop)) => {}
+            () = Box::pin(gateway.serve(clients, stop_gateway.clone())) => {}
+            () = Box::pin(operate) => {}
             () = edges::signal_revocations(table.table(), revocations) => {}
             () = super::usage::run(&ledger, table.table()) => {}
         }

@@ -9,7 +9,7 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 use conclave_backup::create::Creation;
 use conclave_backup::prune::{Prune, Rule};
-use conclave_backup::{Key, Manifest, Repository, verify};
+use conclave_backup::{Key, Location, Manifest, Repository, verify};
 use conclave_proto::time::timestamp;
 use conclave_types::system::ROOM_PREFIX;
 use conclave_types::{Timestamp, text};
@@ -23,6 +23,7 @@ use crate::flags::Output;
 use crate::flags::backup::{BackupCommand, CreateArgs, PruneArgs, RepositoryFlags};
 use crate::verbs::print;
 use connection::Connection;
+pub(super) use restore::copy_room;
 
 const COLUMNS: [&str; 7] = ["id", "time", "cluster", "rooms", "size_bytes", "written_bytes", "missing_objects"];
 const MAX_KEY_FILE_BYTES: u64 = 4_096;
@@ -102,16 +103,20 @@ async fn prune(arguments: PruneArgs) -> Result<()> {
     report(common.output, &lines.join("\n"), &json)
 }
 
-/// If any `BACKUP_AWS_*` variable is set, the repository ignores the `AWS_*` variables of the files' store.
 fn open(flags: &RepositoryFlags) -> Result<Repository> {
-    let key = match &flags.key_file {
+    open_repository(&flags.repository, flags.key_file.as_deref())
+}
+
+/// If any `BACKUP_AWS_*` variable is set, the repository ignores the `AWS_*` variables of the files' store.
+pub(super) fn open_repository(location: &Location, key_file: Option<&Path>) -> Result<Repository> {
+    let key = match key_file {
         Some(path) => read_key(path).with_context(|| format!("--key-file {}", path.display()))?,
         None => Key::none(),
     };
     let all = process_environment();
     let own = all.iter().filter(|(name, _)| name.starts_with("BACKUP_AWS_"));
     let own: Vec<_> = own.map(|(name, value)| (name.replacen("BACKUP_", "", 1), value.clone())).collect();
-    Repository::new(&flags.repository, key, if own.is_empty() { &all } else { &own }).context("--repository")
+    Repository::new(location, key, if own.is_empty() { &all } else { &own }).context("--repository")
 }
 
 fn read_key(path: &Path) -> Result<Key> {

@@ -31,12 +31,12 @@ pub async fn run(config: GatewayConfig) -> Result<()> {
     };
     let mut listeners = Listeners::new(vec![bind(&config.listen).await?], config.tls.as_ref())?;
     listeners.probes = probes::bind(config.probe_listen.as_ref()).await?;
+    listeners.console = config.page;
     listeners.smtp = smtp::Port::open(&config.edges.mail, config.tls.as_ref()).await?;
     listeners.figures.extend(node_tls.map(tls_metrics::for_nodes));
     let stop = CancellationToken::new();
     let options = GatewayOptions {
         reflection: config.reflection,
-        page: config.page,
         metrics: config.metrics,
         token_audience: config.token_audience,
         objects: open_objects(config.object_store.as_ref())?,
@@ -50,17 +50,21 @@ pub async fn run(config: GatewayConfig) -> Result<()> {
         stop.cancel();
         told
     };
-    let (served, told) = tokio::join!(serving, stopping);
+    let served = tokio::try_join!(serving, stopping);
     telemetry.finish().await;
-    told.and(served)
+    served.map(drop)
 }
 
 /// The ports of a gateway.
 pub(super) struct Listeners {
     clients: Incoming,
+    /// The address of the first listener for clients.
+    address: String,
     tls: bool,
     probes: Option<TcpListener>,
     pub smtp: Option<smtp::Port>,
+    /// True if the clients' port also serves the console.
+    pub console: bool,
     /// Metrics that these ports show beside the gateway's own.
     pub figures: Vec<Arc<dyn Source>>,
 }
@@ -68,10 +72,14 @@ pub(super) struct Listeners {
 impl Listeners {
     /// Accepts clients on `listeners`, with TLS if it is configured.
     pub fn new(listeners: Vec<TcpListener>, tls: Option<&GatewayTlsConfig>) -> Result<Listeners> {
+        let address = listeners.first().map(TcpListener::local_addr).transpose()?;
+        let address = address.map(|address| address.to_string()).unwrap_or_default();
         let Some(config) = tls else {
             return Ok(Listeners {
+                address,
                 clients: listeners.into(),
                 tls: false,
+                console: false,
                 probes: None,
                 smtp: None,
                 figures: Vec::new(),
@@ -79,7 +87,8 @@ impl Listeners {
         };
         let tls = config.load()?;
         let clients = tls.incoming(listeners, config.plain_text);
-        Ok(Listeners { clients, tls: true, probes: None, smtp: None, figures: vec![tls_metrics::for_clients(tls)] })
+        let figures = vec![tls_metrics::for_clients(tls)];
+        Ok(Listeners { clients, address, tls: true, console: false, probes: None, smtp: None, figures })
     }
 }
 
@@ -94,11 +103,16 @@ pub(super) async fn serve(
     stop: CancellationToken,
 ) -> Result<()> {
     let serves_metrics = options.metrics;
+    let objects = options.objects.clone();
     let mut assembly = Assembly::new(hosts, token, options, &edges_config, stop.clone())?;
     assembly.gateway.add_figures(vec![Arc::new(assembly.ledger.clone())]);
+    assembly.operations = Some(super::operations::open(&assembly, &edges_config, &listeners.address, objects)?);
     let Assembly { containers, table, gateway, environment, .. } = &mut assembly;
     environment.tls = listeners.tls;
     edges::mount(gateway, environment, containers, &edges_config);
+    if listeners.console {
+        super::console::mount(gateway, table.table());
+    }
     let smtp = listeners.smtp.map(|port| port.serve(gateway, environment));
     gateway.add_figures(listeners.figures);
     export(gateway.figures());

@@ -15,7 +15,7 @@ const MAX_LAG: u64 = 1_000;
 /// are exempt.
 const MIN_HEALTHY_VOTERS: usize = 2;
 
-pub(super) struct Health<'a> {
+pub struct Health<'a> {
     pub table: &'a ClusterTable,
     pub reports: &'a Reports,
     /// The nodes that get no new replicas for now, because they recently could not run one.

@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
 
+use super::load::LoadExchange;
 use crate::queues::counts::ShardQueueMetrics;
 use crate::serving::Serving;
 
@@ -27,6 +28,7 @@ pub struct Admin {
     pub serving: Arc<Serving>,
     pub cluster: Arc<Cluster>,
     pub engine: Arc<dyn Engine>,
+    pub load: Arc<LoadExchange>,
     /// The reason why the host is not ready, if any.
     pub missing: watch::Receiver<Option<String>>,
     /// Cancelled when the host begins to shut down.
@@ -41,6 +43,14 @@ impl AdminService for Admin {
     ) -> Result<Response<wire::GetHostStatusResponse>, Status> {
         proof::check(&self.token, request.metadata())?;
         Ok(Response::new(self.status()))
+    }
+
+    async fn exchange_load(
+        &self,
+        request: Request<wire::ExchangeLoadRequest>,
+    ) -> Result<Response<wire::ExchangeLoadResponse>, Status> {
+        proof::check(&self.token, request.metadata())?;
+        Ok(Response::new(self.load.answer(request.into_inner().gateway, &self.serving, &*self.engine)))
     }
 
     async fn get_time(

@@ -12,9 +12,11 @@ use conclave_backup::Manifest;
 use conclave_backup::restore::{Restore, Scratch};
 use conclave_cluster::{ClusterToken, DataFolder, MetaClient, Origin};
 use conclave_host::recovery::Recovery;
+use conclave_operations::RoomCopy;
 use conclave_proto::v1::RoomImport;
 use conclave_storage::Engine;
 use conclave_types::{Clock, ClusterUuid};
+use futures::future::LocalBoxFuture;
 use serde_json::json;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -68,18 +70,33 @@ pub async fn room(arguments: &RestoreRoomArgs) -> Result<()> {
     let token = token_of(&backup, tokens).context("--backup-token-file")?;
     let restore = Restore::of_room(repository, backup, objects, project.as_str(), room.as_str()).await?;
 
-    let stop = stop_on_signal();
-    let scratch = Scratch::temporary()?;
-    let listener = TcpListener::bind("127.0.0.1:0").await?;
-    let config = temporary_host(&scratch.path, &listener, token)?;
-    let cluster = fill(&scratch.path, &restore, &config, &stop).await?;
-    let copied = Box::pin(serve_and_copy(arguments, &restore, config, listener, &target, &stop)).await;
-    restore.delete_objects(cluster).await;
-    let RoomImport { warnings, .. } = copied?;
-    warnings.iter().for_each(|warning| eprintln!("notice: {}", warning.escape_debug()));
     let id = restore.backup.id();
+    let copy = RoomCopy {
+        restore,
+        token,
+        project: project.clone(),
+        room: room.clone(),
+        writer: target.edge.own_actor(arguments.to_project.as_ref().unwrap_or(project).as_str()).client()?,
+        new_room: to.clone(),
+        stop: stop_on_signal(),
+    };
+    let warnings = copy_room(copy).await?;
+    warnings.iter().for_each(|warning| eprintln!("notice: {}", warning.escape_debug()));
     let json = json!({ "backup": id, "room": to.as_str(), "warnings": warnings });
     report(source.common.output, &format!("Room {room} of backup {id} is now room {to}."), &json)
+}
+
+/// Returns the warnings of the import.
+pub fn copy_room(copy: RoomCopy) -> LocalBoxFuture<'static, Result<Vec<String>>> {
+    Box::pin(async move {
+        let scratch = Scratch::temporary()?;
+        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        let config = temporary_host(&scratch.path, &listener, copy.token.clone())?;
+        let cluster = fill(&scratch.path, &copy.restore, &config, &copy.stop).await?;
+        let copied = Box::pin(serve_and_copy(&copy, config, listener)).await;
+        copy.restore.delete_objects(cluster).await;
+        Ok(copied?.warnings)
+    })
 }
 
 /// True if this host must restore. Any other host of a new cluster returns once that cluster runs.
@@ -134,26 +151,18 @@ fn temporary_host(data: &Path, listener: &TcpListener, token: ClusterToken) -> R
     Ok(config)
 }
 
-async fn serve_and_copy(
-    arguments: &RestoreRoomArgs,
-    restore: &Restore,
-    config: HostConfig,
-    listener: TcpListener,
-    target: &Connection,
-    stop: &CancellationToken,
-) -> Result<RoomImport> {
+async fn serve_and_copy(copy: &RoomCopy, config: HostConfig, listener: TcpListener) -> Result<RoomImport> {
+    let RoomCopy { restore, project, room, writer, new_room, stop, .. } = copy;
     let address = config.own_address().to_string();
     let HostConfig { cluster, log_bounds, zone, data, .. } = config;
     let folder = DataFolder::open_existing_node_folder(data, &cluster.token)?;
     let connections = host::Connections::new(listener, None, &address)?;
     let running = host::start(&cluster, log_bounds, zone, Vec::new(), address.clone(), folder, connections).await?;
     let copy = async {
-        let RestoreRoomArgs { room, to, project, to_project, .. } = arguments;
         let source = Connection::to(vec![address], MetaClient::new(cluster.token), restore.objects.clone()).await?;
         let reader = source.edge.own_actor(project.as_str()).client()?;
-        let writer = target.edge.own_actor(to_project.as_ref().unwrap_or(project).as_str()).client()?;
-        eprintln!("importing the room, which a worker of the cluster completes");
-        Ok(Box::pin(conclave_archives::copy(&reader, room.as_str(), &writer, to.as_str())).await?)
+        conclave_backup::progress::note("importing the room, which a worker of the cluster completes");
+        Ok(Box::pin(conclave_archives::copy(&reader, room.as_str(), writer, new_room.as_str())).await?)
     };
     let copied = unless_stopped(stop, Box::pin(copy)).await;
     // The folder is deleted next, so a failed stop loses nothing.

@@ -1,0 +1,120 @@
+//! Checks verdicts, "safe to stop?" and events for a cluster of three hosts and one shard.
+
+use conclave_cluster::table::TableRevision;
+use conclave_cluster::{ClusterTable, Node, NodeState, Replica, Secret, Shard, ShardState};
+use conclave_proto::internal::v1::{ExchangeLoadResponse, GetHostStatusResponse, ShardStatus};
+use conclave_proto::v1::cluster_host::Stop::{self, Safe, Unsafe, Wait};
+use conclave_proto::v1::{ClusterSeverity as Severity, HostDisk};
+use conclave_types::{ClusterUuid, Epoch, FeatureLevel, NodeUuid, ReplicaId};
+
+use crate::observer::View;
+use crate::survey::Survey;
+
+const HOSTS: [u64; 3] = [1, 2, 3];
+
+fn id(host: u64) -> NodeUuid {
+    NodeUuid([host as u8; 16])
+}
+
+fn table() -> ClusterTable {
+    let node = |host| {
+        let address = format!("host-{host}.test:7100");
+        (id(host), Node { node: id(host), address, zone: String::new(), state: NodeState::Up, store: 1 })
+    };
+    let replicas =
+        |base: u64| HOSTS.map(|host| Replica { replica: ReplicaId(base + host), node: id(host), store: 1 }).to_vec();
+    ClusterTable {
+        cluster: ClusterUuid([9; 16]),
+        revision: TableRevision(1),
+        replication: 3,
+        secret: Secret::new([0; 32]),
+        feature_level: FeatureLevel::LATEST,
+        next_replica: ReplicaId(20),
+        nodes: HOSTS.map(node).into(),
+        meta_replicas: replicas(0),
+        shards: vec![Shard {
+            epoch: Epoch(1),
+            state: ShardState::Active,
+            replicas: replicas(10),
+            preferred_leader: ReplicaId(11),
+        }],
+        projects: Default::default(),
+        token_keys: Default::default(),
+        access: Default::default(),
+        token_history: Default::default(),
+        moves: Default::default(),
+    }
+}
+
+/// Returns the answers of the first `running` hosts. Host 1 claims to lead.
+fn survey(second: u64, running: u64) -> Survey {
+    let report = |host: u64| {
+        let replica = |base: u64| ShardStatus {
+            replica_id: base + host,
+            leading: host == 1,
+            voters: HOSTS.map(|voter| base + voter).into(),
+            applied_index: Some(5_000),
+            ..Default::default()
+        };
+        GetHostStatusResponse {
+            shards: vec![replica(10)],
+            metadata: Some(replica(0)),
+            ready: true,
+            ..Default::default()
+        }
+    };
+    Survey {
+        time_ms: second * 1_000,
+        reports: (1..=running).map(|host| (id(host), report(host))).collect(),
+        failures: (running + 1..=3).map(|host| (id(host), "refused".into())).collect(),
+        ..Survey::default()
+    }
+}
+
+#[track_caller]
+fn check(view: &mut View, survey: Survey, severity: Severity, stops: [Stop; 3]) {
+    view.update(&table(), survey, Default::default());
+    let verdict = view.status.verdict.as_ref().unwrap();
+    assert_eq!(verdict.severity(), severity, "{verdict:?}");
+    assert_eq!(view.status.hosts.iter().map(|host| host.stop()).collect::<Vec<_>>(), stops);
+}
+
+#[test]
+fn each_lost_host_worsens_the_verdict_although_the_survivor_still_claims_to_lead() {
+    let view = &mut View::default();
+    check(view, survey(1, 3), Severity::Ok, [Safe; 3]);
+    check(view, survey(2, 2), Severity::Warning, [Unsafe, Unsafe, Safe]);
+    check(view, survey(3, 1), Severity::Critical, [Unsafe; 3]);
+    let events: Vec<_> = view.status.events.iter().map(|event| event.text.as_str()).collect();
+    assert_eq!(events[..3], ["Shard 0 stopped serving", "host-2 stopped answering", "host-1 is not ready"]);
+    assert_eq!(view.status.hosts[2].down_time, crate::time(2_000));
+    check(view, survey(4, 0), Severity::Critical, [Unsafe; 3]);
+}
+
+#[test]
+fn lagging_replica_makes_the_other_hosts_unsafe_to_stop() {
+    let mut survey = survey(1, 3);
+    survey.reports.get_mut(&id(3)).unwrap().shards[0].applied_index = Some(1);
+    check(&mut View::default(), survey, Severity::Warning, [Unsafe, Unsafe, Wait]);
+}
+
+#[test]
+fn election_becomes_an_outage_after_ten_seconds() {
+    let view = &mut View::default();
+    for (second, severity, stop) in [(1, Severity::Warning, Wait), (11, Severity::Critical, Unsafe)] {
+        let mut survey = survey(second, 3);
+        survey.reports.get_mut(&id(1)).unwrap().shards[0].leading = false;
+        check(view, survey, severity, [stop; 3]);
+    }
+}
+
+#[test]
+fn counters_become_rates_through_a_restart_and_a_full_disk_is_critical() {
+    let view = &mut View::default();
+    let disk = Some(HostDisk { total_bytes: 9, free_bytes: 1, reserve_bytes: 2 });
+    for (second, writes, rate) in [(2, 100, 0.0), (4, 160, 30.0), (6, 5, 0.0)] {
+        let load = ExchangeLoadResponse { shard_writes: [(0, writes)].into(), disk, ..Default::default() };
+        check(view, Survey { loads: [(id(1), load)].into(), ..survey(second, 3) }, Severity::Critical, [Safe; 3]);
+        assert_eq!(view.status.shards[0].writes_per_second, rate);
+    }
+}
