@@ -1,5 +1,8 @@
 //! Reads and lists rooms, computes their etags, and validates room updates.
 
+mod summary;
+
+use conclave_auth::Claims;
 use conclave_proto::page::RoomsPage;
 use conclave_proto::time::{duration_of_ms, timestamp};
 use conclave_proto::v1;
@@ -7,7 +10,7 @@ use conclave_room::Operation;
 use conclave_room::operation::UpdateRoom;
 use conclave_room::{MessageRetention, RoomRecord, RoomState};
 use conclave_types::limits::{LOG_AGE_RANGE_MS, MAX_LOG_BYTES_RANGE, MAX_MESSAGES_RANGE, MAX_PAGE_BYTES};
-use conclave_types::{ProjectId, RoomName, RoomUid, ShardId};
+use conclave_types::{RoomName, RoomUid, ShardId};
 use prost::Message;
 
 use crate::faults::{self, Fault};
@@ -20,9 +23,12 @@ use crate::shard::{Shard, broken};
 const LIST_STEP: usize = 16;
 /// Maximum number of rooms that the filters may reject before a page ends.
 const MAX_SKIPPED_ROOMS: usize = 2_000;
+/// Number of rooms, queues and documents that summaries may read before a page ends.
+const MAX_SUMMARIZED: u64 = 2_000;
 
 pub async fn get_room(
     shard: &Shard,
+    claims: &Claims,
     uid: RoomUid,
     room_name: &RoomName,
     request: v1::GetRoomRequest,
@@ -30,22 +36,28 @@ pub async fn get_room(
     shard.wait_for_read_consistency(request.consistency).await?;
     let record = shard.room(uid)?.ok_or_else(|| faults::room_not_found(room_name))?;
     let revision = record.revision.0;
-    Ok(v1::GetRoomResponse { room: Some(room(&record)), revision })
+    let mut room = room(&record);
+    if request.with_summary {
+        room.summary = Some(summary::summarize(shard, claims, &record).await?);
+    }
+    Ok(v1::GetRoomResponse { room: Some(room), revision })
 }
 
 /// Lists one page of a project's rooms from one shard. After this shard's last room, the page token points to the next
 /// shard.
 pub async fn list_rooms(
     shard: &Shard,
-    project: &ProjectId,
+    claims: &Claims,
     page: RoomsPage,
     request: &v1::ListRoomsRequest,
     shard_count: u16,
 ) -> Result<v1::ListRoomsResponse, Fault> {
     shard.read_barrier().await?;
+    let project = &claims.project;
     let slots = shard.slots_of(project).await?;
     let mut listed = Page::new(fields::page_size(request.page_size)?);
     let (mut skipped, mut skipped_bytes) = (0, 0);
+    let mut summarized = 0;
     let RoomsPage { shard: number, mut after } = page;
     let more = 'listing: loop {
         let step = conclave_room::read::list_rooms(
@@ -58,8 +70,18 @@ pub async fn list_rooms(
         )
         .map_err(broken)?;
         for record in &step {
-            let room = room(record);
-            if !request.selects(&room) {
+            let mut room = room(record);
+            let mut is_selected = request.selects(&room);
+            if is_selected && (request.with_summary || request.problems_only) {
+                if summarized >= MAX_SUMMARIZED {
+                    break 'listing true;
+                }
+                let summary = summary::summarize(shard, claims, record).await?;
+                summarized += 1 + summary.queue_count + summary.document_count;
+                is_selected = !(request.problems_only && summary.problems.is_empty());
+                room.summary = Some(summary);
+            }
+            if !is_selected {
                 skipped += 1;
                 skipped_bytes += room.encoded_len();
             } else if !listed.add(room) {
@@ -102,6 +124,7 @@ pub fn room(record: &RoomRecord) -> v1::Room {
         annotations: record.annotations.clone(),
         revision: record.revision.0,
         message_retention: Some(retention(&record.retention)),
+        summary: None,
     }
 }
 

@@ -4,6 +4,7 @@ mod settings;
 
 use std::time::Duration;
 
+use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand, ValueEnum};
 use conclave_types::limits::{
     LEASE_RANGE_MS, MAX_GROUP_BYTES, MAX_ITEM_TIME_MS, MAX_MESSAGE_ID_BYTES, MAX_PRIORITY, MAX_REASON_BYTES,
@@ -52,6 +53,10 @@ pub enum QueueCommand {
     },
     /// Look at items without receiving them
     Peek(PeekArgs),
+    /// Find items by their content or by the cause of their failure, without receiving them
+    Search(Box<SearchItemsArgs>),
+    /// Count the items of a dead-letter queue, such as jobs.dead, by the cause of their failure
+    Causes(QueueArgs),
     /// Show one item in any state without receiving it
     GetItem {
         #[command(flatten)]
@@ -85,15 +90,20 @@ pub enum QueueCommand {
     Pause(QueueArgs),
     /// Let a paused or closed queue accept and deliver items again
     Resume(QueueArgs),
-    /// Move all items that are now in a dead-letter queue back to the queues that they came from
+    /// Move all or some items of a dead-letter queue back to the queues that they came from
     Redrive {
         /// Name of the room
         room: RoomName,
         /// Queue that holds the dead letters, such as jobs.dead
         queue: QueueName,
         /// Maximum number of dead letters to move back to their source queues [default: all]
-        #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
+        #[arg(long, value_parser = clap::value_parser!(u64).range(1..), conflicts_with_all = ["items", "contains", "cause", "from"])]
         max: Option<u64>,
+        /// Numbers of the items in the dead-letter queue [default: all]
+        #[arg(value_name = "ITEM", value_parser = clap::value_parser!(u64).range(1..))]
+        items: Vec<u64>,
+        #[command(flatten)]
+        filter: ItemFilter,
     },
     /// Move all items that are now ready for delivery to another queue
     Move(MoveArgs),
@@ -239,6 +249,31 @@ pub struct PeekArgs {
     /// Maximum number of items to show, 1 to 100000; the command fetches as many pages of items as needed
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub max: u32,
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct SearchItemsArgs {
+    #[command(flatten)]
+    pub peek: PeekArgs,
+    /// Search the dead letters that this queue holds, newest first
+    #[arg(long, conflicts_with = "state")]
+    pub dead_letters: bool,
+    #[command(flatten)]
+    pub filter: ItemFilter,
+}
+
+// An empty value is refused, because an unset shell variable must not select every item.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
+pub struct ItemFilter {
+    /// Only items with this text in their body, a header, their group or their message id; ignores case
+    #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
+    pub contains: Option<String>,
+    /// Only dead letters with this cause, as `causes` prints it
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
+    pub cause: Option<String>,
+    /// Only dead letters that came from this queue
+    #[arg(long, value_name = "QUEUE", value_parser = NonEmptyStringValueParser::new())]
+    pub from: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

@@ -6,6 +6,7 @@ mod describe;
 mod items;
 mod look;
 mod receive;
+mod search;
 mod send;
 mod settle;
 mod sweep;
@@ -17,7 +18,7 @@ use conclave_client::Client;
 use conclave_proto::v1::queue_settings::State;
 use conclave_types::{QueueName, RoomName};
 
-use crate::flags::{Output, QueueArgs, QueueCommand};
+use crate::flags::{ItemFilter, Output, QueueArgs, QueueCommand};
 pub use items::{delivery_id, delivery_to_json};
 
 pub async fn run(client: &Client, output: Output, command: QueueCommand) -> Result<()> {
@@ -42,9 +43,16 @@ pub async fn run(client: &Client, output: Output, command: QueueCommand) -> Resu
         QueueCommand::Resume(target) => configure::set_state(client, output, &target, State::Active).await,
         QueueCommand::Close(target) => configure::set_state(client, output, &target, State::Closed).await,
         QueueCommand::Pause(target) => configure::set_state(client, output, &target, State::Paused).await,
-        QueueCommand::Redrive { room, queue, max } => {
+        QueueCommand::Redrive { room, queue, max, items, filter }
+            if items.is_empty() && filter == ItemFilter::default() =>
+        {
             sweep::move_items(client, output, &QueueArgs { room, queue }, None, max).await
         }
+        QueueCommand::Redrive { room, queue, items, filter, .. } => {
+            search::redrive(client, output, &QueueArgs { room, queue }, items, filter).await
+        }
+        QueueCommand::Search(args) => search::search(client, output, *args).await,
+        QueueCommand::Causes(target) => search::causes(client, output, &target).await,
         QueueCommand::Move(moved) => sweep::move_items(client, output, &moved.target, Some(&moved.to), moved.max).await,
         QueueCommand::Purge { target, max } => sweep::purge(client, output, &target, max).await,
         QueueCommand::Delete(target) => delete::run(client, &target).await,

@@ -28,6 +28,7 @@ pub async fn run(client: &Client, output: Output, command: RoomsCommand) -> Resu
                 v1::ListRoomsRequest { page_size, name_prefix, name_contains, annotations, ..Default::default() };
             list(client, request).await?
         }
+        RoomsCommand::Summary { problems } => return summarize(client, output, problems).await,
         RoomsCommand::Update { room, labels, retention, etag } => {
             vec![update(client, &room, labels, &retention, etag).await?]
         }
@@ -63,6 +64,28 @@ async fn list(client: &Client, mut request: v1::ListRoomsRequest) -> Result<Vec<
             return Ok(rooms);
         }
     }
+}
+
+async fn summarize(client: &Client, output: Output, problems_only: bool) -> Result<()> {
+    let problem = |problem: &v1::QueueProblem| {
+        let kind = problem.kind().as_str_name().trim_start_matches("KIND_").to_lowercase();
+        match output {
+            Output::Json => json!({"queue": problem.queue, "kind": kind, "items": problem.item_count}),
+            Output::Table => json!(format!("{}: {} ({})", problem.queue, kind.replace('_', " "), problem.item_count)),
+        }
+    };
+    let mut rows = Vec::new();
+    for room in list(client, v1::ListRoomsRequest { with_summary: true, problems_only, ..Default::default() }).await? {
+        let summary = room.summary.context("summaries of rooms need a gateway of version 0.3.0")?;
+        rows.push(vec![
+            json!(room.name.trim_start_matches("rooms/")),
+            json!(summary.stored_bytes),
+            json!(summary.participant_count),
+            json!(summary.last_activity_time.map(|time| time.to_string())),
+            summary.problems.iter().map(problem).collect(),
+        ]);
+    }
+    print::records(output, &["name", "bytes", "participants", "last_activity", "problems"], &rows)
 }
 
 /// Updates a room, replacing only the fields whose flags were given.

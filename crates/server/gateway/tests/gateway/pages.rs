@@ -66,3 +66,19 @@ async fn list_rooms_asks_shards_concurrently_and_filters_for_hosts_that_do_not()
     assert_eq!(names, ["rooms/team-0", "rooms/team-1", "rooms/team-2", "rooms/team-3"]);
     assert_eq!(page.next_page_token, "");
 }
+
+#[tokio::test]
+async fn list_rooms_fails_if_a_host_ignores_the_filter_for_problems() {
+    let mut host = ScriptedHost::start().await;
+    let front = Front::start(vec![host.address.clone()], GatewayOptions::default()).await;
+    let mut rooms = RoomServiceClient::new(front.channel().await);
+    let request = ListRoomsRequest { problems_only: true, ..Default::default() };
+    let listing = tokio::spawn(async move { rooms.list_rooms(request_with_valid_token(request)).await });
+    let mut call = host.call().await;
+    assert!(call.read::<ListRoomsRequest>().await.problems_only);
+    let room = Room { name: "rooms/lab".to_owned(), ..Default::default() };
+    call.send(&ListRoomsResponse { rooms: vec![room], next_page_token: String::new() }).await;
+    call.end(Status::ok("")).await;
+    let status = await_with_timeout(listing).await.unwrap().unwrap_err();
+    assert!(status.message().contains("0.3.0 on all hosts"), "{status}");
+}

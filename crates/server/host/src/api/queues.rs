@@ -1,5 +1,7 @@
 //! Handlers of `QueueService`.
 
+mod inspection;
+
 use conclave_proto::v1;
 use conclave_room::operation::{ConfigureQueue, DeleteQueue};
 use conclave_room::{Configure, Outcome, Receiver};

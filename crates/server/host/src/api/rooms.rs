@@ -46,9 +46,12 @@ impl Unary for v1::ListRoomsRequest {
             return Err(Fault::field_invalid("parent", "must be empty: rooms belong to the token's project"));
         }
         self.check_filters()?;
+        if self.problems_only {
+            scope::check_may_list_queues(&claims)?;
+        }
         let page = RoomsPage::from_page_token(&self.page_token)?;
         let shard = serving.shard(page.shard)?;
-        let response = rooms::list_rooms(&shard, &claims.project, page, &self, serving.shard_count()?).await?;
+        let response = rooms::list_rooms(&shard, &claims, page, &self, serving.shard_count()?).await?;
         Ok(convert_response::<Self>(shard.leading()?.time.offset(), response))
     }
 }
@@ -57,7 +60,7 @@ impl Handler for v1::GetRoomRequest {
     type Target = Room;
 
     async fn admit(self, ctx: &Context, _: Room) -> Admission<Self> {
-        read(ctx, |ctx| async move { rooms::get_room(&ctx.shard, ctx.room, &ctx.room_name, self).await })
+        read(ctx, |ctx| async move { rooms::get_room(&ctx.shard, &ctx.claims, ctx.room, &ctx.room_name, self).await })
     }
 }
 

@@ -5,8 +5,8 @@
 //! begun ──previous stream stops leasing──► exclusive ──► closed, or superseded by a newer stream
 //! ```
 
-use std::collections::HashMap;
 use std::collections::hash_map::Entry;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -69,6 +69,12 @@ impl Consumers {
         let mut open = self.open.lock();
         let is_newest = open.get(&id).is_none_or(|newest| newest.stream == stream);
         is_newest.then(|| self.register(&mut open, id, stream))
+    }
+
+    /// Returns the names of a queue's consumers that have an open stream.
+    pub fn names(&self, room: RoomUid, queue: &QueueName) -> BTreeSet<String> {
+        let open = self.open.lock();
+        open.keys().filter(|id| id.room == room && id.queue == *queue).map(|id| id.name.clone()).collect()
     }
 
     fn register(

@@ -75,6 +75,10 @@ pub async fn get_queue_stats(
     let stats = read::queue_stats(&tables, group, room, name, now).map_err(broken)?;
     let (Some(view), Some(stats)) = (view, stats) else { return Err(refused(Refusal::QueueNotFound)) };
     let consumers = read::consumers(&tables, group, room, name, MAX_CONSUMERS).map_err(broken)?;
+    let mut idle = leading.consumers.names(room, name);
+    for busy in &consumers {
+        idle.remove(&busy.name);
+    }
     let QueueStats { oldest, sent_rate, delivered_rate, acked_rate, dead_letter_queue, dead_letters } = stats;
     let stats = v1::QueueStats {
         oldest_age: oldest.map(|oldest| duration_of_ms(now.since_ms(oldest))),
@@ -85,6 +89,7 @@ pub async fn get_queue_stats(
         dead_count: dead_letters,
         waiting_receivers: u32::try_from(leading.waiters.waiting(room, name)).unwrap_or(u32::MAX),
         consumers: consumers.into_iter().map(consumer).collect(),
+        idle_consumers: idle.into_iter().take(MAX_CONSUMERS).collect(),
     };
     let revision = shard.room_revision(room)?.0;
     Ok(v1::GetQueueStatsResponse { queue: Some(view), stats: Some(stats), revision })
@@ -96,20 +101,9 @@ pub async fn list_items(
     name: &QueueName,
     request: v1::ListItemsRequest,
 ) -> Result<v1::ListItemsResponse, Fault> {
-    let place = match v1::ItemState::try_from(request.state) {
-        Ok(v1::ItemState::Unspecified | v1::ItemState::Ready) => ItemStatus::Ready,
-        Ok(v1::ItemState::Leased) => ItemStatus::InFlight,
-        Ok(v1::ItemState::Delayed) => ItemStatus::Delayed,
-        Ok(v1::ItemState::Grouped) => ItemStatus::Grouped,
-        Err(_) => return Err(Fault::field_invalid("state", "is none that this version knows")),
-    };
+    let place = item_status(request.state)?;
     let size = fields::page_size(request.page_size)?;
-    let after = match request.page_token.as_str() {
-        "" => None,
-        token => {
-            Some(position(token).ok_or_else(|| Fault::field_invalid("page_token", "is not one that a list returned"))?)
-        }
-    };
+    let after = parse_page_token(&request.page_token)?;
     shard.wait_for_read_consistency(request.consistency).await?;
     let (tables, group) = (shard.snapshot_tables(), shard.group_id());
     let page = read::items(&tables, group, room, name, place, after.as_deref(), (size, PAGE_BYTES));
@@ -145,8 +139,23 @@ pub async fn get_item(
     Ok(v1::GetItemResponse { item: Some(item), revision })
 }
 
+pub(super) fn item_status(state: i32) -> Result<ItemStatus, Fault> {
+    Ok(match v1::ItemState::try_from(state) {
+        Ok(v1::ItemState::Unspecified | v1::ItemState::Ready) => ItemStatus::Ready,
+        Ok(v1::ItemState::Leased) => ItemStatus::InFlight,
+        Ok(v1::ItemState::Delayed) => ItemStatus::Delayed,
+        Ok(v1::ItemState::Grouped) => ItemStatus::Grouped,
+        Err(_) => return Err(Fault::field_invalid("state", "is none that this version knows")),
+    })
+}
+
+pub(super) fn parse_page_token(token: &str) -> Result<Option<Vec<u8>>, Fault> {
+    let invalid = || Fault::field_invalid("page_token", "is not one that a list returned");
+    (!token.is_empty()).then(|| position(token).ok_or_else(invalid)).transpose()
+}
+
 /// Encodes a position in a queue as a hexadecimal page token.
-fn token(position: &[u8]) -> String {
+pub(super) fn token(position: &[u8]) -> String {
     position.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 

@@ -131,6 +131,11 @@ impl Meter {
         &mut self.present
     }
 
+    /// Returns the start of the last time window in which an item was counted.
+    pub fn window_start(self) -> Timestamp {
+        Timestamp(self.stretch * METER_MS)
+    }
+
     /// Returns the numbers of items that were sent, delivered and acked in the last complete time window of `METER_MS`.
     pub fn counts_of_previous_time_window(mut self, clock: Timestamp) -> Flow {
         self.at(clock);

@@ -5,6 +5,8 @@
 //! items. If the command names no destination, each dead letter returns to its original queue. If that queue is closed
 //! or full, the dead letter is skipped. A returning dead letter never makes a full queue drop other items.
 
+use std::ops::ControlFlow;
+
 use conclave_types::{QueueName, Revision, RoomUid};
 
 use super::packed::ItemReader;
@@ -13,7 +15,7 @@ use super::{Item, Queue, QueueState};
 use crate::advance::{Budget, MAX_TOUCHED_BYTES};
 use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
-use crate::{Outcome, Refusal, TableError};
+use crate::{Outcome, Refusal, TableError, TableReads};
 
 /// Maximum number of items that one command skips while returning dead letters to their original queues. The command
 /// skips an item if it is not a dead letter, or if its original queue refuses it.
@@ -46,17 +48,39 @@ impl Apply for MoveItems {
             Some(to) => move_to_queue(state, &mut source, to, max_items as usize)?,
             None => redrive_dead_letters(state, &mut source, max_items as usize)?,
         };
-        let MoveResult { moved, revision, refusal } = result;
-        let left = source.header.ready() + source.header.grouped;
-        match (revision, refusal) {
-            (_, Some(refusal)) => Err(refusal.into()),
-            (None, None) => Ok(Outcome::ItemsMoved { moved, left, revision: state.revision(room)? }),
-            (Some(revision), None) => {
-                source.header.totals.removed += moved;
-                source.store_at_revision(state, revision)?;
-                Ok(Outcome::ItemsMoved { moved, left, revision })
+        result.finish(state, source)
+    }
+}
+
+/// Moves the named dead letters back to their original queues. Skips items that are leased, gone, or no dead letters.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RedriveItems {
+    pub room: RoomUid,
+    pub queue: QueueName,
+    pub items: Vec<u64>,
+}
+
+impl Apply for RedriveItems {
+    fn target(&self) -> Target<'_> {
+        Target::Child(self.room, self.queue.as_bytes())
+    }
+
+    fn payload_bytes(&self) -> usize {
+        self.items.len() * 8
+    }
+
+    fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
+        let mut source = Queue::find(state, self.room, &self.queue)?;
+        let mut result = MoveResult::default();
+        for number in self.items {
+            if state.overlay.get(&state.keys.in_flight(self.room, source.number, number))?.is_none()
+                && let Some(item) = source.find_item(state, number)?
+                && result.redrive(state, &mut source, number, item)?.is_break()
+            {
+                break;
             }
         }
+        result.finish(state, source)
     }
 }
 
@@ -64,12 +88,60 @@ impl Apply for MoveItems {
 #[derive(Default)]
 struct MoveResult {
     moved: u64,
+    redriven_bytes: usize,
     revision: Option<Revision>,
     /// Reason why no item could be moved, with which the command is then refused. `None` if any item was moved.
     refusal: Option<Refusal>,
 }
 
 impl MoveResult {
+    fn finish(self, state: &mut State<'_>, mut source: Queue) -> Result<Outcome, ApplyError> {
+        let MoveResult { moved, revision, refusal, .. } = self;
+        let left = source.header.ready() + source.header.grouped;
+        match (revision, refusal) {
+            (_, Some(refusal)) => Err(refusal.into()),
+            (None, None) => Ok(Outcome::ItemsMoved { moved, left, revision: state.revision(source.room)? }),
+            (Some(revision), None) => {
+                source.header.totals.removed += moved;
+                source.store_at_revision(state, revision)?;
+                Ok(Outcome::ItemsMoved { moved, left, revision })
+            }
+        }
+    }
+
+    /// Returns one dead letter to its original queue, if that queue takes it. Breaks at the command's byte limit.
+    fn redrive(
+        &mut self,
+        state: &mut State<'_>,
+        source: &mut Queue,
+        number: u64,
+        item: Item,
+    ) -> Result<ControlFlow<()>, TableError> {
+        let origin = item.dead.as_ref().map(|dead| dead.queue.clone());
+        let Some(origin) = origin.filter(|origin| *origin != source.header.name) else {
+            return Ok(ControlFlow::Continue(()));
+        };
+        let size = item.item.len();
+        let target = match open_destination_queue(state, source.room, &origin) {
+            Ok(target) if target.has_space_for(1, size as u64) => Ok(target),
+            Ok(_) => Err(Refusal::QueueFull),
+            Err(ApplyError::Refused(refusal) | ApplyError::PartRefused(_, refusal)) => Err(refusal),
+            Err(ApplyError::Table(error)) => return Err(error),
+        };
+        match target {
+            Ok(_) if self.moved > 0 && self.redriven_bytes + size > MAX_MOVED_BYTES => {
+                return Ok(ControlFlow::Break(()));
+            }
+            Ok(target) => {
+                self.redriven_bytes += size;
+                self.move_item(state, source, number, item, target)?;
+            }
+            Err(refusal) if self.moved == 0 => self.refusal = self.refusal.or(Some(refusal)),
+            Err(_) => {}
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+
     /// Moves one item to the end of `target`, which must have space for the item.
     fn move_item(
         &mut self,
@@ -88,7 +160,7 @@ impl MoveResult {
         source.remove(state, number, &item)?;
         target.append_moved_item(state, item, revision)?;
         target.store_at_revision(state, revision)?;
-        *self = MoveResult { moved: self.moved + 1, revision: Some(revision), refusal: None };
+        *self = MoveResult { moved: self.moved + 1, revision: Some(revision), refusal: None, ..*self };
         Ok(())
     }
 }
@@ -119,7 +191,7 @@ fn move_to_queue(
 
 /// Moves the first dead letters back to their original queues. Skips items that are not dead letters.
 fn redrive_dead_letters(state: &mut State<'_>, source: &mut Queue, most: usize) -> Result<MoveResult, TableError> {
-    let (mut result, mut bytes, mut reader) = (MoveResult::default(), 0, ItemReader::default());
+    let (mut result, mut reader) = (MoveResult::default(), ItemReader::default());
     let mut looks = Budget::new(most + MAX_SKIPPED_ITEMS);
     for ready_item in source.ready_items(state, looks.left(), MAX_TOUCHED_BYTES)? {
         if result.moved >= most as u64 || looks.left() == 0 {
@@ -127,23 +199,8 @@ fn redrive_dead_letters(state: &mut State<'_>, source: &mut Queue, most: usize) 
         }
         let item = reader.read_ready_item(state, source, &ready_item)?;
         looks.charge_item_to_budget(item.item.len());
-        let origin = item.dead.as_ref().map(|dead| dead.queue.clone());
-        let Some(origin) = origin.filter(|origin| *origin != source.header.name) else { continue };
-        let size = item.item.len();
-        let target = match open_destination_queue(state, source.room, &origin) {
-            Ok(target) if target.has_space_for(1, size as u64) => Ok(target),
-            Ok(_) => Err(Refusal::QueueFull),
-            Err(ApplyError::Refused(refusal) | ApplyError::PartRefused(_, refusal)) => Err(refusal),
-            Err(ApplyError::Table(error)) => return Err(error),
-        };
-        match target {
-            Ok(_) if result.moved > 0 && bytes + size > MAX_MOVED_BYTES => break,
-            Ok(target) => {
-                bytes += size;
-                result.move_item(state, source, ready_item.number, item, target)?;
-            }
-            Err(refusal) if result.moved == 0 => result.refusal = result.refusal.or(Some(refusal)),
-            Err(_) => {}
+        if result.redrive(state, source, ready_item.number, item)?.is_break() {
+            break;
         }
     }
     Ok(result)

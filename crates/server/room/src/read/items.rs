@@ -105,23 +105,41 @@ pub fn items(
     after: Option<&[u8]>,
     (limit, max_bytes): (usize, usize),
 ) -> Result<Option<ItemsPage>, TableError> {
+    let Some(mut items) = scan_items(reads, group, room, name, place, after)? else { return Ok(None) };
+    let (mut views, mut bytes, mut last) = (Vec::new(), 0, None);
+    while views.len() < limit && bytes < max_bytes {
+        let Some((view, position)) = items.next().transpose()? else { break };
+        last = Some(position);
+        bytes += view.page_bytes();
+        views.push(view);
+    }
+    Ok(Some((views, last)))
+}
+
+/// Items, each with the position after which a later scan can continue.
+pub type ItemScan<'r> = Box<dyn Iterator<Item = Result<(ItemView, Vec<u8>), TableError>> + 'r>;
+
+/// Iterates over the items that have the status `place`, starting after the position `after`. Returns `None` if the
+/// queue does not exist.
+pub fn scan_items<'r>(
+    reads: &'r (impl TableReads + ?Sized),
+    group: GroupId,
+    room: RoomUid,
+    name: &QueueName,
+    place: ItemStatus,
+    after: Option<&[u8]>,
+) -> Result<Option<ItemScan<'r>>, TableError> {
     let keys = Keys::new(group);
     let Some((number, header)) = find(reads, &keys, room, name)? else { return Ok(None) };
     let id = (room, number);
     let prefix = key_range_of_items_in_state(&keys, id, place).start.len();
-    let (mut views, mut bytes, mut position) = (Vec::new(), 0, None);
-    for standing in standing(reads, &keys, id, &header, place, after) {
-        if views.len() >= limit || bytes >= max_bytes {
-            break;
-        }
-        let mut standing = standing?;
-        let Some(item) = standing.item(reads, &keys, id)? else { break };
-        position = standing.key.get(prefix..).map(<[u8]>::to_vec);
-        let view = view(standing.number, place, item, &standing.key, standing.value)?;
-        bytes += view.page_bytes();
-        views.push(view);
-    }
-    Ok(Some((views, position)))
+    let items = standing(reads, &keys, id, &header, place, after).map(move |entry| {
+        let mut entry = entry?;
+        let Some(item) = entry.item(reads, &keys, id)? else { return Ok(None) };
+        let position = entry.key.get(prefix..).unwrap_or_default().to_vec();
+        view(entry.number, place, item, &entry.key, entry.value).map(|view| Some((view, position)))
+    });
+    Ok(Some(Box::new(items.map_while(Result::transpose))))
 }
 
 /// Returns one item in any state, or `None` if the queue or the item does not exist.
@@ -138,6 +156,17 @@ pub fn item(
     let Some(item) = load::<Item>(reads, &keys.item(room, queue, number))? else {
         return find_item_in_packs(reads, &keys, (room, queue), number);
     };
+    view_in_current_state(reads, &keys, (room, queue), number, item)
+}
+
+/// Finds the state of an item that has a record of its own. Returns `None` if the room is being deleted.
+pub(super) fn view_in_current_state(
+    reads: &(impl TableReads + ?Sized),
+    keys: &Keys,
+    (room, queue): (RoomUid, QueueNumber),
+    number: u64,
+    item: Item,
+) -> Result<Option<ItemView>, TableError> {
     let due: Option<DelayedUntil> = load(reads, &keys.item_delay_end_key(room, queue, number))?;
     let candidates = [
         Some((ItemStatus::Ready, keys.ready(room, queue, item.priority, number))),

@@ -1,5 +1,8 @@
 //! Reads the sizes, settings, statistics and consumers of queues.
 
+mod by_number;
+mod overview;
+
 use conclave_types::{GroupId, QueueName, Revision, RoomUid, Timestamp};
 
 use super::items::oldest_undelivered_item_without_options;
@@ -12,6 +15,9 @@ use crate::queue::header::METER_MS;
 use crate::queue::{Item, QueueHeader, QueueStatus};
 use crate::state::load;
 use crate::{QueueSettings, QueueState, QueueTotals, TableError, TableReads};
+
+pub use by_number::*;
+pub use overview::*;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QueueView {

@@ -12,13 +12,17 @@ use crate::flags::{ItemStateToPeek, Output, PeekArgs, QueueArgs, StatsArgs};
 use crate::roles::shutdown_signal;
 use crate::verbs::{print, rooms};
 
-pub async fn peek(client: &Client, output: Output, peek: &PeekArgs) -> Result<()> {
-    let state = match peek.state {
+pub fn item_state(state: ItemStateToPeek) -> v1::ItemState {
+    match state {
         ItemStateToPeek::Ready => v1::ItemState::Ready,
         ItemStateToPeek::Leased => v1::ItemState::Leased,
         ItemStateToPeek::Delayed => v1::ItemState::Delayed,
         ItemStateToPeek::Grouped => v1::ItemState::Grouped,
-    };
+    }
+}
+
+pub async fn peek(client: &Client, output: Output, peek: &PeekArgs) -> Result<()> {
+    let state = item_state(peek.state);
     let mut seen = Vec::new();
     let mut page_token = String::new();
     loop {

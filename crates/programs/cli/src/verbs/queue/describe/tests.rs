@@ -142,6 +142,7 @@ fn response() -> v1::GetQueueStatsResponse {
         dead_count: 4,
         waiting_receivers: 1,
         consumers: vec![consumer("ann", 1), consumer("worker-2", 12)],
+        idle_consumers: Vec::new(),
     };
     v1::GetQueueStatsResponse { queue: Some(queue()), stats: Some(stats), revision: 99 }
 }
