@@ -107,7 +107,7 @@ impl Past {
 }
 
 fn time(field: &str, time: Option<prost_types::Timestamp>) -> Result<Option<Timestamp>, Fault> {
-    let invalid = || Fault::field_invalid(field, "must be a valid time in 1970 or later");
+    let invalid = || Fault::field_invalid(field, "must be a valid time");
     time.map(|time| timestamp_from_protobuf(&time).ok_or_else(invalid)).transpose()
 }
 
