@@ -28,7 +28,7 @@ const FALLBACKS: [(&str, &str); 5] = [
     ("datasets", "database"),
 ];
 /// Fields that grant more if they are present. All other fields restrict their sections.
-const WIDENING_FIELDS: [(&str, &str); 2] = [("secrets", "paths"), ("storage", "files")];
+const WIDENING_FIELDS: [(&str, &str); 3] = [("queues", "read"), ("secrets", "paths"), ("storage", "files")];
 
 /// The sections of an `api` grant.
 type Sections = Map<String, Value>;
@@ -176,6 +176,7 @@ mod tests {
             narrow(own.as_object().unwrap(), wanted.as_object().unwrap()).ok().map(Value::Object)
         };
         let all = json!({"paths": [{"path": "*"}]});
+        assert_eq!(narrowed(json!({"queues": {"receive": []}}), json!({"queues": {"read": ["a"]}})), None);
         assert_eq!(narrowed(json!({"secrets": {}}), json!({"secrets": all})), None);
         assert_eq!(narrowed(json!({"storage": {"paths": []}}), json!({"storage": {"files": all}})), None);
         assert_eq!(narrowed(json!({"files": {"paths": []}, "storage": {}}), json!({"storage": {}})), None);

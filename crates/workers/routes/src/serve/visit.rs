@@ -137,7 +137,7 @@ impl Visit {
         let is_member = match caller.kind {
             CredentialKind::Invite | CredentialKind::OperatorToken => false,
             // Edges issue such keys for their own protocols.
-            CredentialKind::RoomKey => caller.scopes.iter().any(|scope| scope != "mesh"),
+            CredentialKind::RoomKey => caller.scopes.iter().any(|scope| scope != "mesh" && scope != "mesh.watch"),
             _ => true,
         };
         let foreign = || Failure::new(StatusCode::FORBIDDEN, "the credential does not cover the route's room");
