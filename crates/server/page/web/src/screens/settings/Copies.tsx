@@ -1,0 +1,102 @@
+// Exports and forks a room.
+
+import { pages } from "conclave-client";
+import { RoomImport_State as State } from "conclave-client/api";
+import { Download, GitFork } from "lucide-react";
+import { useEffect, useRef, useState } from "react";
+
+import { can, cli, download, formatBytes, paths, raw, useCall, useParam, useRoom } from "../../data";
+import { Action, Button, Checkbox, Dialog, ErrorNote, TextField } from "../../ui";
+
+const PROGRESS_MS = 500;
+
+export function Export() {
+    const { room, parent } = useRoom();
+    const [secrets, setSecrets] = useState(false);
+    const [size, setSize] = useState(0);
+    const progress = useRef<HTMLDivElement>(null);
+    const run = async () => {
+        const shown = progress.current;
+        // The browser can keep a large blob on disk.
+        let archive = new Blob();
+        for await (const { data } of pages(raw.exportRoom, { name: parent, secrets })) {
+            // Closing the dialog cancels the export.
+            if (!shown?.isConnected) return;
+            archive = new Blob([archive, data as BlobPart]);
+            setSize(archive.size);
+        }
+        download(`${room}.room`, archive);
+    };
+    return (
+        <Action
+            label="Export"
+            icon={Download}
+            scope="admin"
+            onOpen={() => setSize(0)}
+            run={run}
+            command={cli("rooms", "export", room, `${room}.room`, secrets && "--secrets")}
+        >
+            <div ref={progress} role="status">
+                {size
+                    ? `${formatBytes(size)} received…`
+                    : "Downloads one snapshot of the room, which “conclave rooms import” reads."}
+            </div>
+            <Checkbox
+                label="Include the secrets"
+                disabled={!can("secrets.read=*")}
+                hint={can("secrets.read=*") ? "unencrypted" : "needs the scope secrets"}
+                value={secrets}
+                onChange={setSecrets}
+            />
+        </Action>
+    );
+}
+
+export function Fork() {
+    const { room, parent } = useRoom();
+    const [name, setName] = useState(`${room}-fork`);
+    const [running, setRunning] = useParam("fork");
+    const start = async () =>
+        setRunning((await raw.createRoomImport({ parent: `rooms/${name}`, source: parent })).roomImport?.name);
+    return (
+        <>
+            <Action label="Fork" icon={GitFork} scope="admin" run={start} command={cli("rooms", "fork", room, name)}>
+                <TextField
+                    label="Name of the new room"
+                    required
+                    hint="The new room is a copy of this room as it is now."
+                    value={name}
+                    onChange={setName}
+                />
+            </Action>
+            {running && <Progress name={running} onClose={() => setRunning("")} />}
+        </>
+    );
+}
+
+function Progress({ name, onClose }: { name: string; onClose(): void }) {
+    const [hasEnded, setEnded] = useState(false);
+    const read = useCall("getRoomImport", { name }, hasEnded ? {} : { everyMs: PROGRESS_MS });
+    const { state = State.RUNNING, sizeBytes = 0n, error, warnings } = read.data?.roomImport ?? {};
+    useEffect(() => setEnded(state !== State.RUNNING || Boolean(read.error)), [state, read.error]);
+    const room = name.split("/")[1] ?? "";
+    const footer = state === State.DONE && (
+        <>
+            <span className="grow" />
+            <Button variant="primary" to={paths.room(room)}>
+                Open {room}
+            </Button>
+        </>
+    );
+    return (
+        <Dialog title={`Fork ${room}`} onClose={onClose} footer={footer}>
+            <div role="status">
+                {formatBytes(sizeBytes)} copied.{" "}
+                {state === State.DONE ? "The fork is ready." : !hasEnded && "A worker goes on if you close this."}
+            </div>
+            {[read.error, error, ...(warnings ?? [])].map((problem, index) => (
+                <ErrorNote key={index} error={problem} />
+            ))}
+        </Dialog>
+    );
+}
