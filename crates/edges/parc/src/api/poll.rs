@@ -6,11 +6,13 @@ use serde_json::{Value, json};
 
 use super::agents;
 use super::request::Query;
+use crate::actions::BUILT_IN;
 use crate::actions::definitions::{Kind, describe};
 use crate::actions::state::Row;
 use crate::draft::Draft;
-use crate::error::Result;
-use crate::identity::Identity;
+use crate::error::{Error, Result};
+use crate::identity::{Identity, Role};
+use crate::limits::MAX_NAME_BYTES;
 use crate::logs::{Log, Page};
 use crate::reader::Reader;
 use crate::records::{AGENTS, Agent, Definition, STATE, is_public, key, unescape};
@@ -27,10 +29,10 @@ pub async fn poll(visit: &Visit, query: Query) -> Result {
     let mut reply = visit.read(&job(move |draft, identity| read_records(draft, identity, &asked))).await?;
     for log in Log::ALL.into_iter().filter(|log| wants(&query, log.section())) {
         let section = log.section();
-        let after = query.number(&format!("{section}_after"))?.unwrap_or(0);
+        let after = query.number(&format!("{section}_after"))?.or((!query.is_set("latest")).then_some(0));
         let limit = query.limit(&format!("{section}_limit"), DEFAULT_ROWS, MAX_LOG_ROWS)?;
         let last = reply["last"][section].as_u64().unwrap_or(0);
-        let rows = log.read(&visit.room, Page { after: Some(after), limit, last }).await?;
+        let rows = log.read(&visit.room, Page { after, limit, last }).await?;
         reply["next"][section] = rows.last().map(|row| row.seq).filter(|seq| *seq < last).into();
         let rows = rows.into_iter().map(|row| {
             json!({
@@ -52,13 +54,36 @@ fn wants(query: &Query, section: &str) -> bool {
     query.words("only").is_none_or(|words| words.iter().any(|word| word == section))
 }
 
-fn read_records(draft: &Arc<Draft>, identity: &Identity, query: &Query) -> Result {
+/// Returns the identity whose view the caller asks for. Looking is not a heartbeat of that agent.
+fn viewer(draft: &Draft, caller: &Identity, query: &Query) -> Result<Identity> {
+    let Some(id) = query.text("view_as") else { return Ok(caller.clone()) };
+    caller.acting_as(Some(id))?;
+    let agent = if id.len() <= MAX_NAME_BYTES { draft.get::<Agent>(&key(AGENTS, id)) } else { None };
+    let grants = agent.ok_or_else(|| Error::new(404, "agent not found"))?.grants;
+    Ok(Identity { room_id: caller.room_id.clone(), role: Role::Agent { id: id.to_owned(), grants } })
+}
+
+fn describe_caller(caller: &Identity) -> Value {
+    let role = match caller.role {
+        Role::Anonymous => "anonymous",
+        Role::Viewer => "viewer",
+        Role::Owner => "owner",
+        Role::Agent { .. } => "agent",
+    };
+    json!({"role": role, "agent": caller.agent(), "built_in": *BUILT_IN})
+}
+
+fn read_records(draft: &Arc<Draft>, caller: &Identity, query: &Query) -> Result {
+    let identity = &viewer(draft, caller, query)?;
     let lister = Lister { reader: Reader::of(draft, identity), identity, with_hidden: query.is_set("hidden") };
     if lister.with_hidden && !identity.sees_all() {
         identity.require_admin()?;
     }
     let last = Value::from_iter(Log::ALL.map(|log| (log.section(), draft.count(log.counter()))));
     let mut reply = json!({"room_id": identity.room_id, "last": last, "next": {}});
+    if query.is_set("caller") {
+        reply["caller"] = describe_caller(caller);
+    }
     if wants(query, "state") {
         let (rows, next) = lister.state(query.text("state_after").unwrap_or_default());
         reply["state"] = rows.into();
