@@ -2,9 +2,21 @@
 
 import { RoomNotFound } from "conclave-client";
 import { ArrowUp, Hash, History } from "lucide-react";
-import type { ComponentType } from "react";
+import { type ComponentType, useEffect } from "react";
 
-import { RoomContext, caller, can, cli, formatNumber, paths, setParams, useCall, useOpenRoom } from "../data";
+import {
+    RoomContext,
+    caller,
+    can,
+    cli,
+    formatNumber,
+    paths,
+    refresh,
+    setParams,
+    useCall,
+    useDebounced,
+    useOpenRoom,
+} from "../data";
 import { Banner, Button, Card, Empty, Page, Tabs } from "../ui";
 import { Boundary } from "./Boundary";
 import { later } from "./later";
@@ -38,6 +50,11 @@ export default function RoomFrame({ room, tab, queue }: { room: string; tab: str
         { name: open.parent, withSummary: true },
         { live: ["documents", "queues", "state"], enabled: can("rooms.read") },
     ).data?.room;
+    // The sidebar asks rarely, but its marks should agree with the open room.
+    const problemCount = useDebounced(described?.summary?.problems.length, 1000);
+    useEffect(() => {
+        if (problemCount !== undefined) void refresh("problems", "rooms");
+    }, [problemCount]);
     const crumbs = [{ label: "Rooms", to: paths.project(caller.room ? "" : "rooms") }];
     if (open.error instanceof RoomNotFound) {
         return (
@@ -53,9 +70,7 @@ export default function RoomFrame({ room, tab, queue }: { room: string; tab: str
 
     const allowed = roomTabs();
     if (tab === "" && allowed[0]?.id) return <Redirect to={paths.room(room, allowed[0].id)} />;
-    const isParc = Object.keys({ ...described?.annotations, ...described?.metadata }).some((key) =>
-        key.startsWith("parc"),
-    );
+    const isParc = described?.annotations.parc !== undefined;
     if (isParc || tab === "actions") allowed.splice(1, 0, { id: "actions", label: "Actions" });
     const summary = at ? undefined : described?.summary;
     const counts: Record<string, bigint | undefined> = {

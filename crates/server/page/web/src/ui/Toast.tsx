@@ -17,7 +17,7 @@ export function toast(text: string, tone: "good" | "bad" = "good"): void {
 /** Returns an error as a sentence, which names a missing scope. */
 export function describeError(error: unknown): string {
     const message = (error instanceof Error ? error.message : String(error)).replace(ADVICE_FOR_PROGRAMS, "");
-    const scope = (error as { metadata?: Record<string, string> } | undefined)?.metadata?.scope;
+    const scope = (error as { metadata?: Record<string, string> } | undefined)?.metadata?.needs;
     const sentence = message.replace(/^[a-z](?=[a-z]* )/, (first) => first.toUpperCase()).replace(/\.?$/, ".");
     return scope && !message.includes(scope) ? `${sentence} It needs the scope ${scope}.` : sentence;
 }

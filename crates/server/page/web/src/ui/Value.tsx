@@ -78,7 +78,7 @@ export function ValueView({ value, title = "Value", headers, fileName = "value" 
             ) : (
                 <div className="code-box">
                     <pre className="code" tabIndex={0}>
-                        {forms[view]}
+                        {inPieces(forms[view])}
                     </pre>
                     <span className="code-tools">
                         <CopyButton text={() => text ?? String(forms[view])} />
@@ -149,11 +149,11 @@ export function Diff({ before = "", after = "" }: { before?: Value; after?: Valu
         <pre className="code diff" tabIndex={0}>
             {parts.map(({ value, added, removed }, index) => {
                 const lines = value.slice(0, -1).split("\n");
-                if (added) return <ins key={index}>+ {lines.join("\n+ ")}</ins>;
-                if (removed) return <del key={index}>− {lines.join("\n− ")}</del>;
+                if (added) return <ins key={index}>{inPieces(`+ ${lines.join("\n+ ")}`)}</ins>;
+                if (removed) return <del key={index}>{inPieces(`− ${lines.join("\n− ")}`)}</del>;
                 const hidden = lines.length - 2 * CONTEXT_LINES;
                 if (hidden > 1) lines.splice(CONTEXT_LINES, hidden, `… ${plural(hidden, "unchanged line")}`);
-                return <span key={index}>{`  ${lines.join("\n  ")}`}</span>;
+                return <span key={index}>{inPieces(`  ${lines.join("\n  ")}`)}</span>;
             })}
         </pre>
     );
@@ -175,6 +175,16 @@ function formsOf(value: Value): { bytes: Uint8Array; text?: string; forms: Recor
     const text = textOf(value);
     if (text === undefined) return { bytes, forms: { Hex: toHex(bytes), Base64: toBase64(bytes) } };
     return { bytes, text, forms: isJson(text) ? { JSON: coloured(indentJson(text)), Raw: text } : { Raw: text } };
+}
+
+/** Splits a long text, at line ends where possible, so that the browser lays out only the pieces in view. */
+function inPieces(text: ReactNode): ReactNode {
+    if (typeof text !== "string" || text.length <= MAX_COLOURED_LENGTH) return text;
+    return text.match(/.{1,4000}\n|.{1,4000}/gsu)!.map((piece, index) => (
+        <span key={index} className="code-piece">
+            {piece}
+        </span>
+    ));
 }
 
 function coloured(json: string): ReactNode {

@@ -16,10 +16,10 @@ export function useHeldRows<Row>(rows: readonly Row[], keyOf: (row: Row) => stri
     const [held, setHeld] = useState<readonly Row[]>();
     const release = () => setHeld(undefined);
     useEffect(() => {
-        if (!held) return;
+        // Listen from the start: a click can follow the pointer's move before the hold is drawn.
         for (const name of RELEASING_EVENTS) addEventListener(name, release);
         return () => RELEASING_EVENTS.forEach((name) => removeEventListener(name, release));
-    }, [held]);
+    }, []);
     const view = useMemo(
         () => (held?.length && held !== rows ? merge(held, rows, keyOf) : { shown: rows, gone: NONE, waiting: 0 }),
         [held, rows],
