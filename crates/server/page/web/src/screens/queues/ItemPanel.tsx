@@ -1,0 +1,153 @@
+// One item: its body, and its deliveries from the newest to the send.
+
+import { ItemNotFound } from "conclave-client";
+import { ItemState, FailedDelivery_Kind as Kind, type QueueItem } from "conclave-client/api";
+
+import { type Time, formatDateTime, useCall, useRoom } from "../../data";
+import { Badge, CopyButton, Empty, Facts, Loaded, Panel, Section, type Tone, ValueView } from "../../ui";
+import { formatMoment } from "./Causes";
+import { DeleteAction, RedriveAction } from "./Selection";
+import { SendAction } from "./SendAction";
+import { VIEWS } from "./views";
+
+interface Props {
+    queue: string;
+    number: bigint;
+    onClose(): void;
+    onPrevious?: () => void;
+    onNext?: () => void;
+}
+
+export function ItemPanel({ queue, number, ...moves }: Props) {
+    const parent = `${useRoom().parent}/queues/${queue}`;
+    const read = useCall("getItem", { parent, item: number }, { live: ["queues"] });
+    const item = read.data?.item;
+    const isGone = read.error instanceof ItemNotFound;
+    const selection = { parent, items: [number] };
+    const status = isGone
+        ? "Left the queue"
+        : item?.deadLetter
+          ? "Dead letter"
+          : VIEWS.find(({ state }) => state === item?.state)?.label;
+    const actions = item?.deadLetter ? (
+        <>
+            <SendAction queue={item.deadLetter.queue} replaces={{ queue, item }} />
+            <RedriveAction label="Redrive this one" selection={selection} />
+        </>
+    ) : (
+        <DeleteAction selection={selection} what={`Item #${number}`} />
+    );
+    const missing = isGone ? (
+        <Empty title="This item is gone">It was acknowledged, redriven or deleted.</Empty>
+    ) : (
+        <Loaded read={read}>{() => null}</Loaded>
+    );
+    return (
+        <Panel
+            {...moves}
+            title={`Item #${number}`}
+            note={status && <Badge tone={item?.deadLetter && !isGone ? "bad" : "neutral"}>{status}</Badge>}
+            footer={item && !isGone && item.state !== ItemState.LEASED && actions}
+        >
+            {item ? <Details item={item} /> : missing}
+        </Panel>
+    );
+}
+
+function Details({ item }: { item: QueueItem }) {
+    const { body, headers, group, priority, messageId } = item.content!;
+    const trace = /^\w\w-(\w{32})-/.exec(headers.traceparent ?? "")?.[1];
+    const facts = {
+        Group: group,
+        Priority: priority || "",
+        "Message id": messageId,
+        "Ready at": item.readyTime && formatDateTime(item.readyTime),
+        "Expires at": item.expireTime && formatDateTime(item.expireTime),
+    };
+    const earlier = item.attempts - (item.consumer ? 1 : 0);
+    return (
+        <>
+            <ValueView title="Body" value={body} headers={headers} fileName={`item-${item.item}`} />
+            {Object.values(facts).some(Boolean) && <Facts facts={facts} />}
+            <Section
+                title="Delivery history"
+                actions={
+                    trace && (
+                        <CopyButton variant="link" text={trace}>
+                            Copy trace id
+                        </CopyButton>
+                    )
+                }
+            >
+                <ol className="queues-history">
+                    {item.consumer && (
+                        <Step
+                            mark={item.attempts}
+                            tone="accent"
+                            title={`Leased by ${item.consumer}`}
+                            note={`until ${formatMoment(item.leaseEndTime)}`}
+                        />
+                    )}
+                    {earlier > 0 && <Step mark={earlier} tone="warn" title="Delivered, but not acknowledged" />}
+                    {item.deadLetter?.failures
+                        .toReversed()
+                        .map(({ attempt, kind, reason, consumer, time }) =>
+                            kind === Kind.LEASE_ENDED ? (
+                                <Step
+                                    key={attempt}
+                                    mark={attempt}
+                                    tone="warn"
+                                    title={reason || "Lease expired"}
+                                    note={`held by ${consumer}`}
+                                    time={time}
+                                />
+                            ) : (
+                                <Step
+                                    key={attempt}
+                                    mark={attempt}
+                                    tone="bad"
+                                    title={reason || "No reason given"}
+                                    note={`${kind === Kind.NACKED ? "nacked" : "rejected"} by ${consumer}`}
+                                    time={time}
+                                />
+                            ),
+                        )}
+                    <Step
+                        mark="+"
+                        title={`Sent by ${item.sender}${item.deadLetter ? ` as ${item.deadLetter.queue} #${item.deadLetter.item}` : ""}`}
+                        time={item.sendTime}
+                    />
+                </ol>
+            </Section>
+        </>
+    );
+}
+
+function Step({
+    mark,
+    tone,
+    title,
+    note,
+    time,
+}: {
+    mark: number | string;
+    tone?: Tone;
+    title: string;
+    note?: string;
+    time?: Time;
+}) {
+    return (
+        <li>
+            <Badge tone={tone}>{mark}</Badge>
+            <div className="grow">
+                {title}
+                <div className="muted small">{note}</div>
+            </div>
+            {time && (
+                <time className="muted small" title={formatDateTime(time)}>
+                    {formatMoment(time)}
+                </time>
+            )}
+        </li>
+    );
+}

@@ -1,0 +1,184 @@
+// A queue's items by state, beside the panel of one item. Nothing here leases an item.
+
+import type { Queue, QueueItem, QueueStats } from "conclave-client/api";
+import { CircleCheck, SearchX } from "lucide-react";
+import { useState } from "react";
+
+import { type ReadOptions, setParams, shortName, useCall, useDebounced, usePages, useParam, useRoom } from "../../data";
+import { Button, Card, Empty, Filter, Split, type Tab, Table, Tabs } from "../../ui";
+import { Causes, useCauses } from "./Causes";
+import { queueCommand, sendCode, workCode } from "./commands";
+import { ItemPanel } from "./ItemPanel";
+import { SelectionBar } from "./Selection";
+import { PREVIEW_BYTES, VIEWS } from "./views";
+
+const PAGE_SIZE = 500;
+const SEARCH_MS = 30_000;
+const keyOf = ({ item }: QueueItem) => String(item);
+
+export function Items({ queue, stats }: { queue: Queue; stats: QueueStats }) {
+    const { parent } = useRoom();
+    const [state] = useParam("state");
+    const [typed, setTyped] = useParam("q");
+    const [chosenCause] = useParam("cause");
+    const [opened, setOpened] = useParam("item");
+    const text = useDebounced(typed);
+    const view = VIEWS.find(({ id }) => id === state) ?? VIEWS[0]!;
+    const isDead = view.id === "dead";
+    const dead = useDeadLetterQueue(queue, stats);
+    const holder = isDead ? dead.name : shortName(queue.name);
+    const cause = isDead ? chosenCause : "";
+    const search = { parent: `${parent}/queues/${holder}`, text, sourceQueue: isDead ? dead.source : "" };
+    const filter = { ...search, cause };
+    // A dead-letter queue does not exist before its first item.
+    const exists = !isDead || dead.count > 0n;
+    const request = {
+        ...filter,
+        state: view.state,
+        deadLetters: isDead,
+        pageSize: PAGE_SIZE,
+        maxBodyBytes: PREVIEW_BYTES,
+    };
+    // A search may read the whole queue, which is too much to repeat at each change.
+    const renewal: ReadOptions = text ? { everyMs: SEARCH_MS } : { live: ["queues"] };
+    const items = usePages("searchItems", request, (page) => page.items, { ...renewal, enabled: exists });
+    const rows = exists ? items.rows : [];
+    const counted = useCauses(search, `${dead.count} ${queue.totals?.dead}`, isDead && exists);
+    const matching = counted?.causes.reduce(
+        (sum, one) => (!cause || one.cause === cause ? sum + Number(one.count) : sum),
+        0,
+    );
+
+    const list = JSON.stringify(request);
+    const [ticks, setTicks] = useState<{ list: string; keys: Set<string>; areAll: boolean }>();
+    const { keys, areAll } = ticks?.list === list ? ticks : { keys: undefined, areAll: cause !== "" };
+    const ticked = areAll ? rows : rows.filter((row) => keys?.has(keyOf(row)));
+    // A tick stands for all dead letters only if the list has more of them than it has loaded.
+    const tick = (keys: Set<string>) =>
+        setTicks({ list, keys, areAll: isDead && items.hasMore && keys.size === rows.length });
+    const footer = ticked.length > 0 && (
+        <SelectionBar
+            selection={{ ...filter, items: areAll ? undefined : ticked.map(({ item }) => item) }}
+            state={view.state}
+            count={areAll && items.hasMore ? Math.max(matching ?? 0, rows.length) : ticked.length}
+            isPartial={areAll && items.hasMore && counted?.isPartial !== false}
+        />
+    );
+
+    const counts = [queue.readyCount, queue.leasedCount, queue.delayedCount, queue.groupedCount, dead.count];
+    const tabs = VIEWS.map(({ id, label }, index): Tab => ({
+        id,
+        label,
+        count: counts[index],
+        tone: id === "dead" && dead.count ? "bad" : undefined,
+    }));
+    const index = rows.findIndex((row) => keyOf(row) === opened);
+    const opener = (row?: QueueItem) => row && (() => setOpened(keyOf(row)));
+    const panel = /^[1-9]\d{0,18}$/.test(opened) && (
+        <ItemPanel
+            queue={holder}
+            number={BigInt(opened)}
+            onClose={() => setOpened("")}
+            onPrevious={opener(rows[index - 1])}
+            onNext={opener(rows[index + 1])}
+        />
+    );
+    return (
+        <Split side={panel} sideWidth="356px">
+            <Card
+                fill
+                footer={footer}
+                actions={<Filter label="Search bodies" value={typed} onChange={setTyped} />}
+                tabs={
+                    <Tabs
+                        label="State of the items"
+                        tabs={tabs}
+                        value={view.id}
+                        onChange={(state) => setParams({ state, item: "", cause: "" })}
+                    />
+                }
+            >
+                {counted && counted.causes.length > 0 && (
+                    <Causes {...counted} value={cause} onChange={(cause) => setParams({ cause })} />
+                )}
+                <Table
+                    key={list}
+                    label="Items"
+                    read={exists ? items : undefined}
+                    rows={rows}
+                    keyOf={keyOf}
+                    columns={view.columns}
+                    selected={opened}
+                    onOpen={(row) => setOpened(keyOf(row))}
+                    checked={new Set(ticked.map(keyOf))}
+                    onCheck={tick}
+                    empty={
+                        exists && (text || cause) ? (
+                            <NoMatch />
+                        ) : (
+                            <NoItems queue={shortName(queue.name)} state={view.id} />
+                        )
+                    }
+                />
+            </Card>
+        </Split>
+    );
+}
+
+/** A queue that holds the dead letters of others shows those as its own. */
+function useDeadLetterQueue(queue: Queue, stats: QueueStats) {
+    const name = shortName(queue.name);
+    const mayHold = stats.deadCount === 0n && queue.readyCount > 0n;
+    const first = useCall("searchItems", { parent: queue.name, pageSize: 1, maxBodyBytes: 1 }, { enabled: mayHold });
+    if (mayHold && first.data?.items[0]?.deadLetter) return { name, source: "", count: queue.size };
+    return { name: stats.deadLetterQueue, source: name, count: stats.deadCount };
+}
+
+function NoMatch() {
+    return (
+        <Empty
+            icon={SearchX}
+            title="No item matches"
+            actions={<Button onClick={() => setParams({ q: "", cause: "" })}>Show all</Button>}
+        />
+    );
+}
+
+function NoItems({ queue, state }: { queue: string; state: string }) {
+    const { room } = useRoom();
+    switch (state) {
+        case "leased":
+            return (
+                <Empty title="No item is leased" code={workCode(room, queue)}>
+                    A worker holds an item until it acknowledges it.
+                </Empty>
+            );
+        case "delayed":
+            return (
+                <Empty title="No item is delayed" code={queueCommand("send", [room, queue, "later"], { delay: "10m" })}>
+                    Items wait here for their time, or for their next attempt.
+                </Empty>
+            );
+        case "grouped":
+            return (
+                <Empty
+                    title="No item waits for its group"
+                    code={queueCommand("send", [room, queue, "first", "second"], { group: "customer-7" })}
+                >
+                    The items of a group are delivered one at a time.
+                </Empty>
+            );
+        case "dead":
+            return (
+                <Empty icon={CircleCheck} title="No dead letters" code={'throw new Reject("unknown currency");'}>
+                    An item lands here when it runs out of attempts, or when a worker rejects it.
+                </Empty>
+            );
+        default:
+            return (
+                <Empty title="No item is ready" code={sendCode(room, queue)}>
+                    Send one, and it appears here.
+                </Empty>
+            );
+    }
+}

@@ -1,0 +1,85 @@
+// The actions on a whole queue.
+
+import { type Queue, QueueSettings_State as State } from "conclave-client/api";
+import { Ban, Eraser, Pause, Play, Trash2 } from "lucide-react";
+
+import { navigate, paths, plural, raw, shortName, useRoom } from "../../data";
+import { Action, Menu } from "../../ui";
+import { queueCommand } from "./commands";
+import { SendAction } from "./SendAction";
+import { SettingsAction } from "./SettingsAction";
+
+const PURGE_BATCH = 1000;
+
+export function QueueActions({ queue }: { queue: Queue }) {
+    const { room } = useRoom();
+    const name = shortName(queue.name);
+    const waiting = Number(queue.size - queue.leasedCount);
+    const command = (verb: string) => queueCommand(verb, [room, name]);
+    const [maySend, mayReceive] = [`queues.send=${name}`, `queues.receive=${name}`];
+    const setState = (verb: string, state: State) => ({
+        scope: maySend,
+        command: command(verb),
+        run: () => raw.updateQueue({ name: queue.name, settings: { state } }),
+    });
+    // Stops at the number that the person has confirmed, even if a sender keeps the queue filled.
+    const purge = async () => {
+        for (let left = waiting; left > 0;) {
+            const { purgedCount } = await raw.purgeItems({ parent: queue.name, maxItems: Math.min(left, PURGE_BATCH) });
+            left = purgedCount > 0n ? left - Number(purgedCount) : 0;
+        }
+    };
+    const remove = async () => {
+        if (queue.leasedCount > 0n)
+            throw new Error("Consumers still hold items. Pause the queue, and wait for their leases to end.");
+        await purge();
+        await raw.deleteQueue({ name: queue.name });
+        navigate(paths.room(room, "queues"));
+    };
+    return (
+        <>
+            {queue.settings?.state === State.ACTIVE ? (
+                <Action key="pause" label="Pause queue" icon={Pause} {...setState("pause", State.PAUSED)}>
+                    Consumers get no more items until you resume. Senders can still add items.
+                </Action>
+            ) : (
+                <Action
+                    key="resume"
+                    label="Resume queue"
+                    icon={Play}
+                    variant="primary"
+                    {...setState("resume", State.ACTIVE)}
+                >
+                    The queue accepts and delivers items again.
+                </Action>
+            )}
+            <SendAction queue={name} />
+            <Menu>
+                <SettingsAction queue={queue} />
+                <Action label="Close queue…" icon={Ban} {...setState("close", State.CLOSED)}>
+                    The queue keeps its items, but refuses sends and delivers nothing until you resume.
+                </Action>
+                <hr />
+                <Action
+                    label="Purge…"
+                    icon={Eraser}
+                    scope={mayReceive}
+                    command={command("purge")}
+                    run={purge}
+                    done="Purged"
+                    loses={`${plural(waiting, "waiting item")} will be lost. Leased items and dead letters stay.`}
+                />
+                <Action
+                    label="Delete queue…"
+                    icon={Trash2}
+                    scope={waiting ? [maySend, mayReceive] : maySend}
+                    confirmName={waiting ? name : undefined}
+                    command={(waiting ? ["purge", "delete"] : ["delete"]).map(command).join(" && ")}
+                    run={remove}
+                    done={`Deleted ${name}`}
+                    loses={`The settings of ${name} and ${plural(waiting, "waiting item")} will be lost. Its dead letters stay.`}
+                />
+            </Menu>
+        </>
+    );
+}

@@ -1,0 +1,150 @@
+// Redrives, deletes and exports one item, the ticked items, or all dead letters that pass the filters.
+
+import { toJson } from "@bufbuild/protobuf";
+import { ItemNotFound, pages } from "conclave-client";
+import { CancelItemsResponse_Result as Result, ItemState, type QueueItem, QueueItemSchema } from "conclave-client/api";
+import { Download, RotateCcw, Trash2 } from "lucide-react";
+
+import { download, formatNumber, plural, raw, shortName, textOf, useRoom } from "../../data";
+import { Action, type ActionProps, Button, toast, useWrite } from "../../ui";
+import { queueCommand } from "./commands";
+
+/** Without `items`, selects all dead letters that pass the filters. */
+interface Selection {
+    parent: string;
+    items?: bigint[];
+    text?: string;
+    sourceQueue?: string;
+    cause?: string;
+}
+
+const BATCH = 128;
+
+export function SelectionBar({
+    selection,
+    state,
+    count,
+    isPartial,
+}: {
+    selection: Selection;
+    state: ItemState;
+    count: number;
+    isPartial: boolean;
+}) {
+    const exporting = useWrite();
+    const amount = formatNumber(count) + (isPartial ? "+" : "");
+    return (
+        <>
+            <span className="inline grow">
+                <strong>{amount} selected</strong>
+                {!selection.items && (
+                    <span className="muted">{selection.cause ? "all with this cause" : "all that match"}</span>
+                )}
+            </span>
+            {state !== ItemState.LEASED && (
+                <DeleteAction
+                    selection={selection}
+                    what={isPartial ? `At least ${plural(count, "item")}` : plural(count, "item")}
+                />
+            )}
+            <Button
+                icon={Download}
+                disabled={exporting.isRunning}
+                onClick={() => exporting.run(() => exportItems(selection))}
+            >
+                Export
+            </Button>
+            {state === ItemState.UNSPECIFIED && (
+                <RedriveAction selection={selection} label={`Redrive ${amount}`} variant="primary" direct="labelled" />
+            )}
+        </>
+    );
+}
+
+export function RedriveAction({
+    selection,
+    ...look
+}: { selection: Selection } & Pick<ActionProps, "label" | "variant" | "direct">) {
+    const { room } = useRoom();
+    const queue = shortName(selection.parent);
+    const redrive = async () => {
+        let moved = 0n;
+        for (const items of selection.items ? batches(selection.items.toSorted((a, b) => Number(a - b))) : [[]]) {
+            for await (const page of pages(raw.redriveItems, { ...selection, items })) moved += page.movedCount;
+        }
+        toast(`Redrove ${plural(moved, "item")}`, moved ? "good" : "bad");
+    };
+    const command = () =>
+        queueCommand("redrive", [room, queue, ...(selection.items ?? [])], selection.items ? {} : flagsOf(selection));
+    return <Action {...look} icon={RotateCcw} scope={`queues.receive=${queue}`} command={command} run={redrive} />;
+}
+
+export function DeleteAction({ selection, what }: { selection: Selection; what: string }) {
+    const { room } = useRoom();
+    const queue = shortName(selection.parent);
+    const remove = async () => {
+        const numbers = selection.items ?? (await readItems(selection, 1)).map(({ item }) => item);
+        let deleted = 0;
+        for (const items of batches(numbers)) {
+            const { results } = await raw.cancelItems({ parent: selection.parent, items });
+            deleted += results.filter((result) => result === Result.CANCELLED).length;
+        }
+        toast(`Deleted ${plural(deleted, "item")}${deleted < numbers.length ? "; the rest was leased or gone" : ""}`);
+    };
+    const command = () => {
+        const cancel = (items: bigint[]) => queueCommand("cancel", [room, queue, ...items]);
+        if (selection.items) return batches(selection.items).map(cancel).join(" &&\n");
+        const search = queueCommand("search", [room, queue], {
+            "dead-letters": true,
+            ...flagsOf(selection),
+            max: 100_000,
+            output: "json",
+        });
+        return `${search} | jq -r '.[].item' | xargs -r -n ${BATCH} ${cancel([])}`;
+    };
+    return (
+        <Action
+            label="Delete…"
+            icon={Trash2}
+            scope={`queues.send=${queue}`}
+            loses={`${what} of ${queue} will be lost, and never delivered.`}
+            command={command}
+            run={remove}
+        />
+    );
+}
+
+/** Saves one line of JSON for each item. `text` repeats the body, if it is text. */
+async function exportItems(selection: Selection): Promise<void> {
+    const lineOf = (item: QueueItem) =>
+        `${JSON.stringify({ text: textOf(item.content?.body ?? ""), ...(toJson(QueueItemSchema, item) as object) })}\n`;
+    download(`${shortName(selection.parent)}.jsonl`, (await readItems(selection, 0)).map(lineOf));
+}
+
+async function readItems({ items, ...filter }: Selection, maxBodyBytes: number): Promise<QueueItem[]> {
+    const found: QueueItem[] = [];
+    if (items) {
+        for (const batch of batches(items, 16)) {
+            const reads = batch.map((item) => raw.getItem({ parent: filter.parent, item }).catch(unlessGone));
+            found.push(...(await Promise.all(reads)).flatMap((read) => read?.item ?? []));
+        }
+    } else {
+        for await (const page of pages(raw.searchItems, { ...filter, deadLetters: true, maxBodyBytes, pageSize: 1000 }))
+            found.push(...page.items);
+    }
+    return found;
+}
+
+function unlessGone(error: unknown): undefined {
+    if (!(error instanceof ItemNotFound)) throw error;
+}
+
+function flagsOf({ text, cause, sourceQueue }: Selection) {
+    return { from: sourceQueue, cause, contains: text };
+}
+
+function batches(items: bigint[], size = BATCH): bigint[][] {
+    return Array.from({ length: Math.ceil(items.length / size) }, (_, index) =>
+        items.slice(index * size, (index + 1) * size),
+    );
+}

@@ -1,0 +1,168 @@
+// The rooms of a project. The cluster searches them, so the screen never needs the whole list.
+
+import type { Room, RoomSummary } from "conclave-client/api";
+import { Bot, Hash, LayoutGrid, Pin, PinOff } from "lucide-react";
+
+import {
+    cli,
+    formatBytes,
+    formatNumber,
+    navigate,
+    paths,
+    plural,
+    shortName,
+    useDebounced,
+    useParam,
+    usePins,
+} from "../../data";
+import { Ago, Button, Card, type Column, Empty, Filter, Icon, Link, Page, Segmented, Table } from "../../ui";
+import { ProblemBadge } from "../home/ProblemBadge";
+import { CreateRoom } from "./CreateRoom";
+import { useRooms } from "./useRooms";
+
+const SHOWS = [
+    { id: "all", label: "All" },
+    { id: "problems", label: "With problems" },
+];
+const CODE = {
+    Shell: cli("rooms", "create", "hello"),
+    TypeScript: 'const room = await client.room("hello", { create: true });',
+    Python: 'room = await client.room("hello", create=True)',
+};
+const COLUMNS: Column<Room>[] = [
+    {
+        title: "Room",
+        cell: ({ name, annotations }) => (
+            <span className="inline">
+                <Icon icon={"mesh" in annotations ? Bot : Hash} />
+                <Link className="clip" to={paths.room(shortName(name))}>
+                    {shortName(name)}
+                </Link>
+            </span>
+        ),
+    },
+    { title: "Problems", cell: (room) => <Problems room={room} /> },
+    {
+        title: "Content",
+        cell: ({ summary }) => summary && contentOf(summary),
+        width: "1.7fr",
+        className: "muted",
+        wideOnly: true,
+    },
+    {
+        title: "People",
+        cell: ({ summary }) => formatNumber(summary?.participantCount),
+        width: 52,
+        align: "right",
+        wideOnly: true,
+    },
+    {
+        title: "Size",
+        cell: ({ summary }) => summary && formatBytes(summary.storedBytes),
+        width: 84,
+        align: "right",
+        wideOnly: true,
+    },
+    {
+        title: "Last activity",
+        cell: ({ summary }) => summary && <Ago time={summary.lastActivityTime} />,
+        width: 96,
+        align: "right",
+        className: "muted",
+        wideOnly: true,
+    },
+    { title: "", cell: ({ name }) => <PinButton room={shortName(name)} />, width: 28 },
+];
+
+export default function Rooms() {
+    const [typed, setTyped] = useParam("q");
+    const [show, setShow] = useParam("show", "all");
+    const text = useDebounced(typed).trim();
+    const problemsOnly = show === "problems";
+    const rooms = useRooms({
+        problemsOnly,
+        ...(text.includes("=")
+            ? { annotations: [text] }
+            : { nameContains: text.toLowerCase().replace(/^rooms\//, "") }),
+    });
+    const title = !rooms.data
+        ? "Rooms"
+        : rooms.hasMore
+          ? `First ${plural(rooms.rows.length, "room")}`
+          : plural(rooms.rows.length, "room");
+    const none = (
+        <Empty icon={LayoutGrid} title="No rooms yet" code={CODE}>
+            A room holds the queues, state, documents and messages of one piece of work.
+        </Empty>
+    );
+    return (
+        <Page title="Rooms" live actions={<CreateRoom />}>
+            <Card
+                fill
+                title={title}
+                actions={
+                    <>
+                        <Segmented label="Show" options={SHOWS} value={show} onChange={setShow} />
+                        <Filter label="Search rooms" value={typed} onChange={setTyped} />
+                    </>
+                }
+            >
+                <Table
+                    label="Rooms"
+                    read={rooms}
+                    rows={rooms.rows}
+                    keyOf={({ name }) => name}
+                    columns={COLUMNS}
+                    onOpen={({ name }) => navigate(paths.room(shortName(name)))}
+                    empty={
+                        text
+                            ? "No room matches. Search for a part of a name, or for an annotation as key=value."
+                            : problemsOnly
+                              ? "No room has a problem."
+                              : none
+                    }
+                />
+            </Card>
+        </Page>
+    );
+}
+
+function Problems({ room: { name, summary } }: { room: Room }) {
+    const [worst, ...others] = summary?.problems ?? [];
+    if (!worst) return <span className="muted">–</span>;
+    return (
+        <span className="inline">
+            <ProblemBadge room={shortName(name)} problem={worst} />
+            {others.length > 0 && <span className="muted small wide-only">+{others.length}</span>}
+        </span>
+    );
+}
+
+function PinButton({ room }: { room: string }) {
+    const pins = usePins();
+    const isPinned = pins.isPinned("room", room);
+    return (
+        <Button
+            variant="quiet"
+            small
+            icon={isPinned ? PinOff : Pin}
+            label={`${isPinned ? "Unpin" : "Pin"} ${room}`}
+            onClick={() => pins.toggle("room", room)}
+        />
+    );
+}
+
+function contentOf(summary: RoomSummary): string {
+    const counts = {
+        queue: summary.queueCount,
+        document: summary.documentCount,
+        key: summary.entryCount,
+        message: summary.messageCount,
+        file: summary.fileCount,
+    };
+    return (
+        Object.entries(counts)
+            .flatMap(([kind, count]) => (count ? plural(count, kind) : []))
+            .join(" · ") || "–"
+    );
+}
