@@ -5,7 +5,7 @@ use conclave_raft::RaftOptions;
 use conclave_types::{GroupId, ReplicaId};
 use tokio::time::Instant;
 
-use crate::harness::{Cluster, GROUP, LEASE, propose};
+use crate::harness::{Cluster, GROUP, LEASE, PULSE, propose};
 
 const APPEND: u32 = 1;
 const PRE_VOTE: u32 = 3;
@@ -27,11 +27,11 @@ async fn wait_for_leader_and_followers(cluster: &Cluster) -> (u64, Vec<u64>) {
     (leader, followers)
 }
 
-/// Makes the network drop all further Raft append requests to `replica`.
+/// Makes the network drop all further Raft append requests and pulses to `replica`.
 fn drop_appends_to(cluster: &Cluster, replica: u64) {
-    cluster
-        .network
-        .intercept(Some(Box::new(move |call| (call.kind != APPEND || call.to != ReplicaId(replica)).then_some(call))));
+    cluster.network.intercept(Some(Box::new(move |call| {
+        (![APPEND, PULSE].contains(&call.kind) || call.to != ReplicaId(replica)).then_some(call)
+    })));
 }
 
 #[tokio::test(flavor = "multi_thread")]

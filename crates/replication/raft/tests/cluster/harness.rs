@@ -21,6 +21,8 @@ pub const GROUP: GroupId = GroupId(3);
 
 /// The kind of a call that appends entries, or is a heartbeat.
 pub const APPEND: u32 = 1;
+/// The kind of a call that replaces the heartbeats of idle groups.
+pub const PULSE: u32 = 6;
 
 /// Timeout for test waits, longer than any successful operation takes.
 pub const TIMEOUT: Duration = Duration::from_secs(20);

@@ -6,10 +6,9 @@ use conclave_raft::Leadership;
 use conclave_types::{GroupId, ReplicaId};
 use tokio::time::Instant;
 
-use crate::harness::{APPEND, Cluster, LEASE, TIMEOUT, options_for_stable_leader, propose};
+use crate::harness::{APPEND, Cluster, LEASE, PULSE, TIMEOUT, options_for_stable_leader, propose};
 
 const PRE_VOTE: u32 = 3;
-const PULSE: u32 = 6;
 /// Number of pulses to two followers that take longer than openraft's lease and election timeout together.
 const BEYOND_THE_LEASE: u64 = 36;
 
