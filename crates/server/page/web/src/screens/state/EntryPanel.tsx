@@ -8,6 +8,7 @@ import {
     cli,
     formatDateTime,
     formatNumber,
+    isOutage,
     operands,
     paths,
     plural,
@@ -73,7 +74,7 @@ export function EntryPanel({ entryKey: key, onClose }: { entryKey: string; onClo
                     )
                 }
             </Loaded>
-            <Changes entryKey={key} />
+            <Changes key={at} entryKey={key} />
         </Panel>
     );
 }
@@ -86,7 +87,7 @@ function Changes({ entryKey }: { entryKey: string }) {
     const { shown, handlers } = useHeldRows(changes.rows, (event) => String(event.revision));
     return (
         <Section title="History" note={changes.data && shown.length === 0 && !changes.hasMore && "No change is kept."}>
-            <ErrorNote error={changes.error} />
+            <ErrorNote error={!isOutage(changes.error) && changes.error} />
             <div className="section" {...handlers}>
                 {shown.map((event, index) => (
                     <ChangeRow key={event.revision} event={event} isNewest={index === 0} />
