@@ -194,7 +194,8 @@ function MessagePanel({ revision, onClose }: { revision: bigint; onClose(): void
 function Composer() {
     const { room, parent } = useRoom();
     const [text, setText] = useState("");
-    const [type, setType] = useState("message");
+    const [givenType, setType] = useState("");
+    const type = givenType || "message";
     const [hint, setHint] = useState(`Write text or JSON as ${displayName()}`);
     const obstacle = useObstacle("messaging.broadcast");
     const write = useWrite();
@@ -219,7 +220,7 @@ function Composer() {
                 void write.run(post);
             }}
         >
-            <TextField bare label="Type" title="Type" value={type} onChange={setType} />
+            <TextField bare label="Type" placeholder="Type (optional)" value={givenType} onChange={setType} />
             <TextField bare label="Message" placeholder={hint} value={text} onChange={setText} />
             <CopyCommand
                 iconOnly
