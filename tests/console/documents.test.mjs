@@ -1,6 +1,6 @@
 // The screen Documents.
 
-import { MARKUP, Y, assert, cluster, gone, look, open, press, project, see, test, until } from "./rig.mjs";
+import { MARKUP, Y, assert, cluster, gone, look, open, press, project, see, smallOrFull, test, until } from "./rig.mjs";
 import { choose, dialog, field, glance, openRow, runShownCode, submit } from "./steps.mjs";
 
 const shop = await project("documents");
@@ -146,11 +146,16 @@ test("the editor says why an edit is not saved, and saves again after an undo", 
     text = "";
     await shows(page);
     await insert("full", (text = "a\r\nb"));
-    // About 1 MiB remains below the limit of 32 MiB.
-    for (let piece = 0; piece < 65; piece++) await insert("full", "x".repeat(500_000), `ballast${piece % 2}`);
-    await page.evaluate(() => navigator.clipboard.writeText(`${"x".repeat(99)}\n`.repeat(21_000)));
+    await until(async () => (await page.locator(".cm-line").count()) === 2);
+    // The small form exceeds the limit of an update. The full form first fills the document to 31 of its 32 MiB.
+    for (let piece = 0; piece < smallOrFull(0, 65); piece++)
+        await insert("full", "x".repeat(500_000), `ballast${piece % 2}`);
+    await page.evaluate(
+        (lines) => navigator.clipboard.writeText(`${"x".repeat(99)}\n`.repeat(lines)),
+        smallOrFull(33_000, 21_000),
+    );
     await page.locator(".cm-content").press("Control+V");
-    await see(saving(page), /^Not saved: The document would be over/);
+    await see(saving(page), smallOrFull(/^Not saved: .*the limit is/, /^Not saved: The document would be over/));
     await page.keyboard.press("Control+z");
     const revision = await savedAfter(page);
     await type(page, "short");

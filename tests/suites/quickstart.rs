@@ -290,6 +290,9 @@ async fn the_quick_start_works_with_the_packaged_binary() -> Result<()> {
     let program = unpacked.join("conclave");
     // The README has the first commands of the quick start.
     within(run_commands_of_docs_page(small_or_full("README.md", "docs/quickstart.md"), &program)).await?;
+    if conclave_tests::node::require_nodejs().is_ok() {
+        conclave_tests::console::run("installed.mjs", &[], &program).await?;
+    }
 
     let root = folder.path().join("root");
     let mut dpkg = Command::new("dpkg-deb");

@@ -1,0 +1,32 @@
+// The log of a service in a container. Run it inside tests/containers/podman.sh.
+
+import { MARKUP, assert, cluster, look, project, see, temporaryFolder, test } from "../rig.mjs";
+import { panel } from "../steps.mjs";
+
+Object.assign(cluster.env, {
+    DOCKER_HOST: process.env.DOCKER_HOST,
+    CONCLAVE_CONTAINERS_BACKEND: "docker",
+    CONCLAVE_CONTAINERS_FOLDER: temporaryFolder(),
+    CONCLAVE_CONTAINERS_GATEWAY_URL: cluster.address,
+});
+assert.equal(cluster.env.DOCKER_HOST, "unix:///run/engine.sock", "this needs the engine of podman.sh");
+for (const node of [cluster.gateway, cluster.worker]) {
+    await node.kill();
+    Object.assign(node.options.env, cluster.env);
+}
+await cluster.heal();
+const ada = await (await project("logs")).person("Ada");
+await ada.room("checkout");
+
+test("a container's log grows live, as text", async () => {
+    const command = `sh -c 'echo "${MARKUP}"; for n in $(seq 600); do echo tick $n; sleep 0.5; done'`;
+    const text = JSON.stringify({ metadata: { name: "clock" }, container: { image: "localhost/busybox:1", command } });
+    await ada.raw.createService({ parent: "rooms/checkout", source: { text } });
+    // A new network interface would abort Chromium's requests, so the container starts first.
+    await ada.sh("conclave services wake checkout clock");
+    const page = await ada.open("rooms/checkout/services?service=clock");
+    const log = panel(page).getByRole("log");
+    await see(log, MARKUP);
+    await see(log, `tick ${(await log.innerText()).split("\n").length}`);
+    await look(page, "services-log");
+});
