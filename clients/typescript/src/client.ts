@@ -7,6 +7,7 @@ import { FieldInvalid, RoomExists, RoomNotFound } from "./generated/errors.js";
 import { type Raw, pages, rawMethods } from "./raw.js";
 import { Room } from "./room.js";
 import { Session } from "./session.js";
+import { Teams } from "./teams.js";
 import type { Transport } from "./transport.js";
 import { requireInteger } from "./values.js";
 
@@ -28,6 +29,8 @@ export interface ConnectOptions {
 export class Client {
     /** Every method of the API, with retries, request ids and resumed streams. */
     readonly raw: Raw;
+    /** Teams of AI agents. */
+    readonly teams: Teams;
     #connection: Connection;
     #rooms = new Set<Room>();
 
@@ -37,6 +40,7 @@ export class Client {
         const retryForMs = requireInteger("retryForMs", options.retryForMs ?? 60_000, 0, MAX_RETRY_MS);
         this.#connection = new Connection(address, transport(address), options.token ?? "", retryForMs);
         this.raw = rawMethods(this.#connection);
+        this.teams = new Teams(this.#connection);
     }
 
     /** Opens a session with a room. With `create`, a missing room is created. */

@@ -45,6 +45,7 @@ export class Connection {
     #attempts = new Set<Attempt>();
     #pauses = new Set<Condition>();
     #closed?: Closed;
+    #closing = new AbortController();
 
     constructor(
         readonly address: URL,
@@ -52,6 +53,22 @@ export class Connection {
         readonly tokenSource: TokenSource,
         readonly retryForMs: number,
     ) {}
+
+    /** Aborted when the client is closed. */
+    get closing(): AbortSignal {
+        return this.#closing.signal;
+    }
+
+    /** Returns the current token, for a request that does not go through `open`. */
+    token(): Promise<string> {
+        const fetched = (this.#token ??= this.#fetchToken());
+        fetched.catch(() => this.forgetToken());
+        return fetched;
+    }
+
+    forgetToken(): void {
+        this.#token = undefined;
+    }
 
     async open(method: DescMethod, length: "short" | "long", listener: Listener): Promise<Attempt> {
         const headers = withTrace();
@@ -99,6 +116,7 @@ export class Connection {
 
     close(): void {
         this.#closed = new Closed("the client is closed");
+        this.#closing.abort(this.#closed);
         for (const attempt of this.#attempts) attempt.finish(this.#closed);
         for (const pause of this.#pauses) pause.fail(this.#closed);
         this.transport.close();
