@@ -1,0 +1,274 @@
+// The scratchpad, which the team shares, and the memory of each agent.
+
+import { Brain, NotebookPen, Pencil, Plus, Trash2 } from "lucide-react";
+import { useState } from "react";
+
+import { bytesOf, formatBytes, useParam, useRead } from "../../data";
+import {
+    Action,
+    Ago,
+    Button,
+    Card,
+    type Column,
+    Diff,
+    Empty,
+    Facts,
+    Filter,
+    Loaded,
+    Panel,
+    Section,
+    Select,
+    Split,
+    Table,
+    TextArea,
+    TextField,
+    ValueView,
+} from "../../ui";
+import { mesh } from "./commands";
+import { Member, matches } from "./marks";
+import { useTeam } from "./openTeam";
+
+interface Note {
+    key: string;
+    value?: string;
+    version?: number;
+    by?: string;
+    time?: string;
+}
+
+/** One of the two places that hold texts by key. */
+interface Shelf {
+    noun: string;
+    maxBytes: number;
+    /** The verb of `conclave mesh`, and the words that precede a key. */
+    verb: string;
+    words: string[];
+    /** Changes with every write. */
+    revision: number;
+    read(key: string): Promise<Omit<Note, "key"> | undefined>;
+    write(key: string, value: string, ifVersion: number): Promise<unknown>;
+    delete(key: string): Promise<void>;
+}
+
+const KEY: Column<Note> = { title: "Key", className: "mono", cell: ({ key }) => key };
+const PAD_COLUMNS: Column<Note>[] = [
+    KEY,
+    { title: "Version", width: 60, align: "right", cell: ({ version }) => version },
+    { title: "Changed", width: 100, align: "right", className: "muted", cell: ({ time }) => <Ago time={time} /> },
+];
+const MEMORY_COLUMNS: Column<Note>[] = [
+    KEY,
+    { title: "Note", width: "3fr", className: "muted", cell: ({ value }) => value?.slice(0, 300) ?? "…" },
+];
+
+export function Scratchpad() {
+    const { api, name, view } = useTeam();
+    const [key, setKey] = useParam("key");
+    const [filter, setFilter] = useParam("q");
+    const shelf: Shelf = {
+        noun: "entry",
+        maxBytes: 64 << 10,
+        verb: "scratchpad",
+        words: [name],
+        revision: view.revisionOf("pad"),
+        read: (key) => api.padEntry(key),
+        write: (key, value, ifVersion) => api.setPadEntry(key, value, { ifVersion }),
+        delete: (key) => api.deletePadEntry(key),
+    };
+    const read = useRead(["team-pad", name, shelf.revision], () => api.padKeys(), { keep: true });
+    const empty = (
+        <Empty
+            icon={NotebookPen}
+            title="The scratchpad is empty"
+            code={mesh("scratchpad", [name, "plan", "Orders first"])}
+        >
+            All members read and write it.
+        </Empty>
+    );
+    return (
+        <Split
+            sideWidth="1fr"
+            side={key && <NotePanel key={key} name={key} shelf={shelf} onClose={() => setKey("")} />}
+        >
+            <Card
+                fill
+                title="Scratchpad"
+                note={`${read.data?.length ?? 0} of 1,000 entries`}
+                actions={
+                    <>
+                        <Filter label="Filter keys" value={filter} onChange={setFilter} />
+                        <Write shelf={shelf} />
+                    </>
+                }
+            >
+                <Table
+                    label="Entries"
+                    read={read}
+                    rows={read.data?.filter(({ key }) => matches(filter, key)) ?? []}
+                    keyOf={({ key }) => key}
+                    columns={PAD_COLUMNS}
+                    selected={key}
+                    onOpen={({ key }) => setKey(key)}
+                    empty={filter ? "No key matches." : empty}
+                />
+            </Card>
+        </Split>
+    );
+}
+
+export function Memory() {
+    const { api, name, view, agents } = useTeam();
+    const [agent, setAgent] = useParam("of", agents[0]?.name);
+    const [key, setKey] = useParam("key");
+    const shelf: Shelf = {
+        noun: "note",
+        maxBytes: 10 << 10,
+        verb: "memory",
+        words: [name, agent],
+        revision: view.revisionOf("memory"),
+        read: async (key) => ({ value: await api.note(agent, key) }),
+        write: (key, value) => api.setNote(agent, key, value),
+        delete: (key) => api.deleteNote(agent, key),
+    };
+    const read = useRead(["team-notes", name, agent, shelf.revision], () => api.notes(agent), {
+        keep: true,
+        enabled: Boolean(agent),
+    });
+    const actions = agent && (
+        <>
+            <Select bare label="Agent" options={agents.map(({ name }) => name)} value={agent} onChange={setAgent} />
+            <Write shelf={shelf} />
+        </>
+    );
+    const empty = (
+        <Empty
+            icon={Brain}
+            title={agent ? `${agent} has no notes` : "Add an agent first"}
+            code={mesh("memory", [name, agent || "backend", "style", "Small commits"])}
+        >
+            An agent reads its notes each time it starts.
+        </Empty>
+    );
+    return (
+        <Split
+            sideWidth="1fr"
+            side={key && <NotePanel key={`${agent}/${key}`} name={key} shelf={shelf} onClose={() => setKey("")} />}
+        >
+            <Card fill title="Memory" note={`${read.data?.length ?? 0} of 100 notes`} actions={actions}>
+                <Table
+                    label="Notes"
+                    read={read}
+                    rows={read.data ?? []}
+                    keyOf={({ key }) => key}
+                    columns={MEMORY_COLUMNS}
+                    selected={key}
+                    onOpen={({ key }) => setKey(key)}
+                    empty={empty}
+                />
+            </Card>
+        </Split>
+    );
+}
+
+function NotePanel({ name: key, shelf, onClose }: { name: string; shelf: Shelf; onClose(): void }) {
+    const { noun, verb, words } = shelf;
+    const read = useRead<Note>(
+        ["team-note", words, key, shelf.revision],
+        async () => ({ key, ...(await shelf.read(key)) }),
+        { keep: true },
+    );
+    const footer = read.data && (
+        <>
+            <Write shelf={shelf} current={read.data} />
+            <Action
+                label={`Delete ${noun}`}
+                icon={Trash2}
+                loses={`The text of ${key} is lost.`}
+                command={mesh(verb, [...words, key], { delete: true })}
+                run={() => shelf.delete(key).then(onClose)}
+            />
+        </>
+    );
+    return (
+        <Panel title={key} footer={footer} onClose={onClose}>
+            <Loaded read={read}>
+                {({ value, version, by, time }) =>
+                    value === undefined ? (
+                        <Empty title={`There is no such ${noun}`} />
+                    ) : (
+                        <>
+                            {time && (
+                                <Facts
+                                    facts={{
+                                        Author: by && <Member name={by} />,
+                                        Version: version,
+                                        Changed: <Ago time={time} />,
+                                    }}
+                                />
+                            )}
+                            <ValueView title="Text" value={value} fileName={key} />
+                        </>
+                    )
+                }
+            </Loaded>
+        </Panel>
+    );
+}
+
+/** Adds a text, or edits `current`. If that changes meanwhile, shows both before it can be replaced. */
+function Write({ shelf, current }: { shelf: Shelf; current?: Note }) {
+    const [base, setBase] = useState(current);
+    const [{ key, value }, setDraft] = useState({ key: "", value: "" });
+    const hasConflict = current?.value !== base?.value;
+    const begin = () => {
+        setBase(current);
+        setDraft({ key: current?.key ?? "", value: current?.value ?? "" });
+    };
+    const save = async () => {
+        if (!current && (await shelf.read(key))?.value !== undefined)
+            throw new Error(`the key ${key} is in use; open it to edit its text`);
+        await shelf.write(key, value, current?.version ?? 0);
+    };
+    return (
+        <Action
+            wide
+            label={`${current ? "Edit" : "Add"} ${shelf.noun}`}
+            submit={hasConflict ? "Replace their text" : "Save"}
+            icon={current ? Pencil : Plus}
+            onOpen={begin}
+            command={() => mesh(shelf.verb, [...shelf.words, key, value])}
+            run={save}
+        >
+            <TextField
+                mono
+                required
+                label="Key"
+                maxLength={128}
+                disabled={Boolean(current)}
+                value={key}
+                onChange={(key) => setDraft({ key, value })}
+            />
+            <TextArea
+                mono
+                label="Text"
+                rows={10}
+                hint={`${formatBytes(bytesOf(value).length)} of ${formatBytes(shelf.maxBytes)}`}
+                value={value}
+                onChange={(value) => setDraft({ key, value })}
+            />
+            {hasConflict && (
+                <Section
+                    title="Changed while you were editing"
+                    note="− theirs, + yours"
+                    actions={
+                        <Button small onClick={begin}>
+                            Take their text
+                        </Button>
+                    }
+                >
+                    <Diff before={current?.value} after={value} />
+                </Section>
+            )}
+        </Action>
+    );
+}
