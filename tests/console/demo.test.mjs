@@ -1,7 +1,8 @@
 // `conclave dev --demo`: its link opens everything, and its programs do real work.
 
-import { assert, connect, go, look, open, see, smallOrFull, temporaryFolder, test, until } from "./rig.mjs";
+import { FULL, assert, connect, go, look, open, see, smallOrFull, temporaryFolder, test, until } from "./rig.mjs";
 import { dev, linkOf } from "./rig/dev.mjs";
+import { ASSETS, startProxy } from "./rig/proxy.mjs";
 
 const folder = temporaryFolder();
 let node, link, address, token, client;
@@ -28,20 +29,27 @@ await start();
 
 test("the printed link opens the room, the team, the parc room and the cluster", async () => {
     // The full form makes the picture for the docs, which needs some history.
-    await until(async () => (await invoiced()) >= smallOrFull(1, 320), 600_000);
-    const page = await open(link);
+    await until(async () => (await invoiced()) >= smallOrFull(1, 290), 600_000);
+    const url = ASSETS ? await startProxy(address) : address;
+    const page = await open(link.replace(address, url));
     await see(page, /dead letter/, "Committed 4 writes", "biller-1", "runbook");
     assert.doesNotMatch(page.url(), /token/);
-    await look(page, "demo-room");
+    if (FULL) {
+        // The rows stand still under the pointer.
+        await page.mouse.move(700, 600);
+        await page.getByText("Committed 4 writes").first().click();
+        await page.mouse.move(0, 0);
+        await look(page, "room");
+    }
     for (const [path, ...texts] of [
-        ["p/default/rooms/checkout/queues/invoices", "biller-2"],
+        ["p/default/rooms/checkout/queues/invoices", "Items per second"],
         ["p/default/teams/storefront", "reviewer", /Add the API for/],
         ["p/default/rooms/lunch-vote/actions", "Votes for today's lunch"],
         ["cluster", "127.0.0.1"],
     ]) {
-        await go(page, `${address}/console/${path}`);
+        await go(page, `${url}/console/${path}`);
         await see(page, ...texts);
-        await smallOrFull(undefined, look)?.(page, `demo-${path.split("/").at(-1)}`);
+        if (FULL) await look(page, `demo-${path.split("/").at(-1)}`);
     }
     await page.close();
 });

@@ -17,6 +17,7 @@ use crate::{Demo, Programs, pause_ms, pick};
 
 /// The room that a newcomer sees first.
 pub const ROOM: &str = "checkout";
+const FIRST_ORDER: u64 = 7_001;
 const MAX_ATTEMPTS: u64 = 3;
 /// Number of orders that come without a pause, so that the room starts with a backlog.
 const RUSH: usize = 24;
@@ -69,7 +70,7 @@ pub async fn attend(actor: Actor, _turn: usize) -> Result<()> {
 }
 
 async fn take_order(shop: Actor, turn: usize, failing: Failing) -> Result<()> {
-    let number = 7_001 + u64::try_from(turn)?;
+    let number = FIRST_ORDER + u64::try_from(turn)?;
     if OUTAGE.contains(&(turn % CYCLE)) {
         failing.lock().insert(number);
     }
@@ -106,7 +107,8 @@ async fn bill(biller: Actor, failing: Failing) -> Result<()> {
     if fails {
         return nack(&biller, json!({"deliveries": [id], "reason": "tax service: 503"})).await;
     }
-    pause_ms(600 + number % 7 * 150).await;
+    // After the rush the billers only just keep up, so that the queue has items to look at.
+    pause_ms(if number < FIRST_ORDER + u64::try_from(RUSH)? { 300 } else { 1_950 + number % 7 * 150 }).await;
     let writes = [
         json!({"ackDeliveries": {"parent": format!("rooms/{ROOM}/queues/invoices"), "deliveries": [id]}}),
         set_status(number, "invoiced"),
