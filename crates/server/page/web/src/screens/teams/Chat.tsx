@@ -2,7 +2,7 @@
 
 import type { TeamMessage } from "conclave-client";
 import { Check, Clock, CornerDownRight, ListTree, Megaphone, MessageSquare, Reply } from "lucide-react";
-import { useMemo, useState } from "react";
+import { useEffect, useMemo, useState } from "react";
 
 import { formatDate, formatDateTime, formatMinute, paths, plural, preview, useParam } from "../../data";
 import { Action, Badge, Button, Card, Empty, Icon, List, Segmented, classes, releaseRows } from "../../ui";
@@ -36,6 +36,10 @@ export function Chat() {
     const [shown, setShown] = useParam("chat", "all");
     const [thread, setThread] = useParam("thread");
     const [replyTo, setReplyTo] = useState<TeamMessage>();
+    // In one column, the chat is the last card.
+    useEffect(() => {
+        if (shown === "you") document.querySelector(".teams-chat")?.scrollIntoView({ block: "nearest" });
+    }, [shown]);
     const rows = useMemo<(Post | Step)[]>(() => {
         const posts = postsOf(messages, view.you);
         if (shown === "you") return posts.filter(({ message }) => message.to[0] === view.you);
