@@ -1,4 +1,4 @@
-// Access, Usage and Audit, and a room's People and Settings. The full form also runs each copied command.
+// Access, Usage and Audit, and a room's People and Settings. The full form runs more of the copied commands.
 
 import {
     FULL,
@@ -26,6 +26,7 @@ await room.state.put("account", 9007199254740993n);
 const key = await cluster.sh("conclave keys create --project northwind --operator --display-name Olga");
 const page = await open(`${acme.url("access")}#token=${key}`);
 const dialog = page.getByRole("dialog");
+const testInFull = FULL ? test : () => {};
 const callerOf = async (token) => (await connect(token).raw.getCaller({})).caller;
 
 async function fill(fields) {
@@ -79,7 +80,7 @@ test("an API key is created, rotated and revoked", async () => {
     await look(page, "access");
 });
 
-test("a token is created, checked, revoked and restored", async () => {
+testInFull("a token is created, checked, revoked and restored", async () => {
     await acme.go(page, "access?tab=tokens");
     await press(page, "Create token");
     if (FULL) await look(page, "access-token-form");
@@ -103,7 +104,7 @@ test("a token is created, checked, revoked and restored", async () => {
     }
 });
 
-test("a provider's form keeps its draft after an error", async () => {
+testInFull("a provider's form keeps its draft after an error", async () => {
     await acme.go(page, "access?tab=providers");
     await press(page, "Add provider");
     await fill({ Id: "login", Issuer: "login", "Client id": "web", Value: "leads", Scopes: "project\n" });
@@ -182,7 +183,7 @@ test("Settings changes limits, and writes a secret without ever reading it", asy
     await gone(page, "stripe");
 });
 
-test("an export and a fork keep a large integer, and the fork is deleted", async () => {
+testInFull("an export and a fork keep a large integer, and the fork is deleted", async () => {
     await press(page, "Export");
     const [archive] = await Promise.all([page.waitForEvent("download"), submit()]);
     await acme.sh(`conclave rooms import imported ${await archive.path()}`);

@@ -67,7 +67,7 @@ export function ApiKeys({ read }: { read: Read<ResponseOf<"listApiKeys">> }) {
         <Card
             fill
             title="API keys"
-            note="A key may do everything in the project, and signs tokens"
+            note="Each may do everything in the project"
             actions={<Filter label="Name or id" value={filter} onChange={setFilter} />}
         >
             <PageActions>

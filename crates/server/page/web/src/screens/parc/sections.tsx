@@ -97,7 +97,7 @@ export function State(props: SectionProps) {
             rows={read.rows}
             keyOf={({ scope, key }) => `${scope}/${key}`}
             columns={[
-                { title: "Scope", width: "minmax(60px, 120px)", className: "muted", cell: (row) => row.scope },
+                { title: "Scope", width: "0.5fr", className: "muted", cell: (row) => row.scope },
                 { title: "Key", cell: (row) => row.key },
                 VALUE,
                 {
@@ -231,7 +231,7 @@ export function Messages(props: SectionProps) {
             footer={<Compose visit={props.visit} />}
             columns={[
                 TIME,
-                { title: "From", width: "minmax(70px, 140px)", cell: ({ value }) => sender(value?.from) },
+                { title: "From", width: "minmax(76px, 12%)", cell: ({ value }) => sender(value?.from) },
                 { title: "Message", cell: ({ value }) => preview(asText(value?.body), 300) },
                 {
                     title: "Kind",
@@ -259,7 +259,7 @@ export function AuditLog(props: SectionProps) {
             keyOf={byNumber}
             columns={[
                 TIME,
-                { title: "Agent", width: "minmax(70px, 140px)", cell: ({ value }) => sender(value?.agent) },
+                { title: "Agent", width: "minmax(76px, 12%)", cell: ({ value }) => sender(value?.agent) },
                 { title: "Action", cell: ({ value }) => asText(value?.action) },
                 {
                     title: "Parameters",
