@@ -152,9 +152,13 @@ test("statistics name a consumer that holds nothing", async () => {
     await stream.return();
 });
 
-test("a series starts at the creation of a queue, samples its changes, and ends at the present", async () => {
-    const read = async () => (await raw.getQueueSeries({ name: queue("long") })).samples;
-    await until(async () => (await read()).at(-2).sent > 0n);
-    const samples = await read();
-    assert.deepEqual([samples[0].sent, samples.at(-1).sent, samples.at(-1).readyCount], [0n, 5101n, 5100n]);
+test("a series samples the changes of a queue, and ends at the present", async () => {
+    const name = queue("long");
+    // A new leader starts without samples, so the queue keeps changing until they show it.
+    await until(async () => {
+        await send(raw, name, ["more"]);
+        const { samples } = await raw.getQueueSeries({ name });
+        assert.equal(samples.at(-1).readyCount, (await raw.getQueue({ name })).queue.readyCount);
+        return samples.at(-2)?.sent > samples[0].sent;
+    });
 });

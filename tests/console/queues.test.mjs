@@ -116,12 +116,16 @@ test("a second person sees the redrive of one item, a selection and a cause, but
     await see(panel, "Left the queue");
     await press(page, "Redrive 30");
     await see(page, "Redrove 30 items");
-    await press(page, "Show all");
+    await see(page, "Redrive all");
     for (const order of ["7100", "7102"]) await row(order).getByRole("checkbox").check();
     await press(page, "Redrive 2");
     await see(other, "Redrive 2");
     assert.equal((await read()).readyCount, 662n + 33n);
     if (FULL) await look(other, "queue-reader");
+    await shop.go(other, "rooms");
+    await other.getByLabel("Name of the room").fill("checkout");
+    await press(other, "Open");
+    await other.waitForURL(/rooms\/checkout/);
     await other.close();
 });
 

@@ -22,9 +22,10 @@ export function Figures({ queue, stats, seconds }: Props & { seconds: bigint }) 
     const samples = past.data?.samples ?? [];
     const times = samples.map(({ time }) => toMs(time));
     const depths = [...samples.slice(0, -1), queue].map(({ readyCount }) => Number(readyCount));
+    const hasPast = samples.length > 1;
     const rates: Series[] = [
-        { label: "acknowledged", tone: "teal", values: ratesOf(samples, "acked") },
-        { label: "sent", tone: "neutral", dashed: true, values: ratesOf(samples, "sent") },
+        { label: "acknowledged", tone: "teal", values: hasPast ? ratesOf(samples, "acked") : [stats.ackedRate] },
+        { label: "sent", tone: "neutral", dashed: true, values: hasPast ? ratesOf(samples, "sent") : [stats.sentRate] },
     ];
     return (
         <div className="queues-figures">

@@ -9,7 +9,7 @@ import { Button, Card, Empty, Filter, Split, type Tab, Table, Tabs } from "../..
 import { Causes, useCauses } from "./Causes";
 import { queueCommand, sendCode, workCode } from "./commands";
 import { ItemPanel } from "./ItemPanel";
-import { SelectionBar } from "./Selection";
+import { RedriveAction, SelectionBar } from "./Selection";
 import { PREVIEW_BYTES, VIEWS } from "./views";
 
 const PAGE_SIZE = 500;
@@ -65,6 +65,13 @@ export function Items({ queue, stats }: { queue: Queue; stats: QueueStats }) {
         />
     );
 
+    const offer = isDead && rows.length > 0 && (
+        <>
+            <span className="muted grow">Choose a cause or tick items to redrive only those.</span>
+            <RedriveAction label="Redrive all…" selection={filter} />
+        </>
+    );
+
     const counts = [queue.readyCount, queue.leasedCount, queue.delayedCount, queue.groupedCount, dead.count];
     const tabs = VIEWS.map(({ id, label }, index): Tab => ({
         id,
@@ -87,7 +94,7 @@ export function Items({ queue, stats }: { queue: Queue; stats: QueueStats }) {
         <Split side={panel} sideWidth="356px">
             <Card
                 fill
-                footer={footer}
+                footer={footer || offer}
                 actions={<Filter label="Search bodies" value={typed} onChange={setTyped} />}
                 tabs={
                     <Tabs

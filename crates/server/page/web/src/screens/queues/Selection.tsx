@@ -5,7 +5,7 @@ import { ItemNotFound, pages } from "conclave-client";
 import { CancelItemsResponse_Result as Result, ItemState, type QueueItem, QueueItemSchema } from "conclave-client/api";
 import { Download, RotateCcw, Trash2 } from "lucide-react";
 
-import { download, formatNumber, plural, raw, shortName, textOf, useRoom } from "../../data";
+import { download, formatNumber, plural, raw, setParams, shortName, textOf, useRoom } from "../../data";
 import { Action, type ActionProps, Button, toast, useWrite } from "../../ui";
 import { queueCommand } from "./commands";
 
@@ -72,6 +72,7 @@ export function RedriveAction({
         for (const items of selection.items ? batches(selection.items.toSorted((a, b) => Number(a - b))) : [[]]) {
             for await (const page of pages(raw.redriveItems, { ...selection, items })) moved += page.movedCount;
         }
+        if (!selection.items) setParams({ cause: "" });
         toast(`Redrove ${plural(moved, "item")}`, moved ? "good" : "bad");
     };
     const command = () =>
@@ -89,6 +90,7 @@ export function DeleteAction({ selection, what }: { selection: Selection; what: 
             const { results } = await raw.cancelItems({ parent: selection.parent, items });
             deleted += results.filter((result) => result === Result.CANCELLED).length;
         }
+        if (!selection.items) setParams({ cause: "" });
         toast(`Deleted ${plural(deleted, "item")}${deleted < numbers.length ? "; the rest was leased or gone" : ""}`);
     };
     const command = () => {

@@ -2,8 +2,11 @@
 
 import type { Room, RoomSummary } from "conclave-client/api";
 import { Bot, Hash, LayoutGrid, Pin, PinOff } from "lucide-react";
+import { useState } from "react";
 
 import {
+    caller,
+    can,
     cli,
     formatBytes,
     formatNumber,
@@ -15,7 +18,7 @@ import {
     useParam,
     usePins,
 } from "../../data";
-import { Ago, Button, Card, type Column, Empty, Filter, Icon, Link, Page, Segmented, Table } from "../../ui";
+import { Ago, Button, Card, type Column, Empty, Filter, Icon, Link, Page, Segmented, Table, TextField } from "../../ui";
 import { ProblemBadge } from "../home/ProblemBadge";
 import { CreateRoom } from "./CreateRoom";
 import { useRooms } from "./useRooms";
@@ -75,6 +78,42 @@ const COLUMNS: Column<Room>[] = [
 ];
 
 export default function Rooms() {
+    return caller.room || can("rooms.list") ? <RoomList /> : <OpenByName />;
+}
+
+function OpenByName() {
+    const [name, setName] = useState("");
+    const form = (
+        <form
+            className="inline"
+            onSubmit={(event) => {
+                event.preventDefault();
+                navigate(paths.room(name.trim()));
+            }}
+        >
+            <TextField
+                bare
+                required
+                label="Name of the room"
+                placeholder="Name of the room"
+                value={name}
+                onChange={setName}
+            />
+            <Button type="submit">Open</Button>
+        </form>
+    );
+    return (
+        <Page title="Rooms" actions={<CreateRoom />}>
+            <Card fill>
+                <Empty icon={LayoutGrid} title="Open a room by its name" actions={form}>
+                    The list needs the scope rooms.list.
+                </Empty>
+            </Card>
+        </Page>
+    );
+}
+
+function RoomList() {
     const [typed, setTyped] = useParam("q");
     const [show, setShow] = useParam("show", "all");
     const text = useDebounced(typed).trim();
