@@ -109,10 +109,11 @@ test("a watch agrees with the gateway from any start, also within a commit or dr
     await lead("claim_task");
     await lead("done", { task: "t1", report: "Shipped" });
     const statuses = (agents) => Object.fromEntries(agents.map(({ name, status }) => [name, status]));
-    const expected = [statuses((await lead("status")).agents), await team.tasks("all")];
+    const withoutChangeTime = (task) => ({ ...task, changed: undefined });
+    const expected = [statuses((await lead("status")).agents), (await team.tasks("all")).map(withoutChangeTime)];
     const check = async (recent) => {
         const view = await viewOf(team, recent);
-        assert.deepEqual([statuses(view.agents()), view.tasks.map(({ changed, ...task }) => task)], expected);
+        assert.deepEqual([statuses(view.agents()), view.tasks.map(withoutChangeTime)], expected);
         return view.at(0).tasks[0].state;
     };
     const pasts = await Promise.all(Array.from({ length: 16 }, (_, recent) => check(recent)));
