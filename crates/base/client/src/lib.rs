@@ -18,6 +18,7 @@
 //! `session/subscription.rs`, and its reconnect loop in `session/driver.rs`.
 
 mod client;
+mod cluster_watch;
 mod document_reader;
 mod error;
 mod event_stream;
