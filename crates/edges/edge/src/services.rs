@@ -69,7 +69,7 @@ impl Services {
             self.methods.get(call.method.path).ok_or_else(|| ApiError::unimplemented("the method"))?;
         check_scope(&call, service)?;
         // An operator reads the usage and the audit of every project.
-        if (call.rank, *service) != (Rank::Operator, "usage") {
+        if !matches!((call.rank, *service), (Rank::Operator, "usage" | "cluster")) {
             check_resource(&call.claims, peek_resource_name(&call.request)?.unwrap_or_default())?;
         }
         handler(ServiceContext { edge: self.edge.clone(), claims: call.claims, rank: call.rank }, &call.request)

@@ -18,6 +18,7 @@ mod calls;
 mod documents;
 mod events;
 mod files;
+mod history;
 mod outbox;
 
 mod archive;

@@ -8,6 +8,7 @@
 pub(crate) mod admin;
 mod closable;
 mod directory;
+mod load;
 mod metrics;
 mod registry;
 mod shards;
@@ -157,6 +158,7 @@ impl Host {
     async fn start_tasks(options: HostOptions, parts: HostResources, drive: Drive<'_>) -> Result<Host, HostError> {
         let HostResources { folder, engine, clock, incoming, blocking } = parts;
         let (node, store) = (folder.node(), folder.store());
+        let load = Arc::new(load::LoadExchange::new(folder.path().to_owned()));
         let identity = LocalIdentity::new(node, options.token.proof_for_peer_handshake(), folder.cluster());
         let lanes = PeerTransportOptions { network: options.cluster.network.clone(), ..Default::default() };
         let transport = GrpcTransport::new(lanes, identity.clone(), clock.clone());
@@ -218,6 +220,7 @@ impl Host {
             cluster: cluster.clone(),
             engine,
             missing: missing.clone(),
+            load,
             stopping: CancellationToken::new(),
         };
         let host = Host { cluster, serving, transport, admin: Arc::new(admin), missing, tasks, keeper, serve, keep };

@@ -174,6 +174,12 @@ impl Presence {
         Ok(v1::ListParticipantsResponse { participants: page.resources, next_page_token })
     }
 
+    /// Returns the number of participants that are present in a room.
+    pub fn count(&self, room: RoomUid) -> usize {
+        let now = self.time.stamp();
+        self.look(room, now, |room| room.presence.present(now, None).count())
+    }
+
     /// Returns a snapshot for a new watcher: the participants as last published, ordered by name. Applying later events
     /// to the snapshot gives the current state. The watcher may also receive events for changes that the snapshot
     /// already includes.

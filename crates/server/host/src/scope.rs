@@ -28,6 +28,7 @@ pub fn check(claims: &Claims, scope: Scope, resource: Resource<'_>) -> Result<()
         (Scope::QueuesSend, Resource::Queue(queue)) => check_may_send_to_queue(claims, queue),
         (Scope::QueuesReceive, Resource::Queue(queue)) => check_may_receive_from_queue(claims, queue),
         (Scope::QueuesList, _) => check_may_list_queues(claims),
+        (Scope::QueuesRead, Resource::Queue(queue)) => need(claims.may_read_queue(queue), "queues.read"),
         (Scope::MessagingBroadcast, _) => check_may_broadcast(claims),
         (Scope::MessagingRead, _) => check_may_read_messages(claims),
         (Scope::MessagingList, _) => check_may_list_participants(claims),
@@ -48,6 +49,7 @@ pub fn check(claims: &Claims, scope: Scope, resource: Resource<'_>) -> Result<()
         (
             Scope::QueuesSend
             | Scope::QueuesReceive
+            | Scope::QueuesRead
             | Scope::SyncRead
             | Scope::SyncWrite
             | Scope::StateRead

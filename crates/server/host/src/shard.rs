@@ -195,6 +195,11 @@ impl Shard {
         self.engine.clone().snapshot()
     }
 
+    /// Returns the number of writes that this replica has applied as the leader.
+    pub fn led_writes(&self) -> u64 {
+        self.signals.led_writes.load(Ordering::Relaxed)
+    }
+
     /// Returns how many Raft snapshots have replaced this replica's state since the replica started.
     pub fn snapshots_installed(&self) -> u64 {
         self.signals.snapshots_installed.load(Ordering::SeqCst)
@@ -213,6 +218,11 @@ impl Shard {
     /// Returns the edited documents for which a version has yet to be saved automatically.
     pub fn edited(&self) -> &Edited {
         &self.signals.edited
+    }
+
+    /// Returns the newest queue writes that this replica has applied.
+    pub fn queue_writes(&self) -> &crate::history::queue_writes::QueueWrites {
+        &self.signals.queue_writes
     }
 
     /// Returns the shard's queue metrics. They count the items that this replica has handled as leader, the items now

@@ -76,6 +76,7 @@ operations! {
     DeleteQueue in queue::delete = Some(19),
     CancelItems in queue::cancel = Some(14),
     MoveItems in queue::move_items = Some(15),
+    RedriveItems in queue::move_items = Some(165),
     PurgeItems in queue::purge = Some(16),
     CreateDocument in document::create = Some(6),
     PushUpdate in document::push = Some(PUSH_KIND),

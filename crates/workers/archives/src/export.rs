@@ -188,6 +188,7 @@ mod tests {
 
     const LEFT_OUT: &[(&str, &str)] = &[
         ("ArchiveService", "an import records only the progress of a copy"),
+        ("ClusterService", "hosts and backups belong to the cluster"),
         ("ContainerService", "containers end with the room's run"),
         ("FileUrlService", "signed URLs are not stored"),
         ("ImageService", "images belong to the project"),

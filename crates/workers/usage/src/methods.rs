@@ -11,7 +11,9 @@ const BOOKKEEPING_BYTES: usize = 2 << 10;
 
 /// True for the calls that are neither limited nor billed, so that an owner can always revoke a key or find a cause.
 pub fn is_free(method: &Method) -> bool {
-    matches!(method.kind, Kind::Project | Kind::Limits) || method.path.starts_with("/conclave.v1.UsageService/")
+    matches!(method.kind, Kind::Project | Kind::Limits)
+        || method.scope == Scope::Operator
+        || method.path.starts_with("/conclave.v1.UsageService/")
 }
 
 /// True for the calls that remove something, or finish work that was admitted earlier. No quota refuses them.
@@ -27,7 +29,9 @@ pub fn creates_room(method: &Method) -> bool {
 /// True for the changes of keys, rights, rooms and services.
 pub fn is_audited(method: &Method) -> bool {
     match (method.kind, method.scope) {
-        (Kind::Project, _) => !method.name.starts_with("Get") && !method.name.starts_with("List"),
+        (Kind::Project, _) | (_, Scope::Operator) => {
+            !method.name.starts_with("Get") && !method.name.starts_with("List")
+        }
         (Kind::Write, Scope::RoomsWrite | Scope::Keys | Scope::SecretsWrite) => true,
         (_, Scope::ManageWrite) => {
             !matches!(method.name, "StartRun" | "WakeService" | "WriteRoomImport" | "SendRoomCall")

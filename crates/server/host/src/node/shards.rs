@@ -160,7 +160,9 @@ impl ReplicaManager {
     async fn open(&self, id: ShardId, replica: ReplicaId) -> Option<Arc<Shard>> {
         let seed =
             ShardBuilder::new(self.engine.clone(), self.workers.clone(), self.serving.leadership_changed.clone())
-                .with_leader_tasks(self.version_interval.map(autosave::task))
+                .with_leader_tasks(
+                    self.version_interval.map(autosave::task).into_iter().chain([crate::queues::series::task()]),
+                )
                 .with_max_file_bytes(self.max_shard_file_bytes)
                 .with_feature_level(ClusterFeatureLevel::of(self.serving.table.clone()))
                 .with_instruments(self.serving.instruments.clone());

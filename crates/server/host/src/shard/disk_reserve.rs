@@ -42,6 +42,7 @@ fn adds_data(operation: &Operation) -> bool {
         | Operation::SendItems(_)
         | Operation::MergedSends(_)
         | Operation::MoveItems(_)
+        | Operation::RedriveItems(_)
         | Operation::CreateDocument(_)
         | Operation::RenameDocument(_)
         | Operation::CreateVersion(_)

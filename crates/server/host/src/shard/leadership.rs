@@ -47,6 +47,7 @@ pub struct LeaderState {
     pub time: Arc<ShardTime>,
     pub waiters: Arc<Waiters>,
     pub consumers: Arc<Consumers>,
+    pub queue_series: crate::queues::series::QueueSeries,
     /// Number of open delivery streams.
     pub delivery_streams: AtomicU64,
     pub streams: Streams,
@@ -94,6 +95,7 @@ impl LeaderState {
             time: time.clone(),
             waiters,
             consumers: Arc::default(),
+            queue_series: Default::default(),
             delivery_streams: AtomicU64::new(0),
             streams: Streams::default(),
             hub: Hub::default(),
@@ -140,6 +142,8 @@ impl LeaderState {
                 Effect::Changed(change) => {
                     if let ChangeKind::EntryChanged { key, .. } = &change.kind {
                         self.turns.release_key_after_entry_change(change.room, key);
+                    } else if let ChangeKind::QueueChanged { queue, .. } = &change.kind {
+                        self.queue_series.mark(change.room, queue);
                     }
                     changed.push(change);
                 }

@@ -26,6 +26,7 @@ use tracing::error;
 
 use crate::documents::edited::Edited;
 use crate::documents::marks::Marks;
+use crate::history::queue_writes::{QueueWrites, Recorder};
 use crate::queues::counts::{CumulativeQueueCounts, QueueOperationKind, Tally};
 use crate::shard::directory::ProjectSlots;
 use crate::shard::leadership::LeaderState;
@@ -44,8 +45,11 @@ pub struct SharedShardState {
     pub project_slots: ProjectSlots,
     /// Running totals of queue item counts. They cover only the time in which this replica was the leader.
     pub queues: CumulativeQueueCounts,
+    pub queue_writes: QueueWrites,
     /// Number of Raft snapshots that have replaced this replica's state since the replica started.
     pub snapshots_installed: AtomicU64,
+    /// Number of writes that this replica has applied as the leader.
+    pub led_writes: AtomicU64,
     pub instruments: Arc<HostInstruments>,
 }
 
@@ -58,7 +62,9 @@ impl Default for SharedShardState {
             edited: Edited::default(),
             project_slots: ProjectSlots::default(),
             queues: CumulativeQueueCounts::default(),
+            queue_writes: QueueWrites::default(),
             snapshots_installed: AtomicU64::new(0),
+            led_writes: AtomicU64::new(0),
             instruments: Arc::default(),
         }
     }
@@ -104,6 +110,7 @@ pub struct ShardMachine {
     /// The kind of queue operation of each command in the entry being applied. This is a field, not a local variable,
     /// only to reuse the allocation.
     actions: Vec<QueueOperationKind>,
+    recorder: Recorder,
     /// Cache of the records that were decoded while the previous batch of entries was applied. The cache never becomes
     /// outdated: only this state machine changes those records, and `replaced` clears the cache when the whole state is
     /// replaced.
@@ -121,6 +128,7 @@ impl ShardMachine {
             effects: Vec::new(),
             tally: Tally::default(),
             actions: Vec::new(),
+            recorder: Recorder::default(),
             warm: Warm::default(),
             changed_deadline: None,
         }
@@ -147,9 +155,12 @@ impl StateMachine for ShardMachine {
                 let actions =
                     |command: &Command| repeat_n(QueueOperationKind::of(&command.operation), command.outcomes());
                 self.actions.extend(commands.iter().flat_map(actions));
+                self.signals.led_writes.fetch_add(self.actions.len() as u64, Ordering::Relaxed);
             }
+            self.recorder.note(&commands);
             let applied = if entry.awaited { batch.apply(stamp, commands) } else { batch.follow(stamp, commands) };
-            let Applied { outcomes, effects, endings, .. } = applied.map_err(stopped)?;
+            let Applied { outcomes, effects, endings, clock } = applied.map_err(stopped)?;
+            self.recorder.record(&outcomes, clock, &self.signals.queue_writes);
             self.actions.drain(..).zip(&outcomes).for_each(|(action, outcome)| self.tally.count(action, outcome));
             if is_counted {
                 self.tally.count_expiries_and_dead_letters(endings);
@@ -190,6 +201,7 @@ impl StateMachine for ShardMachine {
 
     fn replaced(&mut self) -> Result<(), StateMachineError> {
         self.effects.clear();
+        self.recorder.restart(&self.signals.queue_writes);
         self.tally = Tally::default();
         self.warm = Warm::default();
         self.signals.snapshots_installed.fetch_add(1, Ordering::SeqCst);

@@ -17,7 +17,8 @@ use conclave_room::operation::{
     AddToEntry, CancelItems, CreateDocument, CreateRoomKey, CreateUpload, CreateVersion, DeleteDocument, DeleteEntries,
     DeleteEntry, DeleteFile, DeleteQueue, DeleteSecret, DeleteUpload, DeleteVersion, FinishUpload, ImportRecords,
     KeepFileVersion, MoveFile, MoveItems, PurgeItems, PutEntry, PutFile, PutSecret, RecordStreamEventCommand,
-    RedeemInvite, RenameDocument, RevokeRoomKey, UpdateFileLimits, UpdateOutbox, UpdateStateLimits, UploadPart,
+    RedeemInvite, RedriveItems, RenameDocument, RevokeRoomKey, UpdateFileLimits, UpdateOutbox, UpdateStateLimits,
+    UploadPart,
 };
 use conclave_room::{ConsumerStreamEvent, Operation};
 use conclave_types::Revision;
@@ -66,6 +67,7 @@ rare_operations! {
     21 => DeleteDocument,
     26 => CancelItems,
     27 => MoveItems,
+    165 => RedriveItems,
     28 => PurgeItems,
     31 => CreateVersion,
     32 => DeleteVersion,
@@ -171,6 +173,24 @@ impl Rare for CancelItems {
             queue: message.queue.parse()?,
             items: message.items,
         })
+    }
+}
+
+impl Rare for RedriveItems {
+    type Message = wire::RedriveItemsOperation;
+
+    fn to_message(&self) -> Self::Message {
+        Self::Message {
+            slot: self.room.slot.0.into(),
+            room: self.room.number.0,
+            queue: self.queue.to_string(),
+            items: self.items.clone(),
+        }
+    }
+
+    fn from_message(message: Self::Message) -> Decoded<Self> {
+        let room = room_uid(message.slot, message.room)?;
+        Ok(RedriveItems { room, queue: message.queue.parse()?, items: message.items })
     }
 }
 

@@ -202,6 +202,7 @@ pub(super) fn set_room(operation: &mut Operation, uid: RoomUid) {
         | Operation::DeleteQueue(DeleteQueue { room, .. })
         | Operation::CancelItems(CancelItems { room, .. })
         | Operation::MoveItems(MoveItems { room, .. })
+        | Operation::RedriveItems(crate::operation::RedriveItems { room, .. })
         | Operation::PurgeItems(PurgeItems { room, .. })
         | Operation::CreateDocument(CreateDocument { room, .. })
         | Operation::PushUpdate(PushUpdate { room, .. })

@@ -239,6 +239,9 @@ fn any_queue_maintenance_operation() -> impl Strategy<Value = Operation> {
         (uid(), queue()).prop_map(|(room, queue)| Operation::DeleteQueue(DeleteQueue { room, queue })),
         (uid(), queue(), vec(any::<u64>(), 0..9))
             .prop_map(|(room, queue, items)| Operation::CancelItems(CancelItems { room, queue, items })),
+        (uid(), queue(), vec(any::<u64>(), 0..9)).prop_map(|(room, queue, items)| {
+            Operation::RedriveItems(conclave_room::operation::RedriveItems { room, queue, items })
+        }),
         (uid(), queue(), option::of(queue()), any::<u32>())
             .prop_map(|(room, queue, to, max_items)| Operation::MoveItems(MoveItems { room, queue, to, max_items })),
         (uid(), queue(), any::<u32>()).prop_map(|(room, queue, max_items)| Operation::PurgeItems(PurgeItems {
