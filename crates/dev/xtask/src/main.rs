@@ -105,7 +105,7 @@ Benchmarks, packages and tools:
   package-kubernetes [--chart-only | --without-docker]
                         make the packaged chart and the archive of the image; needs Helm, and Docker or Buildah
   dashboards            build, then draw the dashboards of a loaded cluster into docs/; needs Python and Prometheus
-  page                  rebuild the web page that `dev` serves; needs Node
+  page                  rebuild the assets of the console; needs Node
   released [VERSION]    build an optimised binary of that release for benchmarks; the default is 0.1.0
   setup                 install the tools for building, checking and testing; other tasks install what they need
 

@@ -15,6 +15,7 @@ mod dev;
 mod duration;
 mod events;
 mod files;
+mod history;
 mod mail;
 mod mailboxes;
 mod memory;
@@ -60,6 +61,7 @@ pub use dev::DevFlags;
 pub use duration::{parse as parse_duration, written as written_duration};
 pub use events::{FollowArgs, StopConditionArgs};
 pub use files::{FileLimitsArgs, FilesCommand, Place, PutFilesArgs, SyncFilesArgs};
+pub use history::{HistoryCommand, ListEventsArgs};
 pub use mail::MailFlags;
 pub use mailboxes::{MailboxArgs, MailboxesCommand, SendMailArgs};
 pub use memory::{ForgetArgs, IngestArgs, MemoryArgs, MemoryCommand};
@@ -76,8 +78,8 @@ pub use project::{
     ProvidersCommand,
 };
 pub use queue::{
-    DeliveryIdArgs, ItemStateToPeek, MoveArgs, NackArgs, Overflow, PeekArgs, QueueArgs, QueueCommand, QueueState,
-    ReceiveArgs, SendArgs, Settings, SettingsArgs, StatsArgs, TailArgs,
+    DeliveryIdArgs, ItemFilter, ItemStateToPeek, MoveArgs, NackArgs, Overflow, PeekArgs, QueueArgs, QueueCommand,
+    QueueState, ReceiveArgs, SearchItemsArgs, SendArgs, Settings, SettingsArgs, StatsArgs, TailArgs,
 };
 pub use recover::RecoverArgs;
 pub use roles::{GatewayFlags, HostAndGatewayFlags, HostFlags};

@@ -2,6 +2,7 @@
 
 mod assembly;
 mod backup;
+mod console;
 mod containers;
 mod dev;
 mod edges;
@@ -9,6 +10,7 @@ mod gateway;
 mod host;
 #[cfg(not(feature = "rocksdb"))]
 mod memory_store;
+mod operations;
 mod probes;
 mod services;
 mod smtp;

@@ -30,6 +30,7 @@ mod documents;
 mod events;
 mod failure;
 mod files;
+mod history;
 mod memory;
 mod messaging;
 mod notices;
@@ -66,6 +67,7 @@ pub async fn run_room(flags: &ClientFlags, command: RoomCommand) -> Result<()> {
         RoomCommand::Sync { command } => documents::run(&flags.connect().await?, output, command).await,
         RoomCommand::State { command } => state::run(&flags.connect().await?, output, command).await,
         RoomCommand::Files { command } => Box::pin(files::run(flags, command)).await,
+        RoomCommand::History { command } => Box::pin(history::run(&flags.connect().await?, output, command)).await,
         RoomCommand::Container { command } => Box::pin(containers::run(flags, command)).await,
         RoomCommand::Sql { command } => Box::pin(sql::run(&flags.connect().await?, output, command)).await,
         RoomCommand::Table { command } => Box::pin(table::run(&flags.connect().await?, output, command)).await,

@@ -14,7 +14,7 @@ use conclave_proto::status::ApiError;
 use conclave_telemetry::{Figures, page, trace};
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Request, Response, Version};
-use http_body_util::{BodyStream, Full, StreamBody};
+use http_body_util::{BodyStream, StreamBody};
 use tonic::Status;
 use tonic::body::Body;
 use tonic::service::Routes;
@@ -55,7 +55,6 @@ const OVERLOADED_FOR: Duration = Duration::from_millis(250);
 /// - `conclave.v1` over gRPC, gRPC-Web and WebSockets, with load shedding and authentication;
 /// - other HTTP services that are mounted under their own paths, and have their own limits and authentication;
 /// - Yjs editors over WebSockets, which have their own limits;
-/// - the web page;
 /// - health checks and reflection, without load shedding, so that an overloaded gateway still reports that it is alive.
 #[derive(Clone)]
 pub struct Entrance {
@@ -104,8 +103,6 @@ impl Service<Request<Body>> for Entrance {
         } else if websocket::is_editor_endpoint(request.uri().path()) {
             let answer = websocket::accept(&self.core, &self.authority, request);
             Box::pin(ready(Ok(answer)))
-        } else if let Some(answer) = self.core.options.page.then(|| conclave_page::answer(&request)).flatten() {
-            Box::pin(ready(Ok(answer.map(|bytes| Body::new(Full::new(bytes))))))
         } else if self.core.options.metrics && request.uri().path() == page::PATH {
             let answer = page::response(&Figures::of(&*self.core));
             Box::pin(ready(Ok(answer.map(Body::new))))
@@ -172,7 +169,9 @@ async fn handle(core: Arc<Core>, authority: &Authority, request: Request<Body>) 
     match method.kind {
         Kind::Session => return session::connect(&core, caller, &parts.headers, body).into(),
         Kind::Stream => return stream::open(&core, caller, method, &parts.headers, body),
-        Kind::Call | Kind::CallStream => return crate::calls::open(&core, caller, method, parts.headers, body),
+        Kind::Call | Kind::CallStream | Kind::ServiceWatch => {
+            return crate::calls::open(&core, caller, method, parts.headers, body);
+        }
         _ => {}
     }
     let path = method.path;
@@ -232,7 +231,7 @@ async fn dispatch(
             Ok(wire::answered(framed(&page)))
         }
         Kind::Limits => Ok(wire::answered(framed(&limits::told()))),
-        Kind::Session | Kind::Stream | Kind::Call | Kind::CallStream | Kind::Unspecified => {
+        Kind::Session | Kind::Stream | Kind::Call | Kind::CallStream | Kind::ServiceWatch | Kind::Unspecified => {
             Err(ApiError::unimplemented("a stream as a unary call").into())
         }
     }

@@ -50,8 +50,6 @@ pub struct GatewayOptions {
     pub objects: Option<conclave_objects::Objects>,
     /// Enables the gRPC reflection service. Default false.
     pub reflection: bool,
-    /// Serves the web page at `/`. Default false.
-    pub page: bool,
     /// Serves Prometheus metrics at `/metrics` on the client port, so any client can read them. Default false.
     pub metrics: bool,
     /// Seed for the retry jitter. Each gateway should have a different seed; a simulation uses a fixed one. Default 0.
@@ -75,7 +73,6 @@ impl Default for GatewayOptions {
             edge_key: None,
             objects: None,
             reflection: false,
-            page: false,
             metrics: false,
             seed: 0,
             network: Network::System,

@@ -23,7 +23,7 @@ pub const STORE: &str = "librocksdb-sys";
 
 /// Crates that run in the simulation. They must not link RocksDB, because the simulation cannot control the threads of
 /// a C++ library.
-pub const SIMULATED: [&str; 30] = [
+pub const SIMULATED: [&str; 29] = [
     "conclave-types",
     "conclave-admission",
     "conclave-calls",
@@ -47,7 +47,6 @@ pub const SIMULATED: [&str; 30] = [
     "conclave-access",
     "conclave-tls",
     "conclave-y-protocols",
-    "conclave-page",
     "conclave-host",
     "conclave-gateway",
     "conclave-client",
@@ -66,7 +65,7 @@ pub const WITHOUT_STATE_MACHINE: [&str; 2] = ["conclave-client", "conclave-gatew
 
 /// Each crate with the workspace crates that it may depend on, lowest layer first. Every crate must be listed here or
 /// in `UNSHIPPED`.
-pub const EDGES: [(&str, &[&str]); 52] = [
+pub const EDGES: [(&str, &[&str]); 54] = [
     ("conclave-types", &[]),
     ("conclave-network", &[]),
     ("conclave-faults", &[]),
@@ -206,7 +205,6 @@ pub const EDGES: [(&str, &[&str]); 52] = [
             "conclave-access",
             "conclave-cluster",
             "conclave-y-protocols",
-            "conclave-page",
             "conclave-objects",
             "conclave-telemetry",
             "conclave-websocket",
@@ -252,6 +250,20 @@ pub const EDGES: [(&str, &[&str]); 52] = [
         ],
     ),
     ("conclave-backends", &[]),
+    ("conclave-demo", &["conclave-auth"]),
+    (
+        "conclave-operations",
+        &[
+            "conclave-backup",
+            "conclave-client",
+            "conclave-cluster",
+            "conclave-edge",
+            "conclave-objects",
+            "conclave-proto",
+            "conclave-telemetry",
+            "conclave-types",
+        ],
+    ),
     (
         "conclave-containers",
         &[
@@ -296,6 +308,8 @@ pub const EDGES: [(&str, &[&str]); 52] = [
     (
         "conclave-cli",
         &[
+            "conclave-demo",
+            "conclave-page",
             "conclave-document",
             "conclave-access",
             "conclave-tls",
@@ -331,6 +345,7 @@ pub const EDGES: [(&str, &[&str]); 52] = [
             "conclave-mail",
             "conclave-archives",
             "conclave-backup",
+            "conclave-operations",
             "conclave-containers",
             "conclave-routes",
             "conclave-services",

@@ -20,6 +20,8 @@ const MAX_ROOMS_PER_MINUTE: u32 = 1_000_000;
 pub struct EdgesConfig {
     pub outgoing: AddressRule,
     pub mirror_bytes: usize,
+    pub backup_repository: Option<String>,
+    pub backup_key_file: Option<std::path::PathBuf>,
     pub mesh_claim_ttl: Duration,
     pub meshagent_tool_timeout: Duration,
     pub mail: Box<MailConfig>,
@@ -44,6 +46,8 @@ impl EdgesConfig {
         Ok(EdgesConfig {
             outgoing: layers.optional(&options::GATEWAY_OUTGOING_ALLOW, address_rule)?.unwrap_or_default(),
             mirror_bytes: (mirror_mib as usize).saturating_mul(1 << 20),
+            backup_repository: layers.optional(&options::GATEWAY_BACKUP_REPOSITORY, repository)?,
+            backup_key_file: layers.optional(&options::GATEWAY_BACKUP_KEY_FILE, |text| Ok(text.into()))?,
             mesh_claim_ttl: layers.required(&options::GATEWAY_MESH_CLAIM_TTL, parse::mesh_claim_ttl)?,
             meshagent_tool_timeout: layers.required(&options::GATEWAY_MESHAGENT_TOOL_TIMEOUT, tool_timeout)?,
             mail: Box::new(MailConfig::from_layers(layers)?),
@@ -68,6 +72,8 @@ impl EdgesConfig {
         EdgesConfig {
             outgoing: address_rule("loopback").expect("a valid range"),
             mirror_bytes: Limits::default().mirror_bytes,
+            backup_repository: None,
+            backup_key_file: None,
             mesh_claim_ttl,
             meshagent_tool_timeout: conclave_meshagent::Options::default().tool_timeout,
             mail: Box::new(mail),
@@ -80,6 +86,11 @@ impl EdgesConfig {
             parc_rooms_per_minute: MAX_ROOMS_PER_MINUTE,
         }
     }
+}
+
+fn repository(text: &str) -> Result<String, Rule> {
+    let location = text.parse::<conclave_backup::Location>();
+    location.map(|_| text.to_owned()).map_err(|_| "a folder, or s3://BUCKET[/PREFIX]".to_owned())
 }
 
 fn up_to(most: u32, text: &str) -> Result<u32, Rule> {

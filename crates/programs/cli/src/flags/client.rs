@@ -79,6 +79,12 @@ pub enum Output {
 
 #[derive(Debug, Clone, Subcommand)]
 pub enum RoomsCommand {
+    /// List the rooms with their size, participants, last activity and problems
+    Summary {
+        /// Only rooms with dead letters, or with a queue that is full, stopped or without a consumer
+        #[arg(long)]
+        problems: bool,
+    },
     /// Create a room
     Create {
         /// Name of the room: 1 to 63 characters of a-z, 0-9 and hyphen

@@ -134,7 +134,7 @@ pub struct GatewayFlags {
     /// Serve gRPC reflection
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub reflection: Option<String>,
-    /// Serve a web page at / that opens a room in the browser
+    /// Serve the console at / and /console
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub page: Option<String>,
     /// Serve Prometheus metrics
@@ -157,6 +157,12 @@ pub struct GatewayFlags {
     /// Host names that routes may have, each as NAME or NAME=PROJECT; `*.` covers one label, and !NAME excludes one
     #[arg(long, value_name = "NAMES")]
     pub route_domains: Option<String>,
+    /// Place of the backups that operators manage in the console: a folder, or s3://BUCKET[/PREFIX]
+    #[arg(long, value_name = "PLACE")]
+    pub backup_repository: Option<String>,
+    /// File with the secret that encrypts those backups
+    #[arg(long, value_name = "FILE")]
+    pub backup_key_file: Option<String>,
     /// Memory in which each edge keeps copies of room state, in MiB: 1 to 1048576
     #[arg(long, value_name = "MIB")]
     pub mirror_mib: Option<String>,
@@ -251,6 +257,8 @@ impl GatewayFlags {
             (&options::GATEWAY_MESH_CLAIM_TTL, &self.mesh_claim_ttl),
             (&options::GATEWAY_OUTGOING_ALLOW, &self.outgoing_allow),
             (&options::GATEWAY_ROUTE_DOMAINS, &self.route_domains),
+            (&options::GATEWAY_BACKUP_REPOSITORY, &self.backup_repository),
+            (&options::GATEWAY_BACKUP_KEY_FILE, &self.backup_key_file),
             (&options::GATEWAY_MIRROR_MIB, &self.mirror_mib),
             (&options::GATEWAY_MESHAGENT_TOOL_TIMEOUT, &self.meshagent_tool_timeout),
             (&options::GATEWAY_PARC_PROJECT, &self.parc_project),

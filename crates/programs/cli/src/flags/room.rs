@@ -62,6 +62,11 @@ pub enum RoomCommand {
     /// Apply several writes to the room's state, queues, messages, documents and files: all of them, or none
     #[command(after_help = commit::FILE_HELP)]
     Commit(CommitArgs),
+    /// List the room's past events, or read its state and documents at an earlier revision
+    History {
+        #[command(subcommand)]
+        command: super::HistoryCommand,
+    },
     /// List or watch the room's participants, or join the room as a participant
     Participants {
         #[command(subcommand)]

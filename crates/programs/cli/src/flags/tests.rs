@@ -52,7 +52,7 @@ fn every_host_and_gateway_flag_sets_an_option() {
     assert_eq!(host.given().len(), flags("host"));
 
     let line = "conclave gateway --cluster-token=a --cluster-token-file=a --listen=a --hosts=a --insecure=false \
-                --next-token-file=a --route-domains=a \
+                --next-token-file=a --route-domains=a --backup-repository=a --backup-key-file=a \
                 --reflection --page --metrics --token-audience=a --object-store=a --log=a --log-format=a \
                 --node-tls-cert=a --node-tls-key=a --node-tls-ca=a --node-tls-mode=a --probe-listen=a \
                 --tls-cert=a --tls-key=a --tls-client-ca=a --tls-accept-plain --mesh-claim-ttl=a --outgoing-allow=a \

@@ -14,6 +14,7 @@ pub(super) fn handler(
     ledger: &conclave_usage::Ledger,
     environment: &Environment,
     containers: &Containers,
+    operations: Option<&Arc<conclave_operations::Operations>>,
     config: &EdgesConfig,
 ) -> Arc<ServiceHandler> {
     let mut services = Services::new(Edge::new("services", environment.clone(), Limits::default()));
@@ -27,6 +28,9 @@ pub(super) fn handler(
     conclave_routes::add_methods(&mut services, config.route_domains.clone());
     conclave_models::add_methods(&mut services);
     conclave_usage::add_methods(&mut services, ledger);
+    if let Some(operations) = operations {
+        operations.add_methods(&mut services);
+    }
     let tables = Edge::new("tables", environment.clone(), Limits::default());
     let models = conclave_table_server::MemoryModels {
         proxy: conclave_models::service(tables.clone(), config.models.proxy.clone()),

@@ -40,7 +40,7 @@ pub fn json_line(value: &Value) -> String {
 }
 
 /// Escapes the control characters U+007F to U+009F. JSON allows them in strings, but some terminals execute them.
-fn escape_controls_in_json(json: String) -> String {
+pub fn escape_controls_in_json(json: String) -> String {
     let needs_escape = |c: char| ('\u{7f}'..='\u{9f}').contains(&c);
     if !json.contains(needs_escape) {
         return json;

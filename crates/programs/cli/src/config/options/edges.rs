@@ -80,6 +80,28 @@ pub static GATEWAY_PARC_ROOMS_PER_MINUTE: Spec = Spec {
     since: "0.3.0",
 };
 
+pub static GATEWAY_BACKUP_REPOSITORY: Spec = Spec {
+    section: Section::Gateway,
+    name: "backup_repository",
+    flag: "backup-repository",
+    kind: Kind::Text,
+    meaning: "Place of the backups that operators manage in the console: a folder, or s3://BUCKET[/PREFIX].",
+    default: None,
+    example: "s3://conclave/backups",
+    since: "0.3.0",
+};
+
+pub static GATEWAY_BACKUP_KEY_FILE: Spec = Spec {
+    section: Section::Gateway,
+    name: "backup_key_file",
+    flag: "backup-key-file",
+    kind: Kind::Text,
+    meaning: "File with the secret that encrypts the backups in gateway.backup_repository.",
+    default: None,
+    example: "/etc/conclave/backup-key",
+    since: "0.3.0",
+};
+
 pub static GATEWAY_ROUTE_DOMAINS: Spec = Spec {
     section: Section::Gateway,
     name: "route_domains",

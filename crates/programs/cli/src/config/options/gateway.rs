@@ -51,7 +51,7 @@ pub static GATEWAY_PAGE: Spec = Spec {
     name: "page",
     flag: "page",
     kind: Kind::Boolean,
-    meaning: "Serves a web page at / that opens a room with a token.",
+    meaning: "Serves the console at / and /console.",
     default: Some("false"),
     example: "false",
     since: "0.1.0",
