@@ -124,6 +124,11 @@ page_identity_providers() {
     conclave revocations | grep sso:ada
 }
 
+page_history() {
+    example 1
+    prints 'paid -> invoiced' 'order/status +paid$'
+}
+
 page_listing() {
     conclave rooms create team-gold --annotation tier=gold
     conclave room messaging post studio --type chat --text 'good morning'

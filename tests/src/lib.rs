@@ -5,6 +5,7 @@ pub mod browser;
 pub mod checkout;
 pub mod claims;
 pub mod cluster;
+pub mod console;
 pub mod editor;
 pub mod evidence;
 pub mod examples;

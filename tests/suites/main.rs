@@ -12,6 +12,7 @@ mod checkers;
 mod clients;
 mod cluster_token;
 mod commits;
+mod console;
 mod containers;
 mod crash_matrix;
 mod damage;

@@ -198,6 +198,9 @@ fn providers(valid: &IdentityProvider) -> Vec<Case> {
         }),
         changed(FieldInvalid, "identity_provider.rules[0].role", |settings| settings.rules[0].role = "king".into()),
         changed(FieldInvalid, "identity_provider.rules[0].scopes", |settings| {
+            settings.rules[0].scopes = strings(&["everything"])
+        }),
+        changed(FieldInvalid, "identity_provider.rules[0].conditions", |settings| {
             settings.rules[0].scopes = strings(&["operator"])
         }),
         changed(FieldInvalid, "identity_provider.rules[0].conditions[0].claim", |settings| {

@@ -149,7 +149,7 @@ impl Credentials {
         // RedeemInvite is refused in this test, because the sample request names a room other than the invite's room.
         let describes_caller = method.kind == Kind::Project && method.scope == Scope::None;
         let serves_operators = method.kind == Kind::Project || method.path.contains(".UsageService/");
-        let operator_reason = (!serves_operators).then_some(ScopeMissing);
+        let operator_reason = (!serves_operators && method.scope != Scope::Operator).then_some(ScopeMissing);
         // No credential of a user has the scope `system`.
         let valid = Cell::new(valid, (sample.scope == Scope::System).then_some(ScopeMissing));
         let needs_session = method.scope == Scope::CallsServe;
@@ -185,6 +185,7 @@ impl Credentials {
             Scope::RoomsWrite => ("rooms.write", None),
             Scope::RoomsList => ("rooms.list", None),
             Scope::QueuesSend => ("queues.send", None),
+            Scope::QueuesRead => ("queues.receive", Some("queues.read=another")),
             Scope::QueuesReceive => ("queues.receive", None),
             Scope::QueuesList => ("queues.list", None),
             Scope::MessagingBroadcast => ("messaging.broadcast", None),
@@ -274,6 +275,9 @@ impl Cell {
             }
             // The cluster has no container engine, which only an authorized caller learns.
             Err(ClientError { reason: Some(ErrorReason::ContainersUnsupported), .. }) => Ok("OK".to_owned()),
+            // Nor has it backups, or a host that it can spare.
+            Err(ClientError { reason: Some(ErrorReason::BackupsUnavailable), .. }) => Ok("OK".to_owned()),
+            Err(ClientError { reason: Some(ErrorReason::HostChangeRefused), .. }) => Ok("OK".to_owned()),
             Err(error) => Ok(error.reason.map_or_else(|| error.to_string(), |reason| reason_name(reason).to_owned())),
         }
     }

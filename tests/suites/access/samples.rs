@@ -1,6 +1,7 @@
 //! Builds one valid request for each method of the public API, and creates the data that the request needs.
 
 mod archives;
+mod cluster;
 mod containers;
 mod databases;
 mod files;
@@ -48,6 +49,7 @@ pub async fn prepare(fixture: &Fixture, client: &Client, method: &Method, room: 
     let samples = match method.path.trim_start_matches("/conclave.v1.").split('/').next().unwrap_or_default() {
         "RoomService" | "SessionService" => room_and_session_samples(room),
         "MessagingService" => messages(room),
+        "HistoryService" => Box::pin(history(client, room)).await?,
         "StateService" => state(client, room).await?,
         "FileService" => files::samples(client, room).await?,
         "QueueService" => queues(client, room).await?,
@@ -78,6 +80,7 @@ pub async fn prepare(fixture: &Fixture, client: &Client, method: &Method, room: 
         "RoomRecordService" => archives::records(room),
         "OutboxService" => vec![sample(request!(ReceiveOutboxEventsRequest { parent: "shards/0" }))],
         "ProjectService" => projects(fixture).await?,
+        "ClusterService" => Box::pin(cluster::samples(fixture)).await?,
         service => bail!("add sample requests for {service} to samples.rs"),
     };
     let found = samples.into_iter().find(|sample| sample.method == method.name);
@@ -189,6 +192,10 @@ async fn queues(client: &Client, room: &str) -> Result<Vec<Sample>> {
         sample(request!(NackDeliveriesRequest { parent: queue, deliveries: [delivery] })),
         sample(request!(ExtendLeasesRequest { parent: queue, deliveries: [delivery] })),
         sample(request!(CancelItemsRequest { parent: queue, items: [ready_item] })),
+        sample(request!(SearchItemsRequest { parent: queue })),
+        sample(request!(CountDeadLettersRequest { parent: queue })),
+        sample(request!(RedriveItemsRequest { parent: queue })),
+        sample(request!(GetQueueSeriesRequest { name: queue })),
         sample(request!(MoveItemsRequest { parent: queue, destination: other })),
         sample(request!(PurgeItemsRequest { parent: queue })),
         sample(request!(ListItemsRequest { parent: queue })),
@@ -196,6 +203,19 @@ async fn queues(client: &Client, room: &str) -> Result<Vec<Sample>> {
         sample(request!(GetQueueStatsRequest { name: queue })),
         sample(request!(GetQueueRequest { name: queue })),
         sample(request!(ListQueuesRequest { parent: room })),
+    ])
+}
+
+async fn history(client: &Client, room: &str) -> Result<Vec<Sample>> {
+    let name = &format!("{room}/documents/notes");
+    let update = vec![1, 1, 1, 0, 4, 1, 1, b't', 2, b'h', b'i', 0];
+    let revision = client.push_update(request!(PushUpdateRequest { name: name, update: update })).await?.revision;
+    let topics = [Topic::Messages as i32];
+    Ok(vec![
+        sample(request!(ListEventsRequest { parent: room, topics: topics })).needing(Scope::MessagingRead),
+        sample(request!(CountEventsRequest { parent: room, topics: topics })).needing(Scope::MessagingRead),
+        sample(request!(ListPastEntriesRequest { parent: room, at_revision: revision })).needing(Scope::StateRead),
+        sample(request!(DescribePastDocumentRequest { name: name, at_revision: revision })),
     ])
 }
 

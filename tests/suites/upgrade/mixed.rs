@@ -114,7 +114,7 @@ fn minimal_request_if_method_is_new<R: Call>(room: &str, level: FeatureLevel) ->
     // level is checked.
     let resource = match R::METHOD.path {
         path if path.contains("QueueService") => format!("{room}/queues/jobs"),
-        path if path.contains("DocumentService") => format!("{room}/documents/notes"),
+        path if path.contains("Document") => format!("{room}/documents/notes"),
         path if path.contains("StateService") && path.ends_with("Entry") => format!("{room}/state/game/phase"),
         _ => room.to_owned(),
     };
@@ -155,12 +155,13 @@ async fn open_stream<R: StreamRequest>(client: &Client, request: R) -> Refusal {
     (R::METHOD.name, EventStream::open(client, request).await.err())
 }
 
-/// Tries to stream a tool's output, and to offer and call a tool on a session.
-async fn try_tools(client: &Client, room: &str) -> Result<[Refusal; 3]> {
+/// Tries to stream a tool's output and the cluster's status, and to offer and call a tool on a session.
+async fn try_tools(client: &Client, room: &str) -> Result<[Refusal; 4]> {
     let session = Session::open(client, room).await?;
     let stream = v1::StreamToolRequest { parent: room.to_owned(), ..Default::default() };
     Ok([
         ("StreamTool", client.stream_tool(stream).await.err()),
+        ("WatchCluster", client.watch_cluster().await.err()),
         ("RegisterToolkit", session.offer(v1::Toolkit { name: "kit".into(), ..Default::default() }).await.err()),
         ("GetToolkit", session.call_tool(ToolCall::new("kit", "tool"), v1::CallItem::default()).await.err()),
     ])

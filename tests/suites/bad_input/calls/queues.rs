@@ -66,8 +66,8 @@ pub fn gated() -> Vec<(&'static str, &'static str, Body)> {
         ("nack without the scope", "queues.receive", Body::NackDeliveries(nack(QUEUE, &[(1, 1)]))),
         ("extend without the scope", "queues.receive", Body::ExtendLeases(extend(QUEUE, &[(1, 1)]))),
         ("purge without the scope", "queues.receive", purge(QUEUE, 1)),
-        ("look at items without the scope", "queues.receive", Body::ListItems(look(QUEUE))),
-        ("get an item without the scope", "queues.receive", get_item(QUEUE, 1)),
+        ("look at items without the scope", "queues.read", Body::ListItems(look(QUEUE))),
+        ("get an item without the scope", "queues.read", get_item(QUEUE, 1)),
         ("move without the scope", "queues.receive", move_items(QUEUE, "")),
         ("rates without the scope", "queues.list", stats(QUEUE)),
     ];
