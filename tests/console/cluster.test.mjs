@@ -218,6 +218,7 @@ test("a new host is drained, resumed, drained again and removed", async () => {
 
 test("after the loss of one host, the others are not safe to stop", async () => {
     const [first, , third] = cluster.hosts;
+    await go(page, url());
     await third.kill();
     await see(page, `${SHARDS} shards cannot lose another host`, `${third.address} stopped answering`);
     await see(rowOf(third.address), "Down", "Yes, it serves nothing");

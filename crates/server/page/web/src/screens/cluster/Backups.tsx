@@ -75,7 +75,8 @@ export default function Backups() {
     );
     const empty = settings?.repository ? (
         <Empty icon={Archive} title="No backups yet" code={START}>
-            Take one now, and then one every day. Each writes only what has changed.
+            Press “Back up now”. For this command, <code>CONCLAVE_TOKEN</code> must be an operator’s key, or the token
+            in the link of <code>conclave dev</code>.
         </Empty>
     ) : (
         <Empty icon={Archive} title="This gateway does not know your backups" code={SETTINGS}>
@@ -162,7 +163,7 @@ function LastGood({ timeMs }: { timeMs: number }) {
             </div>
             {isOld && (
                 <div>
-                    <b>What to do:</b> run <code>conclave backup create</code> every day.
+                    <b>What to do:</b> take a backup now, and schedule one for every day.
                 </div>
             )}
         </Banner>
