@@ -3,7 +3,7 @@
 import { range, reject, send } from "./queues/fill.mjs";
 import { FULL, assert, gone, look, press, project, see, test, until } from "./rig.mjs";
 
-const owner = await project("northwind");
+const owner = await project("harbour");
 const { raw } = owner;
 const page = await owner.open("");
 const main = page.getByRole("main");
@@ -39,7 +39,7 @@ test("problems come worst first, and lead to their remedy", async () => {
     });
     const { storedBytes } = (await raw.getRoom({ name: "rooms/hello", withSummary: true })).room.summary;
     await raw.putQuota({
-        parent: "projects/northwind",
+        parent: "projects/harbour",
         quota: { subject: "rooms/hello", storedBytes: storedBytes + 1n },
     });
     const titles = problems.locator("li strong");
