@@ -27,7 +27,8 @@ VALID_EXAMPLES, INVALID_EXAMPLES = map(int, sys.argv[1:])
 CHECKS = [not_a_server_error, status_code_conformance, content_type_conformance, response_schema_conformance]
 # The names of existing resources. With generated names alone, hardly any request would get past a 404.
 NAMES = {"project": "default", "queue": "jobs", "path": "notes", "key": "count", "secret": "password", "item": "1"}
-NAMES |= {"database": "shop", "table": "orders", "memory": "facts", "schedule": "yearly"}
+NAMES |= {"database": "shop", "table": "orders", "memory": "facts", "schedule": "yearly", "webhook": "github"}
+OPERATOR_PATHS = ("/v1/projects", "/v1/cluster", "/v1/hosts", "/v1/backup")
 CONTENT = [
     ("POST", "", {"metadata": {"team": "a"}}),
     ("PUT", "/state/count", {"json": 1, "ttl": "3600s", "headers": {"a": "b"}}),
@@ -45,6 +46,7 @@ SLOW_CONTENT = {
     "{database}": ("PUT", "/databases/shop", {}),
     "{table}": ("PUT", "/tables/orders", {"columns": [{"name": "id", "dataType": "Int64"}]}),
     "{memory}": ("PUT", "/memories/facts", {}),
+    "{webhook}": ("POST", "/incomingWebhooks/github", {"settings": {"queue": "jobs", "sender": "SENDER_GITHUB"}}),
     "{schedule}": ("POST", "/schedules/yearly", {"settings": {"queue": "jobs", "cron": "0 0 1 1 *"}}),
 }
 
@@ -90,7 +92,7 @@ def confine(case):
 
 def send(case):
     confine(case)
-    credential = "OPERATOR_KEY" if case.path.startswith("/v1/projects") else "CONCLAVE_TOKEN"
+    credential = "OPERATOR_KEY" if case.path.startswith(OPERATOR_PATHS) else "CONCLAVE_TOKEN"
     response = case.call(base_url=ADDRESS, session=session, headers=authorization(credential), timeout=60)
     try:
         case.validate_response(response, checks=CHECKS)
