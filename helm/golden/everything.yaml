@@ -423,6 +423,10 @@ spec:
               value: /etc/conclave-tls/smtp/tls.key
             - name: CONCLAVE_CLUSTER_OBJECT_STORE
               value: "s3://rooms/files"
+            - name: CONCLAVE_GATEWAY_BACKUP_KEY_FILE
+              value: "/etc/conclave-backup/key"
+            - name: CONCLAVE_GATEWAY_BACKUP_REPOSITORY
+              value: "s3://rooms/backups"
             - name: CONCLAVE_GATEWAY_LOG
               value: "debug"
             - name: CONCLAVE_GATEWAY_LOG_FORMAT
@@ -508,6 +512,9 @@ spec:
             - mountPath: /scripts
               name: scripts
               readOnly: true
+            - mountPath: /etc/conclave-backup
+              name: backup-key
+              readOnly: true
         - image: registry.example/collector:1
           name: collector
           resources:
@@ -540,6 +547,9 @@ spec:
         - configMap:
             name: scripts
           name: scripts
+        - name: backup-key
+          secret:
+            secretName: backup-key
 ---
 # Source: conclave/templates/tables.yaml
 apiVersion: apps/v1

@@ -31,6 +31,8 @@ config:
   gateway:
     reflection: true
     page: true
+    backup_repository: s3://rooms/backups
+    backup_key_file: /etc/conclave-backup/key
     metrics: true
     token_audience: studio
     mesh_claim_ttl: 45m
@@ -111,8 +113,10 @@ gateways:
   priorityClassName: high
   extraEnv: [{name: RUST_BACKTRACE, value: "1"}]
   extraEnvFrom: [{configMapRef: {name: collector}}]
-  extraVolumes: [{name: scripts, configMap: {name: scripts}}]
-  extraVolumeMounts: [{name: scripts, mountPath: /scripts, readOnly: true}]
+  extraVolumes: [{name: scripts, configMap: {name: scripts}}, {name: backup-key, secret: {secretName: backup-key}}]
+  extraVolumeMounts:
+    - {name: scripts, mountPath: /scripts, readOnly: true}
+    - {name: backup-key, mountPath: /etc/conclave-backup, readOnly: true}
   sidecars:
     - name: collector
       image: registry.example/collector:1
