@@ -62,6 +62,7 @@ async function choose(row, item) {
 }
 
 test("an API key is created, rotated and revoked", async () => {
+    await acme.loseLeaderInFullForm("checkout");
     await press(page, "Create key");
     await fill({ Name: `-'$(false) ${MARKUP}` });
     assert.equal((await callerOf(await runCopied())).displayName, `-'$(false) ${MARKUP}`);

@@ -22,6 +22,7 @@ const room = await bela.room("checkout");
 const page = await ada.open("rooms/checkout/files");
 
 test("another person's files appear live, and previews run nothing", async () => {
+    await shop.loseLeaderInFullForm("checkout");
     await runShownCode(page, bela, "files");
     await see(page, "hello.txt");
     await room.files.write("<b>.svg", `<svg onload="alert(1)">${MARKUP}</svg>`, { contentType: "image/svg+xml" });

@@ -25,6 +25,7 @@ test("the commands of the first steps work, and the steps tick themselves off", 
 });
 
 test("problems come worst first, and lead to their remedy", async () => {
+    await owner.loseLeaderInFullForm("checkout");
     for (const name of ["checkout", "support-desk"]) await raw.createRoom({ name: `rooms/${name}` });
     await reject(raw, "rooms/checkout/queues/invoices", range(37, String), "tax service: 503");
     await send(raw, "rooms/support-desk/queues/replies", range(120, String));

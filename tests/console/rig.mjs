@@ -4,7 +4,7 @@ import { browser, go, open } from "./rig/browser.mjs";
 import { Cluster } from "./rig/cluster.mjs";
 import { buildLibrary } from "./rig/library.mjs";
 import { ASSETS, startProxy } from "./rig/proxy.mjs";
-import { after, temporaryFolder, until } from "./rig/support.mjs";
+import { FULL, after, temporaryFolder, until } from "./rig/support.mjs";
 
 export { default as assert } from "node:assert/strict";
 export { axe, clipboard, faults, go, gone, look, open, picture, press, see } from "./rig/browser.mjs";
@@ -67,9 +67,13 @@ export async function project(name, on = cluster) {
         );
     }
 
+    async function loseLeaderInFullForm(room) {
+        if (FULL) await (await on.leaderOf(room, name)).kill();
+    }
+
     const key = await until(() => on.sh(`conclave keys create --project ${name} --display-name Owner`));
     const owner = await holderOf(key, { CONCLAVE_API_KEY: key });
-    return { ...owner, name, key, url, person, go: (page, path) => go(page, url(path)) };
+    return { ...owner, name, key, url, person, loseLeaderInFullForm, go: (page, path) => go(page, url(path)) };
 }
 
 async function http(token, method, url, body) {

@@ -10,6 +10,7 @@ const page = await ada.open("rooms/checkout/schedules");
 const stored = async (id) => (await ada.raw.getSchedule({ name: `rooms/checkout/schedules/${id}` })).schedule;
 
 test("a schedule is created and run, beside that of another person", async () => {
+    await shop.loseLeaderInFullForm("checkout");
     await runShownCode(page, bela, "schedules");
     await press(page, "New schedule");
     await submit(page, "Save", { Name: "digest", Queue: "emails", Expression: "0 9 29 2 *", Body: MARKUP });

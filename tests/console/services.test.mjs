@@ -12,6 +12,7 @@ await bela.room("checkout");
 const page = await ada.open("rooms/checkout/services");
 
 test("a service is deployed and restarted, and another person's pause appears live", async () => {
+    await shop.loseLeaderInFullForm("checkout");
     let calls = 0;
     const server = createServer((_, response) => response.end(String(++calls)));
     await once(server.listen(0, "127.0.0.1"), "listening");

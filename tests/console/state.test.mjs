@@ -29,6 +29,7 @@ const stored = async (key) => Buffer.from((await room.state.entry(key)).bytes).t
 const key = "orders/7731";
 
 test("entries appear live, and a token for some keys sees and edits only those", async () => {
+    await shop.loseLeaderInFullForm("checkout");
     await runShownCode(page, ada, "state");
     await put("locks/report", "biller-2", { ttl: { seconds: 630n } });
     await put("config/tax-timeout", "5");

@@ -11,6 +11,7 @@ const grid = field(page, "Rows");
 const tab = (name) => page.getByRole("tab", { name }).click();
 
 test("the grid shows another person's rows live and exactly, and restores a version", async () => {
+    await shop.loseLeaderInFullForm("checkout");
     await runShownCode(page, bela, "tables");
     await room.tables.insert("invoices", [{ id: 9007199254740993n, customer: MARKUP, paid: true }]);
     await openRow(page, "invoices");
