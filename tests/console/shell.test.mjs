@@ -66,6 +66,13 @@ test("the form explains a bad token, and a good one leads to the wanted screen",
     assert.ok(!(await page.evaluate(() => JSON.stringify(localStorage) + document.cookie)).includes(ada.token));
 });
 
+test("a token leaves the address also if no redirect follows", async () => {
+    const direct = await ada.open("rooms");
+    await see(direct, "checkout");
+    assert.equal(new URL(direct.url()).hash, "");
+    await direct.close();
+});
+
 test("a link's token leaves the address, decides what is shown, and a locked action names its scope", async () => {
     reader = await bela.open("/console/");
     await see(reader, "seven");
