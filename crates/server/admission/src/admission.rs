@@ -11,13 +11,13 @@ use conclave_telemetry::{Figures, Source};
 use conclave_types::{NodeUuid, ProjectId, RoomName};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::lane::Lane;
 use crate::window::Tenancy;
 
 /// Fixed cost of a request. Replicating this many bytes takes about as much CPU as a small write in its own log entry.
-const REQUEST_BYTES: usize = 8 << 10;
+const REQUEST_BYTES: usize = 4 << 10;
 /// Time for which the process counts as shared after consecutive requests from different projects.
 const SHARED_FOR: Duration = Duration::from_secs(10);
 const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
@@ -42,7 +42,7 @@ pub struct Answer {
     pub has_written: bool,
 }
 
-/// The queues of one gateway or host. It has no task: arriving, waiting and ending requests drive it.
+/// The queues of one gateway or host. Arriving, waiting and ending requests drive it.
 pub struct Admission {
     state: Mutex<State>,
     waits: Histogram,
@@ -140,9 +140,16 @@ impl Ticket {
         self.wait = None;
     }
 
-    /// Frees the ticket of a request that was answered.
+    /// Frees the ticket of a request that was answered, after a pause if the request was large and slow.
     pub fn finish(mut self, answer: Answer) {
         self.answer = Some(answer);
+        let pause = self.admission.state.lock().pause_after(self.host, self.id, Instant::now());
+        if let Some(pause) = pause {
+            tokio::spawn(async move {
+                sleep(pause).await;
+                drop(self);
+            });
+        }
     }
 
     /// Adds to the cost of an admitted request.
@@ -165,6 +172,10 @@ impl State {
         change(lane);
         lane.dispatch(tenancy, now);
         lane
+    }
+
+    fn pause_after(&self, host: Option<NodeUuid>, id: u64, now: Instant) -> Option<Duration> {
+        self.lanes.get(&host).filter(|_| self.tenancy(now) == Tenancy::Shared)?.pause_after(id, now)
     }
 
     /// Tenancy spans all lanes, because the followers of one host's shards are on the other hosts.

@@ -106,6 +106,13 @@ impl Lane {
         }
     }
 
+    /// Returns the time for which an answered request should go on counting as in flight, while others wait.
+    pub fn pause_after(&self, id: u64, now: Instant) -> Option<Duration> {
+        let request = self.requests.get(&id)?;
+        self.projects.get(&request.flow.project)?.backlog.rooms.first()?;
+        self.window.pause_after(request.cost, now - request.since, now)
+    }
+
     /// Removes a request in any state. Only an answered request says something about the host's speed.
     pub fn remove(&mut self, id: u64, answer: Option<Answer>, now: Instant) {
         let Some(Request { flow, cost, since, state }) = self.requests.remove(&id) else { return };

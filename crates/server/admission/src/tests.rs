@@ -109,6 +109,22 @@ async fn unanswered_requests_hold_up_no_other_project_room_or_host_and_become_ov
 }
 
 #[tokio::test(start_paused = true)]
+async fn backlog_pauses_only_after_a_large_slow_request_beside_another_project() {
+    for (neighbour, bytes, took, pause) in
+        [("b", LARGE, 20, 15), ("b", LARGE, 60, 60), ("b", LARGE, 10, 0), ("b", 0, 60, 0), ("a", 32 * LARGE, 60, 0)]
+    {
+        let admission = Arc::<Admission>::default();
+        drop(admission.enter(&flow(neighbour, 0), 0));
+        let mut tickets: Vec<_> = (0..100).map(|room| admission.enter(&flow("a", room), bytes)).collect();
+        sleep(took * MS).await;
+        tickets.remove(0).finish(Answer::default());
+        let answered = Instant::now();
+        tickets.iter_mut().find(|ticket| ticket.is_waiting()).unwrap().turn().await;
+        assert_eq!(answered.elapsed(), pause * MS, "{bytes} B in {took} ms beside {neighbour}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_room_of_the_only_project_never_waits() {
     let admission = Arc::<Admission>::default();
     let tickets: Vec<_> = (0..1_000).map(|_| admission.enter(&flow("a", 0), LARGE)).collect();

@@ -17,9 +17,11 @@ const ROUND_TRIPS: u32 = 3;
 const MIN_TARGET: Duration = Duration::from_millis(15);
 /// Bounds the feedback from a standing queue, which lengthens the measured round trip.
 const MAX_TARGET: Duration = Duration::from_millis(250);
-const MIN_WINDOW_BYTES: usize = 128 << 10;
+const MIN_WINDOW_BYTES: usize = 64 << 10;
 /// Factor by which the window is larger while only one project is active.
 const ALONE_FACTOR: usize = 16;
+/// Length of a pause, as a multiple of the time by which a request missed the target.
+const PAUSE_GAIN: u32 = 3;
 
 /// Number of projects that have made requests recently.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,13 +45,19 @@ impl Window {
     }
 
     pub fn bytes(&self, tenancy: Tenancy, now: Instant) -> usize {
-        let round_trip = self.fastest.into_iter().flatten().min().unwrap_or_default();
-        let target = (ROUND_TRIPS * round_trip).clamp(MIN_TARGET, MAX_TARGET);
-        let bytes = ((self.finished_at(now) * target.div_duration_f64(RATE_PERIOD)) as usize).max(MIN_WINDOW_BYTES);
+        let within_target = self.finished_at(now) * self.target().div_duration_f64(RATE_PERIOD);
+        let bytes = (within_target as usize).max(MIN_WINDOW_BYTES);
         match tenancy {
             Tenancy::Alone => ALONE_FACTOR * bytes,
             Tenancy::Shared => bytes,
         }
+    }
+
+    /// Returns the pause after a request that filled the shared window by itself and still missed the target. The
+    /// window cannot hold less than one request, so only a pause lowers the load further.
+    pub fn pause_after(&self, cost: usize, took: Duration, now: Instant) -> Option<Duration> {
+        let excess = took.checked_sub(self.target())?;
+        (cost >= self.bytes(Tenancy::Shared, now)).then(|| (PAUSE_GAIN * excess).min(took).min(MAX_TARGET))
     }
 
     pub fn record_finished(&mut self, cost: usize, now: Instant) {
@@ -63,6 +71,11 @@ impl Window {
             self.period_start = now;
         }
         self.fastest[1] = Some(self.fastest[1].map_or(took, |fastest| fastest.min(took)));
+    }
+
+    fn target(&self) -> Duration {
+        let round_trip = self.fastest.into_iter().flatten().min().unwrap_or_default();
+        (ROUND_TRIPS * round_trip).clamp(MIN_TARGET, MAX_TARGET)
     }
 
     fn finished_at(&self, now: Instant) -> f64 {

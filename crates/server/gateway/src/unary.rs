@@ -37,6 +37,8 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 pub const MAX_ANSWER_BYTES: usize = 40 << 20;
 /// Retry delay suggested to a caller whose room has a long queue.
 const CONGESTED_FOR: Duration = Duration::from_secs(1);
+/// Time for which that refusal is held back. Many clients retry at once, and reading their requests delays everyone.
+const REFUSAL_DELAY: Duration = Duration::from_secs(2);
 
 /// The way in which a call takes part in fair admission.
 #[derive(Clone, Copy)]
@@ -140,7 +142,7 @@ impl<'a> Call<'a> {
         loop {
             let host = retry_loop.target().map_err(|_| Status::from(ApiError::no_leader()))?;
             // Each attempt has its own ticket, so a call holds none while it waits for an election.
-            let ticket = self.take_ticket(&host, turn, request.len());
+            let ticket = self.take_ticket(&host, turn, request.len()).await;
             let mut ticket = ticket.map_err(|refusal| if in_doubt { ApiError::outcome_unknown() } else { refusal })?;
             let attempt = async {
                 if let Some(ticket) = &mut ticket {
@@ -177,7 +179,7 @@ impl<'a> Call<'a> {
     }
 
     /// Queues the call for `host`. Fails if the call would wait too long.
-    fn take_ticket(&self, host: &ShardHost, turn: Turn<'_>, bytes: usize) -> Result<Option<Ticket>, ApiError> {
+    async fn take_ticket(&self, host: &ShardHost, turn: Turn<'_>, bytes: usize) -> Result<Option<Ticket>, ApiError> {
         let room = match turn {
             Turn::Exempt => return Ok(None),
             Turn::UntilAnswer(room) => room,
@@ -186,7 +188,10 @@ impl<'a> Call<'a> {
         let flow = Flow { host: Some(host.node), project: self.caller.project().clone(), room: room.cloned() };
         let ticket = self.core.admission.enter(&flow, bytes);
         if ticket.is_waiting() && self.core.admission.is_congested(&flow) {
+            drop(ticket);
             self.core.admission.refused.add(1);
+            let left = self.deadline.map(|deadline| deadline.saturating_sub(self.core.clock.monotonic()));
+            tokio::time::sleep(left.map_or(REFUSAL_DELAY, |left| REFUSAL_DELAY.min(left / 2))).await;
             return Err(ApiError::overloaded(CONGESTED_FOR));
         }
         Ok(Some(ticket))
