@@ -7,7 +7,7 @@ import time
 import traceback
 from concurrent.futures import ThreadPoolExecutor
 
-from tenant import Tenant, eventually, operator
+from tenant import Tenant, eventually, execute, operator
 
 LAB = "/v1/rooms/lab"
 MCP = {"jsonrpc": "2.0", "id": 1, "method": "tools/list"}
@@ -178,7 +178,7 @@ def audit_names_changes_and_merges_refusals(shop):
     shop.socket_refusal("/yjs/lab/notes", eve)
     shop.ok(f"POST {shop.path}/tokens:revoke", {"token": eve})
     shop.refused("TOKEN_REVOKED", f"GET {LAB}", token=eve)
-    shop.limit("--containers 2")
+    shop.limit("--room lab --containers 2")
     shop.ok(f"DELETE {LAB}")
 
     changes = shop.audit("--kind change")
@@ -195,7 +195,7 @@ def audit_names_changes_and_merges_refusals(shop):
     assert "TOKEN_REVOKED" in [event["reason"] for event in operator("audit --no-project")]
     first = shop.ok(f"GET {shop.path}/auditEvents?pageSize=1")
     second = shop.ok(f"GET {shop.path}/auditEvents?pageSize=1&pageToken={first['nextPageToken']}")
-    assert second["events"][0]["detail"] == "project: containers=2", second
+    assert second["events"][0]["detail"] == "rooms/lab: containers=2", second
 
 
 def bad_requests_are_refused(shop):
@@ -214,6 +214,8 @@ def bad_requests_are_refused(shop):
     shop.refused("SCOPE_MISSING", "GET /v1/projects/-/auditEvents")
     for query in ["usage?period=May", "usage?pageToken=x", "roomSizes?pageSize=1001", "auditEvents?kind=x"]:
         shop.refused("FIELD_INVALID", f"GET {shop.path}/{query}")
+    for period in ["2026-13", "2026-02-29"]:
+        shop.refused("a real date", f"GET {shop.path}/usage?period={period}")
     highest = dict.fromkeys(["requestsPerSecond", "connections", "storedBytes"], str(2**64 - 1))
     for number in range(64):
         shop.ok(quotas, {"quota": {"subject": f"rooms/r{number}", **highest}})
@@ -222,6 +224,7 @@ def bad_requests_are_refused(shop):
     shop.ok("PUT /v1/rooms/r0/state/a", {"text": "a"})
     assert len(shop.run("quota set --rooms 1")) == 65
     assert len(shop.run("quota delete --room r0")) == 64
+    assert "`rooms/r0` has no quota" in execute(f"quota delete --room r0 --project {shop.name}").stderr
 
 
 SCENARIOS = [

@@ -30,14 +30,19 @@ def eventually(attempt):
         time.sleep(0.05)
 
 
-def operator(line, gateway=0):
-    """Runs a command with the cluster token, and returns its JSON."""
+def execute(line, gateway=0):
+    """Runs a command with the cluster token."""
     environment = {
         "CONCLAVE_ADDRESS": f"http://{GATEWAYS[gateway]}",
         "CONCLAVE_CLUSTER_TOKEN": os.environ["CLUSTER_TOKEN"],
     }
     command = [os.environ["BINARY"], *line.split(), "--hosts", os.environ["HOSTS"], "--output", "json"]
-    ended = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=60, check=False)
+    return subprocess.run(command, env=environment, capture_output=True, text=True, timeout=60, check=False)
+
+
+def operator(line, gateway=0):
+    """Returns the JSON of a command that must succeed."""
+    ended = execute(line, gateway)
     assert ended.returncode == 0, f"{line}: {ended.stderr}"
     return json.loads(ended.stdout)
 

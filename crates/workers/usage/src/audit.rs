@@ -136,6 +136,8 @@ pub fn complete(event: &mut AuditEvent, response: &[u8]) {
     match event.method.as_str() {
         "CreateRoomKey" | "RedeemInvite" => event.resource = text(response, 2).into(),
         "RotateApiKey" => event.detail = format!("replaced by {first_name}"),
+        // The subject of a quota looks like the name of a room, but the event must keep naming the project.
+        "PutQuota" => {}
         "RevokeToken" => event.detail = first_name.into(),
         _ if ["rooms/", "projects/"].iter().any(|root| first_name.starts_with(root)) => {
             event.resource = first_name.into()

@@ -52,8 +52,8 @@ async fn list_usage(
 ) -> Result<v1::ListUsageResponse, ClientError> {
     let v1::ListUsageRequest { period, page_size, page_token, .. } = request;
     let form = |text: &str| text.replace(|letter: char| letter.is_ascii_digit(), "0");
-    if !matches!(form(&period).as_str(), "" | "0000" | "0000-00" | "0000-00-00") {
-        return Err(invalid("period", "must be YYYY, YYYY-MM, YYYY-MM-DD or empty"));
+    if !matches!(form(&period).as_str(), "" | "0000" | "0000-00" | "0000-00-00") || !is_in_calendar(&period) {
+        return Err(invalid("period", "must be a real date as YYYY, YYYY-MM or YYYY-MM-DD, or empty"));
     }
     let size = check_page(page_size, &page_token, |token| form(token) == "0000-00-00")?;
     project.clone().store(Counts::All).await;
@@ -61,6 +61,11 @@ async fn list_usage(
     let mut days = days.filter(|usage| usage.day.starts_with(&period) && usage.day >= page_token);
     let usages = days.by_ref().take(size).collect();
     Ok(v1::ListUsageResponse { usages, next_page_token: days.next().map(|usage| usage.day).unwrap_or_default() })
+}
+
+/// True if the first day of a well-formed period exists.
+fn is_in_calendar(period: &str) -> bool {
+    format!("{period}{}", &"2000-01-01T00:00:00Z"[period.len()..]).parse::<prost_types::Timestamp>().is_ok()
 }
 
 async fn list_room_sizes(

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use conclave_client::Client;
 use conclave_proto::v1::{self, Quota};
 use serde_json::{Value, json};
@@ -37,7 +37,12 @@ async fn quota(client: &Client, parent: String, command: QuotaCommand, output: O
     let list = v1::ListQuotasRequest { parent: parent.clone() };
     let changed = match command {
         QuotaCommand::List => None,
-        QuotaCommand::Delete { subject } => Some(unlimited(subject)),
+        QuotaCommand::Delete { subject } => {
+            let (new, all) = (unlimited(subject), client.call(list.clone()).await?.quotas);
+            let exists = all.iter().any(|quota| quota.subject == new.subject);
+            ensure!(exists, "`{}` has no quota; `conclave quota list` shows all quotas", new.subject);
+            Some(new)
+        }
         QuotaCommand::Set { subject, limits } => {
             let (new, all) = (unlimited(subject), client.call(list.clone()).await?.quotas);
             let old = all.into_iter().find(|quota| quota.subject == new.subject).unwrap_or_default();
