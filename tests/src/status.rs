@@ -112,6 +112,18 @@ pub async fn highest_log_index(cluster: &Cluster) -> Result<u64> {
     Ok(end)
 }
 
+/// Repeats `work`, which returns its number of unexpected log entries, until it has none. Gateways store usage and audit
+/// events in the same log every few seconds, whereas a defect adds entries to every attempt.
+pub async fn expect_no_extra_entries(work: impl AsyncFn(usize) -> Result<u64>) -> Result<()> {
+    const ATTEMPTS: usize = 8;
+    let mut counts = Vec::new();
+    while counts.last() != Some(&0) {
+        ensure!(counts.len() < ATTEMPTS, "every attempt added unexpected entries to the log: {counts:?}");
+        counts.push(Box::pin(work(counts.len())).await?);
+    }
+    Ok(())
+}
+
 /// Returns true if all of `hosts` have purged Raft log entries beyond `index`. A replica whose log ends at `index` can
 /// then catch up only from a snapshot. The cluster must have exactly one shard.
 pub async fn have_purged_log_beyond(cluster: &Cluster, hosts: &[usize], index: u64) -> Result<bool> {

@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use conclave_client::{CallSender, ToolCall};
 use conclave_proto::v1::*;
-use conclave_tests::status::highest_log_index;
+use conclave_tests::status::{expect_no_extra_entries, highest_log_index};
 use conclave_types::limits::CALL_WINDOW_BYTES;
 use futures::FutureExt;
 use tokio::{join, try_join};
@@ -13,6 +13,11 @@ use super::{ROOM, Scene, echo_once, item, refused, run, streaming, toolkit, unar
 const ITEM_BYTES: usize = 64 << 10;
 
 pub async fn calls_return_results_and_errors(scene: &Scene) -> Result<()> {
+    expect_no_extra_entries(async |_| call_in_every_way(scene).await).await
+}
+
+/// Returns the number of entries by which the log grew.
+async fn call_in_every_way(scene: &Scene) -> Result<u64> {
     let log_index = highest_log_index(&scene.cluster).await?;
     let (provider, mut offer) = scene.provide("echo").await?;
     for input in [item(""), item("hello"), CallItem { metadata: "m".into(), ..item(b"large".repeat(400_000)) }] {
@@ -38,8 +43,7 @@ pub async fn calls_return_results_and_errors(scene: &Scene) -> Result<()> {
     ensure!(answered.last().await? == item("last"));
     refused(unanswered.last().await, ErrorReason::OutcomeUnknown)?;
     refused(scene.ada.call_tool(unary("echo")).await, ErrorReason::ToolUnavailable)?;
-    ensure!(highest_log_index(&scene.cluster).await? == log_index, "calls wrote to the log");
-    Ok(())
+    Ok(highest_log_index(&scene.cluster).await? - log_index)
 }
 
 pub async fn toolkits_are_listed_until_they_are_withdrawn(scene: &Scene) -> Result<()> {

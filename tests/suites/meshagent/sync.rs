@@ -11,7 +11,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use conclave_document::tree::{ROOT, Schema, Snapshot, build};
 use conclave_proto::v1::{GetRoomRequest, ListDocumentsRequest};
-use conclave_tests::status::highest_log_index;
+use conclave_tests::status::{expect_no_extra_entries, highest_log_index};
 use conclave_types::YjsClient;
 use futures::future::try_join_all;
 use serde_json::{Value, json};
@@ -27,25 +27,29 @@ const CALL: &str = "document";
 #[test]
 fn ten_edits_among_100_clients_are_stored_and_sent_once() {
     with_cluster(1, async |fixture| {
-        let fixture = &*fixture;
-        let mut author = Editor::open(fixture.join("author").await?, "plan").await?;
-        let readers = (1..100).map(|_| async { Editor::open(fixture.join("reader").await?, "plan").await });
-        let mut readers = try_join_all(readers).await?;
-        let before = counters(fixture).await?;
-        for edit in 1..=10 {
-            // Every other edit deletes the previous card, because a host cannot tell that a deletion is repeated.
-            let update = if edit % 2 == 1 { card(edit, "new")? } else { vec![0, 1, edit - 1, 1, 0, 3].into() };
-            author.send(&update).await?;
-            let received = try_join_all(readers.iter_mut().map(Editor::receive_and_echo)).await?;
-            ensure!(received.iter().all(|received| *received == update), "edit {edit} arrived as {received:?}");
-        }
-        try_join_all(readers.iter_mut().chain([&mut author]).map(Editor::close)).await?;
-        let after = counters(fixture).await?;
-        let [updates, revisions, entries] = [0, 1, 2].map(|index| after[index] - before[index]);
-        // The edge renews the room's run id once a minute, which takes a revision and an entry.
-        ensure!(updates == 10 && entries == revisions, "{updates} updates, {revisions} revisions, {entries} entries");
-        Ok(())
+        expect_no_extra_entries(async |attempt| edit_among_100_clients(fixture, &format!("plan-{attempt}")).await).await
     });
+}
+
+/// Returns the number of log entries that did not change the room.
+async fn edit_among_100_clients(fixture: &Fixture, path: &str) -> Result<u64> {
+    let mut author = Editor::open(fixture.join("author").await?, path).await?;
+    let readers = (1..100).map(|_| async { Editor::open(fixture.join("reader").await?, path).await });
+    let mut readers = try_join_all(readers).await?;
+    let before = counters(fixture).await?;
+    for edit in 1..=10 {
+        // Every other edit deletes the previous card, because a host cannot tell that a deletion is repeated.
+        let update = if edit % 2 == 1 { card(edit, "new")? } else { vec![0, 1, edit - 1, 1, 0, 3].into() };
+        author.send(&update).await?;
+        let received = try_join_all(readers.iter_mut().map(Editor::receive_and_echo)).await?;
+        ensure!(received.iter().all(|received| *received == update), "edit {edit} arrived as {received:?}");
+    }
+    try_join_all(readers.iter_mut().chain([&mut author]).map(Editor::close)).await?;
+    let after = counters(fixture).await?;
+    let [updates, revisions, entries] = [0, 1, 2].map(|index| after[index] - before[index]);
+    ensure!(updates == 10, "{updates} updates");
+    // The edge renews the room's run id once a minute, which takes a revision and an entry.
+    Ok(entries.abs_diff(revisions))
 }
 
 #[test]
@@ -113,7 +117,7 @@ async fn racing_openers_create_one_document(fixture: &Fixture) -> Result<()> {
 /// Returns the number of the only document's updates, the room's revision and the shard's last log index.
 async fn counters(fixture: &Fixture) -> Result<[u64; 3]> {
     let list = ListDocumentsRequest { parent: ROOM_PATH.into(), ..Default::default() };
-    let updates = fixture.client.list_documents(list).await?.documents[0].update_count;
+    let updates = fixture.client.list_documents(list).await?.documents.iter().map(|found| found.update_count).sum();
     let room = fixture.client.get_room(GetRoomRequest { name: ROOM_PATH.into(), ..Default::default() }).await?;
     Ok([updates, room.revision, highest_log_index(&fixture.cluster).await?])
 }
