@@ -130,6 +130,12 @@ class Targets(Stage):
         self.assertEqual([self.visit(path, token=ADMIN).status for path in ("/garbage", "/unpublished")], [502, 503])
         until(self.runs)
 
+    def test_key_of_a_spectator_or_a_guest_agent_opens_no_private_route(self):
+        self.publish()
+        for scope, status in [("mesh.watch", 403), ("mesh", 403), ("rooms.read", 200)]:
+            key = self.api("POST", "/keys", {"participant": "eve", "scopes": [scope]})["key"]
+            self.assertEqual(self.visit(token=key).status, status, scope)
+
     def test_annotations_of_endpoints_apply_and_an_unknown_validation_refuses(self):
         queue = {"path": "/in", "annotations": {"meshagent.request.queue": "inbox"}}
         login = {"path": "/admin", "annotations": {"meshagent.request.validation.method": "cookie"}}
