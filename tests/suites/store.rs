@@ -113,3 +113,28 @@ async fn hosts_and_gateways_raise_a_low_limit_on_open_files() -> Result<()> {
     }
     Ok(())
 }
+
+/// RocksDB lowers a thread's priority when the thread takes its next job, so the priority is that of the last flush.
+#[tokio::test]
+async fn flush_that_a_starting_host_waits_for_has_normal_priority_and_later_ones_have_not() -> Result<()> {
+    let mut cluster = Cluster::start(1, 1).await?;
+    cluster.client_with_room("writer", "store").await?;
+    cluster.kill_host(0)?;
+    cluster.start_host(0)?;
+    let client = cluster.client_with_room("writer", "store").await?;
+    ensure!(!flushes_at_low_priority(&cluster)?, "on a busy machine, this start would take minutes");
+    let body = Bytes::from(vec![7; ITEM_BYTES]);
+    eventually("a flush at low priority", || async {
+        send(&client, KEPT, &body, PURGED_PER_KEPT).await?;
+        ensure!(flushes_at_low_priority(&cluster)?);
+        Ok(())
+    })
+    .await
+}
+
+fn flushes_at_low_priority(cluster: &Cluster) -> Result<bool> {
+    const NICE_FIELD: usize = 18;
+    let threads = fs::read_dir(format!("/proc/{}/task", cluster.host_pid(0).context("the host runs")?))?;
+    let mut stats = threads.flatten().filter_map(|thread| fs::read_to_string(thread.path().join("stat")).ok());
+    Ok(stats.any(|stat| stat.contains("(rocksdb:high") && stat.split(' ').nth(NICE_FIELD) == Some("19")))
+}
