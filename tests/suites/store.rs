@@ -114,27 +114,20 @@ async fn hosts_and_gateways_raise_a_low_limit_on_open_files() -> Result<()> {
     Ok(())
 }
 
-/// RocksDB lowers a thread's priority when the thread takes its next job, so the priority is that of the last flush.
+/// On a busy machine, a flush at low priority holds up writes for seconds, and a start for much longer.
 #[tokio::test]
-async fn flush_that_a_starting_host_waits_for_has_normal_priority_and_later_ones_have_not() -> Result<()> {
+async fn flushes_keep_the_cpu_priority_of_their_host() -> Result<()> {
     let mut cluster = Cluster::start(1, 1).await?;
     cluster.client_with_room("writer", "store").await?;
+    // RocksDB changes the priority of a thread at its first job, and a start after a kill always flushes.
     cluster.kill_host(0)?;
     cluster.start_host(0)?;
-    let client = cluster.client_with_room("writer", "store").await?;
-    ensure!(!flushes_at_low_priority(&cluster)?, "on a busy machine, this start would take minutes");
-    let body = Bytes::from(vec![7; ITEM_BYTES]);
-    eventually("a flush at low priority", || async {
-        send(&client, KEPT, &body, PURGED_PER_KEPT).await?;
-        ensure!(flushes_at_low_priority(&cluster)?);
-        Ok(())
-    })
-    .await
-}
-
-fn flushes_at_low_priority(cluster: &Cluster) -> Result<bool> {
-    const NICE_FIELD: usize = 18;
-    let threads = fs::read_dir(format!("/proc/{}/task", cluster.host_pid(0).context("the host runs")?))?;
-    let mut stats = threads.flatten().filter_map(|thread| fs::read_to_string(thread.path().join("stat")).ok());
-    Ok(stats.any(|stat| stat.contains("(rocksdb:high") && stat.split(' ').nth(NICE_FIELD) == Some("19")))
+    cluster.client_with_room("writer", "store").await?;
+    let process = format!("/proc/{}", cluster.host_pid(0).context("the host runs")?);
+    let threads = fs::read_dir(format!("{process}/task"))?.flatten();
+    let mut stats = threads.filter_map(|thread| fs::read_to_string(thread.path().join("stat")).ok());
+    let flusher = stats.find(|stat| stat.contains("(rocksdb:high")).context("a thread for flushes")?;
+    let nice = |stat: &str| stat.split(' ').nth(18).map(str::to_owned);
+    assert_eq!(nice(&flusher), nice(&fs::read_to_string(format!("{process}/stat"))?));
+    Ok(())
 }

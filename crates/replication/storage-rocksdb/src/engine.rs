@@ -129,8 +129,6 @@ impl RocksEngine {
         })?;
         record.check(records)?;
         flush::flush_all_column_families(&db, &FlushOptions::default()).map_err(|error| failed(&error))?;
-        // Only now, because on a busy machine the flush above would take minutes at low priority.
-        crate::options::lower_background_cpu_priority();
         // Empty the folder of half-built SST files only after opening the database. Opening takes RocksDB's file lock,
         // which proves that no other process is using those files.
         let staging = StagingFolder::emptied(folder)?;

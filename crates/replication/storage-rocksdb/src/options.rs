@@ -169,6 +169,7 @@ impl RocksOptions {
         let mut options = Options::default()
             .get_options_from_string(format!("strict_bytes_per_sync=true;allow_fallocate={}", self.preallocates))
             .expect("RocksDB has had these options for years");
+        options.set_env(&low_cpu_priority_env());
         options.create_if_missing(true);
         options.create_missing_column_families(true);
         // Paranoid checks are RocksDB's default, but set them explicitly: without them, the store could serve corrupt
@@ -241,14 +242,13 @@ impl RocksOptions {
     }
 }
 
-/// Gives all later flushes and compactions of this process a low CPU priority. All hosts of a shard receive the same
-/// writes, so they flush and compact at the same time. At normal priority, that work would slow down all replicas of
-/// the shard at once. In `cargo xtask bench sustained 1KiBx64`, the low priority halves the p99 latency when the load
-/// is 70% of the maximum throughput.
-pub(crate) fn lower_background_cpu_priority() {
+/// Returns a RocksDB environment that runs compactions at low CPU priority. All hosts of a shard receive the same
+/// writes, so they compact at the same time, which would otherwise slow down all replicas at once. Flushes keep the
+/// normal priority, because throttled writes and a starting host wait for them.
+fn low_cpu_priority_env() -> Env {
     let mut env = Env::new().expect("the default environment is always there");
     env.lower_thread_pool_cpu_priority();
-    env.lower_high_priority_thread_pool_cpu_priority();
+    env
 }
 
 /// Disables RocksDB's automatic flushes and its write stalls.
