@@ -4,7 +4,7 @@
 //! host, a third hit a majority, and a third hit all hosts at once. Some cuts hit hosts that are still starting.
 //!
 //! Two workloads run. The first workload (`Ledger`) records its acknowledged writes, and the test compares them with
-//! the cluster's data after each cut. The second workload uses every feature of rooms, and the test checks its recorded
+//! the cluster's data between cuts. The second workload uses every feature of rooms, and the test checks its recorded
 //! requests and responses at the end.
 
 use std::time::Duration;
@@ -23,7 +23,7 @@ use conclave_workload::patience::eventually;
 const CUTS_VARIABLE: &str = "CONCLAVE_POWER_CUTS";
 const HOSTS: usize = 3;
 const SHARDS: u16 = 4;
-/// Number of rooms whose acknowledged writes are verified after each power cut. With this many rooms, most shards hold
+/// Number of rooms whose acknowledged writes are verified after power cuts. With this many rooms, most shards hold
 /// at least one.
 const ROOMS: usize = 6;
 /// Number of rooms for the workload that uses all features of Conclave. That workload records its requests and
@@ -45,6 +45,9 @@ const LONGEST_CALM: Duration = Duration::from_millis(1_500);
 const LONGEST_RECOVERY: Duration = Duration::from_millis(1_000);
 /// On average, one in this many power cuts is followed by a second cut while the hosts are still starting.
 const RECOVERY_EVERY: usize = 4;
+/// After this many cuts, the data is compared only at this interval and at the end. A comparison reads every write of
+/// the run while the writers go on, so one for each cut would make a run grow exponentially.
+const COMPARE_EVERY: u64 = 10;
 /// Timeout for writes to resume after all hosts are restarted.
 const SERVE_WITHIN: Duration = Duration::from_secs(20);
 /// Time that each power cut adds to the test's timeout. A cut and its recovery normally take far less, even on a busy
@@ -109,6 +112,9 @@ async fn run_power_cut_rounds(site: &mut Site, cuts: u64, seed: u64) -> Result<(
         ledger.flow(SERVE_WITHIN).await.with_context(|| format!("after cut {cut} of {hosts:?}"))?;
         site.wait_until_replicated(SERVE_WITHIN).await.with_context(|| format!("after cut {cut} of {hosts:?}"))?;
         ensure!(site.endings().is_empty(), "after cut {cut} of {hosts:?}: {:?}", site.endings());
+        if cut >= COMPARE_EVERY && cut % COMPARE_EVERY != 0 {
+            continue;
+        }
         let account =
             ledger.compare_and_fail_on_violation().await.with_context(|| format!("after cut {cut} of {hosts:?}"))?;
         evidence.fact("writes and reads", account);
