@@ -138,8 +138,10 @@ impl Group {
         self.wake().await;
         let replica = self.0.clone();
         let mut leading = replica.leading.clone();
+        // The permit comes first, so that a leadership transfer either waits for this proposal or refuses it.
+        let permit = replica.proposals.clone().try_acquire_owned();
         let tenure = replica.tenure(&mut leading, bound_to)?;
-        let permit = replica.proposals.clone().try_acquire_owned().map_err(|_| ProposeError::Overloaded)?;
+        let permit = permit.map_err(|_| ProposeError::Overloaded)?;
         let (answer, outcome) = oneshot::channel();
         let (payload, appended) = Payload::awaited(payload);
         let write = replica.raft.write(payload).with_leader(LeaderId::from(tenure));

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use conclave_types::ReplicaId;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::{Instant as _, RaftMetrics};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{Group, LeadershipTransferError, Replica};
 use crate::stored_log::index_after;
@@ -68,9 +68,17 @@ impl Replica {
             return Err(LeadershipTransferError::InProgress);
         }
         let _reset = ResetOnDrop(&self.handing_over);
+        self.wait_for_pending_proposals().await;
         let target = self.wait_for_caught_up_target(targets, caught_up_by).await?;
         self.raft.trigger().transfer_leader(target.0).await.map_err(|_| LeadershipTransferError::Stopped)?;
         self.wait_for_new_leader(deadline).await
+    }
+
+    /// A proposal that is still pending when leadership ends has an unknown outcome, even if a follower has its entry.
+    /// The wait is bounded, because a leader that cannot finish its proposals must still be able to hand over.
+    async fn wait_for_pending_proposals(&self) {
+        let options = &self.node.options;
+        let _ = timeout(options.election_timeout_min, self.proposals.acquire_many(options.core_queue as u32)).await;
     }
 
     async fn wait_for_caught_up_target(

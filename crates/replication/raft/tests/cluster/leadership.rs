@@ -101,6 +101,18 @@ async fn leadership_transfer_succeeds_during_concurrent_proposals() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn leadership_transfer_waits_a_bounded_time_for_a_pending_proposal() {
+    let options = RaftOptions { transfer_timeout: TIMEOUT, ..options_for_stable_leader() };
+    let bound = options.election_timeout_min;
+    let cluster = Cluster::start(3, options).await;
+    let group = cluster.group(cluster.leader().await.0);
+    let _pending = group.begin("never awaited".into(), None).await.expect("the leader accepts");
+    let began = Instant::now();
+    group.transfer_leader().await.expect("the wait ends");
+    assert!(began.elapsed() >= bound, "the transfer did not wait");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn transfer_to_a_list_of_targets_picks_only_a_voter_that_is_nearly_caught_up() {
     let mut cluster = Cluster::start(3, RaftOptions { caught_up_entries: 2, ..RaftOptions::default() }).await;
     let (leader, _) = cluster.leader().await;
