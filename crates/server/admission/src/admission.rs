@@ -21,8 +21,10 @@ const REQUEST_BYTES: usize = 4 << 10;
 /// Time for which the process counts as shared after consecutive requests from different projects.
 const SHARED_FOR: Duration = Duration::from_secs(10);
 const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
-/// Wait of a room's oldest request from which further calls to that room should be refused.
+/// Wait of a room's oldest request from which further calls to that room are refused.
 const LONGEST_WAIT: Duration = Duration::from_secs(5);
+/// Time for which that refusal is held back. Many clients retry at once, and reading their requests delays everyone.
+const REFUSAL_DELAY: Duration = Duration::from_secs(2);
 
 /// The requests of one room to one host, which are admitted in order of arrival.
 #[derive(Debug, Clone)]
@@ -46,7 +48,7 @@ pub struct Answer {
 pub struct Admission {
     state: Mutex<State>,
     waits: Histogram,
-    /// Counts the calls that the owner of the queues has refused.
+    /// Counts the refused calls. The owner of the queues adds its own refusals.
     pub refused: Counter,
 }
 
@@ -102,8 +104,26 @@ impl Admission {
         ticket
     }
 
+    /// Like [`Self::enter`], but returns `None` if the request would wait too long. The refusal is held back, for at
+    /// most half of the caller's `time_left`.
+    pub async fn enter_unless_congested(
+        self: &Arc<Self>,
+        flow: &Flow,
+        bytes: usize,
+        time_left: Option<Duration>,
+    ) -> Option<Ticket> {
+        let ticket = self.enter(flow, bytes);
+        if !(ticket.is_waiting() && self.is_congested(flow)) {
+            return Some(ticket);
+        }
+        drop(ticket);
+        self.refused.add(1);
+        sleep(time_left.map_or(REFUSAL_DELAY, |left| REFUSAL_DELAY.min(left / 2))).await;
+        None
+    }
+
     /// True if a further request would wait too long. Never true for a project that is alone.
-    pub fn is_congested(&self, flow: &Flow) -> bool {
+    pub(crate) fn is_congested(&self, flow: &Flow) -> bool {
         let now = Instant::now();
         let state = self.state.lock();
         let oldest = || state.lanes.get(&flow.host)?.waiting_since(flow);

@@ -109,6 +109,21 @@ async fn unanswered_requests_hold_up_no_other_project_room_or_host_and_become_ov
 }
 
 #[tokio::test(start_paused = true)]
+async fn refusal_of_a_congested_room_is_held_back_but_comes_before_the_deadline() {
+    for (time_left, delay) in [(None, 2_000), (Some(60_000 * MS), 2_000), (Some(1_000 * MS), 500)] {
+        let admission = Arc::<Admission>::default();
+        drop(admission.enter(&flow("b", 0), 0));
+        let _stalled: Vec<_> = (0..1_000).map(|_| admission.enter(&flow("a", 0), 0)).collect();
+        assert!(admission.enter_unless_congested(&flow("a", 0), 0, time_left).await.is_some());
+        sleep(5_000 * MS).await;
+        let began = Instant::now();
+        assert!(admission.enter_unless_congested(&flow("b", 0), 0, time_left).await.is_some());
+        assert!(admission.enter_unless_congested(&flow("a", 0), 0, time_left).await.is_none());
+        assert_eq!((began.elapsed(), admission.refused.count()), (delay * MS, 1));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn backlog_pauses_only_after_a_large_slow_request_beside_another_project() {
     for (neighbour, bytes, took, pause) in
         [("b", LARGE, 20, 15), ("b", LARGE, 60, 60), ("b", LARGE, 10, 0), ("b", 0, 60, 0), ("a", 32 * LARGE, 60, 0)]

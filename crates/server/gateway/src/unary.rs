@@ -37,8 +37,6 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 pub const MAX_ANSWER_BYTES: usize = 40 << 20;
 /// Retry delay suggested to a caller whose room has a long queue.
 const CONGESTED_FOR: Duration = Duration::from_secs(1);
-/// Time for which that refusal is held back. Many clients retry at once, and reading their requests delays everyone.
-const REFUSAL_DELAY: Duration = Duration::from_secs(2);
 
 /// The way in which a call takes part in fair admission.
 #[derive(Clone, Copy)]
@@ -134,9 +132,7 @@ impl<'a> Call<'a> {
         turn: Turn<'_>,
     ) -> Result<Answer, Status> {
         self.core.retries.deposit();
-        let retry_timeout =
-            self.deadline.map_or(RETRY_TIMEOUT, |deadline| deadline.saturating_sub(self.core.clock.monotonic()));
-        let mut retry_loop = RetryLoop::new(self.core, shard, retry_timeout);
+        let mut retry_loop = RetryLoop::new(self.core, shard, self.time_left().unwrap_or(RETRY_TIMEOUT));
         // True once an attempt has failed with an unknown outcome.
         let mut in_doubt = false;
         loop {
@@ -186,15 +182,8 @@ impl<'a> Call<'a> {
             Turn::StartOnly(room) => Some(room),
         };
         let flow = Flow { host: Some(host.node), project: self.caller.project().clone(), room: room.cloned() };
-        let ticket = self.core.admission.enter(&flow, bytes);
-        if ticket.is_waiting() && self.core.admission.is_congested(&flow) {
-            drop(ticket);
-            self.core.admission.refused.add(1);
-            let left = self.deadline.map(|deadline| deadline.saturating_sub(self.core.clock.monotonic()));
-            tokio::time::sleep(left.map_or(REFUSAL_DELAY, |left| REFUSAL_DELAY.min(left / 2))).await;
-            return Err(ApiError::overloaded(CONGESTED_FOR));
-        }
-        Ok(Some(ticket))
+        let ticket = self.core.admission.enter_unless_congested(&flow, bytes, self.time_left()).await;
+        ticket.map(Some).ok_or_else(|| ApiError::overloaded(CONGESTED_FOR))
     }
 
     /// Fails if another host becomes leader first. Any call may then go there, because it has not been sent.
@@ -239,8 +228,7 @@ impl<'a> Call<'a> {
 
     /// Sends the request to one host, at once and without retries.
     pub async fn attempt(&self, host: &ShardHost, request: Bytes) -> Result<Answer, Failed> {
-        let timeout = self.deadline.map(|deadline| deadline.saturating_sub(self.core.clock.monotonic()));
-        let request = self.onward.request(self.path, timeout, wire::single(request));
+        let request = self.onward.request(self.path, self.time_left(), wire::single(request));
         let (response, _guard) = self.core.pool.call(&host.address, request).await?;
         let (head, mut body) = response.into_parts();
         if let Some(status) = wire::status_of(&head.headers).filter(|status| status.code() != Code::Ok) {
@@ -273,13 +261,14 @@ impl<'a> Call<'a> {
     }
 
     async fn run_until_deadline<T>(&self, work: impl Future<Output = T>) -> Option<T> {
-        match self.deadline {
+        match self.time_left() {
             None => Some(work.await),
-            Some(deadline) => {
-                let left = deadline.saturating_sub(self.core.clock.monotonic());
-                tokio::time::timeout(left, work).await.ok()
-            }
+            Some(left) => tokio::time::timeout(left, work).await.ok(),
         }
+    }
+
+    fn time_left(&self) -> Option<Duration> {
+        self.deadline.map(|deadline| deadline.saturating_sub(self.core.clock.monotonic()))
     }
 }
 
