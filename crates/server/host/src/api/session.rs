@@ -24,6 +24,7 @@ mod call_port;
 mod outbound;
 mod replies;
 mod sending;
+mod subscribing;
 mod subscriptions;
 mod termination;
 mod turns;
@@ -42,7 +43,7 @@ use conclave_proto::wire::Malformed;
 use conclave_room::{Command, Operation, Origin, Outcome, Refusal, SessionFrame};
 use conclave_telemetry::trace::Passage;
 use conclave_types::limits::{MAX_CALL_BATCH_FRAMES, MAX_UNACKNOWLEDGED_FRAMES};
-use conclave_types::{QueueName, Revision, Sequence};
+use conclave_types::{QueueName, Sequence};
 use futures::Stream;
 use futures::stream::{FuturesUnordered, StreamExt};
 use tokio::time::{Instant, sleep_until};
@@ -50,8 +51,6 @@ use tonic::Status;
 
 use super::context::Context;
 use super::handler::{Admitted, Reply};
-use crate::events::feed::{self, Subject};
-use crate::events::hub::Listener;
 use crate::faults::{self, Fault};
 
 use attach::Attachment;
@@ -59,7 +58,8 @@ pub use attach::{Handshake, attach};
 pub use call_port::CallPort;
 pub use outbound::{Outbound, outbound};
 use replies::{Answer, PendingReplies, ReadFuture, frame};
-use subscriptions::{Opened, Reserved, Subscriptions};
+use subscribing::OpeningFuture;
+use subscriptions::Subscriptions;
 use termination::Termination;
 use window::Window;
 
@@ -71,7 +71,6 @@ const MAX_WAITING_RECEIVES: usize = 256;
 pub type Inbound = Pin<Box<dyn Stream<Item = Result<ReceivedFrame, Status>> + Send>>;
 
 type ReceiveFuture = Pin<Box<dyn Future<Output = (Sequence, Result<Body, Fault>)> + Send>>;
-type OpeningFuture = Pin<Box<dyn Future<Output = Opened> + Send>>;
 
 /// State of a session stream after the Welcome frame was sent.
 pub struct Session {
@@ -286,20 +285,6 @@ impl Session {
         Ok(())
     }
 
-    async fn subscribe(&mut self, sequence: Sequence, number: u64, request: v1::Subscribe) -> Result<(), End> {
-        let after = Revision(request.after_revision);
-        let subject = self.subject(number, request, sequence <= self.at.sent);
-        match subject.and_then(|subject| Ok((self.subscriptions.reserve(number)?, subject))) {
-            Ok((reserved, subject)) => {
-                self.queue_batched_commands().await?;
-                let opening = self.open_subscription_feed(reserved, subject, after);
-                self.pending_replies.opening(Box::pin(async move { (sequence, opening.await) }));
-                Ok(())
-            }
-            Err(fault) => self.known(sequence, Err(fault)).await,
-        }
-    }
-
     async fn handle_frame_without_sequence_number(
         &mut self,
         subscription: u64,
@@ -327,17 +312,7 @@ impl Session {
                 self.subscriptions.end(subscription);
                 Ok(())
             }
-            Asked::Subscribe(request) => {
-                let after = Revision(request.after_revision);
-                let subject = self.subject(subscription, request, true);
-                match subject.and_then(|subject| Ok((self.subscriptions.resume(subscription, after.0)?, subject))) {
-                    Ok((reserved, subject)) => {
-                        self.reopening.push(self.open_subscription_feed(reserved, subject, after));
-                        Ok(())
-                    }
-                    Err(fault) => self.send_subscription_end(subscription, fault).await,
-                }
-            }
+            Asked::Subscribe(request) => self.resubscribe(subscription, request).await,
             // A gateway that resumes a session repeats the session's `AttachParticipant` request, without a sequence
             // number.
             body @ Asked::AttachParticipant(_) => match self.admit(Sequence(0), body).await {
@@ -346,18 +321,6 @@ impl Session {
             },
             _ => Err(unnumbered().into()),
         }
-    }
-
-    fn open_subscription_feed(&self, reserved: Reserved, subject: Subject, after: Revision) -> OpeningFuture {
-        let (wake, turns) = (self.subscriptions.wake.clone(), self.subscriptions.turns.clone());
-        let opening = feed::open_with_shared_document_permits(
-            self.ctx.feed_context(Listener::Session(self.at.session)),
-            subject,
-            after,
-            wake,
-            turns,
-        );
-        Box::pin(async move { Opened { reserved, feed: opening.await } })
     }
 
     /// Takes space for a write on the disks and in the session's window. The returned reply holds the disk space.
@@ -457,35 +420,6 @@ impl Session {
             self.send_events_through_revision(revision_of(body)).await?;
         }
         self.send_reply(sequence, result).await
-    }
-
-    /// Replies to a Subscribe frame. The reply is sent before the subscription's first event.
-    async fn reply_to_subscribe(&mut self, sequence: Sequence, opened: Opened) -> Result<(), End> {
-        let Opened { reserved, feed } = opened;
-        match feed {
-            Ok(feed) => {
-                let subscribed = frame(sequence, 0, Body::Subscribed(v1::Subscribed {}));
-                self.send(v1::ServerFrame { subscription: reserved.number, ..subscribed }).await?;
-                self.subscriptions.begin(reserved, feed);
-                Ok(())
-            }
-            Err(fault) => {
-                self.subscriptions.release_failed_subscription(reserved);
-                self.send_reply(sequence, Err(fault)).await
-            }
-        }
-    }
-
-    async fn reopened(&mut self, Opened { reserved, feed }: Opened) -> Result<(), End> {
-        match feed {
-            Ok(feed) => self.subscriptions.begin(reserved, feed),
-            Err(fault) => {
-                if self.subscriptions.release_failed_subscription(reserved) {
-                    self.send_subscription_end(reserved.number, fault).await?;
-                }
-            }
-        }
-        Ok(())
     }
 
     fn confirm_empty_receive_with_barrier(&self, sequence: Sequence, receive: ReadFuture) -> ReceiveFuture {
