@@ -94,6 +94,12 @@ pub const ONE_HOST: ClusterConfig =
 pub const THREE_HOSTS: ClusterConfig =
     ClusterConfig { hosts: 3, shards: 1, replication: 3, ahead: Vec::new(), version_interval: None };
 
+/// A busy machine stalls a host for longer than the lease of [`RaftOptions::for_tests`], which would depose its leaders.
+fn raft_options() -> RaftOptions {
+    let RaftOptions { election_timeout_min, election_timeout_max, .. } = RaftOptions::default();
+    RaftOptions { election_timeout_min, election_timeout_max, ..RaftOptions::for_tests() }
+}
+
 fn cluster_token() -> ClusterToken {
     "the token of the host tests".parse().expect("a valid token")
 }
@@ -392,7 +398,7 @@ impl HostState {
                 network: Network::System,
                 balance: Default::default(),
             },
-            raft: RaftOptions::for_tests(),
+            raft: raft_options(),
             token: cluster_token(),
             version_interval: self.version_interval,
             max_shard_file_bytes: conclave_types::file::DEFAULT_MAX_SHARD_FILE_BYTES,
