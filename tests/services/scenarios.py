@@ -106,6 +106,8 @@ def external_service_is_called_until_it_accepts_and_not_while_it_is_present(clus
 def services_are_checked_limited_and_listed_by_pages(cluster):
     cluster.post("many")
     cluster.refused("values.name", "services deploy many -", stdin=TEMPLATE)
+    for misspelt in ("nmae", "nam", "ame"):
+        cluster.refused("does not use", f"services render many - --value {misspelt}=x", stdin=TEMPLATE)
     cluster.refused("steps", "services render many -", stdin=TEMPLATE + "{% for a in range(9999) %}" * 3 + "{% endfor %}" * 3)
     admin = cluster.attempt("token create --name ada --scope admin", *OPERATOR).stdout.strip()
     assert admin

@@ -104,7 +104,7 @@ async fn wake(client: &Client, target: &ServiceArgs) -> Result<()> {
 fn read_source(SourceArgs { room, file, values }: SourceArgs) -> Result<(String, ServiceSource)> {
     let path = || file.display().to_string();
     let text = conclave_types::text::decode(&payload::read_file(&file).with_context(path)?).with_context(path)?;
-    if let Some((key, _)) = values.iter().find(|(key, _)| !text.contains(key.as_str())) {
+    if let Some((key, _)) = values.iter().find(|(key, _)| !contains_name(&text, key)) {
         bail!("{} does not use the value {key:?}: correct its name, or leave it out", path());
     }
     let names_template = |line: &str| {
@@ -113,6 +113,13 @@ fn read_source(SourceArgs { room, file, values }: SourceArgs) -> Result<(String,
     };
     let template = !values.is_empty() || text.split(['\n', '\r']).any(names_template);
     Ok((format!("rooms/{room}"), ServiceSource { text, template, values: values.into_iter().collect() }))
+}
+
+/// True if `name` occurs in `text` other than as part of a longer name.
+fn contains_name(text: &str, name: &str) -> bool {
+    let continues = |character: char| character.is_alphanumeric() || character == '_';
+    text.match_indices(name)
+        .any(|(at, _)| !text[..at].ends_with(continues) && !text[at + name.len()..].starts_with(continues))
 }
 
 fn own_url(flags: &ClientFlags) -> Result<String> {
