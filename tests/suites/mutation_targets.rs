@@ -8,26 +8,25 @@
 
 use std::time::{Duration, SystemTime};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use conclave_auth::{AccessibleRooms, CLAIMS_HEADER, Claims, Rights, Role as ParticipantRole, sign_claims};
 use conclave_client::Client;
 use conclave_proto::v1::ack_deliveries_response::Result as Acked;
 use conclave_proto::v1::{
-    AckDeliveriesRequest, CreateRoomRequest, Delivery, ListRoomsRequest, ListRoomsResponse, NewItem,
-    ReceiveItemsRequest, SendItemsRequest,
+    AckDeliveriesRequest, CreateRoomRequest, Delivery, ListRoomsRequest, NewItem, ReceiveItemsRequest, SendItemsRequest,
 };
 use conclave_tests::cluster::{NodeConfig, free_address};
 use conclave_tests::faults::{run_test_on_custom_cluster, run_with_fault_injection};
 use conclave_tests::promise;
 use conclave_tests::raw::RawClient;
 use conclave_tests::receipts::Receipts;
-use conclave_tests::site::{Disks, IMAGE_MIB, Layout, Site};
+use conclave_tests::site::{Disks, IMAGE_MIB, Layout, Site, Wires};
 use conclave_tests::status::{have_purged_log_beyond, highest_log_index};
 use conclave_tests::tampering::Tampering;
 use conclave_types::Timestamp;
 use conclave_workload::patience::eventually;
 use prost::Message;
-use tokio::time::{Instant, timeout};
+use tonic::Code;
 
 const ROOM: &str = "targets";
 /// Environment that turns off the bug that mutation testing injects. A test turns the bug on later, for single hosts.
@@ -138,48 +137,46 @@ async fn acknowledge(client: &Client, queue: &str, delivery: conclave_proto::v1:
     answered.results().next().context("no result")
 }
 
-/// Must fail when mutation testing injects the bug that serves a read without confirming leadership.
+/// Catches the planted bug that serves a read without confirming leadership. Only a deposed leader shows that bug,
+/// because a follower refuses reads anyway.
 #[test]
 fn a_replica_without_a_majority_answers_no_read() {
-    /// Time for which the test keeps sending reads to the only running host. The period begins while the host is still
-    /// starting. Once the host is up, it refuses each read immediately.
-    const ASKED_FOR: Duration = Duration::from_secs(4);
-    run_with_fault_injection(plain(), &NO_BUG, async |site| {
-        let receipts = Receipts::open(site.cluster(), ROOM).await?;
+    run_with_fault_injection(Layout { wires: Wires::Namespaces, ..plain() }, &NO_BUG, async |site| {
+        let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
         let claims = claims(site).await?;
-        let leader = site.cluster().leader_of(ROOM).await?;
-        let behind = others(site, leader)[0];
-        site.kill_host(behind)?;
-        let name = "rooms/made-while-it-was-gone".to_owned();
-        receipts.client().create_room(CreateRoomRequest { name: name.clone(), ..Default::default() }).await?;
-        let rest = others(site, behind);
-        site.cluster_mut().kill_hosts(&rest)?;
-        site.enable_planted_bug(behind);
-        site.start_host(behind)?;
-        let address = site.cluster().host_address(behind).to_owned();
-        let connected = eventually("a connection", || RawClient::connect(&address)).await?;
-        let host = connected.with_binary_header(CLAIMS_HEADER, &claims);
-        let until = Instant::now() + ASKED_FOR;
-        let mut refusals = 0;
-        while Instant::now() < until {
-            let asked = timeout(ASKED_FOR, host.first("RoomService/ListRooms", vec![list_rooms()])).await;
-            let Ok(Ok(Some(answer))) = asked else {
-                refusals += 1;
-                continue;
-            };
-            let rooms = ListRoomsResponse::decode(answer)?.rooms;
-            promise!(
-                rooms.iter().any(|room| room.name == name),
-                "a read missed a room that was acknowledged before it"
-            );
+        restart_hosts_with_planted_bug(site).await?;
+        receipts.send(1).await?;
+        let mut hosts = Vec::new();
+        for host in 0..site.hosts() {
+            let connected =
+                eventually("a connection", || RawClient::connect(site.cluster().host_address(host))).await?;
+            hosts.push(connected.with_binary_header(CLAIMS_HEADER, &claims));
         }
-        ensure!(refusals > 0, "the host was never asked");
+        let deposed = create_room_at_leader(&hosts, &[0, 1, 2], "before").await?;
+        site.network()?.isolate_from_peers(deposed)?;
+        create_room_at_leader(&hosts, &others(site, deposed), "after").await?;
+        let request = ListRoomsRequest::default().encode_to_vec().into();
+        let answer = hosts[deposed].first("RoomService/ListRooms", vec![request]).await;
+        promise!(answer.is_err(), "a deposed leader answered a read after its successor acknowledged a write");
+        ensure!(answer.as_ref().is_err_and(|status| status.code() == Code::Unavailable), "{answer:?}");
         Ok(())
     });
 }
 
-fn list_rooms() -> bytes::Bytes {
-    ListRoomsRequest::default().encode_to_vec().into()
+/// Asks each of `candidates` to create a room, until one does. Returns that host.
+async fn create_room_at_leader(hosts: &[RawClient], candidates: &[usize], room: &str) -> Result<usize> {
+    let request = CreateRoomRequest { name: format!("rooms/{room}"), request_id: room.into(), ..Default::default() };
+    eventually("a leader", || async {
+        let mut refusals = Vec::new();
+        for &host in candidates {
+            match hosts[host].first("RoomService/CreateRoom", vec![request.encode_to_vec().into()]).await {
+                Ok(_) => return Ok(host),
+                Err(refusal) => refusals.push(refusal),
+            }
+        }
+        bail!("{refusals:?}")
+    })
+    .await
 }
 
 /// Returns signed admin permissions, in the form in which a gateway attaches them to a request. With them, a test can
