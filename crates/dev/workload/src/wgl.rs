@@ -8,8 +8,7 @@
 use std::collections::HashSet;
 use std::hash::Hash;
 
-/// Maximum number of operations checked per object. A longer history is truncated to this length, and the truncated
-/// history must be linearizable by itself.
+/// Maximum number of operations checked per object. A longer history is truncated to this length.
 pub const MAX_CHECKED_OPERATIONS: usize = 400;
 /// Maximum number of configurations that the linearizability search explores. A configuration is a set of operations
 /// that are already linearized, together with the resulting state. Beyond this limit, the history is reported as too
@@ -102,10 +101,24 @@ impl Events {
     }
 }
 
+/// Returns the operations to check. One that had not returned when an omitted operation began may have seen its effect,
+/// so it counts as unanswered.
+fn truncate<O>(history: &[Timed<O>]) -> Vec<Timed<&O>> {
+    let (kept, omitted) = history.split_at(history.len().min(MAX_CHECKED_OPERATIONS));
+    let end = omitted.iter().map(|timed| timed.invoked).min().unwrap_or(u64::MAX);
+    kept.iter()
+        .map(|Timed { invoked, returned, operation }| Timed {
+            invoked: *invoked,
+            returned: returned.filter(|returned| *returned < end),
+            operation,
+        })
+        .collect()
+}
+
 /// Searches for a linearization of `history`, starting from the state `initial`.
 pub fn order<M: Model>(initial: M, history: &[Timed<M::Operation>]) -> Order {
-    let history = &history[..history.len().min(MAX_CHECKED_OPERATIONS)];
-    let (mut events, returns) = Events::of(history);
+    let history = truncate(history);
+    let (mut events, returns) = Events::of(&history);
     let mut ordered = vec![0_u64; history.len().div_ceil(64)];
     let mut tried: HashSet<(Vec<u64>, M)> = HashSet::new();
     let (mut state, mut most) = (initial, 0);
@@ -128,7 +141,7 @@ pub fn order<M: Model>(initial: M, history: &[Timed<M::Operation>]) -> Order {
             place = events.0[call].after;
             continue;
         }
-        let next = state.step(&history[event.operation].operation);
+        let next = state.step(history[event.operation].operation);
         let is_new = next.filter(|next| {
             let mut with = ordered.clone();
             with[event.operation / 64] |= 1 << (event.operation % 64);
@@ -219,6 +232,17 @@ mod tests {
         assert_eq!(linearize_register_history(&[(1, 0, Do::Set(1)), (3, 4, Do::Read(0))]), Order::Exists);
         let back = [(1, 0, Do::Set(1)), (3, 4, Do::Read(1)), (5, 6, Do::Read(0))];
         assert!(matches!(linearize_register_history(&back), Order::None { .. }));
+    }
+
+    #[test]
+    fn last_checked_read_may_see_an_omitted_write_only_if_they_overlap() {
+        let last = MAX_CHECKED_OPERATIONS as u64;
+        for (write_invoked, expected) in [(1, Order::Exists), (3, Order::None { ordered: MAX_CHECKED_OPERATIONS - 1 })]
+        {
+            let mut history: Vec<_> = (1..last).map(|at| (at, at, Do::Read(0))).collect();
+            history.extend([(last, last + 2, Do::Read(1)), (last + write_invoked, last + 4, Do::Set(1))]);
+            assert_eq!(linearize_register_history(&history), expected);
+        }
     }
 
     #[test]
