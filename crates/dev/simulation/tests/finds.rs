@@ -5,11 +5,15 @@
 
 use std::process::Command;
 
-/// Runs the simulation with `seed`, and panics if the run does not pass. The seeds were found without files, whose
-/// actors would change the schedule.
+/// Runs the simulation with `seed`, and panics if the run does not pass. For seeds that were found without files,
+/// whose actors would change the schedule.
 fn assert_seed_passes(seed: u64) {
+    assert_seed_passes_with(seed, &["--no-files"]);
+}
+
+fn assert_seed_passes_with(seed: u64, flags: &[&str]) {
     let seed = seed.to_string();
-    let output = Command::new(env!("CARGO_BIN_EXE_conclave-simulation")).args(["--seed", &seed, "--no-files"]).output();
+    let output = Command::new(env!("CARGO_BIN_EXE_conclave-simulation")).args(["--seed", &seed]).args(flags).output();
     let output = output.expect("the simulation is built with its tests");
     let said = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "seed {seed}: {said}\n{}", String::from_utf8_lossy(&output.stderr));
@@ -38,4 +42,11 @@ fn etag_of_a_deleted_room_does_not_match_a_recreated_room() {
 #[test]
 fn slow_clock_on_one_host_does_not_expire_leases_early() {
     assert_seed_passes(1793);
+}
+
+/// Covers a bug in which a new leader's fast clock formed a majority with the last reading of a silent host, whose
+/// clock had been corrected meanwhile. The shard's time jumped two hours ahead.
+#[test]
+fn clocks_that_are_wrong_one_after_the_other_do_not_move_a_shards_time() {
+    assert_seed_passes_with(6066, &[]);
 }

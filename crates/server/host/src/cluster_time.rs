@@ -17,7 +17,8 @@ use parking_lot::Mutex;
 use crate::shard::time::VoterClocks;
 
 /// Maximum age of a clock reading that counts toward a [`MajorityTime`]. Hosts report their clocks every second.
-pub const RECENT: Duration = Duration::from_secs(3);
+/// Two clocks that are wrong within this time of each other look as if they were wrong at once.
+pub const RECENT: Duration = Duration::from_millis(1_500);
 
 /// Largest offset from the [`MajorityTime`] that counts as normal: the two seconds to which leases are accurate, and one
 /// second for a delayed reading.

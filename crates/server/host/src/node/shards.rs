@@ -227,6 +227,10 @@ impl VoterClocks for ReportedVoterClocks {
         self.serving.upgrade()?.majority_time()
     }
 
+    fn recent(&self) -> Vec<Timestamp> {
+        extrapolate_recent(self.voters.iter().filter_map(|node| self.clocks.reading(*node)), self.clock.monotonic())
+    }
+
     fn others(&self) -> Vec<Timestamp> {
         let now = self.clock.monotonic();
         let heard = self.voters.iter().filter_map(|node| self.clocks.reading(*node));
@@ -249,16 +253,18 @@ impl ReportedHostClocks {
 
 impl VoterClocks for ReportedHostClocks {
     fn recent(&self) -> Vec<Timestamp> {
-        let now = self.clock.monotonic();
-        let readings = self.clocks.readings().into_iter().map(|(_, reading)| reading);
-        let recent = readings.filter(|reading| now.saturating_sub(reading.heard) <= RECENT);
-        recent.map(|reading| extrapolate(reading, now)).collect()
+        extrapolate_recent(self.clocks.readings().into_iter().map(|(_, reading)| reading), self.clock.monotonic())
     }
 
     fn others(&self) -> Vec<Timestamp> {
         let now = self.clock.monotonic();
         self.clocks.readings().into_iter().map(|(_, reading)| extrapolate(reading, now)).collect()
     }
+}
+
+fn extrapolate_recent(readings: impl Iterator<Item = ClockReading>, now: Duration) -> Vec<Timestamp> {
+    let recent = readings.filter(|reading| now.saturating_sub(reading.heard) <= RECENT);
+    recent.map(|reading| extrapolate(reading, now)).collect()
 }
 
 /// Estimates a remote clock's current time from its last reading.

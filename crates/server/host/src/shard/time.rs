@@ -51,7 +51,7 @@ struct State {
 impl ShardTime {
     pub fn start(applied: Timestamp, clock: Arc<dyn Clock>, voters: Box<dyn VoterClocks>) -> Self {
         let wall = clock.wall();
-        let median = lower_median_of_clocks(applied, wall, voters.others());
+        let median = median_for_new_leader(applied, wall, &*voters);
         let leader = LeaderClock::start(applied, wall, median, clock.monotonic());
         let state = Mutex::new(State { leader, check: ClockCheck::default(), unreported: None });
         let time = ShardTime { clock, voters, applied, state, is_aligned: false.into(), stepped: Notify::new() };
@@ -129,11 +129,19 @@ impl ShardTime {
     }
 }
 
+/// Leaves out silent voters if a majority remains. The last reading of a clock that has since been corrected could
+/// otherwise confirm another wrong clock, and a start in the future ends all leases and cannot be undone.
+fn median_for_new_leader(applied: Timestamp, wall: Timestamp, voters: &dyn VoterClocks) -> Timestamp {
+    let (recent, all) = (voters.recent(), voters.others());
+    let is_majority = 2 * (recent.len() + 1) > all.len() + 1;
+    lower_median_of_clocks(applied, wall, if is_majority { recent } else { all })
+}
+
 /// Returns how far this node's wall clock is from the median of the voters' clocks, in milliseconds. Returns `None` if
 /// the distance is within [`MEDIAN_TOLERANCE`].
 pub fn clock_skew_beyond_tolerance_ms(applied: Timestamp, clock: &dyn Clock, voters: &dyn VoterClocks) -> Option<u64> {
     let wall = clock.wall();
-    let median = lower_median_of_clocks(applied, wall, voters.others());
+    let median = median_for_new_leader(applied, wall, voters);
     let distance = wall.since_ms(median).max(median.since_ms(wall));
     (distance > MEDIAN_TOLERANCE.as_millis() as u64).then_some(distance)
 }
@@ -201,6 +209,34 @@ mod tests {
     impl VoterClocks for Heard {
         fn others(&self) -> Vec<Timestamp> {
             self.0.iter().copied().map(Timestamp).collect()
+        }
+    }
+
+    struct PartlySilent {
+        recent: Vec<u64>,
+        silent: Vec<u64>,
+    }
+
+    impl VoterClocks for PartlySilent {
+        fn others(&self) -> Vec<Timestamp> {
+            self.recent.iter().chain(&self.silent).copied().map(Timestamp).collect()
+        }
+
+        fn recent(&self) -> Vec<Timestamp> {
+            self.recent.iter().copied().map(Timestamp).collect()
+        }
+    }
+
+    #[test]
+    fn new_leader_uses_the_clocks_of_silent_voters_only_if_it_has_no_majority_without_them() {
+        let (right, wrong) = (1_000, 7_201_000);
+        for (own, recent, silent, start) in [
+            (wrong, vec![right], vec![wrong], right + 1_000),
+            (right, vec![wrong], vec![wrong], right),
+            (wrong, vec![], vec![right, right], right + 1_000),
+        ] {
+            let time = ShardTime::start(Timestamp(0), Arc::new(Fixed(own)), Box::new(PartlySilent { recent, silent }));
+            assert_eq!(time.stamp(), Timestamp(start));
         }
     }
 
