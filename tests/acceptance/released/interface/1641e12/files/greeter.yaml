@@ -1,0 +1,7 @@
+kind: ServiceTemplate
+metadata:
+  name: greeter
+variables:
+  - name: url
+external:
+  url: "{{ url }}"

@@ -1,0 +1,1 @@
+"""Checks of the client libraries. Start reading at `checks.py`."""
