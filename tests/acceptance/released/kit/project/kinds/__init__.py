@@ -1,0 +1,46 @@
+"""One module for each kind of data.
+
+- `write` stores the data with the release, and names its readings. It returns notes for `use`.
+- `use` works with the data an hour later, and yields problems.
+"""
+
+from . import (
+    credentials,
+    databases,
+    files,
+    imports,
+    incoming_webhooks,
+    mail,
+    memories,
+    meshagent,
+    parc,
+    room,
+    routes,
+    runs,
+    schedules,
+    services,
+    tables,
+    usage,
+    webhooks,
+)
+
+# In the order of writing.
+KINDS = {
+    "room and history": room,
+    "files and signed links": files,
+    "databases": databases,
+    "tables": tables,
+    "memories": memories,
+    "schedules": schedules,
+    "outgoing webhooks": webhooks,
+    "incoming webhooks": incoming_webhooks,
+    "mail": mail,
+    "routes": routes,
+    "services": services,
+    "runs": runs,
+    "imports": imports,
+    "parc": parc,
+    "MeshAgent and schemas": meshagent,
+    "credentials": credentials,
+    "quotas, usage and audit": usage,
+}
