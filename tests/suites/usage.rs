@@ -48,7 +48,7 @@ async fn run_session() -> Result<()> {
     let mut cluster = Cluster::start(1, 1).await?;
     cluster.wait_for_latest_feature_level().await?;
     let client = cluster.client_with_room("ada", "lab").await?;
-    let now = conclave_types::Timestamp(conclave_edge::jobs::now_ms());
+    let now = conclave_types::Timestamp(std::time::UNIX_EPOCH.elapsed()?.as_millis() as u64);
     let token = conclave_access::operator_token(&*cluster.table().await?, &CLUSTER_TOKEN.parse()?, now);
     let operator = cluster.connect(&token).await?;
     let session = Session::open(&client, ROOM).await?;

@@ -15,7 +15,7 @@ use conclave_network::Incoming;
 use conclave_tests::claims::within;
 use conclave_tests::cluster::CLUSTER_TOKEN;
 use conclave_types::{Clock, Timestamp};
-use conclave_worker::{Attempt, Job, JobKind, Next, Worker, now_ms};
+use conclave_worker::{Attempt, Job, JobKind, Next, Worker};
 use conclave_workload::patience::eventually;
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;
@@ -92,7 +92,7 @@ pub fn start_gateway(table: &TableClient, tasks: &mut JoinSet<()>) -> Edge {
     let key = EdgeKey::new([1; 32]);
     let options = GatewayOptions { edge_key: Some(key.clone()), ..GatewayOptions::default() };
     let clock = Arc::new(SystemClock(Instant::now()));
-    let gateway = Gateway::new(options, table.meta_client(), table.table(), table.leaders(), clock);
+    let gateway = Gateway::new(options, table.meta_client(), table.table(), table.leaders(), clock.clone());
     let environment = Environment {
         network: gateway.in_process_network(),
         api: gateway.api(),
@@ -102,6 +102,7 @@ pub fn start_gateway(table: &TableClient, tasks: &mut JoinSet<()>) -> Edge {
         closing: Default::default(),
         tls: false,
         meter: Arc::new(conclave_edge::Unmetered),
+        clock,
         outgoing: Arc::new(Outgoing::new(Default::default())),
     };
     tasks.spawn(gateway.serve(Incoming::Other(stream::pending().boxed()), Default::default()));
@@ -112,7 +113,7 @@ struct SystemClock(Instant);
 
 impl Clock for SystemClock {
     fn wall(&self) -> Timestamp {
-        Timestamp(now_ms())
+        Timestamp(std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64)
     }
 
     fn monotonic(&self) -> Duration {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use conclave_auth::EdgeKey;
 use conclave_client::{Client, ClientError};
@@ -12,6 +12,7 @@ use conclave_network::Network;
 use conclave_outgoing::Outgoing;
 use conclave_proto::methods::Call;
 use conclave_telemetry::trace;
+use conclave_types::Clock;
 use conclave_websocket::{Refused, Upgrade};
 use http::{HeaderMap, Request, Response};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
@@ -54,6 +55,8 @@ pub struct Environment {
     pub tls: bool,
     pub outgoing: Arc<Outgoing>,
     pub meter: Arc<dyn conclave_auth::meter::Meter>,
+    /// The only source of the date for edges and workers, so that a test can move it.
+    pub clock: Arc<dyn Clock>,
 }
 
 /// The budgets of one edge at one gateway. Edges share no budget, so the clients of one cannot shut out another's.
@@ -116,6 +119,21 @@ impl Edge {
     /// True if the gateway's port uses TLS.
     pub fn tls(&self) -> bool {
         self.0.environment.tls
+    }
+
+    /// Returns the time by the gateway's clock. Measure durations with Tokio's `Instant`.
+    pub fn now(&self) -> SystemTime {
+        SystemTime::UNIX_EPOCH + self.0.environment.clock.precise_wall()
+    }
+
+    /// Returns [`Self::now`] in milliseconds since the Unix epoch.
+    pub fn now_ms(&self) -> u64 {
+        self.0.environment.clock.wall().0
+    }
+
+    /// Returns [`Self::now`] in seconds since the Unix epoch.
+    pub fn now_seconds(&self) -> u64 {
+        self.now_ms() / 1_000
     }
 
     /// Returns the client for all requests whose address a tenant chooses.

@@ -3,7 +3,6 @@
 //! The types of this module are stored as JSON, so their fields must survive upgrades.
 
 use std::collections::BTreeMap;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use conclave_client::ClientError;
 use conclave_types::system::SUBMISSION_KEY;
@@ -80,9 +79,4 @@ impl Transaction {
     pub fn publish(&mut self, event: Event) {
         self.put(SUBMISSION_KEY, &Submission::Event(event));
     }
-}
-
-/// Returns the milliseconds since the Unix epoch, by this machine's clock.
-pub fn now_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64)
 }

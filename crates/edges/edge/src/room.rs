@@ -48,7 +48,8 @@ impl<T: DeserializeOwned> Stored<T> {
 }
 
 impl<T> Stored<T> {
-    /// Returns the time since the last write, by the gateway's clock.
+    /// Returns the time since the last write, by the machine's clock, which the test cluster does not move.
+    #[expect(clippy::disallowed_methods, reason = "the views of mirrors have no edge")]
     pub fn age(&self) -> Duration {
         SystemTime::try_from(self.time).ok().and_then(|time| time.elapsed().ok()).unwrap_or_default()
     }

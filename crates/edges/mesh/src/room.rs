@@ -3,7 +3,6 @@
 
 use std::ops::Deref;
 use std::sync::Arc;
-use std::time::SystemTime;
 
 pub(crate) use conclave_edge::{Stored, revision_of};
 use prost_types::Timestamp;
@@ -39,8 +38,4 @@ impl Deref for Room {
 /// Formats a time by RFC 3339, in whole seconds.
 pub(crate) fn format_time(time: Timestamp) -> String {
     Timestamp { nanos: 0, ..time }.to_string()
-}
-
-pub(crate) fn now() -> Timestamp {
-    SystemTime::now().into()
 }

@@ -8,7 +8,7 @@
 //! | temporary | upgrade and close with 1013 | the same |
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use axum::extract::{Request, State};
 use conclave_edge::websocket::{Upgrade, offered_protocols};
@@ -19,6 +19,7 @@ use http::{Response, StatusCode};
 use parking_lot::Mutex;
 use percent_encoding::percent_decode_str;
 use serde_json::json;
+use tokio::time::Instant;
 use tracing::Instrument;
 
 use crate::Shared;

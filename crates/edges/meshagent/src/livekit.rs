@@ -1,6 +1,6 @@
 //! The toolkit `livekit`: signs access tokens for the operator's LiveKit server. No audio or video passes the gateway.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use jsonwebtoken::{EncodingKey, Header};
 use serde::Deserialize;
@@ -48,7 +48,7 @@ pub async fn invoke(call: &mut Call) -> Result<Content> {
     let caller = &connection.caller;
     let room =
         format!("{}/{}/{breakout_room}", caller.project, id_of(&connection.room, &connection.session.room_uid()));
-    let end = (UNIX_EPOCH.elapsed().unwrap_or_default() + TOKEN_LIFETIME).as_secs() as i64;
+    let end = (call.connection.shared.edge.now_seconds() + TOKEN_LIFETIME.as_secs()) as i64;
     let claims = json!({
         "iss": server.key,
         // Agents match LiveKit's participants with the room's by this id.

@@ -2,7 +2,7 @@
 //!
 //! The token has no grant that the caller's lacks, expires no later, and is revoked with the caller's.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use conclave_edge::last_path_segment;
 use conclave_proto::v1::SendRoomCallRequest;
@@ -95,7 +95,7 @@ pub fn claims_for(connection: &Connection, name: &str, wanted: Option<Sections>)
     name.parse::<ParticipantName>()
         .map_err(|error| Error::invalid(format!("name {} {}", quoted(&name), error.rule)))?;
     let room = scope_of(&claims, "room").cloned().unwrap_or_else(|| json!(last_path_segment(&connection.room)));
-    let latest = (UNIX_EPOCH.elapsed().unwrap_or_default() + MAX_LIFETIME).as_secs() as i64;
+    let latest = (connection.shared.edge.now_seconds() + MAX_LIFETIME.as_secs()) as i64;
     claims["name"] = json!(name);
     claims["jti"] = json!(Uuid::new_v4().to_string());
     claims["exp"] = json!(caller.expires.map_or(latest, |time| time.seconds.min(latest)));

@@ -55,7 +55,7 @@ impl Exchange {
         })?;
         let template = provider.request(&endpoint, &head.uri, &head.headers)?;
         let expiry = caller.expires.and_then(|time| SystemTime::try_from(time).ok());
-        let valid_for = expiry.map_or(MAX_LIFETIME, |time| time.duration_since(SystemTime::now()).unwrap_or_default());
+        let valid_for = expiry.map_or(MAX_LIFETIME, |time| time.duration_since(shared.edge.now()).unwrap_or_default());
         let deadline = Instant::now() + valid_for.min(MAX_LIFETIME);
         let permit = shared.edge.acquire_wait_permit()?;
         Ok(Exchange { shared, endpoint, provider, template, caller, patterns, deadline, _permit: permit })

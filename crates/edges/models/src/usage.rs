@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use conclave_client::ClientError;
 use conclave_edge::{Edge, Room, ServiceContext, Services, revision_of, to_json};
@@ -74,7 +74,7 @@ impl Ledger {
     }
 
     pub fn add(&self, project: &str, api: Api, model: &str, counts: Counts) {
-        let day: String = Timestamp::from(SystemTime::now()).to_string().chars().take(DAY_FORM.len()).collect();
+        let day: String = Timestamp::from(self.edge.now()).to_string().chars().take(DAY_FORM.len()).collect();
         let mut unwritten = self.unwritten.lock();
         let has_writer = unwritten.contains_key(project);
         let batch = unwritten.entry(project.to_owned()).or_default();

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime, SecondsFormat, Utc};
+use conclave_edge::Edge;
 use serde::{Deserialize, Serialize};
 
 /// Milliseconds since 1970.
@@ -10,8 +11,8 @@ use serde::{Deserialize, Serialize};
 pub struct Time(pub i64);
 
 impl Time {
-    pub fn now() -> Time {
-        Time(Utc::now().timestamp_millis())
+    pub fn now(edge: &Edge) -> Time {
+        Time(edge.now_ms() as i64)
     }
 
     /// Reads ISO 8601, also with a space for the `T`. A time without a zone is UTC.

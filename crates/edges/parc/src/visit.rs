@@ -68,7 +68,7 @@ impl Visit {
         let found = self.read(&find).await?;
         let Some(id) = found["id"].as_str() else { return Ok(None) };
         let agent = ActingAgent { id: id.into(), key: found["key"].as_u64() };
-        let now = Time::now();
+        let now = Time::now(&self.shared.edge);
         self.mark(&agent, |presence| {
             // Replies show heartbeats in whole seconds.
             if now.since(presence.heartbeat).as_secs() > 0 && !presence.has_status(DONE) {

@@ -26,3 +26,8 @@ pub use store::Location;
 
 /// Number of parts that are in transit at once. It bounds the memory.
 const PARTS_AT_ONCE: usize = 8;
+
+/// Returns the milliseconds since the Unix epoch by this machine's clock, because most commands run without a cluster.
+fn now_ms() -> u64 {
+    std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
+}

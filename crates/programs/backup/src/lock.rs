@@ -7,10 +7,10 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
-use conclave_edge::jobs::now_ms;
 use futures::future::LocalBoxFuture;
 use tokio_util::sync::CancellationToken;
 
+use crate::now_ms;
 use crate::store::Store;
 
 /// Time after which the lock of a killed command expires. The holder relies on half of it, as clocks may differ.

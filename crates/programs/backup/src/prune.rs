@@ -4,7 +4,6 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use conclave_edge::jobs::now_ms;
 use futures::future::LocalBoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio_util::sync::CancellationToken;
@@ -12,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use crate::folder::UNFINISHED;
 use crate::lock::Lock;
 use crate::manifest::{id_at, is_part_id};
-use crate::{PARTS_AT_ONCE, Repository};
+use crate::{PARTS_AT_ONCE, Repository, now_ms};
 
 /// Chooses the backups to delete.
 pub enum Rule {

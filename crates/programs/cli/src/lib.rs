@@ -2,7 +2,7 @@
 //!
 //! Only this crate assembles the components into the roles `dev`, `host` and `gateway`. It also supplies their storage
 //! engine, clock, threads and runtime. The code is in a library so that tests can call it without starting a process.
-//! No other crate needs the library.
+//! Among the other crates, only the test cluster needs the library.
 //!
 //! Start with [`flags`] (command line) and [`config`] (configuration), then [`roles`] and [`verbs`].
 

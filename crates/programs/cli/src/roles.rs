@@ -6,6 +6,7 @@ mod console;
 mod containers;
 mod dev;
 mod edges;
+pub mod embedded;
 mod gateway;
 mod host;
 #[cfg(not(feature = "rocksdb"))]

@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_cluster::{ClusterTable, MetaClient, TableClient, TableWatch};
-use conclave_edge::jobs::now_ms;
 use conclave_edge::refusal;
 use conclave_proto::methods::Call;
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{ClusterGateway, ClusterStatus, GetClusterRequest};
 use conclave_telemetry::{Figures, Source};
+use conclave_types::Clock;
 use futures::future::BoxFuture;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep};
@@ -31,6 +31,7 @@ pub struct Observer {
     pub(crate) tables: TableWatch,
     gateway: ClusterGateway,
     figures: Arc<dyn Source>,
+    clock: Arc<dyn Clock>,
     /// Locked during a survey, so that concurrent callers wait for the same one.
     view: Mutex<View>,
 }
@@ -44,11 +45,11 @@ pub(crate) struct View {
 }
 
 impl Observer {
-    /// `name` and `figures` are those of the gateway.
-    pub fn new(table: &TableClient, name: String, figures: Arc<dyn Source>) -> Observer {
+    /// `name`, `figures` and `clock` are those of the gateway.
+    pub fn new(table: &TableClient, name: String, figures: Arc<dyn Source>, clock: Arc<dyn Clock>) -> Observer {
         let version = env!("CARGO_PKG_VERSION").into();
-        let gateway = ClusterGateway { name, version, start_time: time(now_ms()), ..Default::default() };
-        Observer { client: table.meta_client(), tables: table.table(), gateway, figures, view: Mutex::default() }
+        let gateway = ClusterGateway { name, version, start_time: time(clock.wall().0), ..Default::default() };
+        Observer { client: table.meta_client(), tables: table.table(), gateway, figures, clock, view: Mutex::default() }
     }
 
     /// Records load and events while no operator looks. Never returns.
@@ -81,8 +82,9 @@ impl Observer {
         let mut view = self.view.lock().await;
         if view.fresh_until.is_none_or(|until| until <= Instant::now()) {
             let table = self.table()?;
-            let own = view.load.measure_gateway(self.gateway.clone(), &Figures::of(&*self.figures), now_ms());
-            let survey = Box::pin(Survey::take(&self.client, &table, &own)).await;
+            let now_ms = self.clock.wall().0;
+            let own = view.load.measure_gateway(self.gateway.clone(), &Figures::of(&*self.figures), now_ms);
+            let survey = Box::pin(Survey::take(&self.client, &table, &own, now_ms)).await;
             view.update(&table, survey, own);
             view.fresh_until = Some(Instant::now() + FRESH_FOR);
         }

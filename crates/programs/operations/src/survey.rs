@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use conclave_cluster::balance::Reports;
 use conclave_cluster::{ClusterTable, MetaClient, Node};
-use conclave_edge::jobs::now_ms;
 use conclave_proto::internal::v1::admin_service_client::AdminServiceClient;
 use conclave_proto::internal::v1::{
     ExchangeLoadRequest, ExchangeLoadResponse, GetHostStatusRequest, GetHostStatusResponse,
@@ -30,8 +29,8 @@ pub struct Survey {
 }
 
 impl Survey {
-    pub async fn take(client: &MetaClient, table: &ClusterTable, own: &ClusterGateway) -> Survey {
-        let mut survey = Survey { time_ms: now_ms(), ..Survey::default() };
+    pub async fn take(client: &MetaClient, table: &ClusterTable, own: &ClusterGateway, time_ms: u64) -> Survey {
+        let mut survey = Survey { time_ms, ..Survey::default() };
         let nodes: Vec<&Node> = table.nodes_not_removed().collect();
         let calls: Vec<_> = nodes.iter().map(|node| timeout(ANSWER_WITHIN, ask(client, node, own))).collect();
         let answers = join_all(calls).await;

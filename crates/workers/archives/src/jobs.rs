@@ -8,7 +8,7 @@ use conclave_proto::v1::room_import::State;
 use conclave_proto::v1::{self, ArchiveChunk, ErrorReason};
 use conclave_records::fields::ms_of;
 use conclave_records::{Result, rooms};
-use conclave_worker::{Attempt, Job, JobKind, Next, Worker, now_ms};
+use conclave_worker::{Attempt, Job, JobKind, Next, Worker};
 use prost::Message;
 use serde::{Deserialize, Serialize};
 
@@ -62,7 +62,7 @@ async fn run(Attempt { edge, job, number }: Attempt) -> Result<Next> {
         Task::Discard { room, staging, room_uid } => {
             Box::pin(discard(&edge, &job.project, &room, staging, &room_uid)).await?;
             // A writer that has not noticed the end yet can create a room again, so look once more.
-            Ok(if job.due_ms == 0 { Next::Job(job.due_at(now_ms() + IDLE_MS)) } else { Next::Done })
+            Ok(if job.due_ms == 0 { Next::Job(job.due_at(edge.now_ms() + IDLE_MS)) } else { Next::Done })
         }
         Task::Complete => {
             let import = unless(ErrorReason::RecordNotFound, Import::load(&edge, &job.project, &job.key).await)?;
@@ -82,7 +82,8 @@ async fn run(Attempt { edge, job, number }: Attempt) -> Result<Next> {
 async fn expire(edge: &Edge, job: &Job) -> Result<Next> {
     let store = records::open(edge, &job.project);
     let progress_ms = |record: &Record| ms_of(record.public.update_time).unwrap_or(0);
-    let plan = |record: &Record| (progress_ms(record) + IDLE_MS <= now_ms()).then(|| discarding(&job.project, record));
+    let plan =
+        |record: &Record| (progress_ms(record) + IDLE_MS <= edge.now_ms()).then(|| discarding(&job.project, record));
     store.delete(&job.key, &plan).await?;
     let remaining = store.get(&job.key).await?;
     Ok(remaining.map_or(Next::Done, |stored| Next::Job(expiry(&job.project, &job.key, progress_ms(&stored.value)))))

@@ -10,7 +10,7 @@ use conclave_client::Client;
 use conclave_edge::{Edge, ServiceContext, Transaction};
 use conclave_proto::v1::{self, ErrorReason};
 use conclave_records::Result;
-use conclave_worker::{Attempt, Job, JobKind, Next, Worker, now_ms};
+use conclave_worker::{Attempt, Job, JobKind, Next, Worker};
 use futures::future::{BoxFuture, try_join_all};
 
 use crate::{system_client, unless};
@@ -35,7 +35,7 @@ pub fn add_jobs(worker: &mut Worker, edge: Edge, cleanup: Arc<Cleanup>) {
 /// The second half of `DeleteProject`, which a gateway calls after it has marked the project.
 pub(crate) async fn send_job(ctx: ServiceContext, _: v1::DeleteProjectRequest) -> Result<v1::DeleteProjectResponse> {
     let mut transaction = Transaction::default();
-    transaction.send_job(Job::new(KIND.name, ctx.project(), ctx.project(), &()).due_at(now_ms() + SETTLE_MS));
+    transaction.send_job(Job::new(KIND.name, ctx.project(), ctx.project(), &()).due_at(ctx.edge.now_ms() + SETTLE_MS));
     Box::pin(transaction.commit(&ctx.edge.cluster_room("deletions"))).await?;
     Ok(v1::DeleteProjectResponse {})
 }

@@ -6,7 +6,6 @@
 //! | `settings/STAGING/FRAME/INDEX` | an `ArchiveChunk` with one schedule or service, which waits for its room |
 
 use conclave_client::{Client, ClientError};
-use conclave_edge::jobs::now_ms;
 use conclave_edge::{Edge, Transaction, refusal};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::room_import::State;
@@ -76,7 +75,7 @@ impl Import {
     }
 
     pub async fn save(&mut self, mut transaction: Transaction) -> Result<()> {
-        self.record.public.update_time = Some(time_of(now_ms()));
+        self.record.public.update_time = Some(time_of(self.edge.now_ms()));
         let name = &self.record.public.name;
         transaction.require(name, self.revision);
         put(&mut transaction, name, &self.record, None);

@@ -3,7 +3,6 @@
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use conclave_auth::PathRights;
-use conclave_edge::jobs::now_ms;
 use conclave_edge::{ServiceContext, Services, Transaction, refusal, to_json};
 use conclave_proto::resource::RoomPath;
 use conclave_proto::status::ApiError;
@@ -52,7 +51,7 @@ async fn create(ctx: ServiceContext, request: v1::CreateRoomImportRequest) -> Re
     let room = administered_room(&ctx, &request.parent)?;
     let name = format!("rooms/{room}/imports/{}", Uuid::new_v4().simple());
     let mut transaction = Transaction::default();
-    transaction.send_job(jobs::expiry(ctx.project(), &name, now_ms()));
+    transaction.send_job(jobs::expiry(ctx.project(), &name, ctx.edge.now_ms()));
     let mut state = State::Receiving;
     if !request.source.is_empty() {
         rooms::get(&ctx.actor(), &administered_room(&ctx, &request.source)?).await?;
@@ -60,7 +59,7 @@ async fn create(ctx: ServiceContext, request: v1::CreateRoomImportRequest) -> Re
         state = State::Running;
     }
     let staging = jobs::find_staging_room(&system_client(&ctx.edge, ctx.project())?, &room).await?;
-    let now = Some(time_of(now_ms()));
+    let now = Some(time_of(ctx.edge.now_ms()));
     let public = RoomImport {
         name,
         state: state.into(),

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use conclave_backends::{BackendError, Container, State, Stop};
 use conclave_edge::Transaction;
-use conclave_worker::{Dispatch, Event, Job, JobKind, Next, Worker, now_ms};
+use conclave_worker::{Dispatch, Event, Job, JobKind, Next, Worker};
 use futures::future::join_all;
 
 use crate::engine::Engine;
@@ -73,8 +73,9 @@ pub async fn remove(engine: &Engine, container: &Container, stop: Stop) -> Resul
 
 pub async fn schedule_check(engine: &Engine, name: &Name, run: &str) -> Result<()> {
     let mut transaction = Transaction::default();
-    transaction
-        .send_job(Job::new(CHECK.name, &name.project, &name.key(), &(name, run)).due_at(now_ms() + FIRST_CHECK_MS));
+    transaction.send_job(
+        Job::new(CHECK.name, &name.project, &name.key(), &(name, run)).due_at(engine.edge.now_ms() + FIRST_CHECK_MS),
+    );
     Box::pin(transaction.commit(&engine.records(&name.project))).await.map(drop)
 }
 
@@ -102,8 +103,9 @@ async fn sweep(containers: Containers, job: Job) -> Result<Next> {
 
 async fn check(containers: Containers, job: Job) -> Result<Next> {
     let (name, run): (Name, String) = job.input()?;
-    let is_kept = keep_if_wanted(&*containers.engine().await?, name, &run).await?;
-    Ok(if is_kept { Next::Job(job.due_at(now_ms() + CHECK_INTERVAL_MS)) } else { Next::Done })
+    let engine = containers.engine().await?;
+    let is_kept = keep_if_wanted(&engine, name, &run).await?;
+    Ok(if is_kept { Next::Job(job.due_at(engine.edge.now_ms() + CHECK_INTERVAL_MS)) } else { Next::Done })
 }
 
 /// Removes the container of this run, unless it has started and the run is active. Returns true if it stays.

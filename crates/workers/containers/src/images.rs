@@ -61,7 +61,7 @@ async fn start_job(
     request: v1::StartImageJobRequest,
 ) -> Result<v1::StartImageJobResponse> {
     let prefix = prefix(&ctx, &request.parent).await?;
-    let record = Record::new(&request, ctx.claims.participant.as_str());
+    let record = Record::new(&request, ctx.claims.participant.as_str(), ctx.edge.now_ms());
     let work = Box::pin(Work::prepare(engine.clone(), &ctx.claims, request)).await?;
     let message = record.to_message();
     Box::pin(job::start(engine.records(ctx.project()), &prefix, record, work.progress())).await?;

@@ -7,7 +7,6 @@ use conclave_client::Client;
 use conclave_edge::{Edge, refusal};
 use conclave_records::rooms;
 use conclave_types::ProjectId;
-use conclave_worker::now_ms;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -39,7 +38,7 @@ pub async fn sign_token(
         "sub": project_uuid(&project.parse::<ProjectId>().map_err(refusal)?).to_string(),
         "version": VERSION,
         "jti": Uuid::new_v4().to_string(),
-        "exp": now_ms() / 1_000 + LIFETIME_SECONDS,
+        "exp": edge.now_seconds() + LIFETIME_SECONDS,
     });
     Box::pin(edge.sign_token(project, "operator", &claims)).await
 }

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use conclave_edge::Transaction;
-use conclave_worker::now_ms;
 use mail_parser::DateTime;
 use sha2::{Digest, Sha256};
 
@@ -77,7 +76,8 @@ fn check(envelope: &Envelope, source: &str, content: Bytes) -> Result<Mail, Repl
     if let Some(recipient) = envelope.recipients().into_iter().find(|recipient| headers.shows_loop(recipient)) {
         return Err(LOOP.with(recipient));
     }
-    let (id, date) = (sent::new_id(), DateTime::from_timestamp((now_ms() / 1_000) as i64).to_rfc822());
+    let now_ms = envelope.edge.now_ms();
+    let (id, date) = (sent::new_id(now_ms), DateTime::from_timestamp((now_ms / 1_000) as i64).to_rfc822());
     let received = format!("Received: {source}by {} id {id};\r\n\t{date}\r\n", envelope.options.domains.host_name());
     Ok(Mail { id, headers, received, content })
 }

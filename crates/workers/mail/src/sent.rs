@@ -14,7 +14,6 @@ use conclave_proto::time::{duration_of_ms, timestamp};
 use conclave_proto::v1::commit_write::Kind as Write;
 use conclave_proto::v1::{AddToEntryRequest, ListSentMailRequest, ListSentMailResponse, SentMail};
 use conclave_types::Timestamp;
-use conclave_worker::now_ms;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
@@ -46,14 +45,14 @@ struct Sent {
 }
 
 /// Returns an id for a mail, which sorts before those of earlier mail.
-pub fn new_id() -> String {
-    format!("{:016x}{:016x}", u64::MAX - now_ms(), Uuid::new_v4().as_u64_pair().1)
+pub fn new_id(now_ms: u64) -> String {
+    format!("{:016x}{:016x}", u64::MAX - now_ms, Uuid::new_v4().as_u64_pair().1)
 }
 
 /// Counts the mail against the limits of the mailbox that sends it, if any.
 pub async fn count(envelope: &Envelope, mail: &Mail) -> Result<(), Reply> {
     let Some(origin) = &envelope.origin else { return Ok(()) };
-    let name = format!("state/counts/{}/{}", now_ms() / HOUR_MS, origin.address);
+    let name = format!("state/counts/{}/{}", envelope.edge.now_ms() / HOUR_MS, origin.address);
     let recipients = envelope.recipients();
     let mut transaction = Transaction::default();
     transaction.writes.push(add(name.clone(), recipients.len() as i64));
@@ -89,7 +88,7 @@ pub async fn record(envelope: &Envelope, mail: &Mail, results: &[(String, Reply)
             relayed: envelope.remote.contains(recipient),
             code: reply.code.into(),
             reason: if *reply == OK { String::new() } else { reply.text.to_string() },
-            time_ms: now_ms(),
+            time_ms: envelope.edge.now_ms(),
         };
         transaction.put_with_ttl(&format!("sent/{}/{}-{index:02}", origin.uid, mail.id), &sent, RETENTION);
     }

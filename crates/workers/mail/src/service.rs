@@ -11,7 +11,6 @@ use conclave_proto::status::ApiError;
 use conclave_proto::v1::{self, ErrorReason};
 use conclave_types::limits::MAX_LABELS;
 use conclave_types::{QueueName, RoomName};
-use conclave_worker::now_ms;
 use uuid::Uuid;
 
 use crate::directory::{Directory, Mailbox, read_room};
@@ -71,7 +70,7 @@ async fn create(
         project: ctx.project().to_owned(),
         room_uid: read_room(&ctx.actor(), &room).await?.uid,
         room,
-        create_ms: now_ms(),
+        create_ms: ctx.edge.now_ms(),
     };
     let directory = Directory::of(&ctx.edge);
     if directory.count(ctx.project()).await? >= MAX_MAILBOXES {

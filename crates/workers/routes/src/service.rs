@@ -8,7 +8,6 @@ use conclave_proto::v1::{self, ErrorReason, Route};
 use conclave_records::fields::{check_labels, invalid, time_of, unknown_path};
 use conclave_records::{ALL_ROOMS, Result, Versioned, rooms};
 use conclave_types::RoomName;
-use conclave_worker::now_ms;
 
 use crate::directory::{Directory, ROUTES, Record};
 use crate::{Domains, domains, rules};
@@ -40,7 +39,8 @@ async fn create(
     }
     check_labels("annotations", &annotations)?;
     let rules = rules::checked(rules, &ctx.claims)?;
-    let mut route = Route { domain, rules, annotations, create_time: Some(time_of(now_ms())), ..Default::default() };
+    let mut route =
+        Route { domain, rules, annotations, create_time: Some(time_of(ctx.edge.now_ms())), ..Default::default() };
     set_room(&ctx, &mut route, &room).await?;
     let record = Record { project: ctx.project().to_owned(), route };
     let directory = Directory::of(&ctx.edge);

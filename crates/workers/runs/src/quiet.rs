@@ -8,7 +8,7 @@ use std::time::Duration;
 use conclave_client::ClientError;
 use conclave_edge::Room;
 use conclave_proto::v1::{ErrorReason, ListParticipantsRequest};
-use conclave_worker::{Attempt, Job, JobKind, Next, now_ms};
+use conclave_worker::{Attempt, Job, JobKind, Next};
 use serde::{Deserialize, Serialize};
 
 use crate::plan::{self, Plan};
@@ -40,7 +40,7 @@ pub async fn check(Attempt { edge, job, .. }: Attempt, quiet_ms: u64) -> Result<
     let store = edge.project_room(&job.project, RUNS);
     let latest = store.get::<Latest>(&latest_key(&job.key)).await?.map(|stored| stored.value).unwrap_or_default();
     // The hosts have delivered the job, so its time has come even if this machine's clock is behind.
-    let now = now_ms().max(job.due_ms);
+    let now = edge.now_ms().max(job.due_ms);
     if !latest.is_active(&run) {
         return Ok(Next::Done);
     }

@@ -7,7 +7,6 @@ use conclave_proto::status::ApiError;
 use conclave_proto::v1::{self, ErrorReason};
 use conclave_types::ParticipantName;
 use conclave_types::limits::MAX_COMMIT_WRITES;
-use conclave_worker::now_ms;
 use uuid::Uuid;
 
 use crate::plan::{self, Plan};
@@ -34,7 +33,7 @@ async fn start(ctx: ServiceContext, request: v1::StartRunRequest) -> Result<v1::
     let store = ctx.room(RUNS);
     let uid = plan::room_uid(&store, &room).await?;
     let cause = if request.cause.is_empty() { "request" } else { request.cause.as_str() };
-    let now = now_ms();
+    let now = ctx.edge.now_ms();
     let decide = |plan: &mut Plan| {
         // An edge announces each connection. A service that keeps reconnecting must not keep its room awake.
         if cause == "participant" && !plan.latest.counts(ctx.claims.participant.as_str()) {
@@ -106,7 +105,7 @@ async fn list_events(
 
 async fn end_now(store: &Room, name: &str) -> Result<Run, ClientError> {
     let run = find(store, "name", name).await?;
-    let now = now_ms();
+    let now = store.actor.edge.now_ms();
     let decide = |plan: &mut Plan| {
         if plan.latest.is_active(&run.id) {
             // Earlier arrivals that no worker has seen yet must not start a new run.

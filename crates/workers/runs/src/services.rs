@@ -6,7 +6,6 @@ use conclave_client::ClientError;
 use conclave_edge::{Edge, Room};
 use conclave_proto::v1::{ErrorReason, GetRoomRequest, ListQueuesRequest};
 use conclave_types::limits::MAX_PAGE_SIZE;
-use conclave_worker::now_ms;
 
 use crate::plan::{self, Plan};
 use crate::records::RUNS;
@@ -26,7 +25,7 @@ pub async fn change_identities(
 pub async fn prolong(edge: &Edge, project: &str, room: &str) -> Result<(), ClientError> {
     let decide = |plan: &mut Plan| {
         if plan.latest.active.is_some() {
-            plan.touch(now_ms());
+            plan.touch(edge.now_ms());
         }
     };
     Box::pin(plan::change(&edge.project_room(project, RUNS), room, &decide)).await.map(drop)

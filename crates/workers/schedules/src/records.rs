@@ -10,7 +10,6 @@ use conclave_edge::{Edge, Transaction};
 use conclave_proto::v1::{Schedule, ScheduleRun};
 use conclave_records::fields::time_of;
 use conclave_records::{Collection, Name, Result, Store, put};
-use conclave_worker::now_ms;
 
 pub static SCHEDULES: Collection =
     Collection { segment: "schedules", purpose: "schedules", noun: "schedule", limit: 200_000 };
@@ -34,9 +33,9 @@ pub fn runs_prefix(schedule: &Schedule) -> String {
 }
 
 /// Gives a run its number and end time, and adds it to the history in place of the oldest.
-pub fn add_run(schedule: &mut Schedule, transaction: &mut Transaction, run: ScheduleRun) {
+pub fn add_run(schedule: &mut Schedule, transaction: &mut Transaction, run: ScheduleRun, end_ms: u64) {
     let number = run_count(schedule) + 1;
-    let run = ScheduleRun { number, end_time: Some(time_of(now_ms())), ..run };
+    let run = ScheduleRun { number, end_time: Some(time_of(end_ms)), ..run };
     put(transaction, &run_key(schedule, number), &run, None);
     if number > KEPT_RUNS {
         transaction.delete(&run_key(schedule, number - KEPT_RUNS));

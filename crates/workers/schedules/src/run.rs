@@ -13,7 +13,7 @@ use conclave_proto::v1::schedule_run::State;
 use conclave_proto::v1::{ErrorReason, Schedule, ScheduleRun};
 use conclave_records::fields::{ms_of, time_of};
 use conclave_records::{Result, rooms};
-use conclave_worker::{Attempt, Job, JobKind, Next, Worker, now_ms};
+use conclave_worker::{Attempt, Job, JobKind, Next, Worker};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
@@ -84,7 +84,7 @@ async fn run(Attempt { edge, job, .. }: Attempt, woken: Arc<WokenRooms>) -> Resu
     }
     let change = |schedule: &mut Schedule, transaction: &mut Transaction| -> Result<()> {
         if schedule.uid == uid {
-            record(schedule, transaction, &job, &progress);
+            record(schedule, transaction, &job, &progress, edge.now_ms());
         }
         Ok(())
     };
@@ -95,7 +95,7 @@ async fn run(Attempt { edge, job, .. }: Attempt, woken: Arc<WokenRooms>) -> Resu
 /// Sends the items that are due. Returns `None` if the room was deleted. The job's time limit bounds the retries.
 async fn send(room: &Room, schedule: &Schedule, due: u64, known: Option<Watermark>) -> Result<Option<Progress>> {
     let timetable = Timetable::new(&schedule.settings.clone().unwrap_or_default())?;
-    let now = now_ms();
+    let now = room.actor.edge.now_ms();
     // A skipped run has no commit that would notice an outdated watermark.
     let mut known = known.filter(|_| !timetable.is_missed(due, now));
     loop {
@@ -115,7 +115,7 @@ async fn send(room: &Room, schedule: &Schedule, due: u64, known: Option<Watermar
 }
 
 /// Adds a step's runs to the history, and moves on to the next run.
-fn record(schedule: &mut Schedule, transaction: &mut Transaction, job: &Job, progress: &Progress) {
+fn record(schedule: &mut Schedule, transaction: &mut Transaction, job: &Job, progress: &Progress, now_ms: u64) {
     let Progress { step, watermark, refusal } = progress;
     let is_next = is_next(schedule, job);
     // The runs of a schedule that was paused or changed meanwhile are recorded too, but only by one attempt.
@@ -124,7 +124,7 @@ fn record(schedule: &mut Schedule, transaction: &mut Transaction, job: &Job, pro
     }
     let mut add = |time: u64, state: State, error: String| {
         let run = ScheduleRun { schedule_time: Some(time_of(time)), state: state.into(), error, ..Default::default() };
-        records::add_run(schedule, transaction, run);
+        records::add_run(schedule, transaction, run, now_ms);
     };
     if step.runs.is_empty() {
         add(job.due_ms, State::Skipped, String::new());
@@ -145,7 +145,7 @@ fn record(schedule: &mut Schedule, transaction: &mut Transaction, job: &Job, pro
 async fn wake(room: &Room, uid: &str, woken: &WokenRooms) -> Result<()> {
     let is_first = {
         let mut woken = woken.lock();
-        let second = now_ms() / 1_000;
+        let second = room.actor.edge.now_seconds();
         if woken.0 != second {
             *woken = (second, HashSet::new());
         }
@@ -190,7 +190,7 @@ mod tests {
         let progress = Progress { step, watermark: Watermark::default(), refusal: None };
         for writes in [2, 0] {
             let mut transaction = Transaction::default();
-            record(&mut schedule, &mut transaction, &job, &progress);
+            record(&mut schedule, &mut transaction, &job, &progress, 0);
             assert_eq!((transaction.write_count(), ms_of(schedule.next_run_time)), (writes, Some(9)));
         }
     }

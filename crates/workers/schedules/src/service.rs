@@ -6,7 +6,6 @@ use conclave_proto::v1::{self, Schedule, ScheduleRun};
 use conclave_records::fields::{changes, check_queue, check_size, invalid, ms_of, time_of};
 use conclave_records::{Result, put, rooms};
 use conclave_types::limits::MAX_REQUEST_ID_BYTES;
-use conclave_worker::now_ms;
 use uuid::Uuid;
 
 use crate::records::{self, SCHEDULES};
@@ -34,7 +33,7 @@ pub fn add_methods(services: &mut Services) {
 async fn create(ctx: ServiceContext, request: v1::CreateScheduleRequest) -> Result<v1::CreateScheduleResponse> {
     let name = SCHEDULES.parse(&request.name)?;
     let settings = request.settings.unwrap_or_default();
-    let now = now_ms();
+    let now = ctx.edge.now_ms();
     let first = settings::check(&ctx, &settings)?.first(now)?;
     let room = rooms::get(&ctx.actor(), name.room).await?;
     let mut schedule = Schedule {
@@ -91,7 +90,7 @@ async fn update(ctx: ServiceContext, request: v1::UpdateScheduleRequest) -> Resu
         let timetable = settings::check(&ctx, settings)?;
         let is_resumed = old.paused && !settings.paused;
         if is_resumed || settings.timing != old.timing || settings.time_zone != old.time_zone {
-            set_next_run(schedule, transaction, ctx.project(), Some(timetable.first(now_ms())?), None);
+            set_next_run(schedule, transaction, ctx.project(), Some(timetable.first(ctx.edge.now_ms())?), None);
         } else if settings.paused {
             schedule.next_run_time = None;
         }
@@ -119,7 +118,7 @@ async fn run_now(ctx: ServiceContext, request: v1::RunScheduleRequest) -> Result
     let actor = ctx.actor();
     rooms::find(&actor, name.room, &current.value.room_uid).await?.ok_or_else(|| SCHEDULES.not_found())?;
 
-    let now = now_ms();
+    let now = ctx.edge.now_ms();
     let mut item = settings::item(&settings, name.id, now);
     if !request.request_id.is_empty() {
         item.message_id = format!("{}/{}", current.value.uid, request.request_id);
@@ -137,7 +136,7 @@ async fn run_now(ctx: ServiceContext, request: v1::RunScheduleRequest) -> Result
     let record = |schedule: &mut Schedule, transaction: &mut Transaction| -> Result<()> {
         let is_recorded = !sent.duplicates.is_empty() && schedule.last_run.as_ref().is_some_and(|last| last.manual);
         if !is_recorded {
-            records::add_run(schedule, transaction, run.clone());
+            records::add_run(schedule, transaction, run.clone(), ctx.edge.now_ms());
         }
         Ok(())
     };

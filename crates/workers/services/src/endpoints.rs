@@ -9,7 +9,6 @@ use conclave_edge::containers::ContainerStreams;
 use conclave_proto::v1::ListParticipantsRequest;
 use conclave_records::Result;
 use conclave_records::fields::invalid;
-use conclave_worker::now_ms;
 use http::header::{CONTENT_TYPE, HOST};
 use http::{Method, Request, StatusCode};
 use http_body_util::Full;
@@ -49,7 +48,8 @@ impl Endpoints<'_> {
         for (number, port) in self.goal.spec.ports() {
             while let Err(error) = self.probe(number, port).await {
                 *obstacle = format!("port {number} is not ready: {:.500}", error.to_string());
-                let pause_ms = (now_ms().saturating_sub(start_ms) / 20).clamp(min_pause_ms, MAX_PAUSE_MS);
+                let pause_ms =
+                    (self.room.actor.edge.now_ms().saturating_sub(start_ms) / 20).clamp(min_pause_ms, MAX_PAUSE_MS);
                 sleep(Duration::from_millis(pause_ms)).await;
             }
         }

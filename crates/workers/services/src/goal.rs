@@ -11,7 +11,6 @@ use conclave_proto::v1::Service;
 use conclave_proto::v1::service_status::State;
 use conclave_records::fields::time_of;
 use conclave_records::{Result, Versioned, put};
-use conclave_worker::now_ms;
 use uuid::Uuid;
 
 use crate::records::{Instance, RoomServices, serves};
@@ -64,7 +63,7 @@ pub async fn decide(
         };
         instance.status.restart_count = if is_same { before.status.restart_count.saturating_add(1) } else { 0 };
         match &goal {
-            Some(goal) => instance.begin(&goal.spec),
+            Some(goal) => instance.begin(&goal.spec, room.actor.edge.now_ms()),
             None => instance.status.set_state(State::Stopped),
         }
         let mut transaction = Transaction::default();
@@ -80,13 +79,13 @@ pub async fn decide(
 
 impl Instance {
     /// Enters the state `Starting`. A container's id is stored before the container exists, and is never used again.
-    pub fn begin(&mut self, spec: &Spec) {
+    pub fn begin(&mut self, spec: &Spec, now_ms: u64) {
         self.had_container |= !self.status.container_id.is_empty();
         if spec.container.is_some() {
             self.status.container_id = format!("{CONTAINER_PREFIX}{}", Uuid::new_v4().simple());
         }
         self.status.set_state(State::Starting);
-        self.status.start_time = Some(time_of(now_ms()));
+        self.status.start_time = Some(time_of(now_ms));
         self.status.restart_time = None;
     }
 }

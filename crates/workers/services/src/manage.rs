@@ -10,7 +10,6 @@ use conclave_proto::status::ApiError;
 use conclave_proto::v1::{self, ErrorReason, Service};
 use conclave_records::fields::{invalid, time_of};
 use conclave_records::{ALL_ROOMS, Result, put, rooms};
-use conclave_worker::now_ms;
 use uuid::Uuid;
 
 use crate::changes::{Change, delete_services};
@@ -58,7 +57,7 @@ pub async fn create(
     let derived = label_of(&title).ok().filter(|id| others.iter().all(|other| id_of(other) != *id));
     let id = derived.unwrap_or_else(|| Uuid::new_v4().to_string());
     let name = records::name(&room.room, &id);
-    let mut service = Service { name, room_uid, create_time: Some(time_of(now_ms())), ..Default::default() };
+    let mut service = Service { name, room_uid, create_time: Some(time_of(ctx.edge.now_ms())), ..Default::default() };
     edit.apply(&ctx, &mut service)?;
     let mut transaction = Change::announce(room, &id, &[service.spec.as_str()]);
     put(&mut transaction, USED, &true, None);

@@ -20,7 +20,7 @@ use conclave_records::fields::{ms_of, time_of};
 use conclave_records::{Result, put};
 use conclave_runs::services::prolong;
 use conclave_types::limits::MAX_PAGE_SIZE;
-use conclave_worker::{Attempt, Job, JobKind, Next, now_ms};
+use conclave_worker::{Attempt, Job, JobKind, Next};
 use serde::{Deserialize, Serialize};
 
 use crate::endpoints::Endpoints;
@@ -93,12 +93,12 @@ pub async fn step(attempt: Attempt, containers: Containers) -> Result<Next> {
         _ if ms_of(instance.status.restart_time) > Some(attempt.job.due_ms) => None,
         _ => {
             instance.status.restart_count = instance.status.restart_count.saturating_add(1);
-            instance.begin(&goal.spec);
+            instance.begin(&goal.spec, attempt.edge.now_ms());
             None
         }
     };
     if let Some(end) = end {
-        back_off(&mut instance, end, now_ms());
+        back_off(&mut instance, end, attempt.edge.now_ms());
         tracing::debug!(room = room.room, service = id, error = instance.status.error, "service will be restarted");
     }
     put(&mut transaction, &key, &instance, None);

@@ -3,7 +3,6 @@
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, LazyLock, OnceLock};
-use std::time::Instant;
 
 use conclave_auth::meter::{Account, Admission, Origin, Pending, User};
 use conclave_auth::{AccessibleRooms, Claims};
@@ -14,6 +13,7 @@ use conclave_proto::status::{ApiError, reason_of_frame};
 use conclave_proto::v1::{AuditEvent, ErrorReason};
 use conclave_types::RoomName;
 use prost::Message;
+use tokio::time::Instant;
 
 use crate::audit::{self, CHANGE, REFUSAL};
 use crate::ledger::{Ledger, NO_PROJECT};

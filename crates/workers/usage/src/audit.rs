@@ -3,13 +3,14 @@
 //! Ids sort by time. Storing an event again replaces it, so a retry is harmless and a refusal's count can grow.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use conclave_client::ClientError;
 use conclave_edge::{Room, Transaction};
 use conclave_proto::methods::Method;
 use conclave_proto::v1::{self, AuditEvent, PutEntryRequest};
 use prost::Message;
+use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::methods::{field, text};
@@ -35,11 +36,11 @@ pub struct Audit {
 
 impl Audit {
     /// Returns false if the event is lost, because too many wait.
-    pub fn add(&mut self, mut event: AuditEvent, now: Instant) -> bool {
+    pub fn add(&mut self, mut event: AuditEvent, now: Instant, time: SystemTime) -> bool {
         for text in [&mut event.resource, &mut event.detail] {
             *text = text[..text.floor_char_boundary(MAX_TEXT_BYTES)].to_owned();
         }
-        let event = if event.kind == REFUSAL { self.merge(event, now) } else { stamped(event) };
+        let event = if event.kind == REFUSAL { self.merge(event, now, time) } else { stamped(event, time) };
         let has_space = self.unstored.len() < MAX_UNSTORED;
         if has_space {
             self.unstored.insert(event.id.clone(), event);
@@ -47,7 +48,7 @@ impl Audit {
         has_space
     }
 
-    fn merge(&mut self, mut event: AuditEvent, now: Instant) -> AuditEvent {
+    fn merge(&mut self, mut event: AuditEvent, now: Instant, time: SystemTime) -> AuditEvent {
         if self.window_start.is_none_or(|start| now - start >= WINDOW) {
             (self.window_start, self.refusals) = (Some(now), Vec::new());
         }
@@ -63,7 +64,7 @@ impl Audit {
         if self.refusals.len() == MAX_REFUSALS {
             event = AuditEvent { kind: REFUSAL.into(), detail: "further refusals".into(), ..Default::default() };
         }
-        let event = stamped(event);
+        let event = stamped(event, time);
         self.refusals.push(event.clone());
         event
     }
@@ -87,8 +88,8 @@ impl Audit {
     }
 }
 
-fn stamped(event: AuditEvent) -> AuditEvent {
-    let time = prost_types::Timestamp::from(SystemTime::now());
+fn stamped(event: AuditEvent, time: SystemTime) -> AuditEvent {
+    let time = prost_types::Timestamp::from(time);
     let id = format!("{:09x}{:08x}{:08x}", time.seconds, time.nanos, Uuid::new_v4().as_fields().0);
     AuditEvent { id, time: Some(time), count: 1, ..event }
 }
@@ -155,11 +156,12 @@ mod tests {
         let (mut audit, start) = (Audit::default(), Instant::now());
         let refusal =
             |number: usize| AuditEvent { kind: REFUSAL.into(), participant: number.to_string(), ..Default::default() };
-        assert!((0..5_000).all(|number| audit.add(refusal(number % 100), start)));
+        let at = |nanos| SystemTime::UNIX_EPOCH + Duration::from_nanos(nanos);
+        assert!((0..5_000).all(|number| audit.add(refusal(number % 100), start, at(number as u64))));
         let batch = audit.oldest_batch();
         assert_eq!((batch.len(), batch.iter().map(|event| event.count).sum()), (MAX_REFUSALS + 1, 5_000_u64));
-        audit.add(refusal(0), start);
-        audit.add(refusal(0), start + WINDOW);
+        audit.add(refusal(0), start, at(5_000));
+        audit.add(refusal(0), start + WINDOW, at(5_001));
         audit.confirm(&batch);
         assert_eq!(audit.oldest_batch().iter().map(|event| event.count).collect::<Vec<_>>(), [51, 1]);
     }

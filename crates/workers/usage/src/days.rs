@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use conclave_client::ClientError;
-use conclave_edge::{Room, Transaction, revision_of};
+use conclave_edge::{Edge, Room, Transaction, revision_of};
 use conclave_proto::v1::DailyUsage;
 use prost_types::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -47,8 +47,8 @@ pub struct Batch {
     pub counts: Day,
 }
 
-pub fn today() -> u64 {
-    conclave_edge::jobs::now_ms() / 1_000 / DAY_SECONDS
+pub fn today(edge: &Edge) -> u64 {
+    edge.now_seconds() / DAY_SECONDS
 }
 
 fn date(day: u64) -> String {
@@ -115,7 +115,7 @@ pub async fn list(room: &Room) -> Result<Vec<DailyUsage>, ClientError> {
         let (page, next) = room.page::<Day>(DAYS, 1_000, token).await?;
         days.extend(page.into_iter().map(|(date, day)| (date, day.value)));
         if next.is_empty() {
-            return Ok(fill_gaps(&days, today()));
+            return Ok(fill_gaps(&days, today(&room.actor.edge)));
         }
         token = next;
     }

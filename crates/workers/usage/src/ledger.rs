@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU16, AtomicU64};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use conclave_auth::AccessibleRooms;
 use conclave_auth::meter::{Account, Meter, Pending, Unmetered, User};
@@ -15,7 +15,7 @@ use conclave_proto::v1::{AuditEvent, ErrorReason, Quota};
 use futures::future::{join, join_all};
 use parking_lot::RwLock;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::account::{UserAccount, reason_name};
 use crate::audit::REFUSAL;

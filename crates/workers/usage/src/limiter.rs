@@ -1,7 +1,9 @@
 //! Applies one project's limits on request rates and connections at one gateway. Does no I/O.
 
 use std::collections::{BTreeMap, HashMap};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use crate::peers::{Load, Peers};
 use crate::quotas::{Field, Limit, Quotas, Subject};

@@ -3,10 +3,11 @@
 //! A gateway keeps its report in the expiring entries `loads/GATEWAY/PART`. Without load it has none.
 
 use std::collections::{BTreeMap, HashMap};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use conclave_client::ClientError;
 use conclave_edge::{Room, Transaction};
+use tokio::time::Instant;
 
 use crate::quotas::Subject;
 

@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use conclave_client::ClientError;
 use conclave_edge::Room;
 use conclave_proto::v1::{AuditEvent, ErrorReason};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use crate::audit::{self, Audit};
 use crate::days::{Batch, Day, Stock, today};
@@ -72,9 +73,9 @@ impl State {
         self.connections = self.connections.saturating_add_signed(change);
     }
 
-    fn count(&mut self, counts: Day) {
+    fn count(&mut self, day: u64, counts: Day) {
         if counts != Day::default() {
-            self.unstored.entry(today()).or_insert_with(|| (Instant::now(), Day::default())).1.add(counts);
+            self.unstored.entry(day).or_insert_with(|| (Instant::now(), Day::default())).1.add(counts);
         }
     }
 
@@ -114,7 +115,7 @@ impl Project {
     }
 
     pub fn audit(&self, event: AuditEvent) {
-        if !self.state.lock().audit.add(event, Instant::now()) {
+        if !self.state.lock().audit.add(event, Instant::now(), self.shared.edge.now()) {
             self.shared.instruments.dropped.add(1);
         }
     }
@@ -123,7 +124,10 @@ impl Project {
     pub fn measure(&self) -> BoxFuture<'_, Result<Sizes, ClientError>> {
         Box::pin(async {
             let sizes = Sizes::measure(self.usage_room().actor, self.shared.shards.load(Relaxed)).await?;
-            self.state.lock().count(Day::measured(Stock { rooms: sizes.room_count, bytes: sizes.stored_bytes }));
+            self.state.lock().count(
+                today(&self.shared.edge),
+                Day::measured(Stock { rooms: sizes.room_count, bytes: sizes.stored_bytes }),
+            );
             Ok(sizes)
         })
     }
@@ -136,7 +140,10 @@ impl Project {
         state.connection_time -= Duration::from_millis(connection_ms);
         let [requests, refused, received_bytes, sent_bytes] =
             [&self.requests, &self.refused, &self.received_bytes, &self.sent_bytes].map(|count| count.swap(0, Relaxed));
-        state.count(Day { requests, refused, received_bytes, sent_bytes, connection_ms, ..Day::default() });
+        state.count(
+            today(&self.shared.edge),
+            Day { requests, refused, received_bytes, sent_bytes, connection_ms, ..Day::default() },
+        );
         self.storing
             .try_lock()
             .is_ok_and(|batch| batch.is_some() || state.audit.batches() > 0 || state.has_due_counts())

@@ -4,9 +4,10 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use conclave_auth::meter::Admission;
+use tokio::time::Instant;
 
 use crate::project::Project;
 use crate::quotas::{Limit, PROJECT};

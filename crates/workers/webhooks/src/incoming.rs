@@ -18,7 +18,7 @@ use conclave_proto::v1::{self, IncomingWebhook, IncomingWebhookSettings};
 use conclave_records::fields::{changes, check_labels, check_queue, invalid, time_of, unknown_path};
 use conclave_records::{Collection, Name, Result, Store, rooms};
 use conclave_types::limits::MAX_SECRETS;
-use conclave_worker::{Attempt, JobKind, Next, Worker, now_ms};
+use conclave_worker::{Attempt, JobKind, Next, Worker};
 use uuid::Uuid;
 
 use crate::SERVICE;
@@ -56,7 +56,7 @@ async fn create(
         name: request.name.clone(),
         uid: Uuid::new_v4().to_string(),
         room_uid: rooms::get(&ctx.actor(), room).await?.uid,
-        create_time: Some(time_of(now_ms())),
+        create_time: Some(time_of(ctx.edge.now_ms())),
         settings: Some(settings),
         path: format!("/hooks/{}/{room}/{id}", ctx.project()),
     };

@@ -22,6 +22,6 @@ mod leases;
 mod metrics;
 mod retry;
 
-pub use conclave_edge::jobs::{Event, Job, now_ms};
+pub use conclave_edge::jobs::{Event, Job};
 pub use queues::Dispatch;
 pub use worker::{Attempt, JobKind, Next, Worker};

@@ -13,7 +13,7 @@ use conclave_types::limits::{MAX_BATCH_ITEMS, MAX_IN_FLIGHT_RANGE, MAX_ITEM_BYTE
 use futures::future::try_join_all;
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::{Job, now_ms};
+use crate::Job;
 
 /// Number of job rooms. It decides where stored jobs lie, so it must never shrink.
 pub(crate) const JOB_ROOMS: usize = 8;
@@ -61,9 +61,9 @@ pub(crate) async fn configure(room: &Room, kind: &str) -> Result<(), ClientError
     }
 }
 
-pub(crate) fn item(job: &Job) -> NewItem {
+pub(crate) fn item(job: &Job, now_ms: u64) -> NewItem {
     let mut item = NewItem { body: to_json(job).into(), ..Default::default() };
-    let latest_ms = now_ms() + MAX_DELAY_MS;
+    let latest_ms = now_ms + MAX_DELAY_MS;
     if job.due_ms > 0 {
         item.deliver_time = Some(timestamp(Timestamp(job.due_ms.min(latest_ms))));
     } else if job.ordered {
@@ -78,7 +78,7 @@ pub(crate) fn item(job: &Job) -> NewItem {
 /// Stores the jobs, and keeps the order of those with one key.
 pub(crate) async fn send(edge: &Edge, dispatches: Vec<Dispatch>) -> Result<(), ClientError> {
     let mut sends = Vec::new();
-    for ((index, kind), items) in items_by_queue(dispatches) {
+    for ((index, kind), items) in items_by_queue(dispatches, edge.now_ms()) {
         sends.push(send_items(room(edge, index), kind, items));
     }
     try_join_all(sends).await.map(drop)
@@ -91,10 +91,11 @@ async fn send_items(room: Room, kind: String, items: Vec<NewItem>) -> Result<(),
     Ok(())
 }
 
-fn items_by_queue(dispatches: Vec<Dispatch>) -> BTreeMap<(usize, String), Vec<NewItem>> {
+fn items_by_queue(dispatches: Vec<Dispatch>, now_ms: u64) -> BTreeMap<(usize, String), Vec<NewItem>> {
     let mut queues = BTreeMap::<_, Vec<_>>::new();
     for Dispatch { cause, job } in dispatches {
-        let item = NewItem { message_id: format!("{:x}", hash(&[&cause, &job.project, &job.key])), ..item(&job) };
+        let item =
+            NewItem { message_id: format!("{:x}", hash(&[&cause, &job.project, &job.key])), ..item(&job, now_ms) };
         if item.body.len() > MAX_ITEM_BYTES {
             // Retrying would block the outbox forever.
             tracing::error!(kind = job.kind, project = job.project, "skipping a job that is too large");
@@ -139,7 +140,7 @@ mod tests {
     fn repeated_dispatch_has_the_same_queue_and_id_and_an_oversized_one_is_skipped() {
         let rows = [("1", 1), ("1", 1), ("2", 1), ("3", MAX_ITEM_BYTES)];
         let dispatches = rows.map(|(cause, bytes)| Dispatch { cause: cause.into(), job: job("a", bytes) });
-        let (_, items) = items_by_queue(dispatches.into()).pop_first().unwrap();
+        let (_, items) = items_by_queue(dispatches.into(), 0).pop_first().unwrap();
         let repeats: Vec<_> = items.iter().map(|item| item.message_id == items[0].message_id).collect();
         assert_eq!(repeats, [true, true, false]);
     }
@@ -147,14 +148,14 @@ mod tests {
     #[test]
     fn batches_keep_the_limits_of_count_and_size() {
         let sizes =
-            |count, bytes| batches(vec![item(&job("a", bytes)); count]).iter().map(Vec::len).collect::<Vec<_>>();
+            |count, bytes| batches(vec![item(&job("a", bytes), 0); count]).iter().map(Vec::len).collect::<Vec<_>>();
         assert_eq!(sizes(300, 1), [128, 128, 44]);
         assert_eq!(sizes(5, 100 << 10), [2, 2, 1]);
     }
 
     #[test]
     fn only_a_job_beyond_the_longest_delay_arrives_early() {
-        let is_early = |due_ms| item(&job("a", 1).due_at(due_ms)).headers.contains_key(EARLY);
-        assert_eq!([0, now_ms() + 1_000, u64::MAX].map(is_early), [false, false, true]);
+        let is_early = |due_ms| item(&job("a", 1).due_at(due_ms), 7).headers.contains_key(EARLY);
+        assert_eq!([0, MAX_DELAY_MS + 7, MAX_DELAY_MS + 8].map(is_early), [false, false, true]);
     }
 }

@@ -23,7 +23,7 @@ use crate::metrics::Instruments;
 use crate::queues::{self, EARLY, JOB_ROOMS};
 use crate::retry::Retry;
 use crate::worker::Handler;
-use crate::{Attempt, Job, JobKind, Next, now_ms};
+use crate::{Attempt, Job, JobKind, Next};
 
 /// Time for which a stopping worker lets its jobs run. It takes at most as long again to hand the rest back.
 const STOP_GRACE: Duration = Duration::from_secs(2);
@@ -151,7 +151,7 @@ impl Runner {
         }
         if number == 1 {
             let sent_ms = delivery.send_time.as_ref().and_then(timestamp_from_protobuf).map_or(0, |time| time.0);
-            let delay_ms = now_ms().saturating_sub(job.due_ms.max(sent_ms));
+            let delay_ms = self.room.actor.edge.now_ms().saturating_sub(job.due_ms.max(sent_ms));
             self.instruments.delay.record_duration(Duration::from_millis(delay_ms));
         }
         let attempt = Attempt { edge: self.room.actor.edge.clone(), job, number };
@@ -196,7 +196,7 @@ fn settlement(room: &Room, kind: &str, id: DeliveryId, ending: Ending) -> Transa
         Write::NackDeliveries(NackDeliveriesRequest { parent, deliveries, release, ..Default::default() })
     });
     if let Ending::Success(Next::Job(job)) = ending {
-        let items = vec![queues::item(&job)];
+        let items = vec![queues::item(&job, room.actor.edge.now_ms())];
         let send = SendItemsRequest { parent: queues::name(room, &job.kind), items, ..Default::default() };
         transaction.writes.push(Write::SendItems(send));
     }

@@ -54,6 +54,18 @@ impl Dial for Unreachable {
     }
 }
 
+struct StoppedClock;
+
+impl conclave_types::Clock for StoppedClock {
+    fn wall(&self) -> conclave_types::Timestamp {
+        conclave_types::Timestamp(0)
+    }
+
+    fn monotonic(&self) -> std::time::Duration {
+        std::time::Duration::ZERO
+    }
+}
+
 /// Returns a room of an edge whose gateway never answers.
 fn room() -> Room {
     let environment = Environment {
@@ -65,6 +77,7 @@ fn room() -> Room {
         closing: Default::default(),
         tls: false,
         meter: Arc::new(crate::Unmetered),
+        clock: Arc::new(StoppedClock),
         outgoing: Arc::new(Outgoing::new(Default::default())),
     };
     Edge::new("test", environment, Limits { mirror_bytes: 15_000, ..Limits::default() }).own_actor("shop").room("lab")

@@ -20,7 +20,7 @@ use crate::limits::MAX_ROLE_BYTES;
 use crate::meshwork::Meshwork;
 use crate::names::{self, random_id};
 use crate::records::{Invite, InviteState, Member, key};
-use crate::room::{Room, Stored, format_time, now};
+use crate::room::{Room, Stored, format_time};
 use crate::shared::Shared;
 use crate::tools::{Answer, fields, manage};
 use crate::transaction::Transaction;
@@ -71,7 +71,7 @@ pub(super) async fn create(caller: &Caller, meshwork: &str, mut body: Fields, ba
     };
     let created = meshwork.room.call(request).await?;
     let number = parse_room_key_number(&created.name)?;
-    let expires = now().seconds + lifetime.as_secs() as i64;
+    let expires = caller.shared.edge.now_seconds() as i64 + lifetime.as_secs() as i64;
     let invite = Invite { agent, role, state: InviteState::Open, expires, key_days };
     let mut transaction = Transaction::default();
     save(number, &invite, &mut transaction);
@@ -91,7 +91,8 @@ pub(super) async fn list(caller: &Caller, meshwork: &str) -> Result<Answer> {
     entries.sort_by_key(|entry| entry.create_revision);
     let describe = |entry: &v1::Entry| {
         let invite = Stored::<Invite>::decode(entry)?.value;
-        let has_expired = invite.state == InviteState::Open && invite.expires <= now().seconds;
+        let has_expired =
+            invite.state == InviteState::Open && invite.expires <= caller.shared.edge.now_seconds() as i64;
         Some(json!({
             "id": format!("{meshwork}.{}", entry.key),
             "agent": invite.agent,

@@ -12,7 +12,7 @@ use crate::caller::{Caller, Membership, last_path_segment};
 use crate::error::{Code, Error, Result};
 use crate::limits::MAX_AGENTS;
 use crate::records::{ANNOTATION, key};
-use crate::room::{Room, format_time, now};
+use crate::room::{Room, format_time};
 use crate::tools::{Answer, Arguments, fields, remove, status, tasks};
 use crate::web;
 
@@ -31,7 +31,7 @@ pub(super) async fn me(caller: &Caller) -> Result<Answer> {
         "name": caller.name,
         "project": caller.verified.project,
         "version": env!("CARGO_PKG_VERSION"),
-        "time": format_time(now()),
+        "time": format_time(caller.shared.edge.now().into()),
         "expires": caller.verified.expires.map(format_time),
         "meshwork": meshwork,
         "agent": agent,

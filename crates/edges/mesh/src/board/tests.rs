@@ -26,7 +26,8 @@ impl Scene {
     fn put(&mut self, key: &str, value: Value) -> Affected {
         self.revision += 1;
         let (revision, value) = (self.revision, value.to_string().into());
-        let update_time = Some(crate::room::now());
+        // An entry from the future has the age 0.
+        let update_time = Some(prost_types::Timestamp { seconds: 9_000_000_000, nanos: 0 });
         self.board
             .apply(key, Some(&Entry { value, update_time, revision, create_revision: revision, ..Entry::default() }))
     }

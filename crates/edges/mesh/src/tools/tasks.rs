@@ -20,7 +20,7 @@ use crate::error::{Code, Error, Result, check_below_limit, check_length};
 use crate::limits::{MAX_DETAIL_BYTES, MAX_OPEN_TASKS, MAX_REPORT_BYTES};
 use crate::names::random_id;
 use crate::records::{Assignment, EVERYBODY, Message, MessageKind, Task, TaskState, key};
-use crate::room::{format_time, now, revision_of};
+use crate::room::{format_time, revision_of};
 use crate::transaction::{Transaction, to_json};
 pub(super) use edit::edit;
 pub(crate) use expiry::update_outdated;
@@ -42,7 +42,7 @@ pub(super) fn add(actor: &Actor, arguments: &Arguments, transaction: &mut Transa
             title: title.to_owned(),
             detail: detail.map(str::to_owned),
             by: actor.agent.clone(),
-            time: format_time(now()),
+            time: format_time(actor.caller.shared.edge.now().into()),
             progress: None,
             report: None,
             cancelled_by: None,
@@ -114,7 +114,7 @@ pub(super) async fn claim(actor: &Actor, arguments: &Arguments, transaction: &mu
         task.assignment.attempt += 1;
         save(board, &task, transaction);
         let mut shown = shown(&task);
-        shown.insert("until".into(), json!(format_time((std::time::SystemTime::now() + ttl).into())));
+        shown.insert("until".into(), json!(format_time((actor.caller.shared.edge.now() + ttl).into())));
         Ok(fields(json!({"task": shown})))
     })
 }

@@ -68,7 +68,7 @@ pub(crate) async fn wait(actor: &Arc<Actor>, after: Option<u64>, duration: Durat
     }
     let _permit = actor.caller.begin_waiting()?;
     let key_lasts = actor.caller.verified.expires.and_then(|end| SystemTime::try_from(end).ok());
-    let key_lasts = key_lasts.map(|end| end.duration_since(SystemTime::now()).unwrap_or_default());
+    let key_lasts = key_lasts.map(|end| end.duration_since(actor.caller.shared.edge.now()).unwrap_or_default());
     let duration = duration.min(key_lasts.unwrap_or(duration));
     let began = Instant::now();
 

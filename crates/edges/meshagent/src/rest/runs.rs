@@ -76,7 +76,8 @@ async fn room_status(request: &Request) -> Result<Value> {
         return Ok(json!({"status": "Unallocated"}));
     };
     let start = run.start_time.unwrap_or_default();
-    let running = SystemTime::try_from(start).ok().and_then(|start| start.elapsed().ok()).unwrap_or_default();
+    let now = request.shared.edge.now();
+    let running = SystemTime::try_from(start).ok().and_then(|start| now.duration_since(start).ok()).unwrap_or_default();
     Ok(json!({"status": "Allocated", "allocated_at": start.to_string(), "running_for_seconds": running.as_secs()}))
 }
 

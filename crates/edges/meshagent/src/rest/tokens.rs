@@ -1,6 +1,6 @@
 //! Signs participant tokens with the caller's API key, in the form that MeshAgent's SDKs write.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use conclave_auth::api_key;
 use conclave_types::ParticipantName;
@@ -81,7 +81,7 @@ async fn sign(request: &Request, name: &str, grants: Value, lifetime: Duration) 
         "kid": key.kid,
         "version": VERSION,
         "jti": Uuid::new_v4().to_string(),
-        "exp": (UNIX_EPOCH.elapsed().unwrap_or_default() + lifetime).as_secs(),
+        "exp": (Duration::from_millis(request.shared.edge.now_ms()) + lifetime).as_secs(),
     }));
     let limit = conclave_auth::token::MAX_TOKEN_BYTES;
     if token.len() > limit {

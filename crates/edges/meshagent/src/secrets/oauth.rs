@@ -69,7 +69,7 @@ pub async fn request_token(connection: &Connection, content: &Content) -> Result
 
     let name = client.authorization_endpoint.clone().unwrap_or_default();
     let label = Label { name, r#type: "oauth".to_owned(), provided_by: Some(provider) };
-    let credential = Credential::new(client, tokens);
+    let credential = Credential::new(client, tokens, connection.shared.edge.now_seconds());
     store.put(&arguments.id(), &label, &to_json(&credential), None).await?;
     Ok(answer(Some(credential.access_token)))
 }
@@ -121,7 +121,7 @@ impl Arguments {
         provided_by: Option<&str>,
     ) -> Result<Option<String>> {
         let lookup = Lookup { store, id: self.id(), provided_by, scopes: self.oauth.scopes() };
-        Box::pin(lookup.access_token(connection.shared.edge.outgoing())).await
+        Box::pin(lookup.access_token(&connection.shared.edge)).await
     }
 
     /// Returns the client's settings, with the missing ones taken from the connector.

@@ -41,8 +41,13 @@ pub async fn create(shared: Arc<Shared>, request: Request) -> Result {
     let limits = UpdateStateLimitsRequest { parent: room.path(), limits, ..Default::default() };
     let limited = async { Result::Ok(room.call(limits).await?) };
     let (owner, viewer, _) = tokio::try_join!(issue(&room, Holder::Owner), issue(&room, Holder::Viewer), limited)?;
-    let record =
-        Room { id: id.clone(), created_at: Time::now(), meta, room_key: owner.number, view_key: viewer.number };
+    let record = Room {
+        id: id.clone(),
+        created_at: Time::now(&shared.edge),
+        meta,
+        room_key: owner.number,
+        view_key: viewer.number,
+    };
     if first_records(&record).commit(&room).await.map_err(Error::of_write)?.is_none() {
         tokio::join!(discard(&room, owner.number), discard(&room, viewer.number));
         return Err(exists());

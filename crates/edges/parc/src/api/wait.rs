@@ -88,7 +88,8 @@ async fn watch(
             break End::TimedOut(error);
         }
         status.show_waiting(condition, deadline);
-        let until_timer = run.reads.deadline.map_or(MAX_WAIT, |moment| moment.since(Time::now()).min(MAX_WAIT));
+        let until_timer =
+            run.reads.deadline.map_or(MAX_WAIT, |moment| moment.since(Time::now(&visit.shared.edge)).min(MAX_WAIT));
         let alarm = async {
             let _ = timeout_at(deadline.min(Instant::now() + until_timer), closing.cancelled()).await;
         };
@@ -115,7 +116,7 @@ struct Status<'a> {
 impl Status<'_> {
     fn show_waiting(&mut self, condition: &str, deadline: Instant) {
         if let Some(agent) = self.agent.filter(|_| !self.is_waiting) {
-            let now = Time::now();
+            let now = Time::now(&self.visit.shared.edge);
             let wait = (condition.to_owned(), now.plus(deadline - Instant::now()));
             self.visit.mark(agent, |presence| presence.set_status(now, WAITING, Some(wait)));
             self.is_waiting = true;
@@ -124,7 +125,7 @@ impl Status<'_> {
 
     fn show_active(&mut self) -> Option<Presence> {
         self.is_waiting = false;
-        self.visit.mark(self.agent?, |presence| presence.set_status(Time::now(), ACTIVE, None))
+        self.visit.mark(self.agent?, |presence| presence.set_status(Time::now(&self.visit.shared.edge), ACTIVE, None))
     }
 }
 

@@ -78,7 +78,7 @@ impl Visit {
 
     /// Tries the job on this thread. If it turns out to be long, starts it again on a blocking thread.
     async fn run_once(&self, snapshot: &Snapshot, job: &Job, lane: Lane) -> Result<Run> {
-        if let Some(run) = attempt(snapshot.clone(), job, &self.credential, QUICK_STEPS) {
+        if let Some(run) = attempt(snapshot.clone(), Time::now(&self.shared.edge), job, &self.credential, QUICK_STEPS) {
             return Ok(run);
         }
         let permits = async {
@@ -90,9 +90,10 @@ impl Visit {
         };
         let permits = timeout(MAX_QUEUE_TIME, permits).await.map_err(|_| busy())?;
         let (snapshot, job, credential) = (snapshot.clone(), job.clone(), self.credential.clone());
+        let edge = self.shared.edge.clone();
         let running = tokio::task::spawn_blocking(move || {
             let _permits = permits;
-            attempt(snapshot, &job, &credential, MAX_JOB_STEPS)
+            attempt(snapshot, Time::now(&edge), &job, &credential, MAX_JOB_STEPS)
         });
         running
             .await
@@ -124,8 +125,8 @@ impl Visit {
 }
 
 /// Returns `None` if the job needs more than `max_steps`.
-fn attempt(snapshot: Snapshot, job: &Job, credential: &Credential, max_steps: usize) -> Option<Run> {
-    let draft = Draft::new(snapshot, Time::now(), max_steps);
+fn attempt(snapshot: Snapshot, now: Time, job: &Job, credential: &Credential, max_steps: usize) -> Option<Run> {
+    let draft = Draft::new(snapshot, now, max_steps);
     let result = Identity::of(&draft, credential).and_then(|identity| job(&draft, &identity));
     let (reads, transaction) = draft.finish();
     (!draft.meter.is_exhausted()).then_some(Run { result, reads, transaction })

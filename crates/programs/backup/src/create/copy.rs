@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use conclave_cluster::ClusterTable;
-use conclave_edge::jobs::now_ms;
 use conclave_proto::internal::v1::{BackupRecord, BackupRecords};
 use conclave_types::ShardId;
 use conclave_types::system::ROOM_PREFIX;
@@ -22,7 +21,7 @@ use crate::progress::{Progress, note};
 use crate::repository::part_name;
 use crate::snapshot::{self, HostSnapshot};
 use crate::store::Store;
-use crate::{Manifest, PARTS_AT_ONCE};
+use crate::{Manifest, PARTS_AT_ONCE, now_ms};
 
 /// Number of entries in one page of the index, which then has a few MiB at most.
 const PAGE_ENTRIES: usize = 1_024;

@@ -54,7 +54,7 @@ impl GivenToken {
         GivenToken { preferred: add(self.preferred), literal: self.literal.map(add) }
     }
 
-    pub(super) fn preferred(&self) -> &ClusterToken {
+    pub(crate) fn preferred(&self) -> &ClusterToken {
         &self.preferred
     }
 

@@ -11,6 +11,7 @@ use conclave_gateway::{Gateway, GatewayOptions, ServiceHandler};
 use conclave_network::Incoming;
 use conclave_objects::{Objects, StoreUrl};
 use conclave_operations::Operations;
+use conclave_types::Clock;
 use conclave_usage::Ledger;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -18,6 +19,21 @@ use tokio_util::sync::CancellationToken;
 use super::{edges, services};
 use crate::config::{EdgesConfig, process_environment};
 use crate::system_clock::SystemClock;
+
+/// The parts from which a gateway or a worker is built.
+pub(super) struct Parts {
+    pub hosts: Vec<String>,
+    pub token: ClusterToken,
+    pub options: GatewayOptions,
+    pub clock: Arc<dyn Clock>,
+}
+
+impl Parts {
+    /// Uses the machine's clock.
+    pub fn new(hosts: Vec<String>, token: ClusterToken, options: GatewayOptions) -> Parts {
+        Parts { hosts, token, options, clock: Arc::new(SystemClock::new()) }
+    }
+}
 
 /// A gateway that does not serve yet.
 pub(super) struct Assembly {
@@ -34,13 +50,8 @@ pub(super) struct Assembly {
 
 impl Assembly {
     /// `closing` tells the gateway's edges and workers to stop.
-    pub fn new(
-        hosts: Vec<String>,
-        token: ClusterToken,
-        options: GatewayOptions,
-        edges_config: &EdgesConfig,
-        closing: CancellationToken,
-    ) -> Result<Assembly> {
+    pub fn new(parts: Parts, edges_config: &EdgesConfig, closing: CancellationToken) -> Result<Assembly> {
+        let Parts { hosts, token, options, clock } = parts;
         let meta = MetaClient::over(options.network.clone(), token.clone());
         let table = TableClient::start_with_meta_client(hosts, meta);
         let mut seed = [0; 8];
@@ -49,8 +60,7 @@ impl Assembly {
         getrandom::fill(&mut secret)?;
         let key = EdgeKey::new(secret);
         let options = GatewayOptions { seed: u64::from_le_bytes(seed), edge_key: Some(key.clone()), ..options };
-        let clock = Arc::new(SystemClock::new());
-        let gateway = Gateway::new(options, table.meta_client(), table.table(), table.leaders(), clock);
+        let gateway = Gateway::new(options, table.meta_client(), table.table(), table.leaders(), clock.clone());
         let revocations = watch::Sender::new(());
         let environment = Environment {
             network: gateway.in_process_network(),
@@ -62,6 +72,7 @@ impl Assembly {
             tls: false,
             meter: Arc::new(conclave_edge::Unmetered),
             outgoing: Arc::new(Outgoing::new(edges_config.outgoing.clone())),
+            clock,
         };
         let ledger = Ledger::new(environment.clone());
         let environment = Environment { meter: Arc::new(ledger.clone()), ..environment };

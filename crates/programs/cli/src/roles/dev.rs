@@ -28,7 +28,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use super::assembly::open_objects;
+use super::assembly::{Parts, open_objects};
 use super::host::{Connections, RunningHost};
 use super::{bind, gateway, host, shutdown_signal, start_telemetry, store, worker};
 use crate::config::{ClusterConfig, DevConfig, DevDataLocation, LogBounds, RaftTimings, network_to_hosts};
@@ -80,17 +80,13 @@ pub async fn run(config: DevConfig) -> Result<()> {
         telemetry.export(named(format!("host-{index}")), host.host.figures());
         hosts.push(host);
     }
+    // A client may send SIGTERM as soon as the gateway answers.
+    let told = shutdown_signal();
     let stop = CancellationToken::new();
     let network = network_to_hosts(node_tls.as_ref())?;
     let options = GatewayOptions { network, objects, ..GatewayOptions::default() };
-    let mut node = worker::Node::new(
-        plan.hosts.clone(),
-        token.clone(),
-        options.clone(),
-        &config.edges,
-        &config.jobs,
-        stop.clone(),
-    )?;
+    let parts = |options| Parts::new(plan.hosts.clone(), token.clone(), options);
+    let mut node = worker::Node::new(parts(options.clone()), &config.edges, &config.jobs, stop.clone())?;
     ports.figures.extend(node.worker.figures());
     let containers = node.assembly.containers.clone();
     ports.figures.push(node.add_table_server(config.tables.clone()));
@@ -101,13 +97,12 @@ pub async fn run(config: DevConfig) -> Result<()> {
     edges.backup_repository = Some(std::path::absolute(folder.join("backups"))?.display().to_string());
     let (exporting, gateway_named) = (telemetry.clone(), named("gateway".to_owned()));
     let export = move |figures| exporting.export(gateway_named, figures);
-    let serving =
-        tokio::spawn(gateway::serve(plan.hosts.clone(), token.clone(), options, edges, ports, export, stop.clone()));
+    let serving = tokio::spawn(gateway::serve(parts(options), edges, ports, export, stop.clone()));
 
-    let tokens = Tokens::of(&hosts[0].host, token, config.project.clone()).await?;
-    tables_ready.await;
-    let greeting = greeting(&folder, &plan, &url, &config, &tokens, certificates.as_ref())?;
     let welcome = async {
+        let tokens = Tokens::of(&hosts[0].host, token, config.project.clone()).await?;
+        tables_ready.await;
+        let greeting = greeting(&folder, &plan, &url, &config, &tokens, certificates.as_ref())?;
         let demo = if config.demo { Some(prepare_demo(&url, &tokens, certificates.as_ref()).await?) } else { None };
         if let Err(error) = print::text(&greeting) {
             // The parent process may have closed stdout. The cluster is still useful to clients, so keep running.
@@ -118,7 +113,7 @@ pub async fn run(config: DevConfig) -> Result<()> {
     };
     let outcome = tokio::select! {
         biased;
-        told = shutdown_signal() => told,
+        told = told => told,
         failed = Box::pin(welcome) => failed,
     };
     super::containers::end_dev(containers, &config, hosts[0].host.table()).await;

@@ -5,16 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use conclave_cluster::ClusterToken;
 use conclave_gateway::GatewayOptions;
-use conclave_network::Incoming;
+use conclave_network::{Incoming, Network};
 use conclave_telemetry::Source;
 use conclave_tls::NodeTls;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
-use super::assembly::{Assembly, open_objects};
+use super::assembly::{Assembly, Parts, open_objects};
 use super::{bind, edges, probes, shutdown_signal, smtp, start_telemetry, tls_metrics};
 use crate::config::{Address, EdgesConfig, GatewayConfig, GatewayTlsConfig};
 
@@ -35,16 +34,9 @@ pub async fn run(config: GatewayConfig) -> Result<()> {
     listeners.smtp = smtp::Port::open(&config.edges.mail, config.tls.as_ref()).await?;
     listeners.figures.extend(node_tls.map(tls_metrics::for_nodes));
     let stop = CancellationToken::new();
-    let options = GatewayOptions {
-        reflection: config.reflection,
-        metrics: config.metrics,
-        token_audience: config.token_audience,
-        objects: open_objects(config.object_store.as_ref())?,
-        network,
-        ..GatewayOptions::default()
-    };
+    let options = options(&config, network)?;
     let export = |figures| telemetry.export(identity, figures);
-    let serving = serve(hosts, token, options, config.edges, listeners, export, stop.clone());
+    let serving = serve(Parts::new(hosts, token, options), config.edges, listeners, export, stop.clone());
     let stopping = async {
         let told = told.await;
         stop.cancel();
@@ -53,6 +45,17 @@ pub async fn run(config: GatewayConfig) -> Result<()> {
     let served = tokio::try_join!(serving, stopping);
     telemetry.finish().await;
     served.map(drop)
+}
+
+pub(super) fn options(config: &GatewayConfig, network: Network) -> Result<GatewayOptions> {
+    Ok(GatewayOptions {
+        reflection: config.reflection,
+        metrics: config.metrics,
+        token_audience: config.token_audience.clone(),
+        objects: open_objects(config.object_store.as_ref())?,
+        network,
+        ..GatewayOptions::default()
+    })
 }
 
 /// The ports of a gateway.
@@ -74,37 +77,29 @@ impl Listeners {
     pub fn new(listeners: Vec<TcpListener>, tls: Option<&GatewayTlsConfig>) -> Result<Listeners> {
         let address = listeners.first().map(TcpListener::local_addr).transpose()?;
         let address = address.map(|address| address.to_string()).unwrap_or_default();
-        let Some(config) = tls else {
-            return Ok(Listeners {
-                address,
-                clients: listeners.into(),
-                tls: false,
-                console: false,
-                probes: None,
-                smtp: None,
-                figures: Vec::new(),
-            });
-        };
+        let Some(config) = tls else { return Ok(Listeners::plain_text(listeners.into(), address)) };
         let tls = config.load()?;
         let clients = tls.incoming(listeners, config.plain_text);
         let figures = vec![tls_metrics::for_clients(tls)];
         Ok(Listeners { clients, address, tls: true, console: false, probes: None, smtp: None, figures })
     }
+
+    pub fn plain_text(clients: Incoming, address: String) -> Listeners {
+        Listeners { clients, address, tls: false, console: false, probes: None, smtp: None, figures: Vec::new() }
+    }
 }
 
 /// Runs a gateway until `stop` is cancelled. Also used by the `dev` role.
 pub(super) async fn serve(
-    hosts: Vec<String>,
-    token: ClusterToken,
-    options: GatewayOptions,
+    parts: Parts,
     edges_config: EdgesConfig,
     listeners: Listeners,
     export: impl FnOnce(Arc<dyn Source>),
     stop: CancellationToken,
 ) -> Result<()> {
-    let serves_metrics = options.metrics;
-    let objects = options.objects.clone();
-    let mut assembly = Assembly::new(hosts, token, options, &edges_config, stop.clone())?;
+    let serves_metrics = parts.options.metrics;
+    let objects = parts.options.objects.clone();
+    let mut assembly = Assembly::new(parts, &edges_config, stop.clone())?;
     assembly.gateway.add_figures(vec![Arc::new(assembly.ledger.clone())]);
     assembly.operations = Some(super::operations::open(&assembly, &edges_config, &listeners.address, objects)?);
     let Assembly { containers, table, gateway, environment, .. } = &mut assembly;

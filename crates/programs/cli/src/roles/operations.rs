@@ -33,5 +33,6 @@ pub(super) fn open(
     let backups = config.backup_repository.as_ref().map(open_backups).transpose();
     let backups = backups.context("gateway.backup_repository or gateway.backup_key_file")?;
     let name = format!("{}/{address}", rustix::system::uname().nodename().to_string_lossy());
-    Ok(Arc::new(Operations { observer: Observer::new(&assembly.table, name, assembly.gateway.figures()), backups }))
+    let observer = Observer::new(&assembly.table, name, assembly.gateway.figures(), assembly.environment.clock.clone());
+    Ok(Arc::new(Operations { observer, backups }))
 }

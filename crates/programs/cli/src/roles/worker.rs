@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use conclave_cluster::{ClusterToken, TableWatch};
+use conclave_cluster::TableWatch;
 use conclave_edge::{Edge, Limits};
 use conclave_gateway::GatewayOptions;
 use conclave_network::Incoming;
@@ -23,7 +23,7 @@ use futures::{StreamExt, stream};
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
-use super::assembly::{Assembly, open_objects};
+use super::assembly::{Assembly, Parts, open_objects};
 use super::{probes, services, shutdown_signal, start_telemetry, tls_metrics};
 use crate::config::{Address, EdgesConfig, JobsConfig, WorkerConfig};
 
@@ -53,7 +53,7 @@ async fn run_node(service: &str, config: WorkerConfig, tables: Option<TableOptio
     };
     let stop = CancellationToken::new();
     let options = GatewayOptions { network, objects, ..GatewayOptions::default() };
-    let mut node = Node::new(hosts, token, options, &config.edges, &config.jobs, stop.clone())?;
+    let mut node = Node::new(Parts::new(hosts, token, options), &config.edges, &config.jobs, stop.clone())?;
     node.runs_jobs = tables.is_none();
     let mut sources = match tables {
         Some(tables) => vec![node.add_table_server(tables)],
@@ -81,17 +81,10 @@ pub(super) struct Node {
 }
 
 impl Node {
-    pub fn new(
-        hosts: Vec<String>,
-        token: ClusterToken,
-        options: GatewayOptions,
-        edges: &EdgesConfig,
-        jobs: &JobsConfig,
-        stop: CancellationToken,
-    ) -> Result<Node> {
+    pub fn new(mut parts: Parts, edges: &EdgesConfig, jobs: &JobsConfig, stop: CancellationToken) -> Result<Node> {
         // One call is always waiting for each shard's outbox.
-        let options = GatewayOptions { max_calls: options.max_calls + usize::from(MAX_SHARDS), ..options };
-        let assembly = Assembly::new(hosts, token, options, edges, stop)?;
+        parts.options.max_calls += usize::from(MAX_SHARDS);
+        let assembly = Assembly::new(parts, edges, stop)?;
         let worker =
             services::worker(&assembly.environment, &assembly.containers, jobs, assembly.gateway.file_objects());
         Ok(Node { assembly, worker, runs_jobs: true, tables: None })

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use conclave_backup::progress::Gauge;
-use conclave_edge::jobs::now_ms;
 use conclave_edge::{Room, ServiceContext, Stored, Transaction, refusal, revision_of};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{BackupTask, ErrorReason};
@@ -62,7 +61,7 @@ pub async fn start(
         name: format!("backupTasks/{}", revision + 1),
         description,
         participant: ctx.claims.participant.as_str().to_owned(),
-        start_ms: now_ms(),
+        start_ms: ctx.edge.now_ms(),
         verifies,
         damaged: before.as_ref().map(|before| before.value.damaged.clone()).unwrap_or_default(),
         ..Record::default()
@@ -106,7 +105,7 @@ async fn run(room: Room, name: String, work: Work, stop: CancellationToken) {
     };
     let end = |record: &mut Record| {
         report(record);
-        record.end_ms = Some(now_ms());
+        record.end_ms = Some(room.actor.edge.now_ms());
         if let Some(id) = record.verifies.clone().filter(|_| !stop.is_cancelled()) {
             record.damaged.retain(|other| *other != id);
             if result.is_err() {

@@ -7,7 +7,6 @@ use conclave_edge::{Room, Stored, Transaction};
 use conclave_proto::time::timestamp;
 use conclave_proto::v1;
 use conclave_types::Timestamp;
-use conclave_worker::now_ms;
 use futures::StreamExt;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep_until};
@@ -43,8 +42,7 @@ pub struct Record {
 }
 
 impl Record {
-    pub fn new(request: &v1::StartImageJobRequest, creator: &str) -> Record {
-        let create_ms = now_ms();
+    pub fn new(request: &v1::StartImageJobRequest, creator: &str, create_ms: u64) -> Record {
         Record {
             parent: request.parent.clone(),
             id: format!("job.{create_ms:011x}{:08x}", Uuid::new_v4().as_fields().0),

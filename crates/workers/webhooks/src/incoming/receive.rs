@@ -17,7 +17,6 @@ use conclave_proto::v1::{IncomingWebhook, NewItem, SendItemsRequest};
 use conclave_records::{Store, put, rooms};
 use conclave_types::ProjectId;
 use conclave_types::limits::MAX_ITEM_BYTES;
-use conclave_worker::now_ms;
 use http::{HeaderMap, Response, StatusCode};
 use ring::digest::{SHA256, digest};
 use serde_json::json;
@@ -69,7 +68,7 @@ async fn receive(shared: &Shared, request: Request) -> Result<Response<Body>, Fa
     let settings = webhook.settings.clone().unwrap_or_default();
     let secret = secrets::get(&store.room, &webhook.uid).await?.ok_or_else(|| unavailable(secrets::MISSING))?;
 
-    let request = verify::Request { head: &head, body: &body, now_seconds: now_ms() / 1_000 };
+    let request = verify::Request { head: &head, body: &body, now_seconds: shared.edge.now_seconds() };
     let id = match request.verify(settings.sender(), &secret) {
         Err(remedy) => return Err(Failure(StatusCode::UNAUTHORIZED, remedy.into())),
         Ok(Verified::Challenge(challenge)) => return Ok(web::json(StatusCode::OK, &json!({"challenge": challenge}))),

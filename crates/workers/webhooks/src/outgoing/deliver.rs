@@ -11,7 +11,7 @@ use conclave_proto::v1::webhook_delivery::State;
 use conclave_proto::v1::{ErrorReason, Webhook, WebhookAttempt, WebhookDelivery};
 use conclave_records::fields::{ms_of, time_of};
 use conclave_records::{Result, Store, Versioned, put, rooms};
-use conclave_worker::{Attempt, Event, Job, JobKind, Next, now_ms};
+use conclave_worker::{Attempt, Event, Job, JobKind, Next};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -90,13 +90,13 @@ pub async fn attempt(Attempt { edge, job, .. }: Attempt, options: Arc<Options>) 
     let answer = Box::pin(send(&edge, &store, &webhook.value, &input.event, options.timeout)).await?;
     let note = |webhook: &mut Webhook, _: &mut Transaction| -> Result<()> {
         if webhook.uid == input.uid {
-            note_health(webhook, &answer.attempt, now_ms());
+            note_health(webhook, &answer.attempt, edge.now_ms());
         }
         Ok(())
     };
     let is_paused = store.change(&input.webhook, webhook, &note).await?.settings.unwrap_or_default().paused;
     let pause = options.retries.get(input.retries).copied().filter(|_| !is_paused);
-    match store.commit(record(&input, delivery, &answer, pause)).await {
+    match store.commit(record(&input, delivery, &answer, pause, edge.now_ms())).await {
         // A lack of space for the record must not repeat the request.
         Err(error) if error.reason == Some(ErrorReason::StateFull) && answer.attempt.error.is_empty() => Ok(Next::Done),
         // After a conflict, the job of the other writer carries on.
@@ -112,11 +112,11 @@ async fn send(
     limit: Duration,
 ) -> Result<Answer> {
     let Some(settings) = webhook.settings.as_ref().filter(|settings| !settings.paused) else {
-        return Ok(Answer::failure("the webhook is paused: resume it, and redeliver the event"));
+        return Ok(Answer::unsent(edge, "the webhook is paused: resume it, and redeliver the event"));
     };
     let secret = secrets::get(&store.room, &webhook.uid).await?;
     if secret.is_none() {
-        return Ok(Answer::failure(secrets::MISSING));
+        return Ok(Answer::unsent(edge, secrets::MISSING));
     }
     let (format, body) = match &settings.meshagent {
         None => (Format::Standard, events::body(event)),
@@ -141,7 +141,13 @@ fn note_health(webhook: &mut Webhook, attempt: &WebhookAttempt, now: u64) {
 }
 
 /// Returns the commit that records an attempt. After a failure it also sends the retry, if there is a `pause`.
-fn record(input: &Input, current: Versioned<WebhookDelivery>, answer: &Answer, pause: Option<Duration>) -> Transaction {
+fn record(
+    input: &Input,
+    current: Versioned<WebhookDelivery>,
+    answer: &Answer,
+    pause: Option<Duration>,
+    now_ms: u64,
+) -> Transaction {
     let mut attempts = current.value.attempts;
     attempts.push(answer.attempt.clone());
     let mut delivery = WebhookDelivery {
@@ -158,7 +164,7 @@ fn record(input: &Input, current: Versioned<WebhookDelivery>, answer: &Answer, p
     } else if let Some(pause) = pause {
         let pause_ms = pause.max(answer.retry_after.min(MAX_RETRY_AFTER)).as_millis() as u64;
         // Up to a tenth more spreads the retries of events that failed together.
-        let due_ms = now_ms() + pause_ms + xxh3_64(delivery.name.as_bytes()) % (pause_ms / 10 + 1);
+        let due_ms = now_ms + pause_ms + xxh3_64(delivery.name.as_bytes()) % (pause_ms / 10 + 1);
         delivery.set_state(State::Pending);
         delivery.next_attempt_time = Some(time_of(due_ms));
         let next = Input { attempt_count: delivery.attempt_count, retries: input.retries + 1, ..input.clone() };

@@ -8,7 +8,6 @@ use conclave_edge::outgoing::{Outgoing, OutgoingError};
 use conclave_proto::v1::WebhookAttempt;
 use conclave_records::Result;
 use conclave_records::fields::{check_size, invalid, time_of};
-use conclave_worker::now_ms;
 use http::header::{CONTENT_TYPE, RETRY_AFTER};
 use http::{Request, Uri};
 use http_body_util::BodyExt;
@@ -58,7 +57,7 @@ impl Post {
     /// Fails only if nothing was sent for a reason in the cluster, such as a hold on its effects.
     pub async fn send(self, edge: &Edge, limit: Duration) -> Result<Answer> {
         Box::pin(edge.require_effects()).await?;
-        let start_ms = now_ms();
+        let start_ms = edge.now_ms();
         let started = Instant::now();
         let mut answer = match self.request(start_ms) {
             Some(request) => Box::pin(exchange(edge.outgoing(), request, limit)).await,
@@ -89,9 +88,15 @@ impl Post {
 }
 
 impl Answer {
-    pub fn failure(error: impl ToString) -> Answer {
-        let start_time = Some(time_of(now_ms()));
-        let attempt = WebhookAttempt { start_time, error: error.to_string(), ..Default::default() };
+    /// Returns the failure of an attempt that makes no request.
+    pub fn unsent(edge: &Edge, error: &str) -> Answer {
+        let mut answer = Answer::failure(error);
+        answer.attempt.start_time = Some(time_of(edge.now_ms()));
+        answer
+    }
+
+    fn failure(error: impl ToString) -> Answer {
+        let attempt = WebhookAttempt { error: error.to_string(), ..Default::default() };
         Answer { attempt, retry_after: Duration::ZERO }
     }
 }
@@ -130,7 +135,9 @@ mod tests {
 
     fn request(url: String, secret: Option<String>) -> Request<Bytes> {
         let post = Post { url, id: "msg_1".into(), body: r#"{"a":"ü"}"#.into(), format: Format::Standard, secret };
-        post.request(now_ms()).unwrap()
+        #[expect(clippy::disallowed_methods, reason = "the reference library compares with the machine's clock")]
+        let now = std::time::UNIX_EPOCH.elapsed().unwrap();
+        post.request(now.as_millis() as u64).unwrap()
     }
 
     #[test]

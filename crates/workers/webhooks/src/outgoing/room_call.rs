@@ -8,7 +8,6 @@ use conclave_proto::status::ApiError;
 use conclave_proto::v1::{SendRoomCallRequest, SendRoomCallResponse};
 use conclave_records::fields::{check_size, invalid};
 use conclave_records::{Result, rooms};
-use conclave_worker::now_ms;
 use serde_json::json;
 use tokio::sync::Semaphore;
 use uuid::Uuid;
@@ -55,7 +54,7 @@ async fn send(
             data["project"] = json!(ctx.project());
             data["room"] = json!(name);
             data["room_uid"] = json!(room.uid);
-            events::envelope(EVENT, now_ms(), &data)
+            events::envelope(EVENT, ctx.edge.now_ms(), &data)
         }
         Format::MeshAgent => {
             data["room_name"] = json!(meshagent::room_name(Some(&room), name));

@@ -6,7 +6,6 @@ use conclave_proto::v1::webhook_delivery::State;
 use conclave_proto::v1::{self, ErrorReason, Webhook, WebhookDelivery, WebhookSettings};
 use conclave_records::fields::{changes, check_labels, check_size, invalid, time_of, unknown_path};
 use conclave_records::{ALL_ROOMS, Result, Store, Versioned, put, rooms};
-use conclave_worker::now_ms;
 use serde_json::{Map, Value};
 use uuid::Uuid;
 
@@ -48,7 +47,7 @@ async fn create(ctx: ServiceContext, request: v1::CreateWebhookRequest) -> Resul
         name: request.name,
         uid: Uuid::new_v4().to_string(),
         room_uid,
-        create_time: Some(time_of(now_ms())),
+        create_time: Some(time_of(ctx.edge.now_ms())),
         settings: Some(settings),
         failing_since_time: None,
     };
@@ -127,7 +126,7 @@ async fn redeliver(ctx: ServiceContext, request: v1::RedeliverWebhookRequest) ->
     let event = events::from_message(delivery.event.clone().unwrap_or_default());
     let input = Input::new(&webhook, event, delivery.attempt_count);
     delivery.set_state(State::Pending);
-    delivery.next_attempt_time = Some(time_of(now_ms()));
+    delivery.next_attempt_time = Some(time_of(ctx.edge.now_ms()));
     let mut transaction = Transaction::default();
     transaction.require(&input.key(), revision);
     put(&mut transaction, &input.key(), &delivery, Some(FAILURE_RETENTION));

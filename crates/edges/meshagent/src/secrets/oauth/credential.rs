@@ -4,10 +4,9 @@
 //! secret before it refreshes, and other requests wait for its result.
 
 use std::collections::HashSet;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
-use conclave_edge::outgoing::Outgoing;
-use conclave_edge::to_json;
+use conclave_edge::{Edge, to_json};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
@@ -42,29 +41,33 @@ pub struct Lookup<'a> {
 }
 
 impl Credential {
-    pub fn new(client: Client, Tokens { access_token, refresh_token, lifetime_seconds }: Tokens) -> Credential {
+    pub fn new(
+        client: Client,
+        Tokens { access_token, refresh_token, lifetime_seconds }: Tokens,
+        now_seconds: u64,
+    ) -> Credential {
         let usable = lifetime_seconds.map(|lifetime| lifetime - EXPIRY_MARGIN_SECONDS.min(lifetime / 2));
-        let usable_until = usable.map(|usable| now().saturating_add(usable));
+        let usable_until = usable.map(|usable| now_seconds.saturating_add(usable));
         Credential { client, access_token, refresh_token, usable_until, refreshing_until: None }
     }
 }
 
 impl Lookup<'_> {
     /// Returns a valid token, or `None` if a new authorization is needed.
-    pub async fn access_token(&self, outgoing: &Outgoing) -> Result<Option<String>> {
+    pub async fn access_token(&self, edge: &Edge) -> Result<Option<String>> {
         let deadline = Instant::now() + Duration::from_secs(2 * LEASE_SECONDS);
         while Instant::now() < deadline {
             let Some((secret, mut credential)) = self.read().await? else { return Ok(None) };
-            if credential.usable_until.is_none_or(|end| now() < end) {
+            if credential.usable_until.is_none_or(|end| edge.now_seconds() < end) {
                 return Ok(Some(credential.access_token));
             }
             if credential.refresh_token.is_none() {
                 return Ok(None);
             }
-            if credential.refreshing_until.is_none_or(|end| end <= now()) {
-                credential.refreshing_until = Some(now() + LEASE_SECONDS);
+            if credential.refreshing_until.is_none_or(|end| end <= edge.now_seconds()) {
+                credential.refreshing_until = Some(edge.now_seconds() + LEASE_SECONDS);
                 if let Some(version) = self.replace(&secret, &credential).await? {
-                    return self.refresh(outgoing, Secret { version, ..secret }, credential).await;
+                    return self.refresh(edge, Secret { version, ..secret }, credential).await;
                 }
             }
             sleep(POLL_INTERVAL).await;
@@ -82,14 +85,14 @@ impl Lookup<'_> {
     }
 
     /// Refreshes the token, and ends the lease. Forgets a refresh token that the provider has revoked.
-    async fn refresh(&self, outgoing: &Outgoing, secret: Secret, mut credential: Credential) -> Result<Option<String>> {
+    async fn refresh(&self, edge: &Edge, secret: Secret, mut credential: Credential) -> Result<Option<String>> {
         let refresh_token = credential.refresh_token.clone().unwrap_or_default();
         let grant = [("grant_type", "refresh_token"), ("refresh_token", &refresh_token)];
         credential.refreshing_until = None;
-        let result = match credential.client.redeem(outgoing, &grant).await {
+        let result = match credential.client.redeem(edge.outgoing(), &grant).await {
             Ok(Some(mut tokens)) => {
                 tokens.refresh_token.get_or_insert(refresh_token);
-                credential = Credential::new(credential.client, tokens);
+                credential = Credential::new(credential.client, tokens, edge.now_seconds());
                 Ok(Some(credential.access_token.clone()))
             }
             Ok(None) => {
@@ -106,8 +109,4 @@ impl Lookup<'_> {
     async fn replace(&self, secret: &Secret, credential: &Credential) -> Result<Option<u64>> {
         self.store.put(&self.id, &secret.label, &to_json(credential), Some(secret.version)).await
     }
-}
-
-fn now() -> u64 {
-    UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()
 }

@@ -14,7 +14,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::config::{Address, EdgesConfig};
 use crate::flags::OperatorFlags;
-use crate::roles::assembly::Assembly;
+use crate::roles::assembly::{Assembly, Parts};
 
 /// A new pod may reach the hosts only after some seconds.
 const ANSWER_WITHIN: Duration = Duration::from_secs(20);
@@ -36,7 +36,7 @@ impl Connection {
         let stop = CancellationToken::new();
         let options = GatewayOptions { network: client.network().clone(), objects, ..GatewayOptions::default() };
         let token = client.cluster_token().clone();
-        let assembly = Assembly::new(hosts, token, options, &EdgesConfig::defaults()?, stop.clone())?;
+        let assembly = Assembly::new(Parts::new(hosts, token, options), &EdgesConfig::defaults()?, stop.clone())?;
         let edge = Edge::new("backup", assembly.environment.clone(), Limits::default());
         let mut tables = assembly.table.table();
         tokio::spawn(Box::pin(assembly.serve(Incoming::Other(stream::pending().boxed()), stop.clone())));
