@@ -1,6 +1,6 @@
 # One image for all roles. Build it from the repository root:
 #
-#     docker build --file deploy/Dockerfile --tag conclave:0.3.0 .
+#     docker build --file deploy/Dockerfile --tag conclave:0.4.0 .
 #
 # Needs BuildKit (the default since Docker 23). On two cores, `conclave` takes about half an hour, because of RocksDB's
 # C++ and link-time optimisation. `conclave-tables` with DataFusion comes on top.
@@ -32,7 +32,7 @@ RUN apt-get update \
 RUN install --directory --owner=65532 --group=65532 --mode=0750 /data
 COPY --from=build /conclave /usr/local/bin/conclave
 COPY --from=build /conclave-tables /usr/local/bin/conclave-tables
-ARG VERSION=0.3.0
+ARG VERSION=0.4.0
 LABEL org.opencontainers.image.title="Conclave" \
       org.opencontainers.image.description="A self-hosted cluster of rooms" \
       org.opencontainers.image.version="${VERSION}" \

@@ -7,9 +7,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0-rc.1"
+    app.kubernetes.io/version: "0.4.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: host
     example.org/cost: shared
   annotations:
@@ -41,9 +41,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0-rc.1"
+    app.kubernetes.io/version: "0.4.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: gateway
     example.org/cost: shared
   annotations:
@@ -83,9 +83,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0-rc.1"
+    app.kubernetes.io/version: "0.4.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     example.org/cost: shared
   annotations:
     example.org/owner: platform
@@ -127,9 +127,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0-rc.1"
+    app.kubernetes.io/version: "0.4.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: gateway
     example.org/cost: shared
   annotations:
@@ -150,9 +150,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0-rc.1"
+    app.kubernetes.io/version: "0.4.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: host
     example.org/cost: shared
   annotations:
@@ -174,9 +174,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0-rc.1"
+    app.kubernetes.io/version: "0.4.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     example.org/cost: shared
   annotations:
     example.org/owner: platform
@@ -191,9 +191,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0-rc.1"
+    app.kubernetes.io/version: "0.4.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     example.org/cost: shared
   annotations:
     example.org/owner: platform
@@ -211,9 +211,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0-rc.1"
+    app.kubernetes.io/version: "0.4.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: host
     example.org/cost: shared
   annotations:
@@ -233,9 +233,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0-rc.1"
+    app.kubernetes.io/version: "0.4.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: gateway
     example.org/cost: shared
   annotations:
@@ -271,9 +271,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0-rc.1"
+    app.kubernetes.io/version: "0.4.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: host
     example.org/cost: shared
   annotations:
@@ -299,9 +299,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0-rc.1"
+    app.kubernetes.io/version: "0.4.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: mail
     example.org/cost: shared
   annotations:
@@ -329,9 +329,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0-rc.1"
+    app.kubernetes.io/version: "0.4.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: gateway
     example.org/cost: shared
   annotations:
@@ -391,7 +391,7 @@ spec:
               app.kubernetes.io/component: gateway
       containers:
         - name: gateway
-          image: "registry.example/conclave:0.3.0"
+          image: "registry.example/conclave:0.4.0"
           imagePullPolicy: Always
           securityContext:
             allowPrivilegeEscalation: false
@@ -559,9 +559,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0-rc.1"
+    app.kubernetes.io/version: "0.4.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: tables
     example.org/cost: shared
   annotations:
@@ -701,9 +701,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0-rc.1"
+    app.kubernetes.io/version: "0.4.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: worker
     example.org/cost: shared
   annotations:
@@ -840,9 +840,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0-rc.1"
+    app.kubernetes.io/version: "0.4.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: gateway
     example.org/cost: shared
   annotations:
@@ -878,9 +878,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0-rc.1"
+    app.kubernetes.io/version: "0.4.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: host
     example.org/cost: shared
   annotations:
@@ -1176,9 +1176,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0-rc.1"
+    app.kubernetes.io/version: "0.4.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: backup
     example.org/cost: shared
   annotations:
@@ -1320,9 +1320,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0-rc.1"
+    app.kubernetes.io/version: "0.4.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: gateway
     example.org/cost: shared
   annotations:
@@ -1377,9 +1377,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0-rc.1"
+    app.kubernetes.io/version: "0.4.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: gateway
     example.org/cost: shared
   annotations:
@@ -1421,9 +1421,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0-rc.1"
+    app.kubernetes.io/version: "0.4.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     example.org/cost: shared
     release: prometheus
   annotations:
@@ -1461,9 +1461,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0-rc.1"
+    app.kubernetes.io/version: "0.4.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     example.org/cost: shared
     release: prometheus
   annotations:
@@ -1718,9 +1718,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0-rc.1"
+    app.kubernetes.io/version: "0.4.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: scaling
     example.org/cost: shared
   annotations:
@@ -1751,9 +1751,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0-rc.1"
+    app.kubernetes.io/version: "0.4.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: scaling
     example.org/cost: shared
   annotations:
@@ -1770,9 +1770,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0-rc.1"
+    app.kubernetes.io/version: "0.4.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: test
     example.org/cost: shared
   annotations:
@@ -1852,9 +1852,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0-rc.1"
+    app.kubernetes.io/version: "0.4.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: scaling
     example.org/cost: shared
   annotations:
@@ -1986,9 +1986,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0-rc.1"
+    app.kubernetes.io/version: "0.4.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: scaling
     example.org/cost: shared
   annotations:
@@ -2101,9 +2101,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0-rc.1"
+    app.kubernetes.io/version: "0.4.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: scaling
     example.org/cost: shared
   annotations:
@@ -2237,9 +2237,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0-rc.1"
+    app.kubernetes.io/version: "0.4.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: scaling
     example.org/cost: shared
   annotations:

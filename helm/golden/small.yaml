@@ -7,9 +7,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: host
   annotations:
     helm.sh/resource-policy: keep
@@ -26,9 +26,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: gateway
 spec:
   type: ClusterIP
@@ -54,9 +54,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: host
 spec:
   clusterIP: None
@@ -79,9 +79,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: gateway
 spec:
   replicas: 1
@@ -123,7 +123,7 @@ spec:
               app.kubernetes.io/component: gateway
       containers:
         - name: gateway
-          image: "conclave:0.3.0"
+          image: "conclave:0.4.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -193,9 +193,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: tables
 spec:
   replicas: 1
@@ -235,7 +235,7 @@ spec:
               app.kubernetes.io/component: tables
       containers:
         - name: tables
-          image: "conclave:0.3.0"
+          image: "conclave:0.4.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -300,9 +300,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: worker
 spec:
   replicas: 1
@@ -342,7 +342,7 @@ spec:
               app.kubernetes.io/component: worker
       containers:
         - name: worker
-          image: "conclave:0.3.0"
+          image: "conclave:0.4.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -401,9 +401,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: host
 spec:
   serviceName: rooms-hosts
@@ -461,7 +461,7 @@ spec:
               app.kubernetes.io/component: host
       containers:
         - name: host
-          image: "conclave:0.3.0"
+          image: "conclave:0.4.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -555,9 +555,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: test
   annotations:
     helm.sh/hook: test
@@ -574,7 +574,7 @@ spec:
   restartPolicy: Never
   containers:
     - name: test
-      image: "conclave:0.3.0"
+      image: "conclave:0.4.0"
       imagePullPolicy: IfNotPresent
       securityContext:
         allowPrivilegeEscalation: false
@@ -625,9 +625,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: scaling
   annotations:
     helm.sh/hook: pre-rollback
@@ -656,7 +656,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: scaling
-          image: "conclave:0.3.0"
+          image: "conclave:0.4.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -741,9 +741,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: scaling
   annotations:
     helm.sh/hook: post-rollback
@@ -772,7 +772,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: scaling
-          image: "conclave:0.3.0"
+          image: "conclave:0.4.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

@@ -7,9 +7,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: host
 spec:
   podSelector:
@@ -41,9 +41,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: gateway
 spec:
   maxUnavailable: 1
@@ -61,9 +61,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: host
 spec:
   # A shard has three replicas, however many hosts there are.
@@ -82,9 +82,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
   annotations:
     helm.sh/resource-policy: keep
 type: Opaque
@@ -100,9 +100,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: host
   annotations:
     helm.sh/resource-policy: keep
@@ -118,9 +118,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: gateway
 spec:
   type: LoadBalancer
@@ -146,9 +146,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: host
 spec:
   clusterIP: None
@@ -171,9 +171,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: gateway
 spec:
   replicas: 2
@@ -218,7 +218,7 @@ spec:
               app.kubernetes.io/component: gateway
       containers:
         - name: gateway
-          image: "conclave:0.3.0"
+          image: "conclave:0.4.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -329,9 +329,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: tables
 spec:
   replicas: 2
@@ -374,7 +374,7 @@ spec:
               app.kubernetes.io/component: tables
       containers:
         - name: tables
-          image: "conclave:0.3.0"
+          image: "conclave:0.4.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -457,9 +457,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: worker
 spec:
   replicas: 2
@@ -502,7 +502,7 @@ spec:
               app.kubernetes.io/component: worker
       containers:
         - name: worker
-          image: "conclave:0.3.0"
+          image: "conclave:0.4.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -579,9 +579,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: host
   annotations:
     conclave/node-tls-source: certManager
@@ -644,7 +644,7 @@ spec:
               app.kubernetes.io/component: host
       initContainers:
         - name: copy-certificate
-          image: "conclave:0.3.0"
+          image: "conclave:0.4.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -697,7 +697,7 @@ spec:
               mountPath: /etc/conclave-tls/nodes
       containers:
         - name: host
-          image: "conclave:0.3.0"
+          image: "conclave:0.4.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -837,9 +837,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: gateway
 spec:
   secretName: conclave-gateway-node-tls
@@ -860,9 +860,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: host
 spec:
   secretName: conclave-host-0-tls
@@ -884,9 +884,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: host
 spec:
   secretName: conclave-host-1-tls
@@ -908,9 +908,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: host
 spec:
   secretName: conclave-host-2-tls
@@ -932,9 +932,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: host
 spec:
   secretName: conclave-host-3-tls
@@ -956,9 +956,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: gateway
 spec:
   secretName: conclave-gateway-tls
@@ -980,9 +980,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
 spec:
   selector:
     matchLabels:
@@ -1016,9 +1016,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: test
   annotations:
     helm.sh/hook: test
@@ -1038,7 +1038,7 @@ spec:
   restartPolicy: Never
   containers:
     - name: test
-      image: "conclave:0.3.0"
+      image: "conclave:0.4.0"
       imagePullPolicy: IfNotPresent
       securityContext:
         allowPrivilegeEscalation: false
@@ -1108,9 +1108,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: scaling
   annotations:
     helm.sh/hook: pre-rollback
@@ -1142,7 +1142,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: scaling
-          image: "conclave:0.3.0"
+          image: "conclave:0.4.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -1247,9 +1247,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: scaling
   annotations:
     helm.sh/hook: post-rollback
@@ -1281,7 +1281,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: scaling
-          image: "conclave:0.3.0"
+          image: "conclave:0.4.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

@@ -7,9 +7,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: host
 spec:
   podSelector:
@@ -35,9 +35,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: gateway
 spec:
   maxUnavailable: 1
@@ -55,9 +55,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: host
 spec:
   # A shard has three replicas, however many hosts there are.
@@ -76,9 +76,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
   annotations:
     helm.sh/resource-policy: keep
 type: Opaque
@@ -94,9 +94,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: host
   annotations:
     helm.sh/resource-policy: keep
@@ -112,9 +112,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: gateway
 spec:
   type: ClusterIP
@@ -140,9 +140,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: host
 spec:
   clusterIP: None
@@ -165,9 +165,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: gateway
 spec:
   replicas: 2
@@ -212,7 +212,7 @@ spec:
               app.kubernetes.io/component: gateway
       containers:
         - name: gateway
-          image: "conclave:0.3.0"
+          image: "conclave:0.4.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -342,9 +342,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: tables
 spec:
   replicas: 2
@@ -387,7 +387,7 @@ spec:
               app.kubernetes.io/component: tables
       containers:
         - name: tables
-          image: "conclave:0.3.0"
+          image: "conclave:0.4.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -475,9 +475,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: worker
 spec:
   replicas: 2
@@ -520,7 +520,7 @@ spec:
               app.kubernetes.io/component: worker
       containers:
         - name: worker
-          image: "conclave:0.3.0"
+          image: "conclave:0.4.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -602,9 +602,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: host
   annotations:
     conclave/node-tls-source: secrets
@@ -667,7 +667,7 @@ spec:
               app.kubernetes.io/component: host
       initContainers:
         - name: copy-certificate
-          image: "conclave:0.3.0"
+          image: "conclave:0.4.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -720,7 +720,7 @@ spec:
               mountPath: /etc/conclave-tls/nodes
       containers:
         - name: host
-          image: "conclave:0.3.0"
+          image: "conclave:0.4.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -859,9 +859,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: test
   annotations:
     helm.sh/hook: test
@@ -881,7 +881,7 @@ spec:
   restartPolicy: Never
   containers:
     - name: test
-      image: "conclave:0.3.0"
+      image: "conclave:0.4.0"
       imagePullPolicy: IfNotPresent
       securityContext:
         allowPrivilegeEscalation: false
@@ -981,9 +981,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: scaling
   annotations:
     helm.sh/hook: pre-rollback
@@ -1015,7 +1015,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: scaling
-          image: "conclave:0.3.0"
+          image: "conclave:0.4.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -1126,9 +1126,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.3.0
+    helm.sh/chart: conclave-0.4.0
     app.kubernetes.io/component: scaling
   annotations:
     helm.sh/hook: post-rollback
@@ -1160,7 +1160,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: scaling
-          image: "conclave:0.3.0"
+          image: "conclave:0.4.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

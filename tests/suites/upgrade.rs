@@ -1,6 +1,6 @@
 //! Tests rolling upgrades from a released version to the current one, without disruption to clients.
 //!
-//! `cargo xtask test` runs them with the latest release, and `cargo xtask upgrade` with any release.
+//! `cargo xtask test` runs them with release 0.2.0, and `cargo xtask upgrade` with any release.
 
 mod commit;
 mod every_method;

@@ -114,7 +114,7 @@ mod tests {
     #[test]
     fn released_feature_levels_gain_no_method() {
         let count = |level| METHODS.iter().filter(|method| method.feature_level == FeatureLevel(level)).count();
-        assert_eq!([count(1), count(2)], [46, 35], "a new method needs feature level {}", FeatureLevel::LATEST);
+        assert_eq!([1, 2, 3].map(count), [46, 35, 169], "a new method needs feature level {}", FeatureLevel::LATEST);
     }
 
     #[test]

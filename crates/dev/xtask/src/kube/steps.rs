@@ -15,7 +15,7 @@ use crate::setup::Purpose;
 /// The image tag that `docs/kubernetes.md` uses for the released version.
 pub const OLD_TAG: &str = "0.1.0";
 /// The image tag that `docs/kubernetes.md` uses for the current version.
-pub const NEW_TAG: &str = "0.3.0";
+pub const NEW_TAG: &str = "0.4.0";
 /// Values that are added to each `helm install`, so that the steps are quick on a small machine.
 const QUICK_VALUES: &str = "hosts.minReadySeconds=2,hosts.resources.requests.cpu=50m,\
     hosts.resources.requests.memory=128Mi,gateways.resources.requests.cpu=50m,gateways.drainSeconds=1";
