@@ -125,6 +125,9 @@ impl Bug {
     }
 }
 
+/// True if this build has crash points and planted bugs.
+pub const CAN_INJECT: bool = cfg!(feature = "inject");
+
 #[cfg(feature = "inject")]
 mod injected;
 #[cfg(feature = "inject")]

@@ -11,7 +11,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, bail};
 use serde_json::Value;
 
-use crate::{checkout, compilers, space};
+use crate::{checkout, compilers, features, space};
 
 pub struct Cargo {
     root: PathBuf,
@@ -21,14 +21,25 @@ pub struct Cargo {
 
 /// Selects the packages of an optimised build. Builds with the same selection get the same features, and so share their
 /// compiled dependencies.
-const SELECTION: [&str; 6] = ["--release", "--workspace", "--exclude", "conclave-simulation", "--exclude", COMPARISON];
+const SELECTION: [&str; 7] = [
+    "--release",
+    "--workspace",
+    "--exclude=conclave-simulation",
+    "--exclude",
+    COMPARISON,
+    "--exclude",
+    features::PACKAGE,
+];
 
 /// Cargo's arguments for the binary that ships. `deploy/Dockerfile` uses the same arguments.
 pub const SHIPPED_BUILD: [&str; 7] =
     ["--profile", "dist", "--locked", "--package", "conclave-cli", "--bin", "conclave"];
 
+/// Lets the compiler's allocator use huge pages, which saves CPU time in virtual machines.
+const HUGE_PAGES: (&str, &str) = ("MALLOC_CONF", "thp:always,metadata_thp:always");
+
 /// The package that benchmarks Conclave against other systems.
-const COMPARISON: &str = "conclave-bench-compare";
+pub const COMPARISON: &str = "conclave-bench-compare";
 /// The package of the test suites that start the `conclave` binary.
 pub const SUITES: &str = "conclave-tests";
 /// The test executable of the package [`SUITES`].
@@ -98,11 +109,15 @@ impl Cargo {
         &self.root
     }
 
+    pub fn target(&self) -> &Path {
+        &self.target
+    }
+
     /// Returns a `cargo <subcommand>` command for the workspace, without the package variables inherited from the
     /// parent cargo.
     pub fn command(&self, subcommand: &str) -> Command {
         let mut command = self.with_environment(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-        command.arg(subcommand);
+        command.arg(subcommand).envs([HUGE_PAGES]);
         command
     }
 
@@ -194,13 +209,27 @@ impl Cargo {
 
     /// Returns the `cargo metadata` output for the workspace and all its dependencies.
     pub fn metadata(&self) -> Result<Value> {
+        self.read_metadata("--locked")
+    }
+
+    /// Returns the `cargo metadata` output for the workspace's own packages. The lock file may be out of date.
+    pub fn manifests(&self) -> Result<Value> {
+        self.read_metadata("--no-deps")
+    }
+
+    fn read_metadata(&self, flag: &str) -> Result<Value> {
         let mut command = self.command("metadata");
-        let output = command.args(["--format-version", "1", "--locked"]).stderr(Stdio::inherit()).output()?;
+        let output = command.args(["--format-version", "1", flag]).stderr(Stdio::inherit()).output()?;
         if !output.status.success() {
             bail!("cargo metadata failed");
         }
         serde_json::from_slice(&output.stdout).context("cannot read what cargo metadata wrote")
     }
+}
+
+/// Returns the folder of [`Cargo::tools`] without claiming the target directory, in which a build may be running.
+pub fn tools_folder() -> Result<PathBuf> {
+    Ok(tools_folder_beside_target(&target_directory()?))
 }
 
 fn tools_folder_beside_target(target: &Path) -> PathBuf {

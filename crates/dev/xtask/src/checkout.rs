@@ -21,6 +21,8 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result};
 
+/// Environment variable that names the checkout when cargo-nextest starts this program.
+pub const ROOT_VARIABLE: &str = "CONCLAVE_CHECKOUT";
 const NOTE: &str = "built-sources";
 /// The workspace folders that contain compiled sources.
 const SOURCES: [&str; 4] = ["crates", "tests", "bench", "proto"];
@@ -31,6 +33,9 @@ type Known = BTreeMap<String, (u64, SystemTime)>;
 /// Returns the top folder of the checkout in which `cargo xtask` runs. The path is read at run time, because this
 /// program may have been compiled in another checkout.
 pub fn root() -> Result<PathBuf> {
+    if let Some(root) = std::env::var_os(ROOT_VARIABLE) {
+        return Ok(root.into());
+    }
     let package = std::env::var_os("CARGO_MANIFEST_DIR").context("start this program with `cargo xtask`")?;
     Path::new(&package).join("../../..").canonicalize().context("cannot find the workspace")
 }

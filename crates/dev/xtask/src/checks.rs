@@ -7,10 +7,10 @@ use serde_json::Value;
 
 use crate::cargo::Cargo;
 use crate::packages::{LINTERS, MCP, PYTHON_LIBRARY};
-use crate::quick_build::{ALL_TESTS, QuickBuild, WITH_DEV_DEPENDENCIES, WITH_FAULTS};
+use crate::quick_build::{ALL_TESTS, CLI, Packages, QuickBuild};
 use crate::steps::Steps;
 use crate::tally::Tally;
-use crate::{deny, layering, links, sizes};
+use crate::{deny, features, layering, links, sizes};
 
 /// Environment variable that makes golden tests rewrite their expected files.
 const REWRITE: &str = "CONCLAVE_REWRITE";
@@ -19,18 +19,23 @@ const REWRITE: &str = "CONCLAVE_REWRITE";
 const GOLDEN: [&str; 4] = ["descriptor", "sample_configuration", "reference_matches", "page_is_up_to_date"];
 /// The binaries whose packages have no library. Other binaries would overwrite the pages of a library of their name.
 const DOCUMENTED_BINARIES: [&str; 3] = ["--bin=conclave", "--bin=conclave-bench-compare", "--bin=conclave-xtask"];
+/// Names of the checks in [`of_other_builds`].
+pub const OF_OTHER_BUILDS: [&str; 4] =
+    ["clippy on examples", "rustdoc", "conclave without RocksDB", "examples in doc comments"];
 
 /// Runs all checks, the fastest first, and changes no file. The checks that compile run only if the others pass.
 pub fn run(build: &QuickBuild, steps: &mut Steps) -> Result<()> {
-    without_compiler(&build.cargo, steps)?;
+    of_sources(&build.cargo, steps)?;
+    of_scripts(&build.cargo, steps)?;
     if steps.have_failed() {
         return Ok(());
     }
-    of_test_build(build, steps)?;
+    of_test_build(build, &Packages::All, steps)?;
     of_other_builds(build, steps)
 }
 
-pub fn without_compiler(cargo: &Cargo, steps: &mut Steps) -> Result<()> {
+/// Runs the checks that take seconds.
+pub fn of_sources(cargo: &Cargo, steps: &mut Steps) -> Result<()> {
     for (file, lines) in sizes::files_over_line_limit(cargo.root())? {
         println!("hint: {} has {lines} lines; consider splitting it", file.display());
     }
@@ -38,13 +43,14 @@ pub fn without_compiler(cargo: &Cargo, steps: &mut Steps) -> Result<()> {
     steps.check("rustfmt", || succeeds(cargo.command("fmt").args(["--all", "--check"])));
     steps.check("layering", || layering::check(cargo).map(print_findings));
     steps.check("bans, licences and sources of third-party crates", || deny::rules_hold(cargo));
-    lint_scripts(cargo, steps)
+    steps.check("features of third-party crates", || features::check(cargo).map(print_findings));
+    Ok(())
 }
 
 /// Fails if the quick build has warnings, which include clippy's. Cargo repeats them for crates that are up to date.
-pub fn of_test_build(build: &QuickBuild, steps: &mut Steps) -> Result<()> {
-    steps.check("warnings of the compiler and clippy", || {
-        let mut command = build.test_command(&ALL_TESTS);
+pub fn of_test_build(build: &QuickBuild, packages: &Packages, steps: &mut Steps) -> Result<()> {
+    steps.check("building the tests without warnings", || {
+        let mut command = build.test_command(packages, &ALL_TESTS);
         let output = command.arg("--message-format=json").stderr(Stdio::inherit()).output()?;
         Ok(print_findings(diagnostics(&String::from_utf8_lossy(&output.stdout))) && output.status.success())
     });
@@ -59,26 +65,23 @@ fn diagnostics(messages: &str) -> Vec<String> {
 
 /// Runs the checks that compile the workspace and its third-party crates a second time.
 pub fn of_other_builds(build: &QuickBuild, steps: &mut Steps) -> Result<()> {
-    steps.check("clippy on examples", || succeeds(build.command("clippy").args(["--examples", "--", "-Dwarnings"])));
-    // These two have the same features in all libraries, so they share what the first one compiles.
-    steps.check("rustdoc", || {
-        let mut rustdoc = build.command("doc");
-        rustdoc
-            .args(["--lib", WITH_DEV_DEPENDENCIES, "--no-deps", "--document-private-items"])
-            .args(DOCUMENTED_BINARIES);
+    let [examples, rustdoc, without_rocksdb, doc_examples] = OF_OTHER_BUILDS;
+    let on_all = |subcommand| build.command(subcommand, &Packages::All);
+    steps.check(examples, || succeeds(on_all("clippy").args(["--examples", "--", "-Dwarnings"])));
+    steps.check(rustdoc, || {
+        let mut rustdoc = on_all("doc");
+        rustdoc.args(["--lib", "--no-deps", "--document-private-items"]).args(DOCUMENTED_BINARIES);
         succeeds(rustdoc.arg("--keep-going").env("RUSTDOCFLAGS", "-Dwarnings"))
     });
-    steps.check("conclave without RocksDB", || {
-        succeeds(build.command("check").args(["--bin=conclave", WITH_DEV_DEPENDENCIES, "--no-default-features"]))
-    });
-    let mut doctests = build.command("test");
-    doctests.args([WITH_FAULTS, "--doc", "--quiet"]);
-    steps.counted("examples in doc comments", doctests)?;
+    steps.check(without_rocksdb, || succeeds(build.command("check", &Packages::one(CLI)).arg("--no-default-features")));
+    let mut doctests = on_all("test");
+    doctests.args(["--doc", "--quiet"]);
+    steps.counted(doc_examples, doctests)?;
     build.cargo.remember()
 }
 
 /// Runs the linters and type checkers for Python, TypeScript, JavaScript and shell, and the test of their runner.
-fn lint_scripts(cargo: &Cargo, steps: &mut Steps) -> Result<()> {
+pub fn of_scripts(cargo: &Cargo, steps: &mut Steps) -> Result<()> {
     let install = || [&LINTERS, &MCP, &PYTHON_LIBRARY].map(|pins| pins.found(cargo.root(), &cargo.tools()));
     let [Some(linters), Some(mcp), Some(library)] = steps.timed("installing the linters", install) else {
         println!("skipped: linters of scripts: they need Node and npm");
@@ -107,10 +110,11 @@ fn succeeds(command: &mut Command) -> Result<bool> {
 }
 
 pub fn fix(build: &QuickBuild) -> Result<ExitCode> {
-    let clippy = ["--fix", "--allow-dirty", "--allow-staged", "--all-targets", WITH_FAULTS];
-    let mut success = succeeds(build.command("clippy").args(clippy))?;
+    features::rewrite(&build.cargo)?;
+    let clippy = ["--fix", "--allow-dirty", "--allow-staged", "--all-targets"];
+    let mut success = succeeds(build.command("clippy", &Packages::All).args(clippy))?;
     success &= succeeds(build.cargo.command("fmt").arg("--all"))?;
-    success &= succeeds(build.nextest()?.args(GOLDEN).env(REWRITE, "1"))?;
+    success &= succeeds(build.nextest(&Packages::All, &ALL_TESTS)?.args(GOLDEN).env(REWRITE, "1"))?;
     build.cargo.remember()?;
     Ok(if success { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

@@ -32,6 +32,13 @@ const FETCHED: &str = ".fetched";
 const BUILT: &str = ".built";
 /// Time limit for each fetch or build script. Without a cache and beside the Rust build, a script takes minutes.
 const SCRIPT_LIMIT: Duration = Duration::from_secs(15 * 60);
+/// Settings that shorten the builds. The clients do too little work to gain from optimisation.
+const QUICK_SETTINGS: [(&str, &str); 4] = [
+    ("GOFLAGS", "'-gcflags=all=-N -l -dwarf=false' -ldflags=-w -buildvcs=false"),
+    ("GOGC", "400"),
+    ("MAVEN_OPTS", "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:InitialRAMPercentage=10"),
+    ("PIP_COMPILE", "false"),
+];
 
 /// Builds a client for each language whose tools are installed, and returns their folder.
 pub fn built(root: &Path, tools: &Path) -> Result<PathBuf> {
@@ -82,6 +89,7 @@ fn run(folder: &Path, script: &str) -> Result<()> {
     eprintln!("+ sh {script} in {}", folder.display());
     let mut command = Command::new("sh");
     command.arg(script).current_dir(folder);
+    command.envs(QUICK_SETTINGS.into_iter().filter(|(name, _)| std::env::var_os(name).is_none()));
     let end = bounded::run(command, SCRIPT_LIMIT, |line| eprintln!("{line}"))?;
     ensure!(end.is_success(), "`{script}` failed: {end:?}");
     Ok(())

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 
 use crate::cargo::Cargo;
-use crate::quick_build::{QuickBuild, WITH_DEV_DEPENDENCIES};
+use crate::quick_build::{Packages, QuickBuild};
 
 pub const BINARY: &str = "conclave-tables";
 /// Environment variable that names a build of the program.
@@ -55,8 +55,7 @@ pub fn start_build_beside(conclave: &Path) -> Result<()> {
 #[expect(clippy::disallowed_methods, reason = "a process cannot wait for its parent")]
 pub fn build_for_dev(build: &QuickBuild, arguments: &[String]) -> Result<ExitCode> {
     eprintln!("Building conclave-tables. Rooms work meanwhile; databases, tables and memories follow.");
-    let mut command = build.command("build");
-    command.args(["--quiet", "--bin", BINARY, WITH_ENGINE, WITH_DEV_DEPENDENCIES]);
+    let mut command = build.test_command(&Packages::one(BINARY), &["--quiet"]);
     build.cargo.separate_output(&mut command, "dev");
     let mut cargo = command.spawn().context("cannot run cargo")?;
     while cargo.try_wait()?.is_none() {

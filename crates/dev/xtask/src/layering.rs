@@ -34,7 +34,7 @@ fn fault_injection_by_default(metadata: &Value) -> Vec<String> {
 
 fn violations(graph: &Graph) -> Vec<String> {
     let mut found = Vec::new();
-    for member in graph.members() {
+    for member in graph.members().filter(|member| *member != crate::features::PACKAGE) {
         found.extend(forbidden_crate_dependencies(graph, member));
         found.extend(forbidden_library_dependencies(graph, member));
     }

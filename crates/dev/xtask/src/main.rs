@@ -15,12 +15,14 @@ mod compilers;
 mod deny;
 mod engine;
 mod everything;
+mod features;
 mod kube;
 mod layering;
 mod leash;
 mod links;
 mod long_run;
 mod mutations;
+mod needs;
 mod pack_kubernetes;
 mod pack_mesh;
 mod pack_release;
@@ -56,14 +58,16 @@ cargo xtask <task>
 
   dev [args]            build, then start three hosts and a gateway on loopback; arguments go to `conclave dev`
   try [args]            build without RocksDB, and start `conclave dev` in memory; data is lost at exit
-  test                  run every check and every test; the last line is `N passed, N failed`
-  test <args>           run only cargo-nextest with these arguments, such as `queues::` or `--stress-count 10 queues::`
+  test                  run the checks and tests of CI; the last line is `N passed, N failed`
+  test -p CRATE [args]  build and test only that crate; arguments such as a test's name go to cargo-nextest
+  test <args>           build all crates, and run the tests that these arguments of cargo-nextest select
   ci                    run only the checks: links, format, layering, deny.toml, linters and rustdoc; changes no file
   fix                   apply automatic fixes and rewrite the generated files
+  features              update crates/dev/features and Cargo.lock after a change of dependencies
 
 Long runs, which `test` leaves out or runs in a small form:
 
-  upgrade [VERSION]     run the suite `upgrade` from that release; the default is 0.1.0, and `test` uses the latest
+  upgrade [VERSION]     run the suite `upgrade` from that release; the default is 0.1.0, and `test` uses 0.2.0
   power [--cuts N]      cut the power of loaded hosts N times and write a report
   damage [--damages N]  damage the files of hosts N times and write a report
   mutations             plant seven bugs, one at a time, and check that the suites catch each
@@ -132,12 +136,14 @@ fn run() -> Result<ExitCode> {
         "bench" if rest.iter().any(|argument| argument == "--help" || argument == "-h") => print_usage(),
         "dev" => dev(&prepared_quick_build(Purpose::Build)?, &rest),
         "try" => run_in_memory_cluster(&prepared(Purpose::Trial)?, &rest),
-        "test" if rest.is_empty() => run_steps(test_run::everything),
-        "test" => run_steps(|build, steps| test_run::selection(build, steps, released::LATEST, &rest)),
+        "test" if rest.is_empty() => run_steps(Purpose::Faults, test_run::everything),
+        "test" => run_selected_tests(released::UPGRADED_IN_CI, &rest),
         "upgrade" => {
-            let (release, suite) = (Release::named(&rest)?, ["--filterset=test(/^upgrade::/)".to_owned()]);
-            run_steps(|build, steps| test_run::selection(build, steps, release, &suite))
+            let suite = ["--package=tests", "--filterset=test(/^upgrade::/)"].map(str::to_owned);
+            run_selected_tests(Release::named(&rest)?, &suite)
         }
+        needs::TASK => needs::provide(&rest),
+        "features" => features::rewrite(&Cargo::find()?).map(|()| ExitCode::SUCCESS),
         leash::TASK => leash::run(&rest),
         "power" => reports::power(&prepared_quick_build(Purpose::Faults)?, &rest),
         "damage" => reports::damage(&prepared_quick_build(Purpose::Faults)?, &rest),
@@ -150,7 +156,7 @@ fn run() -> Result<ExitCode> {
         engine::TASK => engine::build_for_dev(&QuickBuild::set_up(Cargo::find()?)?, &rest),
         "fuzz" => reports::fuzz(&prepared_quick_build(Purpose::Build)?, &rest),
         "sim" => simulation::run(&prepared_quick_build(Purpose::Build)?, &rest),
-        "ci" => run_steps(checks::run),
+        "ci" => run_steps(Purpose::Faults, checks::run),
         "advisories" => deny::advisories(&Cargo::find()?),
         "fix" => checks::fix(&prepared_quick_build(Purpose::Build)?),
         "bench" if rest.first().is_some_and(|what| what == "everything") => everything::run(),
@@ -187,10 +193,14 @@ fn prepared_quick_build(purpose: Purpose) -> Result<QuickBuild> {
     QuickBuild::set_up(prepared(purpose)?)
 }
 
+fn run_selected_tests(release: &Release, arguments: &[String]) -> Result<ExitCode> {
+    run_steps(Purpose::Build, |build, steps| test_run::selection(build, steps, release, arguments))
+}
+
 /// Runs a task that consists of counted steps, and prints their summary even if the task ends early.
-fn run_steps(task: impl FnOnce(&QuickBuild, &mut Steps) -> Result<()>) -> Result<ExitCode> {
+fn run_steps(purpose: Purpose, task: impl FnOnce(&QuickBuild, &mut Steps) -> Result<()>) -> Result<ExitCode> {
     let mut steps = Steps::start(Skips::from_environment());
-    let build = steps.timed("installing system packages", || prepared_quick_build(Purpose::Faults))?;
+    let build = steps.timed("installing system packages", || prepared_quick_build(purpose))?;
     build.cargo.ensure_disk_space()?;
     if let Err(error) = task(&build, &mut steps) {
         steps.record(&format!("{error:#}"), tally::Tally::ONE_FAILED);

@@ -14,7 +14,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 
 use crate::bounded;
-use crate::programs::PYTHON;
+use crate::programs::{PYTHON, UV};
 use crate::setup::is_program_installed;
 
 /// Time limit for one download. Most downloads are a few megabytes, but the Node.js release for the benchmark against
@@ -178,7 +178,7 @@ impl Pins {
         if self.files.contains(&REQUIREMENTS)
             && is_program_installed("python3")
             && !folder.join("venv").is_dir()
-            && let Err(error) = install_python_packages(&folder, "python3", REQUIREMENTS, "venv")
+            && let Err(error) = install_python_packages(tools, &folder, "python3", REQUIREMENTS, "venv")
         {
             eprintln!("Python packages cannot be installed: {error:#}");
         }
@@ -186,7 +186,7 @@ impl Pins {
             if let Some(name) = file.strip_suffix(NAMED_REQUIREMENTS) {
                 let python = PYTHON.installed(tools)?.join("bin/python3");
                 if !folder.join(name).is_dir() {
-                    install_python_packages(&folder, &python.display().to_string(), file, name)?;
+                    install_python_packages(tools, &folder, &python.display().to_string(), file, name)?;
                 }
             }
         }
@@ -198,12 +198,30 @@ pub fn has_node() -> bool {
     is_program_installed("node") && is_program_installed("npm")
 }
 
-fn install_python_packages(folder: &Path, interpreter: &str, requirements: &str, name: &str) -> Result<()> {
+fn install_python_packages(
+    tools: &Path,
+    folder: &Path,
+    interpreter: &str,
+    requirements: &str,
+    name: &str,
+) -> Result<()> {
     download(folder, interpreter, &["-m", "venv", "--clear", "venv.next"])?;
     let python = folder.join("venv.next/bin/python3").display().to_string();
     // The named environments hold hundreds of packages, of which the tests import few.
     let bytecode = if requirements == REQUIREMENTS { "--compile" } else { "--no-compile" };
-    download(folder, &python, &["-m", "pip", "install", "--disable-pip-version-check", bytecode, "-r", requirements])?;
+    let with_uv = |uv: PathBuf| {
+        let arguments = ["pip", "install", "--quiet", "--python", &python, bytecode, "-r", requirements];
+        download(folder, &uv.display().to_string(), &arguments)
+    };
+    // uv does not read pip's settings, such as the address of a mirror.
+    UV.installed(tools).and_then(with_uv).or_else(|error| {
+        eprintln!("{error:#}; using pip");
+        download(
+            folder,
+            &python,
+            &["-m", "pip", "install", "--disable-pip-version-check", bytecode, "-r", requirements],
+        )
+    })?;
     fs::rename(folder.join("venv.next"), folder.join(name)).context("cannot keep the environment")
 }
 

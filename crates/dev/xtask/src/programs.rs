@@ -1,4 +1,4 @@
-//! Installs pinned versions of what Debian does not package: cargo-nextest, cargo-deny, grpcurl, Python and RocksDB.
+//! Installs pinned versions of what Debian does not package: cargo-nextest, cargo-deny, uv, Python, RocksDB and more.
 //!
 //! micromamba installs each prebuilt package in its own folder next to the target directory. On a machine without
 //! micromamba, a program on `PATH` is used, whatever its version. If there is none, cargo builds the programs that are
@@ -43,6 +43,8 @@ pub const PYTHON: Package = Package { name: "python", version: "3.13.16", build:
 pub const NEXTEST: Program = Program(Package { name: "cargo-nextest", version: "0.9.132", build: "*" });
 /// Checks third-party crates against `deny.toml`.
 pub const CARGO_DENY: Program = Program(Package { name: "cargo-deny", version: "0.19.0", build: "*" });
+/// Installs Python packages in a fraction of pip's time.
+pub const UV: Program = Program(Package { name: "uv", version: "0.12.21", build: "*" });
 /// An independent gRPC client, used by the `tls` suite.
 pub const GRPCURL: Program = Program(Package { name: "grpcurl", version: "1.9.3", build: "*" });
 /// Environment variable that gives tests the path of the grpcurl executable.

@@ -21,12 +21,15 @@ pub struct Release {
 }
 
 /// All releases, oldest first.
-const RELEASES: [Release; 2] = [
+const RELEASES: [Release; 3] = [
     Release { version: "0.1.0", commit: "9601a63", feature_level: 1 },
     Release { version: "0.2.0", commit: "4fc9a886", feature_level: 2 },
+    Release { version: "0.3.0", commit: "1641e12e", feature_level: 3 },
 ];
 pub const FIRST: &Release = &RELEASES[0];
-pub const LATEST: &Release = &RELEASES[RELEASES.len() - 1];
+/// The release from which `cargo xtask test` upgrades a running cluster. It compiles much faster than later ones, and
+/// lacks more methods, which a cluster in the middle of an upgrade must refuse.
+pub const UPGRADED_IN_CI: &Release = &RELEASES[1];
 
 /// `cargo xtask released [VERSION]`: prints the path of an optimised binary of that release.
 pub fn run(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
@@ -47,7 +50,10 @@ impl Release {
     }
 
     pub fn quick_binary(&self, build: &QuickBuild) -> Result<PathBuf> {
-        self.build_if_missing(&build.cargo, "quick", build.conclave_command())
+        let mut command = build.command_without_packages("build");
+        command.args(["--workspace", "--locked", "--bin=conclave"]);
+        self.build_if_missing(&build.cargo, "quick", command)
+            .with_context(|| format!("version {} cannot be built", self.version))
     }
 
     pub fn optimised_binary(&self, cargo: &Cargo) -> Result<PathBuf> {

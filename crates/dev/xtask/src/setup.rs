@@ -113,7 +113,21 @@ enum Installer {
 /// Installs the missing system packages if this process has root rights or can use sudo. Otherwise prints how the user
 /// can install them. Fails if a required package is still missing.
 pub fn run(purpose: Purpose) -> Result<()> {
-    let missing: Vec<&Need> = NEEDS.iter().filter(|need| purpose.includes(need.purpose) && !(need.is_here)()).collect();
+    install_missing(NEEDS.iter().filter(|need| purpose.includes(need.purpose)))
+}
+
+/// Like [`run`], for the named Debian packages and those that are listed together with them.
+pub fn only(packages: &[&str]) -> Result<()> {
+    install_missing(NEEDS.iter().filter(|need| need.package.split(' ').any(|package| packages.contains(&package))))
+}
+
+/// True if [`only`] knows the Debian package.
+pub fn lists(package: &str) -> bool {
+    NEEDS.iter().flat_map(|need| need.package.split(' ')).any(|listed| listed == package)
+}
+
+fn install_missing<'a>(needs: impl Iterator<Item = &'a Need>) -> Result<()> {
+    let missing: Vec<&Need> = needs.filter(|need| !(need.is_here)()).collect();
     if missing.is_empty() {
         return Ok(());
     }

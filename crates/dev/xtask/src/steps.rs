@@ -2,6 +2,7 @@
 
 mod durations;
 
+use std::collections::BTreeSet;
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
@@ -39,6 +40,8 @@ pub struct Steps {
     skips: Skips,
     tally: Tally,
     failures: Vec<String>,
+    /// Names of the tests that this run left to the full form.
+    full_form_only: BTreeSet<String>,
     durations: Durations,
 }
 
@@ -47,7 +50,15 @@ impl Steps {
         let now = Instant::now();
         let deadline = now + small_or_full(RUN_LIMIT, FULL_RUN_LIMIT);
         let durations = Durations::starting_at(now);
-        Steps { prefix: "", deadline, skips, tally: Tally::default(), failures: Vec::new(), durations }
+        Steps {
+            prefix: "",
+            deadline,
+            skips,
+            tally: Tally::default(),
+            failures: Vec::new(),
+            full_form_only: BTreeSet::new(),
+            durations,
+        }
     }
 
     /// Returns an empty list for steps that run at the same time as these; see [`Steps::add_results_of`].
@@ -76,10 +87,15 @@ impl Steps {
         let mut tally = Tally::default();
         let end = bounded::run(command, self.time_left(), |line| {
             println!("{}{line}", self.prefix);
+            self.full_form_only.extend(Tally::full_form_test(line).map(str::to_owned));
             tally += Tally::from_result_line(line).or_else(|| Tally::from_summary_line(line)).unwrap_or_default();
         })?;
         self.record_process(name, tally, end);
         Ok(())
+    }
+
+    pub fn leave_to_full_form(&mut self, test: &str) {
+        self.full_form_only.insert(test.to_owned());
     }
 
     pub fn announce(&self, name: &str) {
@@ -111,6 +127,7 @@ impl Steps {
         println!("{}{}", other.prefix, other.durations);
         self.tally += other.tally;
         self.failures.extend(other.failures);
+        self.full_form_only.extend(other.full_form_only);
     }
 
     pub fn time_left(&self) -> Duration {
@@ -121,9 +138,13 @@ impl Steps {
         self.tally.failed > 0
     }
 
-    /// Prints the time of each step, the failures and the summary line.
+    /// Prints the time of each step, the tests left out, the failures and the summary line.
     pub fn finish(self) -> ExitCode {
         println!("{}", self.durations);
+        if !self.full_form_only.is_empty() {
+            println!("{} more run only in the full form (CONCLAVE_FULL=1):", self.full_form_only.len());
+            self.full_form_only.iter().for_each(|test| println!("  {test}"));
+        }
         self.failures.iter().for_each(|failure| println!("failed: {failure}"));
         println!("{}", self.tally);
         if self.have_failed() || self.tally.passed == 0 { ExitCode::FAILURE } else { ExitCode::SUCCESS }
@@ -150,6 +171,18 @@ mod tests {
             run.counted("kit", shell("echo '3 passed, 0 failed, 2 skipped'")).unwrap();
             assert_eq!((run.tally.to_string().as_str(), run.finish()), (summary, code));
         }
+    }
+
+    #[test]
+    fn tests_of_the_full_form_are_counted_once_and_neither_pass_nor_fail() {
+        let mut run = Steps::start(Skips::Fail);
+        let mut other = run.parallel("other: ");
+        run.counted("kit", shell("echo 'full form only: a'; echo '  <system-err>full form only: b'")).unwrap();
+        other.leave_to_full_form("a");
+        other.leave_to_full_form("c");
+        run.add_results_of(other);
+        assert_eq!(Vec::from_iter(run.full_form_only), ["a", "b", "c"]);
+        assert_eq!(run.tally, Tally::default());
     }
 
     #[test]

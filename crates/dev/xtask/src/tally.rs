@@ -40,10 +40,16 @@ impl Tally {
         line.strip_prefix("skipped: ").is_some_and(|rest| rest.contains(": "))
     }
 
+    /// Returns the test that a line of the form `full form only: <test>` names.
+    pub fn full_form_test(line: &str) -> Option<&str> {
+        // In a JUnit report, a tag precedes the first line of a test's output.
+        line.trim_start().trim_start_matches("<system-err>").strip_prefix("full form only: ")
+    }
+
     /// Counts the tests in a JUnit report of cargo-nextest, which contains the output of each test with `<` escaped.
     pub fn from_junit(report: &str) -> Tally {
         let mut tally = Tally::default();
-        for test in report.split("<testcase ").skip(1) {
+        for test in report.split("<testcase ").skip(1).filter(|test| !test.contains("classname=\"@setup-script:")) {
             tally += if test.contains("<failure") || test.contains("<error") {
                 Tally::ONE_FAILED
             } else if test.lines().any(Tally::reports_skipped_test) {
@@ -114,6 +120,7 @@ mod tests {
         assert!(Tally::reports_skipped_test("skipped: power_cuts: no right to make namespaces"));
         assert!(!Tally::reports_skipped_test("test skipped: it ... ok") && !Tally::reports_skipped_test("skipped:"));
         let report = r#"<testsuites><testsuite name="suites">
+<testcase name="page" classname="@setup-script:page"></testcase>
 <testcase name="a"><system-out>&lt;failure&gt;</system-out></testcase>
 <testcase name="b"><system-out>
 skipped: b: no node

@@ -1,148 +1,119 @@
-//! `cargo xtask test`: runs every check and every test, and counts them.
+//! `cargo xtask test`: runs every check and every test, or a selection of the tests, and counts them.
 //!
-//! The checks that need no compiler come first, and a finding ends the run. cargo-nextest runs the Rust tests, as
-//! `.config/nextest.toml` schedules them. Most of them wait more than they compute, so the simulation and the build
-//! of the latest release run beside them. The tests that need that release come last. In the same way, the tests
-//! compile beside the kit `released`.
+//! The suites wait more than they compute, so the full run starts them as early as it can. The simulation and the
+//! remaining builds use the CPU time that they leave, and the tests that need those builds come last. cargo-nextest
+//! runs the Rust tests, as `.config/nextest.toml` schedules them.
 
 mod idle;
+mod selection;
 mod simulation;
+mod small_form;
 
-use std::ffi::OsString;
 use std::path::Path;
 use std::process::Command;
 use std::{fs, thread};
 
 use anyhow::{Context, Result, ensure};
 
-use crate::cargo::{Artifacts, Cargo};
-use crate::programs::{GRPCURL, GRPCURL_VARIABLE, SEAWEEDFS_VARIABLE, seaweedfs};
+use crate::cargo::SUITES;
 use crate::quick_build::{ALL_TESTS, QuickBuild};
 use crate::released::{self, Release};
 use crate::scale::small_or_full;
 use crate::steps::Steps;
 use crate::tally::Tally;
-use crate::{bounded, checks, clients, packages};
+use crate::{bounded, checks, needs};
+use selection::Selection;
 
 /// Overrides the number of cases of every `proptest!` in the small form. Each run draws new cases.
 const FEW_CASES: (&str, &str) = ("PROPTEST_CASES", "32");
-
-/// Environment variables that tell the suites where their dependencies are.
-type Environment = Vec<(&'static str, OsString)>;
+/// The programs that the suites start.
+const PROGRAMS: [&str; 2] = ["--bin=conclave", "--bin=conclave-tables"];
+const SIMULATORS: [&str; 2] = ["--bin=conclave-sweep", "--bin=conclave-simulation"];
+const ONLY_SUITES: [&str; 1] = ["--test=suites"];
 
 pub fn everything(build: &QuickBuild, steps: &mut Steps) -> Result<()> {
-    checks::without_compiler(&build.cargo, steps)?;
+    checks::of_sources(&build.cargo, steps)?;
     if steps.have_failed() {
         return Ok(());
     }
-    let (artifacts, mut environment) = prepare(build, steps, &["--bins"])?;
-    thread::scope(|scope| {
-        let building = scope.spawn(|| {
-            idle::lower_this_thread();
-            build.build_for_tests(&ALL_TESTS)
-        });
-        steps.counted("acceptance kit released", released_kit(build.cargo.root(), &artifacts.binary("conclave")?))?;
-        steps.timed("building the tests", || join(building))
+    let (artifacts, variables) = thread::scope(|scope| -> Result<_> {
+        let building = scope.spawn(|| build.build_for_tests(&[&PROGRAMS[..], &SIMULATORS, &ONLY_SUITES].concat()));
+        checks::of_scripts(&build.cargo, steps)?;
+        let variables = steps.timed("installing what the suites need", || needs::install_all(&build.cargo));
+        Ok((steps.timed("building the programs and the suites", || join(building))?, variables))
     })?;
-    checks::of_test_build(build, steps)?;
-    if small_or_full(false, true) {
-        checks::of_other_builds(build, steps)?;
+    if steps.have_failed() {
+        return Ok(());
     }
 
-    let (sweep, idle_steps) = (artifacts.binary("conclave-sweep")?, steps.parallel("in idle time: "));
-    let (idle_steps, release) = thread::scope(|scope| {
-        let idle = scope.spawn(|| -> Result<_> {
-            idle::lower_this_thread();
-            // The simulation comes first, because a build would lock the build folder while cargo-nextest starts.
-            let mut idle_steps = simulation::run(&sweep, idle_steps)?;
-            let release = build_release(build, &mut idle_steps, released::LATEST);
-            Ok((idle_steps, release))
-        });
-        nextest(build, steps, &environment, "current", &[])?;
+    let conclave = artifacts.binary("conclave")?;
+    let sweep = artifacts.binary("conclave-sweep")?;
+    let tests = |targets: &[&str]| -> Result<Command> {
+        let mut command = build.nextest(&small_form::packages(), targets)?;
+        command.env("CONCLAVE_BIN", &conclave).env(needs::RELEASE_VARIABLE, released::UPGRADED_IN_CI.version);
+        Ok(command)
+    };
+    let idle_steps = steps.parallel("in idle time: ");
+    let idle_steps = thread::scope(|scope| {
+        let idle = scope.spawn(|| work_in_idle_time(build, &sweep, idle_steps));
+        nextest(build, steps, "suites", tests(&ONLY_SUITES)?)?;
+        let mut kit = released_kit(build.cargo.root(), &conclave);
+        kit.envs(variables);
+        steps.counted("acceptance kit released", kit)?;
         steps.timed("waiting for the steps in idle time", || join(idle))
     })?;
     steps.add_results_of(idle_steps);
-    environment.extend(release);
-    nextest(build, steps, &environment, "upgrade", &[])
-}
-
-/// Runs only cargo-nextest, with `arguments`. The suite `upgrade` starts from `release`.
-pub fn selection(build: &QuickBuild, steps: &mut Steps, release: &Release, arguments: &[String]) -> Result<()> {
-    let (_, mut environment) = prepare(build, steps, &ALL_TESTS)?;
-    environment.extend(build_release(build, steps, release));
-    nextest(build, steps, &environment, "default", arguments)
-}
-
-/// Builds `targets`, and installs what the tests need. A dependency that stays missing makes its tests report a skip.
-fn prepare(build: &QuickBuild, steps: &mut Steps, targets: &[&str]) -> Result<(Artifacts, Environment)> {
-    let (artifacts, mut environment) = thread::scope(|scope| {
-        // Installing mostly waits for downloads.
-        let installing = scope.spawn(|| install_suite_dependencies(&build.cargo));
-        let artifacts = steps.timed("building", || build.build_for_tests(targets));
-        (artifacts, steps.timed("installing what the suites need", || join(installing)))
-    });
-    let artifacts = artifacts?;
-    environment.push(("CONCLAVE_BIN", artifacts.binary("conclave")?.into()));
-    Ok((artifacts, environment))
-}
-
-/// Builds `release`, and returns the variables that describe it to the suite `upgrade`.
-fn build_release(build: &QuickBuild, steps: &mut Steps, release: &Release) -> Environment {
-    let mut environment = vec![("CONCLAVE_RELEASED_LEVEL", release.feature_level.to_string().into())];
-    match steps.timed(&format!("building version {}", release.version), || release.quick_binary(build)) {
-        Ok(binary) => environment.push(("CONCLAVE_RELEASED_BIN", binary.into())),
-        Err(error) => eprintln!("version {} cannot be built: {error:#}", release.version),
+    nextest(build, steps, "crates-and-upgrade", tests(&ALL_TESTS)?)?;
+    if small_or_full(false, true) {
+        return checks::of_other_builds(build, steps);
     }
-    environment
+    small_form::report_unbuilt(build.cargo.root(), steps)
+}
+
+/// Builds the packages that `arguments` name, and runs cargo-nextest. The suite `upgrade` starts from `release`.
+pub fn selection(build: &QuickBuild, steps: &mut Steps, release: &Release, arguments: &[String]) -> Result<()> {
+    let Selection { packages, nextest_arguments } = Selection::parse(arguments)?;
+    let mut command = build.nextest(&packages, &ALL_TESTS)?;
+    command.args(nextest_arguments).env(needs::RELEASE_VARIABLE, release.version);
+    steps.timed("building", || {
+        if packages.include(SUITES) {
+            command.env("CONCLAVE_BIN", build.build_for_tests(&PROGRAMS)?.binary("conclave")?);
+        }
+        build.cargo.artifacts(build.test_command(&packages, &ALL_TESTS), "the selection")
+    })?;
+    nextest(build, steps, "default", command)
+}
+
+fn work_in_idle_time(build: &QuickBuild, sweep: &Path, mut steps: Steps) -> Result<Steps> {
+    idle::lower_this_thread();
+    // The simulation comes first, because a build would lock the build folder while cargo-nextest starts.
+    simulation::run(sweep, build.cargo.root(), &mut steps)?;
+    checks::of_test_build(build, &small_form::packages(), &mut steps)?;
+    let release = released::UPGRADED_IN_CI;
+    if let Err(error) = steps.timed(&format!("building version {}", release.version), || release.quick_binary(build)) {
+        eprintln!("{error:#}");
+    }
+    Ok(steps)
 }
 
 fn join<T>(thread: thread::ScopedJoinHandle<'_, T>) -> T {
     thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
-fn install_suite_dependencies(cargo: &Cargo) -> Environment {
-    let mut environment = Environment::new();
-    for pins in packages::FOR_TESTS {
-        environment.extend(pins.found(cargo.root(), &cargo.tools()).map(|folder| (pins.variable, folder.into())));
-    }
-    match seaweedfs(&cargo.tools()) {
-        Ok(program) => environment.push((SEAWEEDFS_VARIABLE, program.into())),
-        Err(error) => eprintln!("{error:#}"),
-    }
-    match GRPCURL.installed(&cargo.tools()) {
-        Ok(program) => environment.push((GRPCURL_VARIABLE, program.into())),
-        Err(error) => eprintln!("{error:#}"),
-    }
-    match clients::built(cargo.root(), &cargo.tools()) {
-        Ok(folder) => environment.push((clients::VARIABLE, folder.into())),
-        Err(error) => eprintln!("the clients in other languages cannot be built: {error:#}"),
-    }
-    environment
-}
-
-/// Runs the tests that `profile` of `.config/nextest.toml` selects.
-fn nextest(
-    build: &QuickBuild,
-    steps: &mut Steps,
-    environment: &Environment,
-    profile: &str,
-    arguments: &[String],
-) -> Result<()> {
+/// Runs `command` on the tests that `profile` of `.config/nextest.toml` selects.
+fn nextest(build: &QuickBuild, steps: &mut Steps, profile: &str, mut command: Command) -> Result<()> {
     let (step, report_name) = (format!("tests ({profile})"), format!("target/nextest/{profile}/junit.xml"));
     steps.announce(&step);
     let path = build.cargo.root().join(&report_name);
     if path.exists() {
         fs::remove_file(&path).with_context(|| format!("cannot remove {report_name}"))?;
     }
-    let mut command = build.nextest()?;
-    // `#[ignore]` must not hide a test.
-    command.args(["--run-ignored=all", "--profile", profile]).args(arguments);
-    command.envs(environment.iter().cloned()).env("RUST_BACKTRACE", "1");
-    command.envs(small_or_full(Some(FEW_CASES), None));
+    command.env("NEXTEST_PROFILE", profile).env("RUST_BACKTRACE", "1").envs(small_or_full(Some(FEW_CASES), None));
     let end = bounded::run(command, steps.time_left(), |line| println!("{line}"))?;
     let report = fs::read_to_string(&path).unwrap_or_default();
     ensure!(!report.is_empty() || !end.is_success(), "cargo-nextest did not write {report_name}");
     report.lines().filter(|line| Tally::reports_skipped_test(line)).for_each(|line| println!("{line}"));
+    report.lines().filter_map(Tally::full_form_test).for_each(|test| steps.leave_to_full_form(test));
     steps.record_process(&step, Tally::from_junit(&report), end);
     Ok(())
 }

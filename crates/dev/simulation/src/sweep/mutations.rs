@@ -25,7 +25,7 @@ const GOOD_MEAN: f64 = 50.0;
 
 /// Enables each deliberately planted bug in turn, and searches for a seed whose simulation detects the bug.
 pub fn run(options: &Options) -> Result<ExitCode> {
-    ensure!(cfg!(feature = "inject"), "built without planted bugs: build it with `cargo xtask sim`");
+    ensure!(conclave_faults::CAN_INJECT, "built without planted bugs: build it with `cargo xtask sim`");
     println!("| bug | seeds until caught | mean | found as |\n|---|---|---|---|");
     let mut caught = 0;
     let bugs: Vec<Bug> = Bug::ALL.into_iter().filter(|bug| *bug != NOT_HERE).collect();

@@ -356,7 +356,8 @@ pub const EDGES: [(&str, &[&str]); 54] = [
 ];
 
 /// Test and benchmark crates. No shipped crate depends on them, so they may use any other crate.
-pub const UNSHIPPED: [&str; 7] = [
+pub const UNSHIPPED: [&str; 8] = [
+    "conclave-test-cluster",
     "conclave-testkit",
     "conclave-fuzz",
     "conclave-workload",

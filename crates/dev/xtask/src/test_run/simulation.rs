@@ -6,14 +6,15 @@
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 
+use crate::long_run::commit;
 use crate::scale::small_or_full;
 use crate::steps::Steps;
 
 /// Runs the program `sweep` for some seeds, the determinism check, and the scenarios with lease expiries,
 /// growth and copied disks.
-pub fn run(sweep: &Path, mut steps: Steps) -> Result<Steps> {
+pub fn run(sweep: &Path, root: &Path, steps: &mut Steps) -> Result<()> {
     for (name, arguments) in [
         // Even seeds send large items, and multiples of four fill disks.
         ("seeds", &["--seeds", small_or_full("2..5", "0..12")][..]),
@@ -27,5 +28,33 @@ pub fn run(sweep: &Path, mut steps: Steps) -> Result<Steps> {
         command.args(arguments);
         steps.counted(name, command)?;
     }
-    Ok(steps)
+    // A new seed may find an old bug, which must not keep an unrelated change from passing CI.
+    if small_or_full(true, false) {
+        steps.leave_to_full_form("simulation: the seed of the commit");
+        return Ok(());
+    }
+    let seed = seed_of(&commit(root)?)?;
+    let mut command = Command::new(sweep);
+    command.args(["--seeds", &format!("{seed}..{}", seed + 1)]);
+    steps.counted(&format!("seed {seed}, from the commit"), command)
+}
+
+/// Reads the first seven digits of a commit's hash as a number.
+fn seed_of(commit: &str) -> Result<u64> {
+    let seed = commit.get(..7).and_then(|digits| u64::from_str_radix(digits, 16).ok());
+    seed.with_context(|| format!("`{commit}` is not the hash of a commit"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn seed_follows_from_the_hash_however_it_is_abbreviated() {
+        assert_eq!(
+            ["1641e12", "1641e12e", "9601a63"].map(|hash| seed_of(hash).unwrap()),
+            [0x1641e12, 0x1641e12, 0x9601a63]
+        );
+        assert!(seed_of("unknown").is_err());
+    }
 }

@@ -1,0 +1,3 @@
+//! This package exists for its manifest alone; see `crates/dev/xtask/src/features.rs`.
+
+fn main() {}
