@@ -8,12 +8,14 @@ import {
     cluster,
     connect,
     gone,
+    inFullForm,
     look,
     open,
     press,
     project,
     see,
     test,
+    testInFull,
     until,
 } from "./rig.mjs";
 
@@ -26,7 +28,6 @@ await room.state.put("account", 9007199254740993n);
 const key = await cluster.sh("conclave keys create --project northwind --operator --display-name Olga");
 const page = await open(`${acme.url("access")}#token=${key}`);
 const dialog = page.getByRole("dialog");
-const testInFull = FULL ? test : () => {};
 const callerOf = async (token) => (await connect(token).raw.getCaller({})).caller;
 
 async function fill(fields) {
@@ -178,7 +179,7 @@ test("Settings changes limits, and writes a secret without ever reading it", asy
     assert.equal(await acme.sh("conclave room secrets get checkout stripe"), "hunter2");
     assert.doesNotMatch([await page.content(), await clipboard(page), calls].join(), /hunter2|GetSecret/);
     await look(page, "settings");
-    if (!FULL) return;
+    if (!inFullForm("deleting the secret")) return;
     await choose("stripe", "Delete");
     await submit();
     await gone(page, "stripe");

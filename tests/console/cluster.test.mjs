@@ -24,6 +24,7 @@ import {
     startProxy,
     temporaryFolder,
     test,
+    testInFull,
     until,
 } from "./rig.mjs";
 
@@ -258,14 +259,12 @@ test("the screen that lost its gateway keeps its data, shows its age, and calls 
     if (ALL_SCREENS) await look(page, "cluster-stale");
 });
 
-if (FULL) {
-    test("the screen follows the recovery", async () => {
-        await cluster.hosts[0].kill();
-        cluster.gateway.start();
-        await see(page, "Live view");
-        for (const host of cluster.hosts) host.start();
-        await see(page, "the cluster can lose any one host");
-        await go(page, url("events"));
-        await see(page, `${cluster.hosts[0].address} is serving`);
-    });
-}
+testInFull("the screen follows the recovery", async () => {
+    await cluster.hosts[0].kill();
+    cluster.gateway.start();
+    await see(page, "Live view");
+    for (const host of cluster.hosts) host.start();
+    await see(page, "the cluster can lose any one host");
+    await go(page, url("events"));
+    await see(page, `${cluster.hosts[0].address} is serving`);
+});

@@ -1,6 +1,19 @@
 // `conclave dev --demo`: its link opens everything, and its programs do real work.
 
-import { FULL, assert, connect, go, look, open, see, smallOrFull, temporaryFolder, test, until } from "./rig.mjs";
+import {
+    FULL,
+    assert,
+    connect,
+    go,
+    inFullForm,
+    look,
+    open,
+    see,
+    smallOrFull,
+    temporaryFolder,
+    test,
+    until,
+} from "./rig.mjs";
 import { dev, linkOf } from "./rig/dev.mjs";
 import { ASSETS, startProxy } from "./rig/proxy.mjs";
 
@@ -34,7 +47,7 @@ test("the printed link opens the room, the team, the parc room and the cluster",
     const page = await open(link.replace(address, url));
     await see(page, /dead letter/, "Committed 4 writes", "biller-1", "runbook");
     assert.doesNotMatch(page.url(), /token/);
-    if (FULL) {
+    if (inFullForm("the details of an event")) {
         // The rows stand still under the pointer.
         await page.mouse.move(700, 600);
         await page.getByText("Committed 4 writes").first().click();

@@ -8,6 +8,7 @@ import {
     cluster,
     gone,
     library,
+    inFullForm,
     look,
     open,
     press,
@@ -112,7 +113,7 @@ test("the owner acts as an agent in the console, and the viewer sees it (full fo
     if (FULL) await look(second, "parc-state");
     await second.getByLabel("View and act as").selectOption("ada");
     await gone(second, "budget");
-    if (FULL) await (await cluster.leaderOf("auction", games.name)).kill();
+    if (inFullForm("the loss of the leader")) await (await cluster.leaderOf("auction", games.name)).kill();
     await until(() => bela.invoke("_heartbeat"));
     await tab("Messages", second);
     await second.getByLabel("New message").fill("Going once");

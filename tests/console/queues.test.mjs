@@ -16,6 +16,7 @@ import {
     see,
     smallOrFull,
     test,
+    testInFull,
     until,
 } from "./rig.mjs";
 
@@ -212,12 +213,10 @@ test("a queue is paused, configured, purged, filled and deleted", async () => {
     await assert.rejects(read(emails), { reason: "QUEUE_NOT_FOUND" });
 });
 
-if (FULL) {
-    test("the screen stays live through the loss of the leader", async () => {
-        await shop.go(page, "rooms/checkout/queues/odd");
-        await see(page, "9007199254740993");
-        await (await cluster.leaderOf("checkout", shop.name)).kill();
-        await send(raw, "rooms/checkout/queues/odd", ["after the loss"]);
-        await see(page, "after the loss");
-    });
-}
+testInFull("the screen stays live through the loss of the leader", async () => {
+    await shop.go(page, "rooms/checkout/queues/odd");
+    await see(page, "9007199254740993");
+    await (await cluster.leaderOf("checkout", shop.name)).kill();
+    await send(raw, "rooms/checkout/queues/odd", ["after the loss"]);
+    await see(page, "after the loss");
+});

@@ -6,7 +6,7 @@ import { setTimeout } from "node:timers/promises";
 import { cluster } from "./rig.mjs";
 import { browser, faults, pages, picture } from "./rig/browser.mjs";
 import { nodes } from "./rig/cluster.mjs";
-import { cleanups, smallOrFull, tests } from "./rig/support.mjs";
+import { cleanups, inFullForm, running, smallOrFull, tests } from "./rig/support.mjs";
 
 const TEST_MS = smallOrFull(240_000, 900_000);
 const ONLY = new RegExp(process.env.CONSOLE_ONLY ?? "");
@@ -14,6 +14,7 @@ const all = readdirSync(new URL(".", import.meta.url)).flatMap((file) => /(.*)\.
 let failures = 0;
 
 process.on("unhandledRejection", (error) => faults.push(`unhandled: ${error?.stack ?? error}`));
+inFullForm("the dark theme, a narrow window, and axe on further forms", "all screens");
 
 for (const area of process.argv.length > 2 ? process.argv.slice(2) : all) {
     const isLoaded = await attempt(`${area}: setup`, () => import(`./${area}.test.mjs`));
@@ -33,6 +34,7 @@ process.exit(failures > 0 ? 1 : 0);
 
 /** Runs one step and reports it. Returns false if it threw. */
 async function attempt(name, run) {
+    running.name = name;
     const began = Date.now();
     let hasThrown = false;
     try {

@@ -29,7 +29,7 @@ OTHER_TESTS = {
     *["calls", "meshagent-tools"],  # clients/python/tests/test_docs.py, which can offer their tools
     "kubernetes",  # cargo xtask kube
     "containers",  # tests/containers/test_commands.py
-    "cluster-token",  # tests/cluster_token/change.py
+    "cluster-token",  # tests/python/test_cluster_token.py
     "backup",  # tests/backup/disaster.py
 }
 
@@ -89,6 +89,8 @@ def main(root):
         "MODEL": peers.start_model_provider(),
         "WEB": peers.start_web_server(),
     }
+    if not environment["FULL"]:
+        print("full form only: manual: the example of MeshAgent's command line", file=sys.stderr)
     dev, exports = start_cluster(root, environment)
     environment |= exports
     try:

@@ -51,6 +51,8 @@ def killed_workers_leave_each_service_once_and_then_nothing(cluster):
     if ROUNDS:
         # Files without a container are found by a check that runs once a minute.
         until("no file is left", lambda: not [files for _, _, files in os.walk(cluster.folder / "containers") if files])
+    else:
+        print("full form only: services: repeated kills, after which no file is left")
     for name in ("own", "shared"):
         cluster.wait_for("kills", name, "STOPPED")
     cluster.cli("services delete - shared")

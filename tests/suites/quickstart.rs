@@ -20,7 +20,7 @@ use conclave_tests::checkout;
 use conclave_tests::claims::within;
 use conclave_tests::cluster::{CLUSTER_TOKEN, Cluster, NodeConfig, binary, free_address};
 use conclave_tests::node::report_skipped;
-use conclave_tests::scale::small_or_full;
+use conclave_tests::scale::in_full_form;
 use conclave_workload::patience::eventually;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -289,7 +289,9 @@ async fn the_quick_start_works_with_the_packaged_binary() -> Result<()> {
     ensure!(held == ["LICENSE", "README.md", "conclave", "conclave-tables"], "the archive holds {held:?}");
     let program = unpacked.join("conclave");
     // The README has the first commands of the quick start.
-    within(run_commands_of_docs_page(small_or_full("README.md", "docs/quickstart.md"), &program)).await?;
+    let page =
+        if in_full_form("quickstart: all of it with the packaged binary") { "docs/quickstart.md" } else { "README.md" };
+    within(run_commands_of_docs_page(page, &program)).await?;
     if conclave_tests::node::require_nodejs().is_ok() {
         conclave_tests::console::run("installed.mjs", &[], &program).await?;
     }

@@ -13,8 +13,10 @@ use tokio::process::Command;
 fn services_start_and_stop_with_their_rooms_also_while_workers_are_killed() {
     enclosed(&[Need::Podman], Duration::from_secs(small_or_full(400, 1_200)), || async {
         let script = checkout::root().join("tests/services/run.py");
-        let output = Command::new("python3").arg("-B").arg(script).env("CONCLAVE_BIN", binary()?).output().await?;
-        ensure!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
+        let mut python = Command::new("python3");
+        python.arg("-B").arg(script).env("CONCLAVE_BIN", binary()?);
+        let status = python.stdout(std::io::stderr()).status().await?;
+        ensure!(status.success(), "tests/services/run.py ended with {status}");
         Ok(())
     });
 }

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use conclave_tests::checkout;
 use conclave_tests::mesh::create_account_key;
 use conclave_tests::node::report_skipped;
-use conclave_tests::scale::small_or_full;
+use conclave_tests::scale::in_full_form;
 use futures::future::try_join_all;
 
 use crate::mesh_team::packages::{describe, find_python, isolated_command};
@@ -33,7 +33,7 @@ async fn external_mcp_tests_pass_on_three_hosts() {
     with_cluster(4, DEFAULT_CLAIM_TTL, async |cluster| {
         let keys = [create_account_key(cluster, "first").await, create_account_key(cluster, "second").await];
         let url = format!("{}/mcp", cluster.address());
-        let protocols = &PROTOCOLS[..small_or_full(1, PROTOCOLS.len())];
+        let protocols = if in_full_form("kit mcp: older versions of MCP") { &PROTOCOLS[..] } else { &PROTOCOLS[..1] };
         let outputs = try_join_all(protocols.iter().map(|protocol| run(&python, &kit, &url, &keys, protocol))).await?;
         let mut failures = Vec::new();
         for (protocol, output) in protocols.iter().zip(outputs) {
