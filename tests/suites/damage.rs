@@ -203,6 +203,13 @@ impl Run<'_> {
         ledger.flow(FAILOVER_WITHIN).await?;
         let took = self.site.wait_until_replicated(REPAIR_WITHIN).await?;
         let is_hidden = damage.take_back()?;
+        if is_hidden {
+            // The host may have read the bit just now, and would then discard its store during the next round. After a
+            // restart it has either done so, or cannot know of the bit.
+            self.site.kill_host(victim)?;
+            self.site.start_host(victim)?;
+            self.site.wait_until_replicated(REPAIR_WITHIN).await?;
+        }
         let outcome = outcome(self.site, victim, &before, endings, is_hidden)?;
         eprintln!("host {victim}, {damage}: {outcome} ({took:?})");
         self.evidence.saw(format!("{:?} damaged", damage.part));
