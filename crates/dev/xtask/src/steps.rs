@@ -177,9 +177,10 @@ mod tests {
     fn tests_of_the_full_form_are_counted_once_and_neither_pass_nor_fail() {
         let mut run = Steps::start(Skips::Fail);
         let mut other = run.parallel("other: ");
-        run.counted("kit", shell("echo 'full form only: a'; echo '  <system-err>full form only: b'")).unwrap();
-        other.leave_to_full_form("a");
-        other.leave_to_full_form("c");
+        // The prefix keeps the real run from counting these lines.
+        other.counted("kit", shell("echo 'full form only: a'; echo '  <system-err>full form only: b'")).unwrap();
+        run.leave_to_full_form("a");
+        run.leave_to_full_form("c");
         run.add_results_of(other);
         assert_eq!(Vec::from_iter(run.full_form_only), ["a", "b", "c"]);
         assert_eq!(run.tally, Tally::default());

@@ -113,7 +113,8 @@ fn nextest(build: &QuickBuild, steps: &mut Steps, profile: &str, mut command: Co
     let report = fs::read_to_string(&path).unwrap_or_default();
     ensure!(!report.is_empty() || !end.is_success(), "cargo-nextest did not write {report_name}");
     report.lines().filter(|line| Tally::reports_skipped_test(line)).for_each(|line| println!("{line}"));
-    report.lines().filter_map(Tally::full_form_test).for_each(|test| steps.leave_to_full_form(test));
+    let text = report.replace("&apos;", "'");
+    text.lines().filter_map(Tally::full_form_test).for_each(|test| steps.leave_to_full_form(test));
     steps.record_process(&step, Tally::from_junit(&report), end);
     Ok(())
 }
