@@ -49,6 +49,14 @@ impl fmt::Debug for Network {
 }
 
 impl Network {
+    /// Returns the time to allow for connecting, given the longest `round_trip` that must work.
+    pub fn connect_timeout(&self, round_trip: Duration) -> Duration {
+        match self {
+            Network::Tls(_) => 2 * round_trip,
+            Network::System | Network::Other(_) => round_trip,
+        }
+    }
+
     /// Connects immediately. The endpoint's connect timeout applies to every kind of network.
     pub async fn connect(&self, endpoint: &Endpoint) -> Result<Channel, Error> {
         match self {

@@ -284,18 +284,19 @@ impl MetaClient {
     /// Opens a connection to a host's internal listener.
     pub async fn connect(&self, address: &str) -> Result<Channel, MetaClientError> {
         let unreachable = |reason: String| MetaClientError::Unreachable { address: address.into(), reason };
+        let limit = self.network.connect_timeout(CONNECT_TIMEOUT);
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .map_err(|error| unreachable(error.to_string()))?
-            .connect_timeout(CONNECT_TIMEOUT)
+            .connect_timeout(limit)
             .tcp_nodelay(true)
             .http2_keep_alive_interval(KEEPALIVE.0)
             .keep_alive_timeout(KEEPALIVE.1)
             .keep_alive_while_idle(true);
         // The endpoint's own connect timeout covers only the TCP handshake. Add an overall timeout, in case a host
         // accepts the connection but never responds.
-        let channel = tokio::time::timeout(CONNECT_TIMEOUT, self.network.connect(&endpoint)).await;
+        let channel = tokio::time::timeout(limit, self.network.connect(&endpoint)).await;
         channel
-            .map_err(|_| unreachable(format!("no answer in {CONNECT_TIMEOUT:?}")))?
+            .map_err(|_| unreachable(format!("no answer in {limit:?}")))?
             .map_err(|error| unreachable(format_with_causes(&error)))
     }
 }

@@ -35,8 +35,8 @@ use crate::table::ClusterTable;
 use crate::{TableWatch, machine};
 use known::Known;
 
-/// Time after which an address counts as silent. A move waits this long if the old address drops all packets.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time after which an address counts as silent. Connecting and answering each have a shorter limit of their own.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// Reason why a data folder must not act as its node.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -72,6 +72,11 @@ pub trait PeerTransport: Send + Sync + 'static {
     fn wait_until_gone(&self, _node: PeerAddress) -> GoneFuture {
         Box::pin(std::future::pending())
     }
+
+    /// Returns the time in which `node` can be expected to answer a heartbeat; zero if that is unknown.
+    fn round_trip(&self, _node: &PeerAddress) -> Duration {
+        Duration::ZERO
+    }
 }
 
 /// Answers calls from peers. This crate implements it for a node's groups, and the transport calls it for each received

@@ -10,6 +10,10 @@ use std::time::Duration;
 use conclave_types::{Clock, NodeUuid, Timestamp};
 use parking_lot::Mutex;
 
+use crate::RoundTrips;
+
+/// Longest delay that is allowed for in a reading, and so the largest error of this node's clock that a delay can hide.
+const MAX_DELAY: Duration = Duration::from_secs(3);
 /// Maximum age of a peer's reported clock time. Older reports are dropped, so that reports from nodes that have left
 /// the cluster do not accumulate.
 const MAX_READING_AGE: Duration = Duration::from_secs(600);
@@ -17,9 +21,8 @@ const MAX_READING_AGE: Duration = Duration::from_secs(600);
 /// The last wall clock time that one node reported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ClockReading {
-    /// The peer's wall clock time when it sent the message. On arrival, this time is already out of date by the network
-    /// delay. The field holds an absolute time and not an offset from this node's wall clock, because a jump of that
-    /// clock would make an offset wrong.
+    /// The peer's wall clock time when the message arrived. The field holds an absolute time and not an offset from
+    /// this node's wall clock, because a jump of that clock would make an offset wrong.
     pub wall: Timestamp,
     /// Time at which this node received the peer's report, on this node's monotonic clock.
     pub heard: Duration,
@@ -29,11 +32,13 @@ pub struct ClockReading {
 pub struct PeerClocks {
     clock: Arc<dyn Clock>,
     readings: Mutex<BTreeMap<NodeUuid, ClockReading>>,
+    /// Bounds the age of a reading on its arrival.
+    pub round_trips: RoundTrips,
 }
 
 impl PeerClocks {
     pub fn new(clock: Arc<dyn Clock>) -> Arc<Self> {
-        Arc::new(PeerClocks { clock, readings: Mutex::default() })
+        Arc::new(PeerClocks { clock, readings: Mutex::default(), round_trips: RoundTrips::default() })
     }
 
     /// Returns the last clock reading of one node, or `None` if the node has been silent for ten minutes.
@@ -58,7 +63,11 @@ impl PeerClocks {
         self.clock.wall()
     }
 
-    pub(crate) fn record_peer_clock(&self, node: NodeUuid, wall: Timestamp) {
+    /// Records the time at which a peer `sent` a message. Clocks count as equal if the delay explains their difference.
+    pub(crate) fn record_peer_clock(&self, node: NodeUuid, sent: Timestamp) {
+        let delay = self.round_trips.expected(node).min(MAX_DELAY);
+        let own = self.own();
+        let wall = if (sent..=sent.plus_ms(delay.as_millis() as u64)).contains(&own) { own } else { sent };
         let heard = self.clock.monotonic();
         let mut readings = self.readings.lock();
         readings.retain(|_, reading| is_within_max_age(reading, heard));
@@ -88,6 +97,17 @@ mod tests {
 
         fn monotonic(&self) -> Duration {
             Duration::from_millis(self.monotonic.load(Ordering::Relaxed))
+        }
+    }
+
+    #[test]
+    fn delayed_reading_is_no_skew_and_a_wrong_clock_still_is() {
+        let clocks = PeerClocks::new(Arc::new(FakeClock { wall: 10_000.into(), monotonic: 0.into() }));
+        let node = NodeUuid([1; 16]);
+        clocks.round_trips.record(node, Duration::from_millis(1_500));
+        for (sent, expected) in [(8_600, 10_000), (8_400, 8_400), (11_200, 11_200)] {
+            clocks.record_peer_clock(node, Timestamp(sent));
+            assert_eq!(clocks.reading(node).unwrap().wall, Timestamp(expected));
         }
     }
 

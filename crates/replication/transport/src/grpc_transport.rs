@@ -148,6 +148,10 @@ impl PeerTransport for GrpcTransport {
         })
     }
 
+    fn round_trip(&self, node: &PeerAddress) -> Duration {
+        node.node.map_or(Duration::ZERO, |node| self.context.clocks.round_trips.expected(node))
+    }
+
     fn wait_until_gone(&self, node: PeerAddress) -> GoneFuture {
         let watched = self.with_stream_to_peer(node, Lane::Control, |link| Ok(link.watch_for_peer_exit()));
         Box::pin(async move {

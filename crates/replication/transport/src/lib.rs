@@ -19,7 +19,8 @@ pub mod grpc_transport;
 pub mod handshake;
 mod link;
 pub mod options;
-pub mod service;
+pub mod round_trips;
+mod service;
 
 pub use caller_check::NodeDirectory;
 pub use clocks::{ClockReading, PeerClocks};
@@ -27,4 +28,5 @@ pub use gate::{PeerGate, PeerProcess};
 pub use grpc_transport::GrpcTransport;
 pub use handshake::{HandshakeError, LocalIdentity, PROTOCOL_VERSION};
 pub use options::PeerTransportOptions;
+pub use round_trips::RoundTrips;
 pub use service::{PeerMultiplexer, peer_service, peer_service_checking_certificates};

@@ -14,7 +14,8 @@
 //! refuses new ones. In contrast, a healthy node would accept the new connection, and an unreachable machine would not
 //! answer at all.
 
-use std::collections::HashMap;
+mod pending;
+
 use std::error::Error;
 use std::io;
 use std::sync::Arc;
@@ -33,10 +34,14 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Status, Streaming};
 
+use self::pending::Pending;
 use crate::clocks::PeerClocks;
 use crate::frames::{answer_from_frame, clock_message, hello_message, pack};
 use crate::handshake::{HandshakeError, LocalIdentity, is_handshake_refusal};
 use crate::options::{MAX_MESSAGE_BYTES, PeerTransportOptions};
+
+/// Number of round trips until a stream is up: for TCP, TLS, the hello, and the checks that the nodes make of each other.
+const OPENING_ROUND_TRIPS: u32 = 4;
 
 pub(crate) type Answer = Result<Bytes, PeerError>;
 
@@ -176,7 +181,7 @@ impl Link {
     }
 
     async fn connect(&self) -> Result<PeerConnection, PeerError> {
-        let limit = self.context.options.connect_timeout;
+        let limit = OPENING_ROUND_TRIPS * self.context.options.connect_timeout;
         match timeout(limit, self.open()).await {
             Ok(opened) => opened,
             Err(_) => Err(PeerError::Unreachable(format!("{} did not answer in {limit:?}", self.target.address))),
@@ -214,7 +219,7 @@ impl Link {
         let address = &self.target.address;
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .map_err(|_| PeerError::Unreachable(format!("{address} is not host:port")))?
-            .connect_timeout(options.connect_timeout)
+            .connect_timeout(options.network.connect_timeout(options.connect_timeout))
             .tcp_nodelay(true)
             .http2_keep_alive_interval(options.keepalive_interval)
             .keep_alive_timeout(options.keepalive_timeout)
@@ -238,7 +243,7 @@ impl Link {
         let pending = Pending::new(context.options.pending_calls);
         let reason = tokio::select! {
             reason = send_calls(&mut self.queue, &line.outbound, &pending, self.lane, &context) => reason,
-            status = receive_answers(&mut line.inbound, line.peer, &pending, &context.clocks) => self.lost(status),
+            status = receive_answers(&mut line.inbound, line.peer, self.lane, &pending, &context.clocks) => self.lost(status),
             () = line.admission.cancelled() => PeerError::Unreachable("the peer is no longer admitted".into()),
         };
         // Mark the stream as down before failing the unanswered calls. A caller that retries immediately then gets an
@@ -272,7 +277,7 @@ impl PeerConnection {
 }
 
 /// Sends the queued calls in batches. On the stream for votes and heartbeats (`Lane::Control`), also sends this node's
-/// wall clock time periodically.
+/// wall clock time and a probe periodically.
 async fn send_calls(
     queue: &mut mpsc::Receiver<Outgoing>,
     outbound: &mpsc::Sender<MuxMessage>,
@@ -303,7 +308,8 @@ async fn send_calls(
             _ = tick.tick() => {
                 pending.remove_abandoned_calls();
                 if lane == Lane::Control {
-                    room.send(clock_message(context.clocks.own()));
+                    let frames = vec![pending.register_probe(&mut next_id)];
+                    room.send(MuxMessage { frames, ..clock_message(context.clocks.own()) });
                 }
             }
         }
@@ -313,6 +319,7 @@ async fn send_calls(
 async fn receive_answers(
     inbound: &mut Streaming<MuxMessage>,
     peer: NodeUuid,
+    lane: Lane,
     pending: &Pending,
     clocks: &PeerClocks,
 ) -> Status {
@@ -326,57 +333,11 @@ async fn receive_answers(
             clocks.record_peer_clock(peer, Timestamp(clock.wall_ms));
         }
         for frame in message.frames {
-            pending.answer(frame);
-        }
-    }
-}
-
-/// Calls that were sent and wait for their answer.
-struct Pending {
-    limit: usize,
-    calls: Mutex<HashMap<u64, oneshot::Sender<Answer>>>,
-}
-
-impl Pending {
-    fn new(limit: usize) -> Self {
-        Pending { limit, calls: Mutex::default() }
-    }
-
-    /// Assigns a request id and registers the call. Returns `None` if the caller stopped waiting or too many calls are
-    /// pending.
-    fn admit(&self, outgoing: Outgoing, next_id: &mut u64) -> Option<PeerFrame> {
-        let Outgoing { mut frame, answer } = outgoing;
-        if answer.is_closed() {
-            return None;
-        }
-        let mut calls = self.calls.lock();
-        if calls.len() >= self.limit {
-            // The caller may have stopped waiting.
-            let _ = answer.send(Err(PeerError::Busy));
-            return None;
-        }
-        frame.request_id = *next_id;
-        *next_id += 1;
-        calls.insert(frame.request_id, answer);
-        Some(frame)
-    }
-
-    fn answer(&self, frame: PeerFrame) {
-        // The map may no longer hold the call that this frame answers: calls are removed after their deadline has
-        // passed.
-        let waiting = self.calls.lock().remove(&frame.request_id);
-        if let Some(answer) = waiting {
-            let _ = answer.send(answer_from_frame(frame));
-        }
-    }
-
-    fn remove_abandoned_calls(&self) {
-        self.calls.lock().retain(|_, answer| !answer.is_closed());
-    }
-
-    fn fail(&self, reason: &PeerError) {
-        for (_, answer) in self.calls.lock().drain() {
-            let _ = answer.send(Err(reason.clone()));
+            let Some(call) = pending.take(frame.request_id) else { continue };
+            if lane == Lane::Control {
+                clocks.round_trips.record(peer, call.sent.elapsed());
+            }
+            call.finish(answer_from_frame(frame));
         }
     }
 }

@@ -14,7 +14,7 @@ pub(crate) const MAX_MESSAGE_BYTES: usize = 5 << 20;
 
 #[derive(Debug, Clone)]
 pub struct PeerTransportOptions {
-    /// Timeout for connecting and completing the handshake. Default 2 s.
+    /// Time allowed for each round trip of connecting and of the handshake. Default 2 s.
     pub connect_timeout: Duration,
     /// Interval of HTTP/2 pings, sent on idle connections too, to detect dead nodes. Default 5 s.
     pub keepalive_interval: Duration,
@@ -37,7 +37,7 @@ pub struct PeerTransportOptions {
     pub stream_frames: usize,
     /// Maximum total body size of the calls received on one stream that are queued or running. Default 64 MiB.
     pub stream_bytes: usize,
-    /// Interval at which a node sends its wall clock time to peers. Default 1 s.
+    /// Interval at which a node sends its wall clock time to peers, and measures the round trip. Default 1 s.
     pub clock_interval: Duration,
     /// Time after which the state of a peer stream is removed, if the stream is down and has no calls. Default 10 min.
     pub forget_after: Duration,
