@@ -24,7 +24,7 @@ use crate::limits::{MAX_APPLY_BYTES, MAX_APPLY_ENTRIES};
 use crate::log_cache::size;
 use crate::snapshot::{self, SnapshotState};
 use crate::types::{Entry, EntryPayload, LogId, Raft, Response, Snapshot, SnapshotMeta, StoredMembership};
-use crate::{Committed, LeaderTerm, RaftOptions, StateMachine, StateMachineError};
+use crate::{Committed, LeaderTerm, RaftOptions, StateMachine, StateMachineError, blocking};
 
 pub(crate) struct Applier {
     group: GroupId,
@@ -233,7 +233,7 @@ impl Applier {
     }
 
     fn replace_state_with_snapshot(&self, meta: &SnapshotMeta, state: SnapshotState) -> Result<(), EngineError> {
-        state.staged(&self.engine, self.group, meta)?.install()
+        blocking::run(|| state.staged(&self.engine, self.group, meta)?.install())
     }
 }
 

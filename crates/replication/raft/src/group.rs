@@ -3,6 +3,7 @@
 mod call_gate;
 mod errors;
 mod failover;
+mod first_members;
 mod handover;
 mod keeper;
 mod leader_contact;
@@ -23,6 +24,7 @@ use openraft::errors::{
     LinearizableReadError, RaftError,
 };
 use openraft::raft::ClientWriteResponse;
+use openraft::raft::linearizable_read::LinearizerOption;
 use openraft::{ChangeMembers, Precondition, RaftMetrics, RaftState, ReadPolicy};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
@@ -46,6 +48,7 @@ use crate::apply_lane::StateWriteLock;
 use crate::group_log::GroupLog;
 use crate::node::Shared;
 use crate::rest::Rest;
+use crate::timing::Timing;
 use crate::types::{Answer, LeaderId, Payload, Raft};
 use crate::{PeerAddress, Reply};
 
@@ -73,7 +76,6 @@ pub(crate) struct Replica {
     pub(crate) appends: Semaphore,
     pub(crate) read_barrier: SharedReadBarrier,
     pub(crate) acknowledged: Arc<Acknowledged>,
-    pub(crate) heard: Arc<LastLeaderContact>,
     pub(crate) rest: Arc<Rest>,
     pub(crate) failover: Arc<Failover>,
     /// True during a leadership transfer. New proposals are rejected, so that a follower can catch up fully.
@@ -131,11 +133,9 @@ impl Group {
     /// Proposes a payload, and returns once the payload is in this replica's log. [`Self::propose`] also waits for the
     /// outcome. A later proposal in the same leader term can only be appended after this payload.
     ///
-    /// Returning as soon as openraft has received the payload would be too early. openraft rejects proposals while the
-    /// leader's lease is expired. Once a follower has answered, openraft accepts proposals again, in the same term. So
-    /// openraft could reject this payload and still append the caller's next payload.
+    /// Returning as soon as openraft has received the payload would be too early, because openraft may still reject it.
     pub async fn begin(&self, payload: Bytes, bound_to: Option<LeaderTerm>) -> Result<Proposed, ProposeError> {
-        self.wake().await;
+        self.0.rest.wake_leader();
         let replica = self.0.clone();
         let mut leading = replica.leading.clone();
         // The permit comes first, so that a leadership transfer either waits for this proposal or refuses it.
@@ -162,26 +162,15 @@ impl Group {
         self.0.read_barrier.wait(|| self.clone().confirm_leadership()).await
     }
 
-    /// Ends or postpones this leader's [rest](crate::rest), and returns true if it has rested. openraft's lease has then
-    /// run out, and openraft appends nothing until a quorum has answered a heartbeat.
-    async fn wake(&self) -> bool {
-        let has_rested = self.0.rest.wake_leader();
-        let leads = self.0.leading.borrow().is_some();
-        if has_rested && leads && self.read_barrier().await.is_ok() {
-            self.0.rest.record_renewed_lease();
-        }
-        has_rested
-    }
-
     async fn confirm_leadership(self) -> Result<(), ReadBarrierError> {
         let replica = &*self.0;
         if replica.node.is_damaged() {
             return Err(ReadBarrierError::Stopped);
         }
-        // If the leader cannot reach a quorum, openraft fails the read after the leader's lease time
-        // (`election_timeout_max`). Wait at most twice that time for openraft's answer.
-        let limit = 2 * replica.node.options.election_timeout_max;
-        let read = timeout(limit, replica.gate.run(replica.raft.ensure_linearizable(ReadPolicy::ReadIndex))).await;
+        // openraft waits one lease for a quorum, and then without a limit for the entries to be applied.
+        let lease = replica.timing().lease();
+        let read_index = LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(lease);
+        let read = timeout(2 * lease, replica.gate.run(replica.raft.ensure_linearizable(read_index))).await;
         match read {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)))) => {
@@ -223,14 +212,14 @@ impl Group {
     /// treats a learner as caught up if it lags by at most a few thousand entries. If the whole log is shorter than
     /// that, even a learner that never answered counts as caught up.
     pub async fn add_learner(&self, replica: ReplicaId, address: PeerAddress) -> Result<(), MembershipError> {
-        self.wake().await;
+        self.0.rest.wake_leader();
         let added = self.0.gate.run(self.0.raft.add_learner(replica.0, address, false)).await;
         added.map(|_| ()).map_err(|error| self.0.to_membership_error(error))
     }
 
     /// Removes learners from the group.
     pub async fn remove_learners(&self, learners: BTreeSet<ReplicaId>) -> Result<(), MembershipError> {
-        self.wake().await;
+        self.0.rest.wake_leader();
         let learners: BTreeSet<u64> = learners.into_iter().map(|replica| replica.0).collect();
         let removed = self.0.gate.run(self.0.raft.change_membership(ChangeMembers::RemoveNodes(learners), false)).await;
         removed.map(|_| ()).map_err(|error| self.0.to_membership_error(error))
@@ -239,7 +228,7 @@ impl Group {
     /// Makes exactly the replicas in `voters` the group's voters, and removes the other voters from the group. Each
     /// replica in `voters` must already be a voter or a learner. Fails if the membership changes concurrently.
     pub async fn change_members(&self, voters: BTreeSet<ReplicaId>) -> Result<(), MembershipError> {
-        self.wake().await;
+        self.0.rest.wake_leader();
         let last_membership_log_id = *self.0.metrics().membership_config.log_id();
         let unchanged = [Precondition::LastMembershipLogId { last_membership_log_id }];
         let voters: BTreeSet<u64> = voters.into_iter().map(|replica| replica.0).collect();
@@ -403,6 +392,11 @@ impl Replica {
     fn forward(&self, forward: ForwardToLeader<Raft>) -> (Option<(ReplicaId, PeerAddress)>, u64) {
         let leader = forward.leader_id.map(ReplicaId).zip(forward.leader_node).filter(|(leader, _)| *leader != self.id);
         (leader, self.metrics().current_term)
+    }
+
+    fn timing(&self) -> Timing<'_> {
+        let members = self.raft.server_metrics().borrow_watched().membership_config.clone();
+        self.node.timing_of_voters(&members)
     }
 
     /// Returns a copy of the metrics, because holding the borrow would block openraft's core task.

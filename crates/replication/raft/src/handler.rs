@@ -19,7 +19,7 @@ use crate::pulse;
 use crate::snapshot::incoming::{ReceivedSnapshotPart, SnapshotPartOutcome, SnapshotTrailer, Transfer};
 use crate::types::{Snapshot, SnapshotMeta, Vote};
 use crate::wire::{self, WireError, kind};
-use crate::{PeerCall, PeerError, PeerHandler};
+use crate::{PeerCall, PeerError, PeerHandler, blocking};
 
 /// Interval at which an append that is held back by the store's write pressure checks whether the pressure has dropped.
 const PRESSURE_POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -86,6 +86,10 @@ impl Replica {
         let proto::RaftAppendRequest { held_by_all, previous_was_lost, .. } = request;
         let request = wire::append_from_wire(request)?;
         let range = AppendRange::of(&request);
+        // The answer may wait for the disk. A sender with an outdated vote must not delay the next election.
+        if request.vote >= self.own_vote() {
+            self.failover.heard.record();
+        }
         let response = if request.entries.is_empty() {
             // A heartbeat skips the checks of the `else` branch: the limit on concurrent appends, and the wait while
             // the store is overloaded. Otherwise heartbeats would fail in a busy group, and the group's leader would
@@ -99,11 +103,8 @@ impl Replica {
         if previous_was_lost && let Err(AppendError::Conflict { log_id, .. }) = &response {
             self.give_up_store(log_id.index);
         }
-        // Record contact with the leader only if the sender's vote is current. A sender with an outdated vote is not
-        // the leader, and must not delay this replica's next election.
         if !matches!(response, Err(AppendError::HigherVote(_))) {
-            self.heard.record();
-            self.rest.wake_follower(&self.raft);
+            self.failover.heard.record();
             self.log.update_fully_replicated_index(held_by_all);
         }
         let disk = disk_claims::own_report(&*self.node.engine);
@@ -134,21 +135,23 @@ impl Replica {
     }
 
     async fn answer_vote(&self, body: Bytes) -> Result<Bytes, PeerError> {
-        let request = wire::vote_request_from_wire(decode(body)?, self.own_vote())?;
+        let vote = self.own_vote();
+        let mut request = wire::vote_request_from_wire(decode(body)?, vote)?;
+        if !self.has_leader() {
+            // openraft overlooks its endless lease only for a transfer. It still compares votes and logs.
+            request.leadership_transfer_from = Some(vote);
+        }
         let response = self.gate.run(self.raft.vote(request)).await.map_err(stopped)?;
         Ok(encode(wire::vote_response_to_wire(&response)))
     }
 
+    /// Answers without openraft, which would refuse because of its lease. A pre-vote changes nothing.
     async fn answer_pre_vote(&self, body: Bytes) -> Result<Bytes, PeerError> {
         let vote = self.own_vote();
         let request = wire::vote_request_from_wire(decode(body)?, vote)?;
-        let is_leased = self.rest.is_leased(self.node.options.election_timeout_max);
-        let response = if is_leased || self.failover.is_presumed_dead_leader_alive(vote) {
-            let (_, last) = self.log.bounds();
-            VoteResponse::new(vote, last, false)
-        } else {
-            self.gate.run(self.raft.pre_vote(request)).await.map_err(stopped)?
-        };
+        let (_, last) = self.log.bounds();
+        let would_vote = !self.has_leader() && request.last_log_id >= last && request.vote >= vote;
+        let response = VoteResponse::new(vote, last, would_vote && self.is_running());
         if response.vote_granted {
             self.failover.note_granted_pre_vote();
         }
@@ -157,6 +160,7 @@ impl Replica {
 
     async fn answer_leadership_transfer(&self, body: Bytes) -> Result<Bytes, PeerError> {
         let request = wire::leadership_transfer_request_from_wire(decode(body)?)?;
+        self.failover.waive_lease(*request.from_leader());
         let response = self.gate.run(self.raft.handle_transfer_leader(request)).await.map_err(stopped)?;
         Ok(encode(wire::transfer_response_to_wire(&response)))
     }
@@ -181,7 +185,7 @@ impl Replica {
         if let Some(higher) = self.own_vote_if_higher(&vote) {
             return Ok(snapshot_response(Outcome::Finished(wire::vote_to_wire(&higher))));
         }
-        let taken = self.node.incoming.lock().take(&self.node.engine, transfer, part, idle_limit);
+        let taken = blocking::run(|| self.node.incoming.lock().take(&self.node.engine, transfer, part, idle_limit));
         match taken {
             SnapshotPartOutcome::Continue => Ok(snapshot_response(Outcome::Continue(proto::RaftSnapshotContinue {}))),
             SnapshotPartOutcome::Busy => Err(PeerError::Busy),
@@ -206,7 +210,11 @@ impl Replica {
     /// resending the first part.
     async fn wait_for_free_snapshot_slot(&self, transfer: Transfer, idle_limit: Duration) {
         let deadline = Instant::now() + MAX_SNAPSHOT_TURN_WAIT.min(idle_limit / 4);
-        let is_busy = || self.node.incoming.lock().lacks_capacity_for_transfer(transfer, Instant::now(), idle_limit);
+        // The lock is held while a part is written, and this thread must not wait for that.
+        let is_busy = || {
+            let incoming = self.node.incoming.try_lock();
+            incoming.is_none_or(|incoming| incoming.lacks_capacity_for_transfer(transfer, Instant::now(), idle_limit))
+        };
         while is_busy() && Instant::now() < deadline {
             sleep(SNAPSHOT_TURN_POLL_INTERVAL).await;
         }
@@ -216,6 +224,15 @@ impl Replica {
     /// openraft would reject the snapshot.
     fn own_vote_if_higher(&self, vote: &Vote) -> Option<Vote> {
         Some(self.own_vote()).filter(|own| own > vote)
+    }
+
+    /// True if this replica leads with a quorum, or follows a leader whose lease has not ended.
+    fn has_leader(&self) -> bool {
+        self.leading.borrow().is_some() || self.failover.is_leased()
+    }
+
+    fn is_running(&self) -> bool {
+        self.raft.metrics().borrow_watched().running_state.is_ok()
     }
 
     fn own_vote(&self) -> Vote {

@@ -18,6 +18,7 @@ mod acknowledged;
 mod append_answer;
 mod apply;
 mod apply_lane;
+mod blocking;
 mod catch_up;
 mod commit_notice;
 mod disk_claims;
@@ -37,6 +38,7 @@ mod snapshot;
 #[cfg(test)]
 mod store_suite;
 mod stored_log;
+mod timing;
 mod types;
 mod wire;
 

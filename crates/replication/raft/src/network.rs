@@ -29,7 +29,6 @@ use prost::Message;
 
 use crate::acknowledged::{Acknowledged, LostEntry, SentAppend};
 use crate::append_answer::{self, AppendRange};
-use crate::commit_notice;
 use crate::group::OpenraftCallGate;
 use crate::group_log::GroupLog;
 use crate::node::Shared;
@@ -38,7 +37,7 @@ use crate::snapshot::outgoing::{Part, Parts};
 use crate::stored_log::index_after;
 use crate::types::{LogId, Raft, Snapshot, SnapshotMeta, Vote};
 use crate::wire::{self, WireError, kind};
-use crate::{Lane, PeerAddress, PeerCall, PeerError};
+use crate::{Lane, PeerAddress, PeerCall, PeerError, blocking, commit_notice};
 
 /// First and longest pause before a leader calls an unreachable replica again; the pause doubles after each attempt.
 /// The first pause is short because a new learner is unreachable only briefly, until its host has opened the replica.
@@ -160,6 +159,10 @@ impl Peer {
         Ok(A::decode(answer).map_err(WireError::from)?)
     }
 
+    fn call_timeout(&self) -> Duration {
+        self.node.timing([&self.address]).call_timeout()
+    }
+
     /// Notes that the peer holds the log up to `last`.
     fn record_progress(&self, last: Option<LogId>) {
         self.log.catching_up.record_progress(self.to, index_after(last), index_after(self.log.bounds().1));
@@ -213,7 +216,7 @@ impl Peer {
             return Err(network("the node is stopping".into()));
         };
         let transfer = self.node.next_snapshot_transfer_id();
-        while let Some(part) = parts.next_part().map_err(|error| network(error.to_string()))? {
+        while let Some(part) = blocking::run(|| parts.next_part()).map_err(|error| network(error.to_string()))? {
             let deadline = match part.end {
                 // The last part gets the longer timeout, because the peer installs the whole snapshot before it answers
                 // that part.
@@ -274,18 +277,16 @@ impl RaftNetworkV2<Raft> for Peer {
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<Raft>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<AppendResult<Raft>, RPCError<Raft>> {
-        let (lane, deadline) = match self.appends {
-            // A heartbeat's deadline is one heartbeat interval. openraft sends this peer no other heartbeat until the
-            // call has ended.
-            Appends::Heartbeats => (Lane::Control, option.hard_ttl()),
-            Appends::Entries => (Lane::Data, self.node.options.append_timeout),
+        let lane = match self.appends {
+            Appends::Heartbeats => Lane::Control,
+            Appends::Entries => Lane::Data,
         };
         let range = AppendRange::of(&request);
         let sent = self.acknowledged.before_append(request.vote, self.to, request.prev_log_id);
         let request = wire::append_request_to_wire(request, self.log.held_by_all(), sent);
-        let answer = self.call::<proto::RaftAppendResponse>(lane, kind::APPEND, request, deadline).await;
+        let answer = self.call::<proto::RaftAppendResponse>(lane, kind::APPEND, request, self.call_timeout()).await;
         let answer = answer.inspect(|answer| self.log.disk_reports.record(self.to, answer.disk));
         let answer =
             answer.and_then(|answer| self.check_for_lost_entries(sent, append_answer::from_wire(range, answer)?));
@@ -313,9 +314,9 @@ impl RaftNetworkV2<Raft> for Peer {
     async fn vote(
         &mut self,
         request: VoteRequest<Raft>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<Raft>, RPCError<Raft>> {
-        self.send_vote_request(kind::VOTE, request, option).await
+        self.send_vote_request(kind::VOTE, request).await
     }
 
     /// Sends a pre-vote request. An unreachable peer yields an error and never counts as a granted vote. If unreachable
@@ -323,9 +324,9 @@ impl RaftNetworkV2<Raft> for Peer {
     async fn pre_vote(
         &mut self,
         request: VoteRequest<Raft>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<Raft>, RPCError<Raft>> {
-        self.send_vote_request(kind::PRE_VOTE, request, option).await
+        self.send_vote_request(kind::PRE_VOTE, request).await
     }
 
     async fn full_snapshot(
@@ -353,10 +354,10 @@ impl RaftNetworkV2<Raft> for Peer {
     async fn transfer_leader(
         &mut self,
         request: TransferLeaderRequest<Raft>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<TransferLeaderResponse<Raft>, RPCError<Raft>> {
         let body = wire::leadership_transfer_request_to_wire(&request);
-        let answer = self.call(Lane::Control, kind::TRANSFER, body, option.hard_ttl()).await;
+        let answer = self.call(Lane::Control, kind::TRANSFER, body, self.call_timeout()).await;
         let answer = answer.and_then(|answer| Ok(wire::transfer_response_from_wire(&request, answer)?));
         answer.map_err(|error| self.to_openraft_rpc_error(RPCTypes::TransferLeader, error))
     }
@@ -367,10 +368,9 @@ impl Peer {
         &self,
         kind: u32,
         request: VoteRequest<Raft>,
-        option: RPCOption,
     ) -> Result<VoteResponse<Raft>, RPCError<Raft>> {
         let body = wire::vote_request_to_wire(&request);
-        let answer = self.call(Lane::Control, kind, body, option.hard_ttl()).await;
+        let answer = self.call(Lane::Control, kind, body, self.call_timeout()).await;
         let answer = answer.and_then(|answer| Ok(wire::vote_response_from_wire(answer)?));
         answer.map_err(|error| self.to_openraft_rpc_error(RPCTypes::Vote, error))
     }

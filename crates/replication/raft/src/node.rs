@@ -31,7 +31,11 @@ use crate::pace::RateLimiter;
 use crate::pulse;
 use crate::rest::Rest;
 use crate::snapshot::incoming::Incoming;
-use crate::{Group, Leadership, LogSyncer, LogWriter, PeerHandler, PeerTransport, RaftOptions, StateMachine};
+use crate::timing::Timing;
+use crate::types::StoredMembership;
+use crate::{
+    Group, Leadership, LogSyncer, LogWriter, PeerAddress, PeerHandler, PeerTransport, RaftOptions, StateMachine,
+};
 
 /// Error from opening or erasing a replica.
 #[derive(Debug, thiserror::Error)]
@@ -147,7 +151,6 @@ impl RaftNode {
         let (leadership, watched_leadership) = watch::channel(Leadership::Follower { term: 0, leader: None });
         let (leading, watched_leading) = watch::channel(None);
         let scrub = LogScrub::new(log.clone(), shared.scrub_turn.clone(), shared.options.scrub_bytes_per_second);
-        let heard = Arc::new(LastLeaderContact::default());
         let rest = Arc::new(Rest::new(shared.options.rest_after));
         self.pulses.call_once(|| drop(tokio::spawn(pulse::run(Arc::downgrade(shared)))));
         let keeper = Keeper {
@@ -156,8 +159,7 @@ impl RaftNode {
             log: log.clone(),
             scrub,
             catch_up_budget: shared.catch_up_budget.clone(),
-            options: shared.options.clone(),
-            node_began: shared.began,
+            node: shared.clone(),
             applied: progress,
             rest: rest.clone(),
             is_mute,
@@ -172,8 +174,7 @@ impl RaftNode {
             raft: raft.clone(),
             gate: gate.clone(),
             node: shared.clone(),
-            heard: heard.clone(),
-            rest: rest.clone(),
+            heard: LastLeaderContact::at_start(),
             waiver: Mutex::default(),
         });
         let keeper = tokio::spawn(run_background_work(keeper, failover.clone(), stopped));
@@ -190,7 +191,6 @@ impl RaftNode {
             proposals: Arc::new(Semaphore::new(shared.options.core_queue as usize)),
             appends: Semaphore::new(MAX_CONCURRENT_APPENDS),
             acknowledged,
-            heard,
             rest,
             failover,
             handing_over: AtomicBool::new(false),
@@ -241,8 +241,7 @@ impl RaftNode {
     }
 }
 
-/// Runs a replica's maintenance task (`keeper`) until that task ends. Meanwhile `failover` watches whether the process
-/// of the replica's leader has died.
+/// Runs a replica's maintenance task (`keeper`) until that task ends. Meanwhile `failover` times its elections.
 async fn run_background_work(keeper: Keeper, failover: Arc<Failover>, stop: oneshot::Receiver<()>) {
     let role = watch_role(&keeper.raft);
     tokio::select! {
@@ -253,6 +252,16 @@ async fn run_background_work(keeper: Keeper, failover: Arc<Failover>, stop: ones
 }
 
 impl Shared {
+    /// Returns the timeouts that suit the slowest of `peers`.
+    pub(crate) fn timing<'a>(&self, peers: impl IntoIterator<Item = &'a PeerAddress>) -> Timing<'_> {
+        let slowest = peers.into_iter().map(|peer| self.transport.round_trip(peer)).max();
+        Timing::new(&self.options, slowest.unwrap_or_default())
+    }
+
+    pub(crate) fn timing_of_voters(&self, members: &StoredMembership) -> Timing<'_> {
+        self.timing(members.voter_ids().filter_map(|voter| members.get_node(&voter)))
+    }
+
     pub(crate) fn replica(&self, group: GroupId) -> Option<Arc<Replica>> {
         self.groups.read().get(&group).cloned().flatten()
     }

@@ -9,6 +9,9 @@ use openraft::{Config, ConfigError, SnapshotPolicy};
 /// host sees a change of the cluster table only after its own replica has applied the change.
 const META_COMMIT_DELAY: Duration = Duration::from_millis(5);
 
+/// The lease that openraft is given, which never ends. [`crate::group`] keeps the real one.
+const ENDLESS_LEASE: Duration = Duration::from_hours(50 * 365 * 24);
+
 /// Settings that all groups of a node share. The timeouts of different nodes in a cluster may differ only by a small
 /// factor.
 #[derive(Debug, Clone)]
@@ -19,12 +22,12 @@ pub struct RaftOptions {
     /// heartbeat is skipped.
     pub heartbeat_min_interval: Duration,
     /// Time without a write after which a group stops its own heartbeats, and shares one call with all idle groups
-    /// between two nodes. The next write then takes one more round trip. Default 3 s.
+    /// between two nodes. Default 3 s.
     pub rest_after: Duration,
-    /// Bounds of the random election timeout. A follower that hears nothing from its leader first waits for the
+    /// Bounds of the election timeout. A follower that hears nothing from its leader first waits for the
     /// leader's lease (`election_timeout_max`), then for this timeout, and then starts an election. Default 600 ms to
     /// 900 ms: a silent leader is replaced in 1.5 to 1.8 s. Followers skip both waits if the leader's process is known
-    /// to have ended.
+    /// to have ended. Slow peers lengthen both.
     pub election_timeout_min: Duration,
     pub election_timeout_max: Duration,
     /// Typical delay before a leader tells its followers about a new commit index. Default 100 ms. Most queue items are
@@ -60,8 +63,7 @@ pub struct RaftOptions {
     pub snapshot_bytes_per_second: u64,
     /// Rate limit for reading the retained log after startup to detect corruption. Default 32 MiB per second.
     pub scrub_bytes_per_second: u64,
-    /// Timeouts of one append and of one snapshot part. Default 3 s and 15 s. A vote request times out after the
-    /// election timeout, and a heartbeat after one heartbeat interval.
+    /// Timeouts of one append, heartbeat or vote, and of one snapshot part. Default 3 s and 15 s.
     pub append_timeout: Duration,
     pub snapshot_part_timeout: Duration,
     /// Timeout of a leadership transfer. Default 2 s.
@@ -130,25 +132,19 @@ impl RaftOptions {
         if group == GroupId::META { META_COMMIT_DELAY } else { self.commit_delay }
     }
 
-    /// True if a leader must send nothing, given how long its quorum has been `silent`.
-    ///
-    /// A leader that lost its quorum may still reach some followers, and would keep them from electing a new leader. So
-    /// once its lease has ended, it alternates between being mute and sending, each for longer than an election takes.
-    pub(crate) fn must_leader_be_mute(&self, silent: Duration) -> bool {
-        let period = 2 * self.election_timeout_max + Duration::from_millis(500);
-        let without_lease = silent.checked_sub(self.election_timeout_max);
-        without_lease.is_some_and(|time| (time.as_millis() / period.as_millis()).is_multiple_of(2))
-    }
-
     /// Converts these options to an openraft config, adding the fixed settings.
     pub(crate) fn openraft(&self, group: GroupId) -> Result<Config, ConfigError> {
-        let election_timeout_max = millis(self.election_timeout_max);
+        let [min, max] = [self.election_timeout_min, self.election_timeout_max].map(millis);
+        if min >= max {
+            return Err(ConfigError::ElectionTimeout { min, max });
+        }
         Config {
             cluster_name: format!("group {}", group.0),
             heartbeat_interval: millis(self.heartbeat_interval),
             heartbeat_min_interval: Some(millis(self.heartbeat_min_interval)),
-            election_timeout_min: millis(self.election_timeout_min),
-            election_timeout_max,
+            election_timeout_min: min,
+            election_timeout_max: millis(ENDLESS_LEASE),
+            enable_elect: false,
             max_payload_entries: self.max_payload_entries,
             api_channel_size: Some(self.core_queue),
             notification_channel_size: Some(self.core_queue),

@@ -8,7 +8,8 @@ use std::sync::{Arc, Weak};
 
 use conclave_proto::internal::v1::{RaftIdleGroup, RaftPulseRequest, RaftPulseResponse};
 use conclave_types::{GroupId, ReplicaId};
-use futures::future::join_all;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use prost::Message;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
@@ -43,27 +44,45 @@ pub(crate) async fn run(node: Weak<Shared>) {
         return;
     };
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
-    let deadline = ticks.period();
+    // Rounds overlap, so that a slow node does not space out the pulses to the others. Their timeout bounds their number.
+    let mut rounds = FuturesUnordered::new();
     loop {
-        ticks.tick().await;
-        let Some(node) = node.upgrade() else { return };
-        let sent = Instant::now();
-        let (mut leaders, pulses) = plan(&node, sent);
-        let answers =
-            join_all(pulses.into_iter().map(|Pulse { address, call, request, leaders }| {
-                let call = PeerCall { body: request.encode_to_vec().into(), ..call };
-                let answer = timeout(deadline, node.transport.call(address, Lane::Control, call, deadline));
-                async move {
-                    Some(leaders.into_iter().zip(RaftPulseResponse::decode(answer.await.ok()?.ok()?).ok()?.confirmed))
-                }
-            }));
-        // The node holds the store, which a stopping host must be able to close.
-        drop(node);
-        for (leader, is_confirmed) in answers.await.into_iter().flatten().flatten() {
-            leaders[leader].confirmed += usize::from(is_confirmed);
+        tokio::select! {
+            biased;
+            Some(()) = rounds.next() => {}
+            _ = ticks.tick() => match node.upgrade() {
+                Some(node) => rounds.push(send_round(&node)),
+                None => return,
+            },
         }
-        for IdleLeader { rest, followers, confirmed } in leaders {
-            rest.record_pulse(sent, confirmed, followers);
+    }
+}
+
+/// Sends a pulse to each node, and returns a future that records the answers. The future does not hold the node, whose
+/// store a stopping host must be able to close.
+fn send_round(node: &Shared) -> impl Future<Output = ()> + use<> {
+    let sent = Instant::now();
+    let (mut leaders, pulses) = plan(node, sent);
+    let send = |Pulse { address, call, request, leaders }| {
+        let deadline = node.timing([&address]).pulse_timeout();
+        let call = PeerCall { body: request.encode_to_vec().into(), ..call };
+        let answer = timeout(deadline, node.transport.call(address, Lane::Control, call, deadline));
+        async move { (leaders, answer.await.ok().and_then(|answer| RaftPulseResponse::decode(answer.ok()?).ok())) }
+    };
+    let mut answers: FuturesUnordered<_> = pulses.into_iter().map(send).collect();
+    async move {
+        leaders.iter().filter(|leader| leader.followers == 0).for_each(|leader| leader.rest.record_pulse(sent, 0, 0));
+        while let Some((asked, answer)) = answers.next().await {
+            let mut confirmations = answer.unwrap_or_default().confirmed.into_iter();
+            for position in asked {
+                let leader = &mut leaders[position];
+                if confirmations.next() == Some(true) {
+                    leader.confirmed += 1;
+                    leader.rest.record_pulse(sent, leader.confirmed, leader.followers);
+                } else {
+                    leader.rest.wake_leader();
+                }
+            }
         }
     }
 }
@@ -128,7 +147,7 @@ impl Replica {
         (is_settled && !self.node.is_damaged()).then(|| (last, metrics.membership_config.clone()))
     }
 
-    /// Rests and returns true if this replica follows the author of `last`, and has applied its log up to that end.
+    /// Renews the lease and returns true if this replica follows the author of `last`, and has applied its log up to that end.
     fn follow_pulse(&self, last: LogId) -> bool {
         let metrics = self.raft.metrics().borrow_watched().clone();
         let leader = last.leader_id.node_id;
@@ -137,13 +156,11 @@ impl Replica {
             && metrics.vote.leader_id == last.leader_id
             && metrics.last_log_index == Some(last.index)
             && metrics.last_applied == Some(last)
-            && metrics.cluster_committed == Some(last);
-        let turn = self.failover.turn(&metrics.membership_config, leader);
-        let Some((turns_before, turns)) = turn.filter(|_| is_settled && !self.gate.is_closed()) else { return false };
-        // Followers time out in turns instead of at random, so that the timers of many groups fire together.
-        let (min, max) = (self.node.options.election_timeout_min, self.node.options.election_timeout_max);
-        self.rest.follow_pulse(&self.raft, metrics.vote, max, min + (max - min) * turns_before / turns);
-        self.heard.record();
-        true
+            && metrics.cluster_committed == Some(last)
+            && !self.gate.is_closed();
+        if is_settled {
+            self.failover.heard.record();
+        }
+        is_settled
     }
 }

@@ -1,10 +1,10 @@
-//! Elects a new leader as soon as the old leader's process is known to have ended, without waiting for the old leader's
-//! lease to expire.
+//! Decides when a replica starts an election, and for how long it protects its leader from one.
 //!
-//! When the transport tells a follower that the leader's process has ended, the follower ignores the leader's lease and
-//! asks for pre-votes. Followers that have no such report from their own transport still refuse pre-votes. An election
-//! therefore starts only if a majority has lost the leader. Ignoring the lease is safe, because neither reads nor
-//! writes rely on it: it only protects a healthy leader from needless elections.
+//! openraft's timeouts are fixed, so its lease never ends and its election timer is off. This module keeps both, with
+//! times that [follow the round trip](crate::timing). That is safe, because neither reads nor writes rely on the lease.
+//!
+//! When the transport tells a follower that the leader's process has ended, the follower waives the lease and asks for
+//! pre-votes. Followers without such a report still refuse, so an election starts only if a majority has lost the leader.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -12,39 +12,41 @@ use std::sync::Arc;
 
 use conclave_types::{GroupId, ReplicaId};
 use openraft::async_runtime::watch::WatchReceiver as _;
+use openraft::metrics::RaftServerMetrics;
 use openraft::raft::TransferLeaderRequest;
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{LastLeaderContact, OpenraftCallGate, OpenraftHandle};
 use crate::PeerAddress;
 use crate::node::Shared;
-use crate::rest::Rest;
-use crate::types::{StoredMembership, Vote};
+use crate::types::{Raft, Vote};
 
 /// After their leader has gone, the followers take turns at asking for pre-votes. This is the number of turns in one
 /// heartbeat interval. A turn takes 30 ms by default, which is enough for one follower's request to reach the others
 /// before their own turns begin.
 const TURNS_PER_HEARTBEAT: u32 = 10;
-/// Number of times that a follower asks for pre-votes before it leaves the election to openraft's timer. The pause
-/// between attempts doubles each time. With the default timeouts, the last attempt comes just after the old leader's
-/// lease has ended on the other followers.
+/// Number of times that a follower asks for pre-votes before it waits for its election timeout. The pause between
+/// attempts doubles each time. With the default timeouts, the last attempt comes just after the old leader's lease has
+/// ended on the other followers.
 const ATTEMPTS: u32 = 5;
 
-/// Lets a follower detect that its leader's process has ended, and start an election early.
+/// A replica's vote, leader and members.
+type Role = RaftServerMetrics<Raft>;
+
+/// The election timer of one replica.
 pub(crate) struct Failover {
     pub(crate) group: GroupId,
     pub(crate) replica: ReplicaId,
     pub(crate) raft: OpenraftHandle,
     pub(crate) gate: Arc<OpenraftCallGate>,
     pub(crate) node: Arc<Shared>,
-    pub(crate) heard: Arc<LastLeaderContact>,
-    pub(crate) rest: Arc<Rest>,
+    pub(crate) heard: LastLeaderContact,
     pub(crate) waiver: Mutex<Option<LeaseWaiver>>,
 }
 
-/// Record of the last leader lease that this replica stopped honouring because the leader's process had ended.
+/// Record of the last lease that this replica stopped honouring, because its leader had ended or was handing over.
 #[derive(Clone, Copy)]
 pub(crate) struct LeaseWaiver {
     /// The Raft vote that identifies the leader that held the lease.
@@ -55,21 +57,33 @@ pub(crate) struct LeaseWaiver {
 }
 
 impl Failover {
-    /// Watches each leader that this replica follows. Never returns; the caller drops the future to stop.
-    pub(crate) async fn run(&self, mut role: watch::Receiver<()>) -> Infallible {
-        let server = self.raft.server_metrics();
+    /// Starts an election whenever one is due. Never returns; the caller drops the future to stop.
+    pub(crate) async fn run(&self, mut changes: watch::Receiver<()>) -> Infallible {
         loop {
-            let metrics = server.borrow_watched().clone();
-            let leader = metrics.current_leader.filter(|leader| *leader != self.replica.0);
-            let address = leader.and_then(|leader| metrics.membership_config.get_node(&leader)).cloned();
+            let role = self.role();
+            // openraft elects a sole voter without any timeout.
+            let own = self.replica.0;
+            let is_alone = role.vote.leader_id.node_id == own && role.membership_config.voter_ids().eq([own]);
+            self.raft.runtime_config().elect(is_alone);
             tokio::select! {
                 biased;
-                changed = role.changed() => if changed.is_err() {
+                changed = changes.changed() => if changed.is_err() {
                     return pending().await;
                 },
-                () = self.wait_until_gone(address) => self.waive_lease_and_start_election(metrics.vote).await,
+                () = self.wait_until_gone(&role) => self.campaign_early(&role).await,
+                never = self.campaign_after_each_timeout(&role), if !is_alone && !role.state.is_leader() => return never,
             }
         }
+    }
+
+    /// True if this replica follows a leader whose lease has not ended.
+    pub(crate) fn is_leased(&self) -> bool {
+        self.lease_end(&self.role()).is_some_and(|end| Instant::now() < end)
+    }
+
+    /// Stops honouring the lease of the leader with `vote`, until that leader is heard again.
+    pub(crate) fn waive_lease(&self, vote: Vote) {
+        *self.waiver.lock() = Some(LeaseWaiver { vote, at: Instant::now(), has_granted_pre_vote: false });
     }
 
     /// Records that this replica has granted a pre-vote to another follower. That follower is about to start an
@@ -80,64 +94,91 @@ impl Failover {
         }
     }
 
-    /// True if this replica stopped honouring (waived) the lease of the leader identified by `vote`, but still receives
-    /// calls from that leader. openraft never renews a waived lease, so it would grant other replicas' pre-votes
-    /// although the leader is alive. The caller must refuse those pre-votes itself.
-    pub(crate) fn is_presumed_dead_leader_alive(&self, vote: Vote) -> bool {
-        let Some(waiver) = self.waiver.lock().filter(|waiver| waiver.vote == vote) else { return false };
-        let options = &self.node.options;
-        // This replica stopped honouring the leader's lease at `waiver.at`. A dead leader's last calls may still finish
-        // shortly after that time. So ignore the calls of the first heartbeat interval: they do not show that the
-        // leader is alive.
-        let counts_from = waiver.at + options.heartbeat_interval;
-        self.heard.at().is_some_and(|at| at > counts_from && at.elapsed() < options.election_timeout_max)
+    fn lease_end(&self, role: &Role) -> Option<Instant> {
+        self.leader(role)?;
+        let heard = self.heard.at();
+        // A dead leader's last calls may finish shortly after the waiver.
+        let stragglers = self.node.options.heartbeat_interval;
+        let waiver = self.waiver.lock().filter(|waiver| waiver.vote == role.vote && heard <= waiver.at + stragglers);
+        Some(waiver.map_or_else(|| heard + self.node.timing(self.leader_address(role)).lease(), |waiver| waiver.at))
     }
 
-    async fn wait_until_gone(&self, leader: Option<PeerAddress>) {
-        match leader {
-            Some(address) => self.node.transport.wait_until_gone(address).await,
+    async fn campaign_after_each_timeout(&self, role: &Role) -> Infallible {
+        let (turns_before, turns) = self.turn(role);
+        let mut since = Instant::now();
+        loop {
+            // A slow third host does not delay the replacement of a fast leader.
+            let timing = match self.leader_address(role) {
+                Some(leader) => self.node.timing([leader]),
+                None => self.node.timing_of_voters(&role.membership_config),
+            };
+            let unprotected_from = self.lease_end(role).map_or(since, |end| end.max(since));
+            let due = unprotected_from + timing.election_timeout(turns_before, turns);
+            if Instant::now() < due {
+                // The round trip may shrink meanwhile.
+                sleep_until(due.min(Instant::now() + 2 * self.node.options.election_timeout_max)).await;
+            } else {
+                self.ask_for_pre_votes(role).await;
+                since = Instant::now();
+            }
+        }
+    }
+
+    async fn wait_until_gone(&self, role: &Role) {
+        match self.leader_address(role) {
+            Some(address) => self.node.transport.wait_until_gone(address.clone()).await,
             None => pending().await,
         }
     }
 
-    /// Ignores the remaining lease of the leader that `vote` identifies, so that an election can start early. Then asks
-    /// for pre-votes until an election starts.
-    async fn waive_lease_and_start_election(&self, vote: Vote) {
-        let leader = vote.leader_id.node_id;
+    /// Waives the lease of a leader whose process has ended, and asks for pre-votes until an election starts.
+    async fn campaign_early(&self, role: &Role) {
+        let leader = role.vote.leader_id.node_id;
         tracing::debug!(group = self.group.0, leader, "the leader's process has ended; waiving its lease");
-        *self.waiver.lock() = Some(LeaseWaiver { vote, at: Instant::now(), has_granted_pre_vote: false });
-        self.rest.waive_lease();
-        // Tell this replica that leadership is being transferred to another replica. That is openraft's only way to end
-        // the leader's lease early, and it has no other effect on this replica. openraft ignores the request if the
-        // vote has changed. An error can be ignored, because it means that this replica is stopping.
-        let _ = self.gate.run(self.raft.handle_transfer_leader(TransferLeaderRequest::new(vote, leader, None))).await;
-
-        let members = self.raft.server_metrics().borrow_watched().membership_config.clone();
-        let Some((turns_before, turns)) = self.turn(&members, leader) else { return };
+        self.waive_lease(role.vote);
+        let (turns_before, turns) = self.turn(role);
         let turn = self.node.options.heartbeat_interval / TURNS_PER_HEARTBEAT;
         let mut pause = turn * (turns_before + 1);
         for attempt in 0..ATTEMPTS {
             sleep(pause).await;
-            if !self.is_election_needed(vote) || self.raft.trigger().elect(true).await.is_err() {
+            let has_granted_pre_vote = self.waiver.lock().is_some_and(|waiver| waiver.has_granted_pre_vote);
+            if self.role().vote != role.vote || has_granted_pre_vote || self.is_leased() {
                 return;
             }
+            self.ask_for_pre_votes(role).await;
             pause = turn * turns * (1 << attempt);
         }
     }
 
-    /// Returns how many followers of `leader` ask for pre-votes before this one, and how many there are. Their order
-    /// differs between groups, so that the new leaders are spread over the surviving nodes.
-    pub(crate) fn turn(&self, members: &StoredMembership, leader: u64) -> Option<(u32, u32)> {
-        let followers: Vec<u64> = members.voter_ids().filter(|voter| *voter != leader).collect();
-        let position = followers.iter().position(|voter| *voter == self.replica.0)?;
-        Some((((position + usize::from(self.group.0)) % followers.len()) as u32, followers.len() as u32))
+    /// Does nothing on a learner. Errors are ignored, because they mean that this replica is stopping.
+    async fn ask_for_pre_votes(&self, role: &Role) {
+        if let Some(leader) = self.leader(role) {
+            // Announcing a transfer to another replica is the only way to end openraft's lease, and has no other effect.
+            let transfer = TransferLeaderRequest::new(role.vote, leader, None);
+            let _ = self.gate.run(self.raft.handle_transfer_leader(transfer)).await;
+        }
+        let _ = self.raft.trigger().elect(true).await;
     }
 
-    /// True if the leader identified by `vote` has still not been heard from, and this replica knows of no election to
-    /// replace it.
-    fn is_election_needed(&self, vote: Vote) -> bool {
-        let has_granted_pre_vote = self.waiver.lock().is_some_and(|waiver| waiver.has_granted_pre_vote);
-        let is_same_vote = self.raft.server_metrics().borrow_watched().vote == vote;
-        is_same_vote && !has_granted_pre_vote && !self.is_presumed_dead_leader_alive(vote)
+    /// Returns how many replicas ask for pre-votes before this one, and how many take turns. Their order differs
+    /// between groups, so that the new leaders are spread over the surviving nodes.
+    fn turn(&self, role: &Role) -> (u32, u32) {
+        let is_rival = |voter: &u64| Some(*voter) != role.current_leader && *voter != self.replica.0;
+        let rivals: Vec<u64> = role.membership_config.voter_ids().filter(is_rival).collect();
+        let position = rivals.iter().filter(|rival| **rival < self.replica.0).count();
+        let turns = rivals.len() + 1;
+        (((position + usize::from(self.group.0)) % turns) as u32, turns as u32)
+    }
+
+    fn leader(&self, role: &Role) -> Option<u64> {
+        role.current_leader.filter(|leader| *leader != self.replica.0)
+    }
+
+    fn leader_address<'a>(&self, role: &'a Role) -> Option<&'a PeerAddress> {
+        role.membership_config.get_node(&self.leader(role)?)
+    }
+
+    fn role(&self) -> Role {
+        self.raft.server_metrics().borrow_watched().clone()
     }
 }

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use conclave_types::ReplicaId;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::{Instant as _, RaftMetrics};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use super::{Group, LeadershipTransferError, Replica};
 use crate::stored_log::index_after;
@@ -24,7 +25,7 @@ impl Group {
     pub async fn transfer_leader(&self) -> Result<ReplicaId, LeadershipTransferError> {
         self.wake().await;
         let voters = self.0.metrics().membership_config.voter_ids().map(ReplicaId).collect();
-        self.0.transfer_leadership_when_caught_up(&voters, Instant::now() + self.0.node.options.transfer_timeout).await
+        self.0.transfer_leadership_when_caught_up(&voters, self.0.deadline(self.0.node.options.transfer_timeout)).await
     }
 
     /// Transfers leadership like [`Self::transfer_leader`], to one of `targets`.
@@ -44,23 +45,40 @@ impl Group {
         }
         if self.wake().await {
             // Only a quorum has answered so far. The check below reports a target that stays silent.
-            let _ = replica.wait_for_caught_up_target(targets, Instant::now() + options.heartbeat_interval).await;
+            let _ = replica.wait_for_caught_up_target(targets, replica.deadline(options.heartbeat_interval)).await;
         }
         if replica.find_leadership_transfer_target(&replica.metrics(), targets, options.caught_up_entries).is_none() {
             return Err(LeadershipTransferError::NoTarget);
         }
-        replica.transfer_leadership_when_caught_up(targets, Instant::now() + options.election_timeout_max).await
+        replica.transfer_leadership_when_caught_up(targets, replica.deadline(options.election_timeout_max)).await
+    }
+
+    /// Ends this leader's [rest](crate::rest). If it has rested just now, asks its followers whether they are still
+    /// there, and returns true.
+    async fn wake(&self) -> bool {
+        let replica = &*self.0;
+        let has_rested = replica.rest.confirmed_at().is_some_and(|at| at.elapsed() < replica.timing().lease());
+        replica.rest.wake_leader();
+        if has_rested {
+            // Without answers, the transfer finds no target.
+            let _ = self.read_barrier().await;
+        }
+        has_rested
     }
 }
 
 impl Replica {
+    fn deadline(&self, configured: Duration) -> Instant {
+        Instant::now() + self.timing().stretch(configured)
+    }
+
     /// Holds back proposals until one of `targets` has the whole log, and then makes that target the leader.
     async fn transfer_leadership_when_caught_up(
         &self,
         targets: &BTreeSet<ReplicaId>,
         caught_up_by: Instant,
     ) -> Result<ReplicaId, LeadershipTransferError> {
-        let deadline = Instant::now() + self.node.options.transfer_timeout;
+        let deadline = self.deadline(self.node.options.transfer_timeout);
         if self.leading.borrow().is_none() {
             return Err(LeadershipTransferError::NotLeader);
         }
@@ -70,6 +88,7 @@ impl Replica {
         let _reset = ResetOnDrop(&self.handing_over);
         self.wait_for_pending_proposals().await;
         let target = self.wait_for_caught_up_target(targets, caught_up_by).await?;
+        self.rest.abdicate();
         self.raft.trigger().transfer_leader(target.0).await.map_err(|_| LeadershipTransferError::Stopped)?;
         self.wait_for_new_leader(deadline).await
     }
@@ -78,7 +97,11 @@ impl Replica {
     /// The wait is bounded, because a leader that cannot finish its proposals must still be able to hand over.
     async fn wait_for_pending_proposals(&self) {
         let options = &self.node.options;
-        let _ = timeout(options.election_timeout_min, self.proposals.acquire_many(options.core_queue as u32)).await;
+        let _ = timeout_at(
+            self.deadline(options.election_timeout_min),
+            self.proposals.acquire_many(options.core_queue as u32),
+        )
+        .await;
     }
 
     async fn wait_for_caught_up_target(
@@ -123,7 +146,7 @@ impl Replica {
         let suitable = voters.filter_map(|voter| {
             let missing = log_end.saturating_sub(index_after(*matched.get(&voter)?));
             let heard_at = heard.get(&voter)?.map(|at| at.into_inner())?;
-            let is_responsive = heard_at.elapsed() < self.node.options.election_timeout_max;
+            let is_responsive = heard_at.elapsed() < self.timing().lease();
             (missing <= max_missing && is_responsive).then_some((heard_at, voter))
         });
         let best = suitable.max_by_key(|&(heard_at, voter)| (heard_at, metrics.id.wrapping_sub(voter)));

@@ -1,6 +1,6 @@
 //! The background task of one replica. The task:
 //! - publishes leadership changes,
-//! - triggers a leader's heartbeats, and wakes a resting follower whose leader is silent,
+//! - triggers a leader's heartbeats,
 //! - purges the log,
 //! - verifies the log once after startup,
 //! - stops the replica if the store is damaged.
@@ -20,14 +20,14 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::metrics::RaftServerMetrics;
 use openraft::{Instant as _, ServerState};
 use tokio::sync::{oneshot, watch};
-use tokio::time::{Instant, MissedTickBehavior, interval, interval_at, sleep_until};
+use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
 use super::{LeaderTerm, Leadership, OpenraftHandle};
-use crate::RaftOptions;
 use crate::apply::ApplyProgress;
 use crate::catch_up::{BudgetShare, CatchUpBudget};
 use crate::group_log::GroupLog;
 use crate::log_scrub::LogScrub;
+use crate::node::Shared;
 use crate::rest::Rest;
 use crate::stored_log::index_after;
 use crate::types::Raft;
@@ -47,8 +47,7 @@ pub(crate) struct Keeper {
     pub(crate) log: Arc<GroupLog>,
     pub(crate) scrub: LogScrub,
     pub(crate) catch_up_budget: Arc<CatchUpBudget>,
-    pub(crate) options: RaftOptions,
-    pub(crate) node_began: Instant,
+    pub(crate) node: Arc<Shared>,
     pub(crate) applied: watch::Receiver<ApplyProgress>,
     pub(crate) rest: Arc<Rest>,
     pub(crate) is_mute: Arc<AtomicBool>,
@@ -76,14 +75,15 @@ impl Keeper {
     pub(crate) async fn run(mut self, mut role: watch::Receiver<()>, mut stop: oneshot::Receiver<()>) {
         let server = self.raft.server_metrics();
         let mut compacted = self.raft.watch_snapshot_progress();
-        let every = self.options.heartbeat_interval;
+        let every = self.node.options.heartbeat_interval;
         let turn = u32::from(self.log.group.0) % HEARTBEAT_BATCHES;
-        let mut heartbeat = interval_at(self.node_began + every * turn / HEARTBEAT_BATCHES, every);
+        let mut heartbeat = interval_at(self.node.began + every * turn / HEARTBEAT_BATCHES, every);
         // Several Raft groups send their heartbeats at the same moment, so that they share one gRPC message. Skip a
         // missed tick instead of shifting the schedule, so that this group's heartbeats stay in that message.
         heartbeat.set_missed_tick_behavior(MissedTickBehavior::Skip);
-        let mut look = interval(DAMAGE_INTERVAL);
-        look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        // The replicas of a node share one timer tick.
+        let mut look = interval_at(self.node.began, DAMAGE_INTERVAL);
+        look.set_missed_tick_behavior(MissedTickBehavior::Skip);
         loop {
             if self.log.store_is_damaged() {
                 self.abandon().await;
@@ -93,12 +93,9 @@ impl Keeper {
             self.publish(&metrics);
             self.update_fully_replicated_index();
             self.compact_log_if_grown_enough().await;
-            let election_due = self.rest.check_follower(&self.raft, metrics.vote);
-            let is_resting = election_due.is_some() || self.rest.is_leader_resting();
             tokio::select! {
                 changed = role.changed() => if changed.is_err() { break },
-                () = self.rest.changed.notified() => {}
-                () = sleep_until(election_due.unwrap_or(self.node_began)), if election_due.is_some() => {}
+                () = self.rest.ended.notified() => {}
                 changed = self.applied.changed() => if changed.is_err() { break },
                 changed = compacted.changed(), if self.state.purge_due => {
                     if changed.is_err() {
@@ -108,9 +105,9 @@ impl Keeper {
                     self.purge().await;
                 }
                 () = self.scrub.due(), if !self.scrub.is_done() => self.scrub().await,
-                // Wake up periodically to check whether the store is damaged. A resting replica need not: damage ends
+                // Wake up periodically to check whether the store is damaged. A resting leader need not: damage ends
                 // the pulses, and thereby the rest.
-                _ = look.tick(), if !is_resting || self.state.catch_up_share.is_some() => {
+                _ = look.tick(), if !self.rest.is_leader_resting() || self.state.catch_up_share.is_some() => {
                     if self.state.catch_up_share.is_some() {
                         self.purge().await;
                     }
@@ -153,7 +150,7 @@ impl Keeper {
             // The scrub (the background verification of the log) has now read all entries that existed at startup, and
             // has added up their sizes. Compact the log if its total size is over the limit.
             Ok(()) if self.scrub.is_done() => {
-                let most = self.options.keep_log_bytes.saturating_add(self.options.compact_after_bytes);
+                let most = self.node.options.keep_log_bytes.saturating_add(self.node.options.compact_after_bytes);
                 if self.log.measured_log_bytes() > most {
                     self.compact().await;
                 }
@@ -211,8 +208,9 @@ impl Keeper {
             }
         };
         let silent = self.time_without_quorum_response(metrics, since);
-        self.is_mute.store(self.options.must_leader_be_mute(silent), Ordering::Relaxed);
-        (silent < self.max_time_without_quorum_response() || planted(Bug::ReadWithoutBarrier)).then_some(term)
+        let timing = self.node.timing_of_voters(&metrics.membership_config);
+        self.is_mute.store(timing.must_leader_be_mute(silent), Ordering::Relaxed);
+        (timing.may_leader_serve(silent) || planted(Bug::ReadWithoutBarrier)).then_some(term)
     }
 
     fn time_without_quorum_response(&self, metrics: &RaftServerMetrics<Raft>, led_since: Instant) -> Duration {
@@ -220,21 +218,9 @@ impl Keeper {
         if metrics.membership_config.voter_ids().eq([self.replica.0]) || self.rest.is_leader_resting() {
             return Duration::ZERO;
         }
-        let since_pulse = self.rest.confirmed_at().unwrap_or(led_since).elapsed();
+        let since_pulse = self.rest.confirmed_at().map_or(led_since, |at| at.max(led_since)).elapsed();
         let acknowledged = self.raft.data_metrics().borrow_watched().last_quorum_acked;
         acknowledged.map_or(Duration::MAX, |at| at.elapsed()).min(since_pulse)
-    }
-
-    /// Returns how long a leader may go without answers from a quorum before it stops acting as leader. The limit is
-    /// one leader lease plus one heartbeat interval.
-    ///
-    /// The leader checks the limit once per heartbeat interval, so it stops within one lease plus two heartbeat
-    /// intervals. Followers start an election only after one lease plus an election timeout. An election timeout is at
-    /// least two heartbeat intervals. So the old leader normally stops acting as leader before a new leader exists.
-    /// Correctness does not depend on that order. Followers can reverse it when they [skip the lease](super::failover)
-    /// because the leader's process seems to have ended.
-    fn max_time_without_quorum_response(&self) -> Duration {
-        self.options.election_timeout_max + self.options.heartbeat_interval
     }
 
     /// Triggers a log compaction if the log has grown enough. The compaction itself deletes nothing: it records the
@@ -277,12 +263,12 @@ impl Keeper {
     /// purge index must never decrease.
     async fn purge(&mut self) {
         let compacted_end = index_after(self.raft.data_metrics().borrow_watched().snapshot);
-        let too_many = compacted_end.saturating_sub(self.options.keep_log_entries);
-        let too_large = self.log.oldest_index_to_keep(self.options.keep_log_bytes).unwrap_or(0);
+        let too_many = compacted_end.saturating_sub(self.node.options.keep_log_entries);
+        let too_large = self.log.oldest_index_to_keep(self.node.options.keep_log_bytes).unwrap_or(0);
         let mut keep_from = too_many.max(too_large).max(self.log.held_by_all());
         if let Some(needed) = self.log.catching_up.first_needed_index() {
             let share = self.state.catch_up_share.get_or_insert_with(|| self.catch_up_budget.take_share());
-            let most_bytes = self.catch_up_budget.bytes_of(share).max(self.options.keep_log_bytes);
+            let most_bytes = self.catch_up_budget.bytes_of(share).max(self.node.options.keep_log_bytes);
             // openraft ignores a request to purge less than before.
             keep_from = keep_from.min(needed.max(self.log.oldest_index_to_keep(most_bytes).unwrap_or(0)));
         } else {

@@ -243,11 +243,7 @@ impl Cluster {
 
     /// Starts `size` hosts, each with a replica of every group in `groups`.
     pub async fn start_with_groups(size: u64, groups: Vec<GroupId>, options: RaftOptions) -> Cluster {
-        let (disks_sync, _) = watch::channel(true);
-        let mut cluster = Cluster { network: Arc::default(), options, hosts: BTreeMap::new(), groups, disks_sync };
-        for replica in 1..=size {
-            cluster.open(replica, Arc::new(MemoryEngine::new())).await;
-        }
+        let cluster = Cluster::without_members(size, groups, options).await;
         let members: BTreeMap<_, _> = (1..=size).map(|replica| (ReplicaId(replica), peer(replica))).collect();
         for group in cluster.hosts[&1].groups.values() {
             group.initialize(members.clone()).await.expect("a new group");
@@ -255,6 +251,16 @@ impl Cluster {
         // A replica that is cut off before it knows the members never campaigns.
         let replicas = || cluster.hosts.values().flat_map(|host| host.groups.values());
         cluster.until("all know the members", || replicas().all(|group| !group.status().voters.is_empty())).await;
+        cluster
+    }
+
+    /// Starts hosts whose groups are not initialized.
+    pub async fn without_members(size: u64, groups: Vec<GroupId>, options: RaftOptions) -> Cluster {
+        let (disks_sync, _) = watch::channel(true);
+        let mut cluster = Cluster { network: Arc::default(), options, hosts: BTreeMap::new(), groups, disks_sync };
+        for replica in 1..=size {
+            cluster.open(replica, Arc::new(MemoryEngine::new())).await;
+        }
         cluster
     }
 

@@ -5,6 +5,7 @@ mod harness;
 
 mod damage;
 mod durability;
+mod elections;
 mod erase;
 mod failover;
 mod heartbeats;

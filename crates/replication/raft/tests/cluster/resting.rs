@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use crate::harness::{APPEND, Cluster, LEASE, PULSE, TIMEOUT, options_for_stable_leader, propose};
 
 const PRE_VOTE: u32 = 3;
-/// Number of pulses to two followers that take longer than openraft's lease and election timeout together.
+/// Number of pulses to two followers that take longer than the lease and election timeout together.
 const BEYOND_THE_LEASE: u64 = 36;
 
 async fn wait_for_calls(cluster: &Cluster, kind: u32, more: u64) {
@@ -60,7 +60,7 @@ async fn leader_that_rested_beyond_its_lease_writes_at_the_first_attempt_althoug
     let before = cluster.leader().await;
     cluster.network.report_host_process_ended(followers[0], leader);
     rest(&cluster, 4).await;
-    propose(&cluster.group(leader), "second").await.expect("the lease is renewed first");
+    propose(&cluster.group(leader), "second").await.expect("the pulses have renewed the lease");
     assert_eq!(cluster.leader().await, before);
 }
 
