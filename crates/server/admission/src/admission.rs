@@ -11,8 +11,9 @@ use conclave_telemetry::{Figures, Source};
 use conclave_types::{NodeUuid, ProjectId, RoomName};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
+use crate::fan_out::{Debt, Deliveries, MIN_CHARGED_BATCHES};
 use crate::lane::Lane;
 use crate::window::Tenancy;
 
@@ -25,6 +26,8 @@ const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
 const LONGEST_WAIT: Duration = Duration::from_secs(5);
 /// Time for which that refusal is held back. Many clients retry at once, and reading their requests delays everyone.
 const REFUSAL_DELAY: Duration = Duration::from_secs(2);
+/// Longest wait of a call without a deadline.
+const TURN_WITHIN: Duration = Duration::from_secs(15);
 
 /// The requests of one room to one host, which are admitted in order of arrival.
 #[derive(Debug, Clone)]
@@ -55,6 +58,7 @@ pub struct Admission {
 #[derive(Default)]
 struct State {
     lanes: BTreeMap<Option<NodeUuid>, Lane>,
+    debts: BTreeMap<ProjectId, Debt>,
     last_id: u64,
     /// The project and time of the last request.
     last_request: Option<(ProjectId, Instant)>,
@@ -122,6 +126,22 @@ impl Admission {
         None
     }
 
+    /// Charges the flow's project for a round of deliveries, and returns the time that the round should at least take.
+    /// A project that is alone pays nothing.
+    pub fn charge(&self, flow: &Flow, deliveries: Deliveries) -> Duration {
+        if deliveries.batches < MIN_CHARGED_BATCHES {
+            return Duration::ZERO;
+        }
+        let now = Instant::now();
+        let mut state = self.state.lock();
+        // The writes may come through another gateway.
+        state.note_request(flow, now);
+        if state.tenancy(now) == Tenancy::Alone {
+            return Duration::ZERO;
+        }
+        state.debts.entry(flow.project.clone()).or_insert_with(|| Debt::new(now)).add(&flow.room, deliveries, now)
+    }
+
     /// True if a further request would wait too long. Never true for a project that is alone.
     pub(crate) fn is_congested(&self, flow: &Flow) -> bool {
         let now = Instant::now();
@@ -160,10 +180,19 @@ impl Ticket {
         self.wait = None;
     }
 
-    /// Frees the ticket of a request that was answered, after a pause if the request was large and slow.
+    /// Like [`Self::turn`], but returns false if the call must be refused, because half of its `time_left` has passed.
+    pub async fn turn_in_time(&mut self, time_left: Option<Duration>) -> bool {
+        if self.is_waiting() && timeout(time_left.map_or(TURN_WITHIN, |left| left / 2), self.turn()).await.is_err() {
+            self.admission.refused.add(1);
+        }
+        !self.is_waiting()
+    }
+
+    /// Frees the ticket of a request that was answered. That waits for a pause if the request was large and slow, or
+    /// if it wrote to a room whose deliveries are not paid yet.
     pub fn finish(mut self, answer: Answer) {
         self.answer = Some(answer);
-        let pause = self.admission.state.lock().pause_after(self.host, self.id, Instant::now());
+        let pause = self.admission.state.lock().pause_after(self.host, self.id, answer, Instant::now());
         if let Some(pause) = pause {
             tokio::spawn(async move {
                 sleep(pause).await;
@@ -194,8 +223,11 @@ impl State {
         lane
     }
 
-    fn pause_after(&self, host: Option<NodeUuid>, id: u64, now: Instant) -> Option<Duration> {
-        self.lanes.get(&host).filter(|_| self.tenancy(now) == Tenancy::Shared)?.pause_after(id, now)
+    fn pause_after(&self, host: Option<NodeUuid>, id: u64, answer: Answer, now: Instant) -> Option<Duration> {
+        let lane = self.lanes.get(&host).filter(|_| self.tenancy(now) == Tenancy::Shared)?;
+        let written = lane.flow(id).filter(|_| answer.has_written);
+        let for_deliveries = written.and_then(|flow| self.debts.get(&flow.project)?.pause_after_write(&flow.room, now));
+        lane.pause_after(id, now).max(for_deliveries)
     }
 
     /// Tenancy spans all lanes, because the followers of one host's shards are on the other hosts.
@@ -221,6 +253,7 @@ impl State {
         }
         self.next_sweep = Some(now + SWEEP_INTERVAL);
         let tenancy = self.tenancy(now);
+        self.debts.retain(|_, debt| !debt.is_paid(now));
         for lane in self.lanes.values_mut() {
             lane.sweep(now);
             lane.dispatch(tenancy, now);

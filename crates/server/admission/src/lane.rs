@@ -1,8 +1,8 @@
 //! Queues the requests for one host, and decides which one goes next.
 //!
 //! ```text
-//! enqueue ──► waiting ──► in flight ──► overdue
-//!                └────────────┴────────────┴──► removed
+//! enqueue ──► waiting ──► in flight ──► overdue ──► stalled
+//!                └────────────┴────────────┴───────────┴──► removed
 //! ```
 //!
 //! Invariant: a project with nothing in flight has nothing waiting after [`Lane::dispatch`].
@@ -15,11 +15,14 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::shares::{Backlog, Shares};
+use crate::slow_host::AnswerPace;
 use crate::window::{Tenancy, Window};
 use crate::{Answer, Flow};
 
 /// Time after which a request stops counting as in flight. It probably waits for an election or a stalled client.
 const OVERDUE_AFTER: Duration = Duration::from_secs(1);
+/// Time after which a request does not even count against a [slow host](crate::slow_host).
+const STALLED_AFTER: Duration = Duration::from_secs(15);
 /// Weight of the earlier answers, against 1 for the newest, in a project's average size of answers.
 const EARLIER_ANSWERS: usize = 3;
 
@@ -28,6 +31,9 @@ pub struct Lane {
     projects: Shares<ProjectId, Project>,
     requests: BTreeMap<u64, Request>,
     in_flight: usize,
+    pace: AnswerPace,
+    /// Number of requests that are in flight or overdue.
+    unanswered: usize,
 }
 
 #[derive(Default)]
@@ -51,15 +57,27 @@ enum State {
     Waiting(Option<oneshot::Sender<()>>),
     InFlight,
     Overdue,
+    Stalled,
 }
 
 impl Lane {
     pub fn new(now: Instant) -> Self {
-        Lane { window: Window::new(now), projects: Shares::default(), requests: BTreeMap::new(), in_flight: 0 }
+        Lane {
+            window: Window::new(now),
+            projects: Shares::default(),
+            requests: BTreeMap::new(),
+            in_flight: 0,
+            pace: AnswerPace::new(now),
+            unanswered: 0,
+        }
     }
 
     pub fn in_flight(&self) -> usize {
         self.in_flight
+    }
+
+    pub fn flow(&self, id: u64) -> Option<&Flow> {
+        Some(&self.requests.get(&id)?.flow)
     }
 
     pub fn count_waiting(&self) -> usize {
@@ -92,6 +110,7 @@ impl Lane {
             request.cost += answer_bytes;
             request.since = now;
             request.state = State::InFlight;
+            self.unanswered += 1;
             let (flow, cost) = (request.flow.clone(), request.cost);
             self.account(&flow, cost.cast_signed(), |waiting| _ = waiting.remove(&id));
         }
@@ -116,9 +135,11 @@ impl Lane {
     /// Removes a request in any state. Only an answered request says something about the host's speed.
     pub fn remove(&mut self, id: u64, answer: Option<Answer>, now: Instant) {
         let Some(Request { flow, cost, since, state }) = self.requests.remove(&id) else { return };
+        self.unanswered -= usize::from(matches!(state, State::InFlight | State::Overdue));
         let counted = if matches!(state, State::InFlight) { cost } else { 0 };
         self.account(&flow, -counted.cast_signed(), |waiting| _ = waiting.remove(&id));
         let Some(answer) = answer else { return };
+        self.pace.record(now - since, now);
         self.window.record_finished(cost, now);
         if answer.has_written {
             self.window.record_write(now - since, now);
@@ -136,6 +157,9 @@ impl Lane {
             if matches!(request.state, State::InFlight) && now - request.since >= OVERDUE_AFTER {
                 request.state = State::Overdue;
                 overdue.push((request.flow.clone(), request.cost));
+            } else if matches!(request.state, State::Overdue) && now - request.since >= STALLED_AFTER {
+                request.state = State::Stalled;
+                self.unanswered -= 1;
             }
         }
         for (flow, cost) in overdue {
@@ -148,6 +172,9 @@ impl Lane {
     fn next(&self, tenancy: Tenancy, now: Instant) -> Option<(u64, usize)> {
         let (_, project) = self.projects.first()?;
         let (_, room) = project.backlog.rooms.first()?;
+        if project.in_flight > 0 && !self.pace.allows_more(self.unanswered, now) {
+            return None;
+        }
         let has_competitor = tenancy == Tenancy::Shared || project.backlog.rooms.count() > 1;
         let window = self.window.bytes(tenancy, now);
         // The last quarter is for rooms with nothing in flight, so that a stalled shard cannot fill the window.

@@ -5,14 +5,17 @@
 //! rules; start reading at [`lane`].
 
 mod admission;
+mod fan_out;
 mod lane;
 mod places;
 mod session;
 mod shares;
+mod slow_host;
 #[cfg(test)]
 mod tests;
 mod window;
 
 pub use admission::{Admission, Answer, Flow, Ticket};
+pub use fan_out::{Deliveries, MIN_CHARGED_BATCHES};
 pub use places::{Place, Places};
 pub use session::SessionTickets;

@@ -174,3 +174,58 @@ fn project_that_has_all_places_leaves_others_their_share() {
     assert_eq!(taken.map(|places| places.len()), [8, 4, 0]);
     assert_eq!(take_all("b").len(), 8);
 }
+
+#[tokio::test(start_paused = true)]
+async fn slow_host_stays_busy_with_calls_that_meet_their_deadline_and_the_excess_is_refused() {
+    for rooms in [1, 1_000] {
+        let (host, deadline, began) = (Host::new(MS), 20_000 * MS, Instant::now());
+        let mut calls = JoinSet::new();
+        // The host serves 20 calls a second, and gets 200.
+        for number in 0..20_000 {
+            sleep(5 * MS).await;
+            let host = host.clone();
+            calls.spawn(async move {
+                let (sent, mut ticket) = (Instant::now(), host.admission.enter(&flow("a", number % rooms), 0));
+                ticket.turn_in_time(Some(deadline)).await.then_some(())?;
+                sleep_until(host.schedule(25 * LARGE)).await;
+                ticket.finish(Answer { bytes: 0, has_written: true });
+                (sent > began + 40_000 * MS).then(|| sent.elapsed())
+            });
+        }
+        let served: Vec<_> = calls.join_all().await.into_iter().flatten().collect();
+        let longest = served.iter().max();
+        assert!(served.len() > 1_000 && longest < Some(&deadline), "{} within {longest:?}", served.len());
+        assert!(host.admission.refused.count() > 17_000);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn rooms_of_a_project_share_one_budget_for_batches_unless_the_project_is_alone() {
+    let admission = Admission::default();
+    let round_ms = |flow, batches| admission.charge(&flow, Deliveries { batches, bytes: 0 }).as_millis();
+    assert_eq!(round_ms(flow("a", 0), 1_000), 0);
+    assert_eq!([round_ms(flow("b", 0), 1_000), round_ms(flow("b", 1), 1_000)], [200, 400]);
+    assert_eq!([round_ms(flow("a", 0), 100), round_ms(flow("b", 2), 9)], [20, 0]);
+    assert_eq!(round_ms(flow("b", 0), 1_000_000), 1_000);
+}
+
+#[tokio::test(start_paused = true)]
+async fn delivered_bytes_slow_only_the_writes_of_their_room() {
+    for (room, has_written, pause) in [(0, true, 80), (0, false, 0), (1, true, 0)] {
+        let admission = Arc::<Admission>::default();
+        drop(admission.enter(&flow("b", 0), 0));
+        let mut tickets: Vec<_> = (0..100).map(|_| admission.enter(&flow("a", room), 0)).collect();
+        admission.charge(&flow("a", 0), Deliveries { batches: 1_000, bytes: 10_000 << 10 });
+        tickets.remove(0).finish(Answer { bytes: 0, has_written });
+        let answered = Instant::now();
+        tickets.iter_mut().find(|ticket| ticket.is_waiting()).unwrap().turn().await;
+        assert_eq!(answered.elapsed(), pause * MS, "room {room}, write: {has_written}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn two_projects_keep_many_requests_in_flight_to_a_distant_host() {
+    let host = Host::new(800 * MS);
+    let (one, other) = tokio::join!(host.load("a", 100, 256, 0), host.load("b", 100, 256, 0));
+    assert!(one.len().min(other.len()) > 300, "{} and {}", one.len(), other.len());
+}

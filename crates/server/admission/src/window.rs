@@ -17,7 +17,12 @@ const ROUND_TRIPS: u32 = 3;
 const MIN_TARGET: Duration = Duration::from_millis(15);
 /// Bounds the feedback from a standing queue, which lengthens the measured round trip.
 const MAX_TARGET: Duration = Duration::from_millis(250);
-const MIN_WINDOW_BYTES: usize = 64 << 10;
+/// Smallest window of a project that is alone, and the most that distance adds to a shared one.
+const WIDE_WINDOW_BYTES: usize = 1 << 20;
+/// Smallest shared window. It is granted once more for each `DISTANCE_STEP` of the round trip, because the target alone
+/// would leave distant hosts idle.
+const MIN_WINDOW_BYTES: usize = 32 << 10;
+const DISTANCE_STEP: Duration = Duration::from_millis(100);
 /// Factor by which the window is larger while only one project is active.
 const ALONE_FACTOR: usize = 16;
 /// Length of a pause, as a multiple of the time by which a request missed the target.
@@ -46,10 +51,10 @@ impl Window {
 
     pub fn bytes(&self, tenancy: Tenancy, now: Instant) -> usize {
         let within_target = self.finished_at(now) * self.target().div_duration_f64(RATE_PERIOD);
-        let bytes = (within_target as usize).max(MIN_WINDOW_BYTES);
+        let for_distance = MIN_WINDOW_BYTES * self.round_trip().div_duration_f64(DISTANCE_STEP) as usize;
         match tenancy {
-            Tenancy::Alone => ALONE_FACTOR * bytes,
-            Tenancy::Shared => bytes,
+            Tenancy::Alone => (ALONE_FACTOR * within_target as usize).max(WIDE_WINDOW_BYTES),
+            Tenancy::Shared => (within_target as usize).max(MIN_WINDOW_BYTES + for_distance.min(WIDE_WINDOW_BYTES)),
         }
     }
 
@@ -74,8 +79,11 @@ impl Window {
     }
 
     fn target(&self) -> Duration {
-        let round_trip = self.fastest.into_iter().flatten().min().unwrap_or_default();
-        (ROUND_TRIPS * round_trip).clamp(MIN_TARGET, MAX_TARGET)
+        (ROUND_TRIPS * self.round_trip()).clamp(MIN_TARGET, MAX_TARGET)
+    }
+
+    fn round_trip(&self) -> Duration {
+        self.fastest.into_iter().flatten().min().unwrap_or_default()
     }
 
     fn finished_at(&self, now: Instant) -> f64 {
