@@ -253,6 +253,8 @@ section! { GATEWAY "Gateway":
         "Frames of sessions, `in` from clients and `out` to them.";
     STREAMS "conclave.streams" Gauge, Count("stream"), &[],
         "Server streams that are open: of watches, logs and queues.";
+    STREAMS_SHARING "conclave.streams.sharing" Gauge, Count("stream"), &[],
+        "Server streams that get their events from a shared stream, and so have none of their own to a host.";
     SOCKETS "conclave.sockets" Gauge, Count("socket"), &[],
         "WebSockets of editors that are open.";
     RETAINED "conclave.retained" Gauge, Bytes, &[],
@@ -314,10 +316,12 @@ section! { ADMISSION "Fair admission, in hosts and gateways":
     ADMISSION_IN_FLIGHT "conclave.admission.in_flight" Gauge, Bytes, &[],
         "Cost of the admitted requests that have no answer yet: their bytes, plus a fixed amount for each.";
     ADMISSION_REFUSED "conclave.admission.refused" Counter, Count("call"), &[],
-        "Calls that a gateway refused with OVERLOADED because their project or room had too many calls waiting.";
+        "Calls that were refused with OVERLOADED because too many calls were waiting, or their turn did not come.";
 }
 
-section! { CLOCKS "Clocks":
+section! { CLOCKS "Clocks and round trips":
+    PEER_ROUND_TRIP "conclave.peer.round_trip" Gauge, Seconds, &[],
+        "Usual time until the slowest peer of this host answers a heartbeat or a probe. Absent while no peer answers.";
     CLOCK_OFFSET "conclave.clock.offset" Gauge, Seconds, &[],
         "Time by which the clock of this host or gateway is ahead of a majority of the hosts; negative if it is \
          behind. Absent while too few hosts answer.";

@@ -221,6 +221,7 @@ impl Host {
             engine,
             missing: missing.clone(),
             load,
+            peers: transport.clocks(),
             stopping: CancellationToken::new(),
         };
         let host = Host { cluster, serving, transport, admin: Arc::new(admin), missing, tasks, keeper, serve, keep };

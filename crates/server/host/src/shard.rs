@@ -19,6 +19,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use conclave_admission::Admission;
 use conclave_faults::{Bug, planted};
 use conclave_proto::v1::Consistency;
 use conclave_raft::{Group, Leadership, LeadershipTransferError, PeerAddress, ReadBarrierError, StateMachine};
@@ -64,6 +65,7 @@ pub struct Shard {
     leader_tasks: Vec<LeaderTask>,
     level: ClusterFeatureLevel,
     max_file_bytes: u64,
+    admission: Arc<Admission>,
     signals: Arc<SharedShardState>,
     leadership_changed: watch::Sender<()>,
     tasks: TaskTracker,
@@ -78,6 +80,7 @@ pub struct ShardBuilder {
     leader_tasks: Vec<LeaderTask>,
     level: ClusterFeatureLevel,
     max_file_bytes: u64,
+    admission: Arc<Admission>,
     leadership_changed: watch::Sender<()>,
 }
 
@@ -91,6 +94,7 @@ impl ShardBuilder {
             workers,
             leader_tasks: Vec::new(),
             level,
+            admission: Arc::default(),
             max_file_bytes: DEFAULT_MAX_SHARD_FILE_BYTES,
             leadership_changed,
         }
@@ -109,6 +113,11 @@ impl ShardBuilder {
     /// Sets the tasks to run whenever this replica is the leader.
     pub fn with_leader_tasks(self, tasks: impl IntoIterator<Item = LeaderTask>) -> Self {
         ShardBuilder { leader_tasks: tasks.into_iter().collect(), ..self }
+    }
+
+    /// Sets the host's queues, which charge projects for their watchers.
+    pub fn with_admission(self, admission: Arc<Admission>) -> Self {
+        ShardBuilder { admission, ..self }
     }
 
     /// Sets the metrics, which all shards of a host share.
@@ -131,6 +140,7 @@ impl ShardBuilder {
             leader_tasks: self.leader_tasks,
             level: self.level,
             max_file_bytes: self.max_file_bytes,
+            admission: self.admission,
             signals: self.signals,
             leadership_changed: self.leadership_changed,
             tasks: TaskTracker::new(),
@@ -184,6 +194,10 @@ impl Shard {
             true => conclave_room::read::shard_file_bytes(&self.tables(), self.group_id()).unwrap_or_default(),
             false => 0,
         }
+    }
+
+    pub fn admission(&self) -> &Arc<Admission> {
+        &self.admission
     }
 
     pub fn instruments(&self) -> &HostInstruments {
@@ -399,8 +413,7 @@ impl Shard {
 }
 
 /// Pause between Raft refusing a log entry and the shard recreating its in-memory leader state. Raft usually refuses
-/// because the leader's lease has expired or a leadership transfer has failed. In both cases, Raft keeps refusing
-/// entries for about this long.
+/// because of a leadership transfer, and keeps refusing for about this long.
 const RETAKE_PAUSE: Duration = Duration::from_millis(50);
 
 /// Creates the shard's leader state when this replica becomes leader, and drops the state when leadership ends.

@@ -20,7 +20,7 @@
 //! - one comparison per listener whenever the buffer evicts an event that is not in storage, to see whether the
 //!   listener has lost that event.
 //!
-//! For changes of the key-value state, [`pacer`] may delay the wake-up of listeners. Only the wake-up is delayed: the
+//! For key-value state, and for many listeners, [`pacer`] may delay the wake-up. Only the wake-up is delayed: the
 //! events can be read at once. So a session that must send these events before a reply is not delayed.
 
 mod pacer;
@@ -30,6 +30,7 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use conclave_admission::MIN_CHARGED_BATCHES;
 use conclave_proto::events::EncodedEvent;
 use conclave_types::{DocumentNumber, DocumentPath, EntryKey, Revision, RoomUid, SessionId};
 use parking_lot::{Mutex, RwLock};
@@ -38,6 +39,7 @@ use tokio::sync::Notify;
 use super::files::FileSubject;
 
 use pacer::Pacer;
+pub use pacer::Payer;
 
 /// Limits on the number and the total size of the recent events that the hub keeps in memory for slow listeners. The
 /// limits apply to each event source, such as a document.
@@ -213,6 +215,13 @@ struct ChannelState {
     ring: Mutex<Ring>,
 }
 
+impl ChannelState {
+    fn new(channel: Channel) -> Arc<Self> {
+        let pacer = if channel == Channel::State { Pacer::with_free_rounds() } else { Pacer::default() };
+        Arc::new(ChannelState { ring: Mutex::new(Ring { pacer, ..Ring::default() }), ..ChannelState::default() })
+    }
+}
+
 type Channels = RwLock<HashMap<(RoomUid, Channel), Arc<ChannelState>>>;
 
 /// Passes the events of a shard's rooms to their listeners. Exists only on the shard's leader.
@@ -226,7 +235,7 @@ impl Hub {
     /// may serve all listeners of a stream.
     pub fn join(&self, room: RoomUid, channel: Channel, listener: Listener, wake: Arc<Notify>) -> ListenerHandle {
         let mut channels = self.channels.write();
-        let state = channels.entry((room, channel)).or_default().clone();
+        let state = channels.entry((room, channel)).or_insert_with(|| ChannelState::new(channel)).clone();
         let mut members = state.members.write();
         let position = state.ring.lock().end().into();
         let member = Member { listener, wake, pending: false.into(), position, dropped: 0.into() };
@@ -280,9 +289,10 @@ impl Hub {
             }
         }
         let Some(last) = last else { return 0 };
-        if channel == Channel::State {
+        if channel == Channel::State || members.len() >= MIN_CHARGED_BATCHES as usize {
             wake::wake_listeners_now_or_gradually(&state, &members, bytes);
         } else {
+            state.ring.lock().pacer.forget_deliveries();
             wake::idle(&members);
         }
         members.iter().filter(|member| member.listener.may_receive_event(&last)).count()
@@ -318,6 +328,11 @@ pub struct ListenerHandle {
 }
 
 impl ListenerHandle {
+    /// Names the project that pays for the deliveries of this listener's channel.
+    pub fn charge_to(&self, payer: Payer) {
+        self.state.ring.lock().pacer.payer = Some(payer);
+    }
+
     /// True if new events may be available. Takes no lock.
     pub fn is_pending(&self) -> bool {
         self.member.pending.load(Ordering::Acquire)
@@ -372,7 +387,7 @@ impl ListenerHandle {
         }
         position.store(at, Ordering::Relaxed);
         if bytes > 0 {
-            ring.pacer.count_delivered_batch();
+            ring.pacer.count_delivered_batch(bytes);
         }
         Taken::Some
     }

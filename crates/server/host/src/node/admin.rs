@@ -1,6 +1,6 @@
 //! Implements `AdminService`, which reports this host's status and transfers leaderships on request.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -10,6 +10,7 @@ use conclave_proto::internal::v1 as wire;
 use conclave_proto::internal::v1::admin_service_server::AdminService;
 use conclave_raft::{Group, Leadership};
 use conclave_storage::Engine;
+use conclave_transport::PeerClocks;
 use conclave_types::{NodeUuid, ReplicaId, ShardId};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -29,6 +30,7 @@ pub struct Admin {
     pub cluster: Arc<Cluster>,
     pub engine: Arc<dyn Engine>,
     pub load: Arc<LoadExchange>,
+    pub peers: Arc<PeerClocks>,
     /// The reason why the host is not ready, if any.
     pub missing: watch::Receiver<Option<String>>,
     /// Cancelled when the host begins to shut down.
@@ -97,12 +99,20 @@ impl Admin {
             table_revision,
             ready: not_ready_reason.is_none() && !self.stopping.is_cancelled(),
             not_ready_reason,
+            peer_round_trips_ms: self.peer_round_trips_ms(),
         }
     }
 
     /// Returns the queue metrics of the replicas that are open on this host.
     pub fn queue_metrics(&self) -> Vec<ShardQueueMetrics> {
         self.serving.shards.read().values().map(|shard| shard.queue_metrics()).collect()
+    }
+
+    fn peer_round_trips_ms(&self) -> BTreeMap<String, u64> {
+        let table = self.serving.table.borrow().clone();
+        let address = |node| Some(table.as_ref()?.node(node)?.address.clone());
+        let peers = self.peers.round_trips.usual().into_iter();
+        peers.filter_map(|(node, round_trip)| Some((address(node)?, round_trip.as_millis() as u64))).collect()
     }
 
     fn shards(&self) -> Vec<wire::ShardStatus> {

@@ -61,6 +61,9 @@ fn add_host_status_metrics(figures: &mut Figures, status: &GetHostStatusResponse
     // replacements: the first store has number 1, but a later store is numbered by its creation time.
     figures.set(&STORES_CONDEMNED, (status.store > 1).into());
     figures.set(&REBUILDS, status.rebuilds);
+    if let Some(slowest_ms) = status.peer_round_trips_ms.values().max() {
+        figures.set_milliseconds(&PEER_ROUND_TRIP, slowest_ms.cast_signed());
+    }
     for replica in &status.shards {
         add_replica_metrics(figures, replica);
     }

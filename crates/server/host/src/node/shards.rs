@@ -165,6 +165,7 @@ impl ReplicaManager {
                 )
                 .with_max_file_bytes(self.max_shard_file_bytes)
                 .with_feature_level(ClusterFeatureLevel::of(self.serving.table.clone()))
+                .with_admission(self.serving.admission.clone())
                 .with_instruments(self.serving.instruments.clone());
         match self.raft.open(id.group(), replica, seed.machine(id.group())).await {
             Ok(group) => {
@@ -204,10 +205,14 @@ async fn initialize_group(group: Group, members: BTreeMap<ReplicaId, PeerAddress
     if !preferred {
         tokio::time::sleep(INITIALIZE_FALLBACK_DELAY).await;
     }
-    if group.is_initialized().await {
-        return;
-    }
-    match group.initialize(members).await {
+    let initialized = if group.is_initialized().await {
+        // The replica may only have voted, for a candidate that is lost before it sends the members.
+        tokio::time::sleep(INITIALIZE_FALLBACK_DELAY).await;
+        group.initialize_after_vote(members).await
+    } else {
+        group.initialize(members).await
+    };
+    match initialized {
         Ok(()) | Err(InitializeGroupError::AlreadyInitialized) => {}
         Err(reason) => warn!(group = group.id().0, %reason, "cannot initialize the Raft group of a new shard"),
     }

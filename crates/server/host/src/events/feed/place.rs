@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use conclave_admission::Flow;
 use conclave_auth::Claims;
 use conclave_room_wire::refusal::refused;
 use conclave_types::{QueueName, Revision, RoomName, RoomUid};
 use tokio::sync::Notify;
 
-use crate::events::hub::{Channel, Listener, ListenerHandle};
+use crate::events::hub::{Channel, Listener, ListenerHandle, Payer};
 use crate::faults::{self, Fault};
 use crate::shard::Shard;
 use crate::shard::leadership::LeaderState;
@@ -58,7 +59,10 @@ impl SubscriptionContext {
     }
 
     pub(super) fn join(&self, channel: Channel, wake: &Arc<Notify>) -> ListenerHandle {
-        self.leading.hub.join(self.room, channel, self.listener, wake.clone())
+        let listening = self.leading.hub.join(self.room, channel, self.listener, wake.clone());
+        let flow = Flow { host: None, project: self.claims.project.clone(), room: Some(self.room_name.clone()) };
+        listening.charge_to(Payer { admission: self.shard.admission().clone(), flow });
+        listening
     }
 
     /// True if `session` is the subscriber's own session.

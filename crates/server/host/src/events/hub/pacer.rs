@@ -10,16 +10,20 @@
 //! batches were taken in one round, the longer the next round lasts. A listener whose filter rejects all events takes
 //! no batch, so it does not lengthen the next round. Events are not delayed if the channel is quiet or if only a few
 //! listeners want them.
+//!
+//! Beside other projects, a round lasts at least until the channel's project has paid for it.
 
+use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_admission::{Admission, Deliveries, Flow};
 use tokio::time::Instant;
 
 /// Extra length of the next round for each batch of events that listeners read in the current round. A round is the
 /// period in which each listener is woken once.
 const TIME_PER_BATCH: Duration = Duration::from_micros(200);
-/// Maximum time in which the host wakes all listeners of a busy event channel once. This is also the longest time that
-/// an event is delayed.
+/// Longest round, and so the longest delay of an event, unless the project owes more.
 pub const MAX_ROUND: Duration = Duration::from_millis(20);
 /// Pause between waking one group of listeners and waking the next group. Waking all listeners once (a round) takes at
 /// least this long.
@@ -42,21 +46,47 @@ pub enum Wake {
     Nobody,
 }
 
+/// The project and room that are charged for a channel's deliveries.
+pub struct Payer {
+    pub admission: Arc<Admission>,
+    pub flow: Flow,
+}
+
+impl fmt::Debug for Payer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.flow.fmt(f)
+    }
+}
+
 #[derive(Debug, Default)]
 pub struct Pacer {
+    pub payer: Option<Payer>,
+    /// Longest round while the project owes nothing.
+    free_round: Duration,
     /// The last time at which the hub woke all listeners at once, or began to wake them group by group.
     since: Option<Instant>,
-    /// Number of event batches that listeners have read since the instant in the field `since`.
-    batches: u32,
+    /// The batches that listeners have read since the instant in the field `since`.
+    delivered: Deliveries,
     /// Total size of the events that were published after the time `since`.
     bytes: usize,
     is_in_round: bool,
 }
 
 impl Pacer {
+    /// Returns a pacer that also has rounds while its project owes nothing.
+    pub fn with_free_rounds() -> Self {
+        Pacer { free_round: MAX_ROUND, ..Pacer::default() }
+    }
+
+    /// Leaves the deliveries so far uncharged, because the channel has few listeners.
+    pub fn forget_deliveries(&mut self) {
+        self.delivered = Deliveries::default();
+    }
+
     /// Counts one delivered batch. A batch is one read in which a listener got at least one event.
-    pub fn count_delivered_batch(&mut self) {
-        self.batches = self.batches.saturating_add(1);
+    pub fn count_delivered_batch(&mut self, bytes: usize) {
+        self.delivered.batches = self.delivered.batches.saturating_add(1);
+        self.delivered.bytes += bytes;
     }
 
     /// Records that events with a total size of `bytes` were published. Returns how the caller must wake the listeners.
@@ -69,7 +99,7 @@ impl Pacer {
             self.bytes = 0;
             return Wake::AllNow;
         }
-        let steps = self.next_wakeup_round_step_count();
+        let steps = self.charge_round();
         let is_busy = self.since.is_some_and(|since| now < since + STEP * steps);
         self.begin(now, if is_busy && self.bytes < MAX_WAITING_BYTES { steps } else { 0 })
     }
@@ -81,15 +111,19 @@ impl Pacer {
             self.is_in_round = false;
             return Wake::Nobody;
         }
-        self.begin(now, self.next_wakeup_round_step_count())
+        self.begin(now, self.charge_round())
     }
 
-    fn next_wakeup_round_step_count(&self) -> u32 {
-        TIME_PER_BATCH.saturating_mul(self.batches).min(MAX_ROUND).div_duration_f64(STEP) as u32
+    /// Charges the project for the last round, and returns the number of steps of the next.
+    fn charge_round(&self) -> u32 {
+        let owed = self.payer.as_ref().map(|payer| payer.admission.charge(&payer.flow, self.delivered));
+        let free = TIME_PER_BATCH.saturating_mul(self.delivered.batches).min(self.free_round);
+        free.max(owed.unwrap_or_default()).div_duration_f64(STEP) as u32
     }
 
     fn begin(&mut self, now: Instant, steps: u32) -> Wake {
-        *self = Pacer { since: Some(now), batches: 0, bytes: 0, is_in_round: steps > 0 };
+        (self.since, self.bytes, self.is_in_round) = (Some(now), 0, steps > 0);
+        self.forget_deliveries();
         if steps > 0 { Wake::InRound { steps } } else { Wake::AllNow }
     }
 }
@@ -103,9 +137,9 @@ mod tests {
     /// Builds a `Pacer` that has woken its listeners once, and has then delivered `batches` batches of events to them.
     /// Returns the `Pacer` and the time of the wake-up.
     fn pacer_after_waking_listeners(batches: u32) -> (Pacer, Instant) {
-        let (mut pacer, now) = (Pacer::default(), Instant::now());
+        let (mut pacer, now) = (Pacer::with_free_rounds(), Instant::now());
         assert_eq!(pacer.published(now, 100), Wake::AllNow);
-        (0..batches).for_each(|_| pacer.count_delivered_batch());
+        (0..batches).for_each(|_| pacer.count_delivered_batch(100));
         (pacer, now)
     }
 
@@ -113,6 +147,18 @@ mod tests {
     fn events_for_a_few_listeners_are_not_delayed() {
         let (mut pacer, now) = pacer_after_waking_listeners(4);
         assert_eq!(pacer.published(now, 100), Wake::AllNow);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn round_outlasts_its_maximum_beside_another_project() {
+        for (neighbour, steps) in [("a", MAX_STEPS), ("b", 100)] {
+            let flow = |project: &str| Flow { host: None, project: project.parse().unwrap(), room: None };
+            let admission = Arc::<Admission>::default();
+            drop(admission.enter(&flow(neighbour), 0));
+            let (mut pacer, now) = pacer_after_waking_listeners(1_000);
+            pacer.payer = Some(Payer { admission, flow: flow("a") });
+            assert_eq!(pacer.published(now, 100), Wake::InRound { steps });
+        }
     }
 
     #[test]
@@ -136,7 +182,7 @@ mod tests {
             let (mut pacer, now) = pacer_after_waking_listeners(10_000);
             assert_eq!(pacer.published(now, 100), Wake::InRound { steps: MAX_STEPS });
             assert_eq!(pacer.published(now, 100), Wake::Nobody);
-            (0..batches).for_each(|_| pacer.count_delivered_batch());
+            (0..batches).for_each(|_| pacer.count_delivered_batch(100));
             assert_eq!(pacer.finish_wake_up_round(now + MAX_ROUND), next);
         }
     }

@@ -15,8 +15,8 @@ pub(super) fn all(members: &[Arc<Member>]) {
     wake_listeners_with_pending_events(members);
 }
 
-/// Wakes only the listeners that had read all earlier events. This assumes that the other listeners have been woken
-/// already, so use it only for a channel that never delays wake-ups.
+/// Wakes only the listeners that had read all earlier events. The others have been woken already, or will be by a
+/// round that is under way.
 pub(super) fn idle(members: &[Arc<Member>]) {
     for member in members {
         if !member.pending.swap(true, Ordering::AcqRel) {
