@@ -4,4 +4,5 @@ mod gateways;
 mod runs;
 mod schedules;
 mod usage;
+mod watchers;
 mod webhooks;

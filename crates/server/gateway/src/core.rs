@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use conclave_admission::{Admission, Places};
 use conclave_telemetry::instruments::GatewayInstruments;
-use conclave_telemetry::metrics::{CLOCK_OFFSET, RETAINED, SESSIONS, SOCKETS, STREAMS};
+use conclave_telemetry::metrics::{CLOCK_OFFSET, RETAINED, SESSIONS, SOCKETS, STREAMS, STREAMS_SHARING};
 use conclave_telemetry::{Figures, Source, process};
 use conclave_types::Clock;
 use tokio::sync::Semaphore;
@@ -22,6 +22,7 @@ use crate::pool::Pool;
 use crate::retained::ResendMemoryBudget;
 use crate::routing::Router;
 use crate::services::Services;
+use crate::stream::Audiences;
 
 /// Settings of the retry budget that all calls of a gateway share. The budget allows 10 retries per second, plus 20% of
 /// the number of calls in the last 10 s. Unlimited retries could keep an overloaded cluster from recovering.
@@ -36,6 +37,9 @@ pub struct Core {
     pub router: Router,
     pub levels: Arc<Levels>,
     pub pool: Pool,
+    /// Carries the server streams, so that no reply waits behind their events.
+    pub stream_pool: Pool,
+    pub audiences: Audiences,
     pub admission: Arc<Admission>,
     /// Shares `max_calls` among the projects.
     pub call_places: Places,
@@ -54,7 +58,7 @@ pub struct Core {
     /// Owns the task of each WebSocket.
     pub sockets: TaskTracker,
     /// Tracks the tasks that close a session after its WebSocket editor has disconnected or its call has ended, and
-    /// those that store a part of a file.
+    /// those that store a part of a file or read a shared stream.
     pub leaving: TaskTracker,
     /// Has one permit, so that the gateway processes only one large editor message at a time. A message is large if it
     /// does not fit in one `PushUpdate` request.
@@ -72,6 +76,8 @@ impl Core {
             admission: Arc::default(),
             call_places: Places::new(options.max_calls),
             pool: Pool::new(options.network.clone()),
+            stream_pool: Pool::for_streams(options.network.clone()),
+            audiences: Audiences::default(),
             retries: TpsBudget::new(RETRY_WINDOW, RETRIES_PER_SECOND, RETRIED_SHARE),
             retained: ResendMemoryBudget::new(options.retained_bytes),
             instruments: Arc::default(),
@@ -92,6 +98,7 @@ impl Source for Core {
     fn read(&self, figures: &mut Figures) {
         figures.set(&SESSIONS, self.sessions.len() as u64);
         figures.set(&STREAMS, self.streams.len() as u64);
+        figures.set(&STREAMS_SHARING, self.audiences.count_sharing() as u64);
         figures.set(&SOCKETS, self.sockets.len() as u64);
         figures.set(&RETAINED, self.retained.used_bytes() as u64);
         if let Some(ahead_ms) = self.clock_offset.ahead_ms() {

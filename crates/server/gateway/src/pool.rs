@@ -1,6 +1,6 @@
 //! Pools the gateway's HTTP/2 connections to hosts.
 //!
-//! The gateway opens four connections to each host. The h2 crate guards a connection with one lock, so a single
+//! A pool has four connections to each host. The h2 crate guards a connection with one lock, so a single
 //! connection can use only one core. A call uses the connection with the fewest streams. Connections are opened lazily
 //! and reopened after a failure. The gateway pings idle connections, so that calls do not hang on a connection to a
 //! host that has vanished.
@@ -24,6 +24,9 @@ const CONNECTIONS_PER_HOST: usize = 4;
 /// has stopped reading.
 pub const STREAM_WINDOW_BYTES: u32 = 256 << 10;
 pub const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
+/// The largest window of HTTP/2. With less, the streams of a few clients that have stopped reading would fill it, and
+/// stop all other streams of their connection.
+const STREAMS_CONNECTION_WINDOW_BYTES: u32 = i32::MAX as u32;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const PING_INTERVAL: Duration = Duration::from_secs(5);
 const PING_TIMEOUT: Duration = Duration::from_secs(3);
@@ -32,9 +35,10 @@ const PING_TIMEOUT: Duration = Duration::from_secs(3);
 const MAX_HOSTS: usize = 1_024;
 
 /// Connections to every host that was called.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Pool {
     network: Network,
+    connection_window_bytes: u32,
     hosts: Mutex<HashMap<Arc<str>, Arc<HostConnections>>>,
 }
 
@@ -67,7 +71,11 @@ pub type Opened = (http::Response<Body>, OpenStreamGuard);
 
 impl Pool {
     pub fn new(network: Network) -> Self {
-        Pool { network, hosts: Mutex::default() }
+        Pool { network, connection_window_bytes: CONNECTION_WINDOW_BYTES, hosts: Mutex::default() }
+    }
+
+    pub fn for_streams(network: Network) -> Self {
+        Pool { connection_window_bytes: STREAMS_CONNECTION_WINDOW_BYTES, ..Pool::new(network) }
     }
 
     /// Sends one request to a host (`host:port`) and waits for the response headers.
@@ -87,24 +95,24 @@ impl Pool {
         if hosts.len() >= MAX_HOSTS {
             hosts.retain(|_, host| host.connections.iter().any(|one| one.streams.load(Ordering::Relaxed) > 0));
         }
-        let host = Arc::new(HostConnections::new(address, &self.network)?);
+        let host = Arc::new(HostConnections::new(address, self)?);
         hosts.insert(address.clone(), host.clone());
         Some(host)
     }
 }
 
 impl HostConnections {
-    fn new(address: &Arc<str>, network: &Network) -> Option<Self> {
+    fn new(address: &Arc<str>, Pool { network, connection_window_bytes, .. }: &Pool) -> Option<Self> {
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .ok()?
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
-            .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+            .initial_connection_window_size(*connection_window_bytes)
             .max_frame_size(HTTP2_FRAME_BYTES)
             .http2_keep_alive_interval(PING_INTERVAL)
             .keep_alive_timeout(PING_TIMEOUT)
             .keep_alive_while_idle(true);
         let connection = || Connection {
-            channel: network.connect_lazy_coalescing(&endpoint, CONNECT_TIMEOUT),
+            channel: network.connect_lazy_coalescing(&endpoint, network.connect_timeout(CONNECT_TIMEOUT)),
             streams: Arc::default(),
         };
         Some(HostConnections {
@@ -176,7 +184,7 @@ mod tests {
         let address: Arc<str> = listener.local_addr().unwrap().to_string().into();
         drop(listener);
         let request = || http::Request::post("/conclave.v1.RoomService/GetRoom").body(Body::empty()).unwrap();
-        let pool = Pool::default();
+        let pool = Pool::new(Network::System);
         for _ in 0..2 {
             assert_eq!(pool.call(&address, request()).await.unwrap_err(), Failure::NotSent);
         }
@@ -191,7 +199,10 @@ mod tests {
         let address = listener.local_addr().unwrap();
         let _waiting = tokio::net::TcpStream::connect(address).await.unwrap();
         let request = http::Request::post("/conclave.v1.RoomService/GetRoom").body(Body::empty()).unwrap();
-        assert_eq!(Pool::default().call(&address.to_string().into(), request).await.unwrap_err(), Failure::NotSent);
+        assert_eq!(
+            Pool::new(Network::System).call(&address.to_string().into(), request).await.unwrap_err(),
+            Failure::NotSent
+        );
     }
 
     #[tokio::test]
@@ -212,7 +223,7 @@ mod tests {
             }
         });
         let request = http::Request::post("/conclave.v1.RoomService/GetRoom").body(Body::empty()).unwrap();
-        assert_eq!(Pool::default().call(&address, request).await.unwrap_err(), Failure::Cut);
+        assert_eq!(Pool::new(Network::System).call(&address, request).await.unwrap_err(), Failure::Cut);
         host.await.unwrap();
     }
 
@@ -236,7 +247,7 @@ mod tests {
     fn calls_spread_over_the_connections() {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         let _entered = runtime.enter();
-        let host = HostConnections::new(&"127.0.0.1:1".into(), &Network::System).unwrap();
+        let host = HostConnections::new(&"127.0.0.1:1".into(), &Pool::new(Network::System)).unwrap();
         let guards: Vec<_> = (0..8).map(|_| host.least_loaded_connection().1).collect();
         assert!(host.connections.iter().all(|connection| connection.streams.load(Ordering::Relaxed) == 2));
         drop(guards);

@@ -36,6 +36,8 @@ pub const STREAM_RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 /// still generous, because giving up on an attempt can interrupt a session. The host may commit the abandoned attempt
 /// to the Raft log after a retry has already succeeded. That ends the retry's stream, and the gateway must resume the
 /// session again. A host of version 0.1.0 ends the session with `SUPERSEDED` instead.
+///
+/// It does not apply to a leader that has announced itself. Such a leader is merely slow, or will be replaced.
 const STREAM_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// One failed attempt.
@@ -156,7 +158,9 @@ impl<'a> RetryLoop<'a> {
                     }
                 }
             };
-            match tokio::time::timeout(STREAM_ATTEMPT_TIMEOUT.min(self.remaining()), attempt).await {
+            let is_leader = self.serving_before_attempt.is_some_and(|leader| leader.node == node);
+            let limit = if is_leader { STREAM_RETRY_TIMEOUT } else { STREAM_ATTEMPT_TIMEOUT };
+            match tokio::time::timeout(limit.min(self.remaining()), attempt).await {
                 Ok(Ok(opened)) => return Ok(opened),
                 Ok(Err(error)) => failed = Some(error),
                 Err(_late) => failed = Some(Failed::cut()),

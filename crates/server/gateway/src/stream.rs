@@ -19,8 +19,16 @@
 //! forwards the responses in batches, and decodes only the revision of each. For backpressure, the gateway does not
 //! read from the host while the client's stream is full. On an idle stream, the gateway sends responses without events
 //! as keep-alives, so that proxies do not close the stream. The gateway does not enforce the client's deadline.
+//!
+//! Watchers that get the same events [share](audience) one stream from the host.
 
-use std::pin::pin;
+mod audience;
+mod element;
+mod forward;
+mod shared;
+mod upstream;
+mod watch_key;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -34,21 +42,24 @@ use conclave_proto::v1::{FollowMessagesResponse, follow_messages_response};
 use conclave_types::ShardId;
 use http::HeaderMap;
 use tokio::sync::{mpsc, oneshot};
+use tonic::Status;
 use tonic::body::Body;
-use tonic::{Code, Status};
 
+pub use self::audience::Audiences;
+use self::forward::{Forwarding, Stopped};
+use self::upstream::Upstream;
+use self::watch_key::WatchKey;
 use crate::auth::Caller;
 use crate::core::Core;
-use crate::frames::{Deframer, Run, framed, prefixed};
+use crate::frames::{framed, prefixed};
 use crate::metering::{note_failure, resource_of};
-use crate::pool::OpenStreamGuard;
 use crate::reply::{PendingStream, Reply};
 use crate::retained::ResendMemoryBudget;
 use crate::retry_loop::{Failed, RetryLoop, STREAM_RETRY_TIMEOUT};
 use crate::routing::ShardHost;
-use crate::session::{MAX_HOST_FRAME_BYTES, RECONNECT_DELAY_MS};
+use crate::session::RECONNECT_DELAY_MS;
 use crate::unary;
-use crate::wire::{self, Onward, Part, Read};
+use crate::wire::{self, Onward, Part};
 
 /// Retry delay suggested to a client whose stream was rejected because of overload.
 const OVERLOADED_FOR: Duration = Duration::from_secs(1);
@@ -107,7 +118,7 @@ async fn serve(
 /// `refuse` holds a channel for rejecting the call, and the gateway sends no response headers while that channel is
 /// open. This function closes the channel once a host has accepted the request.
 async fn drive<'a>(
-    core: &'a Core,
+    core: &'a Arc<Core>,
     caller: &Caller,
     onward: &'a Onward,
     method: &'static Method,
@@ -120,7 +131,8 @@ async fn drive<'a>(
         Err(status) => return status,
     };
     let mut retry_loop = RetryLoop::new(core, asked.shard, STREAM_RETRY_TIMEOUT);
-    let mut failed = None;
+    let member = WatchKey::of(method, &asked.request.message, &caller.claims).map(|key| core.audiences.enter(key));
+    let (mut failed, mut hides_live) = (None, false);
     loop {
         let opened = match retry_loop.open(failed.take(), |host| asked.attempt(host)).await {
             Ok(opened) => opened,
@@ -128,14 +140,18 @@ async fn drive<'a>(
         };
         *refuse = None;
         let host = opened.host.clone();
-        let (taken, stopped) = asked.forward_responses_to_client(opened, &retry_loop, to_client).await;
+        let mut forwarding =
+            Forwarding { call: asked, member: member.as_ref(), to_client, hides_live, has_response: false };
+        let Err(stopped) = forwarding.run(opened, &retry_loop).await;
+        hides_live = matches!(stopped, Stopped::Unshared);
         match stopped {
             Stopped::Ended(status) => return status,
+            Stopped::Unshared => retry_loop = RetryLoop::new(core, asked.shard, STREAM_RETRY_TIMEOUT),
             Stopped::Lost(lost) => {
                 tracing::debug!(path = method.path, failure = ?lost.failure, "stream lost its host");
                 // Restart the retry timeout only if the host sent at least one response. An unconditional restart would
                 // retry forever against a host that accepts each stream and immediately drops it.
-                if taken == Taken::Elements {
+                if forwarding.has_response {
                     retry_loop = RetryLoop::after(core, asked.shard, STREAM_RETRY_TIMEOUT, host);
                 }
                 failed = Some(lost);
@@ -144,33 +160,13 @@ async fn drive<'a>(
     }
 }
 
-/// An open stream to a host.
-struct Opened {
-    host: ShardHost,
-    body: Body,
-    _guard: OpenStreamGuard,
-}
-
-/// Tells whether a host sent any responses before its stream stopped.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Taken {
-    Nothing,
-    Elements,
-}
-
-enum Stopped {
-    /// The stream ends with this final status for the client.
-    Ended(Status),
-    /// The host failed, and the stream must be reopened.
-    Lost(Failed),
-}
-
 /// The client's request and the progress of its stream.
-struct StreamCall<'a> {
-    core: &'a Core,
+pub struct StreamCall<'a> {
+    core: &'a Arc<Core>,
     onward: &'a Onward,
     method: &'static Method,
     shard: ShardId,
+    flow: Flow,
     request: Request,
     account: Arc<dyn conclave_auth::meter::Account>,
     /// The revision of the last stream message forwarded to the client, or 0 if none.
@@ -179,7 +175,7 @@ struct StreamCall<'a> {
 
 impl<'a> StreamCall<'a> {
     async fn collect(
-        core: &'a Core,
+        core: &'a Arc<Core>,
         caller: &Caller,
         onward: &'a Onward,
         method: &'static Method,
@@ -195,17 +191,17 @@ impl<'a> StreamCall<'a> {
         let flow = Flow { host, project: caller.project().clone(), room: Some(room) };
         // A stream opens in its turn, but never counts as in flight.
         drop(core.admission.admit(&flow, request.message.len()).await);
-        Ok(StreamCall { core, onward, method, shard, request, account, revision: 0 })
+        Ok(StreamCall { core, onward, method, shard, flow, request, account, revision: 0 })
     }
 
-    async fn attempt(&self, host: ShardHost) -> Result<Opened, Failed> {
+    async fn attempt(&self, host: ShardHost) -> Result<Upstream, Failed> {
         let request =
             self.onward.request(self.method.path, None, wire::single(prefixed(&self.request_for_next_attempt())));
-        let (response, guard) = self.core.pool.call(&host.address, request).await?;
+        let (response, guard) = self.core.stream_pool.call(&host.address, request).await?;
         let (head, body) = response.into_parts();
         match wire::status_of(&head.headers) {
             Some(status) => Err(Failed::ended(Some(status))),
-            None => Ok(Opened { host, body, _guard: guard }),
+            None => Ok(Upstream::new(host, body, guard)),
         }
     }
 
@@ -231,53 +227,6 @@ impl<'a> StreamCall<'a> {
         }
     }
 
-    /// Forwards the host's responses to the client until the stream stops, or until the gateway learns that another
-    /// host leads the shard.
-    async fn forward_responses_to_client(
-        &mut self,
-        mut opened: Opened,
-        retry_loop: &RetryLoop<'_>,
-        to_client: &mpsc::Sender<Part>,
-    ) -> (Taken, Stopped) {
-        let mut led_elsewhere = pin!(self.core.router.wait_for_other_leader(self.shard, opened.host.node));
-        let mut deframer = Deframer::new(MAX_HOST_FRAME_BYTES);
-        let mut taken = Taken::Nothing;
-        loop {
-            let read = tokio::select! {
-                biased;
-                read = wire::read(&mut opened.body) => read,
-                (leader, term) = &mut led_elsewhere => return (taken, Stopped::Lost(Failed::deposed(&leader, term))),
-                () = tokio::time::sleep(self.core.options.max_stream_idle) => {
-                    if to_client.send(Part::Data(self.keep_alive_response())).await.is_err() {
-                        return (taken, Stopped::Ended(Status::cancelled(CLIENT_GONE)));
-                    }
-                    continue;
-                }
-            };
-            let runs = match read {
-                Read::Data(bytes) => match deframer.push_without_copying(bytes) {
-                    Ok(runs) => runs,
-                    Err(_) => return (taken, Stopped::Lost(Failed::cut())),
-                },
-                Read::Broken => return (taken, Stopped::Lost(Failed::cut())),
-                Read::End(trailers) => return (taken, ended(trailers.as_ref().and_then(wire::status_of))),
-            };
-            for run in runs.into_iter().filter(|run| !run.is_empty()) {
-                if taken == Taken::Nothing {
-                    retry_loop.succeeded();
-                    taken = Taken::Elements;
-                }
-                self.account.sent(run.bytes().len());
-                if let Err(status) = self.note(&run) {
-                    return (taken, Stopped::Ended(status));
-                }
-                if to_client.send(Part::Data(run.into_bytes())).await.is_err() {
-                    return (taken, Stopped::Ended(Status::cancelled(CLIENT_GONE)));
-                }
-            }
-        }
-    }
-
     /// Encodes a keep-alive response: no events, and the last revision that the client has received.
     /// `FollowMessagesResponse` can stand in for the response of every streaming method, because all use the same field
     /// numbers.
@@ -297,30 +246,6 @@ impl<'a> StreamCall<'a> {
             }
             _ => self.revision,
         }
-    }
-
-    /// Sets `self.revision` to the last nonzero revision in `run`, a batch of responses that is about to be forwarded
-    /// to the client.
-    fn note(&mut self, run: &Run) -> Result<(), Status> {
-        for message in run.messages() {
-            let revision = peek_revision(run.payload(message)).map_err(|error| {
-                tracing::error!(path = self.method.path, %error, "a host broke the protocol");
-                Status::from(ApiError::internal("a host's element"))
-            })?;
-            if revision > 0 {
-                self.revision = revision;
-            }
-        }
-        Ok(())
-    }
-}
-
-/// Decides what happens after a host's stream has ended. With status OK, the client's stream also ends. With an error
-/// or without a status, the retry loop decides whether to reopen the stream.
-fn ended(status: Option<Status>) -> Stopped {
-    match status {
-        Some(status) if status.code() == Code::Ok => Stopped::Ended(status),
-        status => Stopped::Lost(Failed::ended(status)),
     }
 }
 

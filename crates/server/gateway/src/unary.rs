@@ -139,11 +139,14 @@ impl<'a> Call<'a> {
             let host = retry_loop.target().map_err(|_| Status::from(ApiError::no_leader()))?;
             // Each attempt has its own ticket, so a call holds none while it waits for an election.
             let ticket = self.take_ticket(&host, turn, request.len()).await;
-            let mut ticket = ticket.map_err(|refusal| if in_doubt { ApiError::outcome_unknown() } else { refusal })?;
+            let refused = |refusal| if in_doubt { ApiError::outcome_unknown() } else { refusal };
+            let mut ticket = ticket.map_err(refused)?;
+            let turn_came = match &mut ticket {
+                Some(ticket) => self.wait_for_turn(ticket, shard, &host).await.map_err(refused)?,
+                None => Ok(()),
+            };
             let attempt = async {
-                if let Some(ticket) = &mut ticket {
-                    self.wait_for_turn(ticket, shard, &host).await?;
-                }
+                turn_came?;
                 let ticket = ticket.filter(|_| matches!(turn, Turn::UntilAnswer(_)));
                 let answer = self.attempt_unless_leader_changes(shard, &host, request.clone(), repeat).await;
                 if let Some(ticket) = ticket {
@@ -186,13 +189,21 @@ impl<'a> Call<'a> {
         ticket.map(Some).ok_or_else(|| ApiError::overloaded(CONGESTED_FOR))
     }
 
-    /// Fails if another host becomes leader first. Any call may then go there, because it has not been sent.
-    async fn wait_for_turn(&self, ticket: &mut Ticket, shard: ShardId, host: &ShardHost) -> Result<(), Failed> {
+    /// Refuses the call if its turn does not come in time. Fails only the attempt if another host becomes leader first:
+    /// any call may then go there, because it has not been sent.
+    async fn wait_for_turn(
+        &self,
+        ticket: &mut Ticket,
+        shard: ShardId,
+        host: &ShardHost,
+    ) -> Result<Result<(), Failed>, ApiError> {
         tokio::select! {
             biased;
-            () = ticket.turn() => Ok(()),
+            has_turn = ticket.turn_in_time(self.time_left()) => {
+                if has_turn { Ok(Ok(())) } else { Err(ApiError::overloaded(CONGESTED_FOR)) }
+            }
             (leader, term) = self.core.router.wait_for_other_leader(shard, host.node) => {
-                Err(Failed::deposed(&leader, term))
+                Ok(Err(Failed::deposed(&leader, term)))
             }
         }
     }

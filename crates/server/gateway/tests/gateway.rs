@@ -26,6 +26,8 @@ mod receives;
 mod reflection;
 #[path = "gateway/scripted.rs"]
 mod scripted;
+#[path = "gateway/shared_streams.rs"]
+mod shared_streams;
 #[path = "gateway/socket_calls.rs"]
 mod socket_calls;
 #[path = "gateway/streams.rs"]

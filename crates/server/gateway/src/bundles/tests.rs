@@ -13,7 +13,7 @@ use crate::unary::collect;
 /// Sends `count` writes at once to a host that answers each bundle with `answer`. Write number `n` is the byte `n`.
 async fn send(count: u8, answer: fn(CallBundleRequest) -> http::Response<Body>) -> Vec<Option<Result<Bytes, Failed>>> {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let host = Pool::default().host(&listener.local_addr().unwrap().to_string().into()).unwrap();
+    let host = Pool::new(Default::default()).host(&listener.local_addr().unwrap().to_string().into()).unwrap();
     tokio::spawn(async move {
         let serve = hyper::service::service_fn(move |request: http::Request<hyper::body::Incoming>| async move {
             let bundle = collect(Body::new(request.into_body())).await.unwrap();

@@ -24,13 +24,13 @@ use crate::await_with_timeout;
 use crate::front::{Front, request_with_valid_token};
 use crate::scripted::{Call, ScriptedHost, framed};
 
-struct Fixture {
-    hosts: [ScriptedHost; 3],
+pub struct Fixture {
+    pub hosts: [ScriptedHost; 3],
     front: Front,
 }
 
 impl Fixture {
-    async fn set() -> Fixture {
+    pub async fn set() -> Fixture {
         Fixture::with(GatewayOptions::default()).await
     }
 
@@ -44,7 +44,7 @@ impl Fixture {
         MessagingServiceClient::new(self.front.channel().await).max_decoding_message_size(8 << 20)
     }
 
-    async fn follow(&self, after_revision: u64) -> Streaming<FollowMessagesResponse> {
+    pub async fn follow(&self, after_revision: u64) -> Streaming<FollowMessagesResponse> {
         let request = FollowMessagesRequest { parent: "rooms/lab".to_owned(), after_revision };
         await_with_timeout(self.messaging().await.follow_messages(request_with_valid_token(request)))
             .await
@@ -60,16 +60,16 @@ fn messages(revision: u64, body: Bytes) -> FollowMessagesResponse {
     FollowMessagesResponse { revision, body }
 }
 
-fn live(revision: u64) -> FollowMessagesResponse {
+pub fn live(revision: u64) -> FollowMessagesResponse {
     let live = Live { revision, ..Default::default() };
     FollowMessagesResponse { revision, body: Some(follow_messages_response::Body::Live(live)) }
 }
 
-async fn next<T>(stream: &mut Streaming<T>) -> T {
+pub async fn next<T>(stream: &mut Streaming<T>) -> T {
     await_with_timeout(stream.message()).await.unwrap().expect("an element")
 }
 
-async fn end<T: std::fmt::Debug>(stream: &mut Streaming<T>) -> Status {
+pub async fn end<T: std::fmt::Debug>(stream: &mut Streaming<T>) -> Status {
     await_with_timeout(stream.message()).await.expect_err("a status")
 }
 
