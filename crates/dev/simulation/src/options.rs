@@ -8,16 +8,16 @@ use anyhow::{Context, Result, bail};
 use crate::plan::Plan;
 
 pub const USAGE: &str = "\
-conclave-simulation --seed N [--seconds 60] [--expiries N] [--grow] [--copies] [--hosts N] [--history FILE]
+conclave-simulation --seed N [--seconds 60] [--expiries N] [--grow] [--copies] [--slow] [--hosts N] [--history FILE]
                     [--timeline FILE] [--log FILTER] [--no-files]
 conclave-sweep [--mutations] [--seeds FROM..TO] [--minutes N] [--seconds 60] [--expiries N] [--grow] [--hosts N]
-               [--copies] [--jobs N] [--twice] [--ledger FILE] [--no-files]
+               [--copies] [--slow] [--jobs N] [--twice] [--ledger FILE] [--no-files]
 
 The first plays one seed and prints what came of it as one line of JSON; the second plays many, each in a process of its
 own, and sums up. With --expiries a seed takes as long as it takes to let so many leases end under kills of leaders; one
 seed, unless --seeds says more. With --grow the cluster grows from three to five hosts and then replaces the
 first three. With --copies a short run clones one host and resets one disk to an earlier state. With --no-files the
-workload leaves out files.
+workload leaves out files. With --slow the network has a lasting delay instead of random faults.
 ";
 
 /// Options of the command line.
@@ -32,6 +32,8 @@ pub struct Options {
     pub grow: bool,
     /// Run the scenario that clones a host and resets a disk. It ignores `seconds`.
     pub copies: bool,
+    /// Run the scenario with a lasting delay. It ignores `seconds`.
+    pub slow: bool,
     /// True if the workload includes files.
     pub has_files: bool,
     pub hosts: Option<usize>,
@@ -56,6 +58,7 @@ impl Options {
             expiries: None,
             grow: false,
             copies: false,
+            slow: false,
             has_files: true,
             hosts: None,
             minutes: None,
@@ -84,6 +87,7 @@ impl Options {
                 "--expiries" => options.expiries = Some(value()?.parse()?),
                 "--grow" => options.grow = true,
                 "--copies" => options.copies = true,
+                "--slow" => options.slow = true,
                 "--no-files" => options.has_files = false,
                 "--hosts" => options.hosts = Some(value()?.parse()?),
                 "--minutes" => options.minutes = Some(value()?.parse()?),
@@ -110,6 +114,11 @@ impl Options {
             !options.copies || (options.hosts.is_none() && options.expiries.is_none() && !options.grow),
             "--copies has its own hosts and workload: leave out --hosts, --expiries and --grow"
         );
+        anyhow::ensure!(
+            !options.slow
+                || (options.hosts.is_none() && options.expiries.is_none() && !options.grow && !options.copies),
+            "--slow has its own hosts and workload: leave out --hosts, --expiries, --grow and --copies"
+        );
         Ok(options)
     }
 }
@@ -121,6 +130,7 @@ impl Options {
             Some(expiries) => Plan::for_lease_expiry_test(seed, expiries, self.hosts),
             None if self.grow => Plan::for_growth(seed, Duration::from_secs(self.seconds)),
             None if self.copies => Plan::for_copies(seed),
+            None if self.slow => Plan::for_slowness(seed),
             None => Plan::new(seed, Duration::from_secs(self.seconds), self.hosts),
         };
         Plan { has_files: self.has_files, ..plan }

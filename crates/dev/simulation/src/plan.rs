@@ -46,6 +46,22 @@ pub enum Departure {
     Killed,
 }
 
+/// A delay that lasts.
+#[derive(Debug, Clone, Copy, Serialize)]
+pub struct Slowness {
+    pub round_trip: Duration,
+    pub spread: Spread,
+}
+
+/// The messages that a lasting delay affects.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+pub enum Spread {
+    AllHosts,
+    /// Each message of each host has a random part of the delay.
+    Jitter,
+    OneHost,
+}
+
 /// The fixed configuration of one run.
 #[derive(Debug, Clone, Serialize)]
 pub struct Plan {
@@ -80,6 +96,8 @@ pub struct Plan {
     pub departures: Vec<Departure>,
     /// True if the run clones a host and resets a disk. It then injects faults twice, each time for `harm`.
     pub copies: bool,
+    /// If set, the run has this delay instead of random faults.
+    pub slowness: Option<Slowness>,
     /// Duration of the phase in which faults are injected. The phase starts at the workload's first write. A run that
     /// tests lease expiry ends the phase earlier, once enough leases have expired. A run that adds and replaces hosts
     /// divides this duration among its stages.
@@ -123,6 +141,7 @@ impl Plan {
             expiries: None,
             departures: Vec::new(),
             copies: false,
+            slowness: None,
             harm: lasts.saturating_sub(HEAL),
             heal: HEAL,
             raft: raft(&mut dice),
@@ -197,6 +216,21 @@ impl Plan {
             harm: Duration::from_secs(3),
             heal: Duration::from_secs(6),
             ..plan
+        }
+    }
+
+    /// Returns a plan with a lasting delay and the default timeouts. Nine consecutive seeds cover all kinds of delay.
+    pub fn for_slowness(seed: u64) -> Plan {
+        let round_trip = Duration::from_millis([1_500, 700, 400][(seed / 3 % 3) as usize]);
+        let spread = [Spread::AllHosts, Spread::Jitter, Spread::OneHost][(seed % 3) as usize];
+        Plan {
+            slowness: Some(Slowness { round_trip, spread }),
+            copies: false,
+            // Some shards have no room, and rest.
+            shards: 4,
+            pace: Duration::from_secs(1),
+            raft: RaftOptions::default(),
+            ..Plan::for_copies(seed)
         }
     }
 

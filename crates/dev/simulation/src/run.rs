@@ -7,6 +7,7 @@
 
 mod check;
 mod copies;
+mod slow;
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -188,6 +189,8 @@ impl World {
             self.grow(plan, &faults)?;
         } else if plan.copies {
             copies::play(self, plan, &faults)?;
+        } else if let Some(slowness) = plan.slowness {
+            slow::play(self, plan, slowness, &faults)?;
         } else {
             self.inject_faults(plan, &faults)?;
         }

@@ -110,9 +110,10 @@ fn explain(options: &Options, outcome: &Outcome) -> Result<()> {
     let hosts = options.hosts.map(|hosts| format!(" --hosts {hosts}")).unwrap_or_default();
     let expiries = options.expiries.map(|expiries| format!(" --expiries {expiries}")).unwrap_or_default();
     let grow = if options.grow { " --grow" } else { "" };
+    let slow = if options.slow { " --slow" } else { "" };
     let copies = if options.copies { " --copies" } else { "" };
     println!(
-        "  replay: cargo xtask sim --seed {} --seconds {}{expiries}{grow}{copies}{hosts}",
+        "  replay: cargo xtask sim --seed {} --seconds {}{expiries}{grow}{copies}{slow}{hosts}",
         outcome.seed, options.seconds
     );
     let timeline = child::timeline(options, outcome.seed)?;

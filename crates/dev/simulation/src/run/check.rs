@@ -6,7 +6,7 @@ use anyhow::Result;
 use conclave_workload::checks::{Demand, Verdict, overlaps, soonest, verify_history, violations};
 use conclave_workload::history::History;
 
-use super::{LOOK_EVERY, World, copies};
+use super::{LOOK_EVERY, World, copies, slow};
 use crate::invariants::{applied, placement};
 use crate::outcome::{Expired, Finding};
 use crate::plan::{HEAL, Plan};
@@ -26,6 +26,7 @@ impl World {
         found.extend(self.invariants.compare_logs(&self.machines)?);
         found.extend(self.compare_replica_states()?);
         found.extend(stalled(&history, healed));
+        found.extend(slow::stalled(&history));
         Ok(self.check_history(plan, history, found))
     }
 
@@ -95,6 +96,8 @@ impl World {
             // Such a run is too short for every rare operation. Its steps wait for writes, and the sweep checks that
             // each kind of operation occurs in some run.
             Demand::new(0).and(copies::CLONE, 1).and(copies::RESET, 1)
+        } else if plan.slowness.is_some() {
+            Demand::new(0).and(slow::STEADY, 2)
         } else {
             Demand::new(plan.harm.as_secs() / 4).require_minimum_fault_count(plan.harm.as_secs() / 10)
         };

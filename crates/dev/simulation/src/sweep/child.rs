@@ -59,6 +59,9 @@ fn command(options: &Options, seed: u64) -> Result<Command> {
     if !options.has_files {
         command.arg("--no-files");
     }
+    if options.slow {
+        command.arg("--slow");
+    }
     if options.copies {
         command.arg("--copies");
     }

@@ -113,8 +113,8 @@ impl Summary {
             }
             return missing;
         }
-        if options.copies && self.seeds < SEEDS_FOR_ALL_KINDS {
-            // A few short runs may lack a rare operation. Each run checks that its two copies were refused.
+        if options.slow || (options.copies && self.seeds < SEEDS_FOR_ALL_KINDS) {
+            // A few short runs may lack a rare operation. Each run checks that its scenario took place.
             return missing;
         }
         if self.seeds >= SEEDS_FOR_ALL_KINDS && !options.copies {
