@@ -398,6 +398,19 @@ tests:
             summary: "The clock of a host or gateway differs from the hosts' majority by more than a second.",
             runbook: "docs/alerts.md#conclaveclockoffset"}}]}
 
+  - name: one host's peer becomes slow, and another's is in the next region
+    interval: 1m
+    input_series:
+      - {series: 'conclave_peer_round_trip_seconds{job="conclave", instance="a"}', values: 0x4 0.7x25}
+      - {series: 'conclave_peer_round_trip_seconds{job="conclave", instance="b"}', values: 0.08x30}
+    alert_rule_test:
+      - {alertname: ConclavePeerSlow, eval_time: 9m, exp_alerts: []}
+      - {alertname: ConclavePeerSlow, eval_time: 11m, exp_alerts: [{
+          exp_labels: {severity: warning, job: conclave, instance: a},
+          exp_annotations: {
+            summary: "A host waits more than 200 ms for the answers of a peer.",
+            runbook: "docs/alerts.md#conclavepeerslow"}}]}
+
   - name: one cluster's backup becomes 26 hours old, and in another only a lagging host reports an old one
     interval: 1m
     input_series:

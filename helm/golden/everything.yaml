@@ -1682,6 +1682,14 @@ spec:
       for: 5m
       labels:
         severity: warning
+    - alert: ConclavePeerSlow
+      annotations:
+        runbook: docs/alerts.md#conclavepeerslow
+        summary: A host waits more than 200 ms for the answers of a peer.
+      expr: conclave_peer_round_trip_seconds{job="rooms/conclave-rooms"} > 0.2
+      for: 5m
+      labels:
+        severity: warning
     - alert: ConclaveBackupOld
       annotations:
         runbook: docs/alerts.md#conclavebackupold
@@ -1698,6 +1706,14 @@ spec:
       expr: count by (job) (conclave_outbox_pending{job="rooms/conclave-rooms"} > 0
         and resets(conclave_outbox_pending{job="rooms/conclave-rooms"}[5m]) == 0)
       for: 10m
+      labels:
+        severity: warning
+    - alert: ConclavePeerSlow
+      annotations:
+        runbook: docs/alerts.md#conclavepeerslow
+        summary: A host waits more than 200 ms for the answers of a peer.
+      expr: conclave_peer_round_trip_seconds{job="rooms/conclave-rooms"} > 0.2
+      for: 5m
       labels:
         severity: warning
     - alert: ConclaveBackupOld

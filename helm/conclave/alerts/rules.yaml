@@ -226,6 +226,15 @@ groups:
           summary: The clock of a host or gateway differs from the hosts' majority by more than a second.
           runbook: docs/alerts.md#conclaveclockoffset
 
+      - alert: ConclavePeerSlow
+        expr: |-
+          conclave_peer_round_trip_seconds{job=~"conclave.*"} > 0.2
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A host waits more than 200 ms for the answers of a peer.
+          runbook: docs/alerts.md#conclavepeerslow
+
       - alert: ConclaveBackupOld
         expr: |-
           time() - max by (job) (conclave_backup_last_success_seconds{job=~"conclave.*"}) > 26 * 3600

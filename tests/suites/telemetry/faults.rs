@@ -2,11 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use conclave_tests::claims::within;
 use conclave_tests::cluster::Cluster;
 use conclave_tests::worker::Worker;
+use conclave_workload::patience::eventually;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
@@ -56,6 +58,33 @@ impl MonitoredCluster {
         let pid = Pid::from_raw(pid.try_into()?).context("a process id")?;
         prlimit(Some(pid), Resource::Nofile, Rlimit { current: limit, maximum: limit })?;
         Ok(connections)
+    }
+
+    /// Lets a host run only for a moment now and then, until the alert fires and `conclave status` names the host.
+    async fn slow_down_a_host(&self) -> Result<()> {
+        let slow = self.cluster.host_address(2);
+        let stutter = async {
+            let mut ticks = tokio::time::interval(Duration::from_millis(100));
+            for is_paused in [true, true, true, true, true, true, false].into_iter().cycle() {
+                ticks.tick().await;
+                if is_paused { self.cluster.pause_host(2) } else { self.cluster.resume_host(2) }?;
+            }
+            anyhow::Ok(())
+        };
+        let noticed = async {
+            self.wait_until_firing("ConclavePeerSlow").await?;
+            eventually("a slow peer in the status", || async {
+                let status = self.cluster.fetch_host_status_record(0).await?;
+                ensure!(status["slow_peers_ms"][slow].is_u64(), "{status}");
+                Ok(())
+            })
+            .await
+        };
+        tokio::select! {
+            failed = stutter => failed?,
+            noticed = noticed => noticed?,
+        }
+        self.cluster.resume_host(2)
     }
 
     /// Kills one host after the other, until none runs.
@@ -134,6 +163,7 @@ async fn real_faults_trigger_alerts_and_every_metric_in_the_alert_rules_has_data
         monitored.wait_until_alerts_stop_firing(&OUTAGE).await?;
         drop(connections);
 
+        monitored.slow_down_a_host().await?;
         monitored.kill_hosts_and_check_alerts().await?;
         load.abort_all();
         fs::remove_dir_all(monitored.cluster.data_folder(2).join("store"))?;

@@ -3,6 +3,7 @@
 
 mod moves;
 mod reports;
+mod slow_peers;
 mod state;
 
 use anyhow::Result;
@@ -19,9 +20,9 @@ use reports::{HostReport, Reports};
 
 const HOST_COLUMNS: [&str; 7] = ["host", "store", "replicas", "leading", "metadata", "stopped", "state"];
 /// Fields of a host that appear only in the JSON output. They cannot be appended to the table, because `state` must
-/// stay its last column: scripts read that free text up to the end of the line. `conclave node list` shows these fields
-/// in a table.
-const HOST_JSON_KEYS: [&str; 3] = ["zone", "membership", "node"];
+/// stay its last column: scripts read that free text up to the end of the line. `conclave node list` shows the first
+/// three in a table, and slow peers get a notice.
+const HOST_JSON_KEYS: [&str; 4] = ["zone", "membership", "node", "slow_peers_ms"];
 const SHARD_COLUMNS: [&str; 9] =
     ["shard", "epoch", "leader", "voters", "learners", "stopped", "caught_up", "behind", "moving"];
 /// Maximum lag, in log entries, at which a replica counts as caught up, provided that the lag does not last. Even
@@ -45,7 +46,11 @@ pub async fn print_status(arguments: StatusArgs) -> Result<()> {
         return print::records(arguments.output, &SHARD_COLUMNS, &table.shards().map(record).collect::<Vec<_>>());
     }
     let reports = reports::collect(&nodes, ask, state::is_settled).await;
-    print::text(&rendered_hosts(&table, &reports.last, arguments.output)?)
+    print::text(&rendered_hosts(&table, &reports.last, arguments.output)?)?;
+    if matches!(arguments.output, Output::Table) {
+        reports.last.iter().filter_map(slow_peers::notice).for_each(|notice| eprintln!("{notice}"));
+    }
+    Ok(())
 }
 
 /// True if no replica is behind merely because it lacks entries that another one had applied in the first reports.
@@ -68,7 +73,12 @@ fn rendered_hosts(table: &ClusterTable, asked: &[HostReport], output: Output) ->
         Output::Json => [HOST_COLUMNS.as_slice(), &HOST_JSON_KEYS].concat(),
     };
     let record = |(node, report): (&Node, &HostReport)| {
-        let more = [json!(zone(node)), json!(membership(table, node)), json!(node.node.to_string())];
+        let more = [
+            json!(zone(node)),
+            json!(membership(table, node)),
+            json!(node.node.to_string()),
+            json!(slow_peers::of(report)),
+        ];
         host(report, asked).into_iter().chain(more).take(columns.len()).collect()
     };
     print::rendered(output, &columns, &table.nodes_not_removed().zip(asked).map(record).collect::<Vec<_>>())

@@ -76,8 +76,8 @@ pub static CLUSTER_HEARTBEAT_MS: Spec = Spec {
     name: "heartbeat_ms",
     flag: "heartbeat-ms",
     kind: Kind::Integer,
-    meaning: "Interval of a leader's heartbeats; milliseconds, 10 to 60000. Across zones, raise it and the two \
-              election timeouts.",
+    meaning: "Interval of a leader's heartbeats; milliseconds, 10 to 60000. Timeouts grow by themselves \
+              on a slow network.",
     default: Some("300"),
     example: "300",
     since: "0.1.0",
