@@ -6,6 +6,7 @@ pub mod checkout;
 pub mod claims;
 pub mod cluster;
 pub mod console;
+pub mod cpu_limit;
 pub mod editor;
 pub mod evidence;
 pub mod examples;

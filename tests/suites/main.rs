@@ -47,6 +47,7 @@ mod secrets;
 mod services;
 mod slow_disk;
 mod sql;
+mod starved;
 mod store;
 mod table_commands;
 mod telemetry;
