@@ -54,6 +54,9 @@
           <sourceDirectories>
             <sourceDirectory>${project.basedir}/../../../proto</sourceDirectory>
           </sourceDirectories>
+          <excludes>
+            <exclude>conclave/internal/**</exclude>
+          </excludes>
           <binaryMavenPlugins>
             <binaryMavenPlugin>
               <groupId>io.grpc</groupId>

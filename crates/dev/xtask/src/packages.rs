@@ -205,7 +205,7 @@ fn install_python_packages(
     requirements: &str,
     name: &str,
 ) -> Result<()> {
-    download(folder, interpreter, &["-m", "venv", "--clear", "venv.next"])?;
+    download(folder, interpreter, &["-m", "venv", "--clear", "--without-pip", "venv.next"])?;
     let python = folder.join("venv.next/bin/python3").display().to_string();
     // The named environments hold hundreds of packages, of which the tests import few.
     let bytecode = if requirements == REQUIREMENTS { "--compile" } else { "--no-compile" };
@@ -216,6 +216,7 @@ fn install_python_packages(
     // uv does not read pip's settings, such as the address of a mirror.
     UV.installed(tools).and_then(with_uv).or_else(|error| {
         eprintln!("{error:#}; using pip");
+        download(folder, &python, &["-m", "ensurepip"])?;
         download(
             folder,
             &python,

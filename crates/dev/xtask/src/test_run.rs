@@ -11,6 +11,7 @@ mod small_form;
 
 use std::path::Path;
 use std::process::Command;
+use std::sync::mpsc;
 use std::{fs, thread};
 
 use anyhow::{Context, Result, ensure};
@@ -55,15 +56,17 @@ pub fn everything(build: &QuickBuild, steps: &mut Steps) -> Result<()> {
     };
     let idle_steps = steps.parallel("in idle time: ");
     let idle_steps = thread::scope(|scope| {
-        let idle = scope.spawn(|| work_in_idle_time(build, &sweep, idle_steps));
+        let (building, built) = mpsc::sync_channel(0);
+        let idle = scope.spawn(|| work_in_idle_time(build, &sweep, building, idle_steps));
         nextest(build, steps, "suites", tests(&ONLY_SUITES)?)?;
         let mut kit = released_kit(build.cargo.root(), &conclave);
         kit.envs(variables);
         steps.counted("acceptance kit released", kit)?;
-        steps.timed("waiting for the steps in idle time", || join(idle))
+        steps.timed("waiting for the builds in idle time", || built.recv().ok());
+        nextest(build, steps, "crates-and-upgrade", tests(&ALL_TESTS)?)?;
+        steps.timed("waiting for the simulation", || join(idle))
     })?;
     steps.add_results_of(idle_steps);
-    nextest(build, steps, "crates-and-upgrade", tests(&ALL_TESTS)?)?;
     if small_or_full(false, true) {
         return checks::of_other_builds(build, steps);
     }
@@ -84,15 +87,23 @@ pub fn selection(build: &QuickBuild, steps: &mut Steps, release: &Release, argum
     nextest(build, steps, "default", command)
 }
 
-fn work_in_idle_time(build: &QuickBuild, sweep: &Path, mut steps: Steps) -> Result<Steps> {
+/// Drops `building` when the builds have ended.
+fn work_in_idle_time(
+    build: &QuickBuild,
+    sweep: &Path,
+    building: mpsc::SyncSender<()>,
+    mut steps: Steps,
+) -> Result<Steps> {
     idle::lower_this_thread();
-    // The simulation comes first, because a build would lock the build folder while cargo-nextest starts.
-    simulation::run(sweep, build.cargo.root(), &mut steps)?;
+    // One scenario comes first, because a build would lock the build folder while cargo-nextest starts.
+    simulation::run_slow_network(sweep, &mut steps)?;
     checks::of_test_build(build, &small_form::packages(), &mut steps)?;
     let release = released::UPGRADED_IN_CI;
     if let Err(error) = steps.timed(&format!("building version {}", release.version), || release.quick_binary(build)) {
         eprintln!("{error:#}");
     }
+    drop(building);
+    simulation::run(sweep, build.cargo.root(), &mut steps)?;
     Ok(steps)
 }
 

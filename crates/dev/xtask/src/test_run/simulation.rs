@@ -12,6 +12,12 @@ use crate::long_run::commit;
 use crate::scale::small_or_full;
 use crate::steps::Steps;
 
+pub fn run_slow_network(sweep: &Path, steps: &mut Steps) -> Result<()> {
+    let mut command = Command::new(sweep);
+    command.args(["--slow", "--seeds", small_or_full("0..3", "0..9")]);
+    steps.counted("a slow network", command)
+}
+
 /// Runs the program `sweep` for some seeds, the determinism check, and the scenarios with lease expiries,
 /// growth and copied disks.
 pub fn run(sweep: &Path, root: &Path, steps: &mut Steps) -> Result<()> {
