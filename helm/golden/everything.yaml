@@ -1708,14 +1708,6 @@ spec:
       for: 10m
       labels:
         severity: warning
-    - alert: ConclavePeerSlow
-      annotations:
-        runbook: docs/alerts.md#conclavepeerslow
-        summary: A host waits more than 200 ms for the answers of a peer.
-      expr: conclave_peer_round_trip_seconds{job="rooms/conclave-rooms"} > 0.2
-      for: 5m
-      labels:
-        severity: warning
     - alert: ConclaveBackupOld
       annotations:
         runbook: docs/alerts.md#conclavebackupold
