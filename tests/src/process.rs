@@ -8,12 +8,14 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
 use conclave_workload::patience::{POLL, READY_WITHIN};
 
 /// Time that a process has after SIGTERM to hand over leadership and exit.
 const STOP_WITHIN: Duration = Duration::from_secs(30);
+/// Time that all threads get to halt after SIGSTOP. One that takes longer is waiting for a disk, and halts on its return.
+const HALT_WITHIN: Duration = Duration::from_secs(2);
 
 /// Command line and environment of a process.
 #[derive(Debug, Clone)]
@@ -95,9 +97,17 @@ impl Process {
         Ok(child.wait()?)
     }
 
+    /// Sends a signal. For SIGSTOP, also waits until it has taken effect: Linux hands it to one thread, and the others
+    /// go on serving until that one gets a CPU.
     pub fn signal(&self, signal: Signal) -> Result<()> {
         let child = self.child.as_ref().with_context(|| format!("{} does not run", self.name))?;
-        kill_process(Pid::from_child(child), signal).with_context(|| format!("{signal:?} to {}", self.name))
+        let (pid, sent) = (Pid::from_child(child), Instant::now());
+        kill_process(pid, signal).with_context(|| format!("{signal:?} to {}", self.name))?;
+        let halted = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+        while signal == Signal::STOP && waitid(WaitId::Pid(pid), halted)?.is_none() && sent.elapsed() < HALT_WITHIN {
+            std::thread::yield_now();
+        }
+        Ok(())
     }
 
     /// Sends SIGTERM and waits for the process to exit successfully.
