@@ -78,6 +78,8 @@ pub(crate) struct Replica {
     pub(crate) acknowledged: Arc<Acknowledged>,
     pub(crate) rest: Arc<Rest>,
     pub(crate) failover: Arc<Failover>,
+    /// True once the lease has ended. New proposals are rejected, because they could not be sent.
+    pub(crate) is_mute: Arc<AtomicBool>,
     /// True during a leadership transfer. New proposals are rejected, so that a follower can catch up fully.
     pub(crate) handing_over: AtomicBool,
     pub(crate) running: Mutex<Option<Running>>,
@@ -372,12 +374,9 @@ impl Replica {
             return Err(ProposeError::Stopped);
         }
         let now = *leading.borrow_and_update();
+        let is_paused = self.handing_over.load(Ordering::SeqCst) || self.is_mute.load(Ordering::Relaxed);
         match now {
-            Some(tenure)
-                if bound_to.is_none_or(|bound| bound == tenure) && !self.handing_over.load(Ordering::SeqCst) =>
-            {
-                Ok(tenure)
-            }
+            Some(tenure) if bound_to.is_none_or(|bound| bound == tenure) && !is_paused => Ok(tenure),
             _ => Err(match &*self.leadership.borrow() {
                 Leadership::Follower { term, leader } => {
                     ProposeError::NotLeader { leader: leader.clone(), term: *term }

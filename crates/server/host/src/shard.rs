@@ -413,7 +413,7 @@ impl Shard {
 }
 
 /// Pause between Raft refusing a log entry and the shard recreating its in-memory leader state. Raft usually refuses
-/// because of a leadership transfer, and keeps refusing for about this long.
+/// because of a leadership transfer or an ended lease, and keeps refusing for about this long.
 const RETAKE_PAUSE: Duration = Duration::from_millis(50);
 
 /// Creates the shard's leader state when this replica becomes leader, and drops the state when leadership ends.
