@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use conclave_types::limits::REQUEST_ID_EXPIRY_MS;
-use conclave_types::{DocumentPath, ParticipantName, ProjectId, RoomUid, Timestamp};
+use conclave_types::{DocumentPath, ParticipantName, ProjectId, Revision, RoomUid, Slot, Timestamp};
 
 use crate::advance::Budget;
 use crate::codec::{Reader, Record, Writer};
@@ -111,6 +111,20 @@ pub(crate) fn load_outcome_of_document_push(
         return Ok(Some(Outcome::Refused(Refusal::RequestIdReused)));
     }
     stored_outcome::decode(kept.outcome).map(Some)
+}
+
+/// Returns the last revision of the room in `slot` that the request with this id has deleted, if any.
+pub(crate) fn load_room_deletion(
+    reads: &(impl TableReads + ?Sized),
+    keys: &Keys,
+    id: &[u8],
+    slot: Slot,
+) -> Result<Option<Revision>, TableError> {
+    let kept = load::<StoredRequest>(reads, &keys.request(id))?.filter(|kept| kept.target.slot == u64::from(slot.0));
+    Ok(match kept.map(|kept| stored_outcome::decode(kept.outcome)).transpose()? {
+        Some(Outcome::RoomDeleted { revision }) => Some(revision),
+        _ => None,
+    })
 }
 
 /// True if an outcome is stored for this request id.

@@ -6,6 +6,7 @@ use conclave_proto::page::RoomsPage;
 use conclave_proto::v1;
 use conclave_room::Outcome;
 use conclave_room::operation::{CreateRoom, DeleteRoom};
+use conclave_room::read::stored_room_deletion;
 use conclave_types::RoomUid;
 
 use super::calls::{Unary, propose};
@@ -15,7 +16,7 @@ use super::target::Room;
 use crate::events::feed::{Subject, Topics};
 use crate::faults::Fault;
 use crate::serving::Serving;
-use crate::shard::Shard;
+use crate::shard::{Shard, broken};
 use crate::wall_times::convert_response;
 use crate::{fields, rooms, scope};
 
@@ -77,15 +78,28 @@ impl Handler for v1::UpdateRoomRequest {
     }
 }
 
-impl Handler for v1::DeleteRoomRequest {
-    type Target = Room;
-
-    async fn admit(self, ctx: &Context, _: Room) -> Admission<Self> {
-        let expected_etag = rooms::etag(ctx.room, &self.etag)?;
-        write(DeleteRoom { room: ctx.room, expected_etag }, |_, outcome| match outcome {
-            Outcome::RoomDeleted { revision } => Ok(v1::DeleteRoomResponse { revision: revision.0 }),
-            other => Err(Self::fault(other)),
-        })
+impl Unary for v1::DeleteRoomRequest {
+    async fn serve(self, serving: &Serving, claims: Claims) -> Result<v1::DeleteRoomResponse, Fault> {
+        let (name, Room) = handler::resolve(&claims, &self)?;
+        let revision = match Context::locate(serving, claims.clone().into(), name.clone()).await {
+            Ok(ctx) => {
+                let operation = DeleteRoom { room: ctx.room, expected_etag: rooms::etag(ctx.room, &self.etag)? };
+                match propose(&ctx.shard, &ctx.leading, &claims, &self.request_id, operation.into()).await? {
+                    Outcome::RoomDeleted { revision } => revision,
+                    other => return Err(handler::fault_for_outcome(&Self::METHOD, other)),
+                }
+            }
+            // The first attempt of this request may have deleted the room.
+            Err(missing) if missing.reason == v1::ErrorReason::RoomNotFound => {
+                let (shard, slot) = serving.shard_of(&claims, &name)?;
+                let request = (&claims.project, &claims.participant, self.request_id.as_bytes());
+                stored_room_deletion(&shard.tables(), shard.group_id(), slot, request)
+                    .map_err(broken)?
+                    .ok_or(missing)?
+            }
+            Err(fault) => return Err(fault),
+        };
+        Ok(v1::DeleteRoomResponse { revision: revision.0 })
     }
 }
 

@@ -23,6 +23,16 @@ pub fn stored_outcome_of_push(
     )
 }
 
+/// Returns the last revision of the room that a request with this id has deleted. Its retry finds no room to go to.
+pub fn stored_room_deletion(
+    reads: &(impl TableReads + ?Sized),
+    group: GroupId,
+    slot: conclave_types::Slot,
+    (project, participant, request_id): (&ProjectId, &ParticipantName, &[u8]),
+) -> Result<Option<conclave_types::Revision>, TableError> {
+    request::load_room_deletion(reads, &Keys::new(group), &Keys::request_id(project, participant, request_id), slot)
+}
+
 /// True if a request with this id was applied, and its outcome is still stored for retries.
 pub fn has_stored_outcome(
     reads: &(impl TableReads + ?Sized),
