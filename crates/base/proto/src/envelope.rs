@@ -15,6 +15,13 @@ pub use again::{override_after_revision, resubscribe, with_added_credit, without
 /// when it reopens the stream, so that hosts can recognise the stream.
 pub const STREAM_HEADER: &str = "conclave-stream";
 
+/// Header by which a gateway asks for **marks** in a server stream. A mark follows each response after which the watcher
+/// has all published events. It is a `Live` with [`MARK_VECTOR`], whose `revision` counts those events.
+pub const MARKS_HEADER: &str = "conclave-marks";
+
+/// The `state_vector` of a mark. No document has it.
+pub const MARK_VECTOR: &[u8] = b"\0m";
+
 /// The encoding of `create: false`, field 4 of `OpenDocumentRequest` and of `Subscribe`. A gateway appends these bytes
 /// when it resends a request to resume a stream. The resent request then cannot recreate a document that was deleted in
 /// the meantime. The appended field overrides the client's value, because protobuf keeps a field's last value.

@@ -34,13 +34,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use conclave_admission::Flow;
-use conclave_proto::envelope::{NO_CREATE, override_after_revision, peek_resource_name, peek_revision};
+use conclave_proto::envelope::{MARKS_HEADER, NO_CREATE, override_after_revision, peek_resource_name, peek_revision};
 use conclave_proto::events::EventBatch;
 use conclave_proto::methods::{Method, Resume};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{FollowMessagesResponse, follow_messages_response};
 use conclave_types::ShardId;
-use http::HeaderMap;
+use http::{HeaderMap, HeaderValue};
 use tokio::sync::{mpsc, oneshot};
 use tonic::Status;
 use tonic::body::Body;
@@ -48,7 +48,7 @@ use tonic::body::Body;
 pub use self::audience::Audiences;
 use self::forward::{Forwarding, Stopped};
 use self::upstream::Upstream;
-use self::watch_key::WatchKey;
+use self::watch_key::{Joining, WatchKey};
 use crate::auth::Caller;
 use crate::core::Core;
 use crate::frames::{framed, prefixed};
@@ -131,7 +131,9 @@ async fn drive<'a>(
         Err(status) => return status,
     };
     let mut retry_loop = RetryLoop::new(core, asked.shard, STREAM_RETRY_TIMEOUT);
-    let member = WatchKey::of(method, &asked.request.message, &caller.claims).map(|key| core.audiences.enter(key));
+    let key = WatchKey::of(method, &asked.request.message, &caller.claims);
+    asked.has_marks = key.as_ref().is_some_and(|key| key.joining == Joining::AtMark);
+    let member = key.map(|key| core.audiences.enter(key));
     let (mut failed, mut hides_live) = (None, false);
     loop {
         let opened = match retry_loop.open(failed.take(), |host| asked.attempt(host)).await {
@@ -171,6 +173,8 @@ pub struct StreamCall<'a> {
     account: Arc<dyn conclave_auth::meter::Account>,
     /// The revision of the last stream message forwarded to the client, or 0 if none.
     revision: u64,
+    /// True if the host is asked for marks, which the client never sees.
+    has_marks: bool,
 }
 
 impl<'a> StreamCall<'a> {
@@ -191,12 +195,15 @@ impl<'a> StreamCall<'a> {
         let flow = Flow { host, project: caller.project().clone(), room: Some(room) };
         // A stream opens in its turn, but never counts as in flight.
         drop(core.admission.admit(&flow, request.message.len()).await);
-        Ok(StreamCall { core, onward, method, shard, flow, request, account, revision: 0 })
+        Ok(StreamCall { core, onward, method, shard, flow, request, account, revision: 0, has_marks: false })
     }
 
     async fn attempt(&self, host: ShardHost) -> Result<Upstream, Failed> {
-        let request =
+        let mut request =
             self.onward.request(self.method.path, None, wire::single(prefixed(&self.request_for_next_attempt())));
+        if self.has_marks {
+            request.headers_mut().insert(MARKS_HEADER, HeaderValue::from_static("1"));
+        }
         let (response, guard) = self.core.stream_pool.call(&host.address, request).await?;
         let (head, body) = response.into_parts();
         match wire::status_of(&head.headers) {

@@ -18,6 +18,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tonic::Status;
 
+use super::element::Mark;
 use super::watch_key::WatchKey;
 
 /// Size of an inbox at which its watcher has to go on alone. The inboxes of an audience share their bytes.
@@ -42,6 +43,8 @@ struct State {
     source: Option<(NodeUuid, u64)>,
     inboxes: BTreeMap<u64, Inbox>,
     last_id: u64,
+    /// The last mark of the shared stream, and whether a batch has followed it.
+    mark: Option<(Mark, bool)>,
     /// Number of watchers that depend on the present shared stream.
     sharing: usize,
 }
@@ -51,6 +54,8 @@ struct Inbox {
     /// The inbox has every event after this revision that its watcher has not taken.
     complete_after: u64,
     batches: VecDeque<SharedBatch>,
+    /// While the watcher is alone: each mark of the shared stream, with the number of batches before it.
+    marks: Vec<(Mark, usize)>,
     bytes: usize,
     phase: Phase,
     filled: Arc<Notify>,
@@ -119,6 +124,36 @@ impl Member<'_> {
     pub fn share(&self, host: NodeUuid, cursor: u64) -> Option<OwnStream> {
         let mut state = self.audience.state.lock();
         let has_caught_up = state.inbox(self.id).complete_after <= cursor;
+        self.begin_sharing(&mut state, host, cursor, has_caught_up)
+    }
+
+    /// Like [`Self::share`], for a watcher whose own stream is at `mark`. Waits while the shared stream is on its way there.
+    pub async fn share_at(&self, host: NodeUuid, cursor: u64, mark: Mark) -> Option<OwnStream> {
+        loop {
+            {
+                let mut state = self.audience.state.lock();
+                let (last, is_from_host) = (state.mark, state.source.is_some_and(|(source, _)| source == host));
+                let inbox = state.inbox(self.id);
+                let earlier = inbox.marks.iter().find(|(other, _)| *other == mark).map(|(_, batches)| *batches);
+                let seen = if last == Some((mark, false)) { Some(inbox.batches.len()) } else { earlier };
+                if let Some(seen) = seen.filter(|_| is_from_host) {
+                    inbox.bytes -= inbox.batches.drain(..seen).map(|batch| batch.framed.len()).sum::<usize>();
+                }
+                let own_stream = self.begin_sharing(&mut state, host, cursor, seen.is_some());
+                if matches!(own_stream, Some(OwnStream::BecomesShared)) {
+                    state.note_mark(mark);
+                }
+                let is_on_its_way =
+                    is_from_host && state.is_hungry() && last.is_some_and(|(last, _)| last.position < mark.position);
+                if own_stream.is_some() || !is_on_its_way {
+                    return own_stream;
+                }
+            }
+            self.filled.notified().await;
+        }
+    }
+
+    fn begin_sharing(&self, state: &mut State, host: NodeUuid, cursor: u64, has_caught_up: bool) -> Option<OwnStream> {
         let own_stream = match state.source {
             Some((source, _)) if source == host && has_caught_up => OwnStream::Closes,
             None if state.inboxes.len() > 1 => {
@@ -185,13 +220,25 @@ impl Audience {
 
     /// True if a sharing watcher is ready for more.
     pub fn is_hungry(&self) -> bool {
-        let is_hungry = |inbox: &Inbox| matches!(inbox.phase, Phase::Sharing) && inbox.bytes < HUNGRY_BELOW_BYTES;
-        self.state.lock().inboxes.values().any(is_hungry)
+        self.state.lock().is_hungry()
+    }
+
+    /// True if a watcher has yet to find a mark at which it can join.
+    pub fn has_watcher_alone(&self) -> bool {
+        let state = self.state.lock();
+        state.sharing < state.inboxes.len()
+    }
+
+    pub fn publish_mark(&self, mark: Mark) {
+        self.state.lock().note_mark(mark);
     }
 
     /// Adds the next batch of the shared stream to all inboxes, and wakes only the watchers that it dismisses.
     pub fn publish(&self, revision: u64, framed: Bytes) {
-        let State { source: Some((_, read_to)), inboxes, sharing, .. } = &mut *self.state.lock() else { return };
+        let State { source: Some((_, read_to)), inboxes, sharing, mark, .. } = &mut *self.state.lock() else { return };
+        *mark = mark.map(|(mark, _)| (mark, true));
+        // The pieces of a large update have no revision.
+        let revision = revision.max(*read_to);
         let batch = SharedBatch { after: std::mem::replace(read_to, revision), revision, framed };
         for inbox in inboxes.values_mut() {
             match inbox.phase {
@@ -225,7 +272,7 @@ impl Audience {
     /// Ends the shared stream.
     pub fn dismiss_all(&self, dismissal: &Dismissal) {
         let mut state = self.state.lock();
-        (state.source, state.sharing) = (None, 0);
+        (state.source, state.mark, state.sharing) = (None, None, 0);
         for inbox in state.inboxes.values_mut() {
             match inbox.phase {
                 Phase::Alone => inbox.restart(0),
@@ -237,6 +284,18 @@ impl Audience {
 }
 
 impl State {
+    fn is_hungry(&self) -> bool {
+        self.inboxes.values().any(|inbox| matches!(inbox.phase, Phase::Sharing) && inbox.bytes < HUNGRY_BELOW_BYTES)
+    }
+
+    fn note_mark(&mut self, mark: Mark) {
+        self.mark = Some((mark, false));
+        for inbox in self.inboxes.values_mut().filter(|inbox| matches!(inbox.phase, Phase::Alone)) {
+            inbox.marks.push((mark, inbox.batches.len()));
+            inbox.filled.notify_one();
+        }
+    }
+
     fn revision(&self) -> u64 {
         self.source.map_or(0, |(_, revision)| revision)
     }
@@ -249,6 +308,7 @@ impl State {
 impl Inbox {
     fn restart(&mut self, revision: u64) {
         (self.complete_after, self.batches, self.bytes) = (revision, VecDeque::new(), 0);
+        self.marks = Vec::new();
     }
 
     fn dismiss(&mut self, dismissal: Dismissal) {

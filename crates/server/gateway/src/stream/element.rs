@@ -1,6 +1,8 @@
 //! Reads as much of a server stream's responses as sharing needs. The events themselves stay encoded.
 
 use bytes::Bytes;
+use conclave_proto::envelope::MARK_VECTOR;
+use conclave_proto::v1::Live;
 use prost::{DecodeError, Message};
 
 use crate::frames::Run;
@@ -17,6 +19,14 @@ pub struct Element {
     pub batch: Option<Bytes>,
     #[prost(bytes = "bytes", optional, tag = "14")]
     pub live: Option<Bytes>,
+}
+
+/// The state of a watcher that has all published events. Equal watchers at one mark get the same events from there on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Mark {
+    pub position: u64,
+    /// Tells a watcher apart that has read from storage what is not published yet.
+    pub revision: u64,
 }
 
 #[derive(Message)]
@@ -37,6 +47,11 @@ impl Element {
         run.messages().map(|message| Element::decode(run.payload_bytes(message)).unwrap_or_default())
     }
 
+    pub fn mark(&self) -> Option<Mark> {
+        let live = Live::decode(self.live.clone()?).ok().filter(|live| live.state_vector == MARK_VECTOR)?;
+        Some(Mark { position: live.revision, revision: self.revision })
+    }
+
     /// Removes the events up to `cursor`. A cursor never lies inside a commit, so commits stay whole.
     pub fn after(self, cursor: u64) -> Result<Element, DecodeError> {
         let mut events = Vec::new();
@@ -55,7 +70,7 @@ impl Element {
             let batch = element.batch.unwrap_or_default();
             match joined.last_mut() {
                 Some((revision, events)) if events.len() + batch.len() <= JOINED_BYTES => {
-                    *revision = element.revision;
+                    *revision = element.revision.max(*revision);
                     events.extend_from_slice(&batch);
                 }
                 _ => joined.push((element.revision, batch.to_vec())),

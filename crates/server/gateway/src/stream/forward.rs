@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::pin::pin;
+use std::time::Duration;
 
 use bytes::Bytes;
 use conclave_proto::envelope::peek_revision;
@@ -19,6 +20,9 @@ use super::{CLIENT_GONE, StreamCall};
 use crate::frames::{PREFIX_BYTES, Run, framed};
 use crate::retry_loop::{Failed, RetryLoop};
 use crate::wire::Part;
+
+/// Time for which a watcher that is ahead of the shared stream leaves its own stream unread.
+const MARK_WAIT: Duration = Duration::from_millis(50);
 
 pub enum Stopped {
     /// The stream ends with this final status for the client.
@@ -46,7 +50,7 @@ impl Forwarding<'_, '_> {
     pub async fn run(&mut self, mut upstream: Upstream, retry_loop: &RetryLoop<'_>) -> Result<Infallible, Stopped> {
         let (core, shard, host) = (self.call.core, self.call.shard, upstream.host.node);
         let mut led_elsewhere = pin!(core.router.wait_for_other_leader(shard, host));
-        let mut is_live = false;
+        let (mut is_live, mut mark) = (false, None);
         let (member, own_stream) = loop {
             let runs = tokio::select! {
                 biased;
@@ -57,16 +61,24 @@ impl Forwarding<'_, '_> {
                 self.send(self.call.keep_alive_response()).await?;
                 continue;
             };
-            for run in runs.map_err(ended)?.into_iter().filter(|run| !run.is_empty()) {
+            for mut run in runs.map_err(ended)?.into_iter().filter(|run| !run.is_empty()) {
                 if !std::mem::replace(&mut self.has_response, true) {
                     retry_loop.succeeded();
                 }
-                if self.member.is_some() {
+                if self.call.has_marks {
+                    mark = Element::all_of(&run).last().and_then(|element| element.mark());
+                    run = run.filter(|response| Element::decode(response).unwrap_or_default().mark().is_none());
+                } else if self.member.is_some() {
                     // A gap may be followed by a snapshot, in the middle of which no watcher can change streams.
                     let stays_live = |was, next: Element| next.live.is_some() || (was && next.batch.is_some());
                     is_live = Element::all_of(&run).fold(is_live, stays_live);
                 }
                 self.forward_own(run).await?;
+            }
+            if let Some((member, mark)) = self.member.zip(mark)
+                && let Ok(Some(own_stream)) = timeout(MARK_WAIT, member.share_at(host, self.call.revision, mark)).await
+            {
+                break (member, own_stream);
             }
             if let Some(member) = self.member.filter(|_| is_live && self.call.revision > 0)
                 && let Some(own_stream) = member.share(host, self.call.revision)
@@ -119,7 +131,7 @@ impl Forwarding<'_, '_> {
     /// Leaves out the events that the client has had from its own stream.
     async fn forward_shared(&mut self, batch: SharedBatch) -> Result<(), Stopped> {
         let cursor = self.call.revision;
-        let response = if batch.after >= cursor {
+        let response = if batch.after >= cursor || self.call.has_marks {
             batch.framed
         } else if batch.revision > cursor {
             let rest = Element::decode(batch.framed.slice(PREFIX_BYTES..)).and_then(|whole| whole.after(cursor));
@@ -127,7 +139,7 @@ impl Forwarding<'_, '_> {
         } else {
             return Ok(());
         };
-        self.call.revision = batch.revision;
+        self.call.revision = batch.revision.max(cursor);
         self.call.account.sent(response.len());
         self.send(response).await
     }

@@ -63,7 +63,7 @@ impl SharedStream {
         loop {
             let mut elements = Vec::new();
             let read = self.read_round(&mut elements).await;
-            Element::join(elements).for_each(|element| self.audience.publish(element.revision, framed(&element)));
+            self.publish(elements);
             let (bytes, wakers, began) = (read?, self.audience.wakers(), Instant::now());
             let batches = wakers.len() as u32;
             let owed = self.core.admission.charge(&self.flow, Deliveries { batches, bytes: bytes * wakers.len() });
@@ -78,6 +78,25 @@ impl SharedStream {
             }
             busy_until = Instant::now() + length;
         }
+    }
+
+    /// Joins the batches between two marks. While all watchers share, only the last mark is of use.
+    fn publish(&self, elements: Vec<Element>) {
+        let publish_batches =
+            |batches| Element::join(batches).for_each(|joined| self.audience.publish(joined.revision, framed(&joined)));
+        let (needs_all_marks, count) = (self.audience.has_watcher_alone(), elements.len());
+        let mut batches = Vec::new();
+        for (number, element) in (1..).zip(elements) {
+            match element.mark() {
+                None => batches.push(element),
+                Some(mark) if needs_all_marks || number == count => {
+                    publish_batches(std::mem::take(&mut batches));
+                    self.audience.publish_mark(mark);
+                }
+                Some(_) => {}
+            }
+        }
+        publish_batches(batches);
     }
 
     /// Waits for a batch, and adds it and those that have arrived with it to `elements`. Returns their size.
@@ -98,7 +117,9 @@ impl SharedStream {
                 read
             };
             for element in read.map_err(Stop::Ended)?.iter().flat_map(Element::all_of) {
-                bytes += element.batch.as_ref().ok_or(Stop::Unusable)?.len();
+                if element.mark().is_none() {
+                    bytes += element.batch.as_ref().ok_or(Stop::Unusable)?.len();
+                }
                 elements.push(element);
             }
         }

@@ -2,7 +2,10 @@
 
 use conclave_auth::{Claims, Role, claims_header_value};
 use conclave_proto::methods::{Call, Method};
-use conclave_proto::v1::{FollowMessagesRequest, Topic, WatchEntriesRequest, WatchFilesRequest, WatchRoomRequest};
+use conclave_proto::v1::{
+    FollowMessagesRequest, OpenDocumentRequest, Topic, WatchEntriesRequest, WatchFilesRequest,
+    WatchParticipantsRequest, WatchRoomRequest,
+};
 use conclave_types::Timestamp;
 use prost::Message;
 use prost::encoding::{DecodeContext, decode_key, skip_field};
@@ -12,9 +15,18 @@ const AFTER_REVISION: u32 = 2;
 /// The topics of `WatchRoom` whose events are ordered by revision alone.
 const ORDERED_TOPICS: [i32; 3] = [Topic::Messages as i32, Topic::State as i32, Topic::Files as i32];
 
+/// The point at which a watcher changes from its own stream to the shared one.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Joining {
+    AtRevision,
+    /// At a [mark](conclave_proto::envelope::MARKS_HEADER) that both streams have.
+    AtMark,
+}
+
 /// Everything that a host's choice of events depends on.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct WatchKey {
+    pub joining: Joining,
     method: &'static str,
     /// The request without its cursor, including fields that only a newer host knows.
     filter: Vec<u8>,
@@ -25,13 +37,17 @@ pub struct WatchKey {
 impl WatchKey {
     /// Returns `None` for a watch that cannot be shared.
     pub fn of(method: &Method, request: &[u8], claims: &Claims) -> Option<WatchKey> {
-        if !is_ordered_by_revision(method, request) {
-            return None;
-        }
+        // Deliveries, ephemeral messages and progress are left: a watcher that falls behind could not get them again.
+        let marked =
+            [WatchRoomRequest::METHOD.name, WatchParticipantsRequest::METHOD.name, OpenDocumentRequest::METHOD.name];
+        let joining = match is_ordered_by_revision(method, request) {
+            true => Joining::AtRevision,
+            false => marked.contains(&method.name).then_some(Joining::AtMark)?,
+        };
         let (participant, no_time) = ("any".parse().ok()?, Timestamp(0));
         let anonymous = Claims { participant, role: Role::default(), expires: no_time, ..claims.clone() };
         let rights = claims_header_value(&[0; 32], &anonymous, no_time);
-        Some(WatchKey { method: method.name, filter: without_cursor(request)?, rights })
+        Some(WatchKey { joining, method: method.name, filter: without_cursor(request)?, rights })
     }
 }
 

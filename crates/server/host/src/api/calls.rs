@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use conclave_admission::Answer;
 use conclave_auth::Claims;
+use conclave_proto::envelope::MARKS_HEADER;
 use conclave_proto::methods::{Call, Kind};
 use conclave_room::{Command, Operation, Origin, Outcome, read};
 use futures::StreamExt;
@@ -15,7 +16,9 @@ use tonic::{Request, Response, Status};
 use super::context::Context;
 use super::handler::{self, Admitted, Handler, Opening, StreamHandler};
 use super::turns;
+use crate::events::feed::stream::Marks;
 use crate::events::feed::{self, Element};
+use crate::events::hub::Listener;
 use crate::faults::Fault;
 use crate::fields;
 use crate::files::pace;
@@ -73,6 +76,7 @@ impl PublicApi {
     {
         let claims = self.serving.claims(request.metadata())?;
         let stream = self.serving.read_or_generate_stream_name(request.metadata())?;
+        let wants_marks = request.metadata().contains_key(MARKS_HEADER);
         let request = request.into_inner();
         let (room_name, target) = handler::resolve(&claims, &request)?;
         let ctx = Context::locate(&self.serving, Arc::new(claims), room_name).await?;
@@ -80,7 +84,9 @@ impl PublicApi {
         let Opening { subject, after, listener, held } = request.admit(&ctx, target, stream)?;
         let wake = Arc::new(Notify::new());
         let feed = feed::open(ctx.feed_context(listener), subject, after, wake.clone()).await?;
-        let responses = feed::stream::pull(feed, wake, ctx.leading).map(move |element| {
+        // A named listener gets events of its own, so no other can take over its stream.
+        let marks = if wants_marks && matches!(listener, Listener::Anonymous) { Marks::Sent } else { Marks::Omitted };
+        let responses = feed::stream::pull(feed, wake, ctx.leading, marks).map(move |element| {
             // Mentioning `held` makes the closure capture it, so that `held` lives until the response stream is
             // dropped.
             let _ = &held;

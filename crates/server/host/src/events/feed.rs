@@ -170,6 +170,17 @@ pub async fn open_with_shared_document_permits(
 }
 
 impl Feed {
+    /// Returns the position for a [mark](conclave_proto::envelope::MARKS_HEADER), if one is due.
+    pub fn position_at_end(&self) -> Option<u64> {
+        match &self.kind {
+            _ if !self.live => None,
+            Kind::Room(feed) => feed.position_at_end(),
+            Kind::Participants(feed) => feed.position_at_end(),
+            Kind::Document(feed) => feed.position_at_end(),
+            Kind::Messages(_) | Kind::Ephemeral(_) | Kind::Deliveries(_) | Kind::State(_) => None,
+        }
+    }
+
     /// Returns the subscription's next message, if one is ready: a batch of events, a `Gap` (events were missed) or a
     /// `Live` (the subscriber has caught up). An error ends the subscription.
     pub fn next(&mut self) -> Result<Option<Element>, Fault> {

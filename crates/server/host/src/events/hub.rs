@@ -338,6 +338,12 @@ impl ListenerHandle {
         self.member.pending.load(Ordering::Acquire)
     }
 
+    /// Returns the number of events in the channel's life, if the listener has read them all.
+    pub fn position_at_end(&self) -> Option<u64> {
+        let end = self.state.ring.lock().end();
+        (!self.over && self.member.position.load(Ordering::Relaxed) == end).then_some(end)
+    }
+
     /// Appends to `taken` the new events that this listener may see and that `wanted` accepts. Stops at `max_bytes`,
     /// but exceeds that limit in two cases: to take at least one event, and to keep the events of one revision or one
     /// commit together.

@@ -126,6 +126,10 @@ impl DocumentFeed {
         !matches!(self.phase, Phase::Following)
     }
 
+    pub fn position_at_end(&self) -> Option<u64> {
+        self.listening.position_at_end().filter(|_| !self.is_behind())
+    }
+
     pub fn next(&mut self) -> Result<Option<Element>, Fault> {
         loop {
             let phase = std::mem::replace(&mut self.phase, Phase::Waiting);

@@ -36,6 +36,10 @@ impl ParticipantsFeed {
         !self.said_live || self.presence.is_pending()
     }
 
+    pub fn position_at_end(&self) -> Option<u64> {
+        self.presence.position_at_end()
+    }
+
     pub fn next(&mut self) -> Result<Option<Element>, Fault> {
         match self.presence.next(&self.at)? {
             Some(batch) => Ok(Some(Element::events(NO_REVISION, batch))),
@@ -64,6 +68,10 @@ impl PresenceEvents {
 
     pub fn is_pending(&self) -> bool {
         self.missed || !self.rest.is_empty() || self.listening.is_pending()
+    }
+
+    pub fn position_at_end(&self) -> Option<u64> {
+        self.listening.position_at_end().filter(|_| !self.missed && self.rest.is_empty())
     }
 
     pub fn next(&mut self, at: &SubscriptionContext) -> Result<Option<EventBatch>, Fault> {

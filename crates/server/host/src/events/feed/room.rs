@@ -64,6 +64,12 @@ impl RoomFeed {
         matches!(self.phase, Phase::CatchingUp { .. }) || !self.said_live || presence || self.listening.is_pending()
     }
 
+    /// Both channels were at their ends at one moment, so the sum orders these states.
+    pub fn position_at_end(&self) -> Option<u64> {
+        let presence = self.presence.as_ref().map_or(Some(0), PresenceEvents::position_at_end)?;
+        Some(presence + self.listening.position_at_end().filter(|_| matches!(self.phase, Phase::Following))?)
+    }
+
     pub fn next(&mut self) -> Result<Option<Element>, Fault> {
         loop {
             if let Phase::CatchingUp { .. } = &self.phase {
@@ -91,10 +97,9 @@ impl RoomFeed {
                 Taken::Ended => return Err(self.at.room_not_found()),
                 Taken::Behind { .. } => self.phase = Phase::behind(),
                 Taken::Some => {
-                    let batch = match self.find_rename_into_accessible_path(&taken) {
-                        // A document was renamed to a path that this subscriber may open. The subscriber must get the
-                        // document's content before it gets the rename event. So send only the events that precede the
-                        // rename. The rest is then read from storage.
+                    let batch = match self.find_half_hidden_rename(&taken) {
+                        // The subscriber must not get the hidden path, and needs the content of a document that is new to
+                        // it. So send only the events that precede the rename. The rest is then read from storage.
                         Some(at) => {
                             self.phase = Phase::behind();
                             self.cursor.batch(&taken[..at])
@@ -109,14 +114,12 @@ impl RoomFeed {
         }
     }
 
-    /// Finds the first rename that gives the subscriber access to a document: the subscriber may open the new path, but
-    /// not the old one. Returns the index in `taken` of the first event that has the same revision as that rename.
-    fn find_rename_into_accessible_path(&self, taken: &[Arc<PublishedEvent>]) -> Option<usize> {
+    /// Finds the first rename of which the subscriber may open only one path. Returns the index in `taken` of the first
+    /// event that has the same revision as that rename.
+    fn find_half_hidden_rename(&self, taken: &[Arc<PublishedEvent>]) -> Option<usize> {
         let may_open = |path| self.at.claims.may_open_document(path);
         let place = taken.iter().position(|event| match &event.about {
-            EventSubject::Renamed { from, to } => {
-                event.revision > self.cursor.stored && !may_open(from) && may_open(to)
-            }
+            EventSubject::Renamed { from, to } => event.revision > self.cursor.stored && may_open(from) != may_open(to),
             _ => false,
         })?;
         // The events of one revision are sent together or not at all.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use conclave_proto::envelope::MARK_VECTOR;
 use conclave_proto::v1;
 use futures::Stream;
 use futures::stream::{self, StreamExt};
@@ -12,27 +13,41 @@ use super::{Element, ElementBody, Feed};
 use crate::faults::{Fault, OVERLOADED_RETRY};
 use crate::shard::leadership::LeaderState;
 
+/// Says whether a stream has [marks](conclave_proto::envelope::MARKS_HEADER).
+#[derive(Clone, Copy, PartialEq)]
+pub enum Marks {
+    Sent,
+    Omitted,
+}
+
 /// Turns the feed (the reader of one subscription's events) into a stream that reads events only as fast as the client
 /// consumes them. The stream ends when leadership is lost or the feed fails.
 pub fn pull(
     feed: Feed,
     wake: Arc<Notify>,
     leading: Arc<LeaderState>,
+    marks: Marks,
 ) -> impl Stream<Item = Result<Element, Status>> + Send + 'static {
     let Ok(place) = leading.server_streams.clone().try_acquire_owned() else {
         let overloaded = Status::from(Fault::overloaded(OVERLOADED_RETRY));
         return stream::once(async { Err(overloaded) }).left_stream();
     };
-    let pulled = stream::unfold(Some((feed, place)), move |state| {
+    let pulled = stream::unfold(Some((feed, place, None)), move |state| {
         let (wake, leading) = (wake.clone(), leading.clone());
         async move {
-            let (mut feed, place) = state?;
+            let (mut feed, place, due_mark) = state?;
+            if let Some(mark) = due_mark {
+                return Some((Ok(mark), Some((feed, place, None))));
+            }
             loop {
                 if leading.ended.is_cancelled() {
                     return Some((Err(Fault::not_leader(None, leading.term.term).into()), None));
                 }
                 match feed.next() {
-                    Ok(Some(element)) => return Some((Ok(element), Some((feed, place)))),
+                    Ok(Some(element)) => {
+                        let mark = if marks == Marks::Sent { mark_after(&element, &feed) } else { None };
+                        return Some((Ok(element), Some((feed, place, mark))));
+                    }
                     Ok(None) => tokio::select! {
                         () = leading.ended.cancelled() => {}
                         () = wake.notified() => {}
@@ -43,6 +58,11 @@ pub fn pull(
         }
     });
     pulled.right_stream()
+}
+
+fn mark_after(element: &Element, feed: &Feed) -> Option<Element> {
+    let live = v1::Live { revision: feed.position_at_end()?, state_vector: MARK_VECTOR.into() };
+    Some(Element { revision: element.revision, body: ElementBody::Live(live) })
 }
 
 /// Implements `From<Element>` for each streaming response type. The body of each type has the same three variants:

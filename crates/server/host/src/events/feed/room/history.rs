@@ -286,6 +286,16 @@ fn buffer_document_change_if_wanted(
     if at.is_session_of_subscriber(change.session) || !topics.want(&changes::about(&change.kind), &at.claims) {
         return;
     }
-    let event = changes::small(change.revision, Some(change.time), change.participant.as_ref(), &change.kind);
+    // A subscriber that may see only one path of a renaming sees a creation or a deletion, as in `ListEvents`.
+    let kind = match change.kind.clone() {
+        ChangeKind::DocumentRenamed { document, from, to } if !at.claims.may_open_document(&from) => {
+            ChangeKind::DocumentCreated { document, path: to }
+        }
+        ChangeKind::DocumentRenamed { document, from, to } if !at.claims.may_open_document(&to) => {
+            ChangeKind::DocumentDeleted { document, path: from }
+        }
+        kind => kind,
+    };
+    let event = changes::small(change.revision, Some(change.time), change.participant.as_ref(), &kind);
     event.into_iter().for_each(|event| backlog.push_event(change.revision, event));
 }
