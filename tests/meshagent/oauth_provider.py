@@ -16,6 +16,8 @@ class Provider:
         self.issued = 0
         self.lifetime = 3600
         self.needs_basic = False
+        self.granted_scope = None
+        self.resources = []
         # If set, makes the token endpoint's responses.
         self.fault = None
 
@@ -23,6 +25,7 @@ class Provider:
         app = web.Application()
         app.router.add_post("/token", self.token)
         app.router.add_post("/register", self.register)
+        app.router.add_post("/guarded", self.challenge)
         app.router.add_get("/.well-known/oauth-protected-resource/mcp", self.resource)
         app.router.add_get("/.well-known/oauth-authorization-server/tenant", self.metadata)
         server = await exits.enter_async_context(test_utils.TestServer(app))
@@ -40,6 +43,7 @@ class Provider:
         if self.fault:
             return self.fault()
         form = await request.post()
+        self.resources.append(form.get("resource"))
         if self.needs_basic:
             is_client = request.headers.get("Authorization") == BasicAuth("app", "hush").encode()
         else:
@@ -51,7 +55,7 @@ class Provider:
         self.issued += 1
         tokens = {"access_token": f"access-{self.issued}", "refresh_token": f"refresh-{self.issued}"}
         self.refresh_tokens.add(tokens["refresh_token"])
-        return web.json_response({**tokens, "expires_in": self.lifetime})
+        return web.json_response({**tokens, "expires_in": self.lifetime, "scope": self.granted_scope})
 
     def redeem(self, form):
         if form["grant_type"] == "refresh_token":
@@ -63,6 +67,10 @@ class Provider:
             "="
         )
         return self.challenges.pop(form["code"], "unknown") == challenge and form["redirect_uri"] == REDIRECT
+
+    async def challenge(self, _):
+        header = f'Bearer resource_metadata="{self.url}/.well-known/oauth-protected-resource/mcp", scope="read write"'
+        return web.Response(status=401, headers={"WWW-Authenticate": header})
 
     async def resource(self, _):
         return web.json_response({"authorization_servers": [f"{self.url}/tenant"], "scopes_supported": ["tools"]})

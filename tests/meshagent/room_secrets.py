@@ -1,6 +1,7 @@
 """Scenarios for the toolkit `secrets`, for Python SDK 0.31."""
 
 import asyncio
+from urllib.parse import quote_plus
 
 from aiohttp import web
 from meshagent.api import ApiScope, RoomClient, WebSocketClientProtocol
@@ -139,7 +140,7 @@ async def _(stage):
     equal(await flow.authorized(oauth=None, connector=connector), "access-1", "the token")
     equal(
         (flow.shown.authorization_endpoint, flow.shown.scopes),
-        (f"{flow.provider.url}/authorize", ["tools"]),
+        (f"{flow.provider.url}/authorize?resource={quote_plus(connector.server_url)}", ["tools"]),
         "settings",
     )
     equal(await flow.agent.get_offline_oauth_token(connector=connector), "access-1", "the offline token")
@@ -148,6 +149,32 @@ async def _(stage):
     oauth = flow.config(client_secret=None, no_pkce=True)
     token = await flow.authorized(oauth=oauth, connector=ConnectorRef(client_secret_id="client"))
     equal((token, flow.shown.challenge), ("access-2", None), "a token without PKCE")
+
+
+@scenario("oauth", "an MCP server's challenge is followed, and its tokens name it as their resource")
+async def _(stage):
+    flow = await Flow().start(stage)
+    flow.provider.lifetime = 0
+    connector = ConnectorRef(server_url=f"{flow.provider.url}/guarded")
+    await flow.authorized(oauth=None, connector=connector)
+    equal(await flow.agent.get_offline_oauth_token(connector=connector), "access-2", "the refreshed token")
+    equal((flow.shown.scopes, flow.provider.resources), (["read", "write"], [connector.server_url] * 2), "requests")
+
+
+@scenario("oauth", "a scope that was not granted and a refusal of any name need a new authorization")
+async def _(stage):
+    flow = await Flow().start(stage)
+    flow.provider.lifetime, flow.provider.granted_scope = 0, "read"
+
+    def offline(*scopes):
+        return flow.agent.get_offline_oauth_token(oauth=flow.config(scopes=list(scopes)))
+
+    await flow.authorized(oauth=flow.config(scopes=["read", "write"]))
+    equal([await offline("write"), await offline("read")], [None, "access-2"], "tokens by scope")
+    flow.provider.fault = lambda: web.json_response({"ok": False, "error": "ratelimited"})
+    await stage.refused(offline(), "a provider that is busy", 1008)
+    flow.provider.fault = lambda: web.json_response({"ok": False, "error": "invalid_refresh_token"})
+    equal(await offline(), None, "a refused token")
 
 
 @scenario("oauth", "a failing provider leaves no secret")

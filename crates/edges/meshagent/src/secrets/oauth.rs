@@ -56,7 +56,7 @@ pub async fn request_token(connection: &Connection, content: &Content) -> Result
 
     let client = arguments.complete_client(connection, redirect_uri).await?;
     let verifier = (client.no_pkce != Some(true)).then(new_verifier);
-    let shown = Client { client_secret: None, ..client.clone() };
+    let shown = client.for_user();
     let challenge = verifier.as_deref().map(challenge);
     let question = json!({"request": {"oauth": shown, "redirect_uri": redirect_uri}, "challenge": challenge});
     let code = request.ask(connection, OAUTH_TOOL, question).await?;
@@ -126,7 +126,7 @@ impl Arguments {
 
     /// Returns the client's settings, with the missing ones taken from the connector.
     async fn complete_client(&self, connection: &Connection, redirect_uri: &str) -> Result<Client> {
-        let mut client = self.oauth.clone();
+        let mut client = Client { resource: self.connector.server_url.clone(), ..self.oauth.clone() };
         if let Some(id) = &self.connector.client_secret_id {
             let missing = || Error::new(Code::NotFound, format!("client_secret_id: you have no secret {}", quoted(id)));
             let secret = Store::own(connection, None)?.get(id).await?.ok_or_else(missing)?;

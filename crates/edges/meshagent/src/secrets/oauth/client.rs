@@ -24,6 +24,9 @@ pub struct Client {
     pub token_endpoint: Option<String>,
     pub no_pkce: Option<bool>,
     pub scopes: Option<Vec<String>>,
+    /// The MCP server that the tokens are for (RFC 8707). The SDKs do not know this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub resource: Option<String>,
 }
 
 /// The answer of a token endpoint.
@@ -31,11 +34,23 @@ pub struct Tokens {
     pub access_token: String,
     pub refresh_token: Option<String>,
     pub lifetime_seconds: Option<u64>,
+    /// The granted scopes, if the provider names them.
+    pub scopes: Option<Vec<String>>,
 }
 
 impl Client {
     pub fn scopes(&self) -> &[String] {
         self.scopes.as_deref().unwrap_or_default()
+    }
+
+    /// Returns the settings from which a user's program builds the address that the browser opens.
+    pub fn for_user(&self) -> Client {
+        let mut shown = Client { client_secret: None, resource: None, ..self.clone() };
+        if let Some((endpoint, resource)) = shown.authorization_endpoint.as_mut().zip(self.resource.as_deref()) {
+            endpoint.push(if endpoint.contains('?') { '&' } else { '?' });
+            endpoint.push_str(&form(&[("resource", resource)]));
+        }
+        shown
     }
 
     /// Checks that the settings are complete. A user's browser opens the authorization endpoint.
@@ -50,12 +65,14 @@ impl Client {
         Ok(())
     }
 
-    /// Redeems a code or a refresh token. Returns `None` if the endpoint says that it is invalid.
+    /// Redeems a code or a refresh token. Returns `None` if the endpoint has refused it for good.
     pub async fn redeem(&self, outgoing: &Outgoing, grant: &[(&str, &str)]) -> Result<Option<Tokens>> {
         const FIELD: &str = "oauth.token_endpoint";
         let endpoint = required(FIELD, &self.token_endpoint)?;
         let id = required("oauth.client_id", &self.client_id)?;
         let post = || Request::post(endpoint).header(CONTENT_TYPE, "application/x-www-form-urlencoded");
+        let resource = self.resource.as_deref().map(|resource| ("resource", resource));
+        let grant = &[grant, resource.as_slice()].concat()[..];
         let mut fields = [grant, &[("client_id", id)]].concat();
         fields.extend(self.client_secret.as_deref().map(|secret| ("client_secret", secret)));
         let (mut status, mut answer) = fetch(outgoing, FIELD, post(), form(&fields)).await?;
@@ -71,13 +88,36 @@ impl Client {
             Some(access_token) if status.is_success() => {
                 let lifetime = &answer["expires_in"];
                 let lifetime_seconds = lifetime.as_u64().or_else(|| lifetime.as_str()?.parse().ok());
-                Ok(Some(Tokens { access_token, refresh_token: text(&answer, "refresh_token"), lifetime_seconds }))
+                // GitHub and Slack separate scopes with commas.
+                let scopes = text(&answer, "scope").map(|scopes| scopes.split([' ', ',']).map(str::to_owned).collect());
+                Ok(Some(Tokens {
+                    access_token,
+                    scopes,
+                    refresh_token: text(&answer, "refresh_token"),
+                    lifetime_seconds,
+                }))
             }
-            // GitHub has its own name for this error.
-            _ if answer["error"] == "invalid_grant" || answer["error"] == "bad_refresh_token" => Ok(None),
+            _ if answer["error"] == "invalid_grant" => Ok(None),
+            _ if grant.contains(&("grant_type", "refresh_token")) && is_definite_refusal(status, &answer) => Ok(None),
             _ => Err(refusal(FIELD, status, &answer)),
         }
     }
+}
+
+/// True unless asking again could succeed. Providers have their own names for errors, and some send them with 200.
+fn is_definite_refusal(status: StatusCode, answer: &Value) -> bool {
+    const TEMPORARY: [&str; 8] = [
+        "temporarily_unavailable",
+        "server_error",
+        "slow_down",
+        "ratelimited",
+        "internal_error",
+        "fatal_error",
+        "service_unavailable",
+        "request_timeout",
+    ];
+    let is_answer = matches!(status.as_u16(), 200 | 400 | 401 | 403);
+    is_answer && !answer["error"].is_null() && TEMPORARY.iter().all(|name| answer["error"] != *name)
 }
 
 /// Sends a request to the address in `field`. Returns the status, and the body or null if that is not JSON.

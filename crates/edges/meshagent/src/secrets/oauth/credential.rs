@@ -3,7 +3,7 @@
 //! Providers revoke an authorization whose refresh token is used twice. A gateway therefore writes a lease into the
 //! secret before it refreshes, and other requests wait for its result.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;
 
 use conclave_edge::{Edge, to_json};
@@ -16,6 +16,8 @@ use crate::secrets::store::{Secret, Store};
 
 /// Time before its expiry at which a token is replaced, so that its receiver can still use it.
 const EXPIRY_MARGIN_SECONDS: u64 = 60;
+/// Lifetime of a token that can be refreshed and does not state one. Salesforce allows sessions as short.
+const ASSUMED_SECONDS: u64 = 15 * 60;
 /// Length of the lease, which covers two requests to the provider.
 const LEASE_SECONDS: u64 = 30;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -42,10 +44,27 @@ pub struct Lookup<'a> {
 
 impl Credential {
     pub fn new(
-        client: Client,
-        Tokens { access_token, refresh_token, lifetime_seconds }: Tokens,
+        mut client: Client,
+        Tokens { access_token, refresh_token, lifetime_seconds, scopes }: Tokens,
         now_seconds: u64,
     ) -> Credential {
+        if let Some(granted) = scopes {
+            // Providers grant these scopes without repeating them, or under longer names.
+            let is_implied =
+                |scope: &&String| matches!(scope.as_str(), "openid" | "profile" | "email" | "offline_access");
+            client.scopes = Some(
+                client
+                    .scopes()
+                    .iter()
+                    .filter(is_implied)
+                    .cloned()
+                    .chain(granted)
+                    .collect::<BTreeSet<_>>()
+                    .into_iter()
+                    .collect(),
+            );
+        }
+        let lifetime_seconds = lifetime_seconds.or(refresh_token.as_ref().map(|_| ASSUMED_SECONDS));
         let usable = lifetime_seconds.map(|lifetime| lifetime - EXPIRY_MARGIN_SECONDS.min(lifetime / 2));
         let usable_until = usable.map(|usable| now_seconds.saturating_add(usable));
         Credential { client, access_token, refresh_token, usable_until, refreshing_until: None }
@@ -58,7 +77,7 @@ impl Lookup<'_> {
         let deadline = Instant::now() + Duration::from_secs(2 * LEASE_SECONDS);
         while Instant::now() < deadline {
             let Some((secret, mut credential)) = self.read().await? else { return Ok(None) };
-            if credential.usable_until.is_none_or(|end| edge.now_seconds() < end) {
+            if credential.usable_until.map_or(credential.refresh_token.is_none(), |end| edge.now_seconds() < end) {
                 return Ok(Some(credential.access_token));
             }
             if credential.refresh_token.is_none() {
@@ -96,7 +115,7 @@ impl Lookup<'_> {
                 Ok(Some(credential.access_token.clone()))
             }
             Ok(None) => {
-                credential.refresh_token = None;
+                (credential.refresh_token, credential.usable_until) = (None, Some(0));
                 Ok(None)
             }
             Err(error) => Err(error),
@@ -108,5 +127,19 @@ impl Lookup<'_> {
     /// Writes the credential unless the secret was changed or deleted meanwhile. Returns the new version.
     async fn replace(&self, secret: &Secret, credential: &Credential) -> Result<Option<u64>> {
         self.store.put(&self.id, &secret.label, &to_json(credential), Some(secret.version)).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn token_without_a_lifetime_expires_only_if_it_can_be_refreshed() {
+        let usable_until = |refresh_token| {
+            let tokens = Tokens { access_token: "a".into(), refresh_token, lifetime_seconds: None, scopes: None };
+            Credential::new(Client::default(), tokens, 0).usable_until
+        };
+        assert_eq!([usable_until(None), usable_until(Some("r".into()))], [None, Some(14 * 60)]);
     }
 }

@@ -3,7 +3,7 @@
 
 use conclave_edge::outgoing::Outgoing;
 use http::Request;
-use http::header::CONTENT_TYPE;
+use http::header::{ACCEPT, CONTENT_TYPE, WWW_AUTHENTICATE};
 use serde_json::{Value, json};
 
 use super::client::{Client, fetch, refusal, text, web_address};
@@ -13,7 +13,15 @@ const FIELD: &str = "connector.server_url";
 
 /// Fills in the settings that `client` lacks.
 pub async fn complete(outgoing: &Outgoing, client: &mut Client, server: &str, redirect_uri: &str) -> Result<()> {
-    let resource = first_document(outgoing, well_known(server, "oauth-protected-resource")?).await?.unwrap_or_default();
+    let challenge = challenge_of(outgoing, server).await.unwrap_or_default();
+    let places =
+        parameter(&challenge, "resource_metadata").into_iter().chain(well_known(server, "oauth-protected-resource")?);
+    let resource = first_document(outgoing, places.collect()).await?.unwrap_or_default();
+    // A server must not obtain a token for another server by naming that one.
+    let is_own = |named: &String| format!("{server}/").starts_with(&format!("{}/", named.trim_end_matches('/')));
+    client.resource = text(&resource, "resource").filter(is_own).or(client.resource.take());
+    let asked = parameter(&challenge, "scope").map(|scopes| scopes.split(' ').map(str::to_owned).collect());
+    client.scopes = client.scopes.take().or(asked);
     let issuer = resource["authorization_servers"][0].as_str().unwrap_or(server);
     let mut places = well_known(issuer, "oauth-authorization-server")?;
     places.push(format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/')));
@@ -27,6 +35,25 @@ pub async fn complete(outgoing: &Outgoing, client: &mut Client, server: &str, re
         Some(endpoint) if client.client_id.is_none() => register(outgoing, client, &endpoint, redirect_uri).await,
         _ => Ok(()),
     }
+}
+
+/// Returns the header with which the server refuses a request without a token.
+async fn challenge_of(outgoing: &Outgoing, server: &str) -> Option<String> {
+    let request = Request::post(server)
+        .header(CONTENT_TYPE, "application/json")
+        .header(ACCEPT, "application/json, text/event-stream");
+    let ping = json!({"jsonrpc": "2.0", "id": 1, "method": "ping"}).to_string();
+    let response = outgoing.send(request.body(ping.into()).ok()?).await.ok()?;
+    let values = response.headers().get_all(WWW_AUTHENTICATE).iter().filter_map(|value| value.to_str().ok());
+    Some(Vec::from_iter(values).join(", "))
+}
+
+/// Returns a parameter of such a header, with or without quotes.
+fn parameter(challenge: &str, name: &str) -> Option<String> {
+    let (_, rest) =
+        challenge.split_once(&format!(" {name}=")).or_else(|| challenge.split_once(&format!(",{name}=")))?;
+    let value = rest.strip_prefix('"').map_or(rest.split([',', ' ']).next(), |quoted| quoted.split('"').next());
+    value.filter(|value| !value.is_empty()).map(str::to_owned)
 }
 
 async fn register(outgoing: &Outgoing, client: &mut Client, endpoint: &str, redirect_uri: &str) -> Result<()> {
