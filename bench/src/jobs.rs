@@ -86,7 +86,7 @@ async fn create(client: &Client, queue: &str, numbers: impl Iterator<Item = u32>
         ScheduleSettings { queue: queue.into(), timing: Some(Timing::Time(time.into())), ..Default::default() };
     let calls = stream::iter(numbers).map(|number| {
         let name = format!("rooms/room-{}/schedules/{queue}-{number}", number % ROOMS);
-        client.call(CreateScheduleRequest { name, settings: Some(settings.clone()) })
+        client.call(CreateScheduleRequest { name, settings: Some(settings.clone()), ..Default::default() })
     });
     Ok(calls.buffer_unordered(CONCURRENT_CALLS).map_ok(drop).try_collect::<()>().await?)
 }

@@ -66,6 +66,7 @@ test("a denied sign-in is explained, an operator sees Cluster, and deleting the 
     await page.context().clearCookies();
     await press(page, "Account");
     await page.getByRole("menuitem", { name: "Sign out" }).click();
+    await until(() => provider.grants.includes("revoked"));
     await signIn("stranger");
     await see(page, "Acme: access_denied");
     await signIn("olga");

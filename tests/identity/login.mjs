@@ -14,7 +14,7 @@ const LOGIN_PAGE = `<!doctype html><title>Login</title><form><input name="accoun
 /**
  * Starts a provider with the public client `console`. `groups` has the group of each account; other accounts are denied.
  *
- * The result's `lifetimes` takes the seconds of the next id tokens, and its `grants` lists the grant types so far.
+ * The result's `lifetimes` takes the seconds of the next id tokens, and its `grants` lists the grant types and revocations so far.
  */
 export async function startProvider(redirect, groups) {
   const server = createServer().listen(0, "127.0.0.1").unref();
@@ -35,10 +35,11 @@ export async function startProvider(redirect, groups) {
     rotateRefreshToken: true,
     ttl: { ...Object.fromEntries(lasting), IdToken: () => running.lifetimes.shift() ?? 600 },
     // The package's own pages load fonts from another host.
-    features: { devInteractions: { enabled: false } },
+    features: { devInteractions: { enabled: false }, revocation: { enabled: true } },
     renderError: (ctx, error) => void (ctx.body = error),
   });
   provider.on("grant.success", (ctx) => running.grants.push(ctx.oidc.params.grant_type));
+  provider.on("grant.revoked", () => running.grants.push("revoked"));
   server.on("request", async (request, response) => {
     if (!request.url.startsWith("/interaction/")) return provider.callback()(request, response);
     const accountId = new URL(request.url, running.issuer).searchParams.get("account");

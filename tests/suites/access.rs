@@ -13,6 +13,7 @@ macro_rules! request {
 mod api_keys;
 mod bad_input;
 mod connections;
+mod contract;
 mod fixture;
 mod matrix;
 mod revocation;

@@ -143,9 +143,18 @@ export class Files {
     /** Returns a URL that reads the file without a credential, or with `write` takes it by PUT. Default: for an hour. */
     async url(
         path: string,
-        { ttlMs, ...access }: { ttlMs?: number; write?: boolean; download?: boolean } = {},
+        {
+            ttlMs,
+            maxBytes,
+            ...access
+        }: { ttlMs?: number; write?: boolean; download?: boolean; maxBytes?: number; once?: boolean } = {},
     ): Promise<string> {
-        const signed = await this.#ctx.raw.signFileUrl({ name: this.#name(path), ttl: duration(ttlMs), ...access });
+        const signed = await this.#ctx.raw.signFileUrl({
+            name: this.#name(path),
+            ttl: duration(ttlMs),
+            maxBytes: maxBytes === undefined ? undefined : BigInt(maxBytes),
+            ...access,
+        });
         return this.#ctx.session.connection.address.href + signed.path.replace(/^\//, "");
     }
 

@@ -15,7 +15,13 @@ import { type Duration, durationMs } from "@bufbuild/protobuf/wkt";
 
 import { type Connection, Retries, isTransient } from "./connection.js";
 import { Closed, type ConclaveError, ConnectionFailed, messageOf } from "./errors.js";
-import { MethodRules_Kind as Kind, MethodRules_Resume as Resume, rules } from "./generated/api.js";
+import {
+    MethodRules_Effect as Effect,
+    MethodRules_Kind as Kind,
+    MethodRules_Repeat as Repeat,
+    MethodRules_Resume as Resume,
+    rules,
+} from "./generated/api.js";
 import { Internal, OutcomeUnknown, TablesUnavailable } from "./generated/errors.js";
 import { type Methods, methods } from "./generated/methods.js";
 import { unreachable } from "./transport.js";
@@ -29,12 +35,8 @@ const CALL_TIMEOUT_MS = 12_000;
 const TRANSFER_TIMEOUT_MS = 120_000;
 /** An import, a pull or an index build may take ten minutes, and a mail waits for its relay. */
 const SLOW_CALL_TIMEOUT_MS = 660_000;
-const TABLE_SERVICES = ["DatabaseService", "TableService", "MemoryService", "SpoolService"];
-const SLOW_SERVICES = [...TABLE_SERVICES, "ArchiveService", "ContainerService", "ImageService", "SupervisorService"];
 /** The cluster remembers a request id for ten minutes. A later retry could apply the write twice. */
 const MAX_RETRY_MS = 500_000;
-/** The names of methods that are safe to repeat without a request id. */
-const HARMLESS = /^(Get|List|Describe|Sign|Read|Search|Watch|Export|Recall|QueryMemory)|Spool$/;
 /** An idle stream sends a heartbeat after 45 s. */
 const STREAM_TIMEOUT_MS = 60_000;
 /** Unread bytes at which a stream pauses. */
@@ -104,10 +106,10 @@ export function outcomeUnknown(cause: unknown): OutcomeUnknown {
 }
 
 async function unary(connection: Connection, method: DescMethod, request: Request, signal?: AbortSignal) {
-    const { kind } = getOption(method, rules);
+    const { kind, effect, repeat } = getOption(method, rules);
     if (request.requestId === "" && !request.restarted) request.requestId = randomId();
-    const isQuery = TABLE_SERVICES.includes(method.parent.name) && request.readOnly;
-    const isHarmless = kind === Kind.READ || kind === Kind.EPHEMERAL || isQuery || HARMLESS.test(method.name);
+    const isQuery = (method === methods.executeSql || method === methods.queryTables) && request.readOnly;
+    const isHarmless = effect === Effect.READ || repeat === Repeat.SAFE || isQuery;
     const isRemembered = Boolean(request.requestId) && !request.take;
     const forgottenAt = Date.now() + MAX_RETRY_MS;
     const body = toBinary(method.input, request);
@@ -136,7 +138,7 @@ async function unary(connection: Connection, method: DescMethod, request: Reques
 }
 
 function timeoutMs(method: DescMethod, { wait, timeout }: Request): number {
-    if (SLOW_SERVICES.includes(method.parent.name) || method === methods.sendMail) return SLOW_CALL_TIMEOUT_MS;
+    if (getOption(method, rules).slow) return SLOW_CALL_TIMEOUT_MS;
     if (method === methods.uploadPart || method === methods.readFile) return TRANSFER_TIMEOUT_MS;
     const runMs = timeout ? durationMs(timeout) : method === methods.callTool ? 60_000 : 0;
     return CALL_TIMEOUT_MS + runMs + (wait ? durationMs(wait) : 0);

@@ -184,6 +184,7 @@ async fn meshagent_key_signs_unexpiring_tokens(fixture: &Fixture) -> Result<()> 
     let scopes = [
         "calls.call=search",
         "calls.serve",
+        "files.read=reports",
         "files.read=reports/*",
         "queues.list",
         "queues.receive",

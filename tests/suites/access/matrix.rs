@@ -130,7 +130,7 @@ impl Credentials {
                 (&fixture.key, sample.needs_existing_room.then_some(sample.reason_if_absent))
             }
             Scope::System => (&fixture.key, Some(ScopeMissing)),
-            Scope::Project => (&fixture.key, Some(ScopeMissing)),
+            Scope::Project | Scope::Usage => (&fixture.key, Some(ScopeMissing)),
             _ => (&self.valid, sample.needs_existing_room.then_some(sample.reason_if_absent)),
         };
         let other_project = Cell { hidden: Some(PROJECT_ID), ..Cell::new(&fixture.other_key, other_project_reason) };
@@ -178,13 +178,14 @@ impl Credentials {
             Scope::None => return Ok(None),
             Scope::Operator => return Ok(Some(fixture.key.clone())),
             Scope::ByRequest | Scope::Unspecified => bail!("the sample must state the scope that its request needs"),
-            Scope::Project | Scope::System => ("", Some("admin")),
+            Scope::Project | Scope::Usage | Scope::System => ("", Some("admin")),
             Scope::ManageRead => ("manage", Some("manage=other")),
             Scope::ManageWrite => ("manage", Some("manage.read=*")),
             Scope::RoomsRead => ("rooms.read", None),
             Scope::RoomsWrite => ("rooms.write", None),
             Scope::RoomsList => ("rooms.list", None),
-            Scope::QueuesSend => ("queues.send", None),
+            Scope::QueuesSend => ("queues.send", Some("queues.submit")),
+            Scope::QueuesSubmit => ("queues.send", Some("queues.submit=another")),
             Scope::QueuesRead => ("queues.receive", Some("queues.read=another")),
             Scope::QueuesReceive => ("queues.receive", None),
             Scope::QueuesList => ("queues.list", None),
@@ -284,7 +285,7 @@ impl Cell {
 }
 
 /// Calls a method of any kind, and returns its first response.
-async fn call(client: &RawClient, method: &Method, request: &Bytes) -> Result<Result<Bytes, ClientError>> {
+pub(super) async fn call(client: &RawClient, method: &Method, request: &Bytes) -> Result<Result<Bytes, ClientError>> {
     if method.kind == Kind::Session {
         let Some(client_frame::Body::Hello(hello)) = ClientFrame::decode(request.clone())?.body else {
             bail!("a session begins with Hello");

@@ -331,6 +331,8 @@ async fn projects(fixture: &Fixture) -> Result<Vec<Sample>> {
         sample(request!(RestoreTokenRequest { parent: PROJECT, token_id: "ab".repeat(16) })),
         sample(request!(RevokeParticipantRequest { parent: PROJECT, participant: "guest" })),
         sample(request!(RestoreParticipantRequest { parent: PROJECT, participant: "guest" })),
+        sample(request!(RevokeInRoomRequest { parent: PROJECT, room: "unused" })),
+        sample(request!(RestoreInRoomRequest { parent: PROJECT, room: "unused" })),
         sample(request!(ListRevocationsRequest { parent: PROJECT })),
         sample(request!(PutIdentityProviderRequest { name: provider, identity_provider: fixture.provider()? })),
         sample(request!(DeleteIdentityProviderRequest { name: provider })),

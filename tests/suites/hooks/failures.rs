@@ -48,9 +48,11 @@ async fn create_schedules(stage: &Stage) -> Result<()> {
             once,
             ..Default::default()
         };
-        stage
-            .client
-            .call(CreateScheduleRequest { name: format!("rooms/lab/schedules/{number}"), settings: Some(settings) })
+        stage.client.call(CreateScheduleRequest {
+            name: format!("rooms/lab/schedules/{number}"),
+            settings: Some(settings),
+            ..Default::default()
+        })
     });
     Ok(calls.buffer_unordered(64).map_ok(drop).try_collect::<()>().await?)
 }

@@ -58,7 +58,14 @@ async fn create(stage: &Stage, room: &str, id: &str, missed_runs: MissedRuns) ->
             grace: Some(duration_of_ms(GRACE_MS)),
             ..Default::default()
         });
-        stage.client.call(CreateScheduleRequest { name: format!("rooms/{room}/schedules/{id}"), settings }).await?;
+        stage
+            .client
+            .call(CreateScheduleRequest {
+                name: format!("rooms/{room}/schedules/{id}"),
+                settings,
+                ..Default::default()
+            })
+            .await?;
         Ok(time)
     })
     .await

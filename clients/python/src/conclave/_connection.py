@@ -11,7 +11,6 @@ import logging
 import math
 import os
 import random
-import re
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import aclosing, contextmanager
@@ -42,20 +41,6 @@ MAX_PAUSE_SECONDS = 1.0
 NEW_CLUSTER_SECONDS = 10.0
 
 _Rules = v1.MethodRules
-_REPEATABLE = {_Rules.KIND_READ, _Rules.KIND_READ_ALL_SHARDS, _Rules.KIND_LIMITS, _Rules.KIND_EPHEMERAL}
-#: The names of further methods that are safe to repeat without a request id.
-_HARMLESS = re.compile(r"\.(Get|List|Describe|Sign|Read|Search|Watch|Export|Recall|QueryMemory)|Spool$")
-_SLOW = (
-    "ArchiveService.",
-    "ContainerService.",
-    "DatabaseService.",
-    "ImageService.",
-    "MailboxService.SendMail",
-    "MemoryService.",
-    "SpoolService.",
-    "SupervisorService.",
-    "TableService.",
-)
 _IN_DOUBT = (errors.Unreachable, errors.OutcomeUnknown, errors.Internal)
 
 
@@ -91,7 +76,7 @@ class Connection:
     async def call(self, method: str, request: Any, response: type[R]) -> R:
         """Makes a unary call. A write takes effect once, or fails with `OutcomeUnknown`."""
         path, rules = _describe(method)
-        is_read = rules.kind in _REPEATABLE or bool(_HARMLESS.search(method)) or _is_query(request)
+        is_read = rules.effect == _Rules.EFFECT_READ or rules.repeat == _Rules.REPEAT_SAFE or _is_query(request)
         has_id = hasattr(request, "request_id") and not getattr(request, "restarted", False)
         is_remembered = has_id and not getattr(request, "take", False)
         forgotten_at = time.monotonic() + MAX_RETRY_SECONDS
@@ -252,7 +237,7 @@ def _is_query(request: Message) -> bool:
 
 
 def _time_limit(method: str, request: Any, request_bytes: int) -> float:
-    if method.startswith(_SLOW):
+    if _describe(method)[1].slow:
         return SLOW_ANSWER_SECONDS
     wait: int = request.wait.seconds if hasattr(request, "wait") else 0
     response_bytes = request.length if isinstance(request, v1.ReadFileRequest) else 0

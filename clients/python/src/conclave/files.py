@@ -132,7 +132,20 @@ class Files:
                 for event in response.event_batch.events:
                     yield event
 
-    async def url(self, path: str, *, ttl: float | None = None, write: bool = False) -> str:
-        """Returns a URL that allows GET of the file without a token, or PUT if `write` is set."""
-        request = v1.SignFileUrlRequest(name=self._prefix + path, ttl=duration(ttl), write=write)
+    async def url(
+        self,
+        path: str,
+        *,
+        ttl: float | None = None,
+        write: bool = False,
+        max_bytes: int | None = None,
+        once: bool = False,
+    ) -> str:
+        """Returns a URL that allows GET of the file without a token, or PUT if `write` is set.
+
+        `max_bytes` limits the upload, and `once` ends the URL with its first one.
+        """
+        request = v1.SignFileUrlRequest(
+            name=self._prefix + path, ttl=duration(ttl), write=write, max_bytes=max_bytes, once=once
+        )
         return self._room._connection.address.rstrip("/") + (await self._room.raw.sign_file_url(request)).path

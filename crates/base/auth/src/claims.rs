@@ -1,13 +1,16 @@
 //! Defines claims: the caller's identity and permissions. Anything that is not granted is denied.
 
 mod paths;
+mod queues;
+mod rooms;
 pub mod tables;
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
-use conclave_types::{DocumentPath, EntryKey, KeyPrefix, ParticipantName, ProjectId, QueueName, RoomName, Timestamp};
+use conclave_types::{DocumentPath, EntryKey, KeyPrefix, ParticipantName, ProjectId, Timestamp};
+pub use queues::{QueueRights, Queues};
+pub use rooms::AccessibleRooms;
 
 /// The expiry time of a credential that does not expire.
 pub const NEVER: Timestamp = Timestamp(u64::MAX);
@@ -38,19 +41,10 @@ pub enum Role {
 #[error("role must be user, agent or tool")]
 pub struct UnknownRole;
 
-/// The rooms of the project that the claims give access to.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum AccessibleRooms {
-    All,
-    One(RoomName),
-    /// All rooms, the system rooms and the outboxes. No token or key can express this.
-    System,
-}
-
 /// The participant's permissions in the rooms that it can access.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Rights {
-    /// Grants every permission except `secrets` and `keys`, regardless of the other fields.
+    /// Grants every permission except `secrets`, `keys` and `usage`, regardless of the other fields.
     pub admin: bool,
     pub rooms: RoomRights,
     pub queues: QueueRights,
@@ -82,6 +76,8 @@ pub struct Rights {
     pub mesh: bool,
     /// Lets a spectator watch a team of AI agents. Grants nothing over gRPC.
     pub mesh_watch: bool,
+    /// Allows reading the project's usage. Only gateways check it.
+    pub usage: bool,
 }
 
 /// Permissions for calls between participants. The default grants none.
@@ -100,26 +96,6 @@ pub struct RoomRights {
     /// Allows creating, updating and deleting rooms.
     pub write: bool,
     pub list: bool,
-}
-
-/// Permissions on queues. The default grants none.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct QueueRights {
-    pub send: Queues,
-    /// Queues whose items the participant may receive and acknowledge.
-    pub receive: Queues,
-    /// Queues whose items the participant may look at, in addition to those of `receive`.
-    pub read: Queues,
-    /// Allows listing queues and reading their details, including their sizes.
-    pub list: bool,
-}
-
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub enum Queues {
-    #[default]
-    None,
-    All,
-    Only(BTreeSet<QueueName>),
 }
 
 /// Permissions for messaging. The default grants none.
@@ -196,23 +172,15 @@ impl Rights {
     pub fn owner() -> Rights {
         Rights { secrets: PathRights::All, keys: true, ..Rights::admin() }
     }
+
+    /// True if the rights open meshworks and nothing else. Their holder is no member of a room.
+    pub fn open_only_meshworks(&self) -> bool {
+        (self.mesh || self.mesh_watch)
+            && *self == Rights { mesh: self.mesh, mesh_watch: self.mesh_watch, ..Rights::default() }
+    }
 }
 
 impl Claims {
-    /// True if the claims cover this room. Does not check the permissions within the room.
-    pub fn covers_room(&self, room: &RoomName) -> bool {
-        match &self.rooms {
-            AccessibleRooms::All => !room.is_system(),
-            AccessibleRooms::One(open) => open == room && !room.is_system(),
-            AccessibleRooms::System => true,
-        }
-    }
-
-    /// True if the claims are not limited to one room.
-    pub fn covers_all_rooms(&self) -> bool {
-        !matches!(self.rooms, AccessibleRooms::One(_))
-    }
-
     /// Scope `rooms.read`.
     pub fn may_read_rooms(&self) -> bool {
         self.rights.admin || self.rights.rooms.read
@@ -223,29 +191,9 @@ impl Claims {
         self.rights.admin || self.rights.rooms.write
     }
 
-    /// True if scope `rooms.list` is granted. A token limited to one room may never list rooms.
+    /// True if scope `rooms.list` is granted. A token limited to some rooms may never list rooms.
     pub fn may_list_rooms(&self) -> bool {
         self.covers_all_rooms() && (self.rights.admin || self.rights.rooms.list)
-    }
-
-    /// Scope `queues.send`.
-    pub fn may_send_to_queue(&self, queue: &QueueName) -> bool {
-        self.rights.admin || self.rights.queues.send.hold(queue)
-    }
-
-    /// Scope `queues.receive`.
-    pub fn may_receive_from_queue(&self, queue: &QueueName) -> bool {
-        self.rights.admin || self.rights.queues.receive.hold(queue)
-    }
-
-    /// Scope `queues.read`, which `queues.receive` includes.
-    pub fn may_read_queue(&self, queue: &QueueName) -> bool {
-        self.may_receive_from_queue(queue) || self.rights.queues.read.hold(queue)
-    }
-
-    /// Scope `queues.list`.
-    pub fn may_list_queues(&self) -> bool {
-        self.rights.admin || self.rights.queues.list
     }
 
     /// Scope `messaging.broadcast`.
@@ -419,16 +367,6 @@ impl fmt::Display for PathPattern {
         match self {
             PathPattern::Exact(exact) => f.write_str(exact),
             PathPattern::Prefix(prefix) => write!(f, "{prefix}*"),
-        }
-    }
-}
-
-impl Queues {
-    fn hold(&self, queue: &QueueName) -> bool {
-        match self {
-            Queues::None => false,
-            Queues::All => true,
-            Queues::Only(names) => names.contains(queue),
         }
     }
 }

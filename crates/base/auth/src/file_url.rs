@@ -5,11 +5,17 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
 
 use crate::delegation::Delegator;
+use crate::tether::Tether;
 use crate::{RootKey, seal};
 
 /// The start of every signature, and of no other credential.
 pub const PREFIX: &str = "file.";
 const LABEL: &[u8] = b"conclave file url 1";
+/// Signs the grants with a limit, so that a gateway which would ignore the limit refuses the URL.
+const BOUNDED_LABEL: &[u8] = b"conclave bounded file url 1";
+
+/// Longest time for which a URL works.
+pub const MAX_TTL_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
 
 /// The access that a signed URL gives.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,6 +27,14 @@ pub struct FileGrant {
     pub write: bool,
     pub expires_ms: u64,
     pub signer: Signer,
+    /// Time of the signing.
+    #[serde(default)]
+    pub issued_ms: u64,
+    /// Empty in the URLs of release 0.3.0.
+    #[serde(default)]
+    pub tethers: Vec<Tether>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_bytes: Option<u64>,
 }
 
 /// Identifies the credential that asked for the URL, so that revoking it also ends the URL.
@@ -50,14 +64,17 @@ pub enum Signer {
 
 impl FileGrant {
     pub fn sign(&self, root: &RootKey) -> String {
+        let is_once = self.tethers.iter().any(|tether| matches!(tether, Tether::Unspent { .. }));
+        let label = if is_once || self.max_bytes.is_some() { BOUNDED_LABEL } else { LABEL };
         let body = serde_json::to_vec(self).expect("a grant is plain JSON");
-        format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(seal::seal(root.signing_key(), LABEL, body)))
+        format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(seal::seal(root.signing_key(), label, body)))
     }
 
     /// Returns the grant of a signature of this cluster. The caller must check expiry and revocation.
     pub fn verify(signature: &str, root: &RootKey) -> Option<FileGrant> {
         let sealed = URL_SAFE_NO_PAD.decode(signature.strip_prefix(PREFIX)?).ok()?;
-        serde_json::from_slice(root.verifying_keys().find_map(|key| seal::open(key, LABEL, &sealed))?).ok()
+        let open = |key| seal::open(key, LABEL, &sealed).or_else(|| seal::open(key, BOUNDED_LABEL, &sealed));
+        serde_json::from_slice(root.verifying_keys().find_map(open)?).ok()
     }
 }
 
@@ -68,6 +85,9 @@ mod tests {
     #[test]
     fn signature_verifies_only_whole_and_in_its_own_cluster() {
         let grant = FileGrant {
+            issued_ms: 1,
+            tethers: Vec::new(),
+            max_bytes: None,
             project: "shop".into(),
             participant: "Zoë".into(),
             name: "rooms/a/files/b".into(),

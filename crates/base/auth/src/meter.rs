@@ -84,7 +84,11 @@ pub trait Account: Send + Sync {
     fn denied(&self, operation: &str, resource: &str, message: &str);
 
     /// Records a change that an edge has made in its own records.
-    fn changed(&self, operation: &str, resource: &str);
+    fn changed(&self, operation: &str, resource: &str) {
+        self.changed_with_detail(operation, resource, "");
+    }
+
+    fn changed_with_detail(&self, operation: &str, resource: &str, detail: &str);
 }
 
 /// A meter that admits everything and records nothing.
@@ -129,5 +133,5 @@ impl Account for Unmetered {
 
     fn denied(&self, _: &str, _: &str, _: &str) {}
 
-    fn changed(&self, _: &str, _: &str) {}
+    fn changed_with_detail(&self, _: &str, _: &str, _: &str) {}
 }

@@ -81,21 +81,42 @@ impl RootKey {
             && seal::hmac_tag_has_prefix(self.signing_key(), b"conclave signing key 1", kid.as_bytes(), &tag)
     }
 
+    /// Encrypts the stored answer to a request, which may contain a secret. `nonce` must be random.
+    pub fn encrypt_receipt(&self, project: &ProjectId, id: &str, nonce: [u8; NONCE_BYTES], answer: &[u8]) -> Vec<u8> {
+        self.encrypt(project, &receipt_identity(id), nonce, answer)
+    }
+
+    pub fn decrypt_receipt(&self, project: &ProjectId, id: &str, stored: &[u8]) -> Option<Vec<u8>> {
+        self.decrypt(project, &receipt_identity(id), stored)
+    }
+
     /// Encrypts and authenticates a secret's value with the key of its project. `nonce` must be random.
     pub fn encrypt_secret(&self, place: SecretIdentity<'_>, nonce: [u8; NONCE_BYTES], value: &[u8]) -> Vec<u8> {
-        let payload = Payload { msg: value, aad: &place.to_bytes() };
-        let encrypted = cipher(self.signing_key(), place.project).encrypt(&nonce.into(), payload);
+        self.encrypt(place.project, &place.to_bytes(), nonce, value)
+    }
+
+    fn encrypt(&self, project: &ProjectId, aad: &[u8], nonce: [u8; NONCE_BYTES], value: &[u8]) -> Vec<u8> {
+        let payload = Payload { msg: value, aad };
+        let encrypted = cipher(self.signing_key(), project).encrypt(&nonce.into(), payload);
         [&[SECRET_FORMAT], &nonce[..], &encrypted.expect("a secret is far below the cipher's limit")].concat()
     }
 
     /// Decrypts a secret. Returns `None` if the bytes were changed, or were encrypted for another cluster, project,
     /// room or secret name.
     pub fn decrypt_secret(&self, place: SecretIdentity<'_>, stored: &[u8]) -> Option<Vec<u8>> {
-        let (nonce, encrypted) = stored.strip_prefix(&[SECRET_FORMAT])?.split_first_chunk::<NONCE_BYTES>()?;
-        let aad = place.to_bytes();
-        let mut ciphers = self.generations.iter().rev().map(|key| cipher(key, place.project));
-        ciphers.find_map(|cipher| cipher.decrypt(&(*nonce).into(), Payload { msg: encrypted, aad: &aad }).ok())
+        self.decrypt(place.project, &place.to_bytes(), stored)
     }
+
+    fn decrypt(&self, project: &ProjectId, aad: &[u8], stored: &[u8]) -> Option<Vec<u8>> {
+        let (nonce, encrypted) = stored.strip_prefix(&[SECRET_FORMAT])?.split_first_chunk::<NONCE_BYTES>()?;
+        let mut ciphers = self.generations.iter().rev().map(|key| cipher(key, project));
+        ciphers.find_map(|cipher| cipher.decrypt(&(*nonce).into(), Payload { msg: encrypted, aad }).ok())
+    }
+}
+
+/// The first bytes are no slot, so no secret has the same identity.
+fn receipt_identity(id: &str) -> Vec<u8> {
+    [b"receipt ", id.as_bytes()].concat()
 }
 
 fn cipher(root: &[u8; 32], project: &ProjectId) -> XChaCha20Poly1305 {

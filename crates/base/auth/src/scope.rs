@@ -8,16 +8,15 @@
 
 mod known_fields;
 mod later_sections;
+mod queues;
 
-use std::collections::BTreeSet;
-
-use conclave_types::QueueName;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::claims::{GrantedPath, MessagingRights, PathRights, QueueRights, Queues, Rights, RoomRights};
+use crate::claims::{GrantedPath, MessagingRights, PathRights, QueueRights, Rights, RoomRights};
 pub(crate) use known_fields::check_fields;
 use later_sections::ScopeSectionsAddedLater;
+use queues::QueuesSection;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct ApiGrantJson {
@@ -43,19 +42,6 @@ struct RoomsSection {
     read: bool,
     #[serde(default)]
     write: bool,
-    #[serde(default = "granted")]
-    list: bool,
-}
-
-#[derive(Debug, Serialize, Deserialize)]
-struct QueuesSection {
-    #[serde(default)]
-    send: Option<Vec<String>>,
-    #[serde(default)]
-    receive: Option<Vec<String>>,
-    /// Unlike the other lists, this one grants nothing if it is absent, because older tokens lack it.
-    #[serde(default = "no_queues", skip_serializing_if = "is_no_queues")]
-    read: Option<Vec<String>>,
     #[serde(default = "granted")]
     list: bool,
 }
@@ -120,14 +106,6 @@ struct AdminSection {
     config: bool,
 }
 
-fn no_queues() -> Option<Vec<String>> {
-    Some(Vec::new())
-}
-
-fn is_no_queues(names: &Option<Vec<String>>) -> bool {
-    *names == no_queues()
-}
-
 fn granted() -> bool {
     true
 }
@@ -143,12 +121,7 @@ impl ApiGrantJson {
         });
         let queues = match &self.queues {
             None => QueueRights::default(),
-            Some(section) => QueueRights {
-                send: parse_granted_queues(section.send.as_deref())?,
-                receive: parse_granted_queues(section.receive.as_deref())?,
-                read: parse_granted_queues(section.read.as_deref())?,
-                list: section.list,
-            },
+            Some(section) => section.rights()?,
         };
         let messaging = self.messaging.as_ref().map(|section| MessagingRights {
             broadcast: section.broadcast,
@@ -176,12 +149,7 @@ impl ApiGrantJson {
         let MessagingRights { broadcast, list: participants, send, read: receive } = rights.messaging;
         ApiGrantJson {
             rooms: Some(RoomsSection { read, write, list }),
-            queues: (rights.queues != QueueRights::default()).then(|| QueuesSection {
-                send: allowed_queue_names(&rights.queues.send),
-                receive: allowed_queue_names(&rights.queues.receive),
-                read: allowed_queue_names(&rights.queues.read),
-                list: rights.queues.list,
-            }),
+            queues: (rights.queues != QueueRights::default()).then(|| QueuesSection::of(&rights.queues)),
             messaging: (rights.messaging != MessagingRights::default()).then_some(MessagingSection {
                 broadcast,
                 list: participants,
@@ -201,25 +169,6 @@ impl ApiGrantJson {
             admin: rights.admin.then_some(AdminSection { config: true }),
             later: ScopeSectionsAddedLater::of(rights),
         }
-    }
-}
-
-fn parse_granted_queues(names: Option<&[String]>) -> Option<Queues> {
-    match names {
-        None => Some(Queues::All),
-        Some([]) => Some(Queues::None),
-        Some(names) => {
-            let parsed: Result<BTreeSet<QueueName>, _> = names.iter().map(|name| name.parse()).collect();
-            parsed.ok().map(Queues::Only)
-        }
-    }
-}
-
-fn allowed_queue_names(queues: &Queues) -> Option<Vec<String>> {
-    match queues {
-        Queues::All => None,
-        Queues::None => Some(Vec::new()),
-        Queues::Only(names) => Some(names.iter().map(QueueName::to_string).collect()),
     }
 }
 
@@ -246,7 +195,16 @@ fn path_rights_to_grant_section<G, S>(
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
+    use crate::Queues;
+
+    #[test]
+    fn section_that_names_submit_grants_nothing_else() {
+        let grant = ApiGrantJson::deserialize(serde_json::json!({"queues": {"submit": ["orders"]}})).unwrap();
+        assert_eq!(grant.rights().unwrap().to_scopes(), ["queues.submit=orders"]);
+    }
 
     fn rights(json: &str) -> Rights {
         let scope: ApiGrantJson = serde_json::from_str(json).expect("a scope");
@@ -262,7 +220,14 @@ mod tests {
         let queues = rights(r#"{"queues": {}}"#);
         assert_eq!(
             queues.queues,
-            QueueRights { send: Queues::All, receive: Queues::All, read: Queues::None, list: true }
+            QueueRights {
+                submit: Queues::None,
+                list_only: Queues::None,
+                send: Queues::All,
+                receive: Queues::All,
+                read: Queues::None,
+                list: true
+            }
         );
         let messaging = rights(r#"{"messaging": {}}"#);
         assert_eq!(messaging.messaging, MessagingRights { broadcast: true, list: true, send: true, read: true });

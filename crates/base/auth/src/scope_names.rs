@@ -7,14 +7,36 @@ use conclave_proto::status::ApiError;
 use crate::claims::{GrantedPath, PathPattern, PathRights, Queues, Rights};
 
 /// The valid scopes, as listed in the error for an unknown scope.
-pub const SCOPES: &str = "admin, rooms.read, rooms.write, rooms.list, queues.send, queues.send=QUEUE, queues.receive, \
-                          queues.receive=QUEUE, queues.read, queues.read=QUEUE, queues.list, \
+pub const SCOPES: &str = "admin, read, rooms.read, rooms.write, rooms.list, queues.send, queues.send=QUEUE, \
+                          queues.submit, queues.submit=QUEUE, queues.receive, queues.receive=QUEUE, queues.read, \
+                          queues.read=QUEUE, queues.list, queues.list=QUEUE, \
                           messaging.broadcast, messaging.send, messaging.read, \
                           messaging.list, sync, sync=PATH, sync.read=PATH, state, state=KEY, state.read=KEY, files, \
                           files=PATH, files.read=PATH, calls.call, calls.call=TOOLKIT, calls.serve, manage, \
                           manage=SERVICE, manage.read=SERVICE, models, models=MODEL, sql, sql=NAME, sql.read=NAME, \
                           tables, tables=NAME, tables.read=NAME, memory, memory=NAME, memory.read=NAME, secrets, \
-                          secrets=NAME, secrets.read=NAME, keys, mesh, mesh.watch";
+                          secrets=NAME, secrets.read=NAME, keys, usage, mesh, mesh.watch";
+
+/// The scope that stands for [`READING_SCOPES`].
+const READ: &str = "read";
+
+const READING_SCOPES: [&str; 12] = [
+    "rooms.read",
+    "rooms.list",
+    "queues.read",
+    "queues.list",
+    "messaging.read",
+    "messaging.list",
+    "sync.read=*",
+    "state.read=*",
+    "files.read=*",
+    "sql.read=*",
+    "tables.read=*",
+    "memory.read=*",
+];
+
+/// Follows a queue's name whose last character is a literal `*`. No name contains it.
+const LITERAL_MARK: char = '/';
 /// Maximum number of scopes in one request field.
 pub const MAX_SCOPES: usize = 64;
 /// Maximum total length of the scopes in one request field.
@@ -30,8 +52,21 @@ impl Rights {
     /// an access check uses the first path that matches.
     pub fn from_scopes(scopes: &[impl AsRef<str>]) -> Result<Rights, UnknownScope> {
         let mut rights = Rights::default();
-        for scope in scopes.iter().map(AsRef::as_ref) {
+        let scopes = || scopes.iter().map(AsRef::as_ref);
+        // `read` comes last, so that it makes no other scope read-only.
+        let reading = scopes().any(|scope| scope == READ).then_some(READING_SCOPES).into_iter().flatten();
+        for scope in scopes().filter(|scope| *scope != READ).chain(reading) {
             rights.grant(scope).ok_or_else(|| UnknownScope(scope.to_owned()))?;
+        }
+        let of_queues = || scopes().filter(|scope| scope.starts_with("queues."));
+        if of_queues().any(|scope| scope.ends_with('*')) {
+            // A token's queues are either all patterns or all literal.
+            if let Some(literal) = of_queues().find(|scope| scope.ends_with(LITERAL_MARK)) {
+                return Err(UnknownScope(literal.to_owned()));
+            }
+            for (_, queues) in rights.queue_rights_by_scope_name() {
+                *queues = std::mem::take(queues).into_patterns();
+            }
         }
         Ok(rights)
     }
@@ -59,7 +94,11 @@ impl Rights {
             match queues {
                 Queues::None => {}
                 Queues::All => scopes.push(name.to_owned()),
-                Queues::Only(queues) => scopes.extend(queues.iter().map(|queue| format!("{name}={queue}"))),
+                Queues::Only(queues) => scopes.extend(queues.iter().map(|queue| match queue.as_str().ends_with('*') {
+                    true => format!("{name}={queue}{LITERAL_MARK}"),
+                    false => format!("{name}={queue}"),
+                })),
+                Queues::Patterns(queues) => scopes.extend(queues.iter().map(|queue| format!("{name}={queue}"))),
             }
         }
         for (name, paths) in rights.path_rights_by_scope_name() {
@@ -80,10 +119,12 @@ impl Rights {
         if let Some(flag) = named(self.flags(), scope) {
             *flag = true;
         } else if let Some(queues) = named(self.queue_rights_by_scope_name(), name) {
-            match (argument.map(str::parse).transpose().ok()?, &mut *queues) {
+            let literal =
+                argument.and_then(|queue| queue.strip_suffix(LITERAL_MARK)).filter(|queue| queue.ends_with('*'));
+            match (literal.or(argument).map(str::parse).transpose().ok()?, &mut *queues) {
                 (None, _) | (_, Queues::All) => *queues = Queues::All,
                 (Some(queue), Queues::None) => *queues = Queues::Only([queue].into()),
-                (Some(queue), Queues::Only(names)) => names.extend([queue]),
+                (Some(queue), Queues::Only(names) | Queues::Patterns(names)) => names.extend([queue]),
             }
         } else {
             let readable = name
@@ -104,7 +145,7 @@ impl Rights {
         Some(())
     }
 
-    fn flags(&mut self) -> [(&'static str, &mut bool); 13] {
+    fn flags(&mut self) -> [(&'static str, &mut bool); 14] {
         [
             ("admin", &mut self.admin),
             ("rooms.read", &mut self.rooms.read),
@@ -117,16 +158,19 @@ impl Rights {
             ("messaging.list", &mut self.messaging.list),
             ("calls.serve", &mut self.calls.serve),
             ("keys", &mut self.keys),
+            ("usage", &mut self.usage),
             ("mesh", &mut self.mesh),
             ("mesh.watch", &mut self.mesh_watch),
         ]
     }
 
-    fn queue_rights_by_scope_name(&mut self) -> [(&'static str, &mut Queues); 3] {
+    fn queue_rights_by_scope_name(&mut self) -> [(&'static str, &mut Queues); 5] {
         [
             ("queues.send", &mut self.queues.send),
             ("queues.receive", &mut self.queues.receive),
             ("queues.read", &mut self.queues.read),
+            ("queues.submit", &mut self.queues.submit),
+            ("queues.list", &mut self.queues.list_only),
         ]
     }
 
@@ -160,8 +204,17 @@ mod tests {
     }
 
     #[test]
+    fn star_is_a_pattern_unless_it_is_marked_as_literal() {
+        for (scope, covers) in [("queues.send=user-*", true), ("queues.send=user-*/", false)] {
+            let rights = Rights::from_scopes(&[scope]).unwrap();
+            assert_eq!(rights.may_send_to_queue(&"user-1".parse().unwrap()), covers);
+            assert_eq!(rights.to_scopes(), [scope]);
+        }
+    }
+
+    #[test]
     fn every_listed_scope_grants_exactly_itself() {
-        for scope in SCOPES.split(", ").map(str::to_lowercase) {
+        for scope in SCOPES.split(", ").filter(|scope| *scope != READ).map(str::to_lowercase) {
             assert_eq!(Rights::from_scopes(&[&scope]).unwrap().to_scopes(), [scope]);
         }
         assert_eq!(Rights::owner().to_scopes(), ["admin", "keys", "secrets"]);

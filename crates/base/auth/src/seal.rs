@@ -4,7 +4,7 @@
 //! signature for one kind is not valid for another. For example, a resume token cannot be passed off as signed claims.
 
 use hmac::{Hmac, KeyInit, Mac};
-use sha2::Sha256;
+use sha2::{Digest, Sha256};
 
 const TAG_BYTES: usize = 32;
 
@@ -12,6 +12,15 @@ const TAG_BYTES: usize = 32;
 pub(crate) fn seal(secret: &[u8; 32], label: &'static [u8], mut body: Vec<u8>) -> Vec<u8> {
     body.extend_from_slice(&tag(secret, label, &body));
     body
+}
+
+/// Returns a hash of the parts as 32 hexadecimal digits. It involves no secret.
+pub fn digest(parts: &[&[u8]]) -> String {
+    let mut hash = Sha256::new();
+    for part in parts {
+        hash = hash.chain_update((part.len() as u64).to_be_bytes()).chain_update(part);
+    }
+    hex::encode(&hash.finalize()[..16])
 }
 
 /// Returns the HMAC tag of the body.

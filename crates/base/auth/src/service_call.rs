@@ -4,13 +4,15 @@ use std::sync::Arc;
 
 use conclave_proto::methods::Method;
 
-use crate::Claims;
+use crate::{Claims, RootKey};
 
 /// A call of a method with `KIND_SERVICE`. Its scope has not been checked yet.
 pub struct ServiceCall {
     pub method: Method,
     pub claims: Arc<Claims>,
     pub rank: Rank,
+    /// Encrypts the call's receipt.
+    pub root_key: RootKey,
     /// The encoded request.
     pub request: Vec<u8>,
 }

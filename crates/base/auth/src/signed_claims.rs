@@ -94,14 +94,13 @@ fn to_wire(claims: &Claims, now: Timestamp) -> wire::Claims {
         keys,
         mesh: _,
         mesh_watch: _,
+        usage: _,
     } = &claims.rights;
     wire::Claims {
         project: claims.project.to_string(),
         participant: claims.participant.to_string(),
-        room: match &claims.rooms {
-            AccessibleRooms::All | AccessibleRooms::System => String::new(),
-            AccessibleRooms::One(room) => room.to_string(),
-        },
+        room: claims.rooms.to_string(),
+        excluded_rooms: claims.rooms.excluded(),
         rights: Some(wire::Rights {
             admin: *admin,
             rooms_read: rooms.read,
@@ -111,6 +110,8 @@ fn to_wire(claims: &Claims, now: Timestamp) -> wire::Claims {
             queue_receive: queues_to_wire(&queues.receive),
             queue_read: queues_to_wire(&queues.read),
             queue_list: queues.list,
+            queue_submit: queues_to_wire(&queues.submit),
+            queue_list_only: queues_to_wire(&queues.list_only),
             messaging_broadcast: messaging.broadcast,
             messaging_list: messaging.list,
             messaging_send: messaging.send,
@@ -133,10 +134,12 @@ fn to_wire(claims: &Claims, now: Timestamp) -> wire::Claims {
 fn queues_to_wire(queues: &Queues) -> Option<wire::QueueRights> {
     match queues {
         Queues::None => None,
-        Queues::All => Some(wire::QueueRights { all: true, queues: Vec::new() }),
-        Queues::Only(names) => {
-            Some(wire::QueueRights { all: false, queues: names.iter().map(QueueName::to_string).collect() })
-        }
+        Queues::All => Some(wire::QueueRights { all: true, ..Default::default() }),
+        Queues::Only(names) | Queues::Patterns(names) => Some(wire::QueueRights {
+            all: false,
+            patterns: matches!(queues, Queues::Patterns(_)),
+            queues: names.iter().map(QueueName::to_string).collect(),
+        }),
     }
 }
 
@@ -161,8 +164,7 @@ fn from_wire(message: wire::Claims) -> Option<Claims> {
         },
         rooms: match message.room.as_str() {
             "" if message.system => AccessibleRooms::System,
-            "" => AccessibleRooms::All,
-            room => AccessibleRooms::One(room.parse().ok()?),
+            room => AccessibleRooms::of_field(room).ok()?.without(message.excluded_rooms),
         },
         rights: Rights {
             admin: rights.admin,
@@ -172,6 +174,8 @@ fn from_wire(message: wire::Claims) -> Option<Claims> {
                 receive: queues_from_wire(rights.queue_receive)?,
                 read: queues_from_wire(rights.queue_read)?,
                 list: rights.queue_list,
+                submit: queues_from_wire(rights.queue_submit)?,
+                list_only: queues_from_wire(rights.queue_list_only)?,
             },
             messaging: MessagingRights {
                 broadcast: rights.messaging_broadcast,
@@ -192,6 +196,7 @@ fn from_wire(message: wire::Claims) -> Option<Claims> {
             keys: rights.keys,
             mesh: false,
             mesh_watch: false,
+            usage: false,
         },
         expires: Timestamp(message.expires_ms),
     })
@@ -203,7 +208,7 @@ fn queues_from_wire(rights: Option<wire::QueueRights>) -> Option<Queues> {
         Some(rights) if rights.all => Some(Queues::All),
         Some(rights) => {
             let names: Result<_, _> = rights.queues.iter().map(|name| name.parse()).collect();
-            names.ok().map(Queues::Only)
+            names.ok().map(if rights.patterns { Queues::Patterns } else { Queues::Only })
         }
     }
 }
@@ -236,7 +241,14 @@ mod tests {
             rights: Rights {
                 admin: false,
                 rooms: RoomRights { read: true, write: false, list: true },
-                queues: QueueRights { send: only, receive: Queues::All, read: Queues::All, list: false },
+                queues: QueueRights {
+                    submit: Queues::Patterns(["user-*".parse().unwrap()].into()),
+                    list_only: Queues::None,
+                    send: only,
+                    receive: Queues::All,
+                    read: Queues::All,
+                    list: false,
+                },
                 messaging: MessagingRights { broadcast: false, list: true, send: false, read: true },
                 sync: PathRights::Paths(vec![GrantedPath { pattern: "notes/*".into(), read_only: true }]),
                 state: PathRights::Paths(vec![

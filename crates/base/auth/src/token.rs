@@ -3,7 +3,8 @@
 //! The claims follow the token format of the MeshAgent product: `name` (participant), `sub` (project), `kid` (key),
 //! `grants`, `version`. Conclave also requires `exp`, unless the signing key is of the kind [`KeyKind::MeshAgent`]. The
 //! grants are:
-//! - `room`: limits the token to one room. Without it, the token covers every room of the project.
+//! - `room`: limits the token to one room.
+//! - `room_prefix`: limits it to the rooms whose names start so. Without either, it covers every room of the project.
 //! - `role`: sets the participant's role. The default is `user`.
 //! - `api`: lists the permissions. Without it, the token has no permissions.
 //!
@@ -111,6 +112,11 @@ impl Unverified {
     }
 }
 
+/// Returns all claims of a JWT without verifying it, or null if the text is no JWT.
+pub fn unverified_claims(token: &str) -> Value {
+    jsonwebtoken::dangerous::insecure_decode_claims(token).unwrap_or_default()
+}
+
 /// Looks up signing keys by id.
 pub trait KeyLookup {
     fn key(&self, kid: &str) -> Option<TokenKey>;
@@ -174,8 +180,12 @@ impl From<TokenError> for ApiError {
 /// Creates a signed token. `now` is the current wall-clock time.
 pub fn mint(key: &TokenKey, spec: &NewTokenContents, now: Timestamp) -> String {
     let mut grants = Vec::new();
-    if let AccessibleRooms::One(room) = &spec.rooms {
-        grants.push(Grant { name: "room".into(), scope: Value::String(room.to_string()) });
+    match &spec.rooms {
+        AccessibleRooms::One(room) => grants.push(Grant { name: "room".into(), scope: room.as_str().into() }),
+        AccessibleRooms::Matching { prefix, .. } if !prefix.is_empty() => {
+            grants.push(Grant { name: "room_prefix".into(), scope: prefix.as_str().into() })
+        }
+        _ => {}
     }
     if spec.role != Role::default() {
         grants.push(Grant { name: "role".into(), scope: Value::String(spec.role.to_string()) });
@@ -322,7 +332,8 @@ impl TokenClaims {
         if self.nbf.is_some_and(|NumericDate(from)| now.plus_ms(NOT_BEFORE_LEEWAY_MS) < from) {
             return Err(TokenError::Invalid);
         }
-        let unknown = self.grants.iter().find(|grant| !matches!(grant.name.as_str(), "room" | "role" | "api"));
+        let unknown =
+            self.grants.iter().find(|grant| !matches!(grant.name.as_str(), "room" | "room_prefix" | "role" | "api"));
         if let (Some(grant), None) = (unknown, self.only("room")?) {
             return Err(TokenError::UnknownGrant(shortened(&grant.name)));
         }
@@ -346,7 +357,8 @@ impl TokenClaims {
                 let room = grant.scope.as_str().and_then(|name| label_of(name).ok()?.parse().ok());
                 room.map(AccessibleRooms::One).ok_or(TokenError::Invalid)
             }
-            grant => accessible_rooms_from_grant(grant),
+            Some(grant) => single_room(grant),
+            None => self.only("room_prefix")?.map_or(Ok(AccessibleRooms::All), rooms_with_prefix),
         }
     }
 
@@ -361,10 +373,14 @@ impl TokenClaims {
     }
 }
 
-fn accessible_rooms_from_grant(grant: Option<&Grant>) -> Result<AccessibleRooms, TokenError> {
-    let Some(grant) = grant else { return Ok(AccessibleRooms::All) };
+fn single_room(grant: &Grant) -> Result<AccessibleRooms, TokenError> {
     let room = grant.scope.as_str().and_then(|room| room.parse().ok());
     room.map(AccessibleRooms::One).ok_or(TokenError::Invalid)
+}
+
+fn rooms_with_prefix(grant: &Grant) -> Result<AccessibleRooms, TokenError> {
+    let prefix = grant.scope.as_str().filter(|prefix| !prefix.is_empty());
+    prefix.and_then(|prefix| format!("{prefix}*").parse().ok()).ok_or(TokenError::Invalid)
 }
 
 fn role(grant: Option<&Grant>) -> Result<Role, TokenError> {

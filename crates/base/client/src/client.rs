@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use conclave_network::{HTTP2_FRAME_BYTES, Network};
 use conclave_proto::codec::MessageCodec;
-use conclave_proto::methods::Call;
+use conclave_proto::methods::{Call, Repeat};
 use conclave_proto::v1;
 use conclave_tls::ClientTls;
 use http::uri::PathAndQuery;
@@ -116,7 +116,8 @@ impl Client {
 
     /// Makes a unary call of any kind. Methods such as [`Client::get_room`] are wrappers around this method.
     pub async fn call<R: Call>(&self, mut request: R) -> Result<R::Response, ClientError> {
-        if let Some(request_id) = request.request_id_mut() {
+        // A receipt costs two writes, and a gateway never repeats such a call.
+        if let Some(request_id) = request.request_id_mut().filter(|_| R::METHOD.repeat != Repeat::Receipt) {
             self.identify(request_id);
         }
         let (path, codec) = (PathAndQuery::from_static(R::METHOD.path), MessageCodec::default());

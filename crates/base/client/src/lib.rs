@@ -23,6 +23,7 @@ mod document_reader;
 mod error;
 mod event_stream;
 mod files;
+mod pages;
 mod reconnect;
 mod retry;
 mod session;

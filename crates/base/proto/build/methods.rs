@@ -10,6 +10,7 @@ pub fn generate(services: &[Service]) -> String {
     let calls = lines(services, |service| lines(&service.methods, |method| call(service, method)));
     let table = lines(all(), |method| format!("<v1::{} as Call>::METHOD,", method.request));
     let framed = lines(frames(), framed);
+    let paged = lines(all().filter(|method| method.is_paged), paged);
     let revisions = lines(frames().filter(|method| method.has_revision), |method| {
         format!("server_frame::Body::{}(response) => response.revision,", variant(method))
     });
@@ -34,7 +35,7 @@ pub fn generate(services: &[Service]) -> String {
         pub const METHODS: &[Method] = &[{table}];
         /// Returns the room revision that a reply carries, or 0 if it carries none.
         pub fn revision_of(body: &server_frame::Body) -> u64 {{ match body {{ {revisions} _ => 0 }} }}
-        {calls} {framed} {}",
+        {calls} {framed} {paged} {}",
         lists.concat()
     )
 }
@@ -64,6 +65,7 @@ fn call(service: &Service, method: &Method) -> String {
                 name: \"{name}\", path: \"/conclave.v1.{}/{name}\",
                 kind: Kind::{}, scope: Scope::{}, resume: Resume::{}, feature_level: FeatureLevel({feature_level}),
                 request_id_field: {}, at_most_once_field: {}, frame_field: {},
+                effect: Effect::{}, repeat: Repeat::{}, is_audited: {},
             }};
             #[allow(clippy::misnamed_getters)]
             fn resource(&self) -> &str {{ {resource} }}
@@ -76,6 +78,19 @@ fn call(service: &Service, method: &Method) -> String {
         number(&method.request_id),
         number(&method.at_most_once),
         number(&method.frame),
+        camel_case(&method.effect),
+        camel_case(&method.repeat),
+        method.is_audited == Some(true),
+    )
+}
+
+fn paged(method: &Method) -> String {
+    format!(
+        "impl Paged for v1::{} {{
+            fn page_token_mut(&mut self) -> &mut String {{ &mut self.page_token }}
+            fn next_page_token(response: &Self::Response) -> &str {{ &response.next_page_token }}
+        }}",
+        method.request
     )
 }
 

@@ -19,11 +19,15 @@ pub struct Method {
     pub name: String,
     pub request: String,
     pub response: String,
-    /// `kind`, `scope` and `resume` hold the values of the method's enum options without their prefix: `READ` for
-    /// `KIND_READ`.
+    /// This field and the next four hold enum options without their prefix: `READ` for `KIND_READ`.
     pub kind: String,
     pub scope: String,
     pub resume: String,
+    pub effect: String,
+    pub repeat: String,
+    pub is_audited: Option<bool>,
+    /// True if the request has `page_token`, and the response `next_page_token`.
+    pub is_paged: bool,
     pub feature_level: u32,
     /// Field 1 of the request, which names the room or another resource. `None` if the request names no resource.
     pub resource: Option<FieldDescriptor>,
@@ -71,6 +75,11 @@ fn read(pool: &DescriptorPool, descriptor: &MethodDescriptor) -> Result<Method, 
         kind: enum_value_name_without_prefix(rules, "kind"),
         scope: enum_value_name_without_prefix(rules, "scope"),
         resume: enum_value_name_without_prefix(rules, "resume"),
+        effect: enum_value_name_without_prefix(rules, "effect"),
+        repeat: enum_value_name_without_prefix(rules, "repeat"),
+        is_audited: rules.fields().find(|(field, _)| field.name() == "audited").and_then(|(_, value)| value.as_bool()),
+        is_paged: request.get_field_by_name("page_token").is_some()
+            && response.get_field_by_name("next_page_token").is_some(),
         feature_level: rules.get_field_by_name("feature_level").and_then(|level| level.as_u32()).unwrap_or(0).max(1),
         resource: request.get_field(1).filter(|field| matches!(field.name(), "name" | "parent")),
         request_id: with_role("FIELD_ROLE_REQUEST_ID"),
@@ -96,8 +105,18 @@ fn check(method: &Method, descriptor: &MethodDescriptor) -> Result<(), &'static 
             method.resource.is_some() || matches!(kind, "LIMITS" | "SESSION" | "PROJECT"),
             "field 1 of its request must be `name` or `parent`: gateways route by it",
         ),
+        (method.effect != "UNSPECIFIED", "it needs an `effect`"),
         (
-            kind == "SERVICE" || method.request_id.is_some() == matches!(kind, "WRITE" | "RECEIVE"),
+            method.effect == "READ" || (method.repeat != "UNSPECIFIED" && method.is_audited.is_some()),
+            "a write needs `repeat` and `audited`",
+        ),
+        (
+            method.request_id.is_some() == matches!(method.repeat.as_str(), "REQUEST_ID" | "RECEIPT"),
+            "REPEAT_REQUEST_ID and REPEAT_RECEIPT, and only they, need a field with FIELD_ROLE_REQUEST_ID",
+        ),
+        (method.repeat != "RECEIPT" || kind == "SERVICE", "only a native service can have REPEAT_RECEIPT"),
+        (
+            matches!(kind, "SERVICE" | "PROJECT") || method.request_id.is_some() == matches!(kind, "WRITE" | "RECEIVE"),
             "writes and receives, and only they, need a field with FIELD_ROLE_REQUEST_ID",
         ),
         (method.at_most_once.is_none() || kind == "RECEIVE", "only a receive may have FIELD_ROLE_AT_MOST_ONCE"),

@@ -33,7 +33,7 @@ pub mod v1 {
 
 /// Internal messages, sent between nodes or stored on disk.
 pub mod internal {
-    #[expect(clippy::large_enum_variant, reason = "generated; changes of identity providers are rare")]
+
     pub mod v1 {
         tonic::include_proto!("conclave.internal.v1");
     }

@@ -2,7 +2,7 @@
 //!
 //! The build script generates:
 //! - [`METHODS`];
-//! - the implementations of [`Call`] and [`Framed`];
+//! - the implementations of [`Call`], [`Paged`] and [`Framed`];
 //! - the macros `for_each_service!`, `for_each_unary!`, `for_each_stream!` and `for_each_frame!`.
 //!
 //! Gateways, hosts and the Rust client all use this generated code instead of keeping their own lists of methods.
@@ -10,7 +10,7 @@
 use conclave_types::FeatureLevel;
 use prost::Message;
 
-pub use crate::v1::method_rules::{Kind, Resume, Scope};
+pub use crate::v1::method_rules::{Effect, Kind, Repeat, Resume, Scope};
 use crate::v1::{self, client_frame, server_frame};
 
 /// Properties of one RPC method, such as its gRPC path and the permission that it needs.
@@ -23,6 +23,9 @@ pub struct Method {
     pub kind: Kind,
     pub scope: Scope,
     pub resume: Resume,
+    pub effect: Effect,
+    pub repeat: Repeat,
+    pub is_audited: bool,
     /// The feature level that introduced the method.
     pub feature_level: FeatureLevel,
     /// Protobuf field numbers of the request id and of the at-most-once flag, if the request has these fields. A
@@ -60,6 +63,14 @@ pub trait Call: Message + Default + 'static {
     fn resume_after(&mut self, _revision: u64) {}
 }
 
+/// A request for one page of a list.
+pub trait Paged: Call + Clone {
+    fn page_token_mut(&mut self) -> &mut String;
+
+    /// Returns an empty token for the last page.
+    fn next_page_token(response: &Self::Response) -> &str;
+}
+
 /// A request that a client can also send as a frame of a session stream.
 pub trait Framed: Call {
     fn into_body(self) -> client_frame::Body;
@@ -95,6 +106,9 @@ mod tests {
             kind: Kind::Receive,
             scope: Scope::QueuesReceive,
             resume: Resume::Unspecified,
+            effect: Effect::Change,
+            repeat: Repeat::RequestId,
+            is_audited: false,
             feature_level: FeatureLevel::FIRST,
             request_id_field: Some(7),
             at_most_once_field: Some(8),

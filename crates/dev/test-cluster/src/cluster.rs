@@ -71,8 +71,13 @@ impl TestCluster {
     }
 
     pub fn add_worker(&mut self) -> Result<()> {
+        self.add_adapted_worker(|_| ())
+    }
+
+    /// Adds a worker whose jobs `adapt` has changed.
+    pub fn add_adapted_worker(&mut self, adapt: impl FnOnce(&mut conclave_worker::Worker)) -> Result<()> {
         let config = config::load_worker(&Default::default(), &self.settings)?;
-        self.workers.push(Worker::start(&config, self.embedding())?);
+        self.workers.push(Worker::start(&config, self.embedding(), adapt)?);
         Ok(())
     }
 
@@ -113,6 +118,12 @@ impl TestCluster {
         let table = self.host.table()?;
         let key = conclave_access::signing_key_for_operator(&table, &CLUSTER_TOKEN.parse()?, &project.parse()?);
         Ok(conclave_auth::mint(&key.map_err(|error| anyhow!(error.message))?, contents, self.now()))
+    }
+
+    /// Signs any claims with the operator's key, as an earlier release's worker did.
+    pub fn sign(&self, project: &str, claims: &serde_json::Value) -> Result<String> {
+        let key = conclave_access::signing_key(&*self.host.table()?, &CLUSTER_TOKEN.parse()?, project, "operator");
+        Ok(key.ok_or_else(|| anyhow!("there is no project {project}"))?.sign(claims))
     }
 
     pub fn now(&self) -> Timestamp {

@@ -57,9 +57,13 @@ pub struct Worker {
 }
 
 impl Worker {
-    pub(crate) fn start(config: &config::WorkerConfig, embedding: Embedding) -> Result<Worker> {
+    pub(crate) fn start(
+        config: &config::WorkerConfig,
+        embedding: Embedding,
+        adapt: impl FnOnce(&mut conclave_worker::Worker),
+    ) -> Result<Worker> {
         let stop = embedding.stop.clone();
-        let (serving, environment) = embedding.worker(config)?;
+        let (serving, environment) = embedding.worker(config, adapt)?;
         Ok(Worker { edge: Edge::new("test", environment, Limits::default()), task: Task::spawn(serving, stop) })
     }
 

@@ -1,8 +1,15 @@
 //! One module for each service or rule. They share one executable, because each executable links the whole product.
 
+mod api;
+
 mod gateways;
+mod jobs;
+mod marks;
+mod receipts;
+mod revocations;
 mod runs;
 mod schedules;
+mod tethers;
 mod usage;
 mod watchers;
 mod webhooks;

@@ -3,8 +3,9 @@
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use conclave_auth::delegation::{DELEGATORS_CLAIM, Delegator, delegators_of};
-use conclave_auth::{EdgeGrant, TokenId};
+use conclave_auth::{AccessibleRooms, EdgeGrant, Rights, TokenId};
 use conclave_client::ClientError;
+use conclave_proto::status::ApiError;
 use conclave_proto::v1::{CredentialKind, GetCallerRequest};
 use prost_types::Timestamp;
 use serde_json::Value;
@@ -23,7 +24,7 @@ pub struct Caller {
     pub name: String,
     /// `user`, `agent` or `tool`.
     pub role: String,
-    /// The only room that the credential covers, without `rooms/`. `None` if it covers all rooms.
+    /// The only room that the credential covers, without `rooms/`. `None` if it [covers](Self::covers) several.
     pub room: Option<String>,
     /// The permissions, as `conclave token create --scope` takes them.
     pub scopes: Vec<String>,
@@ -34,6 +35,7 @@ pub struct Caller {
     pub revocations: watch::Receiver<()>,
     /// True if the caller may manage all projects.
     pub operator: bool,
+    rooms: AccessibleRooms,
     actor: Actor,
     /// The room that replaces the credential's rooms; see [`Caller::moved_to`].
     other_room: Option<String>,
@@ -47,13 +49,15 @@ impl Edge {
         revocations.mark_unchanged();
         let caller = self.call(credential, GetCallerRequest {}).await?.caller.unwrap_or_default();
         let project = last_path_segment(&caller.project);
+        let rooms = AccessibleRooms::of_field(&last_path_segment(&caller.room)).map_err(crate::refusal)?;
         Ok(Caller {
             kind: caller.credential(),
             actor: Actor { edge: self.clone(), project: project.as_str().into(), credential: credential.trim().into() },
             project,
             name: caller.participant,
             role: caller.role,
-            room: (!caller.room.is_empty()).then(|| last_path_segment(&caller.room)),
+            room: matches!(rooms, AccessibleRooms::One(_)).then(|| rooms.to_string()),
+            rooms: rooms.without(caller.excluded_rooms),
             scopes: caller.scopes,
             source: caller.source,
             expires: caller.expire_time,
@@ -90,7 +94,18 @@ impl Caller {
 
     /// True if the credential covers this room.
     pub fn covers(&self, room: &str) -> bool {
-        self.room.as_ref().is_none_or(|only| only == room)
+        self.room.as_ref().map_or_else(|| self.rooms.include(room), |only| only == room)
+    }
+
+    /// Returns the permissions that `scopes` names.
+    pub fn rights(&self) -> Rights {
+        Rights::from_scopes(&self.scopes).unwrap_or_default()
+    }
+
+    /// False for the credentials that are verified, but make their holder a member of no room.
+    pub fn is_member(&self) -> bool {
+        !matches!(self.kind, CredentialKind::Invite | CredentialKind::OperatorToken)
+            && !self.rights().open_only_meshworks()
     }
 
     /// Returns all claims of a participant token, also those that Conclave ignores. `None` for other credentials.
@@ -111,7 +126,9 @@ impl Caller {
     /// Verifies the credential again. A long call does this when `revocations` changes. Only its room knows that a room
     /// key was revoked, so no signal arrives for such a key.
     pub async fn check(&self) -> Result<(), ClientError> {
-        self.actor.call(GetCallerRequest {}).await.map(drop)
+        let caller = self.actor.call(GetCallerRequest {}).await?.caller.unwrap_or_default();
+        let has_lost_room = caller.excluded_rooms.iter().any(|room| self.covers(room));
+        if has_lost_room { Err(crate::refusal(ApiError::token_revoked("participant"))) } else { Ok(()) }
     }
 }
 

@@ -1,7 +1,9 @@
 //! Serves the methods with `KIND_SERVICE`: unary methods of `conclave.v1` that a client of the core implements.
 //!
 //! The gateway verifies the credential, checks the feature level, and measures and traces the call. This module checks
-//! the scope and the room. A handler may be dropped at any await.
+//! the scope and the room. A handler may be dropped at any await. [`receipts`] makes its writes safe to repeat.
+
+mod receipts;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -9,7 +11,7 @@ use std::sync::Arc;
 use conclave_auth::{Claims, Rank, ServiceCall};
 use conclave_client::ClientError;
 use conclave_proto::envelope::peek_resource_name;
-use conclave_proto::methods::{Call, Scope};
+use conclave_proto::methods::{Call, Repeat, Scope};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::ErrorReason;
 use conclave_types::RoomName;
@@ -18,8 +20,9 @@ use prost::Message;
 use tonic::Status;
 
 use crate::{Actor, Edge, Room};
+use receipts::Receipt;
 
-type Handler = Box<dyn Fn(ServiceContext, &[u8]) -> Result<Answer, ApiError> + Send + Sync>;
+type Handler = Box<dyn Fn(ServiceContext, &ServiceCall) -> Result<Answer, ClientError> + Send + Sync>;
 type Answer = BoxFuture<'static, Result<Vec<u8>, ClientError>>;
 
 /// The handlers of all native services of a gateway.
@@ -43,6 +46,8 @@ impl Services {
     }
 
     /// Serves the method whose request is `R`. `service` is the name in the scope `manage=SERVICE`.
+    ///
+    /// A method with `SCOPE_BY_REQUEST` is refused to all callers; it needs [`Self::add_guarded`].
     pub fn add<R: Call, F>(
         &mut self,
         service: &'static str,
@@ -50,10 +55,34 @@ impl Services {
     ) where
         F: Future<Output = Result<R::Response, ClientError>> + Send + 'static,
     {
-        let handler = move |ctx: ServiceContext, request: &[u8]| -> Result<Answer, ApiError> {
-            let malformed = |_| ApiError::new(ErrorReason::Malformed, format!("not a {}Request", R::METHOD.name));
-            let response = handler(ctx, R::decode(request).map_err(malformed)?);
-            Ok(Box::pin(async move { response.await.map(|response| Message::encode_to_vec(&response)) }))
+        self.add_guarded(service, |_, _| require_declared_scope(R::METHOD.scope), handler);
+    }
+
+    /// Like [`Self::add`], but the handler runs only after `guard` has accepted the caller.
+    pub fn add_guarded<R: Call, F>(
+        &mut self,
+        service: &'static str,
+        guard: impl Fn(&ServiceContext, &R) -> Result<(), ClientError> + Send + Sync + 'static,
+        handler: impl Fn(ServiceContext, R) -> F + Send + Sync + 'static,
+    ) where
+        F: Future<Output = Result<R::Response, ClientError>> + Send + 'static,
+    {
+        let handler = move |ctx: ServiceContext, call: &ServiceCall| -> Result<Answer, ClientError> {
+            let malformed =
+                |_| refusal(ApiError::new(ErrorReason::Malformed, format!("not a {}Request", R::METHOD.name)));
+            let request = R::decode(&call.request[..]).map_err(malformed)?;
+            guard(&ctx, &request)?;
+            let has_receipt = R::METHOD.repeat == Repeat::Receipt && !request.request_id().is_empty();
+            // The request is encoded again, because clients write the entries of a map in any order.
+            let receipt = has_receipt
+                .then(|| Receipt::new(&ctx, call, request.request_id(), &request.encode_to_vec()))
+                .transpose()?;
+            let response = handler(ctx, request);
+            let answer: Answer = Box::pin(async move { response.await.map(|response| response.encode_to_vec()) });
+            Ok(match receipt {
+                Some(receipt) => receipt.answer_once(answer),
+                None => answer,
+            })
         };
         self.methods.insert(R::METHOD.path, (service, Box::new(handler)));
     }
@@ -61,18 +90,14 @@ impl Services {
     /// Answers a call with the encoded response.
     pub fn answer(&self, call: ServiceCall) -> BoxFuture<'static, Result<Vec<u8>, Status>> {
         let answer = self.begin(call);
-        Box::pin(async move { answer.map_err(Status::from)?.await.map_err(|error| error.to_status()) })
+        Box::pin(async move { async { answer?.await }.await.map_err(|error| error.to_status()) })
     }
 
-    fn begin(&self, call: ServiceCall) -> Result<Answer, ApiError> {
+    fn begin(&self, call: ServiceCall) -> Result<Answer, ClientError> {
         let (service, handler) =
-            self.methods.get(call.method.path).ok_or_else(|| ApiError::unimplemented("the method"))?;
-        check_scope(&call, service)?;
-        // An operator reads the usage and the audit of every project.
-        if !matches!((call.rank, *service), (Rank::Operator, "usage" | "cluster")) {
-            check_resource(&call.claims, peek_resource_name(&call.request)?.unwrap_or_default())?;
-        }
-        handler(ServiceContext { edge: self.edge.clone(), claims: call.claims, rank: call.rank }, &call.request)
+            self.methods.get(call.method.path).ok_or_else(|| refusal(ApiError::unimplemented("the method")))?;
+        authorize(&call, service).map_err(refusal)?;
+        handler(ServiceContext { edge: self.edge.clone(), claims: call.claims.clone(), rank: call.rank }, &call)
     }
 }
 
@@ -99,12 +124,30 @@ pub fn refusal(error: impl Into<ApiError>) -> ClientError {
     Status::from(error).into()
 }
 
+fn require_declared_scope(scope: Scope) -> Result<(), ClientError> {
+    if scope == Scope::ByRequest {
+        Err(refusal(ApiError::internal("a method without a check of its scope")))
+    } else {
+        Ok(())
+    }
+}
+
+fn authorize(call: &ServiceCall, service: &str) -> Result<(), ApiError> {
+    check_scope(call, service)?;
+    // An operator reads the usage and the audit of every project.
+    if matches!((call.rank, service), (Rank::Operator, "usage" | "cluster")) {
+        return Ok(());
+    }
+    check_resource(&call.claims, peek_resource_name(&call.request)?.unwrap_or_default())
+}
+
 fn check_scope(call: &ServiceCall, service: &str) -> Result<(), ApiError> {
     match call.method.scope {
         Scope::None | Scope::ByRequest => Ok(()),
         Scope::ManageRead => need(call.claims.may_read_records(service), &format!("manage.read={service}")),
         Scope::ManageWrite => need(call.claims.may_write_records(service), &format!("manage={service}")),
         Scope::Project => need(call.rank >= Rank::Project, "project"),
+        Scope::Usage => need(call.rank >= Rank::Project || call.claims.rights.usage, "project"),
         Scope::Operator => need(call.rank == Rank::Operator, "operator"),
         _ => Err(ApiError::internal("a native service with the scope of a room's data")),
     }
@@ -159,7 +202,17 @@ mod tests {
             [Scope::ManageRead, Scope::ManageWrite, Scope::Project, Scope::Operator].map(|scope| {
                 let method = Method { scope, ..GetRunRequest::METHOD };
                 let claims = Arc::new(claims(AccessibleRooms::All, granted));
-                check_scope(&ServiceCall { method, claims, rank, request: Vec::new() }, "runs").is_ok()
+                check_scope(
+                    &ServiceCall {
+                        root_key: conclave_auth::RootKey::new([0; 32]),
+                        method,
+                        claims,
+                        rank,
+                        request: Vec::new(),
+                    },
+                    "runs",
+                )
+                .is_ok()
             })
         };
         assert_eq!(allowed("manage=usage", Rank::Participant), [false; 4]);

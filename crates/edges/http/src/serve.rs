@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 use bytes::Bytes;
 use conclave_edge::HttpService;
 use conclave_edge::web::read_body;
+use conclave_proto::methods::Repeat;
 use conclave_types::limits::MAX_UNARY_BYTES;
 use http::header::{self, HeaderValue};
 use http::request::Parts;
@@ -112,7 +113,11 @@ async fn call_method(
             let mut json = Vec::new();
             write::append(&mut json, &responses.single().await?, query.values);
             json.push(b'\n');
-            Ok(json_response(json.into()))
+            let mut response = json_response(json.into());
+            if route.method.repeat == Repeat::Unsafe && head.headers.contains_key(request::IDEMPOTENCY_KEY) {
+                response.headers_mut().insert("idempotency-key-ignored", HeaderValue::from_static("true"));
+            }
+            Ok(response)
         }
         // `EventSource` never reconnects after a status other than 200.
         Err(problem) if route.is_stream() && problem.is_temporary() && head.headers.contains_key(LAST_EVENT_ID) => {

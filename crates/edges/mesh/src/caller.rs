@@ -72,7 +72,7 @@ fn is_name_of_api_key(name: &str) -> bool {
 
 fn refusal(error: ClientError) -> Error {
     match error.code {
-        tonic::Code::Unauthenticated | tonic::Code::InvalidArgument => {
+        tonic::Code::Unauthenticated | tonic::Code::InvalidArgument | tonic::Code::PermissionDenied => {
             Error::new(Code::Unauthorized, format!("the key is not accepted: {}", error.message))
         }
         _ => error.into(),

@@ -19,7 +19,7 @@ use tonic::Status;
 
 use crate::error::quoted;
 use crate::records::Records;
-pub use admit::{Admitted, admit};
+pub use admit::{Admitted, admit, admit_to_existing};
 
 pub const NAME_ANNOTATION: &str = "meshagent.name";
 /// Marks a room that MeshAgent's programs may not enter.

@@ -122,9 +122,9 @@ async fn delete(connection: &Connection, subject: Subject) -> Result<Content> {
     let name = subject.name(connection);
     let client = actor(connection).client()?;
     if subject.is_job() {
-        client.call(v1::DeleteImageJobRequest { name }).await?;
+        client.call(v1::DeleteImageJobRequest { name, ..Default::default() }).await?;
     } else {
-        client.call(v1::DeleteContainerRequest { name, force: true }).await?;
+        client.call(v1::DeleteContainerRequest { name, force: true, ..Default::default() }).await?;
     }
     Ok(Content::empty())
 }

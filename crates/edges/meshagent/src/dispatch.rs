@@ -16,22 +16,23 @@ type Handler = for<'a> fn(&'a mut Call) -> BoxFuture<'a, Result<Content>>;
 /// A handler with its name, which is also the label of its metrics.
 type Route = (&'static str, Handler);
 
-/// The built-in toolkits. Participants cannot register these names.
-const TOOLKITS: &[Route] = &[
-    ("messaging", |call| messaging::invoke(call).boxed()),
-    ("queues", |call| queues::invoke(call).boxed()),
-    ("sync", |call| sync::invoke(call).boxed()),
-    ("developer", |call| developer::invoke(call).boxed()),
-    ("secrets", |call| secrets::invoke(call).boxed()),
-    ("storage", |call| storage::invoke(call).boxed()),
-    ("dataset", |call| crate::dataset::invoke(call).boxed()),
-    ("database", |call| crate::dataset::invoke(call).boxed()),
-    ("sqlite", |call| crate::sqlite::invoke(call).boxed()),
-    ("memory", |call| crate::memory::invoke(call).boxed()),
-    ("containers", |call| crate::containers::invoke(call).boxed()),
-    ("services", |call| crate::services::invoke(call).boxed()),
-    ("mounts", |call| workloads::invoke(call).boxed()),
-    ("livekit", |call| livekit::invoke(call).boxed()),
+/// The built-in toolkits, each behind the sections of which a MeshAgent token needs one. Their handlers apply the finer
+/// rules. Participants cannot register these names.
+const TOOLKITS: &[(&[&str], Route)] = &[
+    (&["messaging"], ("messaging", |call| messaging::invoke(call).boxed())),
+    (&["queues"], ("queues", |call| queues::invoke(call).boxed())),
+    (&["sync"], ("sync", |call| sync::invoke(call).boxed())),
+    (&["developer"], ("developer", |call| developer::invoke(call).boxed())),
+    (&["secrets"], ("secrets", |call| secrets::invoke(call).boxed())),
+    (&["storage"], ("storage", |call| storage::invoke(call).boxed())),
+    (&["dataset", "datasets", "database"], ("dataset", |call| crate::dataset::invoke(call).boxed())),
+    (&["dataset", "datasets", "database"], ("database", |call| crate::dataset::invoke(call).boxed())),
+    (&["sqlite"], ("sqlite", |call| crate::sqlite::invoke(call).boxed())),
+    (&["memory"], ("memory", |call| crate::memory::invoke(call).boxed())),
+    (&["containers"], ("containers", |call| crate::containers::invoke(call).boxed())),
+    (&["services", "containers"], ("services", |call| crate::services::invoke(call).boxed())),
+    (&["storage"], ("mounts", |call| workloads::invoke(call).boxed())),
+    (&["livekit"], ("livekit", |call| livekit::invoke(call).boxed())),
 ];
 const HOSTED_TOOLKIT: Route = ("hosted_toolkit", |call| toolkits::invoke(call).boxed());
 
@@ -46,17 +47,20 @@ const REQUESTS: &[Route] = &[
 const UNKNOWN_REQUEST: Route = ("unknown", unknown);
 
 pub fn is_built_in(toolkit: &str) -> bool {
-    find(TOOLKITS, toolkit).is_some()
+    find_toolkit(toolkit).is_some()
 }
 
 /// Runs the handler of a call, and sends its result.
 pub async fn run(mut call: Call) {
-    let (name, handler) = match call.toolkit.as_str() {
-        "" => find(REQUESTS, &call.tool).unwrap_or(UNKNOWN_REQUEST),
-        toolkit => find(TOOLKITS, toolkit).unwrap_or(HOSTED_TOOLKIT),
+    let (sections, (name, handler)) = match call.toolkit.as_str() {
+        "" => (None, REQUESTS.iter().copied().find(|(name, _)| *name == call.tool).unwrap_or(UNKNOWN_REQUEST)),
+        toolkit => find_toolkit(toolkit).map_or((None, HOSTED_TOOLKIT), |(sections, route)| (Some(sections), route)),
     };
     let operation = call.connection.shared.edge.operation(name, &HeaderMap::new());
-    let result = handler(&mut call).instrument(operation.span()).await;
+    let result = match sections.map_or(Ok(()), |sections| call.connection.grants.require_one_of(sections)) {
+        Ok(()) => handler(&mut call).instrument(operation.span()).await,
+        Err(refusal) => Err(refusal),
+    };
     if let Err(Error { code: Code::PermissionDenied, text, .. }) = &result {
         let account = call.connection.shared.edge.account_of(&call.connection.caller, "");
         account.denied(&format!("meshagent.{name}"), &call.connection.room, text);
@@ -83,6 +87,6 @@ fn unknown(call: &mut Call) -> BoxFuture<'_, Result<Content>> {
     std::future::ready(Err(Error::invalid(text))).boxed()
 }
 
-fn find(routes: &[Route], wanted: &str) -> Option<Route> {
-    routes.iter().copied().find(|(name, _)| *name == wanted)
+fn find_toolkit(wanted: &str) -> Option<(&'static [&'static str], Route)> {
+    TOOLKITS.iter().copied().find(|(_, (name, _))| *name == wanted)
 }

@@ -50,6 +50,12 @@ impl Grants {
         Some(&self.api[section]).filter(|fields| fields.is_object()).ok_or_else(|| denied(section))
     }
 
+    /// Requires that a MeshAgent token has one of the sections. The API checks the scopes of other credentials.
+    pub fn require_one_of(&self, sections: &[&str]) -> Result<()> {
+        let is_granted = !self.is_meshagent_token || sections.iter().any(|section| self.section(section).is_ok());
+        if is_granted { Ok(()) } else { Err(denied(sections.first().unwrap_or(&"this toolkit"))) }
+    }
+
     /// Checks a switch of a section, such as `broadcast` of `messaging`.
     pub fn require(&self, section: &str, switch: &str) -> Result<()> {
         match self.section(section)?[switch] {

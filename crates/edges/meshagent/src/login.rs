@@ -101,6 +101,7 @@ impl Account {
             format: ApiKeyFormat::Meshagent.into(),
             ttl: DELEGATE_LIFETIME.try_into().ok(),
             operator: false,
+            ..Default::default()
         };
         let contents = Contents { key: Box::pin(actor.call(request)).await?.key, ..Default::default() };
         slot.write(&contents, DELEGATE_USE).await?;

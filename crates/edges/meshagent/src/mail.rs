@@ -26,7 +26,7 @@ pub fn admit_sender(caller: Caller) -> BoxFuture<'static, std::result::Result<Ca
         let grant = claims["grants"].as_array().into_iter().flatten().find(|grant| grant["name"] == "room");
         let room = grant.and_then(|grant| grant["scope"].as_str());
         let room = room.ok_or_else(|| tonic::Status::permission_denied("the token needs a room grant"))?;
-        Ok(aliases::admit(caller, room).await?.caller)
+        Ok(aliases::admit_to_existing(caller, room).await?.caller)
     })
 }
 

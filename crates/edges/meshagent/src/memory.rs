@@ -28,11 +28,12 @@ struct Request {
 
 pub async fn invoke(call: &mut Call) -> Result<Content> {
     let connection = call.connection.clone();
+    let files = Vec::from_iter(ingest::file_rules(&connection.grants).map(|_| "files.read=*"));
     let actor = match connection.grants.is_meshagent_token {
         // The service checks the token's own scopes for files, and this edge checks the other two grants.
         true => connection
             .caller
-            .actor_with_scopes(&[connection.grants.session_scopes(), vec!["memory", "tables"]].concat()),
+            .actor_with_scopes(&[connection.grants.session_scopes(), vec!["memory", "tables"], files].concat()),
         false => connection.caller.actor(),
     };
     let request = &Request { input: call.parse()?, client: actor.client()?, connection };

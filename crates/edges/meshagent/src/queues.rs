@@ -85,10 +85,12 @@ async fn send(connection: &Connection, arguments: Arguments) -> Result<()> {
 
 async fn open(connection: &Connection, arguments: Arguments) -> Result<()> {
     let request = CreateQueueRequest { name: arguments.queue(connection)?, ..Default::default() };
-    let may =
-        |scope: &str| [scope, &format!("{scope}={}", arguments.name)].iter().any(|s| connection.grants.has_scope(s));
+    let rights = connection.caller.rights();
     // A worker opens its queue too. It may create the queue, as a receive would, but may not reopen it.
-    let only_receives = may("queues.receive") && !may("queues.send");
+    let only_receives = arguments
+        .name
+        .parse()
+        .is_ok_and(|queue| rights.may_receive_from_queue(&queue) && !rights.may_send_to_queue(&queue));
     let created = if only_receives {
         Box::pin(connection.caller.actor_with_scopes(&["queues.send"]).call(request)).await
     } else {

@@ -59,17 +59,21 @@ pub async fn send(connection: &Connection, Arguments { name, url, arguments, api
         arguments: Value::Object(arguments).to_string(),
         secret: String::new(),
         meshagent: true,
+        ..Default::default()
     };
     let error = edge.actor(&caller.project, &caller.name).call(request).await?.attempt.unwrap_or_default().error;
     if error.is_empty() { Ok(Content::empty()) } else { Err(Error::new(Code::OperationFailed, error)) }
 }
 
 /// Signs claims with the key of the caller's own token.
-pub async fn sign(Connection { shared, caller, .. }: &Connection, claims: &Value) -> Result<String> {
+pub async fn sign(Connection { shared, caller, room, .. }: &Connection, claims: &Value) -> Result<String> {
     let kid = claims["kid"].as_str().map_or_else(|| last_path_segment(&caller.source), str::to_owned);
     // The key that signs for operators and services has no resource name.
     let kid = if kid.is_empty() { "operator" } else { &kid };
-    Ok(shared.edge.sign_token(&caller.project, kid, claims).await?)
+    let token = shared.edge.sign_token(&caller.project, kid, claims).await?;
+    let detail = format!("for {}, with the caller's rights", claims["name"].as_str().unwrap_or_default());
+    shared.edge.account_of(caller, "").changed_with_detail("CreateToken", room, &detail);
+    Ok(token)
 }
 
 /// Returns the claims of an agent that acts for the caller.

@@ -32,7 +32,7 @@ pub async fn invoke(call: &mut Call) -> Result<Content> {
         "restart" => {
             let actor = actor(connection, "containers", "use_containers")?;
             let name = format!("{}/services/{}", connection.room, call.parse::<Target>()?.service_id);
-            actor.call(RestartServiceRequest { name }).await?;
+            actor.call(RestartServiceRequest { name, ..Default::default() }).await?;
             Ok(Content::empty())
         }
         _ => Err(call.unknown_tool()),
@@ -44,6 +44,7 @@ pub async fn run_service(call: &mut Call) -> Result<Content> {
     let request = StartServiceContainerRequest {
         name: format!("{}/services/{service_id}", call.connection.room),
         environment: env.into_iter().flatten().map(|Variable { key, value }| (key, value)).collect(),
+        ..Default::default()
     };
     let started = actor(&call.connection, "containers", "use_containers")?.client()?.call(request).await?;
     Ok(Content::json(json!({"container_id": started.container_id})))
@@ -99,10 +100,10 @@ fn state_of(service: Service) -> Value {
 }
 
 /// Checks the grant of a MeshAgent token. The native service checks the scopes of any other credential.
-fn actor(Connection { caller, grants, shared, .. }: &Connection, section: &str, switch: &str) -> Result<Actor> {
+fn actor(Connection { caller, grants, .. }: &Connection, section: &str, switch: &str) -> Result<Actor> {
     if !grants.is_meshagent_token {
         return Ok(caller.actor());
     }
     grants.require(section, switch)?;
-    Ok(shared.edge.actor(&caller.project, &caller.name))
+    Ok(caller.actor_with_scopes(&["manage=services"]))
 }

@@ -157,7 +157,10 @@ fn credential(head: &Parts) -> Option<&str> {
 
 fn patterns(kind: CredentialKind, scopes: &[String]) -> Result<Vec<String>, Failure> {
     // A participant with the scope `keys` can give a room key any scope, and could so spend the operator's money.
-    if !matches!(kind, CredentialKind::Token | CredentialKind::ApiKey | CredentialKind::ProviderToken) {
+    if !matches!(
+        kind,
+        CredentialKind::Token | CredentialKind::ApiKey | CredentialKind::NarrowKey | CredentialKind::ProviderToken
+    ) {
         return Err(Failure::new(StatusCode::FORBIDDEN, "the model proxy needs a participant token or an API key"));
     }
     let patterns = scopes.iter().filter_map(|scope| match scope.as_str() {

@@ -49,6 +49,10 @@ pub struct ProjectAccess {
     pub quotas: BTreeMap<String, Quota>,
     /// True while workers remove the project's data. The project then accepts no credential.
     pub deleting: bool,
+    /// Start of the project's present life; 0 if that was before feature level 4.
+    pub created: Timestamp,
+    /// The time of each revocation within a room, by participant and room. An empty name stands for all tokens.
+    pub room_revocations: BTreeMap<String, BTreeMap<String, Timestamp>>,
 }
 
 static EMPTY: ProjectAccess = ProjectAccess {
@@ -58,7 +62,17 @@ static EMPTY: ProjectAccess = ProjectAccess {
     providers: BTreeMap::new(),
     quotas: BTreeMap::new(),
     deleting: false,
+    created: Timestamp(0),
+    room_revocations: BTreeMap::new(),
 };
+
+/// Time for which a repeated request finds the key that it has created.
+const REQUEST_KEPT_MS: u64 = 10 * 60 * 1_000;
+
+/// True if the request with this digest has created the key, and may still be repeated.
+pub fn is_key_of_request(key: &ApiKeyRecord, digest: &str, now: Timestamp) -> bool {
+    !digest.is_empty() && key.request_digest == digest && now.0 < key.created_ms.saturating_add(REQUEST_KEPT_MS)
+}
 
 /// True if the key was revoked, or if it expires at or before `now`.
 pub fn is_revoked_or_expired(key: &ApiKeyRecord, now: Timestamp) -> bool {
@@ -114,6 +128,25 @@ impl Access {
 }
 
 impl ProjectAccess {
+    /// Returns the time up to which all tokens for only this room are revoked.
+    pub fn room_tokens_end(&self, room: &str) -> Option<Timestamp> {
+        self.room_revocations.get("")?.get(room).copied()
+    }
+
+    /// Returns the revocations within rooms, sorted by room and participant.
+    pub fn room_revocation_records(&self) -> Vec<wire::RoomRevocationRecord> {
+        let mut records = Vec::new();
+        for (participant, rooms) in &self.room_revocations {
+            records.extend(rooms.iter().map(|(room, time)| wire::RoomRevocationRecord {
+                room: room.clone(),
+                participant: participant.clone(),
+                revoked_ms: time.0,
+            }));
+        }
+        records.sort_by(|a, b| a.room.cmp(&b.room));
+        records
+    }
+
     fn to_wire(&self, project: &ProjectId) -> wire::ProjectAccess {
         let token = |(id, expires): (&[u8; 16], &Timestamp)| wire::RevokedTokenRecord {
             token_id: Bytes::copy_from_slice(id),
@@ -131,11 +164,17 @@ impl ProjectAccess {
             providers: self.providers.iter().map(provider).collect(),
             quotas: self.quotas.values().cloned().collect(),
             deleting: self.deleting,
+            created_ms: self.created.0,
+            room_revocations: self.room_revocation_records(),
         }
     }
 
     fn from_wire(access: wire::ProjectAccess) -> Result<ProjectAccess, TableError> {
         let provider = |record: wire::ProviderRecord| (record.id, Arc::new(record.settings.unwrap_or_default()));
+        let mut room_revocations = BTreeMap::<_, BTreeMap<_, _>>::new();
+        for record in access.room_revocations {
+            room_revocations.entry(record.participant).or_default().insert(record.room, Timestamp(record.revoked_ms));
+        }
         Ok(ProjectAccess {
             keys: access.keys.into_iter().map(|key| (key.kid.clone(), key)).collect(),
             revoked_participants: access.revoked_participants.into_iter().collect(),
@@ -143,6 +182,8 @@ impl ProjectAccess {
             providers: access.providers.into_iter().map(provider).collect(),
             quotas: access.quotas.into_iter().map(|quota| (quota.subject.clone(), quota)).collect(),
             deleting: access.deleting,
+            created: Timestamp(access.created_ms),
+            room_revocations,
         })
     }
 }

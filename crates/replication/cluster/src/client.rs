@@ -168,9 +168,19 @@ impl MetaClient {
 
     /// Reads the cluster table with all committed changes. Fails unless the host leads the metadata group.
     pub async fn read_table(&self, address: &str) -> Result<ClusterTable, MetaClientError> {
+        let too_old = || failure(address, &Status::unimplemented("the host is too old to confirm its table"));
+        self.read_table_if_supported(address).await?.ok_or_else(too_old)
+    }
+
+    /// Like [`Self::read_table`], but returns `None` if the host's release lacks the call.
+    pub(crate) async fn read_table_if_supported(&self, address: &str) -> Result<Option<ClusterTable>, MetaClientError> {
         let request = self.request(wire::ReadTableRequest {}, Some(CALL_TIMEOUT));
-        let answer = self.dial(address).await?.read_table(request).await.map_err(|status| failure(address, &status))?;
+        let answer = match self.dial(address).await?.read_table(request).await {
+            Err(status) if status.code() == Code::Unimplemented => return Ok(None),
+            answer => answer.map_err(|status| failure(address, &status))?,
+        };
         ClusterTable::from_wire(answer.into_inner().table.unwrap_or_default())
+            .map(Some)
             .map_err(|error| MetaClientError::Refused { reason: error.to_string() })
     }
 

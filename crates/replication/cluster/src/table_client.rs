@@ -14,6 +14,7 @@
 //! Two cases need more than a comparison of revisions. If the hosts belong to different clusters, `majority` chooses
 //! one. If the cluster was restored from a backup, `restore` loads its older table.
 
+mod current;
 mod hosts;
 mod majority;
 mod restore;

@@ -9,9 +9,10 @@ use conclave_cluster::access::is_revoked_or_expired;
 use conclave_proto::internal::v1::RoomKeyGrant;
 use conclave_proto::methods::{Call, Kind, Method};
 use conclave_proto::status::ApiError;
-use conclave_proto::v1::{GetCallerRequest, IdentityProvider, RedeemInviteRequest};
+use conclave_proto::v1::{AttachParticipantRequest, GetCallerRequest, IdentityProvider, RedeemInviteRequest};
 use conclave_types::Timestamp;
 
+use crate::Bounds;
 use crate::manage::parse_name_field;
 use crate::signing_keys::{check_project_exists, is_console_key, is_valid_operator_key};
 
@@ -20,6 +21,7 @@ use crate::signing_keys::{check_project_exists, is_console_key, is_valid_operato
 pub struct Identity {
     pub claims: Arc<Claims>,
     pub credential: Credential,
+    pub bounds: Bounds,
 }
 
 /// The kind of a verified credential, with the details needed to check whether it has been revoked. Contains no secret.
@@ -34,6 +36,10 @@ pub enum Credential {
     ApiKey {
         kid: String,
         operator: bool,
+    },
+    /// An API key that has only its scopes.
+    NarrowKey {
+        kid: String,
     },
     /// A token of the identity provider `provider`. `settings` holds the provider's settings at the time when the token
     /// was verified.
@@ -52,7 +58,26 @@ pub enum Credential {
     Edge,
 }
 
+impl Credential {
+    /// Returns the value of `AuditEvent.credential`.
+    pub fn audit_name(&self) -> String {
+        match self {
+            Credential::Token { kid, .. } | Credential::ApiKey { kid, .. } | Credential::NarrowKey { kid } => {
+                ["apiKeys/", kid].concat()
+            }
+            Credential::ProviderToken { provider, .. } => ["identityProviders/", provider].concat(),
+            Credential::RoomKey(key) => format!("keys/{}", key.number),
+            Credential::OperatorToken => "operator".into(),
+            Credential::Edge => String::new(),
+        }
+    }
+}
+
 impl Identity {
+    pub fn new(claims: Claims, credential: Credential) -> Identity {
+        Identity { claims: claims.into(), credential, bounds: Bounds::default() }
+    }
+
     /// Builds the identity of a caller that presented a room key or invite. `grant` is the record of that key, as the
     /// room's leader returned it.
     pub fn of_room_key(id: RoomKeyId, grant: &RoomKeyGrant) -> Result<Identity, ApiError> {
@@ -79,7 +104,7 @@ impl Identity {
         });
         // `claims` is `None` if this gateway cannot parse the stored room key. That happens only if a host of a later
         // version stored the key.
-        Ok(Identity { claims: claims.ok_or_else(ApiError::token_invalid)?.into(), credential: Credential::RoomKey(id) })
+        Ok(Identity::new(claims.ok_or_else(ApiError::token_invalid)?, Credential::RoomKey(id)))
     }
 
     /// Builds the identity for [`EdgeGrant::Owner`](conclave_auth::EdgeGrant::Owner).
@@ -93,14 +118,14 @@ impl Identity {
             expires: NEVER,
         };
         check_project_exists(table, &claims.project)?;
-        Ok(Identity { claims: claims.into(), credential: Credential::Edge })
+        Ok(Identity::new(claims, Credential::Edge))
     }
 
     /// Returns the same identity with `scopes` in place of its permissions.
     pub fn with_scopes(&self, scopes: &[String]) -> Result<Identity, ApiError> {
         let rights =
             Rights::from_scopes(scopes).map_err(|error| ApiError::field_invalid("scopes", &error.to_string()))?;
-        Ok(Identity { claims: Claims { rights, ..(*self.claims).clone() }.into(), credential: self.credential.clone() })
+        Ok(Identity { claims: Claims { rights, ..(*self.claims).clone() }.into(), ..self.clone() })
     }
 
     /// Returns the same identity with `room` in place of its rooms.
@@ -120,6 +145,16 @@ impl Identity {
     /// Fails if the credential is revoked according to the cluster table. Otherwise returns the time at which the key
     /// behind the credential stops being valid, if such a time is set.
     pub fn check_revocation(&self, table: &ClusterTable, now: Timestamp) -> Result<Option<Timestamp>, ApiError> {
+        self.find_end(table, now).map_err(|error| self.attribute(error))
+    }
+
+    /// Adds the credential's owner to a refusal, for the audit.
+    pub fn attribute(&self, error: ApiError) -> ApiError {
+        let Claims { project, participant, .. } = &*self.claims;
+        error.with("project", project).with("participant", participant).with("credential", self.credential.audit_name())
+    }
+
+    fn find_end(&self, table: &ClusterTable, now: Timestamp) -> Result<Option<Timestamp>, ApiError> {
         let access = table.access.of(&self.claims.project);
         let key_end = |kid: &str| match access.keys.get(kid) {
             Some(key) if !is_revoked_or_expired(key, now) => Ok(key.ends_ms.map(Timestamp)),
@@ -138,7 +173,7 @@ impl Identity {
             _ if access.deleting || !table.projects.contains(&self.claims.project) => {
                 return Err(ApiError::token_revoked("project"));
             }
-            Credential::ApiKey { kid, .. } => return key_end(kid),
+            Credential::ApiKey { kid, .. } | Credential::NarrowKey { kid } => return key_end(kid),
             Credential::Token { delegators, .. } if delegators.iter().any(is_revoked) => {
                 return Err(ApiError::token_revoked("token of the participant that called this service"));
             }
@@ -155,6 +190,7 @@ impl Identity {
         if access.revoked_participants.contains(self.claims.participant.as_str()) {
             return Err(ApiError::token_revoked("participant"));
         }
+        self.check_life(access)?;
         Ok(end)
     }
 
@@ -163,7 +199,7 @@ impl Identity {
         self.rank() == Rank::Operator
     }
 
-    /// Restricts invites and operator tokens to the few methods that they are meant for. Other credentials always pass.
+    /// Restricts invites, operator tokens and the accounts of meshworks to the methods that they are meant for.
     /// Checking the credential's scopes (permissions) would not be enough, because some methods need no scope.
     pub fn check_may_call(&self, method: &Method) -> Result<(), ApiError> {
         let allowed = match self.credential {
@@ -172,6 +208,10 @@ impl Identity {
             Credential::OperatorToken => method.kind == Kind::Project,
             Credential::RoomKey(RoomKeyId { is_invite: true, .. }) => {
                 [GetCallerRequest::METHOD.path, RedeemInviteRequest::METHOD.path].contains(&method.path)
+            }
+            // Attaching needs no scope, and starts the room's services.
+            _ if self.claims.rights.open_only_meshworks() => {
+                method.kind != Kind::Session && method.path != AttachParticipantRequest::METHOD.path
             }
             _ => true,
         };

@@ -9,6 +9,7 @@
 
 mod cache;
 mod identity;
+mod lives;
 pub mod manage;
 pub mod measure;
 pub mod sign_in;
@@ -20,5 +21,6 @@ mod verifier;
 
 pub use conclave_oidc::guard as provider_guard;
 pub use identity::{Credential, Identity};
+pub use lives::{Bounds, issue_time};
 pub use signing_keys::{console_token, operator_token, signing_key, signing_key_for_operator};
 pub use verifier::{Verified, Verifier};

@@ -5,9 +5,10 @@ mod api_keys;
 mod projects;
 mod providers;
 mod quotas;
+mod rooms;
 mod tokens;
 
-use conclave_auth::{NEVER, RootKey};
+use conclave_auth::{AccessibleRooms, NEVER, RootKey};
 use conclave_cluster::access::{AccessRefusal, ChangeAccess};
 use conclave_cluster::{Applied, ClusterTable, ClusterToken, MetaCommand, MetaRefusal};
 use conclave_proto::internal::v1::change_access::Change;
@@ -69,6 +70,8 @@ pub fn plan(ctx: &Context<'_>, method: &Method, request: &[u8]) -> Result<Plan, 
         .or_else(|| call.to(tokens::revoke_participant))
         .or_else(|| call.to(tokens::restore_participant))
         .or_else(|| call.to(tokens::list_revocations))
+        .or_else(|| call.to(rooms::revoke))
+        .or_else(|| call.to(rooms::restore))
         .or_else(|| call.to(providers::put))
         .or_else(|| call.to(providers::delete))
         .or_else(|| call.to(providers::list))
@@ -189,6 +192,15 @@ pub(crate) fn parse_name_field<T: std::str::FromStr<Err = NameError>>(
     text: &str,
 ) -> Result<T, ApiError> {
     text.parse().map_err(|error| ApiError::name_invalid(&NameError { field, ..error }))
+}
+
+/// Parses the field `room` of a credential: a name, a prefix followed by `*`, or nothing for all rooms.
+fn parse_rooms(text: &str) -> Result<AccessibleRooms, ApiError> {
+    match text {
+        "" => Ok(AccessibleRooms::All),
+        "*" => Err(ApiError::field_invalid("room", "must have a prefix before *; leave it empty for all rooms")),
+        text => parse_name_field("room", text),
+    }
 }
 
 /// Converts an optional duration field to milliseconds. Fails unless the duration is between `min_ms` milliseconds and

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use conclave_auth::{AccessibleRooms, KeyKind, KeyLookup, NewTokenContents, Rights, Role, RootKey, TokenKey};
 use conclave_cluster::{ClusterTable, ClusterToken};
+use conclave_proto::internal::v1::ApiKeyRecord;
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{ApiKeyFormat, ErrorReason};
 use conclave_types::{ProjectId, Timestamp};
@@ -39,6 +40,7 @@ impl KeyLookup for SigningKeys<'_> {
             return Some(derived_key(&self.root.at(generation)?, kid, project));
         }
         match self.table.access.key(kid) {
+            Some((_, key)) if !key.scopes.is_empty() => None,
             Some((project, key)) if key.format() != ApiKeyFormat::BuiltIn => {
                 Some(derived_key(&self.root.at(key.token_generation)?, kid, project))
             }
@@ -82,7 +84,13 @@ pub fn console_token(
     now: Timestamp,
 ) -> String {
     let key = derived_key(&cluster_token.keyring(table), &format!("{CONSOLE_KID_PREFIX}{project}"), project);
-    conclave_auth::mint(&key, spec, now)
+    conclave_auth::mint(&key, spec, crate::issue_time(table, project, &spec.rooms, now))
+}
+
+/// Returns the name from which an API key's secret derives. That of a narrow key differs from its id, so a gateway of an
+/// earlier release, which would take the key for the project's owner, refuses it.
+pub(crate) fn secret_name(key: &ApiKeyRecord) -> String {
+    if key.scopes.is_empty() { key.kid.clone() } else { format!("narrow.{}", key.kid) }
 }
 
 pub(crate) fn is_console_key(kid: &str) -> bool {

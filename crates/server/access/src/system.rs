@@ -40,7 +40,7 @@ impl Identity {
                 return Err(ApiError::new(reason, "the project is not being deleted"));
             }
         }
-        Ok(Identity { claims: claims.into(), credential: Credential::Edge })
+        Ok(Identity::new(claims, Credential::Edge))
     }
 
     /// True if the caller may manage the credentials of its project.

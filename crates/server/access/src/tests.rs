@@ -126,6 +126,7 @@ async fn each_kind_of_revocation_rejects_a_cached_token_but_not_an_unrelated_tok
         let ((name, key), (_, other_key)) = (scene.key(Default::default()).await, scene.key(Default::default()).await);
         let (token, bystander) = (scene.token(&key, "eve").await, scene.token(&other_key, "ada").await);
         assert_eq!(scene.refusal(&token).await, None);
+        let credential = name.replace("projects/demo/", "");
         let parent = DEMO.to_owned();
         match what {
             "key" => scene.call(&other_key, v1::RevokeApiKeyRequest { name }).await.map(drop),
@@ -136,7 +137,8 @@ async fn each_kind_of_revocation_rejects_a_cached_token_but_not_an_unrelated_tok
             _ => scene.call(&key, v1::RevokeParticipantRequest { parent, participant: "eve".into() }).await.map(drop),
         }
         .unwrap();
-        assert_eq!(scene.verify(&token).await.unwrap_err(), ApiError::token_revoked(what));
+        let expected = ApiError::token_revoked(what).with("project", "demo").with("participant", "eve");
+        assert_eq!(scene.verify(&token).await.unwrap_err(), expected.with("credential", credential));
         assert_eq!(scene.refusal(&bystander).await, None, "{what}");
     }
 }
@@ -146,7 +148,11 @@ async fn rotated_key_and_its_cached_token_are_refused_once_the_overlap_period_en
     let mut scene = Scene::new();
     let (name, old) = scene.key(Default::default()).await;
     let token = scene.token(&old, "ada").await;
-    let new = scene.call(&old, v1::RotateApiKeyRequest { name, overlap: Some(duration_of_ms(10)) }).await.unwrap().key;
+    let new = scene
+        .call(&old, v1::RotateApiKeyRequest { name, overlap: Some(duration_of_ms(10)), ..Default::default() })
+        .await
+        .unwrap()
+        .key;
     for (later_ms, expected) in [(9, None), (1, Some(ErrorReason::TokenRevoked))] {
         scene.now = scene.now.plus_ms(later_ms);
         assert_eq!([scene.refusal(&old).await, scene.refusal(&token).await], [expected; 2]);
@@ -173,7 +179,10 @@ async fn project_key_cannot_act_as_operator_and_admin_token_cannot_create_an_api
     let token = scene.token(&operator, "ada").await;
     let refusals = [
         scene.call(&key, as_operator).await.err(),
-        scene.call(&key, v1::RotateApiKeyRequest { name: name.clone(), overlap: None }).await.err(),
+        scene
+            .call(&key, v1::RotateApiKeyRequest { name: name.clone(), overlap: None, ..Default::default() })
+            .await
+            .err(),
         scene.call(&key, v1::RevokeApiKeyRequest { name }).await.err(),
         scene.call(&key, v1::ListApiKeysRequest { parent: "projects/other".into() }).await.err(),
         scene.call(&key, v1::ListProjectsRequest {}).await.err(),

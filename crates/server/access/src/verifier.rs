@@ -7,19 +7,20 @@ use std::task::Poll;
 
 use conclave_auth::api_key::{self, ApiKeyParts};
 use conclave_auth::delegation::delegators_of;
-use conclave_auth::token::Unverified;
-use conclave_auth::{AccessibleRooms, Claims, NEVER, Rights, Role, RoomKeyId, RootKey, TokenId};
+use conclave_auth::token::{Unverified, unverified_claims};
+use conclave_auth::{AccessibleRooms, Claims, NEVER, Rights, Role, RoomKeyId, RootKey, TokenId, issue_time};
 use conclave_cluster::{ClusterTable, ClusterToken};
 use conclave_oidc::{AudienceLog, UnverifiedToken};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{ApiKeyFormat, ErrorReason, IdentityProvider};
 use conclave_types::{ProjectId, Timestamp};
 use parking_lot::Mutex;
+use serde_json::json;
 use tokio::sync::Semaphore;
 
 use crate::cache::{Cache, Entry};
-use crate::signing_keys::{OPERATOR_TOKEN_KID, SigningKeys};
-use crate::{Credential, Identity};
+use crate::signing_keys::{OPERATOR_TOKEN_KID, SigningKeys, secret_name};
+use crate::{Bounds, Credential, Identity};
 
 /// Maximum size of a credential. The limit is sized for tokens from identity providers, the largest kind of credential.
 pub(crate) const MAX_CREDENTIAL_BYTES: usize = 16 << 10;
@@ -120,7 +121,9 @@ impl Verifier {
         };
         let (provider, settings) = (provider.to_owned(), settings.clone());
         let credential = Credential::ProviderToken { provider, settings, id: TokenId::of(token), rank };
-        Ok(Identity { claims: claims.into(), credential })
+        // Only the standard claim counts, because users can often choose a provider's other claims.
+        let issued = issue_time::of(&json!({"iat": unverified_claims(token)["iat"]}));
+        Ok(Identity { claims: claims.into(), credential, bounds: Bounds { issued, ..Bounds::default() } })
     }
 
     /// Returns the error for a token that matches no provider. Only the log tells whether the issuer is known.
@@ -150,28 +153,39 @@ pub(crate) fn find_provider_named_in_token<'a>(
 }
 
 fn verify_token(token: &str, kid: String, keys: &SigningKeys<'_>, now: Timestamp) -> Result<Identity, ApiError> {
-    let claims = conclave_auth::verify(token, keys, now)?.into();
-    let credential = match kid == OPERATOR_TOKEN_KID {
-        true => Credential::OperatorToken,
-        false => Credential::Token { kid, id: TokenId::of(token), delegators: delegators_of(token)? },
-    };
-    Ok(Identity { claims, credential })
+    let claims = conclave_auth::verify(token, keys, now)?;
+    if kid == OPERATOR_TOKEN_KID {
+        return Ok(Identity::new(claims, Credential::OperatorToken));
+    }
+    let delegators = delegators_of(token)?;
+    let bounds = Bounds::of_token(token, &kid, &claims, &delegators)?;
+    Ok(Identity {
+        claims: claims.into(),
+        credential: Credential::Token { kid, id: TokenId::of(token), delegators },
+        bounds,
+    })
 }
 
 fn verify_api_key(parts: ApiKeyParts<'_>, table: &ClusterTable, root: &RootKey) -> Option<Identity> {
     let ApiKeyParts { kid, secret, project: uuid } = parts;
     let (project, key) = table.access.key(&kid).filter(|(_, key)| key.format() != ApiKeyFormat::BuiltIn)?;
     let root = root.at(key.token_generation)?;
-    if !root.is_signing_secret(&kid, secret) || uuid.is_some_and(|uuid| uuid != api_key::project_uuid(project)) {
+    if !root.is_signing_secret(&secret_name(key), secret)
+        || uuid.is_some_and(|uuid| uuid != api_key::project_uuid(project))
+    {
         return None;
     }
+    let (rights, credential) = match key.scopes.as_slice() {
+        [] => (Rights::owner(), Credential::ApiKey { kid: kid.clone(), operator: key.operator }),
+        scopes => (Rights::from_scopes(scopes).ok()?, Credential::NarrowKey { kid: kid.clone() }),
+    };
     let claims = Claims {
         project: project.clone(),
         participant: format!("key-{}", kid.get(..8)?).parse().ok()?,
         role: Role::default(),
-        rooms: AccessibleRooms::All,
-        rights: Rights::owner(),
+        rooms: AccessibleRooms::of_field(&key.room).ok()?,
+        rights,
         expires: NEVER,
     };
-    Some(Identity { claims: claims.into(), credential: Credential::ApiKey { kid, operator: key.operator } })
+    Some(Identity::new(claims, credential))
 }

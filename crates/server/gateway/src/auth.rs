@@ -4,15 +4,17 @@ mod admit;
 mod caller;
 mod file_urls;
 mod room_keys;
+mod tethers;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use conclave_access::{Identity, Verified, Verifier};
-use conclave_auth::EdgeGrant;
+use conclave_access::{Credential, Identity, Verified, Verifier};
+use conclave_auth::{EdgeGrant, RootKey};
 use conclave_cluster::{ClusterTable, MetaClient, TableWatch};
 use conclave_proto::status::ApiError;
 use conclave_types::FeatureLevel;
+use tokio::sync::watch;
 
 use crate::core::Core;
 use crate::files::FileObjects;
@@ -30,6 +32,8 @@ pub struct Authority {
     verifier: Verifier,
     revocations: Arc<Revocations>,
     gone_room_keys: room_keys::NonexistentRoomKeyCache,
+    /// False while the table may lack a revocation, see [`crate::Gateway::distrust_table`].
+    pub is_table_current: watch::Sender<bool>,
     /// `None` if the gateway has no object store.
     pub file_objects: Option<FileObjects>,
 }
@@ -38,9 +42,21 @@ impl Authority {
     pub fn new(core: Arc<Core>, meta: MetaClient, table: TableWatch) -> Self {
         let verifier = Verifier::new(meta.cluster_token().clone(), core.options.token_audience.clone());
         let file_objects = FileObjects::new(&core, &table);
-        let revocations =
-            Arc::new(Revocations { table, token: meta.cluster_token().clone(), room_keys: Default::default() });
-        Authority { core, meta, verifier, revocations, gone_room_keys: Default::default(), file_objects }
+        let revocations = Arc::new(Revocations {
+            table,
+            token: meta.cluster_token().clone(),
+            room_keys: Default::default(),
+            tethers: Default::default(),
+        });
+        Authority {
+            core,
+            meta,
+            verifier,
+            revocations,
+            gone_room_keys: Default::default(),
+            is_table_current: watch::Sender::new(true),
+            file_objects,
+        }
     }
 
     /// Returns the client that proposes changes of the cluster table to the metadata Raft group.
@@ -78,7 +94,7 @@ impl Authority {
         self.core.clock_offset.check()?;
         let table = self.table()?;
         let identity = match self.core.options.edge_key.as_ref().and_then(|key| key.verify(credential)) {
-            None => self.identify(credential, &table).await?,
+            None => self.identify(credential).await?,
             Some(EdgeGrant::System { project, participant }) => {
                 Identity::of_system(&project, &participant, &table)?.into()
             }
@@ -86,16 +102,50 @@ impl Authority {
                 Identity::of_edge(&project, &participant, &table)?.into()
             }
             Some(EdgeGrant::CallerInRoom { credential, scopes, room }) => {
-                self.identify(&credential, &table).await?.with_scopes(&scopes)?.in_room(&room)?.into()
+                let identity = self.identify(&credential).await?.with_scopes(&scopes)?.in_room(&room)?;
+                identity.check(&*self.table()?, self.core.clock.wall())?;
+                identity.into()
             }
             Some(EdgeGrant::Caller { credential, scopes }) => {
-                self.identify(&credential, &table).await?.with_scopes(&scopes)?.into()
+                self.identify(&credential).await?.with_scopes(&scopes)?.into()
             }
         };
         self.caller(identity, &table)
     }
 
-    async fn identify(&self, credential: &str, table: &ClusterTable) -> Result<Arc<Identity>, ApiError> {
+    pub fn tethers(&self) -> &tethers::TetherChecks {
+        &self.revocations.tethers
+    }
+
+    fn root_key(&self, table: &ClusterTable) -> RootKey {
+        self.meta.cluster_token().keyring(table)
+    }
+
+    /// Waits up to `KEYS_TIMEOUT` for a table that has all revocations from before the gateway's start.
+    async fn current_table(&self) -> Result<Arc<ClusterTable>, ApiError> {
+        if !*self.is_table_current.borrow() {
+            let mut is_current = self.is_table_current.subscribe();
+            let waited = Box::pin(tokio::time::timeout(KEYS_TIMEOUT, is_current.wait_for(|is| *is))).await;
+            waited.map(drop).map_err(|_| ApiError::no_leader())?;
+        }
+        self.table()
+    }
+
+    async fn identify(&self, credential: &str) -> Result<Arc<Identity>, ApiError> {
+        // The holder of the cluster token cannot be revoked, and must be able to examine a cluster without a majority.
+        if !*self.is_table_current.borrow()
+            && let Ok(identity) = Box::pin(self.verify(credential, &*self.table()?)).await
+            && matches!(identity.credential, Credential::OperatorToken)
+        {
+            return Ok(identity);
+        }
+        let table = self.current_table().await?;
+        let identity = self.verify(credential, &table).await?;
+        self.tethers().check(&identity).await?;
+        Ok(identity.without_revoked_rooms(&table))
+    }
+
+    async fn verify(&self, credential: &str, table: &ClusterTable) -> Result<Arc<Identity>, ApiError> {
         match self.verifier.verify(credential, table, self.core.clock.wall()).await? {
             Verified::Caller(identity) => Ok(identity),
             Verified::RoomKey(id) => {

@@ -4,11 +4,13 @@
 //! later hands that prefix to a worker for deletion. The hosts check every permission before an object is touched.
 
 mod download;
+mod links;
 mod objects;
 mod upload;
 
 use bytes::Bytes;
-use conclave_proto::methods::Method;
+use conclave_proto::methods::{Call as _, Method};
+use conclave_proto::v1::{FinishUploadRequest, PutFileRequest};
 use http::Response;
 use tonic::Status;
 use tonic::body::Body;
@@ -22,6 +24,8 @@ pub use objects::FileObjects;
 /// A method for which the gateway does more than forward the request.
 #[derive(Clone, Copy)]
 pub enum FileMethod {
+    PutFile,
+    FinishUpload,
     CreateUpload,
     UploadPart,
     ReadFile,
@@ -33,6 +37,8 @@ impl FileMethod {
         match method.name {
             "CreateUpload" => Some(FileMethod::CreateUpload),
             "UploadPart" => Some(FileMethod::UploadPart),
+            "PutFile" => Some(FileMethod::PutFile),
+            "FinishUpload" => Some(FileMethod::FinishUpload),
             "ReadFile" => Some(FileMethod::ReadFile),
             "SignFileUrl" => Some(FileMethod::SignFileUrl),
             _ => None,
@@ -41,12 +47,19 @@ impl FileMethod {
 
     pub async fn answer(self, authority: &Authority, call: &Call<'_>, request: Run) -> Result<Response<Body>, Status> {
         let objects = authority.file_objects.as_ref();
+        links::check_size(self, call, &request)?;
         match self {
+            FileMethod::PutFile => {
+                Ok(links::store(authority, call, request, &PutFileRequest::METHOD).await?.into_response())
+            }
+            FileMethod::FinishUpload => {
+                Ok(links::store(authority, call, request, &FinishUploadRequest::METHOD).await?.into_response())
+            }
             FileMethod::CreateUpload => Ok(upload::create(objects, call, request).await?.into_response()),
             FileMethod::UploadPart => Ok(upload::part(objects, call, request).await?.into_response()),
             FileMethod::ReadFile => download::read(objects, call, request).await,
             FileMethod::SignFileUrl => {
-                let url = authority.sign_file_url(&call.caller.identity(), &decode(&request.into_bytes())?)?;
+                let url = authority.sign_file_url(&call.caller.identity(), &decode(&request.into_bytes())?).await?;
                 Ok(wire::answered(framed(&url)))
             }
         }

@@ -87,6 +87,20 @@ impl Gateway {
         self.core.services.set(handler);
     }
 
+    /// Lets the gateway check tethers, for as long as the caller keeps `tethers`.
+    pub fn mount_tethers(&self, tethers: &Arc<dyn conclave_auth::tether::Tethers>) {
+        self.authority.tethers().set(tethers);
+    }
+
+    /// Makes clients wait until the returned function is called, because the table may lack a revocation.
+    pub fn distrust_table(&self) -> impl FnOnce() + use<> {
+        let is_current = self.authority.is_table_current.clone();
+        is_current.send_replace(false);
+        move || {
+            is_current.send_replace(true);
+        }
+    }
+
     /// Shows all calls to `meter`, for as long as the caller keeps the meter alive.
     pub fn mount_meter(&self, meter: &Arc<dyn conclave_auth::meter::Meter>) {
         self.core.metering.set(meter);

@@ -43,13 +43,7 @@ impl Metering {
     /// Opens the account of a call that names `resource`.
     pub fn account(&self, caller: &Caller, resource: &str) -> Arc<dyn Account> {
         let identity = caller.identity();
-        let credential = match &identity.credential {
-            Credential::Token { kid, .. } | Credential::ApiKey { kid, .. } => ["apiKeys/", kid].concat(),
-            Credential::ProviderToken { provider, .. } => ["identityProviders/", provider].concat(),
-            Credential::RoomKey(key) => format!("keys/{}", key.number),
-            Credential::OperatorToken => "operator".into(),
-            Credential::Edge => String::new(),
-        };
+        let credential = identity.credential.audit_name();
         let origin = match identity.credential {
             Credential::Edge => Origin::Internal,
             _ if identity.is_operator() => Origin::Operator,

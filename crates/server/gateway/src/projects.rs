@@ -6,10 +6,11 @@ use bytes::Bytes;
 use conclave_access::manage::{self, Context};
 use conclave_cluster::apply::apply;
 use conclave_cluster::{Applied, ClusterTable, MetaClientError, MetaCommand, MetaOutcome};
-use conclave_proto::methods::Method;
+use conclave_proto::methods::{Call as _, Method};
 use conclave_proto::status::ApiError;
-use conclave_proto::v1::ErrorReason;
+use conclave_proto::v1::{ErrorReason, ListApiKeysRequest, ListApiKeysResponse};
 use conclave_types::GroupId;
+use prost::Message;
 
 use crate::auth::Authority;
 use crate::frames::Run;
@@ -52,8 +53,24 @@ pub async fn answer(authority: &Authority, call: &Call<'_>, method: &Method, req
         }
         response = plan.response_if_unchanged.filter(|_| !outcome.changed).unwrap_or(response);
     }
+    if *method == ListApiKeysRequest::METHOD {
+        response = with_last_uses(call, request.single(), &response).await.unwrap_or(response);
+    }
     let length = u32::try_from(response.len()).map_err(|_| ApiError::internal("the size of a response"))?;
     Ok([&[0], &length.to_be_bytes()[..], &response].concat().into())
+}
+
+/// Adds the times that the meter has stored. Listing keys must also work without them, during an outage.
+async fn with_last_uses(call: &Call<'_>, request: &[u8], response: &[u8]) -> Option<Vec<u8>> {
+    let project = crate::metering::resource_of(request).strip_prefix("projects/")?.parse().ok()?;
+    let uses = crate::services::answer_in_project(call, &ListApiKeysRequest::METHOD, &project, request);
+    let uses = tokio::time::timeout(VISIBLE_TIMEOUT, uses).await.ok()?.ok()?;
+    let uses = ListApiKeysResponse::decode(&uses[..]).ok()?.api_keys;
+    let mut api_keys = ListApiKeysResponse::decode(response).ok()?.api_keys;
+    for key in &mut api_keys {
+        key.last_use_time = uses.iter().find(|used| used.name == key.name).and_then(|used| used.last_use_time);
+    }
+    Some(ListApiKeysResponse { api_keys, last_use_unknown: false }.encode_to_vec())
 }
 
 /// Waits until this gateway has the new cluster table, so that the caller's next call to this gateway sees the change.

@@ -34,7 +34,13 @@ pub async fn answer(call: &Call<'_>, method: &Method, request: Run) -> Result<By
     let handler = handler.ok_or_else(|| ApiError::unimplemented("the method"))?;
     let caller = call.caller.identity();
     let request = request.single().to_vec();
-    let call = ServiceCall { method: *method, claims: caller.claims.clone(), rank: caller.rank(), request };
+    let call = ServiceCall {
+        root_key: call.caller.root_key()?,
+        method: *method,
+        claims: caller.claims.clone(),
+        rank: caller.rank(),
+        request,
+    };
     Ok(prefixed(&handler(call).await?))
 }
 
@@ -48,7 +54,7 @@ pub async fn forward_to_shard(call: &Call<'_>, request: Run) -> Result<Answer, S
     call.forward_read_to_shard(shard, request.into_bytes()).await
 }
 
-/// Lets the native services continue an operator's call that concerns `project`.
+/// Lets the native services continue an authorized call that concerns `project`.
 pub async fn answer_in_project(
     call: &Call<'_>,
     method: &Method,
@@ -59,5 +65,12 @@ pub async fn answer_in_project(
     let handler = handler.ok_or_else(|| ApiError::unimplemented("the method"))?;
     let caller = call.caller.identity();
     let claims = Arc::new(conclave_auth::Claims { project: project.clone(), ..(*caller.claims).clone() });
-    handler(ServiceCall { method: *method, claims, rank: caller.rank(), request: request.to_vec() }).await
+    handler(ServiceCall {
+        root_key: call.caller.root_key()?,
+        method: *method,
+        claims,
+        rank: caller.rank(),
+        request: request.to_vec(),
+    })
+    .await
 }

@@ -69,7 +69,7 @@ impl Past {
     /// Returns the queue writes after a revision that the caller may see, oldest first.
     fn queue_writes(&self, after: Revision) -> Vec<queue_writes::QueueWrite> {
         let mut writes = self.shard.queue_writes().after(self.room, after);
-        writes.retain(|write| write.revision <= self.revision && self.claims.may_read_queue(&write.queue));
+        writes.retain(|write| write.revision <= self.revision && self.claims.rights.may_read_queue(&write.queue));
         writes
     }
 }

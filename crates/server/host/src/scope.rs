@@ -1,7 +1,7 @@
 //! Checks the permissions in a caller's claims. Each error names the missing scope.
 
 use conclave_auth::Claims;
-use conclave_proto::methods::Scope;
+use conclave_proto::methods::{Method, Scope};
 use conclave_types::{DocumentPath, EntryKey, FilePath, KeyPrefix, KeySelector, QueueName, RoomName};
 
 use crate::faults::Fault;
@@ -21,14 +21,16 @@ pub enum Resource<'a> {
 /// options.
 pub fn check(claims: &Claims, scope: Scope, resource: Resource<'_>) -> Result<(), Fault> {
     match (scope, resource) {
-        (Scope::None | Scope::ByRequest, _) => Ok(()),
+        (Scope::None, _) => Ok(()),
         (Scope::RoomsRead, _) => need(claims.may_read_rooms(), "rooms.read"),
         (Scope::RoomsWrite, _) => need(claims.may_write_rooms(), "rooms.write"),
         (Scope::RoomsList, _) => need(claims.may_list_rooms(), "rooms.list"),
         (Scope::QueuesSend, Resource::Queue(queue)) => check_may_send_to_queue(claims, queue),
         (Scope::QueuesReceive, Resource::Queue(queue)) => check_may_receive_from_queue(claims, queue),
-        (Scope::QueuesList, _) => check_may_list_queues(claims),
-        (Scope::QueuesRead, Resource::Queue(queue)) => need(claims.may_read_queue(queue), "queues.read"),
+        (Scope::QueuesSubmit, Resource::Queue(queue)) => need(claims.rights.may_submit_to_queue(queue), "queues.send"),
+        (Scope::QueuesList, Resource::Queue(queue)) => need(claims.rights.may_list_queue(queue), "queues.list"),
+        (Scope::QueuesList, _) => need(claims.may_list_any_queue(), "queues.list"),
+        (Scope::QueuesRead, Resource::Queue(queue)) => need(claims.rights.may_read_queue(queue), "queues.read"),
         (Scope::MessagingBroadcast, _) => check_may_broadcast(claims),
         (Scope::MessagingRead, _) => check_may_read_messages(claims),
         (Scope::MessagingList, _) => check_may_list_participants(claims),
@@ -58,6 +60,9 @@ pub fn check(claims: &Claims, scope: Scope, resource: Resource<'_>) -> Result<()
             | Scope::FilesWrite
             | Scope::SecretsRead
             | Scope::SecretsWrite
+            | Scope::QueuesSubmit
+            | Scope::ByRequest
+            | Scope::Usage
             | Scope::Project
             | Scope::ManageRead
             | Scope::ManageWrite
@@ -65,6 +70,24 @@ pub fn check(claims: &Claims, scope: Scope, resource: Resource<'_>) -> Result<()
             | Scope::Unspecified,
             _,
         ) => Err(Fault::internal("a method whose scope does not fit its resource")),
+    }
+}
+
+/// Checks the scope of a method. One with `SCOPE_BY_REQUEST` is refused unless it is listed here.
+pub fn check_method(claims: &Claims, method: &Method, resource: Resource<'_>) -> Result<(), Fault> {
+    if method.scope != Scope::ByRequest {
+        return check(claims, method.scope, resource);
+    }
+    match method.name {
+        "ListFiles" | "ListUploads" | "DescribeFiles" | "WatchFiles" => check_may_read_any_file(claims),
+        "DescribeState" | "RequestProgress" => check_may_read_any_entry(claims),
+        "ListSecrets" => check_may_read_any_secret(claims),
+        // Their handlers check each key, write, topic or recipient that the request names.
+        "DeleteEntries" | "ListEntries" | "ListEntryChanges" | "ListPastEntries" | "WatchEntries" | "Commit"
+        | "WatchRoom" | "SendEphemeral" => Ok(()),
+        // Their handlers leave out what the caller may not read.
+        "ListDocuments" | "ListEvents" | "CountEvents" => Ok(()),
+        _ => Err(Fault::internal("a method without a check of its scope")),
     }
 }
 

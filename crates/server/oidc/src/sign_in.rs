@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::url::parse_url;
 
-const DEFAULT_SCOPE: &str = "openid profile email offline_access";
+const DEFAULT_SCOPE: &str = "openid profile email";
 
 /// Returns the public settings of the providers as JSON. The rules stay private.
 pub fn settings_json<'a>(providers: impl Iterator<Item = &'a IdentityProvider>) -> String {
@@ -23,6 +23,7 @@ fn public_settings(provider: &IdentityProvider) -> Value {
         "audience": audience,
         "client_id": client_id,
         "scope": if sign_in_scope.is_empty() { DEFAULT_SCOPE } else { sign_in_scope.as_str() },
+        "adds_offline_access": sign_in_scope.is_empty(),
         "token": if is_id_token { "id_token" } else { "access_token" },
     })
 }

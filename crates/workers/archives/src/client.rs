@@ -56,7 +56,9 @@ impl<'a> Importer<'a> {
     /// Starts an import into `room`, or a fork of `source`.
     pub async fn begin(client: &'a Client, room: &str, source: Option<&str>) -> Result<Self> {
         let source = source.map(|source| format!("rooms/{source}")).unwrap_or_default();
-        let created = client.call(v1::CreateRoomImportRequest { parent: format!("rooms/{room}"), source }).await?;
+        let created = client
+            .call(v1::CreateRoomImportRequest { parent: format!("rooms/{room}"), source, ..Default::default() })
+            .await?;
         Ok(Importer { client, import: created.room_import.unwrap_or_default() })
     }
 
@@ -68,7 +70,7 @@ impl<'a> Importer<'a> {
 
     /// Has the import removed now. If that fails, the import expires.
     pub async fn cancel(self) {
-        let _ = self.client.call(v1::DeleteRoomImportRequest { name: self.import.name }).await;
+        let _ = self.client.call(v1::DeleteRoomImportRequest { name: self.import.name, ..Default::default() }).await;
     }
 
     /// Waits until the room exists.

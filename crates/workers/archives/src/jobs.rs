@@ -187,7 +187,8 @@ async fn create_paused(owner: &Client, import: &Record, mut chunk: ArchiveChunk)
     };
     let id = last_path_segment(&schedule.name);
     let settings = Some(v1::ScheduleSettings { paused: true, ..schedule.settings.unwrap_or_default() });
-    let request = v1::CreateScheduleRequest { name: format!("{parent}/schedules/{id}"), settings };
+    let request =
+        v1::CreateScheduleRequest { name: format!("{parent}/schedules/{id}"), settings, ..Default::default() };
     (format!("the schedule {id}"), Box::pin(create_schedule(owner, request, &import.room_uid)).await)
 }
 
@@ -198,7 +199,7 @@ async fn create_schedule(owner: &Client, request: v1::CreateScheduleRequest, roo
         if found.schedule.is_some_and(|schedule| schedule.room_uid == room_uid) {
             return Ok(());
         }
-        let delete = v1::DeleteScheduleRequest { name: request.name.clone() };
+        let delete = v1::DeleteScheduleRequest { name: request.name.clone(), ..Default::default() };
         unless(ErrorReason::RecordNotFound, owner.call_with_retries(delete).await)?;
     }
     unless(ErrorReason::RecordExists, owner.call_with_retries(request).await).map(drop)

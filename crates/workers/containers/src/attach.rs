@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use conclave_auth::{AccessibleRooms, Claims, NEVER, Rights, Role};
+use conclave_auth::{AccessibleRooms, Claims, NEVER, Role};
 use conclave_backends::{Exec, ExecOutput, Logs, Process, TerminalSize};
 use conclave_client::ClientError;
 use conclave_edge::containers::{Attachment, Connection, ContainerStreams, Input, Output, Target};
@@ -82,7 +82,7 @@ fn authorize(caller: &Caller, name: &Name, target: &Target) -> Result<()> {
         participant: caller.name.parse::<conclave_types::ParticipantName>().map_err(refusal)?,
         role: Role::default(),
         rooms: AccessibleRooms::All,
-        rights: Rights::from_scopes(&caller.scopes).unwrap_or_default(),
+        rights: caller.rights(),
         expires: NEVER,
     };
     match target {

@@ -3,6 +3,7 @@
 use conclave_auth::Claims;
 use conclave_auth::api_key::project_uuid;
 use conclave_auth::free_names::label_of;
+use conclave_auth::tether::{SERVICE_TOKEN_SECONDS, TETHER_CLAIM, Tether};
 use conclave_client::Client;
 use conclave_edge::{Edge, refusal};
 use conclave_records::rooms;
@@ -13,22 +14,20 @@ use uuid::Uuid;
 
 use crate::Result;
 
-/// A container cannot renew its token, and may run for as long as its room is in use.
-const LIFETIME_SECONDS: u64 = 366 * 86_400;
 /// The release of MeshAgent whose rules the tokens follow.
 const VERSION: &str = "0.56.0";
-/// The sections of the `api` grant that an agent has by default.
+/// The sections of the `api` grant that an agent has by default: MeshAgent's, and then Conclave's own.
 const AGENT_SECTIONS: &str = "agents containers database dataset developer livekit llm memory messaging queues \
-                              secrets services sqlite storage sync";
+                              secrets services sqlite storage sync memories sql state tables";
 
 /// Signs a token in MeshAgent's form. Without `api`, it has an agent's grants. The caller checks all permissions.
 pub async fn sign_token(
     edge: &Edge,
     project: &str,
     room: &str,
-    identity: &str,
-    role: &str,
+    (identity, role): (&str, &str),
     api: Option<&Value>,
+    tether: Tether,
 ) -> Result<String> {
     let api = api.cloned().unwrap_or_else(|| AGENT_SECTIONS.split(' ').map(|section| (section, json!({}))).collect());
     let room = if api["rooms"].is_null() { meshagent_room_name(edge, project, room).await? } else { room.to_owned() };
@@ -38,7 +37,8 @@ pub async fn sign_token(
         "sub": project_uuid(&project.parse::<ProjectId>().map_err(refusal)?).to_string(),
         "version": VERSION,
         "jti": Uuid::new_v4().to_string(),
-        "exp": edge.now_seconds() + LIFETIME_SECONDS,
+        "exp": edge.now_seconds() + SERVICE_TOKEN_SECONDS,
+        TETHER_CLAIM: tether,
     });
     Box::pin(edge.sign_token(project, "operator", &claims)).await
 }
@@ -88,7 +88,9 @@ impl FileAccess {
     /// Returns a token that the tenant must not see, because it outlives the participant's own.
     pub async fn token(&self, edge: &Edge) -> Result<String> {
         let api = json!({"rooms": {"read": true, "write": false, "list": false}, "files": {"paths": self.paths}});
-        Box::pin(sign_token(edge, &self.project, &self.room, &self.participant, "tool", Some(&api))).await
+        let uid = rooms::get(&edge.own_actor(&self.project), &self.room).await?.uid;
+        let tether = Tether::Mount { room: self.room.clone(), uid };
+        Box::pin(sign_token(edge, &self.project, &self.room, (&self.participant, "tool"), Some(&api), tether)).await
     }
 
     pub async fn client(&self, edge: &Edge) -> Result<Client> {

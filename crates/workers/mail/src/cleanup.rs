@@ -4,7 +4,7 @@ use std::future::ready;
 use std::time::Duration;
 
 use conclave_client::ClientError;
-use conclave_types::limits::MAX_PAGE_SIZE;
+
 use conclave_worker::{Attempt, Dispatch, Event, Job, JobKind, Next, Worker};
 
 use crate::directory::Directory;
@@ -27,34 +27,10 @@ fn removal(event: &Event) -> Option<Dispatch> {
 async fn remove(attempt: Attempt) -> Result<Next, ClientError> {
     let (directory, job) = (Directory::of(&attempt.edge), &attempt.job);
     let room_uid: String = job.input()?;
-    let mut page_token = String::new();
-    loop {
-        let (mailboxes, next) = directory.page(&job.project, Some(&job.key), MAX_PAGE_SIZE, page_token).await?;
-        for listed in mailboxes {
-            while let Some(stored) = directory.get(&listed.address).await? {
-                if stored.value.room_uid != room_uid || directory.replace(Some(&stored), None).await? {
-                    break;
-                }
-            }
-        }
-        if next.is_empty() {
-            return Ok(Next::Done);
-        }
-        page_token = next;
-    }
+    directory.clear(&job.project, Some((&job.key, &room_uid))).await.map(|()| Next::Done)
 }
 
 /// Frees all addresses of a deleted project.
 pub async fn delete_project(edge: &conclave_edge::Edge, project: &str) -> Result<(), ClientError> {
-    let directory = Directory::of(edge);
-    loop {
-        let (mailboxes, _) = directory.page(project, None, MAX_PAGE_SIZE, String::new()).await?;
-        if mailboxes.is_empty() {
-            return Ok(());
-        }
-        for listed in mailboxes {
-            let stored = directory.get(&listed.address).await?.filter(|stored| stored.value.project == project);
-            directory.replace(stored.as_ref(), None).await?;
-        }
-    }
+    Directory::of(edge).clear(project, None).await
 }

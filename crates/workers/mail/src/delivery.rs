@@ -33,10 +33,15 @@ pub struct Mail {
 /// Returns the mail's id once every recipient's room or the relay has it. `source` is the start of the header
 /// `Received`.
 pub async fn deliver(envelope: &Envelope, source: &str, content: Bytes) -> Result<String, Reply> {
+    deliver_as(envelope, source, content.clone(), &content).await
+}
+
+/// Like [`deliver`]. A repeated mail has the same `identity`.
+pub async fn deliver_as(envelope: &Envelope, source: &str, content: Bytes, identity: &[u8]) -> Result<String, Reply> {
     let mail = check(envelope, source, content)?;
     Box::pin(sent::count(envelope, &mail)).await?;
     let store = envelope.edge.cluster_room("mail");
-    let hash = Sha256::new().chain_update(&envelope.from).chain_update("\n").chain_update(&mail.content).finalize();
+    let hash = Sha256::new().chain_update(&envelope.from).chain_update("\n").chain_update(identity).finalize();
     let key = format!("partial/{}", hex::encode(hash));
     let mut served =
         Box::pin(store.get::<BTreeSet<String>>(&key)).await?.map(|stored| stored.value).unwrap_or_default();

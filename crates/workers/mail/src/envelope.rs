@@ -47,9 +47,8 @@ impl Sender {
         let is_allowed = match self {
             Sender::Stranger => false,
             Sender::Smtp(caller) => {
-                let named = format!("queues.send={}", mailbox.queue);
-                let scopes = ["admin", "queues.send", named.as_str()];
-                caller.covers(&mailbox.room) && caller.scopes.iter().any(|scope| scopes.contains(&scope.as_str()))
+                caller.covers(&mailbox.room)
+                    && mailbox.queue.parse().is_ok_and(|queue| caller.rights().may_send_to_queue(&queue))
             }
             Sender::Api(claims) => {
                 mailbox.room.parse::<RoomName>().is_ok_and(|room| claims.covers_room(&room))

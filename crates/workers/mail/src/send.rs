@@ -3,21 +3,30 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use conclave_auth::Queues;
 use conclave_client::ClientError;
 use conclave_edge::{ServiceContext, refusal};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{SendMailRequest, SendMailResponse};
+use conclave_records::fields::invalid;
 use mail_builder::MessageBuilder;
+use prost::Message;
 use uuid::Uuid;
 
 use crate::envelope::{Envelope, MAX_RECIPIENTS, Sender};
 use crate::reply::Reply;
-use crate::service::{find, invalid};
+use crate::service::find;
 use crate::{Options, address, delivery};
 
 const MAX_SUBJECT_BYTES: usize = 1_000;
 /// Leaves room for the header's name in a line of 998 bytes.
 const MAX_MESSAGE_ID_BYTES: usize = 900;
+
+/// Requires `queues.send` for some queue. The handler checks that it is the mailbox's.
+pub fn guard(ctx: &ServiceContext, _: &SendMailRequest) -> Result<(), ClientError> {
+    let may_send = ctx.claims.rights.admin || ctx.claims.rights.queues.send != Queues::None;
+    if may_send { Ok(()) } else { Err(refusal(ApiError::scope_missing("queues.send"))) }
+}
 
 pub async fn send(
     ctx: ServiceContext,
@@ -34,7 +43,9 @@ pub async fn send(
     for recipient in &request.recipients {
         envelope.add_recipient(recipient).await.map_err(|reply| reply.with(recipient).into_error())?;
     }
-    let mail_id = Box::pin(delivery::deliver(&envelope, "", content)).await.map_err(Reply::into_error)?;
+    // Each attempt composes another message, but must skip the recipients that the last one has served.
+    let identity = if request.request_id.is_empty() { content.clone() } else { request.encode_to_vec().into() };
+    let mail_id = Box::pin(delivery::deliver_as(&envelope, "", content, &identity)).await.map_err(Reply::into_error)?;
     Ok(SendMailResponse { mail_id })
 }
 

@@ -8,7 +8,7 @@ use conclave_proto::status::ApiError;
 use conclave_proto::time::{timestamp, timestamp_from_protobuf};
 use conclave_types::QueueName;
 use conclave_types::limits::MAX_LABEL_KEY_BYTES;
-use prost_types::{FieldMask, Timestamp};
+use prost_types::Timestamp;
 
 use crate::Result;
 
@@ -34,17 +34,12 @@ pub fn check_labels(field: &str, labels: &BTreeMap<String, String>) -> Result<()
 
 /// Requires that the caller may itself send to the queue to which its record sends.
 pub fn check_queue(ctx: &ServiceContext, queue: &str) -> Result<()> {
-    let queue = queue.parse::<QueueName>().map_err(|error| invalid("settings.queue", error.rule))?;
-    if ctx.claims.may_send_to_queue(&queue) { Ok(()) } else { Err(refusal(ApiError::scope_missing("queues.send"))) }
+    check_queue_field(ctx, "settings.queue", queue)
 }
 
-/// Returns the new settings of an update, and the fields to take from them.
-pub fn changes<S: Default>(settings: Option<S>, mask: Option<FieldMask>) -> Result<(S, Vec<String>)> {
-    let paths = mask.unwrap_or_default().paths;
-    if settings.is_some() && paths.is_empty() {
-        return Err(invalid("update_mask", "must name the fields of settings to change"));
-    }
-    Ok((settings.unwrap_or_default(), paths))
+pub fn check_queue_field(ctx: &ServiceContext, field: &str, queue: &str) -> Result<()> {
+    let queue = queue.parse::<QueueName>().map_err(|error| invalid(field, error.rule))?;
+    if ctx.claims.may_send_to_queue(&queue) { Ok(()) } else { Err(refusal(ApiError::scope_missing("queues.send"))) }
 }
 
 pub fn unknown_path(path: &str) -> ClientError {

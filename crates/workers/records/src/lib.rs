@@ -2,16 +2,22 @@
 //! service, hosts or the gateway's internals.
 //!
 //! A record is a message of the API, encoded as protobuf, under its resource [`Name`] in a system room of its project.
-//! Start with [`Store`]. [`fields`] checks the parts that many requests share, and [`rooms`] follows a record's room.
+//! Start with [`Store`]; a [`Directory`] holds the records whose names are unique across projects. [`fields`], [`mask`]
+//! and [`etag`] check the parts that many requests share. [`rooms`] and [`links`] follow the life of a room.
 
+mod directory;
 mod name;
 
 mod store;
 
+pub mod etag;
 pub mod fields;
+pub mod links;
+pub mod mask;
 pub mod rooms;
 
+pub use directory::{Directory, Listed};
 pub use name::{ALL_ROOMS, Collection, Name};
-pub use store::{Store, Versioned, put};
+pub use store::{MAX_PLANS, Store, Versioned, contended, put};
 
 pub type Result<T> = std::result::Result<T, conclave_client::ClientError>;

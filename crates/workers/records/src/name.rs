@@ -56,9 +56,22 @@ impl Collection {
         }
     }
 
-    pub fn not_found(&self) -> ClientError {
-        refusal(ApiError::new(ErrorReason::RecordNotFound, format!("the {0} was not found: list the {0}s", self.noun)))
+    pub(crate) fn full(&self) -> ClientError {
+        let Collection { noun, limit, .. } = *self;
+        let message = format!("the project has reached its limit of {limit} {}: delete some", plural(noun));
+        refusal(ApiError::new(ErrorReason::RecordLimit, message).with("limit", limit))
     }
+
+    pub fn not_found(&self) -> ClientError {
+        refusal(ApiError::new(
+            ErrorReason::RecordNotFound,
+            format!("the {} was not found: list the {}", self.noun, plural(self.noun)),
+        ))
+    }
+}
+
+fn plural(noun: &str) -> String {
+    format!("{noun}{}", if noun.ends_with('x') { "es" } else { "s" })
 }
 
 fn is_room(text: &str) -> bool {

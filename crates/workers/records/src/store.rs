@@ -20,11 +20,13 @@ const COUNT: &str = "count";
 /// Distance from the limit within which creations take turns. Further away, they do not conflict.
 const EXACT_COUNT_MARGIN: u64 = 10_000;
 /// Maximum number of plans for one change. Each conflict means that another writer has succeeded.
-const MAX_PLANS: usize = 32;
+pub const MAX_PLANS: usize = 32;
 const CONTENDED_FOR: Duration = Duration::from_millis(250);
 
 /// Changes a record, and may add further writes. It runs again after a conflict.
 type Change<'a, T> = &'a (dyn Fn(&mut T, &mut Transaction) -> Result<()> + Sync);
+
+type Deletion<'a, T> = &'a (dyn Fn(&T) -> Result<Option<Transaction>> + Sync);
 
 /// The records of type `T`. A service may keep further entries in the room, outside the prefix `rooms/`.
 pub struct Store<T> {
@@ -43,11 +45,6 @@ pub struct Versioned<T> {
 impl<T: Message + Default + Clone + PartialEq> Store<T> {
     pub fn open(edge: &Edge, project: &str, collection: &'static Collection) -> Store<T> {
         Store { room: edge.project_room(project, collection.purpose), collection, record: PhantomData }
-    }
-
-    /// Opens a system room of the cluster, for records whose names are unique across projects.
-    pub fn of_cluster(edge: &Edge, collection: &'static Collection) -> Store<T> {
-        Store { room: edge.cluster_room(collection.purpose), collection, record: PhantomData }
     }
 
     /// Reads a record. `name` may come from a client.
@@ -90,8 +87,7 @@ impl<T: Message + Default + Clone + PartialEq> Store<T> {
             let stored = Box::pin(self.room.get::<u64>(COUNT)).await?;
             let count = stored.as_ref().map_or(0, |count| count.value);
             if count >= limit {
-                let message = format!("the project has reached its limit of {limit} {noun}s: delete some");
-                return Err(refusal(ApiError::new(ErrorReason::RecordLimit, message).with("limit", limit)));
+                return Err(self.collection.full());
             }
             let mut transaction = transaction.clone();
             if count + EXACT_COUNT_MARGIN >= limit {
@@ -128,9 +124,14 @@ impl<T: Message + Default + Clone + PartialEq> Store<T> {
 
     /// Deletes a record if `plan` returns a transaction for it, together with that transaction's writes.
     pub async fn delete(&self, name: &str, plan: &(dyn Fn(&T) -> Option<Transaction> + Sync)) -> Result<()> {
+        self.delete_checked(name, &|record| Ok(plan(record))).await
+    }
+
+    /// Like [`Self::delete`], with a plan that can refuse.
+    pub async fn delete_checked(&self, name: &str, plan: Deletion<'_, T>) -> Result<()> {
         for _ in 0..MAX_PLANS {
             let Some(current) = self.get(name).await? else { return Ok(()) };
-            let Some(mut transaction) = plan(&current.value) else { return Ok(()) };
+            let Some(mut transaction) = plan(&current.value)? else { return Ok(()) };
             transaction.require(name, current.revision);
             transaction.delete(name);
             add_to_count(&mut transaction, -1);
@@ -179,7 +180,7 @@ fn decode<M: Message + Default>(entry: &Entry) -> Result<M> {
     M::decode(entry.value.clone()).map_err(|_| refusal(ApiError::internal("a record that cannot be read")))
 }
 
-fn default_if_absent<R: Default>(response: Result<R>) -> Result<R> {
+pub(crate) fn default_if_absent<R: Default>(response: Result<R>) -> Result<R> {
     use ErrorReason::{EntryNotFound, ProjectNotFound, RoomNotFound};
     match response {
         Err(ClientError { reason: Some(EntryNotFound | RoomNotFound | ProjectNotFound), .. }) => Ok(R::default()),
@@ -192,6 +193,7 @@ fn add_to_count(transaction: &mut Transaction, delta: i64) {
     transaction.writes.push(Write::AddToEntry(add));
 }
 
-fn contended() -> ClientError {
+/// Returns the error after [`MAX_PLANS`] conflicts.
+pub fn contended() -> ClientError {
     refusal(ApiError::overloaded(CONTENDED_FOR))
 }

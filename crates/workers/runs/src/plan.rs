@@ -8,13 +8,12 @@ use conclave_client::ClientError;
 use conclave_edge::{Room, Transaction, refusal, revision_of};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::GetRoomRequest;
+use conclave_records::MAX_PLANS;
 use conclave_worker::Event;
 
 use crate::quiet;
 use crate::records::{self, ACTIVE_PREFIX, Latest, RETENTION, Run, RunEvent};
 
-/// Maximum number of plans for one change. Each conflict means that another writer has succeeded.
-const MAX_PLANS: usize = 16;
 const CONTENDED_FOR: Duration = Duration::from_millis(250);
 /// Maximum number of participants' events that one run records.
 const MAX_EVENTS: u32 = 1_000;

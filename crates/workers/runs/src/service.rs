@@ -1,10 +1,11 @@
 //! Handlers of `RunService`.
 
 use conclave_client::ClientError;
-use conclave_edge::{Room, ServiceContext, Services, Transaction, refusal};
+use conclave_edge::{ServiceContext, Services, Transaction, last_path_segment, refusal};
 use conclave_proto::resource::RoomPath;
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{self, ErrorReason};
+use conclave_records::rooms::visible_lives;
 use conclave_types::ParticipantName;
 use conclave_types::limits::MAX_COMMIT_WRITES;
 use uuid::Uuid;
@@ -52,7 +53,7 @@ async fn start(ctx: ServiceContext, request: v1::StartRunRequest) -> Result<v1::
 }
 
 async fn get(ctx: ServiceContext, request: v1::GetRunRequest) -> Result<v1::GetRunResponse, ClientError> {
-    Ok(v1::GetRunResponse { run: Some(find(&ctx.room(RUNS), "name", &request.name).await?.into_message()) })
+    Ok(v1::GetRunResponse { run: Some(find(&ctx, "name", &request.name).await?.into_message()) })
 }
 
 async fn list(ctx: ServiceContext, request: v1::ListRunsRequest) -> Result<v1::ListRunsResponse, ClientError> {
@@ -68,18 +69,23 @@ async fn list(ctx: ServiceContext, request: v1::ListRunsRequest) -> Result<v1::L
         }
     };
     let (runs, next_page_token) = store.page::<Run>(&prefix, request.page_size, request.page_token).await?;
-    let runs = runs.into_iter().map(|(_, run)| run.value.into_message()).collect();
+    let is_visible = visible_lives(&ctx, &last_path_segment(&request.parent)).await?;
+    let runs = runs
+        .into_iter()
+        .filter(|(_, run)| is_visible(&run.value.room_uid))
+        .map(|(_, run)| run.value.into_message())
+        .collect();
     Ok(v1::ListRunsResponse { runs, next_page_token })
 }
 
 async fn end(ctx: ServiceContext, request: v1::EndRunRequest) -> Result<v1::EndRunResponse, ClientError> {
-    Ok(v1::EndRunResponse { run: Some(end_now(&ctx.room(RUNS), &request.name).await?.into_message()) })
+    Ok(v1::EndRunResponse { run: Some(end_now(&ctx, &request.name).await?.into_message()) })
 }
 
 /// Deletes the run itself last, so that repeating an interrupted call completes it.
 async fn delete(ctx: ServiceContext, request: v1::DeleteRunRequest) -> Result<v1::DeleteRunResponse, ClientError> {
     let store = ctx.room(RUNS);
-    let run = end_now(&store, &request.name).await?;
+    let run = end_now(&ctx, &request.name).await?;
     let prefix = records::events_prefix(&run.id);
     let events = store.list(&prefix, true, usize::MAX).await?;
     let mut keys: Vec<String> = events.iter().map(|event| format!("{prefix}{}", event.key)).collect();
@@ -97,14 +103,15 @@ async fn list_events(
     request: v1::ListRunEventsRequest,
 ) -> Result<v1::ListRunEventsResponse, ClientError> {
     let store = ctx.room(RUNS);
-    let prefix = records::events_prefix(&find(&store, "parent", &request.parent).await?.id);
+    let prefix = records::events_prefix(&find(&ctx, "parent", &request.parent).await?.id);
     let (events, next_page_token) = store.page::<RunEvent>(&prefix, request.page_size, request.page_token).await?;
     let events = events.into_iter().map(|(_, event)| event.value.into_message()).collect();
     Ok(v1::ListRunEventsResponse { events, next_page_token })
 }
 
-async fn end_now(store: &Room, name: &str) -> Result<Run, ClientError> {
-    let run = find(store, "name", name).await?;
+async fn end_now(ctx: &ServiceContext, name: &str) -> Result<Run, ClientError> {
+    let store = &ctx.room(RUNS);
+    let run = find(ctx, "name", name).await?;
     let now = store.actor.edge.now_ms();
     let decide = |plan: &mut Plan| {
         if plan.latest.is_active(&run.id) {
@@ -114,18 +121,19 @@ async fn end_now(store: &Room, name: &str) -> Result<Run, ClientError> {
         }
     };
     plan::change(store, &run.room, &decide).await?;
-    find(store, "name", name).await
+    find(ctx, "name", name).await
 }
 
 /// Reads the run that the request's `field` names.
-async fn find(store: &Room, field: &str, name: &str) -> Result<Run, ClientError> {
+async fn find(ctx: &ServiceContext, field: &str, name: &str) -> Result<Run, ClientError> {
     let parts = name.strip_prefix("rooms/").and_then(|rest| rest.split_once("/runs/"));
     let (room, id) = parts.ok_or_else(|| refusal(ApiError::field_invalid(field, "must be rooms/{room}/runs/{run}")))?;
     let missing = || refusal(ApiError::new(ErrorReason::RecordNotFound, "there is no such run: list the runs"));
     let id = Uuid::try_parse(id).map_err(|_| missing())?;
-    let run = store.get::<Run>(&format!("{ALL_PREFIX}{id}")).await?.map(|stored| stored.value);
+    let is_visible = visible_lives(ctx, room).await?;
+    let run = ctx.room(RUNS).get::<Run>(&format!("{ALL_PREFIX}{id}")).await?.map(|stored| stored.value);
     // The caller was authorized only for the room in the name.
-    run.filter(|run| room == "-" || run.room == room).ok_or_else(missing)
+    run.filter(|run| (room == "-" || run.room == room) && is_visible(&run.room_uid)).ok_or_else(missing)
 }
 
 fn room_of(parent: &str) -> Result<String, ClientError> {

@@ -9,7 +9,7 @@
 use conclave_edge::{Edge, Transaction};
 use conclave_proto::v1::{Schedule, ScheduleRun};
 use conclave_records::fields::time_of;
-use conclave_records::{Collection, Name, Result, Store, put};
+use conclave_records::{Collection, Name, Result, Store, etag, put};
 
 pub static SCHEDULES: Collection =
     Collection { segment: "schedules", purpose: "schedules", noun: "schedule", limit: 200_000 };
@@ -45,16 +45,30 @@ pub fn add_run(schedule: &mut Schedule, transaction: &mut Transaction, run: Sche
 
 /// Deletes a schedule with its history, but not a later schedule of the same name.
 pub async fn delete(store: &Store<Schedule>, name: &str, uid: &str) -> Result<()> {
+    delete_if_unchanged(store, name, uid, "").await
+}
+
+/// Like [`delete`], with a request's etag.
+pub async fn delete_if_unchanged(store: &Store<Schedule>, name: &str, uid: &str, required: &str) -> Result<()> {
     let id_key = id_key(SCHEDULES.parse(name)?);
     let plan = |current: &Schedule| {
+        etag::check(required, &etag_of(current))?;
         let mut transaction = Transaction::default();
         transaction.delete(&id_key);
         for number in (1..=run_count(current)).rev().take(KEPT_RUNS as usize) {
             transaction.delete(&run_key(current, number));
         }
-        (current.uid == uid).then_some(transaction)
+        Ok((current.uid == uid).then_some(transaction))
     };
-    store.delete(name, &plan).await
+    store.delete_checked(name, &plan).await
+}
+
+pub fn etag_of(schedule: &Schedule) -> String {
+    etag::of(&schedule.uid, schedule.settings.as_ref())
+}
+
+pub fn with_etag(schedule: Schedule) -> Schedule {
+    Schedule { etag: etag_of(&schedule), ..schedule }
 }
 
 fn run_count(schedule: &Schedule) -> u64 {

@@ -3,12 +3,12 @@
 use conclave_edge::{ServiceContext, Services, Transaction};
 use conclave_proto::v1::schedule_run::State;
 use conclave_proto::v1::{self, Schedule, ScheduleRun};
-use conclave_records::fields::{changes, check_queue, check_size, invalid, ms_of, time_of};
-use conclave_records::{Result, put, rooms};
+use conclave_records::fields::{check_queue, check_size, invalid, ms_of, time_of};
+use conclave_records::{Result, etag, mask, put, rooms};
 use conclave_types::limits::MAX_REQUEST_ID_BYTES;
 use uuid::Uuid;
 
-use crate::records::{self, SCHEDULES};
+use crate::records::{self, SCHEDULES, etag_of, with_etag};
 use crate::run::{CAUSE, set_next_run};
 use crate::settings;
 use crate::timetable::Timetable;
@@ -42,6 +42,7 @@ async fn create(ctx: ServiceContext, request: v1::CreateScheduleRequest) -> Resu
         room_uid: room.uid,
         create_time: Some(time_of(now)),
         settings: Some(settings),
+        creator: ctx.claims.participant.to_string(),
         ..Default::default()
     };
     let mut transaction = Transaction::default();
@@ -49,7 +50,7 @@ async fn create(ctx: ServiceContext, request: v1::CreateScheduleRequest) -> Resu
     let watermark = Watermark { room_etag: room.etag, ..Default::default() };
     set_next_run(&mut schedule, &mut transaction, ctx.project(), Some(first), Some(&watermark));
     records::open(&ctx.edge, ctx.project()).create(&request.name, &schedule, transaction).await?;
-    Ok(v1::CreateScheduleResponse { schedule: Some(schedule) })
+    Ok(v1::CreateScheduleResponse { schedule: Some(with_etag(schedule)) })
 }
 
 async fn get(ctx: ServiceContext, request: v1::GetScheduleRequest) -> Result<v1::GetScheduleResponse> {
@@ -59,7 +60,7 @@ async fn get(ctx: ServiceContext, request: v1::GetScheduleRequest) -> Result<v1:
     let timetable = Timetable::new(&schedule.settings.clone().unwrap_or_default())?;
     let planned = |time| ScheduleRun { schedule_time: Some(time_of(time)), ..Default::default() };
     let next_runs = timetable.runs_from(ms_of(schedule.next_run_time)).take(count).map(planned).collect();
-    Ok(v1::GetScheduleResponse { schedule: Some(schedule), next_runs })
+    Ok(v1::GetScheduleResponse { schedule: Some(with_etag(schedule)), next_runs })
 }
 
 async fn list(ctx: ServiceContext, request: v1::ListSchedulesRequest) -> Result<v1::ListSchedulesResponse> {
@@ -67,7 +68,10 @@ async fn list(ctx: ServiceContext, request: v1::ListSchedulesRequest) -> Result<
     let store = records::open(&ctx.edge, ctx.project());
     if id.is_empty() {
         let (schedules, next_page_token) = store.list(&parent, page_size, page_token).await?;
-        return Ok(v1::ListSchedulesResponse { schedules, next_page_token });
+        return Ok(v1::ListSchedulesResponse {
+            schedules: schedules.into_iter().map(with_etag).collect(),
+            next_page_token,
+        });
     }
     if parent != "rooms/-" {
         return Err(invalid("id", "needs the parent rooms/-; in one room, use GetSchedule"));
@@ -76,14 +80,15 @@ async fn list(ctx: ServiceContext, request: v1::ListSchedulesRequest) -> Result<
     let (names, next_page_token) = store.read_page::<String>(records::id_prefix(&id), page_size, page_token).await?;
     let mut schedules = Vec::new();
     for name in names {
-        schedules.extend(store.get(&name).await?.map(|schedule| schedule.value));
+        schedules.extend(store.get(&name).await?.map(|schedule| with_etag(schedule.value)));
     }
     Ok(v1::ListSchedulesResponse { schedules, next_page_token })
 }
 
 async fn update(ctx: ServiceContext, request: v1::UpdateScheduleRequest) -> Result<v1::UpdateScheduleResponse> {
-    let (new, paths) = changes(request.settings, request.update_mask)?;
+    let (new, paths) = mask::changes(request.settings, request.update_mask.as_ref(), settings::fields)?;
     let change = |schedule: &mut Schedule, transaction: &mut Transaction| -> Result<()> {
+        etag::check(&request.etag, &etag_of(schedule))?;
         let settings = schedule.settings.get_or_insert_default();
         let old = settings.clone();
         paths.iter().try_for_each(|path| settings::update(settings, &new, path))?;
@@ -98,13 +103,13 @@ async fn update(ctx: ServiceContext, request: v1::UpdateScheduleRequest) -> Resu
     };
     let store = records::open(&ctx.edge, ctx.project());
     let current = store.find(&request.name).await?;
-    Ok(v1::UpdateScheduleResponse { schedule: Some(store.change(&request.name, current, &change).await?) })
+    Ok(v1::UpdateScheduleResponse { schedule: Some(with_etag(store.change(&request.name, current, &change).await?)) })
 }
 
 async fn delete(ctx: ServiceContext, request: v1::DeleteScheduleRequest) -> Result<v1::DeleteScheduleResponse> {
     let store = records::open(&ctx.edge, ctx.project());
     let uid = store.find(&request.name).await?.value.uid;
-    records::delete(&store, &request.name, &uid).await?;
+    records::delete_if_unchanged(&store, &request.name, &uid, &request.etag).await?;
     Ok(v1::DeleteScheduleResponse {})
 }
 

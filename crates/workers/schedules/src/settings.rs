@@ -25,6 +25,25 @@ pub fn check(ctx: &ServiceContext, settings: &ScheduleSettings) -> Result<Timeta
     Timetable::new(settings)
 }
 
+/// Lists the fields that an update can change, and whether `new` sets them.
+pub fn fields(new: &ScheduleSettings) -> [(&'static str, bool); 13] {
+    [
+        ("queue", !new.queue.is_empty()),
+        ("cron", new.timing.is_some()),
+        ("interval", new.timing.is_some()),
+        ("time", new.timing.is_some()),
+        ("time_zone", !new.time_zone.is_empty()),
+        ("body", !new.body.is_empty()),
+        ("content_type", !new.content_type.is_empty()),
+        ("headers", !new.headers.is_empty()),
+        ("paused", new.paused),
+        ("once", new.once),
+        ("missed_runs", new.missed_runs != 0),
+        ("grace", new.grace.is_some()),
+        ("annotations", !new.annotations.is_empty()),
+    ]
+}
+
 /// Copies the field `path` from `new`.
 pub fn update(settings: &mut ScheduleSettings, new: &ScheduleSettings, path: &str) -> Result<()> {
     match path {

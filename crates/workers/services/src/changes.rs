@@ -142,9 +142,10 @@ async fn update_schedules(room: &RoomServices, id: &str) -> Result<()> {
         if unless_gone(found)?.schedule.and_then(|schedule| schedule.settings) == settings {
             continue;
         }
-        unless_gone(room.actor.call(v1::DeleteScheduleRequest { name: name.clone() }).await)?;
+        unless_gone(room.actor.call(v1::DeleteScheduleRequest { name: name.clone(), ..Default::default() }).await)?;
         if settings.is_some()
-            && let Err(error) = unless_gone(room.actor.call(v1::CreateScheduleRequest { name, settings }).await)
+            && let Err(error) =
+                unless_gone(room.actor.call(v1::CreateScheduleRequest { name, settings, ..Default::default() }).await)
         {
             // A refusal that lasts must not hold up the room's later changes.
             use ErrorReason::{FieldInvalid, RecordLimit, TooLarge};

@@ -55,7 +55,7 @@ pub async fn start_container(
     if service.paused || !spec.is_on_demand() {
         return Err(invalid("name", "must name a service that has container.on_demand and is not paused"));
     }
-    let mut run = Box::pin(launch::prepare(&room, id, &spec)).await?.unwrap_or_default();
+    let mut run = Box::pin(launch::prepare(&room, &service, &spec)).await?.unwrap_or_default();
     run.environment = request.environment.into_iter().chain(run.environment).collect();
     let container = Box::pin(ctx.actor().client()?.call(run)).await?.container.unwrap_or_default();
     Ok(v1::StartServiceContainerResponse { container_id: container.id })

@@ -18,9 +18,9 @@ use serde_json::json;
 use tokio::time::{sleep, timeout};
 
 use crate::goal::Goal;
-use crate::launch;
 use crate::records::RoomServices;
 use crate::spec::Port;
+use crate::tokens;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 /// Probes are a twentieth of the time since the start apart, within these bounds.
@@ -80,7 +80,7 @@ impl Endpoints<'_> {
                 };
                 let room_name = meshagent_room_name(&actor.edge, &actor.project, room).await?;
                 let room_url = self.room_url(&room_name)?;
-                let token = launch::sign(self.room, token).await?;
+                let token = tokens::sign(self.room, &self.goal.service, token).await?;
                 let data = json!({"room_name": room_name, "room_url": room_url, "token": token, "arguments": {}});
                 let body = json!({"event": "room.call", "data": data}).to_string();
                 if let Err(error) = self.send(Method::POST, number, &endpoint.path, body.into()).await {

@@ -3,14 +3,12 @@
 //! A new goal and the first job of its chain share a commit. The run lies in another room, so a goal can be outdated
 //! when it is written. Each job of the chain therefore decides again.
 
-use std::time::Duration;
+use conclave_edge::Transaction;
 
-use conclave_edge::{Transaction, refusal};
-use conclave_proto::status::ApiError;
 use conclave_proto::v1::Service;
 use conclave_proto::v1::service_status::State;
 use conclave_records::fields::time_of;
-use conclave_records::{Result, Versioned, put};
+use conclave_records::{MAX_PLANS, Result, Versioned, contended, put};
 use uuid::Uuid;
 
 use crate::records::{Instance, RoomServices, serves};
@@ -19,8 +17,6 @@ use crate::supervise;
 
 /// Tells supervised containers from those that run on demand.
 pub const CONTAINER_PREFIX: &str = "service-";
-/// Maximum number of reads for one decision. Each conflict means that another writer has succeeded.
-const MAX_PLANS: usize = 16;
 
 /// A service that should run.
 pub struct Goal {
@@ -74,7 +70,7 @@ pub async fn decide(
             unchanged = Unchanged::Keep;
         }
     }
-    Err(refusal(ApiError::overloaded(Duration::from_secs(1))))
+    Err(contended())
 }
 
 impl Instance {

@@ -3,18 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use conclave_containers::sign_token;
+
 use conclave_edge::{Actor, Room};
 use conclave_proto::v1::container_mount::Source;
-use conclave_proto::v1::{ContainerMount, ErrorReason, GetSecretRequest, RegistryLogin, RunContainerRequest};
+use conclave_proto::v1::{ContainerMount, ErrorReason, GetSecretRequest, RegistryLogin, RunContainerRequest, Service};
 use conclave_records::Result;
 use conclave_records::fields::invalid;
 use conclave_runs::services::change_identities;
 use serde::Deserialize;
-use serde_json::{Value, json};
 
-use crate::records::RoomServices;
+use crate::records::{RoomServices, id_of};
 use crate::spec::{Container, Mount, Secret, Spec, Storage, Token};
+use crate::tokens::sign;
 
 /// A variable with one of these names replaces the container's own token.
 const TOKEN_VARIABLES: [&str; 2] = ["CONCLAVE_TOKEN", "MESHAGENT_TOKEN"];
@@ -34,16 +34,17 @@ pub fn identities(id: &str, spec: &Spec) -> BTreeSet<String> {
 }
 
 /// Prepares the room for the service. Returns the request for its container, if it has one.
-pub async fn prepare(room: &RoomServices, id: &str, spec: &Spec) -> Result<Option<RunContainerRequest>> {
+pub async fn prepare(room: &RoomServices, service: &Service, spec: &Spec) -> Result<Option<RunContainerRequest>> {
+    let id = &id_of(service);
     let Actor { edge, project, .. } = &room.actor;
     Box::pin(edge.require_effects()).await?;
     change_identities(edge, project, &room.room, &|all| all.extend(identities(id, spec))).await?;
     let Some(container) = &spec.container else { return Ok(None) };
-    let environment = Box::pin(environment(room, spec, container)).await?;
+    let environment = Box::pin(environment(room, service, spec, container)).await?;
     let token = match TOKEN_VARIABLES.iter().find_map(|name| environment.get(*name)) {
         Some(token) => token.clone(),
         None if container.template.as_deref() == Some("none") => String::new(),
-        None => sign(room, &Token { identity: id.into(), role: None, api: None }).await?,
+        None => sign(room, service, &Token { identity: id.into(), role: None, api: None }).await?,
     };
     let mut logins = Vec::new();
     if let Some(id) = &container.pull_secret {
@@ -72,22 +73,12 @@ pub async fn prepare(room: &RoomServices, id: &str, spec: &Spec) -> Result<Optio
     }))
 }
 
-pub async fn sign(room: &RoomServices, token: &Token) -> Result<String> {
-    let Actor { edge, project, .. } = &room.actor;
-    let api = token.api.clone().map(|mut sections| {
-        // This section opens the account that has the token's name, outside of the room.
-        sections.remove("mesh");
-        // The releases of MeshAgent that write `database` have no section `llm`, and their agents may use all models.
-        if sections.contains_key("database") {
-            sections.entry("llm").or_insert_with(|| json!({}));
-        }
-        Value::Object(sections)
-    });
-    let role = token.role.as_deref().unwrap_or("agent");
-    Box::pin(sign_token(edge, project, &room.room, &token.identity, role, api.as_ref())).await
-}
-
-async fn environment(room: &RoomServices, spec: &Spec, container: &Container) -> Result<BTreeMap<String, String>> {
+async fn environment(
+    room: &RoomServices,
+    service: &Service,
+    spec: &Spec,
+    container: &Container,
+) -> Result<BTreeMap<String, String>> {
     let mut environment = BTreeMap::new();
     // The first port `*`, or else the first port.
     if let Some((number, _)) = spec.ports().into_iter().min_by_key(|(_, port)| port.number().is_some()) {
@@ -98,7 +89,7 @@ async fn environment(room: &RoomServices, spec: &Spec, container: &Container) ->
     }
     for variable in spec.environment() {
         let value = match (&variable.token, &variable.secret) {
-            (Some(token), _) => sign(room, token).await?,
+            (Some(token), _) => sign(room, service, token).await?,
             (None, Some(secret)) => room_secret(room, secret).await?,
             (None, None) => variable.value.clone().unwrap_or_default(),
         };

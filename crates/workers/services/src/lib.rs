@@ -3,7 +3,7 @@
 //!
 //! A [`spec`] describes a service, and [`records`] defines what is stored. Gateways [`manage`], [`observe`] and
 //! [`control`] services. Workers turn [`changes`] into a [`goal`] for each service of a room, and [`supervise`] it:
-//! they [`launch`] its container, and call its [`endpoints`].
+//! they [`launch`] its container, and call its [`endpoints`]. Its [`tokens`] end with their [`tethers`].
 
 mod spec;
 
@@ -20,11 +20,16 @@ mod supervise;
 mod endpoints;
 mod launch;
 
+mod tethers;
+mod tokens;
+
 use std::sync::Arc;
 
 use conclave_containers::Containers;
 use conclave_edge::Services;
 use conclave_worker::Worker;
+
+pub use tethers::ClusterTethers;
 
 /// The name in the scope `manage`.
 const SERVICE: &str = "services";
@@ -47,6 +52,7 @@ pub fn add_methods(services: &mut Services) {
 
 /// Lets the worker start, restart and stop services.
 pub fn add_jobs(worker: &mut Worker, containers: &Containers) {
+    conclave_records::links::add_jobs(worker);
     worker.listen(changes::jobs);
     worker.handle(changes::KIND, changes::apply);
     for kind in [supervise::START, supervise::WATCH] {

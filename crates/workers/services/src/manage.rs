@@ -9,13 +9,14 @@ use conclave_edge::{ServiceContext, Transaction, refusal};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{self, ErrorReason, Service};
 use conclave_records::fields::{invalid, time_of};
-use conclave_records::{ALL_ROOMS, Result, put, rooms};
+use conclave_records::{ALL_ROOMS, Result, etag, put, rooms};
 use uuid::Uuid;
 
 use crate::changes::{Change, delete_services};
 use crate::observe::{open_name, open_parent};
 use crate::records::{self, RoomServices, USED, id_of, serves};
 use crate::spec::{Reader, SCHEDULE_ANNOTATION, Spec, check_url};
+use crate::tokens;
 
 /// Maximum number of services of one room, and of the project itself. All start with a run.
 const MAX_SERVICES: usize = 32;
@@ -47,7 +48,9 @@ pub async fn create(
         if !request.replace {
             return Err(title_taken());
         }
-        return Ok(v1::CreateServiceResponse { service: Some(Box::pin(edit.commit(&ctx, room, &same.name)).await?) });
+        return Ok(v1::CreateServiceResponse {
+            service: Some(Box::pin(edit.commit(&ctx, room, &same.name, "")).await?),
+        });
     }
     if others.len() >= MAX_SERVICES {
         let message = format!("{} has reached its limit of {MAX_SERVICES} services: delete some", room.path());
@@ -57,7 +60,13 @@ pub async fn create(
     let derived = label_of(&title).ok().filter(|id| others.iter().all(|other| id_of(other) != *id));
     let id = derived.unwrap_or_else(|| Uuid::new_v4().to_string());
     let name = records::name(&room.room, &id);
-    let mut service = Service { name, room_uid, create_time: Some(time_of(ctx.edge.now_ms())), ..Default::default() };
+    let mut service = Service {
+        name,
+        room_uid,
+        creator: ctx.claims.participant.to_string(),
+        create_time: Some(time_of(ctx.edge.now_ms())),
+        ..Default::default()
+    };
     edit.apply(&ctx, &mut service)?;
     let mut transaction = Change::announce(room, &id, &[service.spec.as_str()]);
     put(&mut transaction, USED, &true, None);
@@ -79,15 +88,19 @@ pub async fn update(
         }
     }
     let edit = Edit::new(spec, request.paused, request.gateway_url)?;
-    Ok(v1::UpdateServiceResponse { service: Some(Box::pin(edit.commit(&ctx, &room, &request.name)).await?) })
+    Ok(v1::UpdateServiceResponse {
+        service: Some(Box::pin(edit.commit(&ctx, &room, &request.name, &request.etag)).await?),
+    })
 }
 
 pub async fn delete(ctx: ServiceContext, request: v1::DeleteServiceRequest) -> Result<v1::DeleteServiceResponse> {
     let (room, id) = open_name(&ctx, &request.name)?;
     room.store.find(&request.name).await?;
-    room.store
-        .delete(&request.name, &|service: &Service| Some(Change::announce(&room, id, &[service.spec.as_str()])))
-        .await?;
+    let plan = |service: &Service| {
+        etag::check(&request.etag, &service.etag)?;
+        Ok(Some(Change::announce(&room, id, &[service.spec.as_str()])))
+    };
+    room.store.delete_checked(&request.name, &plan).await?;
     Ok(v1::DeleteServiceResponse {})
 }
 
@@ -104,8 +117,15 @@ impl Edit {
         Ok(Edit { spec, paused: paused.or(enabled.map(|enabled| !enabled)), gateway_url })
     }
 
-    async fn commit(&self, ctx: &ServiceContext, room: &RoomServices, name: &str) -> Result<Service> {
+    async fn commit(
+        &self,
+        ctx: &ServiceContext,
+        room: &RoomServices,
+        name: &str,
+        required_etag: &str,
+    ) -> Result<Service> {
         let change = |service: &mut Service, transaction: &mut Transaction| -> Result<()> {
+            etag::check(required_etag, &service.etag)?;
             let before = service.spec.clone();
             self.apply(ctx, service)?;
             *transaction = Change::announce(room, &id_of(service), &[before.as_str(), service.spec.as_str()]);
@@ -119,6 +139,9 @@ impl Edit {
             if service.room_uid.is_empty() && spec.schedules().is_ok_and(|schedules| !schedules.is_empty()) {
                 return Err(invalid(SCHEDULE_ANNOTATION, "needs a room: deploy the service to one"));
             }
+            if service.spec.is_empty() || tokens::settings(&Spec::of(service)?) != tokens::settings(spec) {
+                service.token_epoch = Uuid::new_v4().to_string();
+            }
             service.spec = spec.to_json();
             service.etag = Uuid::new_v4().to_string();
             service.title.clone_from(&spec.metadata.name);
@@ -127,7 +150,12 @@ impl Edit {
         if !self.gateway_url.is_empty() {
             service.gateway_url.clone_from(&self.gateway_url);
         }
-        service.paused = self.paused.unwrap_or(service.paused);
+        if let Some(paused) = self.paused.filter(|paused| *paused != service.paused) {
+            // The new etag restarts the service even if no worker has seen the pause.
+            service.etag = Uuid::new_v4().to_string();
+            service.token_epoch.clone_from(&service.etag);
+            service.paused = paused;
+        }
         let only_pauses = service.paused && self.spec.is_none() && self.gateway_url.is_empty();
         if only_pauses { Ok(()) } else { authorize(ctx, &Spec::of(service)?).map_err(refusal) }
     }

@@ -118,7 +118,7 @@ async fn start(
         remove_leftovers(room, &instance.id).await?;
     }
     let container_id = instance.status.container_id.clone();
-    if let Some(mut request) = Box::pin(launch::prepare(room, &instance.id, &goal.spec)).await? {
+    if let Some(mut request) = Box::pin(launch::prepare(room, &goal.service, &goal.spec)).await? {
         request.id.clone_from(&container_id);
         Box::pin(room.actor.client()?.call(request)).await?;
     }
@@ -195,7 +195,14 @@ async fn remove_leftovers(room: &RoomServices, id: &str) -> Result<()> {
         let present = room.instance(id).await?.unwrap_or_default().value.status.container_id;
         for found in page.containers {
             if found.service == id && found.id.starts_with(CONTAINER_PREFIX) && found.id != present {
-                unless_gone(Box::pin(client.call(DeleteContainerRequest { name: found.name, force: false })).await)?;
+                unless_gone(
+                    Box::pin(client.call(DeleteContainerRequest {
+                        name: found.name,
+                        force: false,
+                        ..Default::default()
+                    }))
+                    .await,
+                )?;
             }
         }
         if page.next_page_token.is_empty() {

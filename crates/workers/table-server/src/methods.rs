@@ -40,15 +40,13 @@ impl Router {
     /// Without `scope`, the scope of any family is enough.
     fn forward_checked<R: Call>(&self, services: &mut Services, scope: Option<(Family, Need)>) {
         let router = self.clone();
-        services.add("tables", move |ctx: ServiceContext, request: R| {
+        let guard = move |ctx: &ServiceContext, request: &R| match scope {
+            Some((family, need)) => authorize(ctx, family, need, request.resource()),
+            None => authorize_any(ctx),
+        };
+        services.add_guarded("tables", guard, move |ctx, request| {
             let router = router.clone();
-            async move {
-                match scope {
-                    Some((family, need)) => authorize(&ctx, family, need, request.resource())?,
-                    None => authorize_any(&ctx)?,
-                }
-                router.call(&ctx, request).await
-            }
+            async move { router.call(&ctx, request).await }
         });
     }
 }

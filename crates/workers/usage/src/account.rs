@@ -4,11 +4,11 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, LazyLock, OnceLock};
 
+use conclave_auth::Claims;
 use conclave_auth::meter::{Account, Admission, Origin, Pending, User};
-use conclave_auth::{AccessibleRooms, Claims};
 use conclave_proto::envelope::{Body, ClientEnvelope, body};
 use conclave_proto::google::rpc;
-use conclave_proto::methods::{Method, Scope};
+use conclave_proto::methods::{Method, Repeat, Scope};
 use conclave_proto::status::{ApiError, reason_of_frame};
 use conclave_proto::v1::{AuditEvent, ErrorReason};
 use conclave_types::RoomName;
@@ -54,14 +54,14 @@ fn method_of_frame(field: u32) -> Option<&'static Method> {
 impl UserAccount {
     pub fn new(ledger: &Ledger, user: User<'_>) -> UserAccount {
         let User { project, room, participant, credential, origin, claims } = user;
-        let is_foreign = claims
-            .as_ref()
-            .is_some_and(|claims| matches!(&claims.rooms, AccessibleRooms::One(own) if own.as_str() != room));
+        let is_foreign = claims.as_ref().is_some_and(|claims| !claims.rooms.include(room));
         // The claims of the operator's token name no real project.
         let has_project = origin != Origin::Operator || credential != "operator";
+        let project = ledger.project(if has_project { project } else { NO_PROJECT });
+        project.key_uses.note(&credential, &ledger.shared.edge);
         UserAccount {
             ledger: ledger.clone(),
-            project: ledger.project(if has_project { project } else { NO_PROJECT }),
+            project,
             room: if is_foreign { String::new() } else { room.to_owned() },
             participant: participant.to_owned(),
             subjects: OnceLock::new(),
@@ -90,7 +90,10 @@ impl UserAccount {
         }
         let is_internal = self.origin == Origin::Internal;
         let adds_data = method.is_some_and(|method| {
-            methods::adds_data(method, request) && !(is_internal && methods::is_bookkeeping(method, request))
+            // A worker replaces the schedules of a service, whose record was admitted.
+            let is_follow_up = method.repeat == Repeat::Receipt && !self.is_billed.load(Relaxed);
+            methods::adds_data(method, request)
+                && !(is_internal && (is_follow_up || methods::is_bookkeeping(method, request)))
         });
         let State { quotas, limiter, space, .. } = &mut *self.project.state.lock();
         let sizes = if adds_data { quotas.limits(self.subjects(), Field::StoredBytes) } else { Vec::new() };
@@ -221,7 +224,7 @@ impl Account for UserAccount {
                 }
                 self.count(1, request.len());
             }
-            let is_audited = methods::is_audited(method) && !self.lacks_scope(method);
+            let is_audited = method.is_audited && !self.lacks_scope(method);
             if is_audited {
                 let detail = audit::detail_of_request(method, request).unwrap_or_default();
                 *self.change.lock() =
@@ -284,7 +287,7 @@ impl Account for UserAccount {
 
     fn answered(&self, frame: &[u8], reply: Body<'_>) {
         let is_error = reply.field == body::STATUS;
-        if !is_error && !method_of_frame(reply.field).is_some_and(methods::is_audited) {
+        if !is_error && !method_of_frame(reply.field).is_some_and(|method| method.is_audited) {
             return;
         }
         let Ok(ClientEnvelope { body: Some(request), .. }) = ClientEnvelope::peek(frame) else { return };
@@ -309,8 +312,8 @@ impl Account for UserAccount {
         self.project.audit(AuditEvent { reason, detail, ..self.event(REFUSAL, operation, resource) });
     }
 
-    fn changed(&self, operation: &str, resource: &str) {
-        self.project.audit(self.event(CHANGE, operation, resource));
+    fn changed_with_detail(&self, operation: &str, resource: &str, detail: &str) {
+        self.project.audit(AuditEvent { detail: detail.into(), ..self.event(CHANGE, operation, resource) });
     }
 }
 

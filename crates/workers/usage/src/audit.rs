@@ -18,6 +18,8 @@ use crate::methods::{field, text};
 pub const PREFIX: &str = "events/";
 pub const CHANGE: &str = "change";
 pub const REFUSAL: &str = "refusal";
+/// The method that takes a call for each page.
+const EXPORT: &str = "ExportRoom";
 const KEPT_FOR: Duration = Duration::from_secs(90 * 24 * 60 * 60);
 /// Time within which equal refusals share one event.
 const WINDOW: Duration = Duration::from_secs(60);
@@ -32,6 +34,8 @@ pub struct Audit {
     unstored: BTreeMap<String, AuditEvent>,
     window_start: Option<Instant>,
     refusals: Vec<AuditEvent>,
+    /// The exports of the window.
+    exports: Vec<AuditEvent>,
 }
 
 impl Audit {
@@ -40,7 +44,14 @@ impl Audit {
         for text in [&mut event.resource, &mut event.detail] {
             *text = text[..text.floor_char_boundary(MAX_TEXT_BYTES)].to_owned();
         }
-        let event = if event.kind == REFUSAL { self.merge(event, now, time) } else { stamped(event, time) };
+        if self.window_start.is_none_or(|start| now - start >= WINDOW) {
+            (self.window_start, self.refusals, self.exports) = (None, Vec::new(), Vec::new());
+        }
+        let event = match (event.kind.as_str(), event.method.as_str()) {
+            (REFUSAL, _) => self.merge(event, now, time),
+            (_, EXPORT) => self.merge_export(event, now, time),
+            _ => stamped(event, time),
+        };
         let has_space = self.unstored.len() < MAX_UNSTORED;
         if has_space {
             self.unstored.insert(event.id.clone(), event);
@@ -49,9 +60,7 @@ impl Audit {
     }
 
     fn merge(&mut self, mut event: AuditEvent, now: Instant, time: SystemTime) -> AuditEvent {
-        if self.window_start.is_none_or(|start| now - start >= WINDOW) {
-            (self.window_start, self.refusals) = (Some(now), Vec::new());
-        }
+        self.window_start.get_or_insert(now);
         let is_equal = |known: &AuditEvent| {
             (&known.participant, &known.credential, &known.method, &known.detail)
                 == (&event.participant, &event.credential, &event.method, &event.detail)
@@ -66,6 +75,22 @@ impl Audit {
         }
         let event = stamped(event, time);
         self.refusals.push(event.clone());
+        event
+    }
+
+    /// Lets the pages of one export share an event. Unlike a refusal, no export ever goes unnamed.
+    fn merge_export(&mut self, event: AuditEvent, now: Instant, time: SystemTime) -> AuditEvent {
+        self.window_start.get_or_insert(now);
+        let is_equal = |known: &&mut AuditEvent| {
+            AuditEvent { id: String::new(), time: None, count: 0, ..(*known).clone() } == event
+        };
+        if let Some(known) = self.exports.iter_mut().find(is_equal) {
+            known.count += 1;
+            return known.clone();
+        }
+        let event = stamped(event, time);
+        self.exports.insert(0, event.clone());
+        self.exports.truncate(MAX_REFUSALS);
         event
     }
 
@@ -107,6 +132,13 @@ pub async fn store(room: &Room, events: &[AuditEvent]) -> Result<(), ClientError
 pub fn detail_of_request(method: &Method, request: &[u8]) -> Option<String> {
     Some(match method.name {
         "RevokeParticipant" | "RestoreParticipant" | "RestoreToken" | "DeleteQuota" => text(request, 2).into(),
+        "RevokeInRoom" | "RestoreInRoom" => {
+            let whom = Some(text(request, 3)).filter(|name| !name.is_empty()).unwrap_or("all tokens");
+            format!("{whom} in {}", text(request, 2))
+        }
+        "CreateApiKey" => v1::CreateApiKeyRequest::decode(request).ok()?.scopes.join(" "),
+        "CreateRoomImport" if !text(request, 2).is_empty() => format!("fork of {}", text(request, 2)),
+        EXPORT if v1::ExportRoomRequest::decode(request).ok()?.secrets => "with secrets".into(),
         "CreateToken" => {
             let v1::CreateTokenRequest { participant, room, scopes, .. } = Message::decode(request).ok()?;
             format!("for {participant} in {}: {}", if room.is_empty() { "all rooms" } else { &room }, scopes.join(" "))
@@ -138,7 +170,7 @@ pub fn complete(event: &mut AuditEvent, response: &[u8]) {
         "CreateRoomKey" | "RedeemInvite" => event.resource = text(response, 2).into(),
         "RotateApiKey" => event.detail = format!("replaced by {first_name}"),
         // The subject of a quota looks like the name of a room, but the event must keep naming the project.
-        "PutQuota" => {}
+        "PutQuota" | EXPORT => {}
         "RevokeToken" => event.detail = first_name.into(),
         _ if ["rooms/", "projects/"].iter().any(|root| first_name.starts_with(root)) => {
             event.resource = first_name.into()

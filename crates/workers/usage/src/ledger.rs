@@ -168,13 +168,24 @@ impl Meter for Ledger {
     fn unauthenticated(&self, path: &str, error: &ApiError) {
         use ErrorReason::{TokenExpired, TokenInvalid, TokenMissing, TokenRevoked};
         if matches!(error.reason, TokenMissing | TokenInvalid | TokenExpired | TokenRevoked) {
-            self.project(NO_PROJECT).audit(AuditEvent {
+            // Only a credential with a valid signature has these.
+            let owner = |key: &str| error.metadata.get(key).cloned();
+            let event = AuditEvent {
                 kind: REFUSAL.into(),
+                resource: owner("project").map(|project| format!("projects/{project}")).unwrap_or_default(),
+                participant: owner("participant").unwrap_or_default(),
+                credential: owner("credential").unwrap_or_default(),
                 method: Method::by_path(path).map_or("", |method| method.name).into(),
                 reason: reason_name(error.reason),
                 detail: error.message.clone(),
                 ..Default::default()
-            });
+            };
+            // The names of an earlier tenant are not for the project that has its name now.
+            let is_of_this_life = owner("revoked").is_some_and(|revoked| revoked != "project");
+            if let Some(project) = owner("project").and_then(|id| self.find(&id)).filter(|_| is_of_this_life) {
+                project.audit(event.clone());
+            }
+            self.project(NO_PROJECT).audit(event);
         }
     }
 

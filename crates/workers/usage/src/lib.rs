@@ -2,6 +2,7 @@
 //! internals. Start reading at [`account`], which sees every call. `docs/design/usage.md` has the design.
 
 mod account;
+mod key_uses;
 mod ledger;
 mod methods;
 mod project;

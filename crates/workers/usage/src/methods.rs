@@ -1,8 +1,8 @@
 //! Classifies calls by what they mean for quotas and for the audit.
 
-use conclave_proto::methods::{Kind, Method, Scope};
+use conclave_proto::methods::{Effect, Kind, Method, Scope};
 use conclave_proto::v1::commit_write::Kind as Write;
-use conclave_proto::v1::{CommitRequest, ExecuteSqlRequest};
+use conclave_proto::v1::{CommitRequest, ExecuteSqlRequest, QueryTablesRequest};
 use conclave_proto::wire::Fields;
 use prost::Message;
 
@@ -18,57 +18,17 @@ pub fn is_free(method: &Method) -> bool {
 
 /// True for the calls that remove something, or finish work that was admitted earlier. No quota refuses them.
 pub fn releases(method: &Method) -> bool {
-    let verbs = ["Delete", "Purge", "Cancel", "Ack", "Nack", "Extend", "Revoke", "Stop", "Detach"];
-    verbs.iter().any(|verb| method.name.starts_with(verb))
+    method.effect == Effect::Release
 }
 
 pub fn creates_room(method: &Method) -> bool {
     matches!(method.name, "CreateRoom" | "CreateRoomImport")
 }
 
-/// True for the changes of keys, rights, rooms and services.
-pub fn is_audited(method: &Method) -> bool {
-    match (method.kind, method.scope) {
-        (Kind::Project, _) | (_, Scope::Operator) => {
-            !method.name.starts_with("Get") && !method.name.starts_with("List")
-        }
-        (Kind::Write, Scope::RoomsWrite | Scope::Keys | Scope::SecretsWrite) => true,
-        (_, Scope::ManageWrite) => {
-            !matches!(method.name, "StartRun" | "WakeService" | "WriteRoomImport" | "SendRoomCall")
-        }
-        _ => method.name == "RedeemInvite",
-    }
-}
-
 /// True if the call may add to the stored bytes. A malformed request adds nothing, because its handler refuses it.
 pub fn adds_data(method: &Method, request: &[u8]) -> bool {
     match method.name {
-        "PutEntry"
-        | "AddToEntry"
-        | "SendItems"
-        | "PostMessage"
-        | "PutFile"
-        | "CreateUpload"
-        | "UploadPart"
-        | "EditText"
-        | "PatchDocument"
-        | "RestoreDocument"
-        | "CreateDocumentVersion"
-        | "CreateDatabase"
-        | "ImportSqlRows"
-        | "CreateTable"
-        | "AlterTable"
-        | "InsertTableRows"
-        | "UpdateTableRows"
-        | "RestoreTable"
-        | "CreateTableIndex"
-        | "CreateTableBranch"
-        | "CreateMemory"
-        | "UpsertMemoryRecords"
-        | "IngestMemory"
-        | "PutMemoryEmbeddings"
-        | "CreateRoomImport"
-        | "WriteRoomImport" => true,
+        _ if method.effect != Effect::Add => false,
         "PushUpdate" => inserts(field(request, 2)),
         "Commit" => writes(request).any(|write| match write {
             Write::PushUpdate(push) => inserts(&push.update),
@@ -86,7 +46,10 @@ pub fn adds_data(method: &Method, request: &[u8]) -> bool {
         }),
         "ExecuteSql" => ExecuteSqlRequest::decode(request)
             .is_ok_and(|sql| !sql.read_only && sql.statements.iter().any(|statement| may_grow(&statement.sql))),
-        _ => false,
+        "QueryTables" => {
+            QueryTablesRequest::decode(request).is_ok_and(|query| !query.read_only && may_grow(&query.sql))
+        }
+        _ => true,
     }
 }
 

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use crate::audit::{self, Audit};
 use crate::days::{Batch, Day, Stock, today};
+use crate::key_uses::KeyUses;
 use crate::ledger::Shared;
 use crate::limiter::Limiter;
 use crate::quotas::Quotas;
@@ -36,6 +37,7 @@ pub struct Project {
     pub received_bytes: AtomicU64,
     pub sent_bytes: AtomicU64,
     pub state: Mutex<State>,
+    pub key_uses: KeyUses,
     /// Held while a place for a new room is reserved.
     pub creating: tokio::sync::Mutex<()>,
     /// Held while storing. Has the batch whose outcome is not known yet.
@@ -98,6 +100,7 @@ impl Project {
             received_bytes: 0.into(),
             sent_bytes: 0.into(),
             state: Mutex::default(),
+            key_uses: KeyUses::default(),
             creating: Default::default(),
             storing: Default::default(),
         }
@@ -144,9 +147,12 @@ impl Project {
             today(&self.shared.edge),
             Day { requests, refused, received_bytes, sent_bytes, connection_ms, ..Day::default() },
         );
-        self.storing
-            .try_lock()
-            .is_ok_and(|batch| batch.is_some() || state.audit.batches() > 0 || state.has_due_counts())
+        self.storing.try_lock().is_ok_and(|batch| {
+            batch.is_some()
+                || state.audit.batches() > 0
+                || state.has_due_counts()
+                || self.key_uses.are_due(&self.shared.edge, STORE_AFTER)
+        })
     }
 
     /// Stores the audit events and the counts. Whatever fails stays in memory for the next attempt. Cancel-safe.
@@ -154,11 +160,13 @@ impl Project {
         Box::pin(async move {
             self.collect();
             let mut batch = self.storing.lock().await;
-            let (events, days) = tokio::join!(self.store_events(), self.store_days(&mut batch, counts));
+            let (events, days, keys) =
+                tokio::join!(self.store_events(), self.store_days(&mut batch, counts), self.store_key_uses(counts));
             let mut state = self.state.lock();
-            state.is_behind = match events.and(days) {
+            state.is_behind = match events.and(days).and(keys) {
                 Ok(()) => false,
                 Err(error) if error.reason == Some(ErrorReason::ProjectNotFound) => {
+                    self.key_uses.clear();
                     (*batch, state.audit, state.unstored) = Default::default();
                     false
                 }
@@ -168,6 +176,15 @@ impl Project {
                 }
             };
         })
+    }
+
+    async fn store_key_uses(&self, counts: Counts) -> Result<(), ClientError> {
+        let delay = if counts == Counts::All { Duration::ZERO } else { STORE_AFTER };
+        if self.key_uses.are_due(&self.shared.edge, delay) {
+            self.key_uses.store(&self.usage_room()).await
+        } else {
+            Ok(())
+        }
     }
 
     async fn store_events(&self) -> Result<(), ClientError> {

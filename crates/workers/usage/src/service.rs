@@ -12,7 +12,7 @@ use prost::Message;
 
 use crate::ledger::{Ledger, NO_PROJECT};
 use crate::project::{Counts, Project};
-use crate::{audit, days};
+use crate::{audit, days, key_uses};
 
 const MAX_PAGE_SIZE: u32 = 1_000;
 /// Number of pages of events that one call searches for a first match.
@@ -22,6 +22,17 @@ pub fn add_methods(services: &mut Services, ledger: &Ledger) {
     add(services, ledger.clone(), list_usage);
     add(services, ledger.clone(), list_room_sizes);
     add(services, ledger.clone(), list_audit_events);
+    add(services, ledger.clone(), list_key_uses);
+}
+
+/// Supplies the part of `ListApiKeys` that the cluster table lacks.
+async fn list_key_uses(
+    project: Arc<Project>,
+    _: v1::ListApiKeysRequest,
+) -> Result<v1::ListApiKeysResponse, ClientError> {
+    let room = project.usage_room();
+    project.key_uses.store(&room).await?;
+    Ok(v1::ListApiKeysResponse { api_keys: key_uses::list(&room).await?, last_use_unknown: false })
 }
 
 fn add<R: Call, F>(services: &mut Services, ledger: Ledger, handler: fn(Arc<Project>, R) -> F)

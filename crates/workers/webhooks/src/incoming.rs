@@ -15,8 +15,8 @@ use std::time::Duration;
 use conclave_edge::{Edge, ServiceContext, Services, Transaction};
 use conclave_proto::v1::incoming_webhook_settings::Sender;
 use conclave_proto::v1::{self, IncomingWebhook, IncomingWebhookSettings};
-use conclave_records::fields::{changes, check_labels, check_queue, invalid, time_of, unknown_path};
-use conclave_records::{Collection, Name, Result, Store, rooms};
+use conclave_records::fields::{check_labels, check_queue, invalid, time_of, unknown_path};
+use conclave_records::{Collection, Name, Result, Store, etag, mask, rooms};
 use conclave_types::limits::MAX_SECRETS;
 use conclave_worker::{Attempt, JobKind, Next, Worker};
 use uuid::Uuid;
@@ -58,17 +58,19 @@ async fn create(
         room_uid: rooms::get(&ctx.actor(), room).await?.uid,
         create_time: Some(time_of(ctx.edge.now_ms())),
         settings: Some(settings),
+        creator: ctx.claims.participant.to_string(),
+        etag: String::new(),
         path: format!("/hooks/{}/{room}/{id}", ctx.project()),
     };
     let store = open(&ctx.edge, ctx.project());
     store.create(&webhook.name, &webhook, Transaction::default()).await?;
     secrets::put(&store.room, &webhook.uid, &secret).await?;
-    Ok(v1::CreateIncomingWebhookResponse { incoming_webhook: Some(webhook), secret })
+    Ok(v1::CreateIncomingWebhookResponse { incoming_webhook: Some(with_etag(webhook)), secret })
 }
 
 async fn get(ctx: ServiceContext, request: v1::GetIncomingWebhookRequest) -> Result<v1::GetIncomingWebhookResponse> {
     let webhook = open(&ctx.edge, ctx.project()).find(&request.name).await?.value;
-    Ok(v1::GetIncomingWebhookResponse { incoming_webhook: Some(webhook) })
+    Ok(v1::GetIncomingWebhookResponse { incoming_webhook: Some(with_etag(webhook)) })
 }
 
 async fn list(
@@ -77,18 +79,30 @@ async fn list(
 ) -> Result<v1::ListIncomingWebhooksResponse> {
     let store = open(&ctx.edge, ctx.project());
     let (webhooks, next_page_token) = store.list(&request.parent, request.page_size, request.page_token).await?;
-    Ok(v1::ListIncomingWebhooksResponse { incoming_webhooks: webhooks, next_page_token })
+    Ok(v1::ListIncomingWebhooksResponse {
+        incoming_webhooks: webhooks.into_iter().map(with_etag).collect(),
+        next_page_token,
+    })
 }
 
 async fn update(
     ctx: ServiceContext,
     request: v1::UpdateIncomingWebhookRequest,
 ) -> Result<v1::UpdateIncomingWebhookResponse> {
-    let (new, paths) = changes(request.settings, request.update_mask)?;
+    let (new, paths) = mask::changes(request.settings, request.update_mask.as_ref(), |new| {
+        [
+            ("queue", !new.queue.is_empty()),
+            ("paused", new.paused),
+            ("annotations", !new.annotations.is_empty()),
+            ("sender", new.sender != 0),
+        ]
+    })?;
     let change = |webhook: &mut IncomingWebhook, _: &mut Transaction| -> Result<()> {
+        etag::check(&request.etag, &etag_of(webhook))?;
         let settings = webhook.settings.get_or_insert_default();
         for path in &paths {
-            match path.as_str() {
+            match *path {
+                "sender" if new.sender == settings.sender => {}
                 "queue" => settings.queue.clone_from(&new.queue),
                 "paused" => settings.paused = new.paused,
                 "annotations" => settings.annotations.clone_from(&new.annotations),
@@ -100,7 +114,7 @@ async fn update(
     let store = open(&ctx.edge, ctx.project());
     let webhook = store.change(&request.name, store.find(&request.name).await?, &change).await?;
     secrets::put(&store.room, &webhook.uid, &request.secret).await?;
-    Ok(v1::UpdateIncomingWebhookResponse { incoming_webhook: Some(webhook) })
+    Ok(v1::UpdateIncomingWebhookResponse { incoming_webhook: Some(with_etag(webhook)) })
 }
 
 async fn delete(
@@ -108,7 +122,7 @@ async fn delete(
     request: v1::DeleteIncomingWebhookRequest,
 ) -> Result<v1::DeleteIncomingWebhookResponse> {
     let store = open(&ctx.edge, ctx.project());
-    remove(&store, &store.find(&request.name).await?.value).await?;
+    remove(&store, &store.find(&request.name).await?.value, &request.etag).await?;
     Ok(v1::DeleteIncomingWebhookResponse {})
 }
 
@@ -116,15 +130,17 @@ async fn clean(Attempt { edge, job, .. }: Attempt) -> Result<Next> {
     let room_uid: String = job.input()?;
     let store = open(&edge, &job.project);
     for webhook in store.select(&job.key, |webhook| (webhook.room_uid == room_uid).then_some(webhook)).await? {
-        remove(&store, &webhook).await?;
+        remove(&store, &webhook, "").await?;
     }
     Ok(Next::Done)
 }
 
-async fn remove(store: &Store<IncomingWebhook>, webhook: &IncomingWebhook) -> Result<()> {
-    secrets::delete(&store.room, &webhook.uid).await?;
-    let plan = |current: &IncomingWebhook| (current.uid == webhook.uid).then(Transaction::default);
-    store.delete(&webhook.name, &plan).await
+async fn remove(store: &Store<IncomingWebhook>, webhook: &IncomingWebhook, required_etag: &str) -> Result<()> {
+    let plan = |current: &IncomingWebhook| {
+        etag::check(required_etag, &etag_of(current))?;
+        Ok((current.uid == webhook.uid).then(Transaction::default))
+    };
+    secrets::delete_with(&store.room, &webhook.uid, required_etag, store.delete_checked(&webhook.name, &plan)).await
 }
 
 /// Checks the settings, and returns the form of their sender's secrets.
@@ -136,6 +152,14 @@ fn check(ctx: &ServiceContext, settings: &IncomingWebhookSettings) -> Result<For
         Sender::Standard => Ok(Form::Standard),
         Sender::Github | Sender::Stripe | Sender::Slack | Sender::Bearer => Ok(Form::Text),
     }
+}
+
+fn etag_of(webhook: &IncomingWebhook) -> String {
+    etag::of(&webhook.uid, webhook.settings.as_ref())
+}
+
+fn with_etag(webhook: IncomingWebhook) -> IncomingWebhook {
+    IncomingWebhook { etag: etag_of(&webhook), ..webhook }
 }
 
 fn open(edge: &Edge, project: &str) -> Store<IncomingWebhook> {

@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use conclave_edge::{Edge, Transaction};
 use conclave_proto::v1::Webhook;
-use conclave_records::{Collection, Result, Store, rooms};
+use conclave_records::{Collection, Result, Store, etag, rooms};
 use conclave_worker::{Attempt, Dispatch, Event, Job, JobKind, Next, Worker};
 
 use crate::secrets;
@@ -40,6 +40,14 @@ pub fn add_jobs(worker: &mut Worker, options: Options) {
 
 fn open(edge: &Edge, project: &str) -> Store<Webhook> {
     Store::open(edge, project, &WEBHOOKS)
+}
+
+fn etag_of(webhook: &Webhook) -> String {
+    etag::of(&webhook.uid, webhook.settings.as_ref())
+}
+
+fn with_etag(webhook: Webhook) -> Webhook {
+    Webhook { etag: etag_of(&webhook), ..webhook }
 }
 
 fn deliveries_prefix(uid: &str) -> String {
@@ -80,12 +88,15 @@ fn jobs(webhook: &Webhook, event: &Event) -> Vec<Job> {
 async fn clean(Attempt { edge, job, .. }: Attempt) -> Result<Next> {
     let store = open(&edge, &job.project);
     if store.get(&job.key).await?.is_some() {
-        remove(&store, &job.key, &job.input::<String>()?).await?;
+        remove(&store, &job.key, &job.input::<String>()?, "").await?;
     }
     Ok(Next::Done)
 }
 
-async fn remove(store: &Store<Webhook>, name: &str, uid: &str) -> Result<()> {
-    secrets::delete(&store.room, uid).await?;
-    store.delete(name, &|webhook: &Webhook| (webhook.uid == uid).then(Transaction::default)).await
+async fn remove(store: &Store<Webhook>, name: &str, uid: &str, required_etag: &str) -> Result<()> {
+    let plan = |current: &Webhook| {
+        etag::check(required_etag, &etag_of(current))?;
+        Ok((current.uid == uid).then(Transaction::default))
+    };
+    secrets::delete_with(&store.room, uid, required_etag, store.delete_checked(name, &plan)).await
 }

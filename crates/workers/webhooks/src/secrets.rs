@@ -59,7 +59,18 @@ pub async fn get(room: &Room, uid: &str) -> Result<Option<String>> {
     }
 }
 
-pub async fn delete(room: &Room, uid: &str) -> Result<()> {
+/// Deletes a secret and its record. A deletion with an etag can be refused, so there the record goes first.
+pub async fn delete_with(room: &Room, uid: &str, etag: &str, record: impl Future<Output = Result<()>>) -> Result<()> {
+    if etag.is_empty() {
+        delete(room, uid).await?;
+        record.await
+    } else {
+        record.await?;
+        delete(room, uid).await
+    }
+}
+
+async fn delete(room: &Room, uid: &str) -> Result<()> {
     Box::pin(room.call(DeleteSecretRequest { name: name(room, uid), ..Default::default() })).await.map(drop)
 }
 

@@ -18,10 +18,12 @@ mod runner;
 pub mod objects;
 
 mod acks;
+mod disturb;
 mod leases;
 mod metrics;
 mod retry;
 
 pub use conclave_edge::jobs::{Event, Job};
+pub use disturb::disturb;
 pub use queues::Dispatch;
-pub use worker::{Attempt, JobKind, Next, Worker};
+pub use worker::{Attempt, Handler, JobKind, Next, Worker};

@@ -16,7 +16,7 @@ use crate::relay::Relay;
 use crate::runner::Runner;
 use crate::{Dispatch, Event, Job};
 
-pub(crate) type Handler = Arc<dyn Fn(Attempt) -> BoxFuture<'static, Result<Next, ClientError>> + Send + Sync>;
+pub type Handler = Arc<dyn Fn(Attempt) -> BoxFuture<'static, Result<Next, ClientError>> + Send + Sync>;
 pub(crate) type Listener = Arc<dyn Fn(Edge, Arc<[Event]>) -> Dispatches + Send + Sync>;
 type Dispatches = BoxFuture<'static, Result<Vec<Dispatch>, ClientError>>;
 
@@ -41,6 +41,7 @@ pub struct JobKind {
 }
 
 /// One attempt at a job.
+#[derive(Clone)]
 pub struct Attempt {
     pub edge: Edge,
     pub job: Job,
@@ -87,6 +88,13 @@ impl Worker {
         F: Future<Output = Result<Vec<Dispatch>, ClientError>> + Send + 'static,
     {
         self.listeners.push(Arc::new(move |edge, events| listener(edge, events).boxed()));
+    }
+
+    /// Replaces each handler with what `wrap` makes of it, so that a test can repeat and interrupt every kind of job.
+    pub fn wrap_handlers(&mut self, wrap: impl Fn(JobKind, Handler) -> Handler) {
+        for (kind, handler) in &mut self.handlers {
+            *handler = wrap(*kind, handler.clone());
+        }
     }
 
     /// Returns the sources of the worker's metrics.

@@ -13,9 +13,11 @@ pub async fn schedules(client: &Client, room: &str) -> Result<Vec<Sample>> {
     let name = &format!("{room}/schedules/a");
     let timing = schedule_settings::Timing::Cron("@yearly".into());
     let settings = request!(ScheduleSettings { queue: "q", timing: timing });
-    client.call(CreateScheduleRequest { name: name.clone(), settings: Some(settings.clone()) }).await?;
+    client
+        .call(CreateScheduleRequest { name: name.clone(), settings: Some(settings.clone()), ..Default::default() })
+        .await?;
     Ok(vec![
-        sample(CreateScheduleRequest { name: format!("{name}2"), settings: Some(settings) }),
+        sample(CreateScheduleRequest { name: format!("{name}2"), settings: Some(settings), ..Default::default() }),
         sample(request!(ListSchedulesRequest { parent: room })).not_needing_existing_room(),
         sample(request!(GetScheduleRequest { name: name })).naming_record(),
         sample(request!(UpdateScheduleRequest { name: name })).naming_record(),
@@ -38,7 +40,10 @@ pub async fn webhooks(fixture: &Fixture, client: &Client, method: &str, room: &s
         let first = || async { client.call(deliveries.clone()).await?.deliveries.pop().context("none yet") };
         let name = eventually("a delivery", first).await?.name;
         let get = sample(GetWebhookDeliveryRequest { name: name.clone() });
-        return Ok(vec![get.naming_record(), sample(RedeliverWebhookRequest { name }).naming_record()]);
+        return Ok(vec![
+            get.naming_record(),
+            sample(RedeliverWebhookRequest { name, ..Default::default() }).naming_record(),
+        ]);
     }
     Ok(vec![
         sample(request!(CreateWebhookRequest { name: format!("{name}2"), settings: settings })),

@@ -38,7 +38,7 @@ pub async fn samples(client: &Client, method: &str, room: &str) -> Result<Vec<Sa
         sample(request!(InsertTableRowsRequest { name: name, rows: rows })),
         sample(request!(UpdateTableRowsRequest { name: name, filter: "true", assignments: assignments })),
         sample(request!(DeleteTableRowsRequest { name: name, filter: "true" })),
-        sample(request!(QueryTablesRequest { parent: room, sql: "DELETE FROM t" })),
+        sample(request!(QueryTablesRequest { parent: room, sql: "INSERT INTO t SELECT * FROM t" })),
         sample(request!(RestoreTableRequest { name: name, version: 1_u64 })),
         sample(request!(OptimizeTableRequest { name: name })),
         sample(create_index),

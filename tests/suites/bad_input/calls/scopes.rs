@@ -30,9 +30,17 @@ const READ_ONLY: &str = "sync, not read-only";
 /// Returns every permission, granted individually instead of through `admin`.
 pub fn everything() -> Rights {
     Rights {
+        usage: false,
         admin: false,
         rooms: RoomRights { read: true, write: true, list: true },
-        queues: QueueRights { send: Queues::All, receive: Queues::All, read: Queues::None, list: true },
+        queues: QueueRights {
+            submit: Queues::None,
+            list_only: Queues::None,
+            send: Queues::All,
+            receive: Queues::All,
+            read: Queues::None,
+            list: true,
+        },
         messaging: MessagingRights { broadcast: true, list: true, send: true, read: true },
         sync: PathRights::All,
         state: PathRights::All,
@@ -130,7 +138,14 @@ pub fn queues(place: &Fixture) -> Vec<Call> {
         |rights| format!("Bearer {}", place.token("guest", AccessibleRooms::All, rights).expect("a token is made"));
     let others = || Queues::Only(["other".parse().expect("a queue")].into());
     let of_another_queue = Rights {
-        queues: QueueRights { send: others(), receive: others(), read: others(), list: false },
+        queues: QueueRights {
+            submit: Queues::None,
+            list_only: Queues::None,
+            send: others(),
+            receive: others(),
+            read: others(),
+            list: false,
+        },
         ..everything()
     };
     let tokens = [bearer(Rights::default()), bearer(of_another_queue)];

@@ -1,11 +1,17 @@
 //! Checks the scopes `files` and `manage`.
 
-use super::{Access, Claims};
+use super::{Access, Claims, Rights};
+
+impl Rights {
+    pub fn may_read_file(&self, path: &str) -> bool {
+        self.admin || self.files.access(path).is_some()
+    }
+}
 
 impl Claims {
     /// True if the claims allow reading the file at this path.
     pub fn may_read_file(&self, path: &str) -> bool {
-        self.rights.admin || self.rights.files.access(path).is_some()
+        self.rights.may_read_file(path)
     }
 
     /// True if the claims allow writing, moving and deleting the file at this path.

@@ -1,5 +1,9 @@
 //! Tests which operations claims allow.
 
+use std::collections::BTreeSet;
+
+use conclave_types::RoomName;
+
 use super::*;
 
 fn claims(rooms: AccessibleRooms, rights: Rights) -> Claims {

@@ -37,8 +37,10 @@ pub(super) struct ScopeSectionsAddedLater {
     mesh: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none", default)]
     mesh_watch: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    usage: Option<Value>,
     /// The `files` section under the name that another product, MeshAgent, uses in its tokens. A path in this section
-    /// matches as a prefix even without a trailing `*`.
+    /// names a file or a folder.
     #[serde(skip_serializing, default)]
     storage: Option<Value>,
     /// Another name for the `calls` section. The tokens of MeshAgent, a different product, use this name.
@@ -80,7 +82,7 @@ impl ScopeSectionsAddedLater {
     pub(super) fn rights(&self) -> Rights {
         let files = match &self.files {
             Some(_) => paths(&self.files),
-            None => treat_paths_as_prefixes(paths(&self.storage)),
+            None => read(&self.storage).map_or(PathRights::None, StorageSection::rights),
         };
         let calls = match &self.calls {
             Some(_) => read(&self.calls),
@@ -117,6 +119,7 @@ impl ScopeSectionsAddedLater {
             calls,
             secrets,
             keys: is_granted(&self.keys),
+            usage: is_granted(&self.usage),
             mesh: is_granted(&self.mesh),
             mesh_watch: is_granted(&self.mesh_watch),
             ..Rights::default()
@@ -146,6 +149,7 @@ impl ScopeSectionsAddedLater {
             keys: rights.keys.then(|| json!({})),
             mesh: rights.mesh.then(|| json!({})),
             mesh_watch: rights.mesh_watch.then(|| json!({})),
+            usage: rights.usage.then(|| json!({})),
             storage: None,
             agents: None,
         }
@@ -169,13 +173,30 @@ fn rights_with_wildcard_path() -> PathRights {
     PathRights::Paths(vec![GrantedPath { pattern: "*".into(), read_only: false }])
 }
 
-fn treat_paths_as_prefixes(rights: PathRights) -> PathRights {
-    let PathRights::Paths(paths) = rights else { return rights };
-    let as_prefix = |GrantedPath { pattern, read_only }: GrantedPath| GrantedPath {
-        pattern: PathPattern::Prefix(pattern.to_string()),
-        read_only,
-    };
-    PathRights::Paths(paths.into_iter().map(as_prefix).collect())
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct StorageSection {
+    paths: Option<Vec<StrictPathGrant>>,
+    /// Rules that are finer than scopes. They replace `paths`, and only MeshAgent's edge applies them.
+    files: Option<Value>,
+}
+
+impl StorageSection {
+    fn rights(self) -> PathRights {
+        match (self.files, self.paths) {
+            (Some(_), _) => PathRights::None,
+            (None, None) => PathRights::All,
+            (None, Some(grants)) => PathRights::Paths(grants.iter().flat_map(file_or_folder).collect()),
+        }
+    }
+}
+
+fn file_or_folder(grant: &StrictPathGrant) -> impl Iterator<Item = GrantedPath> {
+    let path = grant.path.trim_matches('/');
+    let folder = PathPattern::Prefix(if path.is_empty() { String::new() } else { format!("{path}/") });
+    // Hosts would take a final `*` for a pattern.
+    let file = (!path.is_empty() && !path.ends_with('*')).then(|| PathPattern::Exact(path.into()));
+    file.into_iter().chain([folder]).map(|pattern| GrantedPath { pattern, read_only: grant.read_only })
 }
 
 #[cfg(test)]
@@ -189,7 +210,7 @@ mod tests {
 
     #[test]
     fn each_scope_round_trips_through_the_json_grant_of_a_token() {
-        for scope in crate::scope_names::SCOPES.split(", ").map(str::to_lowercase) {
+        for scope in crate::scope_names::SCOPES.split(", ").filter(|scope| *scope != "read").map(str::to_lowercase) {
             assert_eq!(scopes(json!(ApiGrantJson::of(&Rights::from_scopes(&[&scope]).unwrap()))), [scope]);
         }
     }
@@ -199,7 +220,10 @@ mod tests {
         assert_eq!(scopes(json!({"storage": {}, "agents": {}})), ["calls.serve", "files", "calls.call"]);
         let storage = json!({"paths": [{"path": "in/", "read_only": true}]});
         let agents = json!({"allowed_toolkits": ["math"], "register_public_toolkit": false, "call": true});
-        assert_eq!(scopes(json!({"storage": storage, "agents": agents})), ["files.read=in/*", "calls.call=math"]);
+        assert_eq!(
+            scopes(json!({"storage": storage, "agents": agents})),
+            ["files.read=in", "files.read=in/*", "calls.call=math"]
+        );
         assert_eq!(scopes(json!({"agents": {"use_tools": false}})), ["calls.serve"]);
     }
 

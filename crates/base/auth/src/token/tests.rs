@@ -35,7 +35,14 @@ fn spec() -> NewTokenContents {
         rights: Rights {
             admin: false,
             rooms: RoomRights { read: true, write: true, list: false },
-            queues: QueueRights { send: Queues::All, receive: Queues::None, read: Queues::None, list: true },
+            queues: QueueRights {
+                submit: Queues::None,
+                list_only: Queues::None,
+                send: Queues::All,
+                receive: Queues::None,
+                read: Queues::None,
+                list: true,
+            },
             messaging: MessagingRights { broadcast: false, list: true, send: true, read: false },
             sync: PathRights::Paths(vec![GrantedPath { pattern: "notes/*".into(), read_only: true }]),
             state: PathRights::Paths(vec![GrantedPath { pattern: "locks/*".into(), read_only: false }]),

@@ -13,7 +13,13 @@ use crate::{DAY, MINUTE, TestCluster, advance, run_for, until};
 async fn create(owner: &Client, id: &str, cron: &str, missed_runs: MissedRuns) -> Result<()> {
     let timing = Some(Timing::Cron(cron.into()));
     let settings = ScheduleSettings { queue: id.into(), timing, missed_runs: missed_runs.into(), ..Default::default() };
-    owner.call(CreateScheduleRequest { name: format!("rooms/lab/schedules/{id}"), settings: Some(settings) }).await?;
+    owner
+        .call(CreateScheduleRequest {
+            name: format!("rooms/lab/schedules/{id}"),
+            settings: Some(settings),
+            ..Default::default()
+        })
+        .await?;
     Ok(())
 }
 

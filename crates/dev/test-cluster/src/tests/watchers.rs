@@ -16,7 +16,7 @@ type Watcher = EventStream<WatchRoomRequest>;
 const LAB: &str = "rooms/lab";
 const MS: Duration = Duration::from_millis(1);
 
-async fn start() -> Result<(TestCluster, Client)> {
+pub(super) async fn start() -> Result<(TestCluster, Client)> {
     let cluster = TestCluster::with_settings(&[("CONCLAVE_GATEWAY_METRICS", "true")]).await?;
     let owner = cluster.add_room("lab").await?;
     put(&owner, "first", 1).await?;
@@ -55,7 +55,7 @@ async fn next(watcher: &mut Watcher) -> Result<Vec<u64>> {
     Ok(batch.events()?.iter().map(|event| event.revision).collect())
 }
 
-async fn count_sharing(cluster: &TestCluster) -> Result<usize> {
+pub(super) async fn count_sharing(cluster: &TestCluster) -> Result<usize> {
     let page = cluster.gateways[0].http(Request::get("/metrics").body("")?).await?.into_body();
     let count = str::from_utf8(&page)?.lines().find_map(|line| line.strip_prefix("conclave_streams_sharing "));
     Ok(count.context("the metric")?.parse()?)

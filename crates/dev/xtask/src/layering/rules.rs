@@ -114,7 +114,10 @@ pub const EDGES: [(&str, &[&str]); 54] = [
         "conclave-worker",
         &["conclave-client", "conclave-edge", "conclave-proto", "conclave-telemetry", "conclave-types"],
     ),
-    ("conclave-records", &["conclave-client", "conclave-edge", "conclave-proto", "conclave-types", "conclave-worker"]),
+    (
+        "conclave-records",
+        &["conclave-auth", "conclave-client", "conclave-edge", "conclave-proto", "conclave-types", "conclave-worker"],
+    ),
     (
         "conclave-schedules",
         &[
@@ -129,6 +132,7 @@ pub const EDGES: [(&str, &[&str]); 54] = [
     (
         "conclave-webhooks",
         &[
+            "conclave-auth",
             "conclave-client",
             "conclave-edge",
             "conclave-proto",
@@ -137,7 +141,17 @@ pub const EDGES: [(&str, &[&str]); 54] = [
             "conclave-worker",
         ],
     ),
-    ("conclave-runs", &["conclave-client", "conclave-edge", "conclave-proto", "conclave-types", "conclave-worker"]),
+    (
+        "conclave-runs",
+        &[
+            "conclave-client",
+            "conclave-edge",
+            "conclave-proto",
+            "conclave-records",
+            "conclave-types",
+            "conclave-worker",
+        ],
+    ),
     (
         "conclave-mail",
         &[
@@ -146,6 +160,7 @@ pub const EDGES: [(&str, &[&str]); 54] = [
             "conclave-edge",
             "conclave-network",
             "conclave-proto",
+            "conclave-records",
             "conclave-tls",
             "conclave-types",
             "conclave-worker",

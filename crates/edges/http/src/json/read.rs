@@ -21,7 +21,22 @@ pub fn merge_body(message: &mut DynamicMessage, body: &str) -> Result<(), ApiErr
         return Ok(());
     }
     let malformed = |error| ApiError::new(ErrorReason::Malformed, format!("the body is not JSON: {error}"));
-    Ok(Reader::default().merge(message, Raw::parse(body).map_err(malformed)?)?)
+    let body = Raw::parse(body).map_err(malformed)?;
+    Reader::default().merge(message, body)?;
+    imply_mask(message, body);
+    Ok(())
+}
+
+/// Lets an update without a mask change the settings that its body names. The message alone cannot tell `false` from an
+/// absent field.
+fn imply_mask(message: &mut DynamicMessage, body: Raw<'_>) -> Option<()> {
+    let mask = message.descriptor().get_field_by_name("update_mask").filter(|mask| !message.has_field(mask))?;
+    let settings = message.get_field_by_name("settings")?.as_message()?.clone();
+    let (_, named) = body.members().ok()?.find(|(name, _)| name.source() == "\"settings\"")?;
+    let named = named.members().ok()?.filter(|(_, value)| !value.is_null());
+    let named = named.filter_map(|(name, _)| find_field(&settings.descriptor(), &name.string().ok()?).ok());
+    let paths = named.chain(settings.fields().map(|(field, _)| field)).map(|field| Value::String(field.name().into()));
+    message.get_field_mut(&mask).as_message_mut()?.try_set_field_by_name("paths", Value::List(paths.collect())).ok()
 }
 
 /// Sets the field that a parameter names: `pageSize`, `condition.revision` or `annotations[team]`. A list grows by one

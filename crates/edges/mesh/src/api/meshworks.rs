@@ -51,6 +51,7 @@ pub(super) async fn list(caller: &Caller, uri: &Uri) -> Result<Answer> {
         },
         None => meshworks_of_project(caller).await?,
     };
+
     if web::query(uri, "joined").as_deref() != Some("true") {
         names.retain(|(_, is_own)| *is_own);
     }
@@ -75,6 +76,7 @@ pub(super) async fn meshworks_of_project(caller: &Caller) -> Result<Vec<(String,
         }
         page_token = page.next_page_token;
         if page_token.is_empty() {
+            names.retain(|(name, _)| caller.covers(name));
             names.sort();
             return Ok(names);
         }

@@ -2,7 +2,7 @@
 
 use conclave_client::ClientError;
 use conclave_edge::{Caller, last_path_segment};
-use conclave_proto::v1::{CredentialKind, Room};
+use conclave_proto::v1::Room;
 use tonic::{Code, Status};
 
 use super::{DISABLED_ANNOTATION, Directory, home_of, not_found};
@@ -20,18 +20,35 @@ pub struct Admitted {
 /// Checks the caller's room grant. Creates a missing room, as MeshAgent's programs expect of a room that their token
 /// names.
 pub async fn admit(caller: Caller, name: &str) -> Result<Admitted, ClientError> {
+    enter(caller, name, Missing::Create).await
+}
+
+/// Like [`admit`], for a request that stores nothing in the room, and so must not undo its deletion.
+pub async fn admit_to_existing(caller: Caller, name: &str) -> Result<Admitted, ClientError> {
+    enter(caller, name, Missing::Refuse).await
+}
+
+/// The treatment of a room that does not exist.
+#[derive(PartialEq)]
+enum Missing {
+    Create,
+    Refuse,
+}
+
+async fn enter(caller: Caller, name: &str, missing: Missing) -> Result<Admitted, ClientError> {
     let grants = Grants::new(caller.scopes.clone(), &caller.token_claims().unwrap_or_default());
     let denied = || ClientError::from(Status::permission_denied(format!("the token needs a room grant for {name}")));
     let covers_name = caller.covers(&home_of(name)?);
     // A token without a room grant covers every room for Conclave, but no room for MeshAgent.
     let lacks_grant = grants.is_meshagent_token && (caller.room.is_none() || !covers_name);
-    if lacks_grant || matches!(caller.kind, CredentialKind::Invite | CredentialKind::OperatorToken) {
+    if lacks_grant || !caller.is_member() {
         return Err(denied());
     }
     let directory = Directory(caller.actor().edge.actor(&caller.project, &caller.name));
-    let may_create = grants.is_meshagent_token || grants.has_scope("rooms.write");
+    let may_create = missing == Missing::Create && (grants.is_meshagent_token || grants.has_scope("rooms.write"));
     let found = match directory.find(name).await? {
-        Some(room) if covers_name || caller.covers(&last_path_segment(&room.name)) => room,
+        // A pattern covers native names only, because an alias can lead to any room.
+        Some(room) if (covers_name && caller.room.is_some()) || caller.covers(&last_path_segment(&room.name)) => room,
         None if covers_name && may_create => Box::pin(create(&directory, name)).await?,
         None if covers_name => return Err(not_found(name)),
         _ => return Err(denied()),

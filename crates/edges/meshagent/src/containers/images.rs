@@ -60,7 +60,9 @@ pub async fn list(connection: &Connection) -> Result<Content> {
 
 pub async fn delete(connection: &Connection, arguments: Arguments) -> Result<Content> {
     require_image(connection, "write", &arguments.tag)?;
-    actor(connection).call(v1::DeleteImageRequest { parent: connection.room.clone(), image: arguments.tag }).await?;
+    actor(connection)
+        .call(v1::DeleteImageRequest { parent: connection.room.clone(), image: arguments.tag, ..Default::default() })
+        .await?;
     Ok(Content::empty())
 }
 
@@ -85,6 +87,7 @@ pub async fn start(connection: &Connection, tool: &str, arguments: Arguments) ->
         path,
         dockerfile: dockerfile.transpose()?.unwrap_or_default(),
         logins: logins(arguments.credentials),
+        ..Default::default()
     };
     let job = actor(connection).call(request).await?.job.unwrap_or_default();
     if kind != Kind::Pull {

@@ -12,7 +12,7 @@ use http::{Response, StatusCode};
 use serde_json::{Value, json};
 
 use crate::Shared;
-use crate::aliases::admit;
+use crate::aliases::admit_to_existing;
 use crate::error::{Code, Error, Result};
 use crate::grants::Grants;
 use crate::room_call::scope_of;
@@ -58,7 +58,7 @@ async fn open(shared: &Shared, head: &Parts) -> Result<Attachment> {
             grants.require_listed("tunnels", "ports", &port.to_string())?;
         }
         let room = scope_of(&claims, "room").and_then(Value::as_str).ok_or_else(no_room)?;
-        admit(caller, room).await?.caller.actor_with_scopes(&["manage=containers"]).caller().await?
+        admit_to_existing(caller, room).await?.caller.actor_with_scopes(&["manage=containers"]).caller().await?
     } else {
         caller
     };

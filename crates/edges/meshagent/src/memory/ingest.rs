@@ -4,13 +4,16 @@ use std::collections::BTreeMap;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use conclave_proto::v1::{IngestMemoryRequest, MemorySource};
+use conclave_proto::v1::{IngestMemoryRequest, ListFilesRequest, ListFilesResponse, MemorySource};
+use conclave_types::limits::MAX_PAGE_SIZE;
 use serde_json::json;
 
 use super::{Request, join, parse};
 use crate::content::Content;
 use crate::dataset::grant::{Grant, Use};
 use crate::error::{Error, Result};
+use crate::grants::Grants;
+use crate::storage::{Action, Permissions};
 
 pub(super) async fn run(request: &Request, sources: fn(&Request) -> Result<IngestMemoryRequest>) -> Result<Content> {
     let extract = match request.optional::<String>("strategy")?.as_str() {
@@ -19,8 +22,12 @@ pub(super) async fn run(request: &Request, sources: fn(&Request) -> Result<Inges
         _ => return Err(Error::invalid("strategy must be heuristic or llm")),
     };
     let (model, temperature) = (request.optional("llm_model")?, request.optional("llm_temperature")?);
-    let ingest =
+    let mut ingest =
         IngestMemoryRequest { name: request.memory("ingest")?, extract, model, temperature, ..sources(request)? };
+    if let Some(rules) = file_rules(&request.connection.grants) {
+        ingest.files = readable_files(request, rules, &ingest.files).await?;
+        ingest.exact_files = true;
+    }
     let done = request.call(ingest).await?;
     let stats =
         json!({"entities": done.entity_count, "relationships": done.relationship_count, "sources": done.source_count});
@@ -68,6 +75,35 @@ pub(super) fn table(request: &Request) -> Result<IngestMemoryRequest> {
         table_limit: request.optional("limit")?,
         ..Default::default()
     })
+}
+
+/// Returns the rules of a token with `storage.files`. They have no scopes, so the edge chooses the files.
+pub(super) fn file_rules(grants: &Grants) -> Option<Permissions<'_>> {
+    Permissions::of(grants).ok().filter(|permissions| matches!(permissions, Permissions::Rules(_)))
+}
+
+/// Replaces each folder with the files in it that the rules let the caller list and read.
+async fn readable_files(request: &Request, rules: Permissions<'_>, named: &[String]) -> Result<Vec<String>> {
+    let mut paths = Vec::new();
+    for path in named.iter().map(|path| path.trim_matches('/')) {
+        let prefix = if path.is_empty() { String::new() } else { format!("{path}/") };
+        let list = ListFilesRequest {
+            parent: request.connection.room.clone(),
+            prefix,
+            page_size: MAX_PAGE_SIZE,
+            ..Default::default()
+        };
+        let is_readable = |path: &String| rules.allows(Action::List, path) && rules.allows(Action::Read, path);
+        let select =
+            |page: ListFilesResponse| page.files.into_iter().map(|file| file.path).filter(is_readable).collect();
+        let found = request.client.list_all(list, select).await?;
+        if found.is_empty() {
+            rules.require(Action::Read, path)?;
+            paths.push(path.into());
+        }
+        paths.extend(found);
+    }
+    Ok(paths)
 }
 
 fn only(source: MemorySource) -> IngestMemoryRequest {

@@ -50,7 +50,10 @@ pub fn window<'a, T>(request: &Request, all: &'a [T]) -> Result<&'a [T]> {
 async fn create(request: &Request) -> Result<Value> {
     let Body { address, room, queue, public, annotations } = request.json()?;
     let (parent, annotations) = (native_room(request, &room).await?, annotations.unwrap_or_default());
-    let created = request.actor().call(CreateMailboxRequest { parent, address, queue, public, annotations }).await?;
+    let created = request
+        .actor()
+        .call(CreateMailboxRequest { parent, address, queue, public, annotations, ..Default::default() })
+        .await?;
     one(request, created.mailbox).await
 }
 
@@ -78,7 +81,7 @@ async fn update(request: &Request) -> Result<Value> {
 }
 
 async fn delete(request: &Request) -> Result<Value> {
-    request.actor().call(DeleteMailboxRequest { name: resource(request) }).await?;
+    request.actor().call(DeleteMailboxRequest { name: resource(request), ..Default::default() }).await?;
     Ok(json!({}))
 }
 

@@ -65,15 +65,21 @@ async fn get(request: &Request) -> Result<Value> {
 async fn update(request: &Request) -> Result<Value> {
     let v1::CreateRouteRequest { parent, rules, annotations, .. } = read_body(request).await?;
     let new_room = Some(last_path_segment(&parent));
-    let mut change =
-        v1::UpdateRouteRequest { name: resource(request), new_room, rules, annotations, update_mask: None };
+    let mut change = v1::UpdateRouteRequest {
+        name: resource(request),
+        new_room,
+        rules,
+        annotations,
+        update_mask: None,
+        ..Default::default()
+    };
     change.update_mask.get_or_insert_default().paths = ["new_room", "rules", "annotations"].map(str::to_owned).into();
     let changed = request.actor().call(change).await?;
     one(request, changed.route).await
 }
 
 async fn delete(request: &Request) -> Result<Value> {
-    request.actor().call(v1::DeleteRouteRequest { name: resource(request) }).await?;
+    request.actor().call(v1::DeleteRouteRequest { name: resource(request), ..Default::default() }).await?;
     Ok(json!({}))
 }
 
@@ -141,6 +147,7 @@ async fn read_body(request: &Request) -> Result<v1::CreateRouteRequest> {
         domain: domain.unwrap_or_default(),
         rules,
         annotations: annotations.unwrap_or_default(),
+        ..Default::default()
     })
 }
 

@@ -41,7 +41,7 @@ async fn create(request: &Request) -> Result<Value> {
     if !with_id(request, &id).await?.is_empty() {
         return Err(Failure::new(StatusCode::CONFLICT, "a task has this id: update it, or use another id"));
     }
-    request.actor().call(v1::CreateScheduleRequest { name, settings: Some(settings) }).await?;
+    request.actor().call(v1::CreateScheduleRequest { name, settings: Some(settings), ..Default::default() }).await?;
     Ok(json!({"task_id": id}))
 }
 
@@ -99,10 +99,14 @@ async fn update(request: &Request) -> Result<Value> {
     let paths = fields.apply(&mut settings)?;
     if name != schedule.name {
         // An interruption between these calls leaves the task in both rooms, which is better than in neither.
-        request.actor().call(v1::CreateScheduleRequest { name, settings: Some(settings) }).await?;
-        request.actor().call(v1::DeleteScheduleRequest { name: schedule.name }).await?;
+        request
+            .actor()
+            .call(v1::CreateScheduleRequest { name, settings: Some(settings), ..Default::default() })
+            .await?;
+        request.actor().call(v1::DeleteScheduleRequest { name: schedule.name, ..Default::default() }).await?;
     } else if !paths.is_empty() {
-        let mut update = v1::UpdateScheduleRequest { name, settings: Some(settings), update_mask: None };
+        let mut update =
+            v1::UpdateScheduleRequest { name, settings: Some(settings), update_mask: None, ..Default::default() };
         update.update_mask.get_or_insert_default().paths = paths;
         request.actor().call(update).await?;
     }
@@ -111,7 +115,7 @@ async fn update(request: &Request) -> Result<Value> {
 
 async fn delete(request: &Request) -> Result<Value> {
     let name = find(request).await?.name;
-    request.actor().call(v1::DeleteScheduleRequest { name }).await?;
+    request.actor().call(v1::DeleteScheduleRequest { name, ..Default::default() }).await?;
     Ok(json!({}))
 }
 

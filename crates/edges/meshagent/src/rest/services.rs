@@ -62,13 +62,19 @@ async fn find(request: &Request) -> Result<Value> {
 async fn update(request: &Request) -> Result<Value> {
     let name = name(request).await?;
     let source = Some(source(request)?);
-    let update = v1::UpdateServiceRequest { name, source, paused: None, gateway_url: gateway_url(request) };
+    let update = v1::UpdateServiceRequest {
+        name,
+        source,
+        paused: None,
+        gateway_url: gateway_url(request),
+        ..Default::default()
+    };
     Ok(spec_of(&request.actor().call(update).await?.service.unwrap_or_default()))
 }
 
 async fn delete(request: &Request) -> Result<Value> {
     let name = name(request).await?;
-    request.actor().call(v1::DeleteServiceRequest { name }).await?;
+    request.actor().call(v1::DeleteServiceRequest { name, ..Default::default() }).await?;
     Ok(json!({}))
 }
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use conclave_auth::api_key;
+use conclave_auth::issue_time::ISSUED_CLAIM;
 use conclave_types::ParticipantName;
 use futures::FutureExt;
 use http::StatusCode;
@@ -80,6 +81,7 @@ async fn sign(request: &Request, name: &str, grants: Value, lifetime: Duration) 
         "sub": uuid_of(&request.project),
         "kid": key.kid,
         "version": VERSION,
+        ISSUED_CLAIM: request.shared.edge.now_ms(),
         "jti": Uuid::new_v4().to_string(),
         "exp": (Duration::from_millis(request.shared.edge.now_ms()) + lifetime).as_secs(),
     }));
@@ -88,7 +90,13 @@ async fn sign(request: &Request, name: &str, grants: Value, lifetime: Duration) 
         return Err(Failure::invalid(format!("the token would exceed {limit} bytes: use fewer grants")));
     }
     match request.shared.edge.authenticate(&token).await {
-        Ok(_) => Ok(token),
+        Ok(holder) => {
+            let detail =
+                format!("for {name} in {}: {}", holder.room.as_deref().unwrap_or("all rooms"), holder.scopes.join(" "));
+            let account = request.shared.edge.account_of(&signer.caller, "");
+            account.changed_with_detail("CreateToken", &format!("projects/{}", request.project), &detail);
+            Ok(token)
+        }
         Err(error) if error.code == Code::Unauthenticated => {
             Err(Failure::invalid(format!("check room_name, role, api and grants: {}", error.message)))
         }

@@ -35,7 +35,10 @@ struct Fields {
 async fn create(request: &Request) -> Result<Value> {
     let (settings, secret) = settings_and_secret(request)?;
     let name = format!("{PREFIX}{}", Uuid::new_v4());
-    let created = request.actor().call(v1::CreateWebhookRequest { name, settings: Some(settings), secret }).await?;
+    let created = request
+        .actor()
+        .call(v1::CreateWebhookRequest { name, settings: Some(settings), secret, ..Default::default() })
+        .await?;
     let mut description = describe(created.webhook.unwrap_or_default());
     description["secret"] = json!(created.secret);
     Ok(description)
@@ -63,13 +66,14 @@ async fn get(request: &Request) -> Result<Value> {
 async fn update(request: &Request) -> Result<Value> {
     let (settings, secret) = settings_and_secret(request)?;
     let name = resource(request);
-    let mut update = v1::UpdateWebhookRequest { name, settings: Some(settings), update_mask: None, secret };
+    let mut update =
+        v1::UpdateWebhookRequest { name, settings: Some(settings), update_mask: None, secret, ..Default::default() };
     update.update_mask.get_or_insert_default().paths = UPDATED.map(String::from).into();
     Ok(describe(request.actor().call(update).await?.webhook.unwrap_or_default()))
 }
 
 async fn delete(request: &Request) -> Result<Value> {
-    request.actor().call(v1::DeleteWebhookRequest { name: resource(request) }).await?;
+    request.actor().call(v1::DeleteWebhookRequest { name: resource(request), ..Default::default() }).await?;
     Ok(json!({}))
 }
 

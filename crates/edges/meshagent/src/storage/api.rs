@@ -101,7 +101,11 @@ impl Target {
         if is_owner && Directory(caller.actor()).find(&self.name).await?.is_none() {
             return Err(aliases::not_found(&self.name).into());
         }
-        Ok(aliases::admit(caller, &self.name).await?)
+        let admitted = match head.method {
+            Method::PUT | Method::POST => aliases::admit(caller, &self.name).await,
+            _ => aliases::admit_to_existing(caller, &self.name).await,
+        };
+        Ok(admitted?)
     }
 }
 

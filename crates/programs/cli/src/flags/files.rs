@@ -72,6 +72,12 @@ pub enum FilesCommand {
         /// Sign for an upload with PUT instead of a download
         #[arg(long)]
         write: bool,
+        /// Refuse an upload of more bytes
+        #[arg(long, value_name = "BYTES", requires = "write")]
+        max_bytes: Option<u64>,
+        /// End the URL with its first complete upload
+        #[arg(long, requires = "write")]
+        once: bool,
     },
     /// List the unfinished uploads
     Uploads {

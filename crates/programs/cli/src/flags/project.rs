@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
-use conclave_types::{ParticipantName, ProjectId};
+use conclave_types::{ParticipantName, ProjectId, RoomName};
 
 use super::{ClientFlags, OperatorFlags, SecretText, duration};
 
@@ -98,6 +98,12 @@ pub struct CreateApiKeyArgs {
     /// Let the key manage all projects; only an operator may create such a key
     #[arg(long = "operator")]
     pub is_operator: bool,
+    /// Make a narrow key, which has only these scopes and signs no tokens; repeatable
+    #[arg(long = "scope", value_name = "SCOPE", conflicts_with = "is_operator")]
+    pub scopes: Vec<String>,
+    /// Limit a narrow key to this room, or to a prefix followed by *
+    #[arg(long, requires = "scopes")]
+    pub room: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -113,10 +119,29 @@ pub enum ParticipantAccessCommand {
     /// Refuse all present and future tokens and room keys of a participant
     Revoke {
         /// Name of the participant
-        name: ParticipantName,
+        #[arg(required_unless_present = "all")]
+        name: Option<ParticipantName>,
+        /// Only in this room
+        #[arg(long)]
+        room: Option<RoomName>,
+        /// Instead of one participant, end all tokens that were issued for the room until now
+        #[arg(long, requires = "room", conflicts_with = "name")]
+        all: bool,
     },
     /// Accept a revoked participant's credentials again
     Restore {
+        /// Name of the participant
+        #[arg(required_unless_present = "all")]
+        name: Option<ParticipantName>,
+        /// Only in this room
+        #[arg(long)]
+        room: Option<RoomName>,
+        /// Undo `revoke --all`
+        #[arg(long, requires = "room", conflicts_with = "name")]
+        all: bool,
+    },
+    /// List the schedules, webhooks, mailboxes, routes and services that a participant has created
+    Records {
         /// Name of the participant
         name: ParticipantName,
     },

@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::builder::ArgPredicate;
 use clap::{Args, Subcommand};
 use conclave_auth::Role;
-use conclave_types::{ParticipantName, ProjectId, RoomName};
+use conclave_types::{ParticipantName, ProjectId};
 use prost_types::Timestamp;
 
 use super::project::CREDENTIAL_HELP;
@@ -35,9 +35,9 @@ pub struct CreateToken {
     /// Project that the token gives access to; with --api-key, defaults to the project of that API key
     #[arg(long, default_value = "default", default_value_if("api_key", ArgPredicate::IsPresent, None))]
     pub project: Option<ProjectId>,
-    /// Restrict the token to this room; defaults to all rooms of the project
+    /// Restrict the token to this room, or to a prefix followed by *; defaults to all rooms of the project
     #[arg(long)]
-    pub room: Option<RoomName>,
+    pub room: Option<conclave_auth::AccessibleRooms>,
     /// Role of the participant: user, agent or tool
     #[arg(long, default_value_t)]
     pub role: Role,

@@ -96,6 +96,14 @@ impl Assembly {
         let services: Arc<ServiceHandler> =
             services::handler(&ledger, &environment, &containers, operations.as_ref(), &edges_config);
         gateway.mount_services(&services);
+        let tethers = services::tethers(&environment);
+        gateway.mount_tethers(&tethers);
+        let trust_table = gateway.distrust_table();
+        let confirm_table = async {
+            table.wait_until_current().await;
+            trust_table();
+            std::future::pending().await
+        };
         // The gateway stops after its backup task, which needs it to clean up.
         let stop_gateway = if operations.is_some() { CancellationToken::new() } else { stop.clone() };
         let operate = async {
@@ -111,6 +119,7 @@ impl Assembly {
         tokio::select! {
             () = Box::pin(gateway.serve(clients, stop_gateway.clone())) => {}
             () = Box::pin(operate) => {}
+            () = Box::pin(confirm_table) => {}
             () = edges::signal_revocations(table.table(), revocations) => {}
             () = super::usage::run(&ledger, table.table()) => {}
         }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use conclave_auth::issue_time::ISSUED_CLAIM;
 use conclave_cluster::{ClusterTable, ClusterToken, TableWatch};
 use conclave_edge::{Edge, Environment, HttpService, Limits, TokenSigner};
 use conclave_gateway::Gateway;
@@ -65,6 +66,9 @@ pub(super) fn token_signer(tables: TableWatch, cluster_token: ClusterToken) -> T
         if let Some(claimed) = claims.get_mut("kid") {
             *claimed = key.kid.as_str().into();
         }
+        // This node's clock may be behind that of the gateway which has created the project.
+        let created = table.access.of(&key.project).created.0;
+        claims[ISSUED_CLAIM] = claims[ISSUED_CLAIM].as_u64().unwrap_or(0).max(created).into();
         Some(key.sign(&claims))
     })
 }

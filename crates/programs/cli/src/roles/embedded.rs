@@ -38,11 +38,16 @@ impl Embedding {
     }
 
     /// Returns a worker, and the environment through which it reaches system rooms.
-    pub fn worker(self, config: &WorkerConfig) -> Result<(Serving, Environment)> {
+    pub fn worker(
+        self,
+        config: &WorkerConfig,
+        adapt: impl FnOnce(&mut conclave_worker::Worker),
+    ) -> Result<(Serving, Environment)> {
         let objects = open_objects(config.object_store.as_ref())?;
         let options = GatewayOptions { network: self.network.clone(), objects, ..GatewayOptions::default() };
         let parts = self.parts(&config.hosts, &config.token, options);
-        let node = Node::new(parts, &config.edges, &config.jobs, self.stop)?;
+        let mut node = Node::new(parts, &config.edges, &config.jobs, self.stop)?;
+        adapt(&mut node.worker);
         let environment = node.assembly.environment.clone();
         Ok((Box::pin(node.serve()), environment))
     }

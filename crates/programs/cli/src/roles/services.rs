@@ -41,6 +41,10 @@ pub(super) fn handler(
     Arc::new(move |call| services.answer(call))
 }
 
+pub(super) fn tethers(environment: &Environment) -> Arc<dyn conclave_auth::tether::Tethers> {
+    Arc::new(conclave_services::ClusterTethers(Edge::new("tethers", environment.clone(), Limits::default())))
+}
+
 /// Returns a worker with all listeners and handlers.
 pub(super) fn worker(
     environment: &Environment,
@@ -68,7 +72,28 @@ pub(super) fn worker(
             async move { objects.delete(&prefix).await.map_err(refusal) }
         });
     }
+    if conclave_faults::CAN_INJECT
+        && let Ok(kinds) = std::env::var("FAULTS_DISTURBED_JOBS")
+    {
+        disturb(&mut worker, &kinds);
+    }
     worker
+}
+
+/// Interrupts and repeats the jobs whose kinds start with `prefix`. A crash can cost a lease, so the steps double.
+fn disturb(worker: &mut Worker, prefix: &str) {
+    worker.wrap_handlers(|kind, handler| {
+        if !kind.name.starts_with(prefix) {
+            return handler;
+        }
+        Arc::new(move |attempt| {
+            let runs = conclave_worker::disturb(handler.clone(), attempt, |limit| 2 * limit);
+            Box::pin(async {
+                let [_, second] = runs.await;
+                second
+            })
+        })
+    });
 }
 
 /// Removes what a deleted project has outside its own rooms.

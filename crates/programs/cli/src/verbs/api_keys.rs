@@ -10,7 +10,8 @@ use super::access_output::{self, id, object, optional, time};
 use super::credential::ProjectClient;
 use crate::flags::{ApiKeyFormat, ApiKeysCommand, CreateApiKeyArgs, Output, ProjectFlags};
 
-const COLUMNS: [&str; 7] = ["id", "display_name", "format", "operator", "create_time", "end_time", "ended"];
+const COLUMNS: [&str; 10] =
+    ["id", "display_name", "format", "operator", "create_time", "end_time", "ended", "scopes", "room", "last_use_time"];
 const NO_KEY: &str = "the answer has no API key";
 
 pub async fn run(flags: &ProjectFlags, command: ApiKeysCommand) -> Result<()> {
@@ -19,8 +20,11 @@ pub async fn run(flags: &ProjectFlags, command: ApiKeysCommand) -> Result<()> {
     match command {
         ApiKeysCommand::Create(arguments) => create(&project, output, arguments).await,
         ApiKeysCommand::List => {
-            let keys = project.client.list_api_keys(v1::ListApiKeysRequest { parent: project.name }).await?.api_keys;
-            access_output::list(output, &COLUMNS, keys.iter().map(record))
+            let listed = project.client.list_api_keys(v1::ListApiKeysRequest { parent: project.name }).await?;
+            if listed.last_use_unknown {
+                eprintln!("notice: the times of the last uses could not be read");
+            }
+            access_output::list(output, &COLUMNS, listed.api_keys.iter().map(record))
         }
         ApiKeysCommand::Rotate { id, overlap } => rotate(&project, output, &id, overlap).await,
         ApiKeysCommand::Revoke { id } => {
@@ -42,14 +46,25 @@ async fn create(project: &ProjectClient, output: Output, create: CreateApiKeyArg
         format: format.into(),
         ttl: create.expires.map(TryInto::try_into).transpose()?,
         operator: create.is_operator,
+        scopes: create.scopes.clone(),
+        room: create.room.unwrap_or_default(),
+        ..Default::default()
     };
     let created = project.client.create_api_key(request).await?;
     let key = created.api_key.context(NO_KEY)?;
+    if key.scopes != create.scopes {
+        project.client.revoke_api_key(v1::RevokeApiKeyRequest { name: key.name }).await?;
+        anyhow::bail!("this gateway cannot make narrow keys: upgrade it to 0.4.0");
+    }
     access_output::new_key(output, &created.key, object(&COLUMNS, record(&key)), &explanation(project, &key))
 }
 
 async fn rotate(project: &ProjectClient, output: Output, old_id: &str, overlap: Duration) -> Result<()> {
-    let request = v1::RotateApiKeyRequest { name: key_name(project, old_id), overlap: Some(overlap.try_into()?) };
+    let request = v1::RotateApiKeyRequest {
+        name: key_name(project, old_id),
+        overlap: Some(overlap.try_into()?),
+        ..Default::default()
+    };
     let rotated = project.client.rotate_api_key(request).await?;
     let key = rotated.api_key.context(NO_KEY)?;
     let previous = rotated.previous.context(NO_KEY)?;
@@ -83,5 +98,8 @@ fn record(key: &v1::ApiKey) -> Vec<Value> {
         time(key.create_time),
         time(key.end_time),
         json!(key.ended),
+        json!(key.scopes),
+        optional(&key.room),
+        time(key.last_use_time),
     ]
 }

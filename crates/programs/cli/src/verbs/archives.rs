@@ -31,7 +31,9 @@ pub async fn run(client: &Client, output: Output, command: ArchivesCommand) -> R
         }
         ArchivesCommand::Imports { room } => return list(client, output, room).await,
         ArchivesCommand::CancelImport { room, id } => {
-            client.call(v1::DeleteRoomImportRequest { name: format!("rooms/{room}/imports/{id}") }).await?;
+            client
+                .call(v1::DeleteRoomImportRequest { name: format!("rooms/{room}/imports/{id}"), ..Default::default() })
+                .await?;
             return Ok(());
         }
     };
@@ -108,16 +110,9 @@ fn open_verified(path: &Path) -> Result<Box<dyn Read + Send>> {
 
 async fn list(client: &Client, output: Output, room: Option<RoomName>) -> Result<()> {
     let parent = format!("rooms/{}", room.as_ref().map_or("-", RoomName::as_str));
-    let mut request = v1::ListRoomImportsRequest { parent, ..Default::default() };
-    let mut records = Vec::new();
-    loop {
-        let page = client.call(request.clone()).await?;
-        records.extend(page.room_imports.iter().map(record));
-        request.page_token = page.next_page_token;
-        if request.page_token.is_empty() {
-            return print::records(output, &COLUMNS, &records);
-        }
-    }
+    let request = v1::ListRoomImportsRequest { parent, ..Default::default() };
+    let records = client.list_all(request, |page| page.room_imports.iter().map(record).collect()).await?;
+    print::records(output, &COLUMNS, &records)
 }
 
 fn record(import: &RoomImport) -> Vec<Value> {

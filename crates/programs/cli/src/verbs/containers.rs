@@ -34,7 +34,9 @@ pub async fn run(flags: &ClientFlags, command: ContainerCommand) -> Result<()> {
         }
         ContainerCommand::Wait(target) => std::process::exit(wait(&client, name(&target)).await?),
         ContainerCommand::Delete(end) => {
-            client.call(v1::DeleteContainerRequest { name: name(&end.target), force: end.force }).await?;
+            client
+                .call(v1::DeleteContainerRequest { name: name(&end.target), force: end.force, ..Default::default() })
+                .await?;
             return print_deleted(flags.output, &end.target.id);
         }
         ContainerCommand::Stop(end) => {

@@ -73,17 +73,9 @@ pub async fn run(client: &Client, output: Output, command: SyncCommand) -> Resul
 }
 
 async fn list(client: &Client, output: Output, room: &RoomName) -> Result<()> {
-    let mut documents = Vec::new();
-    let mut page_token = String::new();
-    loop {
-        let request = v1::ListDocumentsRequest { parent: rooms::name(room), page_token, ..Default::default() };
-        let page = client.list_documents(request).await?;
-        documents.extend(page.documents);
-        page_token = page.next_page_token;
-        if page_token.is_empty() {
-            return print_documents(output, &documents);
-        }
-    }
+    let request = v1::ListDocumentsRequest { parent: rooms::name(room), ..Default::default() };
+    let documents = client.list_all(request, |page| page.documents).await?;
+    print_documents(output, &documents)
 }
 
 async fn show(client: &Client, output: Output, target: &DocumentArgs, pointer: String, version: u64) -> Result<()> {

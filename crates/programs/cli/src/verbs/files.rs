@@ -43,9 +43,16 @@ pub async fn run(flags: &ClientFlags, command: FilesCommand) -> Result<()> {
         FilesCommand::Delete { room, path, .. } => manage::delete_one(&remote(&room), output, &path).await,
         FilesCommand::Uploads { room, delete } => manage::uploads(&remote(&room), output, delete).await,
         FilesCommand::Limits(arguments) => manage::limits(&remote(&arguments.room), output, &arguments).await,
-        FilesCommand::Url { room, path, ttl, write } => {
+        FilesCommand::Url { room, path, ttl, write, max_bytes, once } => {
             let name = remote(&room).name(path.as_str());
-            let request = v1::SignFileUrlRequest { name, ttl: Some(ttl.try_into()?), write, ..Default::default() };
+            let request = v1::SignFileUrlRequest {
+                name,
+                ttl: Some(ttl.try_into()?),
+                write,
+                max_bytes,
+                once,
+                ..Default::default()
+            };
             print_url(flags, &client.sign_file_url(request).await?)
         }
         FilesCommand::Watch { room, prefix, follow } => {

@@ -22,18 +22,29 @@ pub async fn run(flags: &ClientFlags, command: MailboxesCommand) -> Result<()> {
         MailboxesCommand::Send(arguments) => return send(&client, output, arguments).await,
         MailboxesCommand::Sent { target, limit } => return sent(&client, output, &target, limit).await,
         MailboxesCommand::Delete(target) => {
-            client.call(v1::DeleteMailboxRequest { name: name(&target) }).await?;
+            client.call(v1::DeleteMailboxRequest { name: name(&target), ..Default::default() }).await?;
             return access_output::one(output, &["address", "deleted"], vec![json!(target.mailbox), json!(true)]);
         }
         MailboxesCommand::Get(target) => client.call(v1::GetMailboxRequest { name: name(&target) }).await?.mailbox,
         MailboxesCommand::Create { target, queue, public, annotations } => {
             let (parent, address) = (rooms::name(&target.room), target.mailbox);
             let annotations = annotations.into_iter().collect();
-            client.call(v1::CreateMailboxRequest { parent, address, queue, public, annotations }).await?.mailbox
+            client
+                .call(v1::CreateMailboxRequest { parent, address, queue, public, annotations, ..Default::default() })
+                .await?
+                .mailbox
         }
         MailboxesCommand::Update { target, move_to: new_room, queue, public, annotations } => {
             let (name, annotations) = (name(&target), annotations.into_iter().collect());
-            let request = v1::UpdateMailboxRequest { name, new_room, queue, public, annotations, update_mask: None };
+            let request = v1::UpdateMailboxRequest {
+                name,
+                new_room,
+                queue,
+                public,
+                annotations,
+                update_mask: None,
+                ..Default::default()
+            };
             client.call(request).await?.mailbox
         }
     };
@@ -41,16 +52,9 @@ pub async fn run(flags: &ClientFlags, command: MailboxesCommand) -> Result<()> {
 }
 
 async fn list(client: &Client, output: Output, parent: String) -> Result<()> {
-    let mut request = v1::ListMailboxesRequest { parent, page_size: MAX_PAGE_SIZE, page_token: String::new() };
-    let mut records = Vec::new();
-    loop {
-        let page = client.call(request.clone()).await?;
-        records.extend(page.mailboxes.into_iter().map(record));
-        if page.next_page_token.is_empty() {
-            return access_output::list(output, &COLUMNS, records);
-        }
-        request.page_token = page.next_page_token;
-    }
+    let request = v1::ListMailboxesRequest { parent, page_size: MAX_PAGE_SIZE, page_token: String::new() };
+    let records = client.list_all(request, |page| page.mailboxes.into_iter().map(record).collect()).await?;
+    access_output::list(output, &COLUMNS, records)
 }
 
 async fn send(client: &Client, output: Output, arguments: SendMailArgs) -> Result<()> {
@@ -64,6 +68,7 @@ async fn send(client: &Client, output: Output, arguments: SendMailArgs) -> Resul
         text: arguments.text.unwrap_or_default(),
         in_reply_to: arguments.in_reply_to.unwrap_or_default(),
         raw: raw.unwrap_or_default(),
+        ..Default::default()
     };
     let mail_id = client.call(request).await?.mail_id;
     access_output::one(output, &["mail_id"], vec![json!(mail_id)])

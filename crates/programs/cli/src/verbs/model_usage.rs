@@ -14,16 +14,9 @@ const COLUMNS: [&str; 7] =
 
 pub async fn list(flags: &ProjectFlags, period: String) -> Result<()> {
     let ProjectClient { client, name } = ProjectClient::connect(flags).await?;
-    let mut request = ListModelUsageRequest { parent: name, period, page_size: PAGE_SIZE, page_token: String::new() };
-    let mut records = Vec::new();
-    loop {
-        let page = client.call(request.clone()).await?;
-        records.extend(page.usages.iter().map(record));
-        if page.next_page_token.is_empty() {
-            return access_output::list(flags.client.output, &COLUMNS, records);
-        }
-        request.page_token = page.next_page_token;
-    }
+    let request = ListModelUsageRequest { parent: name, period, page_size: PAGE_SIZE, page_token: String::new() };
+    let records = client.list_all(request, |page| page.usages.iter().map(record).collect()).await?;
+    access_output::list(flags.client.output, &COLUMNS, records)
 }
 
 fn record(usage: &ModelUsage) -> Vec<Value> {

@@ -24,17 +24,9 @@ pub async fn run(client: &Client, output: Output, command: ParticipantsCommand) 
 }
 
 pub async fn list(client: &Client, output: Output, room: &RoomName) -> Result<()> {
-    let mut participants = Vec::new();
-    let mut page_token = String::new();
-    loop {
-        let request = v1::ListParticipantsRequest { parent: rooms::name(room), page_token, ..Default::default() };
-        let page = client.list_participants(request).await?;
-        participants.extend(page.participants);
-        page_token = page.next_page_token;
-        if page_token.is_empty() {
-            return print_participants(output, &participants);
-        }
-    }
+    let request = v1::ListParticipantsRequest { parent: rooms::name(room), ..Default::default() };
+    let participants = client.list_all(request, |page| page.participants).await?;
+    print_participants(output, &participants)
 }
 
 /// Joins the room as a participant, and keeps the session open to stay in the room. Closing the session removes the

@@ -50,17 +50,9 @@ async fn create(client: &Client, output: Output, create: CreateRoomKeyArgs) -> R
 }
 
 async fn list(client: &Client, output: Output, room: &RoomName) -> Result<()> {
-    let mut keys = Vec::new();
-    let mut page_token = String::new();
-    loop {
-        let request = v1::ListRoomKeysRequest { parent: rooms::name(room), page_token, ..Default::default() };
-        let page = client.list_room_keys(request).await?;
-        keys.extend(page.room_keys);
-        page_token = page.next_page_token;
-        if page_token.is_empty() {
-            return access_output::list(output, &COLUMNS, keys.iter().map(record));
-        }
-    }
+    let request = v1::ListRoomKeysRequest { parent: rooms::name(room), ..Default::default() };
+    let keys = client.list_all(request, |page| page.room_keys).await?;
+    access_output::list(output, &COLUMNS, keys.iter().map(record))
 }
 
 /// Exchanges an invite for a room key. Authenticates with the invite itself, because its holder usually has no token

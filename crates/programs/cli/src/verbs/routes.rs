@@ -21,37 +21,50 @@ pub async fn run(flags: &ClientFlags, command: RoutesCommand) -> Result<()> {
             return list(&client, output, room.as_ref().map_or_else(|| "rooms/-".to_owned(), rooms::name)).await;
         }
         RoutesCommand::Delete(route) => {
-            client.call(v1::DeleteRouteRequest { name: name(&route) }).await?;
+            client.call(v1::DeleteRouteRequest { name: name(&route), ..Default::default() }).await?;
             return access_output::one(output, &["domain", "deleted"], vec![json!(route.domain), json!(true)]);
         }
         RoutesCommand::Get(route) => client.call(v1::GetRouteRequest { name: name(&route) }).await?.route,
         RoutesCommand::Create { route: RouteArgs { room, domain }, settings } => {
             let annotations = settings.annotations.iter().cloned().collect();
             let rules = rule(*settings).into_iter().collect();
-            client.call(v1::CreateRouteRequest { parent: rooms::name(&room), domain, rules, annotations }).await?.route
+            client
+                .call(v1::CreateRouteRequest {
+                    parent: rooms::name(&room),
+                    domain,
+                    rules,
+                    annotations,
+                    ..Default::default()
+                })
+                .await?
+                .route
         }
         RoutesCommand::Update { route, settings, remove_path, move_to: new_room } => {
             let annotations = settings.annotations.iter().cloned().collect();
             let name = name(&route);
             let old = client.call(v1::GetRouteRequest { name: name.clone() }).await?.route.unwrap_or_default();
             let rules = changed_rules(old.rules, rule(*settings), remove_path)?;
-            client.call(v1::UpdateRouteRequest { name, new_room, rules, annotations, update_mask: None }).await?.route
+            client
+                .call(v1::UpdateRouteRequest {
+                    name,
+                    new_room,
+                    rules,
+                    annotations,
+                    update_mask: None,
+                    ..Default::default()
+                })
+                .await?
+                .route
         }
     };
     access_output::one(output, &COLUMNS, record(output, route.context("the answer has no route")?))
 }
 
 async fn list(client: &Client, output: Output, parent: String) -> Result<()> {
-    let mut request = v1::ListRoutesRequest { parent, page_size: MAX_PAGE_SIZE, page_token: String::new() };
-    let mut records = Vec::new();
-    loop {
-        let page = client.call(request.clone()).await?;
-        records.extend(page.routes.into_iter().map(|route| record(output, route)));
-        if page.next_page_token.is_empty() {
-            return access_output::list(output, &COLUMNS, records);
-        }
-        request.page_token = page.next_page_token;
-    }
+    let request = v1::ListRoutesRequest { parent, page_size: MAX_PAGE_SIZE, page_token: String::new() };
+    let records =
+        client.list_all(request, |page| page.routes.into_iter().map(|route| record(output, route)).collect()).await?;
+    access_output::list(output, &COLUMNS, records)
 }
 
 fn rule(settings: RouteSettings) -> Option<RouteRule> {

@@ -22,7 +22,7 @@ pub async fn run(flags: &ClientFlags, command: RunsCommand) -> Result<()> {
         }
         RunsCommand::Events(target) => return events(&client, flags.output, &target).await,
         RunsCommand::Delete(target) => {
-            client.delete_run(v1::DeleteRunRequest { name: name(&target) }).await?;
+            client.delete_run(v1::DeleteRunRequest { name: name(&target), ..Default::default() }).await?;
             return access_output::one(flags.output, &["id", "deleted"], vec![json!(target.id), json!(true)]);
         }
         RunsCommand::Start { room } => {
@@ -53,17 +53,13 @@ async fn list(client: &Client, output: Output, mut request: v1::ListRunsRequest,
 }
 
 async fn events(client: &Client, output: Output, target: &RunArgs) -> Result<()> {
-    let mut records = Vec::new();
-    let mut page_token = String::new();
-    loop {
-        let request = v1::ListRunEventsRequest { parent: name(target), page_size: MAX_PAGE_SIZE, page_token };
-        let page = client.list_run_events(request).await?;
-        records.extend(page.events.iter().map(|event| vec![time(event.time), json!(event.r#type), json!(event.data)]));
-        if page.next_page_token.is_empty() {
-            return access_output::list(output, &["time", "type", "data"], records);
-        }
-        page_token = page.next_page_token;
-    }
+    let request = v1::ListRunEventsRequest { parent: name(target), page_size: MAX_PAGE_SIZE, ..Default::default() };
+    let records = client
+        .list_all(request, |page| {
+            page.events.iter().map(|event| vec![time(event.time), json!(event.r#type), json!(event.data)]).collect()
+        })
+        .await?;
+    access_output::list(output, &["time", "type", "data"], records)
 }
 
 fn name(target: &RunArgs) -> String {

@@ -26,13 +26,16 @@ pub async fn run(flags: &ClientFlags, command: SchedulesCommand) -> Result<()> {
     let schedule = match command {
         SchedulesCommand::Create(change) => {
             let v1::UpdateScheduleRequest { name, settings, .. } = update_of(*change)?;
-            client.call(v1::CreateScheduleRequest { name, settings }).await?.schedule
+            client.call(v1::CreateScheduleRequest { name, settings, ..Default::default() }).await?.schedule
         }
         SchedulesCommand::Update(change) => client.call(update_of(*change)?).await?.schedule,
         SchedulesCommand::Pause(target) | SchedulesCommand::Resume(target) => {
             let settings = Some(ScheduleSettings { paused, ..Default::default() });
             let update_mask = mask(&[("paused", true)]);
-            client.call(v1::UpdateScheduleRequest { name: name(&target), settings, update_mask }).await?.schedule
+            client
+                .call(v1::UpdateScheduleRequest { name: name(&target), settings, update_mask, ..Default::default() })
+                .await?
+                .schedule
         }
         SchedulesCommand::List { room } => return list(&client, output, parent(room.as_ref())).await,
         SchedulesCommand::Get(target) => return get(&client, output, &target).await,
@@ -45,7 +48,7 @@ pub async fn run(flags: &ClientFlags, command: SchedulesCommand) -> Result<()> {
             return access_output::list(output, &RUN_COLUMNS, page.runs.iter().map(run_record));
         }
         SchedulesCommand::Delete(target) => {
-            client.call(v1::DeleteScheduleRequest { name: name(&target) }).await?;
+            client.call(v1::DeleteScheduleRequest { name: name(&target), ..Default::default() }).await?;
             return print_deleted(output, &target.id);
         }
     };
@@ -53,16 +56,9 @@ pub async fn run(flags: &ClientFlags, command: SchedulesCommand) -> Result<()> {
 }
 
 async fn list(client: &Client, output: Output, parent: String) -> Result<()> {
-    let mut request = v1::ListSchedulesRequest { parent, page_size: MAX_PAGE_SIZE, ..Default::default() };
-    let mut records = Vec::new();
-    loop {
-        let page = client.call(request.clone()).await?;
-        records.extend(page.schedules.into_iter().map(record));
-        if page.next_page_token.is_empty() {
-            return access_output::list(output, &COLUMNS, records);
-        }
-        request.page_token = page.next_page_token;
-    }
+    let request = v1::ListSchedulesRequest { parent, page_size: MAX_PAGE_SIZE, ..Default::default() };
+    let records = client.list_all(request, |page| page.schedules.into_iter().map(record).collect()).await?;
+    access_output::list(output, &COLUMNS, records)
 }
 
 async fn get(client: &Client, output: Output, target: &ScheduleArgs) -> Result<()> {
@@ -117,7 +113,12 @@ fn update_of(change: ScheduleChange) -> Result<v1::UpdateScheduleRequest> {
         grace: change.grace.map(prost_types::Duration::try_from).transpose()?,
         ..Default::default()
     };
-    Ok(v1::UpdateScheduleRequest { name: name(&change.target), settings: Some(settings), update_mask })
+    Ok(v1::UpdateScheduleRequest {
+        name: name(&change.target),
+        settings: Some(settings),
+        update_mask,
+        ..Default::default()
+    })
 }
 
 fn name(target: &ScheduleArgs) -> String {

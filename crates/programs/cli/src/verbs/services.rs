@@ -25,7 +25,14 @@ pub async fn run(flags: &ClientFlags, command: ServicesCommand) -> Result<()> {
         ServicesCommand::Deploy { source, paused, gateway_url } => {
             let gateway_url = gateway_url.map_or_else(|| own_url(flags), Ok)?;
             let (parent, source) = read_source(source)?;
-            let request = v1::CreateServiceRequest { parent, source: Some(source), paused, replace: true, gateway_url };
+            let request = v1::CreateServiceRequest {
+                parent,
+                source: Some(source),
+                paused,
+                replace: true,
+                gateway_url,
+                ..Default::default()
+            };
             print_stored(output, client.call(request).await?.service)
         }
         ServicesCommand::Render(source) => {
@@ -40,12 +47,14 @@ pub async fn run(flags: &ClientFlags, command: ServicesCommand) -> Result<()> {
             print_state(output, get(&client, &target).await?)
         }
         ServicesCommand::Restart(target) => {
-            client.call(v1::RestartServiceRequest { name: name(&target) }).await?;
+            client.call(v1::RestartServiceRequest { name: name(&target), ..Default::default() }).await?;
             print_state(output, get(&client, &target).await?)
         }
         ServicesCommand::Run { target, environment } => {
             let environment = environment.into_iter().collect();
-            let started = client.call(v1::StartServiceContainerRequest { name: name(&target), environment }).await?;
+            let started = client
+                .call(v1::StartServiceContainerRequest { name: name(&target), environment, ..Default::default() })
+                .await?;
             access_output::one(output, &["container"], vec![json!(started.container_id)])
         }
         ServicesCommand::Pause(target) => {
@@ -56,12 +65,17 @@ pub async fn run(flags: &ClientFlags, command: ServicesCommand) -> Result<()> {
             // An imported service has no address of this cluster yet.
             let has_url = !get(&client, &target).await?.gateway_url.is_empty();
             let gateway_url = if has_url { String::new() } else { own_url(flags)? };
-            let request =
-                v1::UpdateServiceRequest { name: name(&target), paused: Some(false), gateway_url, source: None };
+            let request = v1::UpdateServiceRequest {
+                name: name(&target),
+                paused: Some(false),
+                gateway_url,
+                source: None,
+                ..Default::default()
+            };
             print_stored(output, client.call(request).await?.service)
         }
         ServicesCommand::Delete(target) => {
-            client.call(v1::DeleteServiceRequest { name: name(&target) }).await?;
+            client.call(v1::DeleteServiceRequest { name: name(&target), ..Default::default() }).await?;
             print_deleted(output, &target.id)
         }
     }
@@ -72,16 +86,9 @@ async fn get(client: &Client, target: &ServiceArgs) -> Result<Service> {
 }
 
 async fn list(client: &Client, output: Output, parent: String) -> Result<()> {
-    let mut request = v1::ListServicesRequest { parent, view: View::All.into(), ..Default::default() };
-    let mut records = Vec::new();
-    loop {
-        let page = client.call(request.clone()).await?;
-        records.extend(page.services.iter().map(record));
-        if page.next_page_token.is_empty() {
-            return access_output::list(output, &COLUMNS, records);
-        }
-        request.page_token = page.next_page_token;
-    }
+    let request = v1::ListServicesRequest { parent, view: View::All.into(), ..Default::default() };
+    let records = client.list_all(request, |page| page.services.iter().map(record).collect()).await?;
+    access_output::list(output, &COLUMNS, records)
 }
 
 async fn wake(client: &Client, target: &ServiceArgs) -> Result<()> {

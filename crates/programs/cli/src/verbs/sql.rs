@@ -49,16 +49,9 @@ pub async fn run(client: &Client, output: Output, command: SqlCommand) -> Result
 }
 
 async fn list(client: &Client, output: Output, parent: String) -> Result<()> {
-    let mut request = v1::ListDatabasesRequest { parent, ..Default::default() };
-    let mut records = Vec::new();
-    loop {
-        let page = client.call(request.clone()).await?;
-        records.extend(page.databases.into_iter().map(record));
-        if page.next_page_token.is_empty() {
-            return access_output::list(output, &COLUMNS, records);
-        }
-        request.page_token = page.next_page_token;
-    }
+    let request = v1::ListDatabasesRequest { parent, ..Default::default() };
+    let records = client.list_all(request, |page| page.databases.into_iter().map(record).collect()).await?;
+    access_output::list(output, &COLUMNS, records)
 }
 
 /// Creates the file only once it is complete, and returns its size.

@@ -34,7 +34,8 @@ pub fn create_signed_token(
 ) -> Result<String> {
     let key = conclave_access::signing_key_for_operator(table, cluster_token, project)
         .map_err(|error| anyhow::anyhow!(error.message))?;
-    Ok(conclave_auth::mint(&key, spec, SystemClock::new().wall()))
+    let now = conclave_access::issue_time(table, project, &spec.rooms, SystemClock::new().wall());
+    Ok(conclave_auth::mint(&key, spec, now))
 }
 
 async fn create(create: &CreateToken) -> Result<()> {
@@ -70,7 +71,7 @@ async fn sign_with_cluster_token(create: &CreateToken, scopes: &[String]) -> Res
     let spec = NewTokenContents {
         participant: create.name.clone(),
         role: create.role,
-        rooms: create.room.clone().map_or(AccessibleRooms::All, AccessibleRooms::One),
+        rooms: create.room.clone().unwrap_or(AccessibleRooms::All),
         rights: Rights::from_scopes(scopes)?,
         lifetime: create.expires,
     };

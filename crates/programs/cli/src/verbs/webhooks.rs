@@ -29,7 +29,8 @@ pub async fn run(flags: &ClientFlags, command: WebhooksCommand) -> Result<()> {
     let webhook = match command {
         WebhooksCommand::Create(change) => {
             let v1::UpdateWebhookRequest { name, settings, secret, .. } = update_of(change)?;
-            let created = client.call(v1::CreateWebhookRequest { name, settings, secret }).await?;
+            let created =
+                client.call(v1::CreateWebhookRequest { name, settings, secret, ..Default::default() }).await?;
             let secret = vec![("secret", json!(created.secret))];
             return print_details(output, &COLUMNS, record(created.webhook.unwrap_or_default()), secret);
         }
@@ -38,11 +39,17 @@ pub async fn run(flags: &ClientFlags, command: WebhooksCommand) -> Result<()> {
         WebhooksCommand::Pause(target) | WebhooksCommand::Resume(target) => {
             let settings = Some(WebhookSettings { paused, ..Default::default() });
             let update_mask = mask(&[("paused", true)]);
-            let update = v1::UpdateWebhookRequest { name: name(&target), settings, update_mask, secret: String::new() };
+            let update = v1::UpdateWebhookRequest {
+                name: name(&target),
+                settings,
+                update_mask,
+                secret: String::new(),
+                ..Default::default()
+            };
             client.call(update).await?.webhook
         }
         WebhooksCommand::Delete(target) => {
-            client.call(v1::DeleteWebhookRequest { name: name(&target) }).await?;
+            client.call(v1::DeleteWebhookRequest { name: name(&target), ..Default::default() }).await?;
             return print_deleted(output, &target.id);
         }
         WebhooksCommand::Attempts(target) => {
@@ -51,7 +58,10 @@ pub async fn run(flags: &ClientFlags, command: WebhooksCommand) -> Result<()> {
             return access_output::list(output, &ATTEMPT_COLUMNS, attempts.iter().map(attempt_record));
         }
         WebhooksCommand::Redeliver(target) => {
-            let pending = client.call(v1::RedeliverWebhookRequest { name: delivery_name(&target) }).await?.delivery;
+            let pending = client
+                .call(v1::RedeliverWebhookRequest { name: delivery_name(&target), ..Default::default() })
+                .await?
+                .delivery;
             return access_output::one(output, &DELIVERY_COLUMNS, delivery_record(pending.unwrap_or_default()));
         }
         WebhooksCommand::List { room } => return list(&client, output, parent(room.as_ref())).await,
@@ -63,16 +73,9 @@ pub async fn run(flags: &ClientFlags, command: WebhooksCommand) -> Result<()> {
 }
 
 async fn list(client: &Client, output: Output, parent: String) -> Result<()> {
-    let mut request = v1::ListWebhooksRequest { parent, ..Default::default() };
-    let mut records = Vec::new();
-    loop {
-        let page = client.call(request.clone()).await?;
-        records.extend(page.webhooks.into_iter().map(record));
-        if page.next_page_token.is_empty() {
-            return access_output::list(output, &COLUMNS, records);
-        }
-        request.page_token = page.next_page_token;
-    }
+    let request = v1::ListWebhooksRequest { parent, ..Default::default() };
+    let records = client.list_all(request, |page| page.webhooks.into_iter().map(record).collect()).await?;
+    access_output::list(output, &COLUMNS, records)
 }
 
 async fn deliveries(client: &Client, output: Output, target: &WebhookArgs, limit: u32) -> Result<()> {
@@ -104,6 +107,7 @@ async fn call(client: &Client, flags: &ClientFlags, arguments: RoomCallArgs) -> 
         arguments: arguments.arguments,
         secret: read_secret(arguments.secret_file)?,
         meshagent: false,
+        ..Default::default()
     };
     let attempt = client.call(request).await?.attempt.unwrap_or_default();
     ensure!(attempt.error.is_empty(), "the service has not accepted the call: {}", attempt.error);
@@ -114,7 +118,13 @@ fn update_of(WebhookChange { target, url, events, secret_file }: WebhookChange) 
     let update_mask = mask(&[("url", url.is_some()), ("events", !events.is_empty())]);
     let settings = WebhookSettings { url: url.unwrap_or_default(), events, ..Default::default() };
     let settings = update_mask.is_some().then_some(settings);
-    Ok(v1::UpdateWebhookRequest { name: name(&target), settings, update_mask, secret: read_secret(secret_file)? })
+    Ok(v1::UpdateWebhookRequest {
+        name: name(&target),
+        settings,
+        update_mask,
+        secret: read_secret(secret_file)?,
+        ..Default::default()
+    })
 }
 
 /// Returns the file's text without the white space around it, or an empty text if no file is given.

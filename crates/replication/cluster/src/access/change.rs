@@ -14,7 +14,7 @@ use conclave_types::limits::{
 use conclave_types::{FeatureLevel, ProjectId, Timestamp};
 use prost::Message;
 
-use super::{Access, PROJECT_QUOTA, ProjectAccess, is_revoked_or_expired, revoked_token_from_wire};
+use super::{Access, PROJECT_QUOTA, ProjectAccess, is_key_of_request, is_revoked_or_expired, revoked_token_from_wire};
 use crate::apply::MetaRefusal;
 use crate::table::{ClusterTable, KeyId, TableError, wire::project};
 
@@ -27,6 +27,9 @@ const ENDED_KEY_KEPT_MS: u64 = 30 * 24 * HOUR_MS;
 const EXPIRED_TOKEN_KEPT_MS: u64 = HOUR_MS;
 /// Size in bytes up to which API keys and identity providers may fill the cluster table's credentials.
 const MAX_KEY_AND_PROVIDER_BYTES: usize = MAX_ACCESS_BYTES / 4 * 3;
+/// Maximum number of rooms in which one participant is revoked. Their names must fit the header with its claims.
+const MAX_ROOMS_OF_PARTICIPANT: usize = 64;
+
 /// Maximum number of a project's quotas of rooms and participants.
 const MAX_QUOTAS: usize = 64;
 /// Size in bytes up to which such quotas may fill the cluster table. The quota of a whole project always fits.
@@ -73,6 +76,13 @@ pub(crate) fn apply(table: &mut ClusterTable, command: &ChangeAccess) -> Result<
     if table.feature_level < FeatureLevel(2) {
         return Err(TableError::new("feature_level", "must be at least 2 to change credentials").into());
     }
+    let is_of_level_4 = matches!(change, Change::CreateProject(_) | Change::RevokeInRoom(_) | Change::RestoreInRoom(_));
+    if is_of_level_4 && table.feature_level < FeatureLevel(4) {
+        return Err(TableError::new("feature_level", "must be at least 4 for this change").into());
+    }
+    if matches!(change, Change::CreateProject(_)) && !table.projects.insert(project.clone()) {
+        return Ok(());
+    }
     if !table.projects.contains(project) {
         return Err(AccessRefusal::UnknownProject(project.clone()).into());
     }
@@ -93,6 +103,15 @@ pub(crate) fn apply(table: &mut ClusterTable, command: &ChangeAccess) -> Result<
         }
         Change::FinishDeletion(_) => {}
         _ if access.deleting => return Err(AccessRefusal::UnknownProject(project.clone()).into()),
+        Change::CreateProject(_) => (access.created, max_bytes) = (*now, usize::MAX),
+        Change::RevokeInRoom(record) => {
+            revoke_in_room(&mut access, record)?;
+            max_bytes = MAX_ACCESS_BYTES;
+        }
+        Change::RestoreInRoom(record) => {
+            access.room_revocations.entry(record.participant.clone()).or_default().remove(&record.room);
+            access.room_revocations.retain(|_, rooms| !rooms.is_empty());
+        }
         Change::CreateKey(key) => create_key(table, &mut access, key)?,
         Change::EndKey(end) => {
             expire_or_revoke_key(table, &mut access, command, end)?;
@@ -129,6 +148,17 @@ pub(crate) fn apply(table: &mut ClusterTable, command: &ChangeAccess) -> Result<
         }
         Change::DeleteQuota(subject) => drop(access.quotas.remove(subject)),
     }
+    store(table, command, access, max_bytes)
+}
+
+/// Puts the project's changed credentials into the table, if they are within the limits.
+fn store(
+    table: &mut ClusterTable,
+    command: &ChangeAccess,
+    mut access: ProjectAccess,
+    max_bytes: usize,
+) -> Result<(), MetaRefusal> {
+    let ChangeAccess { project, now, change } = command;
     remove_obsolete_records(table, &mut access, *now);
     check_project_limits(table.access.of(project), &access, *now)?;
     let space = Space::of(change, table.feature_level);
@@ -142,6 +172,19 @@ pub(crate) fn apply(table: &mut ClusterTable, command: &ChangeAccess) -> Result<
     Ok(())
 }
 
+fn revoke_in_room(access: &mut ProjectAccess, record: &wire::RoomRevocationRecord) -> Result<(), AccessRefusal> {
+    let rooms = access.room_revocations.entry(record.participant.clone()).or_default();
+    let time = rooms.entry(record.room.clone()).or_default();
+    time.0 = time.0.max(record.revoked_ms);
+    if !record.participant.is_empty() && rooms.len() > MAX_ROOMS_OF_PARTICIPANT {
+        return Err(AccessRefusal::Full {
+            what: "rooms in which one participant is revoked",
+            limit: MAX_ROOMS_OF_PARTICIPANT,
+        });
+    }
+    Ok(())
+}
+
 fn create_key(table: &ClusterTable, access: &mut ProjectAccess, key: &ApiKeyRecord) -> Result<(), MetaRefusal> {
     let kid: KeyId = key.kid.parse()?;
     // Key ids are random. If the project already has a key with this id, an earlier attempt of the same command created
@@ -149,7 +192,11 @@ fn create_key(table: &ClusterTable, access: &mut ProjectAccess, key: &ApiKeyReco
     if access.keys.contains_key(&key.kid) {
         return Ok(());
     }
-    if table.token_keys.contains_key(&kid) || table.access.key(&key.kid).is_some() {
+    let is_repeat = |other| is_key_of_request(other, &key.request_digest, Timestamp(key.created_ms));
+    if access.keys.values().any(is_repeat)
+        || table.token_keys.contains_key(&kid)
+        || table.access.key(&key.kid).is_some()
+    {
         return Err(MetaRefusal::KeyTaken(kid));
     }
     access.keys.insert(key.kid.clone(), key.clone());
@@ -217,6 +264,11 @@ fn check_project_limits(before: &ProjectAccess, after: &ProjectAccess, now: Time
             ("API keys", MAX_API_KEYS, access.keys.values().filter(is_counted).count()),
             ("revoked tokens", MAX_REVOKED_TOKENS, access.revoked_tokens.len()),
             ("revoked participants", MAX_REVOKED_PARTICIPANTS, access.revoked_participants.len()),
+            (
+                "revocations within rooms",
+                MAX_REVOKED_PARTICIPANTS,
+                access.room_revocations.values().map(|rooms| rooms.len()).sum(),
+            ),
             ("identity providers", MAX_IDENTITY_PROVIDERS, access.providers.len()),
             ("quotas", MAX_QUOTAS, access.quotas.keys().filter(|subject| *subject != PROJECT_QUOTA).count()),
         ]
@@ -243,7 +295,7 @@ impl Space {
     fn of(change: &Change, level: FeatureLevel) -> Space {
         match change {
             _ if level < FeatureLevel(3) => Space::Shared,
-            Change::RevokeToken(_) | Change::RevokeParticipant(_) => Space::Revocations,
+            Change::RevokeToken(_) | Change::RevokeParticipant(_) | Change::RevokeInRoom(_) => Space::Revocations,
             Change::PutQuota(_) | Change::DeleteQuota(_) => Space::Quotas,
             _ => Space::KeysAndProviders,
         }
@@ -252,9 +304,13 @@ impl Space {
     fn used_bytes(self, access: &Access) -> usize {
         let counted = |all: wire::ProjectAccess| match self {
             Space::Shared => all,
-            Space::KeysAndProviders => {
-                wire::ProjectAccess { revoked_participants: vec![], revoked_tokens: vec![], quotas: vec![], ..all }
-            }
+            Space::KeysAndProviders => wire::ProjectAccess {
+                revoked_participants: vec![],
+                revoked_tokens: vec![],
+                room_revocations: vec![],
+                quotas: vec![],
+                ..all
+            },
             Space::Revocations => wire::ProjectAccess { keys: vec![], providers: vec![], quotas: vec![], ..all },
             Space::Quotas => wire::ProjectAccess { quotas: all.quotas, ..Default::default() },
         };

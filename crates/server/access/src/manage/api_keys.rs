@@ -2,17 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use conclave_auth::api_key;
+use conclave_auth::{Rights, api_key, digest};
 use conclave_cluster::ClusterTable;
-use conclave_cluster::access::is_revoked_or_expired;
+use conclave_cluster::access::{is_key_of_request, is_revoked_or_expired};
 use conclave_proto::internal::v1::change_access::Change;
 use conclave_proto::internal::v1::{ApiKeyRecord, EndKey};
+use conclave_proto::methods::{Call, Method};
 use conclave_proto::status::ApiError;
 use conclave_proto::time::timestamp;
 use conclave_proto::v1::{self, ApiKeyFormat, ErrorReason};
-use conclave_types::{ProjectId, Timestamp};
+use conclave_types::limits::MAX_REQUEST_ID_BYTES;
+use conclave_types::{FeatureLevel, ProjectId, Timestamp};
 
 use super::{Context, DAY_MS, Plan, parse_bounded_duration_ms};
+use crate::signing_keys::secret_name;
 
 const MAX_DISPLAY_NAME_BYTES: usize = 128;
 /// Maximum lifetime of an API key that expires: ten years, including leap days.
@@ -20,8 +23,10 @@ const MAX_LIFETIME_DAYS: u64 = 3_653;
 const MAX_OVERLAP_DAYS: u64 = 366;
 
 pub(super) fn create(ctx: &Context<'_>, request: v1::CreateApiKeyRequest) -> Result<Plan, ApiError> {
-    let v1::CreateApiKeyRequest { parent, display_name, format, ttl, operator } = request;
-    let project = ctx.project(&parent)?;
+    let project = ctx.project(&request.parent)?;
+    let request_digest = digest_of(ctx, &request)?;
+    check_narrowing(ctx, &request)?;
+    let v1::CreateApiKeyRequest { display_name, format, ttl, operator, scopes, room, .. } = request;
     if operator {
         ctx.check_operator()?;
     }
@@ -35,7 +40,7 @@ pub(super) fn create(ctx: &Context<'_>, request: v1::CreateApiKeyRequest) -> Res
         return Err(ApiError::field_invalid("format", "must be API_KEY_FORMAT_CONCLAVE or API_KEY_FORMAT_MESHAGENT"));
     }
     let lifetime_ms = parse_bounded_duration_ms("ttl", ttl, 1, MAX_LIFETIME_DAYS)?;
-    let settings = ApiKeyRecord { display_name, format, operator, ..Default::default() };
+    let settings = ApiKeyRecord { display_name, format, operator, scopes, room, request_digest, ..Default::default() };
     let (record, key) = new_key(ctx, &project, settings, lifetime_ms)?;
     let api_key = Some(describe(ctx, &project, &record));
     let (command, _) = ctx.change(&project, Change::CreateKey(record))?;
@@ -47,7 +52,7 @@ pub(super) fn list(ctx: &Context<'_>, request: v1::ListApiKeysRequest) -> Result
     let mut keys: Vec<ApiKeyRecord> = project_keys_by_id(ctx.table, &project).into_values().collect();
     keys.sort_by_key(|key| key.created_ms);
     let api_keys = keys.iter().map(|key| describe(ctx, &project, key)).collect();
-    Ok(Plan::new(None, v1::ListApiKeysResponse { api_keys }))
+    Ok(Plan::new(None, v1::ListApiKeysResponse { api_keys, last_use_unknown: true }))
 }
 
 pub(super) fn rotate(ctx: &Context<'_>, request: v1::RotateApiKeyRequest) -> Result<Plan, ApiError> {
@@ -55,7 +60,8 @@ pub(super) fn rotate(ctx: &Context<'_>, request: v1::RotateApiKeyRequest) -> Res
     let overlap_ms = parse_bounded_duration_ms("overlap", request.overlap, 0, MAX_OVERLAP_DAYS)?.unwrap_or(DAY_MS);
     let lifetime_ms = old.lifetime_ms;
     let kid = old.kid.clone();
-    let (successor, key) = new_key(ctx, &project, old, lifetime_ms)?;
+    let (successor, key) =
+        new_key(ctx, &project, ApiKeyRecord { request_digest: digest_of(ctx, &request)?, ..old }, lifetime_ms)?;
     let api_key = Some(describe(ctx, &project, &successor));
     let end = EndKey { kid: kid.clone(), ends_ms: ctx.now.plus_ms(overlap_ms).0, successor: Some(successor) };
     let (command, table) = ctx.change(&project, Change::EndKey(end))?;
@@ -90,8 +96,37 @@ fn project_keys_by_id(table: &ClusterTable, project: &ProjectId) -> BTreeMap<Str
     keys.map(|key| (key.kid.clone(), key)).collect()
 }
 
-/// Creates an API key with the display name, format and operator flag of `settings`. Returns the record to store, and
-/// the secret text that clients send to authenticate.
+fn check_narrowing(ctx: &Context<'_>, request: &v1::CreateApiKeyRequest) -> Result<(), ApiError> {
+    Rights::from_request_scopes("scopes", &request.scopes)?;
+    super::parse_rooms(&request.room)?;
+    if request.scopes.is_empty() {
+        return if request.room.is_empty() {
+            Ok(())
+        } else {
+            Err(ApiError::field_invalid("room", "needs scopes, such as admin"))
+        };
+    }
+    if request.operator || request.format() == ApiKeyFormat::Meshagent {
+        return Err(ApiError::field_invalid("scopes", "must be empty for an operator's key and in MeshAgent's format"));
+    }
+    // An older host would drop the scopes from its copy of the cluster table.
+    let needed = Method { name: "a narrow key", ..v1::RevokeInRoomRequest::METHOD };
+    if ctx.table.feature_level < needed.feature_level { Err(ApiError::not_yet_available(&needed, &[])) } else { Ok(()) }
+}
+
+/// Returns the value of `ApiKeyRecord.request_digest`. It includes the caller, because a repeated request gets the secret.
+fn digest_of(ctx: &Context<'_>, request: &impl Call) -> Result<String, ApiError> {
+    match request.request_id().len() {
+        length if length > MAX_REQUEST_ID_BYTES => Err(ApiError::too_large("request_id", MAX_REQUEST_ID_BYTES, length)),
+        length if length == 0 || ctx.table.feature_level < FeatureLevel(4) => Ok(String::new()),
+        _ => {
+            let (name, credential) = (&ctx.caller.claims.participant, ctx.caller.credential.audit_name());
+            Ok(digest(&[name.as_bytes(), credential.as_bytes(), &request.encode_to_vec()]))
+        }
+    }
+}
+
+/// Returns the record and the secret text of a key with these settings: that of the same request, or else a new one.
 fn new_key(
     ctx: &Context<'_>,
     project: &ProjectId,
@@ -100,24 +135,31 @@ fn new_key(
 ) -> Result<(ApiKeyRecord, String), ApiError> {
     let mut random = [0; 16];
     getrandom::fill(&mut random).map_err(|_| ApiError::internal("random bytes"))?;
-    let id = uuid::Builder::from_random_bytes(random).into_uuid();
     let root = ctx.root();
-    let secret = root.signing_secret(&id.to_string());
-    let (format, written) = match settings.format() {
-        ApiKeyFormat::Meshagent => (ApiKeyFormat::Meshagent, api_key::format_as_meshagent_key(id, project, &secret)),
-        _ => (ApiKeyFormat::Conclave, api_key::write(id, &secret)),
-    };
-    let record = ApiKeyRecord {
-        kid: id.to_string(),
-        format: format.into(),
+    let mut keys = ctx.table.access.of(project).keys.values();
+    let earlier = keys.find(|key| is_key_of_request(key, &settings.request_digest, ctx.now));
+    let is_meshagent = settings.format() == ApiKeyFormat::Meshagent;
+    let record = earlier.cloned().unwrap_or_else(|| ApiKeyRecord {
+        kid: uuid::Builder::from_random_bytes(random).into_uuid().to_string(),
+        format: if is_meshagent { ApiKeyFormat::Meshagent } else { ApiKeyFormat::Conclave }.into(),
         created_ms: ctx.now.0,
         ends_ms: lifetime_ms.map(|lifetime| ctx.now.plus_ms(lifetime).0),
         revoked: false,
         token_generation: root.generation(),
         lifetime_ms,
         ..settings
-    };
-    Ok((record, written))
+    });
+    let (id, root) = record
+        .kid
+        .parse()
+        .ok()
+        .zip(root.at(record.token_generation))
+        .ok_or_else(|| ApiError::internal("the record of a key"))?;
+    let secret = root.signing_secret(&secret_name(&record));
+    Ok((
+        record,
+        if is_meshagent { api_key::format_as_meshagent_key(id, project, &secret) } else { api_key::write(id, &secret) },
+    ))
 }
 
 fn describe(ctx: &Context<'_>, project: &ProjectId, key: &ApiKeyRecord) -> v1::ApiKey {
@@ -126,6 +168,9 @@ fn describe(ctx: &Context<'_>, project: &ProjectId, key: &ApiKeyRecord) -> v1::A
         display_name: key.display_name.clone(),
         format: key.format,
         operator: key.operator,
+        scopes: key.scopes.clone(),
+        room: key.room.clone(),
+        last_use_time: None,
         create_time: (key.format() != ApiKeyFormat::BuiltIn).then(|| timestamp(Timestamp(key.created_ms))),
         end_time: key.ends_ms.map(|end| timestamp(Timestamp(end))),
         ended: is_revoked_or_expired(key, ctx.now),

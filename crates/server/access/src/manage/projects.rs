@@ -5,8 +5,8 @@ use conclave_auth::api_key::project_uuid;
 use conclave_cluster::MetaCommand;
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{self, CredentialKind};
-use conclave_types::ProjectId;
 use conclave_types::limits::MAX_PROJECTS;
+use conclave_types::{FeatureLevel, ProjectId};
 use prost::Message;
 
 use super::{Context, Plan, expire_time, full, parse_project_name};
@@ -23,7 +23,11 @@ pub(super) fn create(ctx: &Context<'_>, request: v1::CreateProjectRequest) -> Re
         return Err(ApiError::new(v1::ErrorReason::ConditionFailed, message));
     }
     let response = |existed| v1::CreateProjectResponse { project: Some(describe(ctx, &project)), existed };
-    let plan = Plan::new(Some(MetaCommand::CreateProject { project: project.clone() }), response(false));
+    let command = match ctx.table.feature_level >= FeatureLevel(4) {
+        true => ctx.change(&project, super::Change::CreateProject(true))?.0,
+        false => Some(MetaCommand::CreateProject { project: project.clone() }),
+    };
+    let plan = Plan::new(command, response(false));
     Ok(Plan { response_if_unchanged: Some(response(true).encode_to_vec()), ..plan })
 }
 
@@ -52,7 +56,7 @@ pub(super) fn get_caller(ctx: &Context<'_>, _: v1::GetCallerRequest) -> Result<P
     let project = format!("projects/{}", claims.project);
     let room = match &claims.rooms {
         AccessibleRooms::All | AccessibleRooms::System => String::new(),
-        AccessibleRooms::One(room) => format!("rooms/{room}"),
+        rooms => format!("rooms/{rooms}"),
     };
     let key_name = |kid: &str| {
         if is_operator_signing_key(kid) || is_console_key(kid) {
@@ -64,6 +68,7 @@ pub(super) fn get_caller(ctx: &Context<'_>, _: v1::GetCallerRequest) -> Result<P
     let (kind, source, token_id) = match &ctx.caller.credential {
         Credential::Token { kid, id, .. } => (CredentialKind::Token, key_name(kid), Some(id)),
         Credential::ApiKey { kid, .. } => (CredentialKind::ApiKey, key_name(kid), None),
+        Credential::NarrowKey { kid } => (CredentialKind::NarrowKey, key_name(kid), None),
         Credential::ProviderToken { provider, id, .. } => {
             (CredentialKind::ProviderToken, format!("{project}/identityProviders/{provider}"), Some(id))
         }
@@ -76,7 +81,7 @@ pub(super) fn get_caller(ctx: &Context<'_>, _: v1::GetCallerRequest) -> Result<P
     };
     let key_end = ctx.caller.check_revocation(ctx.table, ctx.now)?;
     let api_key = match &ctx.caller.credential {
-        Credential::ApiKey { kid, .. } => ctx.table.access.key(kid),
+        Credential::ApiKey { kid, .. } | Credential::NarrowKey { kid } => ctx.table.access.key(kid),
         _ => None,
     };
     let caller = v1::Caller {
@@ -85,6 +90,7 @@ pub(super) fn get_caller(ctx: &Context<'_>, _: v1::GetCallerRequest) -> Result<P
         participant: claims.participant.to_string(),
         role: claims.role.to_string(),
         room,
+        excluded_rooms: claims.rooms.excluded(),
         scopes: claims.rights.to_scopes(),
         expire_time: expire_time(key_end.map_or(claims.expires, |end| end.min(claims.expires))),
         source,

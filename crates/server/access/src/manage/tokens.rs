@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use conclave_auth::api_key::project_uuid;
 use conclave_auth::token::{MAX_TOKEN_BYTES, Unverified};
-use conclave_auth::{AccessibleRooms, NEVER, NewTokenContents, Rights, Role, TokenId};
+use conclave_auth::{NEVER, NewTokenContents, Rights, Role, TokenId};
 use conclave_proto::internal::v1::RevokedTokenRecord;
 use conclave_proto::internal::v1::change_access::Change;
 use conclave_proto::status::ApiError;
@@ -28,10 +28,7 @@ pub(super) fn create(ctx: &Context<'_>, request: v1::CreateTokenRequest) -> Resu
             "" => Role::default(),
             role => role.parse().map_err(|_| ApiError::field_invalid("role", "must be user, agent or tool"))?,
         },
-        rooms: match request.room.as_str() {
-            "" => AccessibleRooms::All,
-            room => AccessibleRooms::One(parse_name_field("room", room)?),
-        },
+        rooms: super::parse_rooms(&request.room)?,
         rights: Rights::from_request_scopes("scopes", &request.scopes)?,
         lifetime: Duration::from_millis(
             parse_bounded_duration_ms("ttl", request.ttl, 1, MAX_LIFETIME_DAYS)?.unwrap_or(DAY_MS),
@@ -46,7 +43,7 @@ pub(super) fn create(ctx: &Context<'_>, request: v1::CreateTokenRequest) -> Resu
         Credential::ApiKey { .. } => return Err(ApiError::scope_missing("an API key of this project")),
         _ => signing_key_for_operator(ctx.table, ctx.cluster_token, &project)?,
     };
-    let token = conclave_auth::mint(&key, &spec, ctx.now);
+    let token = conclave_auth::mint(&key, &spec, crate::issue_time(ctx.table, &project, &spec.rooms, ctx.now));
     if token.len() > MAX_TOKEN_BYTES {
         return Err(ApiError::too_large("scopes", MAX_TOKEN_BYTES, token.len()));
     }
@@ -93,7 +90,8 @@ pub(super) fn list_revocations(ctx: &Context<'_>, request: v1::ListRevocationsRe
     let unexpired = access.revoked_tokens.iter().filter(|(_, expires)| **expires > ctx.now);
     let tokens = unexpired.map(|(id, expires)| describe(TokenId(*id), *expires)).collect();
     let participants = access.revoked_participants.iter().cloned().collect();
-    Ok(Plan::new(None, v1::ListRevocationsResponse { participants, tokens }))
+    let rooms = access.room_revocation_records().into_iter().map(super::rooms::describe).collect();
+    Ok(Plan::new(None, v1::ListRevocationsResponse { participants, tokens, rooms }))
 }
 
 /// Returns the id and the expiry of a token that is to be revoked. Does not verify the token, because verification

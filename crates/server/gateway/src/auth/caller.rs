@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_access::{Credential, Identity};
-use conclave_auth::{CLAIMS_HEADER, Claims};
+use conclave_auth::{CLAIMS_HEADER, Claims, RootKey};
 use conclave_cluster::{ClusterToken, TableWatch};
 use conclave_proto::status::ApiError;
 use conclave_types::{Clock, ProjectId};
@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::room_keys::RoomKeysInUse;
+use super::tethers::TetherChecks;
 use crate::wire::Onward;
 
 /// Longest single sleep. A credential may be valid for longer than a timer can run.
@@ -27,6 +28,7 @@ pub(super) struct Revocations {
     pub table: TableWatch,
     pub token: ClusterToken,
     pub room_keys: RoomKeysInUse,
+    pub tethers: TetherChecks,
 }
 
 /// A verified caller.
@@ -67,9 +69,13 @@ impl Caller {
     pub fn of(claims: Claims, clock: Arc<dyn Clock>) -> Caller {
         let credential = Credential::ApiKey { kid: String::new(), operator: false };
         let token = ClusterToken::random().unwrap();
-        let revocations =
-            Revocations { table: tokio::sync::watch::channel(None).1, token, room_keys: Default::default() };
-        Caller::new(Arc::new(Identity { claims: claims.into(), credential }), [0; 32], clock, revocations.into())
+        let revocations = Revocations {
+            table: tokio::sync::watch::channel(None).1,
+            token,
+            room_keys: Default::default(),
+            tethers: Default::default(),
+        };
+        Caller::new(Arc::new(Identity::new(claims, credential)), [0; 32], clock, revocations.into())
     }
 
     pub fn project(&self) -> &ProjectId {
@@ -114,13 +120,32 @@ impl Caller {
     /// Waits until the caller's credential is revoked, or until the key that issued the credential expires. Returns the
     /// error to send to the caller.
     pub async fn wait_for_revocation(&self) -> ApiError {
+        let Shared { renewed, revocations, .. } = &*self.signer.0;
+        let mut revoked = std::pin::pin!(self.wait_for_revocation_record());
+        loop {
+            let renewed = renewed.notified();
+            let identity = self.identity();
+            tokio::select! {
+                biased;
+                () = renewed => {}
+                error = &mut revoked => return error,
+                error = revocations.tethers.wait_for_cut(&identity) => return error,
+            }
+        }
+    }
+
+    /// Waits for a revocation in the cluster table, or in the room of a room key.
+    async fn wait_for_revocation_record(&self) -> ApiError {
         let Shared { renewed, clock, revocations, .. } = &*self.signer.0;
         let mut tables = revocations.table.clone();
         let mut room_key;
         loop {
             let renewed = renewed.notified();
             let (identity, now) = (self.identity(), clock.wall());
-            let checked = tables.borrow_and_update().as_ref().map(|table| identity.check_revocation(table, now));
+            let checked = tables.borrow_and_update().as_ref().map(|table| {
+                let key_end = identity.check_revocation(table, now)?;
+                identity.check_has_all_its_rooms(table).map(|()| key_end)
+            });
             let key_left_ms = match checked {
                 Some(Err(error)) => return error,
                 Some(Ok(Some(end))) => end.0.saturating_sub(now.0).min(MAX_SLEEP_MS),
@@ -160,6 +185,12 @@ impl Caller {
             self.signer.0.renewed.notify_waiters();
         }
         is_the_same
+    }
+
+    /// Returns the key from which the cluster derives its secrets.
+    pub fn root_key(&self) -> Result<RootKey, ApiError> {
+        let Revocations { table, token, .. } = &*self.signer.0.revocations;
+        table.borrow().as_ref().map(|table| token.keyring(table)).ok_or_else(ApiError::no_leader)
     }
 
     /// Returns the headers and claims to forward to hosts for this caller.

@@ -6,41 +6,48 @@
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use conclave_access::{Credential, Identity};
-use conclave_auth::file_url::{FileGrant, Signer};
-use conclave_auth::{
-    AccessibleRooms, Claims, GrantedPath, PathPattern, PathRights, Rank, Rights, RoomKeyId, RootKey, TokenId,
-};
+use conclave_access::{Bounds, Credential, Identity, issue_time};
+use conclave_auth::file_url::{FileGrant, MAX_TTL_MS, Signer};
+use conclave_auth::tether::Tether;
+use conclave_auth::{AccessibleRooms, Claims, GrantedPath, PathPattern, PathRights, Rank, Rights, RoomKeyId, TokenId};
 use conclave_cluster::ClusterTable;
 use conclave_proto::resource::FileResource;
 use conclave_proto::status::ApiError;
 use conclave_proto::time::{ms_of_duration, timestamp};
 use conclave_proto::v1::{IdentityProvider, SignFileUrlRequest, SignFileUrlResponse};
-use conclave_types::Timestamp;
+use conclave_types::{RoomName, Timestamp};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use prost::Message;
 
 use super::{Authority, Caller};
 
 const DEFAULT_TTL_MS: u64 = 60 * 60 * 1_000;
-const TTL_RANGE_MS: RangeInclusive<u64> = 1..=7 * 24 * DEFAULT_TTL_MS;
+const TTL_RANGE_MS: RangeInclusive<u64> = 1..=MAX_TTL_MS;
 const SERVICE: &str = "/conclave.v1.FileService/";
 const READS: &[&str] = &["GetFile", "ReadFile"];
 const WRITES: &[&str] = &["PutFile", "CreateUpload", "GetUpload", "UploadPart", "FinishUpload", "DeleteUpload"];
 const ESCAPED_IN_PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-').remove(b'_');
 
 impl Authority {
-    pub fn sign_file_url(
+    pub async fn sign_file_url(
         &self,
         caller: &Identity,
         request: &SignFileUrlRequest,
     ) -> Result<SignFileUrlResponse, ApiError> {
         let claims = &caller.claims;
-        check_may_sign(claims, request)?;
+        let room = check_may_sign(claims, request)?;
         let ttl_ms = request.ttl.as_ref().map_or(Some(DEFAULT_TTL_MS), ms_of_duration);
         let ttl_ms = ttl_ms.filter(|ttl_ms| TTL_RANGE_MS.contains(ttl_ms));
         let ttl_ms = ttl_ms.ok_or_else(|| ApiError::field_invalid("ttl", "must be 1 ms to 7 days"))?;
         let expires = self.core.clock.wall().plus_ms(ttl_ms).min(claims.expires);
+        let mut tethers = caller.bounds.tethers.clone();
+        tethers.push(self.tethers().port()?.to_room(claims.project.as_str(), room.as_str()).await?);
+        if request.once {
+            let link = format!("{:x}-{:x}", self.core.jitter.number(), expires.0);
+            tethers.push(Tether::Unspent { link });
+        }
+        let table = self.table()?;
+        let issued = issue_time(&table, &claims.project, &AccessibleRooms::One(room), self.core.clock.wall());
         let grant = FileGrant {
             project: claims.project.to_string(),
             participant: claims.participant.to_string(),
@@ -48,8 +55,11 @@ impl Authority {
             write: request.write,
             expires_ms: expires.0,
             signer: signer(&caller.credential)?,
+            issued_ms: issued.0,
+            tethers,
+            max_bytes: request.max_bytes,
         };
-        let signature = grant.sign(&self.root_key(&*self.table()?));
+        let signature = grant.sign(&self.root_key(&table));
         let download = if request.download { "&download=true" } else { "" };
         let path = format!("/v1/{}?signature={signature}{download}", utf8_percent_encode(&grant.name, ESCAPED_IN_PATH));
         Ok(SignFileUrlResponse { path, expire_time: Some(timestamp(expires)), signature })
@@ -58,7 +68,7 @@ impl Authority {
     /// Verifies a signature for a call of the method with this gRPC path.
     pub(super) async fn authenticate_file_url(&self, signature: &str, method: &str) -> Result<Caller, ApiError> {
         self.core.clock_offset.check()?;
-        let table = self.table()?;
+        let table = self.current_table().await?;
         let grant = FileGrant::verify(signature, &self.root_key(&table)).ok_or_else(ApiError::token_invalid)?;
         let allowed = if grant.write { WRITES } else { READS };
         if !method.strip_prefix(SERVICE).is_some_and(|method| allowed.contains(&method)) {
@@ -66,8 +76,19 @@ impl Authority {
         }
         let claims = claims(&grant).ok_or_else(ApiError::token_invalid)?;
         let credential = self.credential_of(grant.signer, &claims, &table).await?;
-        let identity = Identity { claims: claims.into(), credential };
+        let mut bounds =
+            Bounds { issued: Timestamp(grant.issued_ms), tethers: grant.tethers, max_file_bytes: grant.max_bytes };
+        if bounds.tethers.is_empty() {
+            bounds.tethers.push(Tether::RoomName { room: claims.rooms.to_string(), since_ms: 0 });
+        }
+        // A link of release 0.3.0 has no time. It ends with its project through its key, if it has one.
+        let has_no_key = matches!(credential, Credential::Edge | Credential::ProviderToken { .. });
+        if (grant.issued_ms > 0 || has_no_key) && bounds.issued < table.access.of(&claims.project).created {
+            return Err(ApiError::token_revoked("project"));
+        }
+        let identity = Identity { claims: claims.into(), credential, bounds };
         identity.check(&table, self.core.clock.wall())?;
+        self.tethers().check(&identity).await?;
         self.caller(Arc::new(identity), &table)
     }
 
@@ -94,13 +115,9 @@ impl Authority {
             Signer::Edge => Credential::Edge,
         })
     }
-
-    fn root_key(&self, table: &ClusterTable) -> RootKey {
-        self.meta.cluster_token().keyring(table)
-    }
 }
 
-fn check_may_sign(claims: &Claims, request: &SignFileUrlRequest) -> Result<(), ApiError> {
+fn check_may_sign(claims: &Claims, request: &SignFileUrlRequest) -> Result<RoomName, ApiError> {
     let FileResource { room, path } = request.name.parse::<FileResource>()?;
     let may_access = if request.write { Claims::may_write_file } else { Claims::may_read_file };
     if !claims.covers_room(&room) || !may_access(claims, path.as_str()) {
@@ -110,13 +127,16 @@ fn check_may_sign(claims: &Claims, request: &SignFileUrlRequest) -> Result<(), A
     if path.as_str().ends_with('*') {
         return Err(ApiError::field_invalid("name", "must not end in * to be signed; move the file"));
     }
-    Ok(())
+    if !request.write && (request.once || request.max_bytes.is_some()) {
+        return Err(ApiError::field_invalid("write", "must be set beside once or max_bytes, which limit uploads"));
+    }
+    Ok(room)
 }
 
 fn signer(credential: &Credential) -> Result<Signer, ApiError> {
     Ok(match credential.clone() {
         Credential::Token { kid, id, delegators } => Signer::Token { kid, id: id.0, delegators },
-        Credential::ApiKey { kid, .. } => Signer::ApiKey { kid },
+        Credential::ApiKey { kid, .. } | Credential::NarrowKey { kid } => Signer::ApiKey { kid },
         Credential::ProviderToken { provider, settings, id, .. } => {
             Signer::ProviderToken { provider, settings: checksum(&settings), id: id.0 }
         }

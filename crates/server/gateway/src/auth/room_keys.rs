@@ -173,5 +173,5 @@ fn gateway_identity() -> Identity {
         rights: Rights::default(),
         expires: NEVER,
     };
-    Identity { claims: claims.into(), credential: Credential::OperatorToken }
+    Identity::new(claims, Credential::OperatorToken)
 }

@@ -95,7 +95,7 @@ async fn store_part(
 }
 
 /// True if a write that failed with `status` has had no effect.
-fn is_refusal(status: &Status) -> bool {
+pub fn is_refusal(status: &Status) -> bool {
     let may_have_happened = [Code::Unavailable, Code::Internal, Code::DeadlineExceeded, Code::Unknown, Code::Cancelled];
     reason_of(status).is_some() && !may_have_happened.contains(&status.code())
 }

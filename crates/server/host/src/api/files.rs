@@ -105,7 +105,6 @@ impl Handler for v1::ListFilesRequest {
     type Target = Room;
 
     async fn admit(self, ctx: &Context, _: Room) -> Admission<Self> {
-        scope::check_may_read_any_file(&ctx.claims)?;
         read(ctx, |ctx| async move {
             ctx.shard.wait_for_read_consistency(self.consistency).await?;
             reads::list_files(ctx.room_on_leader(), &ctx.claims, &self)
@@ -125,7 +124,6 @@ impl Handler for v1::DescribeFilesRequest {
     type Target = Room;
 
     async fn admit(self, ctx: &Context, _: Room) -> Admission<Self> {
-        scope::check_may_read_any_file(&ctx.claims)?;
         read(ctx, |ctx| async move {
             ctx.shard.wait_for_read_consistency(self.consistency).await?;
             reads::describe(ctx.room_on_leader())

@@ -114,7 +114,7 @@ pub fn authorize(ctx: &Context, method: &Method, target: &impl Target) -> Result
     if method.feature_level > FeatureLevel::FIRST && method.feature_level > ctx.shard.feature_level() {
         return Err(Fault::not_yet_available(method, &[]));
     }
-    scope::check(&ctx.claims, method.scope, target.resource())
+    scope::check_method(&ctx.claims, method, target.resource())
 }
 
 /// Authorizes and validates a unary call or a session frame, and returns the work to do for it.

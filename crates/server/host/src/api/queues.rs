@@ -268,6 +268,8 @@ impl Handler for v1::ListQueuesRequest {
     type Target = Room;
 
     async fn admit(self, ctx: &Context, _: Room) -> Admission<Self> {
-        read(ctx, |ctx| async move { reads::list_queues(&ctx.shard, ctx.room, &ctx.room_name, self).await })
+        read(ctx, |ctx| async move {
+            reads::list_queues(&ctx.shard, &ctx.claims.rights, ctx.room, &ctx.room_name, self).await
+        })
     }
 }

@@ -154,7 +154,6 @@ impl Handler for v1::RequestProgressRequest {
     type Target = Room;
 
     async fn admit(self, ctx: &Context, _: Room) -> Admission<Self> {
-        scope::check_may_read_any_entry(&ctx.claims)?;
         read(ctx, |ctx| async move {
             Ok(v1::RequestProgressResponse {
                 revision: feed::publish_progress_event(&ctx.feed_context(Listener::Anonymous)).await?.0,
@@ -167,7 +166,6 @@ impl Handler for v1::DescribeStateRequest {
     type Target = Room;
 
     async fn admit(self, ctx: &Context, _: Room) -> Admission<Self> {
-        scope::check_may_read_any_entry(&ctx.claims)?;
         read(ctx, |ctx| async move { reads::describe(ctx.room_on_leader(), self).await })
     }
 }

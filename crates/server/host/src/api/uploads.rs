@@ -11,7 +11,6 @@ use super::files::file_write;
 use super::handler::{Admission, Handler, read, write};
 use super::target::Room;
 use crate::files::{reads, requests};
-use crate::scope;
 
 impl Handler for v1::CreateUploadRequest {
     type Target = FilePath;
@@ -108,7 +107,6 @@ impl Handler for v1::ListUploadsRequest {
     type Target = Room;
 
     async fn admit(self, ctx: &Context, _: Room) -> Admission<Self> {
-        scope::check_may_read_any_file(&ctx.claims)?;
         read(ctx, |ctx| async move {
             ctx.shard.read_barrier().await?;
             reads::list_uploads(ctx.room_on_leader(), &ctx.claims, &self)

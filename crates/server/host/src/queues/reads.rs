@@ -34,6 +34,7 @@ pub async fn get_queue(
 
 pub async fn list_queues(
     shard: &Shard,
+    rights: &conclave_auth::Rights,
     room: RoomUid,
     room_name: &RoomName,
     request: v1::ListQueuesRequest,
@@ -48,8 +49,11 @@ pub async fn list_queues(
         ),
     };
     let size = fields::page_size(request.page_size)?;
+    // The token of the next page is a name, so it must come from the visible queues too.
+    let limit = if rights.admin || rights.queues.list { size + 1 } else { usize::MAX };
     let mut views =
-        read::list_queues(&shard.snapshot_tables(), shard.group_id(), room, after, size + 1).map_err(broken)?;
+        read::list_queues(&shard.snapshot_tables(), shard.group_id(), room, after, limit).map_err(broken)?;
+    views.retain(|view| rights.may_list_queue(&view.name));
     let more = views.len() > size;
     views.truncate(size);
     let next_page_token = match views.last() {

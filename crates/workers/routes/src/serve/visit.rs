@@ -134,12 +134,8 @@ impl Visit {
         let missing =
             || Failure::new(StatusCode::UNAUTHORIZED, "send a token of the room as Authorization: Bearer TOKEN");
         let caller = self.shared.edge.authenticate(web::bearer(&self.head.headers).ok_or_else(missing)?).await?;
-        let is_member = match caller.kind {
-            CredentialKind::Invite | CredentialKind::OperatorToken => false,
-            // Edges issue such keys for their own protocols.
-            CredentialKind::RoomKey => caller.scopes.iter().any(|scope| scope != "mesh" && scope != "mesh.watch"),
-            _ => true,
-        };
+        // Edges issue room keys without scopes for their own protocols.
+        let is_member = caller.is_member() && (caller.kind != CredentialKind::RoomKey || !caller.scopes.is_empty());
         let foreign = || Failure::new(StatusCode::FORBIDDEN, "the credential does not cover the route's room");
         if !is_member || *caller.project != *self.owner.project {
             return Err(foreign());

@@ -36,7 +36,9 @@ pub fn add(services: &mut Services, router: &Router) {
     router.forward::<v1::ListTableBranchesRequest>(services, Family::Tables, Need::Read);
     router.forward::<v1::DeleteTableBranchRequest>(services, Family::Tables, Need::Write);
     let router = router.clone();
-    services.add("tables", move |ctx: ServiceContext, request: WatchTableRequest| watch(router.clone(), ctx, request));
+    let guard =
+        |ctx: &ServiceContext, request: &WatchTableRequest| authorize(ctx, Family::Tables, Need::Read, &request.name);
+    services.add_guarded("tables", guard, move |ctx, request| watch(router.clone(), ctx, request));
 }
 
 async fn watch(
@@ -44,7 +46,6 @@ async fn watch(
     ctx: ServiceContext,
     request: WatchTableRequest,
 ) -> Result<WatchTableResponse, ClientError> {
-    authorize(&ctx, Family::Tables, Need::Read, &request.name)?;
     let deadline = Instant::now() + MAX_WAIT.min(Duration::from_millis(request.wait_ms.into()));
     loop {
         let looked = Instant::now();

@@ -60,12 +60,10 @@ fn serve<R: Call, F>(
     F: Future<Output = Result<R::Response>> + Send + 'static,
 {
     let (router, models) = (router.clone(), models.clone());
-    services.add("tables", move |ctx: ServiceContext, request: R| {
+    let guard = move |ctx: &ServiceContext, request: &R| authorize(ctx, Family::Memory, need, request.resource());
+    services.add_guarded("tables", guard, move |ctx: ServiceContext, request: R| {
         let visit = Visit { ctx, router: router.clone(), models: models.clone(), name: request.resource().to_owned() };
-        async move {
-            authorize(&visit.ctx, Family::Memory, need, &visit.name)?;
-            handler(visit, request).await
-        }
+        handler(visit, request)
     });
 }
 

@@ -114,6 +114,9 @@ async fn send(
     let Some(settings) = webhook.settings.as_ref().filter(|settings| !settings.paused) else {
         return Ok(Answer::unsent(edge, "the webhook is paused: resume it, and redeliver the event"));
     };
+    if !events::is_within_scopes(webhook, event) {
+        return Ok(Answer::unsent(edge, "the caller that last set the webhook's url may not read this event"));
+    }
     let secret = secrets::get(&store.room, &webhook.uid).await?;
     if secret.is_none() {
         return Ok(Answer::unsent(edge, secrets::MISSING));

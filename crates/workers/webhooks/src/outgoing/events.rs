@@ -1,5 +1,6 @@
 //! Chooses the events that a webhook gets, and writes them as JSON.
 
+use conclave_auth::Rights;
 use conclave_proto::v1::{OutboxEvent, Webhook, WebhookSettings};
 use conclave_records::Result;
 use conclave_records::fields::{invalid, ms_of, time_of};
@@ -42,6 +43,24 @@ pub fn is_wanted(webhook: &Webhook, event: &Event) -> bool {
     (webhook.room_uid.is_empty() || webhook.room_uid == event.room_uid)
         && ms_of(webhook.create_time) <= Some(event.time_ms + CLOCK_TOLERANCE_MS)
         && settings.events.iter().any(|pattern| matches(pattern, name))
+        && is_within_scopes(webhook, event)
+}
+
+/// True unless the event tells the webhook's maker something that the maker could not read.
+pub fn is_within_scopes(webhook: &Webhook, event: &Event) -> bool {
+    webhook.scopes.is_empty() || is_readable(&Rights::from_scopes(&webhook.scopes).unwrap_or_default(), event)
+}
+
+pub fn is_readable(rights: &Rights, event: &Event) -> bool {
+    let data = |key: &str| event.data.get(key).map_or("", String::as_str);
+    rights.admin
+        || match event.kind.split('.').next() {
+            Some("room" | "run") => true,
+            Some("file") => rights.may_read_file(data("path")),
+            Some("item") => data("queue").parse().is_ok_and(|queue| rights.may_read_queue(&queue)),
+            Some("participant") => rights.messaging.list,
+            _ => false,
+        }
 }
 
 /// Returns the id of the event's deliveries. Later events have smaller ids.

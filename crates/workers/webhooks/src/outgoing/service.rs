@@ -1,17 +1,17 @@
 //! Handlers of `WebhookService`.
 
-use conclave_edge::{ServiceContext, Services, Transaction, refusal};
+use conclave_edge::{ServiceContext, Services, Transaction, last_path_segment, refusal};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::webhook_delivery::State;
 use conclave_proto::v1::{self, ErrorReason, Webhook, WebhookDelivery, WebhookSettings};
-use conclave_records::fields::{changes, check_labels, check_size, invalid, time_of, unknown_path};
-use conclave_records::{ALL_ROOMS, Result, Store, Versioned, put, rooms};
+use conclave_records::fields::{check_labels, check_size, invalid, time_of, unknown_path};
+use conclave_records::{ALL_ROOMS, Result, Versioned, etag, mask, put, rooms};
 use serde_json::{Map, Value};
 use uuid::Uuid;
 
 use super::deliver::{FAILURE_RETENTION, Input};
 use super::post::{MAX_URL_BYTES, check_url};
-use super::{WEBHOOKS, deliveries_prefix, events, open, remove, room_call};
+use super::{WEBHOOKS, deliveries_prefix, etag_of, events, open, remove, room_call, with_etag};
 use crate::SERVICE;
 use crate::secrets::{self, Form};
 
@@ -44,35 +44,56 @@ async fn create(ctx: ServiceContext, request: v1::CreateWebhookRequest) -> Resul
     let secret = secrets::choose(request.secret, secret_form(&settings))?;
     let room_uid = if room == ALL_ROOMS { String::new() } else { rooms::get(&ctx.actor(), room).await?.uid };
     let webhook = Webhook {
-        name: request.name,
+        name: request.name.clone(),
         uid: Uuid::new_v4().to_string(),
         room_uid,
         create_time: Some(time_of(ctx.edge.now_ms())),
         settings: Some(settings),
-        failing_since_time: None,
+        creator: ctx.claims.participant.to_string(),
+        scopes: scopes_of(&ctx),
+        ..Default::default()
     };
     let store = open(&ctx.edge, ctx.project());
+    // The webhook of a deleted room gives way to one of the room that has its name now.
+    if let Some(Versioned { value: former, .. }) = store.get(&webhook.name).await?
+        && former.room_uid != webhook.room_uid
+        && rooms::find(&ctx.actor(), room, &former.room_uid).await?.is_none()
+    {
+        remove(&store, &former.name, &former.uid, "").await?;
+    }
     store.create(&webhook.name, &webhook, Transaction::default()).await?;
     secrets::put(&store.room, &webhook.uid, &secret).await?;
-    Ok(v1::CreateWebhookResponse { webhook: Some(webhook), secret })
+    Ok(v1::CreateWebhookResponse { webhook: Some(with_etag(webhook)), secret })
 }
 
 async fn get(ctx: ServiceContext, request: v1::GetWebhookRequest) -> Result<v1::GetWebhookResponse> {
-    Ok(v1::GetWebhookResponse { webhook: Some(open(&ctx.edge, ctx.project()).find(&request.name).await?.value) })
+    Ok(v1::GetWebhookResponse { webhook: Some(with_etag(find(&ctx, &request.name).await?.value)) })
 }
 
 async fn list(ctx: ServiceContext, request: v1::ListWebhooksRequest) -> Result<v1::ListWebhooksResponse> {
     let store = open(&ctx.edge, ctx.project());
     let (webhooks, next_page_token) = store.list(&request.parent, request.page_size, request.page_token).await?;
+    let is_visible = rooms::visible_lives(&ctx, &last_path_segment(&request.parent)).await?;
+    let webhooks = webhooks.into_iter().filter(|webhook| is_visible(&webhook.room_uid)).map(with_etag).collect();
     Ok(v1::ListWebhooksResponse { webhooks, next_page_token })
 }
 
 async fn update(ctx: ServiceContext, request: v1::UpdateWebhookRequest) -> Result<v1::UpdateWebhookResponse> {
-    let (new, paths) = changes(request.settings, request.update_mask)?;
+    let (new, paths) = mask::changes(request.settings, request.update_mask.as_ref(), |new| {
+        [
+            ("url", !new.url.is_empty()),
+            ("events", !new.events.is_empty()),
+            ("paused", new.paused),
+            ("annotations", !new.annotations.is_empty()),
+            ("meshagent", new.meshagent.is_some()),
+        ]
+    })?;
     let change = |webhook: &mut Webhook, _: &mut Transaction| -> Result<()> {
+        etag::check(&request.etag, &etag_of(webhook))?;
+        let before = webhook.settings.clone().unwrap_or_default();
         let settings = webhook.settings.get_or_insert_default();
         for path in &paths {
-            match path.as_str() {
+            match *path {
                 "url" => {
                     check_url(&ctx.edge, "settings.url", &new.url)?;
                     settings.url.clone_from(&new.url);
@@ -86,19 +107,22 @@ async fn update(ctx: ServiceContext, request: v1::UpdateWebhookRequest) -> Resul
                 other => return Err(unknown_path(other)),
             }
         }
+        if settings.url != before.url || settings.events != before.events {
+            webhook.scopes = scopes_of(&ctx);
+        }
         webhook.failing_since_time = None;
         secrets::check(&request.secret, secret_form(settings))?;
         check(settings)
     };
     let store = open(&ctx.edge, ctx.project());
-    let webhook = store.change(&request.name, store.find(&request.name).await?, &change).await?;
+    let webhook = store.change(&request.name, find(&ctx, &request.name).await?, &change).await?;
     secrets::put(&store.room, &webhook.uid, &request.secret).await?;
-    Ok(v1::UpdateWebhookResponse { webhook: Some(webhook) })
+    Ok(v1::UpdateWebhookResponse { webhook: Some(with_etag(webhook)) })
 }
 
 async fn delete(ctx: ServiceContext, request: v1::DeleteWebhookRequest) -> Result<v1::DeleteWebhookResponse> {
     let store = open(&ctx.edge, ctx.project());
-    remove(&store, &request.name, &store.find(&request.name).await?.value.uid).await?;
+    remove(&store, &request.name, &find(&ctx, &request.name).await?.value.uid, &request.etag).await?;
     Ok(v1::DeleteWebhookResponse {})
 }
 
@@ -107,8 +131,9 @@ async fn list_deliveries(
     request: v1::ListWebhookDeliveriesRequest,
 ) -> Result<v1::ListWebhookDeliveriesResponse> {
     let store = open(&ctx.edge, ctx.project());
-    let prefix = deliveries_prefix(&store.find(&request.parent).await?.value.uid);
-    let (deliveries, next_page_token) = store.read_page(prefix, request.page_size, request.page_token).await?;
+    let prefix = deliveries_prefix(&find(&ctx, &request.parent).await?.value.uid);
+    let (mut deliveries, next_page_token) = store.read_page(prefix, request.page_size, request.page_token).await?;
+    deliveries.retain(|delivery| may_read(&ctx, delivery));
     Ok(v1::ListWebhookDeliveriesResponse { deliveries, next_page_token })
 }
 
@@ -116,13 +141,13 @@ async fn get_delivery(
     ctx: ServiceContext,
     request: v1::GetWebhookDeliveryRequest,
 ) -> Result<v1::GetWebhookDeliveryResponse> {
-    let (_, delivery) = find_delivery(&open(&ctx.edge, ctx.project()), &request.name).await?;
+    let (_, delivery) = find_delivery(&ctx, &request.name).await?;
     Ok(v1::GetWebhookDeliveryResponse { delivery: Some(delivery.value) })
 }
 
 async fn redeliver(ctx: ServiceContext, request: v1::RedeliverWebhookRequest) -> Result<v1::RedeliverWebhookResponse> {
     let store = open(&ctx.edge, ctx.project());
-    let (webhook, Versioned { value: mut delivery, revision }) = find_delivery(&store, &request.name).await?;
+    let (webhook, Versioned { value: mut delivery, revision }) = find_delivery(&ctx, &request.name).await?;
     let event = events::from_message(delivery.event.clone().unwrap_or_default());
     let input = Input::new(&webhook, event, delivery.attempt_count);
     delivery.set_state(State::Pending);
@@ -140,11 +165,28 @@ async fn redeliver(ctx: ServiceContext, request: v1::RedeliverWebhookRequest) ->
     Ok(v1::RedeliverWebhookResponse { delivery: Some(delivery) })
 }
 
-async fn find_delivery(store: &Store<Webhook>, name: &str) -> Result<(Webhook, Versioned<WebhookDelivery>)> {
+/// Reads a webhook, unless it is one of a deleted room that the caller may not see.
+async fn find(ctx: &ServiceContext, name: &str) -> Result<Versioned<Webhook>> {
+    let found = open(&ctx.edge, ctx.project()).find(name).await?;
+    let is_visible = rooms::visible_lives(ctx, WEBHOOKS.parse(name)?.room).await?;
+    if is_visible(&found.value.room_uid) { Ok(found) } else { Err(WEBHOOKS.not_found()) }
+}
+
+/// Returns the value of `Webhook.scopes`.
+fn scopes_of(ctx: &ServiceContext) -> Vec<String> {
+    if ctx.claims.rights.admin { Vec::new() } else { ctx.claims.rights.to_scopes() }
+}
+
+fn may_read(ctx: &ServiceContext, delivery: &WebhookDelivery) -> bool {
+    events::is_readable(&ctx.claims.rights, &events::from_message(delivery.event.clone().unwrap_or_default()))
+}
+
+async fn find_delivery(ctx: &ServiceContext, name: &str) -> Result<(Webhook, Versioned<WebhookDelivery>)> {
     let rule = "must be rooms/{room}/webhooks/{webhook}/deliveries/{delivery}";
     let (parent, id) = name.rsplit_once("/deliveries/").ok_or_else(|| invalid("name", rule))?;
-    let webhook = store.find(parent).await?.value;
-    let delivery = store.read(&(deliveries_prefix(&webhook.uid) + id)).await?;
+    let webhook = find(ctx, parent).await?.value;
+    let delivery = open(&ctx.edge, ctx.project()).read(&(deliveries_prefix(&webhook.uid) + id)).await?;
+    let delivery = delivery.filter(|delivery| may_read(ctx, &delivery.value));
     let missing = ApiError::new(ErrorReason::RecordNotFound, "the delivery was not found: list the deliveries");
     Ok((webhook, delivery.ok_or_else(|| refusal(missing))?))
 }

@@ -26,11 +26,18 @@ pub async fn run(client: &Client, output: Output, command: ImageCommand) -> Resu
         ImageCommand::List { room } => return list(client, output, &room).await,
         ImageCommand::Jobs { room } => return list_jobs(client, output, &room).await,
         ImageCommand::Delete { room, image } => {
-            client.call(v1::DeleteImageRequest { parent: rooms::name(&room), image: image.clone() }).await?;
+            client
+                .call(v1::DeleteImageRequest { parent: rooms::name(&room), image: image.clone(), ..Default::default() })
+                .await?;
             return print_deleted(output, &image);
         }
         ImageCommand::Cancel { room, job } => {
-            client.call(v1::DeleteImageJobRequest { name: format!("{}/image-jobs/{job}", rooms::name(&room)) }).await?;
+            client
+                .call(v1::DeleteImageJobRequest {
+                    name: format!("{}/image-jobs/{job}", rooms::name(&room)),
+                    ..Default::default()
+                })
+                .await?;
             return print_deleted(output, &job);
         }
         ImageCommand::Pull(image) => tagged(Kind::Pull, image),
@@ -56,31 +63,19 @@ pub async fn run(client: &Client, output: Output, command: ImageCommand) -> Resu
 }
 
 async fn list(client: &Client, output: Output, room: &RoomName) -> Result<()> {
-    let mut records = Vec::new();
-    let mut page_token = String::new();
-    loop {
-        let page = client.call(v1::ListImagesRequest { parent: rooms::name(room), page_size: 0, page_token }).await?;
-        records
-            .extend(page.images.iter().map(|image| vec![json!(image.tags), json!(image.size_bytes), json!(image.id)]));
-        if page.next_page_token.is_empty() {
-            return access_output::list(output, &["tags", "size_bytes", "id"], records);
-        }
-        page_token = page.next_page_token;
-    }
+    let request = v1::ListImagesRequest { parent: rooms::name(room), ..Default::default() };
+    let records = client
+        .list_all(request, |page| {
+            page.images.iter().map(|image| vec![json!(image.tags), json!(image.size_bytes), json!(image.id)]).collect()
+        })
+        .await?;
+    access_output::list(output, &["tags", "size_bytes", "id"], records)
 }
 
 async fn list_jobs(client: &Client, output: Output, room: &RoomName) -> Result<()> {
-    let mut records = Vec::new();
-    let mut page_token = String::new();
-    loop {
-        let page =
-            client.call(v1::ListImageJobsRequest { parent: rooms::name(room), page_size: 0, page_token }).await?;
-        records.extend(page.jobs.iter().map(record));
-        if page.next_page_token.is_empty() {
-            return access_output::list(output, &JOB_COLUMNS, records);
-        }
-        page_token = page.next_page_token;
-    }
+    let request = v1::ListImageJobsRequest { parent: rooms::name(room), ..Default::default() };
+    let records = client.list_all(request, |page| page.jobs.iter().map(record).collect()).await?;
+    access_output::list(output, &JOB_COLUMNS, records)
 }
 
 fn record(job: &v1::ImageJob) -> Vec<Value> {

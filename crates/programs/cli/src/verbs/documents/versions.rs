@@ -11,17 +11,9 @@ use crate::flags::{DocumentArgs, Output, RestoreTargetArgs};
 use crate::verbs::print;
 
 pub async fn list(client: &Client, output: Output, target: &DocumentArgs) -> Result<()> {
-    let mut versions = Vec::new();
-    let mut page_token = String::new();
-    loop {
-        let request = v1::ListDocumentVersionsRequest { parent: name(target), page_token, ..Default::default() };
-        let page = client.list_document_versions(request).await?;
-        versions.extend(page.versions.iter().map(record));
-        page_token = page.next_page_token;
-        if page_token.is_empty() {
-            return print::records(output, &COLUMNS, &versions);
-        }
-    }
+    let request = v1::ListDocumentVersionsRequest { parent: name(target), ..Default::default() };
+    let versions = client.list_all(request, |page| page.versions.iter().map(record).collect()).await?;
+    print::records(output, &COLUMNS, &versions)
 }
 
 const COLUMNS: [&str; 6] = ["version", "change_time", "create_time", "author", "size_bytes", "label"];

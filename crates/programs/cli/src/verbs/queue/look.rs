@@ -59,17 +59,9 @@ async fn read(client: &Client, target: &QueueArgs) -> Result<v1::Queue> {
 }
 
 pub async fn list(client: &Client, output: Output, room: &RoomName) -> Result<()> {
-    let mut queues = Vec::new();
-    let mut page_token = String::new();
-    loop {
-        let request = v1::ListQueuesRequest { parent: rooms::name(room), page_token, ..Default::default() };
-        let page = client.list_queues(request).await?;
-        queues.extend(page.queues);
-        page_token = page.next_page_token;
-        if page_token.is_empty() {
-            return print::text(&describe::sizes(output, &queues)?);
-        }
-    }
+    let request = v1::ListQueuesRequest { parent: rooms::name(room), ..Default::default() };
+    let queues = client.list_all(request, |page| page.queues).await?;
+    print::text(&describe::sizes(output, &queues)?)
 }
 
 pub async fn stats(client: &Client, output: Output, stats: &StatsArgs) -> Result<()> {

@@ -21,8 +21,9 @@ pub async fn run(client: &Client, flags: &ClientFlags, command: IncomingCommand)
             let settings = Some(IncomingWebhookSettings { queue, sender: kind(sender).into(), ..Default::default() });
             let secret = read_secret(secret_file)?;
             let is_random = secret.is_empty();
-            let created =
-                client.call(v1::CreateIncomingWebhookRequest { name: name(&target), settings, secret }).await?;
+            let created = client
+                .call(v1::CreateIncomingWebhookRequest { name: name(&target), settings, secret, ..Default::default() })
+                .await?;
             let more = if is_random { vec![("secret", json!(created.secret))] } else { Vec::new() };
             let row = record(flags, created.incoming_webhook.unwrap_or_default());
             return print_details(flags.output, &COLUMNS, row, more);
@@ -37,6 +38,7 @@ pub async fn run(client: &Client, flags: &ClientFlags, command: IncomingCommand)
                 update_mask: mask(&[("queue", queue.is_some())]),
                 settings: queue.map(|queue| IncomingWebhookSettings { queue, ..Default::default() }),
                 secret: read_secret(secret_file)?,
+                ..Default::default()
             };
             client.call(update).await?.incoming_webhook
         }
@@ -46,11 +48,12 @@ pub async fn run(client: &Client, flags: &ClientFlags, command: IncomingCommand)
                 update_mask: mask(&[("paused", true)]),
                 settings: Some(IncomingWebhookSettings { paused, ..Default::default() }),
                 secret: String::new(),
+                ..Default::default()
             };
             client.call(update).await?.incoming_webhook
         }
         IncomingCommand::Delete(target) => {
-            client.call(v1::DeleteIncomingWebhookRequest { name: name(&target) }).await?;
+            client.call(v1::DeleteIncomingWebhookRequest { name: name(&target), ..Default::default() }).await?;
             return print_deleted(flags.output, &target.id);
         }
     };
@@ -58,16 +61,11 @@ pub async fn run(client: &Client, flags: &ClientFlags, command: IncomingCommand)
 }
 
 async fn list(client: &Client, flags: &ClientFlags, parent: String) -> Result<()> {
-    let mut request = v1::ListIncomingWebhooksRequest { parent, ..Default::default() };
-    let mut records = Vec::new();
-    loop {
-        let page = client.call(request.clone()).await?;
-        records.extend(page.incoming_webhooks.into_iter().map(|webhook| record(flags, webhook)));
-        if page.next_page_token.is_empty() {
-            return access_output::list(flags.output, &COLUMNS, records);
-        }
-        request.page_token = page.next_page_token;
-    }
+    let request = v1::ListIncomingWebhooksRequest { parent, ..Default::default() };
+    let records = client
+        .list_all(request, |page| page.incoming_webhooks.into_iter().map(|webhook| record(flags, webhook)).collect())
+        .await?;
+    access_output::list(flags.output, &COLUMNS, records)
 }
 
 fn kind(sender: WebhookSender) -> Sender {

@@ -155,8 +155,17 @@ async fn leased_dead_letters(ada: &Caller) -> Vec<v1::Delivery> {
 async fn setting_a_dead_letter_queue_requires_permission_to_send_to_it() {
     let (cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     let own = || Queues::Only(["jobs".parse().unwrap()].into());
-    let rights =
-        Rights { queues: QueueRights { send: own(), receive: own(), read: own(), list: true }, ..Rights::default() };
+    let rights = Rights {
+        queues: QueueRights {
+            submit: Queues::None,
+            list_only: Queues::None,
+            send: own(),
+            receive: own(),
+            read: own(),
+            list: true,
+        },
+        ..Rights::default()
+    };
     let guest = ada.claiming(Claims { rights, ..cluster.claims("guest") });
     let dead_letters_to =
         |queue: &str| v1::QueueSettings { dead_letter_queue: Some(queue.into()), ..default_settings() };

@@ -4,7 +4,7 @@ import { type Caller, CredentialKind } from "conclave-client/api";
 
 import { caller } from "./session";
 
-const BEYOND_ADMIN = /^(secrets|keys|project)/;
+const BEYOND_ADMIN = /^(secrets|keys|project|usage)/;
 
 /** True if the caller has a scope, such as `rooms.write`, `state=KEY`, `state.read`, `project` or `operator`. */
 export function can(scope: string, who: Caller | undefined = caller): boolean {

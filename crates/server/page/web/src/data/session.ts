@@ -7,6 +7,9 @@ import type { Renewal } from "../screens/access/oidc";
 import { address, prefix, root } from "./prefix";
 import { Store, readStored } from "./store";
 
+/** Time for which signing out waits for a provider. */
+const REVOCATION_MS = 3_000;
+
 export interface Credential {
     token: string;
     /** Set for a provider's token. */
@@ -87,7 +90,7 @@ export function askOpenTabs(): void {
     tell({ kind: "ask" });
 }
 
-/** Signs out all tabs. */
+/** Signs out all tabs, and revokes their tokens at the providers. */
 export function signOut(): void {
     tell({ kind: "signOut" });
     leave();
@@ -169,5 +172,13 @@ function keep(list: Account[]): void {
 function leave(): void {
     tabs.close();
     sessionStorage.clear();
-    location.reload();
+    const revocations = accounts.value.map(async ({ renewal }) => {
+        if (renewal) await (await import("../screens/access/oidc")).revoke(renewal);
+    });
+    const patience = new Promise((resolve) => setTimeout(resolve, REVOCATION_MS));
+    void Promise.race([Promise.allSettled(revocations), patience]).then(() => {
+        // A renewal may have ended meanwhile.
+        sessionStorage.clear();
+        location.reload();
+    });
 }

@@ -25,7 +25,7 @@ pub(super) async fn gather(visit: &Visit, request: &mut v1::IngestMemoryRequest)
         return Err(invalid("sources", "must not be empty, unless files or a table are named"));
     }
     if !request.files.is_empty() {
-        sources.extend(Box::pin(files(visit, &room, &request.files)).await?);
+        sources.extend(Box::pin(files(visit, &room, request)).await?);
     }
     if !request.table.is_empty() {
         sources.extend(Box::pin(rows(visit, &room, request)).await?);
@@ -35,11 +35,15 @@ pub(super) async fn gather(visit: &Visit, request: &mut v1::IngestMemoryRequest)
     Ok(sources)
 }
 
-async fn files(visit: &Visit, room: &str, named: &[String]) -> Result<Vec<MemorySource>> {
+async fn files(visit: &Visit, room: &str, request: &v1::IngestMemoryRequest) -> Result<Vec<MemorySource>> {
     let client = visit.ctx.actor().client()?;
     let mut paths = Vec::new();
-    for path in named {
-        paths.extend(readable_paths(visit, &client, room, path.trim_matches('/')).await?);
+    for path in request.files.iter().map(|path| path.trim_matches('/')) {
+        paths.extend(if request.exact_files {
+            single(visit, path)
+        } else {
+            readable_paths(visit, &client, room, path).await
+        }?);
         at_most("files", MAX_FILES, paths.len())?;
     }
     let (mut sources, mut bytes) = (Vec::new(), 0);
@@ -74,7 +78,11 @@ async fn readable_paths(visit: &Visit, client: &Client, room: &str, path: &str) 
     if !paths.is_empty() {
         return Ok(paths);
     }
-    if claims.may_read_file(path) {
+    single(visit, path)
+}
+
+fn single(visit: &Visit, path: &str) -> Result<Vec<String>> {
+    if visit.ctx.claims.may_read_file(path) {
         Ok(vec![path.to_owned()])
     } else {
         Err(refusal(ApiError::scope_missing("files.read")))

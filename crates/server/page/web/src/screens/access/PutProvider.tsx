@@ -21,7 +21,7 @@ const RARE_FIELDS = [
     ["participantPrefix", "Prefix of names", ""],
     ["audienceClaim", "Claim with the audience", "aud"],
     ["emailVerifiedClaim", "Claim that verifies the address", "email_verified"],
-    ["signInScope", "OAuth scopes", "openid profile email offline_access"],
+    ["signInScope", "OAuth scopes", "openid profile email"],
     ["tokenOrigin", "Origin of the token endpoint", "The issuer's"],
     ["jwksUri", "URL of the public keys", "From the discovery document"],
 ] as const;

@@ -17,6 +17,8 @@ export interface Provider {
     audience: string;
     client_id: string;
     scope: string;
+    /** False if the operator has chosen the scopes. */
+    adds_offline_access: boolean;
     token: "id_token" | "access_token";
 }
 
@@ -73,7 +75,7 @@ export async function beginSignIn(base: string, provider: Provider): Promise<voi
         client_id: provider.client_id,
         redirect_uri: callback(base),
         response_type: "code",
-        scope: provider.scope,
+        scope: provider.scope + (provider.adds_offline_access && needsOfflineAccess(server) ? " offline_access" : ""),
         state: attempt.state,
         nonce: attempt.nonce,
         code_challenge: await oauth.calculatePKCECodeChallenge(attempt.verifier),
@@ -120,6 +122,20 @@ export async function renew(renewal: Renewal): Promise<SignedIn> {
         return oauth.processRefreshTokenResponse(server, client, response);
     });
     return signedIn(renewal, { refresh_token: refreshToken, ...tokens });
+}
+
+/** Ends the refresh token, if the provider offers that. */
+export async function revoke({ provider, server, refreshToken }: Renewal): Promise<void> {
+    if (!refreshToken || !server.revocation_endpoint) return;
+    await ask(provider, (options) =>
+        oauth.revocationRequest(server, clientOf(provider), oauth.None(), refreshToken, options),
+    );
+}
+
+/** Keycloak renews tokens without that scope, and with it issues tokens that outlive its own logout. */
+function needsOfflineAccess({ scopes_supported, token_endpoint }: oauth.AuthorizationServer): boolean {
+    const isKeycloak = token_endpoint?.endsWith("/protocol/openid-connect/token");
+    return !isKeycloak && (scopes_supported?.includes("offline_access") ?? true);
 }
 
 /** The gateway checks a token's times by its own clock, so the browser's may be wrong by a day. */

@@ -1,0 +1,69 @@
+//! Ties a credential that Conclave signs itself to one life of a room or a service.
+//!
+//! A name can be used again, so the credential carries a **tether**, and works only while that tether holds.
+
+use conclave_proto::status::ApiError;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::TokenError;
+use crate::meter::Pending;
+
+/// The claim with a token's tether.
+pub const TETHER_CLAIM: &str = "conclave_tether";
+
+/// Lifetime of a service's token. A container cannot renew it, and may run for as long as its room is in use.
+pub const SERVICE_TOKEN_SECONDS: u64 = 366 * 86_400;
+
+/// Tokens and links contain this type as JSON, so its fields must survive upgrades.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Tether {
+    /// Holds until the room is deleted.
+    Room { room: String, uid: String },
+    /// The same, for the token with which a container's files move.
+    Mount { room: String, uid: String },
+    /// Holds until a room of this name is deleted after `since_ms`. It is for links that know no uid.
+    RoomName { room: String, since_ms: u64 },
+    /// Holds while the room exists, and the service runs in it with this `Service.token_epoch`.
+    Service { room: String, uid: String, id: String, epoch: String },
+    /// Stands in for the tether that release 0.3.0 did not write. Holds while a service would still get such a token.
+    /// `api` is that grant as JSON, and empty if the service has passed its rights on.
+    EarlierService { room: String, identity: String, issued_ms: u64, api: String },
+    /// Holds until the link with this id has stored a file.
+    Unspent { link: String },
+}
+
+/// The port through which a gateway learns what only rooms and native services know.
+pub trait Tethers: Send + Sync {
+    fn holds<'a>(&'a self, project: &'a str, tether: &'a Tether) -> Pending<'a, Result<bool, ApiError>>;
+
+    /// Returns a tether to the room that has this name now, or else to the next one.
+    fn to_room<'a>(&'a self, project: &'a str, room: &'a str) -> Pending<'a, Result<Tether, ApiError>>;
+
+    /// Cuts [`Tether::Unspent`]. Returns false if another call has done so.
+    fn spend<'a>(&'a self, project: &'a str, link: &'a str) -> Pending<'a, Result<bool, ApiError>>;
+
+    /// Undoes [`Self::spend`] after a refused upload.
+    fn refund<'a>(&'a self, project: &'a str, link: &'a str) -> Pending<'a, ()>;
+}
+
+impl Tether {
+    /// Reads the tether in the claims of a verified token.
+    pub fn of(claims: &Value) -> Result<Option<Tether>, TokenError> {
+        Option::deserialize(&claims[TETHER_CLAIM]).map_err(|_| TokenError::Invalid)
+    }
+
+    pub fn is_of_container(&self) -> bool {
+        matches!(self, Tether::Mount { .. } | Tether::Service { .. } | Tether::EarlierService { .. })
+    }
+
+    /// Returns the error for a credential whose tether no longer holds.
+    pub fn refusal(&self) -> ApiError {
+        ApiError::token_revoked(match self {
+            Tether::Room { .. } | Tether::Mount { .. } | Tether::RoomName { .. } => "access to a deleted room",
+            Tether::Service { .. } | Tether::EarlierService { .. } => "token of a deleted, paused or changed service",
+            Tether::Unspent { .. } => "used link for one upload",
+        })
+    }
+}

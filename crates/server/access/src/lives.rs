@@ -1,0 +1,148 @@
+//! Ends credentials with the life of their project, and within single rooms.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use conclave_auth::delegation::Delegator;
+use conclave_auth::issue_time::{self, ISSUED_CLAIM};
+use conclave_auth::tether::{SERVICE_TOKEN_SECONDS, Tether};
+use conclave_auth::token::unverified_claims;
+use conclave_auth::{AccessibleRooms, Claims};
+use conclave_cluster::ClusterTable;
+use conclave_cluster::access::ProjectAccess;
+use conclave_proto::status::ApiError;
+use conclave_types::{ProjectId, Timestamp};
+use serde_json::Value;
+
+use crate::signing_keys::{is_console_key, is_operator_signing_key};
+use crate::{Credential, Identity};
+
+/// The limits of a credential that only gateways apply.
+#[derive(Debug, Clone, Default)]
+pub struct Bounds {
+    /// See [`issue_time::of`].
+    pub issued: Timestamp,
+    pub tethers: Vec<Tether>,
+    /// The limit of a link for uploads.
+    pub max_file_bytes: Option<u64>,
+}
+
+/// Returns the time to write into a new token. It is later than `now` if the signer's clock is behind that of the gateway
+/// which has just created the project or revoked the room's tokens.
+pub fn issue_time(table: &ClusterTable, project: &ProjectId, rooms: &AccessibleRooms, now: Timestamp) -> Timestamp {
+    let access = table.access.of(project);
+    let revoked = access.room_tokens_end(&rooms.to_string());
+    now.max(access.created).max(revoked.map_or(now, |end| end.plus_ms(1)))
+}
+
+impl Bounds {
+    /// Reads the bounds of a verified participant token.
+    pub(crate) fn of_token(
+        token: &str,
+        kid: &str,
+        claims: &Claims,
+        delegators: &[Delegator],
+    ) -> Result<Bounds, ApiError> {
+        let json = unverified_claims(token);
+        let mut bounds = Bounds { issued: issue_time::of(&json), ..Bounds::default() };
+        // Only Conclave has this key, so no tenant can make up tethers for the gateway to check.
+        if !is_operator_signing_key(kid) {
+            return Ok(bounds);
+        }
+        bounds.tethers.extend(Tether::of(&json)?);
+        if bounds.tethers.is_empty()
+            && let Some(tether) = earlier_service(&json, claims, delegators)
+        {
+            bounds.tethers.push(tether);
+        }
+        if json[ISSUED_CLAIM].is_null() && bounds.issued.0 == 0 && delegators.is_empty() {
+            bounds.issued = earlier_issue_time(claims);
+        }
+        Ok(bounds)
+    }
+}
+
+/// Recognises the token of a service from release 0.3.0. Tokens for people have Conclave's version, and not MeshAgent's.
+fn earlier_service(json: &Value, claims: &Claims, delegators: &[Delegator]) -> Option<Tether> {
+    let api = &json["grants"].as_array()?.iter().find(|grant| grant["name"] == "api")?["scope"];
+    // No tenant sees the token with which a container's files move.
+    let is_of_mount =
+        api.as_object().is_some_and(|api| api.len() == 2 && api.contains_key("rooms") && api.contains_key("files"));
+    if json["version"] != "0.56.0" || (is_of_mount && claims.role == conclave_auth::Role::Tool) {
+        return None;
+    }
+    let room = claims.rooms.to_string();
+    Some(match delegators.first() {
+        Some(service) => Tether::EarlierService {
+            room,
+            identity: service.participant.clone(),
+            issued_ms: claims.expires.0,
+            api: String::new(),
+        },
+        None => Tether::EarlierService {
+            room,
+            identity: claims.participant.to_string(),
+            issued_ms: earlier_issue_time(claims).0,
+            api: api.to_string(),
+        },
+    })
+}
+
+/// Returns the end of the second in which release 0.3.0 signed a token for a service or a mount.
+fn earlier_issue_time(claims: &Claims) -> Timestamp {
+    Timestamp(claims.expires.0.saturating_sub((SERVICE_TOKEN_SECONDS - 1) * 1_000))
+}
+
+impl Identity {
+    /// Returns the identity without the rooms in which its participant is revoked.
+    pub fn without_revoked_rooms(mut self: Arc<Self>, table: &ClusterTable) -> Arc<Identity> {
+        let revoked: Vec<String> = self.revoked_rooms(table.access.of(&self.claims.project)).cloned().collect();
+        if !revoked.is_empty() {
+            let claims = Arc::make_mut(&mut Arc::make_mut(&mut self).claims);
+            claims.rooms = claims.rooms.clone().without(revoked);
+        }
+        self
+    }
+
+    /// Ends the open streams of a credential that has lost one of its rooms. Those of the other rooms come back.
+    pub fn check_has_all_its_rooms(&self, table: &ClusterTable) -> Result<(), ApiError> {
+        match self.revoked_rooms(table.access.of(&self.claims.project)).next() {
+            Some(_) => Err(ApiError::draining().retry_after(Duration::ZERO)),
+            None => Ok(()),
+        }
+    }
+
+    pub(crate) fn check_life(&self, access: &ProjectAccess) -> Result<(), ApiError> {
+        // The other keys are stored, and so end with their project.
+        if let Credential::Token { kid, .. } = &self.credential
+            && (is_operator_signing_key(kid) || is_console_key(kid))
+            && self.bounds.issued < access.created
+        {
+            return Err(ApiError::token_revoked("project"));
+        }
+        let AccessibleRooms::One(room) = &self.claims.rooms else { return Ok(()) };
+        if self.revoked_rooms(access).next().is_some() {
+            return Err(ApiError::token_revoked("participant"));
+        }
+        let is_token = matches!(self.credential, Credential::Token { .. } | Credential::ProviderToken { .. });
+        let has_ended = access.room_tokens_end(room.as_str()).is_some_and(|end| self.bounds.issued <= end);
+        // A container cannot get a new token.
+        if is_token && has_ended && !self.bounds.tethers.iter().any(Tether::is_of_container) {
+            return Err(ApiError::token_revoked("token"));
+        }
+        Ok(())
+    }
+
+    /// Returns the covered rooms in which the participant, or one that has passed its rights on, is revoked.
+    fn revoked_rooms<'a>(&'a self, access: &'a ProjectAccess) -> impl Iterator<Item = &'a String> {
+        let own = self.claims.participant.as_str();
+        let (own, delegators) = match &self.credential {
+            Credential::Token { delegators, .. } => (Some(own), delegators.as_slice()),
+            Credential::ProviderToken { .. } | Credential::RoomKey(_) => (Some(own), &[][..]),
+            _ => (None, &[][..]),
+        };
+        let names = own.into_iter().chain(delegators.iter().map(|delegator| delegator.participant.as_str()));
+        let rooms = names.filter_map(|name| access.room_revocations.get(name)).flat_map(|rooms| rooms.keys());
+        rooms.filter(|room| self.claims.rooms.include(room))
+    }
+}

@@ -1,0 +1,36 @@
+//! Revokes and restores access within one room.
+
+use conclave_proto::internal::v1::RoomRevocationRecord;
+use conclave_proto::internal::v1::change_access::Change;
+use conclave_proto::status::ApiError;
+use conclave_proto::time::timestamp;
+use conclave_proto::v1;
+use conclave_types::{ParticipantName, RoomName, Timestamp};
+
+use super::{Context, Plan, parse_name_field};
+
+pub(super) fn revoke(ctx: &Context<'_>, request: v1::RevokeInRoomRequest) -> Result<Plan, ApiError> {
+    let project = ctx.project(&request.parent)?;
+    let change = Change::RevokeInRoom(record(ctx, request.room, request.participant)?);
+    Ok(Plan::new(ctx.change(&project, change)?.0, v1::RevokeInRoomResponse {}))
+}
+
+pub(super) fn restore(ctx: &Context<'_>, request: v1::RestoreInRoomRequest) -> Result<Plan, ApiError> {
+    let project = ctx.project(&request.parent)?;
+    let change = Change::RestoreInRoom(record(ctx, request.room, request.participant)?);
+    Ok(Plan::new(ctx.change(&project, change)?.0, v1::RestoreInRoomResponse {}))
+}
+
+pub(super) fn describe(
+    RoomRevocationRecord { room, participant, revoked_ms }: RoomRevocationRecord,
+) -> v1::RoomRevocation {
+    v1::RoomRevocation { room, participant, revoke_time: Some(timestamp(Timestamp(revoked_ms))) }
+}
+
+fn record(ctx: &Context<'_>, room: String, participant: String) -> Result<RoomRevocationRecord, ApiError> {
+    parse_name_field::<RoomName>("room", &room)?.check_not_system()?;
+    if !participant.is_empty() {
+        parse_name_field::<ParticipantName>("participant", &participant)?;
+    }
+    Ok(RoomRevocationRecord { room, participant, revoked_ms: ctx.now.0 })
+}

@@ -1,0 +1,91 @@
+//! Tells a gateway whether the room, service or link behind a credential has ended.
+
+use conclave_auth::meter::Pending;
+use conclave_auth::tether::{Tether, Tethers};
+use conclave_edge::{Edge, last_path_segment};
+use conclave_proto::status::ApiError;
+use conclave_proto::v1::Room;
+use conclave_records::links::Links;
+use conclave_records::{Result, rooms};
+use serde_json::Value;
+
+use crate::records::RoomServices;
+use crate::tokens;
+
+type Answer<'a, T> = Pending<'a, std::result::Result<T, ApiError>>;
+
+pub struct ClusterTethers(pub Edge);
+
+impl Tethers for ClusterTethers {
+    fn holds<'a>(&'a self, project: &'a str, tether: &'a Tether) -> Answer<'a, bool> {
+        answer(self.check(project, tether))
+    }
+
+    fn to_room<'a>(&'a self, project: &'a str, room: &'a str) -> Answer<'a, Tether> {
+        answer(async move {
+            Ok(match rooms::present(&self.0.own_actor(project), room).await? {
+                Some(found) => Tether::Room { room: room.into(), uid: found.uid },
+                None => Tether::RoomName { room: room.into(), since_ms: self.0.now_ms() },
+            })
+        })
+    }
+
+    fn spend<'a>(&'a self, project: &'a str, link: &'a str) -> Answer<'a, bool> {
+        answer(async move { Links::of(&self.0, project).spend(link).await })
+    }
+
+    fn refund<'a>(&'a self, project: &'a str, link: &'a str) -> Pending<'a, ()> {
+        // After a failure the link stays spent, which is the safe side.
+        Box::pin(async move { drop(Links::of(&self.0, project).refund(link).await) })
+    }
+}
+
+impl ClusterTethers {
+    async fn check(&self, project: &str, tether: &Tether) -> Result<bool> {
+        let edge = &self.0;
+        let actor = &edge.own_actor(project);
+        Ok(match tether {
+            Tether::Room { room, uid } | Tether::Mount { room, uid } => rooms::find(actor, room, uid).await?.is_some(),
+            Tether::RoomName { room, since_ms } => {
+                !Links::of(edge, project).is_room_deleted_after(room, *since_ms).await?
+            }
+            Tether::Unspent { link } => !Links::of(edge, project).is_spent(link).await?,
+            Tether::Service { room, uid, id, epoch } => {
+                rooms::find(actor, room, uid).await?.is_some()
+                    && RoomServices::open(edge, project, room)
+                        .service(id)
+                        .await?
+                        .is_some_and(|service| tokens::are_valid(&service, uid, epoch))
+            }
+            Tether::EarlierService { room, identity, issued_ms, api } => {
+                let Some(room) = self.room_or_alias(project, room).await? else { return Ok(false) };
+                let services = RoomServices::open(edge, project, &last_path_segment(&room.name)).all().await?;
+                services.iter().any(|service| tokens::fits_earlier(service, &room, identity, *issued_ms, api))
+            }
+        })
+    }
+
+    /// Also finds a room that MeshAgent's edge has renamed, whose tokens have the new name.
+    async fn room_or_alias(&self, project: &str, name: &str) -> Result<Option<Room>> {
+        let actor = &self.0.own_actor(project);
+        if let Some(room) = rooms::present(actor, name).await? {
+            return Ok(Some(room));
+        }
+        let alias =
+            Box::pin(self.0.project_room(project, "meshagent").get::<Value>(&format!("aliases/{name}"))).await?;
+        match alias.as_ref().and_then(|alias| alias.value["room"].as_str().zip(alias.value["uid"].as_str())) {
+            Some((room, uid)) => rooms::find(actor, room, uid).await,
+            None => Ok(None),
+        }
+    }
+}
+
+/// Reports every failure as temporary, because it does not show that the credential has ended.
+fn answer<'a, T>(work: impl Future<Output = Result<T>> + Send + 'a) -> Answer<'a, T> {
+    Box::pin(async {
+        work.await.map_err(|error| {
+            tracing::debug!(%error, "a tether could not be checked");
+            ApiError::no_leader()
+        })
+    })
+}
