@@ -17,7 +17,7 @@ BINARY = os.environ["CONCLAVE_BIN"]
 IMAGE = "localhost/busybox:1"
 FIRST, SECOND, WITHOUT_ENGINE = (f"http://127.0.0.1:{port}" for port in (7080, 7081, 7082))
 FOLDER = Path(tempfile.mkdtemp(dir="/var/lib"))
-ENV = {name: os.environ[name] for name in ("PATH", "DOCKER_HOST")}
+ENV = {name: os.environ[name] for name in ("PATH", "DOCKER_HOST", "FAULTS_DISTURBED_JOBS") if name in os.environ}
 LOG = (FOLDER / "log").open("a")
 STAY = "trap exit TERM; sleep 300 & wait"
 WEB = urllib.request.build_opener(urllib.request.ProxyHandler({}))

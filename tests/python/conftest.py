@@ -1,5 +1,5 @@
 import pytest
-from harness import Cluster
+from harness import Cluster, Platform, Tenant
 
 
 @pytest.fixture
@@ -8,3 +8,16 @@ def cluster(tmp_path):
     cluster = Cluster(tmp_path)
     yield cluster
     cluster.close()
+
+
+@pytest.fixture(scope="module")
+def platform(tmp_path_factory):
+    """A running cluster that the tests of one file share."""
+    cluster = Cluster(tmp_path_factory.mktemp("platform"))
+    yield Platform(cluster)
+    cluster.close()
+
+
+@pytest.fixture
+def tenant(platform):
+    return Tenant(platform)

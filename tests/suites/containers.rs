@@ -10,9 +10,25 @@ use tokio::process::Command;
 
 #[test]
 fn commands_for_containers_and_images_work_across_gateways() {
+    run("test", None);
+}
+
+#[test]
+fn interrupted_and_repeated_jobs_remove_a_container_after_its_last_files() {
+    run("the_end_of_a_run_removes", Some("container-"));
+}
+
+/// Runs the tests whose names contain `words`.
+fn run(words: &str, disturbed_jobs: Option<&str>) {
     enclosed(&[Need::Podman], Duration::from_secs(400), || async {
         let script = checkout::root().join("tests/containers/test_commands.py");
-        let output = Command::new("python3").arg("-B").arg(script).env("CONCLAVE_BIN", binary()?).output().await?;
+        let mut python = Command::new("python3");
+        python
+            .arg("-B")
+            .arg(script)
+            .args(["-k", words])
+            .envs(disturbed_jobs.map(|kinds| ("FAULTS_DISTURBED_JOBS", kinds)));
+        let output = python.env("CONCLAVE_BIN", binary()?).output().await?;
         ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         Ok(())
     });

@@ -78,7 +78,11 @@ async fn check_both_homes(cluster: &mut Cluster, store: &mut ObjectStore, scale:
     let embedded = User::join(&cluster.address(), &token, "embedded").await?;
     let stored = User::join(&address, &token, "stored").await?;
     let users = [&embedded, &stored];
-    let settings = [&object_store::SETTINGS[..], &[("CONCLAVE_WORKER_OBJECT_GRACE", "1s")]].concat();
+    let settings = [
+        &object_store::SETTINGS[..],
+        &[("CONCLAVE_WORKER_OBJECT_GRACE", "1s"), ("FAULTS_DISTURBED_JOBS", "delete-objects")],
+    ]
+    .concat();
     let worker = Worker::start(cluster, &settings)?;
 
     leftovers::list_by_pages(&embedded.in_room("listed").await?, scale.listed).await.context("listing")?;

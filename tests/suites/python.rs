@@ -23,7 +23,7 @@ macro_rules! files {
     };
 }
 
-files!(cluster_token, roles);
+files!(cluster_token, edges, grants, lives, roles);
 
 #[test]
 fn every_file_is_listed() -> Result<()> {

@@ -8,6 +8,8 @@ from .cluster import Cluster
 from .node import Node, free_address
 from .scale import in_full_form
 from .shell import Shell
+from .sockets import Socket
+from .tenant import Platform, Tenant
 from .waiting import until
 
-__all__ = ["Cluster", "Node", "Shell", "free_address", "in_full_form", "until"]
+__all__ = ["Cluster", "Node", "Platform", "Shell", "Socket", "Tenant", "free_address", "in_full_form", "until"]
