@@ -29,7 +29,7 @@ use super::place::SubscriptionContext;
 use super::turns::{DocumentPermit, InMemoryDocumentPermits};
 use crate::documents::{self, ContentKnownToClient, MissingUpdates, UpdateMissingFromReader};
 use crate::events::commits::CommitLookup;
-use crate::events::hub::{Channel, ListenerHandle, PublishedEvent, Taken};
+use crate::events::hub::{Channel, EventSubject, ListenerHandle, PublishedEvent, Taken};
 use crate::events::update::Update;
 use crate::faults::Fault;
 use crate::shard::broken;
@@ -197,6 +197,7 @@ impl DocumentFeed {
         let MissingUpdates { updates, revision, vector } = joined;
         let (tables, group) = (self.at.shard.tables(), self.at.shard.group_id());
         let view = read::document_by_number(&tables, group, self.at.room, self.number).map_err(broken)?;
+        let view = view.filter(|view| self.at.claims.may_open_document(&view.path));
         self.path = view.ok_or_else(|| self.gone())?.path;
         // Decide whether to send back the updates that the subscriber's own session pushed. A subscriber that resumes
         // from a revision still has those updates, so they are left out. A subscriber that starts from a state vector
@@ -276,6 +277,7 @@ impl DocumentFeed {
                     let gap = (dropped > 0).then(|| Element::dropped(self.cursor.sent(), dropped));
                     return Ok(Followed::Behind(gap));
                 }
+                Taken::Some if taken.iter().any(|event| self.hides_document(event)) => return Err(self.gone()),
                 Taken::Some => {
                     let batch = self.cursor.batch(&taken);
                     if !batch.is_empty() {
@@ -284,6 +286,11 @@ impl DocumentFeed {
                 }
             }
         }
+    }
+
+    /// True for a rename to a path that the subscriber may not open.
+    fn hides_document(&self, event: &PublishedEvent) -> bool {
+        matches!(&event.about, EventSubject::Renamed { to, .. } if !self.at.claims.may_open_document(to))
     }
 
     /// Returns the error that ends this subscription after its document or room was deleted.

@@ -1,6 +1,7 @@
 //! Tests document events in document subscriptions and in room subscriptions.
 
 use bytes::{Bytes, BytesMut};
+use conclave_auth::{Claims, GrantedPath, PathPattern, PathRights, Rights};
 use conclave_document::Replica;
 use conclave_proto::v1::client_frame::Body as Asked;
 use conclave_proto::v1::document_change::Kind as Happened;
@@ -130,6 +131,22 @@ async fn room_subscriber_catches_up_on_a_document_after_its_updates_were_compact
 /// Returns the update in which Yjs client 1 inserts "begin" into an empty document.
 fn first_update() -> Bytes {
     Replica::new(YjsClient(1)).insert(TEXT, 0, "begin").unwrap()
+}
+
+#[tokio::test]
+async fn document_subscription_ends_on_a_rename_to_a_path_that_the_subscriber_may_not_open() {
+    let cluster = Cluster::start(ONE_HOST).await;
+    let (_, _, ada) = cluster.with_room("lab", "ada").await;
+    let notes = GrantedPath { pattern: PathPattern::Prefix("notes/".into()), read_only: true };
+    let rights = Rights { sync: PathRights::Paths(vec![notes]), ..Rights::default() };
+    let guest = ada.claiming(Claims { rights, ..cluster.claims("guest") });
+    let [mut own, mut other] = [ada.begin("lab").await.unwrap(), guest.begin("lab").await.unwrap()];
+    own.follow(1, 1, &name(PLAN), 0).await;
+    other.follow(1, 9, &name(PLAN), 0).await;
+
+    let renaming = v1::RenameDocumentRequest { name: name(PLAN), new_name: name("mine/plan"), ..Default::default() };
+    own.ask(2, Asked::RenameDocument(renaming));
+    assert_eq!(other.ended(9).await, ErrorReason::DocumentNotFound);
 }
 
 #[tokio::test]

@@ -209,6 +209,7 @@ async fn document_renamed_into_a_path_that_a_watcher_may_read_reaches_it_with_it
     let mut replica = [Replica::new(YjsClient(8)), Replica::new(YjsClient(9))];
     for (events, replica) in [told, stored].into_iter().zip(&mut replica) {
         for event in events {
+            assert!(!format!("{event:?}").contains("mine/a"), "{event:?}");
             match event.kind.unwrap() {
                 Kind::DocumentUpdate(update) if update.document == "public/b" => {}
                 Kind::DocumentUpdate(update) => drop(replica.apply(&update.update).expect("an update")),

@@ -71,8 +71,10 @@ impl Documents {
         }
         let mut documents = Documents::default();
         for view in changed.into_iter().filter(|view| claims.may_open_document(&view.path)) {
-            let earlier = earlier.remove(&view.number).unwrap_or_default();
+            let mut earlier = earlier.remove(&view.number).unwrap_or_default();
             let came_into_view = earlier.first().is_some_and(|(_, path)| !claims.may_open_document(path));
+            // The caller must not learn a path that it may not open.
+            earlier.retain(|(_, path)| claims.may_open_document(path));
             let from = if came_into_view { Revision(1) } else { Revision(after.0 + 1) };
             let document = Document {
                 path: view.path,
