@@ -237,13 +237,18 @@ test("with two of three hosts down, the screen stays live", async () => {
     assert.ok(hosts.every(({ stop }) => stop === Stop.UNSAFE));
 });
 
-test("a gateway that starts with two of three hosts down checks credentials and signs a person in", async () => {
+test("a gateway that starts with two of three hosts down only lets an operator look at the cluster", async () => {
     await cluster.gateway.kill();
     const address = `http://${await freeAddress()}`;
     cluster.spawn("gateway", `--listen=${new URL(address).host}`, "--page");
     const as = (key) => connect(key, { address }).raw;
-    assert.equal((await until(() => as(shop.key).getCaller({}))).caller.operator, false);
-    await assert.rejects(as(`${shop.key}x`).getCaller({}), { reason: "TOKEN_INVALID" });
+    assert.equal((await until(() => as(cluster.operatorKey).getCaller({}))).caller.operator, true);
+    const once = (token) => connect(token, { address }, { retryForMs: 0 }).raw;
+    const others = Promise.allSettled([
+        once(shop.key).getCaller({}),
+        once(`${cluster.operatorKey}x`).getCaller({}),
+        once(cluster.operatorKey).createToken({ parent: "projects/default", participant: "ada", scopes: ["admin"] }),
+    ]);
     const listing = as(cluster.operatorKey).listBackups({});
     const second = await open(`${await startProxy(address)}/console/cluster`);
     await second.getByLabel("Key or token").fill(cluster.operatorKey);
@@ -251,6 +256,7 @@ test("a gateway that starts with two of three hosts down checks credentials and 
     await see(second, "No room is served", "The last backup was", "Live view");
     if (ALL_SCREENS) await look(second, "cluster-down");
     assert.equal((await listing).backups.length, 2);
+    for (const { reason: error } of await others) assert.equal(error?.reason, "NO_LEADER");
 });
 
 test("the screen that lost its gateway keeps its data, shows its age, and calls no host safe", async () => {

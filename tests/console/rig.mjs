@@ -29,8 +29,8 @@ export async function startCluster(options) {
 }
 
 /** Returns a client of the TypeScript library, which closes at the end of the file. */
-export function connect(token, { address } = cluster) {
-    const client = library.connect({ address, token, tls: {} });
+export function connect(token, { address } = cluster, options = {}) {
+    const client = library.connect({ address, token, tls: {}, ...options });
     after(() => client.close());
     return client;
 }

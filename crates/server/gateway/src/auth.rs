@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_access::{Credential, Identity, Verified, Verifier};
-use conclave_auth::{EdgeGrant, RootKey};
+use conclave_auth::{EdgeGrant, Rank, RootKey};
 use conclave_cluster::{ClusterTable, MetaClient, TableWatch};
 use conclave_proto::status::ApiError;
 use conclave_types::FeatureLevel;
@@ -111,6 +111,16 @@ impl Authority {
             }
         };
         self.caller(identity, &table)
+    }
+
+    /// Verifies an operator's credential against a table that may lack its revocation.
+    async fn authenticate_operator_without_majority(&self, credential: &str) -> Option<Caller> {
+        self.core.clock_offset.check().ok()?;
+        let table = self.table().ok()?;
+        match self.verifier.verify(credential, &table, self.core.clock.wall()).await.ok()? {
+            Verified::Caller(identity) if identity.rank() == Rank::Operator => self.caller(identity, &table).ok(),
+            _ => None,
+        }
     }
 
     pub fn tethers(&self) -> &tethers::TetherChecks {

@@ -27,6 +27,10 @@ const CONNECTION_WINDOW_BYTES: u32 = u32::MAX / 2;
 /// Maximum size of a call's headers. An edge's credential can contain its caller's, and a list of scopes.
 const MAX_HEADER_BYTES: u32 = 64 << 10;
 
+/// The extension of each request that arrived on an in-memory connection.
+#[derive(Clone)]
+pub struct FromThisProcess;
+
 /// Accepts the in-memory connections that are dialed through [`InProcessListener::network`].
 pub struct InProcessListener {
     dialer: Dialer,
@@ -54,8 +58,10 @@ impl InProcessListener {
         // The channel never closes, because `self` holds a sender.
         while let Some(connection) = self.dialed.recv().await {
             while connections.try_join_next().is_some() {}
-            let service =
-                entrance.clone().map_request(|request: Request<hyper::body::Incoming>| request.map(Body::new));
+            let service = entrance.clone().map_request(|mut request: Request<hyper::body::Incoming>| {
+                request.extensions_mut().insert(FromThisProcess);
+                request.map(Body::new)
+            });
             let served = builder.serve_connection(TokioIo::new(connection), TowerToHyperService::new(service));
             connections.spawn(async move {
                 if let Err(error) = served.await {

@@ -5,13 +5,17 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use conclave_auth::{TokenError, file_url};
+use conclave_proto::methods::{Call, Effect, Method};
 use conclave_proto::status::ApiError;
+use conclave_proto::v1::GetCallerRequest;
 use http::header::AUTHORIZATION;
+use http::request::Parts;
 use http::{HeaderMap, Request};
 use tonic::body::Body;
 use tower::Service;
 
 use super::Authority;
+use crate::in_process::FromThisProcess;
 use crate::reply::Reply;
 use crate::wire;
 
@@ -23,6 +27,15 @@ pub fn bearer(headers: &HeaderMap) -> Result<&str, ApiError> {
         Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => Ok(token.trim()),
         _ => Err(TokenError::Invalid.into()),
     }
+}
+
+/// True for the calls with which an operator signs in to the console and looks at the cluster. False for an edge's
+/// calls, because an edge goes on to act for whom `GetCaller` names.
+fn only_examines_cluster(head: &Parts) -> bool {
+    let path = head.uri.path();
+    head.extensions.get::<FromThisProcess>().is_none()
+        && (path == GetCallerRequest::METHOD.path || path.starts_with("/conclave.v1.ClusterService/"))
+        && Method::by_path(path).is_some_and(|method| method.effect == Effect::Read)
 }
 
 /// Tower service that rejects unauthenticated requests and adds the `Caller` to the extensions of the others.
@@ -67,6 +80,12 @@ where
                 let credential = bearer(&head.headers)?;
                 if credential.starts_with(file_url::PREFIX) {
                     return Box::pin(authority.authenticate_file_url(credential, head.uri.path())).await;
+                }
+                if !*authority.is_table_current.borrow()
+                    && only_examines_cluster(&head)
+                    && let Some(operator) = Box::pin(authority.authenticate_operator_without_majority(credential)).await
+                {
+                    return Ok(operator);
                 }
                 authority.authenticate(credential).await
             };
