@@ -103,7 +103,7 @@ def test_token_for_one_room_does_not_read_the_spec_of_a_service_of_the_project(t
         spec = json.dumps({"metadata": {"name": value}, "container": container})
         tenant(f"POST rooms/{parent}/services", {"source": {"text": spec}, "paused": True})
     listed = str(tenant.join(tenant.meshagent_token(services={})).call("services", "list"))
-    assert ("shown-value" in listed, "hidden-value" in listed) == (True, False)
+    assert ("shown-value" in listed, "hidden" in listed, "hidden-value" in listed) == (True, True, False)
 
 
 def test_mailbox_needs_the_scope_for_its_queue(tenant):

@@ -11,7 +11,9 @@ use super::socket::{Socket, check_error};
 #[test]
 fn bad_input_is_refused_with_its_reason_and_harms_no_other_request() {
     with_cluster(1, async |fixture| {
-        let mut socket = fixture.join("ann").await?;
+        let mut api = all_apis();
+        api["sqlite"] = json!({});
+        let mut socket = fixture.join_with("ann", api).await?;
         refused_connections(fixture).await?;
         broken_packets(fixture).await?;
         missing_grants(fixture).await?;

@@ -30,9 +30,14 @@ struct Selector {
     for_identity: Option<String>,
 }
 
+/// True if the call answers a request for a secret, which needs no grant. MeshAgent's tokens for users lack the grant,
+/// and users are the ones who are asked.
+pub fn is_answer(call: &Call) -> bool {
+    call.toolkit == "secrets" && matches!(call.tool.as_str(), "provide_secret" | "provide_oauth_authorization")
+}
+
 pub async fn invoke(call: &mut Call) -> Result<Content> {
-    // MeshAgent's tokens for users lack the grant, and users are the ones who are asked.
-    if matches!(call.tool.as_str(), "provide_secret" | "provide_oauth_authorization") {
+    if is_answer(call) {
         return request::provide(call);
     }
     let connection = &*call.connection;

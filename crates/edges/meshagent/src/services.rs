@@ -77,7 +77,10 @@ async fn list(connection: &Connection) -> Result<Content> {
         Err(error) if error.code == tonic::Code::PermissionDenied => Vec::new(),
         listed => listed?,
     };
-    services.retain(|service| !service.spec.is_empty());
+    // Only a credential for all rooms gets the spec of a project's service.
+    for service in services.iter_mut().filter(|service| service.spec.is_empty()) {
+        service.spec = json!({"version": "v1", "kind": "Service", "metadata": {"name": service.title}}).to_string();
+    }
     let specs: Vec<String> = services.iter().map(|service| spec_of(service).to_string()).collect();
     let states: Vec<Value> = services.into_iter().map(state_of).collect();
     Ok(Content::json(json!({"services_json": specs, "service_states": states})))
