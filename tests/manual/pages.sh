@@ -21,12 +21,14 @@ prepare() {
 page_access() {
     example 1
     example 2
-    example 4
     example 5
-    example 6 NUMBER '"$(field ".[0].number" room keys list lab)"'
+    example 6
     example 7
+    example 8 NUMBER '"$(field ".[0].number" room keys list lab)"'
+    example 9
     conclave token inspect --token "$GUEST_KEY" | grep guest
     example 3 KEY_ID "$(field '.[0].id' keys list --project shop)"
+    example 4
     eventually conclave rooms list --token "$NEW_KEY"
     prints backend ada bot
 }

@@ -106,21 +106,23 @@ fn a_history_is_the_same_after_writing_and_reading_it() -> Result<()> {
 fn every_documented_guarantee_names_existing_tests() -> Result<()> {
     let root = checkout::root();
     let promises = std::fs::read_to_string(root.join("docs/guarantees.md"))?;
-    let rows: Vec<&str> = promises.lines().filter(|line| line.starts_with("| ") && line.contains(".rs`")).collect();
+    let names_file = |row: &str| row.contains(".rs`") || row.contains(".py`");
+    let rows: Vec<&str> = promises.lines().filter(|line| line.starts_with("| ") && names_file(line)).collect();
     ensure!(rows.len() >= 20, "the promises are gone: {} rows", rows.len());
     let tables = promises.split("\n\n").filter(|paragraph| paragraph.contains("| held by |"));
     for row in tables.flat_map(|table| table.lines().skip(2)) {
-        ensure!(row.contains(".rs`"), "a promise names no test: {row}");
+        ensure!(names_file(row), "a promise names no test: {row}");
     }
     for row in rows {
         let quoted: Vec<&str> = row.split('`').skip(1).step_by(2).collect();
         let mut file: Option<(&str, String)> = None;
         for name in quoted {
-            if name.ends_with(".rs") {
+            if name.ends_with(".rs") || name.ends_with(".py") {
                 let text = std::fs::read_to_string(root.join(name)).with_context(|| name.to_owned())?;
                 file = Some((name, text));
             } else if let Some((path, text)) = file.as_ref().filter(|_| is_test_name(name)) {
-                ensure!(text.contains(&format!("fn {name}(")), "{path} has no test `{name}`: {row}");
+                let keyword = if path.ends_with(".py") { "def" } else { "fn" };
+                ensure!(text.contains(&format!("{keyword} {name}(")), "{path} has no test `{name}`: {row}");
             }
         }
         let names = row.split('`').skip(1).step_by(2).filter(|name| is_test_name(name)).count();

@@ -178,6 +178,7 @@ def audit_names_changes_and_merges_refusals(shop):
     shop.socket_refusal("/yjs/lab/notes", eve)
     shop.ok(f"POST {shop.path}/tokens:revoke", {"token": eve})
     shop.refused("TOKEN_REVOKED", f"GET {LAB}", token=eve)
+    shop.refused("TOKEN_INVALID", f"GET {LAB}", token="not.a.token")
     shop.limit("--room lab --containers 2")
     shop.ok(f"DELETE {LAB}")
 
@@ -191,8 +192,8 @@ def audit_names_changes_and_merges_refusals(shop):
     assert not any(secret in json.dumps(changes) for secret in [shop.key, eve, key["key"], "hunter2"])
     assert [event["detail"] for event in shop.audit(f"--resource {key['name']}")] == ["for guest: state"]
     refusals = [(event["method"], event["count"]) for event in shop.audit("--participant eve")]
-    assert refusals == [("DeleteRoom", 40), ("WatchEntries", 1), ("OpenDocument", 1)], refusals
-    assert "TOKEN_REVOKED" in [event["reason"] for event in operator("audit --no-project")]
+    assert refusals == [("DeleteRoom", 40), ("WatchEntries", 1), ("OpenDocument", 1), ("GetRoom", 1)], refusals
+    assert "TOKEN_INVALID" in [event["reason"] for event in operator("audit --no-project")]
     first = shop.ok(f"GET {shop.path}/auditEvents?pageSize=1")
     second = shop.ok(f"GET {shop.path}/auditEvents?pageSize=1&pageToken={first['nextPageToken']}")
     assert second["events"][0]["detail"] == "rooms/lab: containers=2", second
