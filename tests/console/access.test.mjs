@@ -82,6 +82,18 @@ test("an API key is created, rotated and revoked", async () => {
     await look(page, "access");
 });
 
+test("a narrow key shows its rights, and a revocation in one room is listed and undone", async () => {
+    await acme.sh("conclave keys create --display-name narrow --scope queues.list --room checkout");
+    await acme.go(page, "access");
+    await see(page, "queues.list in checkout");
+    await acme.sh("conclave participants revoke zoe --room checkout");
+    await acme.go(page, "access?tab=tokens");
+    await see(page, "zoe", "in checkout");
+    await press(page, "Restore");
+    await submit();
+    await see(page, "Nothing is revoked");
+});
+
 testInFull("a token is created, checked, revoked and restored", async () => {
     await acme.go(page, "access?tab=tokens");
     await press(page, "Create token");

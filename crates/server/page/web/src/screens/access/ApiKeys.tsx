@@ -50,12 +50,7 @@ export function ApiKeys({ read }: { read: Read<ResponseOf<"listApiKeys">> }) {
             ),
         },
         { title: "Id", width: "2fr", className: "mono muted", wideOnly: true, cell: (key) => shortName(key.name) },
-        {
-            title: "Rights",
-            wideOnly: true,
-            cell: (key) =>
-                key.operator ? <Badge tone="violet">Operator</Badge> : isBuiltIn(key) ? "Signs tokens" : "This project",
-        },
+        { title: "Rights", wideOnly: true, cell: rightsOf },
         { title: "State", width: 130, cell: stateOf },
         { title: "Created", width: 100, className: "muted", wideOnly: true, cell: (key) => formatDate(key.createTime) },
         { title: "", width: 28, cell: (key) => <KeyMenu apiKey={key} onKey={onKey} /> },
@@ -67,7 +62,7 @@ export function ApiKeys({ read }: { read: Read<ResponseOf<"listApiKeys">> }) {
         <Card
             fill
             title="API keys"
-            note="Each may do everything in the project"
+            note="A key without scopes may do everything in the project"
             actions={<Filter label="Name or id" value={filter} onChange={setFilter} />}
         >
             <PageActions>
@@ -83,6 +78,17 @@ export function ApiKeys({ read }: { read: Read<ResponseOf<"listApiKeys">> }) {
             />
             {issued}
         </Card>
+    );
+}
+
+function rightsOf(key: ApiKey) {
+    if (key.operator) return <Badge tone="violet">Operator</Badge>;
+    if (key.scopes.length === 0) return isBuiltIn(key) ? "Signs tokens" : "This project";
+    const rights = `${key.scopes.join(", ")} in ${key.room || "all rooms"}`;
+    return (
+        <span className="clip" title={rights}>
+            {rights}
+        </span>
     );
 }
 

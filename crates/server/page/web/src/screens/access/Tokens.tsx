@@ -25,6 +25,7 @@ import { LIFETIMES, POLLED, Scopes, ViewAs, projectCli, projectName, useDraft, u
 
 interface Revocation {
     participant?: string;
+    room?: string;
     tokenId?: string;
     expireTime?: Time;
 }
@@ -33,13 +34,13 @@ const COLUMNS: Column<Revocation>[] = [
     {
         title: "Refused",
         width: "2fr",
-        cell: ({ participant, tokenId }) =>
+        cell: ({ participant, room, tokenId }) =>
             participant ? (
-                <Who name={participant} note="all credentials" />
+                <Who name={participant} note={room ? `in ${room}` : "all credentials"} />
             ) : (
                 <span className="inline">
                     <Icon icon={Ticket} />
-                    <span className="mono clip">{tokenId}</span>
+                    <span className="mono clip">{room ? `earlier tokens in ${room}` : tokenId}</span>
                 </span>
             ),
     },
@@ -56,13 +57,18 @@ const COLUMNS: Column<Revocation>[] = [
                 "restored"
             ),
     },
-    { title: "", width: 96, align: "right", cell: (revocation) => <Restore {...revocation} /> },
+    {
+        title: "",
+        width: 96,
+        align: "right",
+        cell: (row) => (row.room ? <RestoreInRoom {...row} /> : <Restore {...row} />),
+    },
 ];
 
 export function Tokens() {
     const read = useCall("listRevocations", { parent: projectName() }, POLLED);
-    const { participants = [], tokens = [] } = read.data ?? {};
-    const rows: Revocation[] = [...participants.map((participant) => ({ participant })), ...tokens];
+    const { participants = [], rooms = [], tokens = [] } = read.data ?? {};
+    const rows: Revocation[] = [...participants.map((participant) => ({ participant })), ...rooms, ...tokens];
     const empty = (
         <Empty icon={ShieldCheck} title="Nothing is revoked" code={projectCli("participants revoke", "NAME")}>
             Tokens are signed, not stored, so only revoked ones are listed.
@@ -78,7 +84,7 @@ export function Tokens() {
                     label="Revocations"
                     read={read}
                     rows={rows}
-                    keyOf={(row) => `${row.participant}/${row.tokenId}`}
+                    keyOf={(row) => `${row.room}/${row.participant}/${row.tokenId}`}
                     columns={COLUMNS}
                     empty={empty}
                 />
@@ -182,6 +188,22 @@ function Restore({ participant, tokenId }: Revocation) {
             <div>
                 {participant ? `The credentials of ${participant} work` : "The token works"} again, unless expired.
             </div>
+        </Action>
+    );
+}
+
+function RestoreInRoom({ participant, room }: Revocation) {
+    return (
+        <Action
+            label="Restore"
+            icon={Undo2}
+            small
+            scope="project"
+            done="Restored"
+            command={projectCli("participants restore", `--room=${room}`, participant ? ["--", participant] : "--all")}
+            run={() => raw.restoreInRoom({ parent: projectName(), room, participant })}
+        >
+            <div>The credentials work in {room} again, unless expired.</div>
         </Action>
     );
 }
