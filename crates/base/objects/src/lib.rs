@@ -2,9 +2,11 @@
 //!
 //! This crate is the only user of `object_store`, and must not know what an object means. Start at [`Objects`].
 
+mod error;
 mod objects;
 mod settings;
 mod transport;
 
-pub use objects::{ObjectError, Objects};
+pub use error::ObjectError;
+pub use objects::Objects;
 pub use settings::{OpenError, StoreUrl};

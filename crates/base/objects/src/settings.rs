@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::str::FromStr;
 
 use object_store::RetryConfig;
-use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key};
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key, Checksum};
 
 use crate::transport::Transport;
 
@@ -50,8 +50,8 @@ impl FromStr for StoreUrl {
     }
 }
 
-/// Builds the client without making a request.
-pub fn client(url: &StoreUrl, environment: &[(String, String)]) -> Result<AmazonS3, OpenError> {
+/// Builds the usual client, and one that adds a checksum to each write and deletes objects one by one. Makes no request.
+pub fn clients(url: &StoreUrl, environment: &[(String, String)]) -> Result<[AmazonS3; 2], OpenError> {
     let mut settings = HashMap::new();
     for (variable, value) in environment.iter().filter(|(variable, _)| variable.starts_with("AWS_")) {
         // A Kubernetes Secret that was made from a file often ends in a line break.
@@ -68,12 +68,13 @@ pub fn client(url: &StoreUrl, environment: &[(String, String)]) -> Result<Amazon
     }
     let builder =
         settings.into_iter().fold(AmazonS3Builder::new(), |builder, (key, text)| builder.with_config(key, text));
-    builder
+    let usual = builder
         .with_bucket_name(&url.bucket)
         .with_retry(RetryConfig { max_retries: RETRIES, ..RetryConfig::default() })
-        .with_http_connector(Transport::new()?)
-        .build()
-        .map_err(|error| OpenError::Refused(error.to_string()))
+        .with_http_connector(Transport::new()?);
+    let other = usual.clone().with_checksum_algorithm(Checksum::SHA256).with_disable_bulk_delete(true);
+    let build = |builder: AmazonS3Builder| builder.build().map_err(|error| OpenError::Refused(error.to_string()));
+    Ok([build(usual)?, build(other)?])
 }
 
 /// Refuses the values that could not be part of a request.
@@ -106,7 +107,7 @@ mod tests {
     #[test]
     fn missing_credentials_and_invalid_variables_are_named() {
         let error = |variable: &str, value: &str| {
-            client(&"s3://b".parse().unwrap(), &[(variable.into(), value.into())]).unwrap_err().to_string()
+            clients(&"s3://b".parse().unwrap(), &[(variable.into(), value.into())]).unwrap_err().to_string()
         };
         assert!(error("AWS_ACCESS_KEY_ID", "a").contains("AWS_SECRET_ACCESS_KEY"));
         assert_eq!(error("AWS_ENDPOINT_URL", "store:9000"), "AWS_ENDPOINT_URL must be an http:// or https:// URL");
