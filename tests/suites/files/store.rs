@@ -3,7 +3,7 @@
 use std::pin::pin;
 
 use anyhow::{Context, Result, ensure};
-use conclave_proto::v1::ErrorReason::{FieldInvalid, FilesFull, ObjectStoreUnavailable};
+use conclave_proto::v1::ErrorReason::{FieldInvalid, FileContentLost, FilesFull, ObjectStoreUnavailable};
 use conclave_proto::v1::*;
 use conclave_tests::object_store::ObjectStore;
 use rustix::process::Signal;
@@ -24,14 +24,14 @@ pub async fn check(user: &User, other: &User, store: &mut ObjectStore) -> Result
     let folder = format!("/{}/", file.object.context("no object")?.prefix);
     let first_part = store.keys().await?.into_iter().filter(|key| key.contains(&folder)).min().context("no part")?;
     store.objects.put(&first_part, whole_content(2 * MIB + 1).slice(..2 << 20)).await?;
-    assert_eq!(reason(user.client.read_file(read(0, 2 << 20)).await), Some(ObjectStoreUnavailable), "damage");
+    assert_eq!(reason(user.client.read_file(read(0, 2 << 20)).await), Some(FileContentLost), "damage");
 
     upload_waits_for_a_slow_store_while_small_files_go_on(user, store).await?;
     store.process.kill()?;
     store.process.reap()?;
     let error = user.client.upload_part(user.begin("lost", 60_000).await?).await.unwrap_err();
     ensure!(error.reason == Some(ObjectStoreUnavailable) && !error.message.contains("127.0.0.1"), "{error}");
-    assert_eq!(reason(user.client.read_file(read(2 * MIB, 1)).await), Some(ObjectStoreUnavailable));
+    assert_eq!(reason(user.client.read_file(read(2 * MIB, 1 << 20)).await), Some(ObjectStoreUnavailable));
     user.verify("small", MIB).await
 }
 

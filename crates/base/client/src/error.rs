@@ -62,7 +62,7 @@ impl ClientError {
     }
 
     /// True if reopening the stream may succeed after this error. False if the error is permanent.
-    pub(crate) fn is_transient(&self) -> bool {
+    pub fn is_transient(&self) -> bool {
         match self.reason {
             Some(ErrorReason::Overloaded | ErrorReason::RateLimited | ErrorReason::StaleEpoch) => true,
             Some(_) => self.code == Code::Unavailable,

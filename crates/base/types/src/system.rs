@@ -13,7 +13,7 @@ pub const SUBMISSION_KEY: &str = "$outbox";
 /// Type of the outbox event for a value under [`SUBMISSION_KEY`].
 pub const SUBMITTED: &str = "submitted";
 
-/// Purpose of the cluster's system room that holds the three keys below.
+/// Purpose of the cluster's system room that holds the keys below.
 pub const EFFECTS_PURPOSE: &str = "effects";
 /// Key of the entry that exists while effects outside the cluster are held back. Its value is the reason.
 pub const HOLD_KEY: &str = "hold";
@@ -21,6 +21,8 @@ pub const HOLD_KEY: &str = "hold";
 pub const RUNNING_BACKUPS_PREFIX: &str = "backup/running/";
 /// Key of the time of the last good backup, in milliseconds since 1970; 0 if all attempts failed.
 pub const LAST_BACKUP_KEY: &str = "backup/last";
+/// Key of the id of the cluster that may continue another one's repository. That cluster's next backup deletes it.
+pub const SUCCESSOR_KEY: &str = "backup/successor";
 
 /// Returns the project and the name of the room for [`EFFECTS_PURPOSE`].
 pub fn effects_room() -> (crate::ProjectId, RoomName) {

@@ -15,7 +15,7 @@ use conclave_storage::{EngineError, EngineView, Family, KeyRange};
 use conclave_telemetry::Figures;
 use conclave_telemetry::metrics::BACKUP_TIME;
 use conclave_types::ShardId;
-use conclave_types::system::{LAST_BACKUP_KEY, effects_room};
+use conclave_types::system::{HOLD_KEY, LAST_BACKUP_KEY, effects_room};
 use futures::future::join_all;
 use futures::{StreamExt, stream};
 use tokio::sync::watch;
@@ -60,13 +60,21 @@ pub fn add_metrics(figures: &mut Figures, serving: &Serving) {
 }
 
 pub fn last_backup_ms(serving: &Serving) -> Option<i64> {
+    std::str::from_utf8(&effects_entry(serving, LAST_BACKUP_KEY)?).ok()?.parse().ok()
+}
+
+pub fn are_effects_held(serving: &Serving) -> bool {
+    effects_entry(serving, HOLD_KEY).is_some()
+}
+
+fn effects_entry(serving: &Serving, key: &str) -> Option<bytes::Bytes> {
     let (project, name) = effects_room();
     let slot = conclave_placement::slot(&project, &name);
     let shard = serving.shard(conclave_placement::shard_of(slot, serving.shard_count().ok()?)).ok()?;
     let tables = shard.snapshot_tables();
     let room = read::find_room(&tables, shard.group_id(), slot, &project, &name).ok()??;
     let state = read::StateView::open(&tables, shard.group_id(), room).ok()??;
-    std::str::from_utf8(&state.entry(&LAST_BACKUP_KEY.parse().ok()?).ok()??.value).ok()?.parse().ok()
+    Some(state.entry(&key.parse().ok()?).ok()??.value)
 }
 
 #[tonic::async_trait]

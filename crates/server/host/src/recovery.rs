@@ -82,9 +82,14 @@ impl Recovery {
 
     /// Rewrites the folder for a host at `address`, and returns the id of the new cluster.
     pub fn run(self, address: String, zone: String) -> Result<ClusterUuid, RecoveryError> {
+        self.run_as(ClusterUuid(random_id()?), address, zone)
+    }
+
+    /// Like [`Recovery::run`], with an id that no cluster has had.
+    pub fn run_as(self, cluster: ClusterUuid, address: String, zone: String) -> Result<ClusterUuid, RecoveryError> {
         let node = NodeUuid(random_id()?);
         let host = Node { node, address, zone, state: NodeState::Up, store: self.folder.store() };
-        let table = recovery::table_of_one_host(&self.former, ClusterUuid(random_id()?), host.clone())?;
+        let table = recovery::table_of_one_host(&self.former, cluster, host.clone())?;
         self.folder.begin_recovery()?;
         self.rewrite_store(&table)?;
         self.engine.sync()?;

@@ -2,15 +2,18 @@
 //!
 //! A backup copies a whole key range, so it covers a new kind of data without a change here.
 
+pub mod files;
+pub mod salvage;
+
 use std::ops::Range;
 
 use bytes::Bytes;
-use conclave_types::{GroupId, ProjectId, Revision, RoomName, RoomNumber, RoomUid, Slot};
+use conclave_types::{GroupId, ProjectId, Revision, RoomName, RoomNumber, RoomUid, Slot, Timestamp};
 
 use crate::codec::{Record, damaged};
 use crate::keys::{Keys, Tag};
 use crate::room::{RoomHeader, RoomNameAndLabels};
-use crate::{FilePart, PartBody, RoomState, TableError, object_prefix};
+use crate::{FilePart, PartBody, RoomState, TableError, TableReads, object_prefix};
 
 /// The meaning of a record. A room's header is its first record, and its name the second.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -18,6 +21,7 @@ pub enum Meaning {
     RoomHeader {
         state: RoomState,
         revision: Revision,
+        has_documents: bool,
     },
     RoomName {
         project: ProjectId,
@@ -42,11 +46,16 @@ pub fn shard_range(group: GroupId) -> Range<Vec<u8>> {
 pub fn room_ranges(group: GroupId, room: RoomUid, project: &ProjectId, name: &RoomName) -> [Range<Vec<u8>>; 4] {
     let keys = Keys::new(group);
     let only = |key: Vec<u8>| key.clone()..[&key[..], &[0]].concat();
+    let [data, documents] = own_ranges(group, room);
+    [only(keys.directory(room.slot, project, name)), data, only(keys.shard()), documents]
+}
+
+/// Returns the keys of a room's data, and those of its documents' content.
+pub fn own_ranges(group: GroupId, room: RoomUid) -> [Range<Vec<u8>>; 2] {
+    let keys = Keys::new(group);
     let [first, last] = [u32::MIN, u32::MAX].map(conclave_types::DocumentNumber);
     [
-        only(keys.directory(room.slot, project, name)),
         keys.room_header_key(room)..keys.room_data_key_range(room).end,
-        only(keys.shard()),
         keys.local_document_key_prefix(room, first)..keys.end_of_local_document_keys(room, last),
     ]
 }
@@ -64,12 +73,26 @@ pub fn room_of(group: GroupId, key: &[u8]) -> Option<RoomUid> {
     })
 }
 
+/// Returns the rooms of a shard, including those that are being deleted.
+pub fn rooms(reads: &dyn TableReads, group: GroupId) -> Result<Vec<RoomUid>, TableError> {
+    let keys = Keys::new(group);
+    let end = keys.lowest_timer_key_for_deadline(Timestamp(0));
+    let mut from = keys.room_directory_end_key();
+    let mut rooms = Vec::new();
+    while let Some((key, _)) = reads.scan(&from, &end).next().transpose()? {
+        let room = room_of(group, &key).ok_or_else(|| damaged("room data", "key"))?;
+        from = keys.room_data_key_range(room).end;
+        rooms.push(room);
+    }
+    Ok(rooms)
+}
+
 /// Describes a record of `room`.
 pub fn meaning(group: GroupId, room: RoomUid, key: &[u8], value: Bytes) -> Result<Meaning, TableError> {
     let Ok((tag, rest)) = Keys::new(group).split_room_data_key(key) else { return Ok(Meaning::Other) };
     if tag == Tag::Header as u8 {
-        let RoomHeader { state, revision, .. } = RoomHeader::decode(value)?;
-        return Ok(Meaning::RoomHeader { state, revision });
+        let RoomHeader { state, revision, live_documents, .. } = RoomHeader::decode(value)?;
+        return Ok(Meaning::RoomHeader { state, revision, has_documents: live_documents > 0 });
     }
     if tag == Tag::Labels as u8 {
         let RoomNameAndLabels { project, name, .. } = RoomNameAndLabels::decode(value)?;

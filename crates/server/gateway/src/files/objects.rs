@@ -1,5 +1,6 @@
 //! Names the objects of files, bounds the requests for them, and reports the store's failures.
 
+use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,6 +11,7 @@ use conclave_network::WarningRateLimiter;
 use conclave_objects::{ObjectError, Objects};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{ErrorReason, StoredPart};
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::core::Core;
@@ -20,6 +22,8 @@ pub const STORE: &str = "default";
 /// memory and its limit on calls to other work.
 const MAX_TRANSFERS: usize = 128;
 const RETRY_AFTER: Duration = Duration::from_millis(250);
+/// Number of parts that stay in memory after a read of a range, because the next read often wants the next range.
+const KEPT_PARTS: usize = 8;
 
 /// The objects that hold the files of this cluster. Clones are cheap.
 #[derive(Clone)]
@@ -29,6 +33,7 @@ pub struct FileObjects {
     table: TableWatch,
     transfers: Arc<Semaphore>,
     warnings: Arc<WarningRateLimiter>,
+    kept: Arc<Mutex<VecDeque<(String, Bytes)>>>,
 }
 
 impl FileObjects {
@@ -48,6 +53,7 @@ impl FileObjects {
             table: table.clone(),
             transfers: Arc::new(Semaphore::new(MAX_TRANSFERS)),
             warnings: Arc::default(),
+            kept: Arc::default(),
         })
     }
 
@@ -63,16 +69,21 @@ impl FileObjects {
         Ok(part)
     }
 
-    /// Reads a range of a part. Verifies the checksum if the range is the whole part.
+    /// Reads a range of a part. Fetches the whole part, because only that has a checksum.
     pub(super) async fn get_part(&self, prefix: &str, part: &StoredPart, range: Range<u64>) -> Result<Bytes, ApiError> {
         let key = self.key(prefix, part)?;
-        let length = range.end - range.start;
-        let data = self.store.get(&key, range).await.map_err(|error| self.report(&error))?;
-        let is_whole = length == u64::from(part.size_bytes);
-        if data.len() as u64 != length || (is_whole && crc32c::crc32c(&data) != part.crc32c) {
-            return Err(self.report(&ObjectError::Failed(format!("the object {key} is damaged"))));
+        let range = range.start as usize..range.end as usize;
+        if range.len() == part.size_bytes as usize {
+            return self.fetch(&key, part).await;
         }
-        Ok(data)
+        if let Some((_, data)) = self.kept.lock().iter().find(|(kept, _)| *kept == key) {
+            return Ok(data.slice(range));
+        }
+        let data = self.fetch(&key, part).await?;
+        let mut kept = self.kept.lock();
+        kept.truncate(KEPT_PARTS - 1);
+        kept.push_front((key, data.clone()));
+        Ok(data.slice(range))
     }
 
     /// Deletes a part that the room has not recorded. After a failure, the part is deleted with its prefix.
@@ -81,6 +92,22 @@ impl FileObjects {
         if let Err(error) = self.store.delete(&key).await {
             self.report(&error);
         }
+    }
+
+    async fn fetch(&self, key: &str, part: &StoredPart) -> Result<Bytes, ApiError> {
+        let size = part.size_bytes as usize;
+        let problem = match self.store.get(key, size).await {
+            Ok(data) if data.len() == size && crc32c::crc32c(&data) == part.crc32c => return Ok(data.into()),
+            Ok(_) => "damaged",
+            Err(ObjectError::NotFound) => "missing",
+            Err(error) => return Err(self.report(&error)),
+        };
+        if self.warnings.allows_warning() {
+            tracing::warn!(key, problem, "the object store has lost a part of a file");
+        }
+        let remedy = "restore the file from a backup, write it again, or delete it";
+        let message = format!("the part at byte {} is {problem} in the object store: {remedy}", part.offset);
+        Err(ApiError::new(ErrorReason::FileContentLost, message))
     }
 
     fn key(&self, prefix: &str, part: &StoredPart) -> Result<String, ApiError> {

@@ -125,7 +125,7 @@ fn piece(content: &FileContent, offset: u64, parts: &[(u64, FilePart)]) -> v1::A
         }
     }
     let etag = if data.is_empty() { content.id.to_string() } else { String::new() };
-    v1::ArchivedContent { offset, file_size_bytes: content.size_bytes, data: data.into(), etag }
+    v1::ArchivedContent { offset, file_size_bytes: content.size_bytes, data: data.into(), etag, lost: false }
 }
 
 fn weight(record: &ArchiveRecord) -> usize {

@@ -50,7 +50,10 @@ pub fn list_files(
     let tables = at.shard.snapshot_tables();
     let view = view(at, &tables)?;
     let page = view.list(query).map_err(broken)?;
+    let (create_time, start) = view.history_start().map_err(broken)?;
     Ok(v1::ListFilesResponse {
+        history_start_revision: start.0,
+        room_create_time: Some(conclave_proto::time::timestamp(create_time)),
         files: page.files.into_iter().map(|(path, file)| files::file(at.room, &path, file)).collect(),
         folders: page.folders,
         next_page_token: page.next.map(|path| format!("{TOKEN_MARK}{path}")).unwrap_or_default(),

@@ -100,6 +100,7 @@ impl Admin {
             ready: not_ready_reason.is_none() && !self.stopping.is_cancelled(),
             not_ready_reason,
             peer_round_trips_ms: self.peer_round_trips_ms(),
+            effects_held: crate::backup::are_effects_held(&self.serving),
         }
     }
 

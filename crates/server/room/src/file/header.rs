@@ -87,7 +87,7 @@ impl FilesHeader {
         Ok(())
     }
 
-    pub(super) fn bytes_in(&mut self, home: &Home) -> &mut u64 {
+    pub(crate) fn bytes_in(&mut self, home: &Home) -> &mut u64 {
         match home {
             Home::Embedded => &mut self.embedded_bytes,
             Home::Objects(_) => &mut self.object_bytes,
@@ -103,7 +103,7 @@ impl FilesHeader {
 }
 
 /// Lowers a total. A total that would become negative is damaged.
-pub(super) fn subtract(total: &mut u64, amount: u64) -> Result<(), TableError> {
+pub(crate) fn subtract(total: &mut u64, amount: u64) -> Result<(), TableError> {
     *total = total.checked_sub(amount).ok_or_else(|| damaged(FilesHeader::NAME, "it counts less than is stored"))?;
     Ok(())
 }

@@ -44,7 +44,7 @@ pub(crate) struct OwnedParts {
 
 impl OwnedParts {
     /// Takes the parts out of the room's quota.
-    pub(super) fn retire(self, header: &mut FilesHeader) -> Result<Self, TableError> {
+    pub(crate) fn retire(self, header: &mut FilesHeader) -> Result<Self, TableError> {
         subtract(header.bytes_in(&self.home), self.size_bytes)?;
         if self.home == Home::Embedded {
             header.retired_bytes += self.size_bytes;

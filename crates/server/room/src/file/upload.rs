@@ -75,15 +75,18 @@ impl Upload {
         room: RoomUid,
     ) -> Result<(), TableError> {
         self.remove(state, header, room)?;
-        let parts = OwnedParts {
+        let retired = Retired { due: state.clock(), version: None, parts: Some(self.owned_parts().retire(header)?) };
+        retired.store(state, room, self.received.id);
+        Ok(())
+    }
+
+    pub(crate) fn owned_parts(&self) -> OwnedParts {
+        OwnedParts {
             home: self.received.home.clone(),
             end: self.end_index(),
             count: self.received.part_count() + self.early.len() as u64,
             size_bytes: self.received.size_bytes + self.early.values().map(|part| part.size_bytes).sum::<u64>(),
-        };
-        let retired = Retired { due: state.clock(), version: None, parts: Some(parts.retire(header)?) };
-        retired.store(state, room, self.received.id);
-        Ok(())
+        }
     }
 
     /// Returns the index after the last part that has arrived.

@@ -9,8 +9,11 @@ use crate::codec::{Record, damaged};
 use crate::file::header::ShardFileBytes;
 use crate::file::retired::Retired;
 use crate::keys::{Keys, smallest_greater_key};
+use crate::room::RoomHeader;
 use crate::state::load;
-use crate::{File, FileContent, FilePart, FilesHeader, StoredFileChange, TableError, TableReads, Upload};
+use crate::{
+    File, FileContent, FilePart, FilesHeader, SkippedRevisions, StoredFileChange, TableError, TableReads, Upload,
+};
 
 /// The files of one room in a snapshot.
 pub struct FilesView<'a> {
@@ -63,6 +66,14 @@ impl<'a> FilesView<'a> {
 
     pub fn header(&self) -> Result<FilesHeader, TableError> {
         FilesHeader::load(self.reads, &self.keys, self.room)
+    }
+
+    /// Returns the room's time of creation, and the end of the revisions that it skipped last.
+    pub fn history_start(&self) -> Result<(Timestamp, Revision), TableError> {
+        let header: Option<RoomHeader> = load(self.reads, &self.keys.room_header_key(self.room))?;
+        let skipped = SkippedRevisions::load(self.reads, &self.keys, self.room)?;
+        let create_time = header.ok_or_else(|| damaged(RoomHeader::NAME, "missing"))?.create_time;
+        Ok((create_time, skipped.0.last().map(|range| range.end).unwrap_or_default()))
     }
 
     pub fn file(&self, path: &FilePath) -> Result<Option<File>, TableError> {

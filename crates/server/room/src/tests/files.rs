@@ -4,6 +4,7 @@ mod cleanup;
 mod encoding;
 mod listing;
 mod model;
+mod salvage;
 mod uploads;
 mod writes;
 

@@ -1,0 +1,108 @@
+//! Makes a shard consistent again after a restore has lost some of its records.
+//!
+//! Like a [jump](crate::jump), this rewrites a stopped replica, and each step is safe to repeat. It causes no event,
+//! because a receiver that is told of a deletion may delete the last copy.
+
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+
+use conclave_types::{ContentId, GroupId, RoomNumber, RoomUid, Slot, Timestamp};
+
+use super::files::{file_range, part_range};
+use crate::codec::Record;
+use crate::file::header::{ShardFileBytes, subtract};
+use crate::file::retired::Retired;
+use crate::keys::{Due, Keys, Tag};
+use crate::queue::QueueHeader;
+use crate::state::ShardHeader;
+use crate::{Backlog, File, FilesHeader, TableError, TableReads, Upload, Writes};
+
+/// Removes the names and timers of rooms whose [own keys](super::own_ranges) are deleted.
+pub fn forget_rooms(reads: &dyn TableReads, group: GroupId, lost: &BTreeSet<RoomUid>) -> Result<Writes, TableError> {
+    let keys = Keys::new(group);
+    let mut writes = Writes::new();
+    for pair in reads.scan(&keys.prefix_of_rooms_in_slot(Slot(0)), &keys.room_directory_end_key()) {
+        let (key, value) = pair?;
+        let (slot, ..) = keys.parse_room_directory_key(&key)?;
+        if lost.contains(&RoomUid { slot, number: RoomNumber::decode(value)? }) {
+            writes.push((key.into(), None));
+        }
+    }
+    for pair in reads.scan(&keys.lowest_timer_key_for_deadline(Timestamp(0)), &keys.timer_index_end_key()) {
+        let (key, _) = pair?;
+        let room = match keys.parse_timer_key(&key)?.1 {
+            Due::Queue(_, room, _) | Due::Session(room, _) | Due::Content(room, _) | Due::Dropped(room, _) => room,
+            Due::Purge(room) | Due::Trim(room) | Due::Entries(room) => room,
+            Due::Request(_) | Due::Former(_) => continue,
+        };
+        if lost.contains(&room) {
+            writes.push((key.into(), None));
+        }
+    }
+    Ok(writes)
+}
+
+/// Removes the files, uploads and former versions whose content has lost parts.
+pub fn forget_content(
+    reads: &dyn TableReads,
+    group: GroupId,
+    room: RoomUid,
+    lost: &RangeInclusive<ContentId>,
+) -> Result<Writes, TableError> {
+    let keys = Keys::new(group);
+    let mut writes = Writes::new();
+    if crate::read::revision(reads, group, room)?.is_none() {
+        return Ok(writes);
+    }
+    let mut header = FilesHeader::load(reads, &keys, room)?;
+    // The records of files, uploads and former versions are adjacent.
+    for pair in
+        reads.scan(&file_range(group, room, "").start, &keys.room_key_range_with_tag(room, Tag::RetiredContent).end)
+    {
+        let (key, value) = pair?;
+        let (tag, _) = keys.split_room_data_key(&key)?;
+        if tag == Tag::File as u8 {
+            let content = File::decode(value)?.content;
+            if lost.contains(&content.id) && content.size_bytes > 0 {
+                subtract(&mut header.files, 1)?;
+                subtract(&mut header.parts, content.part_count())?;
+                subtract(header.bytes_in(&content.home), content.size_bytes)?;
+                writes.push((key.into(), None));
+            }
+        } else if !lost.contains(&Keys::parse_trailing_content_id(&key)?) {
+            continue;
+        } else if tag == Tag::Upload as u8 {
+            let upload = Upload::decode(value)?;
+            subtract(&mut header.uploads, 1)?;
+            // The upload's timer now removes the parts.
+            let retired =
+                Retired { due: upload.due, version: None, parts: Some(upload.owned_parts().retire(&mut header)?) };
+            writes
+                .extend([(key.into(), None), (keys.retired_content(room, upload.received.id), Some(retired.encode()))]);
+        } else {
+            writes.push((key.into(), Some(Retired { version: None, ..Retired::decode(value)? }.encode())));
+        }
+    }
+    for pair in reads.scan(&part_range(group, room, *lost.start()).start, &part_range(group, room, *lost.end()).end) {
+        writes.push((pair?.0.into(), None));
+    }
+    writes.push((keys.files_header(room), Some(header.encode())));
+    Ok(writes)
+}
+
+/// Computes the shard's totals from its rooms.
+pub fn recount(reads: &dyn TableReads, group: GroupId) -> Result<Writes, TableError> {
+    let keys = Keys::new(group);
+    let mut shard = ShardHeader { backlog: Backlog::NONE, ..ShardHeader::load(reads, &keys)? };
+    let mut file_bytes = 0;
+    for room in super::rooms(reads, group)? {
+        let files = FilesHeader::load(reads, &keys, room)?;
+        file_bytes += files.embedded_bytes + files.retired_bytes;
+        let queues = keys.queue_headers_key_range(room);
+        for pair in reads.scan(&queues.start, &queues.end) {
+            shard.backlog = shard.backlog.after(Backlog::NONE, Backlog::of(&QueueHeader::decode(pair?.1)?));
+        }
+    }
+    let file_bytes = (file_bytes > 0).then(|| ShardFileBytes(file_bytes).encode());
+    Ok(vec![(keys.shard(), Some(shard.encode())), (keys.shard_file_bytes(), file_bytes)])
+}
