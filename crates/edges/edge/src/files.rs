@@ -1,5 +1,6 @@
 //! Sends and receives the content of files as HTTP bodies, in bounded memory.
 
+mod digest;
 mod headers;
 mod receive;
 mod respond;

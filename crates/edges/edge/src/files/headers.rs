@@ -28,6 +28,7 @@ pub fn describe(file: &File, disposition: Disposition) -> HeaderMap {
         (header::CONTENT_TYPE, content_type(file)),
         (header::CONTENT_DISPOSITION, content_disposition(file, disposition).as_str()),
         (header::ETAG, entity_tag(file).as_str()),
+        (header::HeaderName::from_static("repr-digest"), super::digest::of_file(file).as_str()),
         (header::ACCEPT_RANGES, "bytes"),
         (header::CACHE_CONTROL, "private, no-cache"),
         (header::CONTENT_SECURITY_POLICY, POLICY),

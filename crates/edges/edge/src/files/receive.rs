@@ -10,6 +10,7 @@ use http::header::{self, HeaderMap, HeaderName};
 use http_body_util::BodyExt;
 use tokio::time::timeout;
 
+use super::digest::Digests;
 use super::{IDLE_TIMEOUT, admit};
 use crate::web::read_body;
 use crate::{Body, refusal, unavailable};
@@ -20,7 +21,7 @@ const UPLOAD_TTL: Duration = Duration::from_secs(10 * 60);
 const FORM: &str = "application/x-www-form-urlencoded";
 
 /// Creates or replaces the file `rooms/{room}/files/{path}`. It honours `If-Match` and `If-None-Match: *`. A body that
-/// ends early changes nothing.
+/// ends early, or lacks the stated checksum, changes nothing.
 pub async fn receive(
     client: &Client,
     name: impl Into<String>,
@@ -30,10 +31,11 @@ pub async fn receive(
     let name: String = name.into();
     let admission = async {
         let options = options(&name, headers).map_err(refusal)?;
+        let digests = Digests::stated_in(headers).map_err(refusal)?;
         check_access(client, &name).await?;
-        Ok::<_, ClientError>((client.upload(options), admit().await?))
+        Ok::<_, ClientError>((client.upload(options), digests, admit().await?))
     };
-    let (writer, permit) = match admission.await {
+    let (writer, digests, permit) = match admission.await {
         Ok(admitted) => admitted,
         // Such a client holds its body back.
         Err(error) if headers.contains_key(header::EXPECT) => return Err(error),
@@ -42,7 +44,7 @@ pub async fn receive(
     // If the client leaves, this future is dropped. The task then finds the body broken, and removes the upload.
     let task = tokio::spawn(async move {
         let _permit = permit;
-        match Box::pin(store(writer, &mut body)).await {
+        match Box::pin(store(writer, digests, &mut body)).await {
             Ok(file) => Ok(file),
             Err(error) => discard(body, error).await,
         }
@@ -58,17 +60,24 @@ async fn check_access(client: &Client, name: &str) -> Result<(), ClientError> {
     }
 }
 
-async fn store(mut writer: FileWriter, body: &mut Body) -> Result<File, ClientError> {
+async fn store(mut writer: FileWriter, digests: Digests, body: &mut Body) -> Result<File, ClientError> {
+    if let Err(error) = copy(body, digests, &mut writer).await {
+        writer.abort().await;
+        return Err(error);
+    }
+    writer.finish().await
+}
+
+async fn copy(body: &mut Body, mut digests: Digests, writer: &mut FileWriter) -> Result<(), ClientError> {
+    let broken = || ApiError::new(ErrorReason::Malformed, "the body was cut off or stalled; send it again");
     loop {
-        let written = match timeout(IDLE_TIMEOUT, body.frame()).await {
-            Ok(None) => return writer.finish().await,
-            Ok(Some(Ok(frame))) => writer.write(frame.into_data().unwrap_or_default()).await,
-            _ => Err(refusal(ApiError::new(ErrorReason::Malformed, "the body was cut off or stalled; send it again"))),
+        let data = match timeout(IDLE_TIMEOUT, body.frame()).await {
+            Ok(None) => return digests.verify().map_err(refusal),
+            Ok(Some(Ok(frame))) => frame.into_data().unwrap_or_default(),
+            _ => return Err(refusal(broken())),
         };
-        if let Err(error) = written {
-            writer.abort().await;
-            return Err(error);
-        }
+        digests.update(&data);
+        writer.write(data).await?;
     }
 }
 

@@ -31,7 +31,8 @@ pub fn add(paths: &mut Value, routes: &Routes, schemas: &mut Schemas) {
     let mut put = common;
     let written = content::written_type(route).map(|message| schemas.reference(&message));
     put["operationId"] = "UploadFile".into();
-    put["description"] = "Creates or replaces a file of any size. Honours If-Match and `If-None-Match: *`.".into();
+    put["description"] =
+        "Creates or replaces a file of any size. Honours If-Match, `If-None-Match: *` and Content-Digest.".into();
     put["requestBody"] =
         json!({"content": {"application/octet-stream": {"schema": {"type": "string", "format": "binary"}}}});
     put["responses"]["200"] =
