@@ -18,6 +18,7 @@ const STALLED_AFTER: Duration = Duration::from_secs(120);
 pub struct Exporter<'a> {
     client: &'a Client,
     request: Option<v1::ExportRoomRequest>,
+    pub warnings: Vec<String>,
 }
 
 pub struct Importer<'a> {
@@ -25,29 +26,18 @@ pub struct Importer<'a> {
     import: RoomImport,
 }
 
-/// Copies a room with its secrets from one cluster or project to another.
-pub async fn copy(from: &Client, room: &str, to: &Client, new_room: &str) -> Result<RoomImport> {
-    let mut exporter = Exporter::new(
-        from,
-        v1::ExportRoomRequest { name: format!("rooms/{room}"), secrets: true, ..Default::default() },
-    );
-    let mut importer = Importer::begin(to, new_room, None).await?;
-    while let Some(frame) = exporter.next_frame().await? {
-        importer.write(frame).await?;
-    }
-    importer.finish(|_| {}).await
-}
-
 impl<'a> Exporter<'a> {
     pub fn new(client: &'a Client, request: v1::ExportRoomRequest) -> Self {
-        Exporter { client, request: Some(request) }
+        Exporter { client, request: Some(request), warnings: Vec::new() }
     }
 
     pub async fn next_frame(&mut self) -> Result<Option<Bytes>> {
         let Some(request) = self.request.clone() else { return Ok(None) };
-        let v1::ExportRoomResponse { data, next_page_token } = self.client.call_with_retries(request.clone()).await?;
+        let v1::ExportRoomResponse { data, next_page_token, warnings } =
+            self.client.call_with_retries(request.clone()).await?;
         self.request =
             (!next_page_token.is_empty()).then_some(v1::ExportRoomRequest { page_token: next_page_token, ..request });
+        self.warnings.extend(warnings);
         Ok(Some(data))
     }
 }

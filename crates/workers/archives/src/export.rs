@@ -27,6 +27,8 @@ pub struct Position {
     tables_snapshot: Option<String>,
     page: u32,
     page_token: String,
+    /// The file whose remaining records are left out.
+    lost_file: Option<String>,
 }
 
 #[derive(Default, Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -45,12 +47,19 @@ pub struct Export {
     /// The resource name of a room that the caller may export.
     room: String,
     pub includes_secrets: bool,
+    pub accepts_losses: bool,
 }
 
 impl Export {
     pub fn new(edge: &Edge, project: &str, room: &str) -> Result<Export> {
         let owner = edge.own_actor(project).client()?;
-        Ok(Export { system: system_client(edge, project)?, owner, room: room.to_owned(), includes_secrets: false })
+        Ok(Export {
+            system: system_client(edge, project)?,
+            owner,
+            room: room.to_owned(),
+            includes_secrets: false,
+            accepts_losses: false,
+        })
     }
 
     /// Returns the next chunk that has data, or the last one.
@@ -104,24 +113,45 @@ impl Export {
     /// Reads a page of a snapshot, with the content that lies in an object store.
     async fn page(&self, room: &str, snapshot: String, at: &mut Position, next: Stage) -> Result<Vec<ArchiveRecord>> {
         let request = ReadRoomRecordsRequest { parent: room.to_owned(), snapshot, page: at.page, keep_only: false };
-        let mut page = self.system.call_with_retries(request).await?;
-        for record in &mut page.records {
-            if let Some(Kind::Content(piece)) = &mut record.kind
-                && !piece.etag.is_empty()
-            {
-                let request = v1::ReadFileRequest {
-                    name: format!("{room}/files/{}", record.name),
-                    offset: piece.offset,
-                    length: MAX_READ_BYTES,
-                    etag: take(&mut piece.etag),
-                    ..Default::default()
-                };
-                let read = unless(ErrorReason::FileVersionGone, self.system.call_with_retries(request).await)?;
-                piece.data = read.ok_or_else(|| interrupted("a file in the object store"))?.data;
+        let page = self.system.call_with_retries(request).await?;
+        let mut records = Vec::new();
+        for mut record in page.records {
+            let is_lost = at.lost_file.as_ref() == Some(&record.name);
+            match &mut record.kind {
+                Some(Kind::File(_)) if is_lost => at.lost_file = None,
+                Some(Kind::Content(_)) if is_lost => {}
+                Some(Kind::Content(piece)) if !piece.etag.is_empty() => {
+                    self.fill(room, &record.name, piece).await?;
+                    at.lost_file = piece.lost.then(|| record.name.clone());
+                    records.push(record);
+                }
+                _ => records.push(record),
             }
         }
         (at.stage, at.page) = if page.more { (at.stage, at.page.saturating_add(1)) } else { (next, 0) };
-        Ok(page.records)
+        Ok(records)
+    }
+
+    async fn fill(&self, room: &str, path: &str, piece: &mut v1::ArchivedContent) -> Result<()> {
+        let request = v1::ReadFileRequest {
+            name: format!("{room}/files/{path}"),
+            offset: piece.offset,
+            length: MAX_READ_BYTES,
+            etag: take(&mut piece.etag),
+            ..Default::default()
+        };
+        let read = unless(ErrorReason::FileVersionGone, self.system.call_with_retries(request).await);
+        match unless(ErrorReason::FileContentLost, read)? {
+            Some(read) => piece.data = read.ok_or_else(|| interrupted("a file in the object store"))?.data,
+            None if self.accepts_losses => piece.lost = true,
+            None => {
+                let message = format!(
+                    "the object store has lost content of {path}: replace or delete that file, or export with --accept-losses"
+                );
+                return Err(refusal(ApiError::new(ErrorReason::FileContentLost, message)));
+            }
+        }
+        Ok(())
     }
 
     async fn schedules(&self, at: &mut Position) -> Result<Vec<bytes::Bytes>> {
@@ -163,6 +193,16 @@ impl Position {
         }
         self.page_token = page_token;
     }
+}
+
+/// Describes the files that a chunk leaves out.
+pub fn losses(chunk: &ArchiveChunk) -> Vec<String> {
+    let mut losses = Vec::new();
+    for (noun, records) in [("file", &chunk.records), ("database's file", &chunk.table_records)] {
+        let lost = records.iter().filter(|record| matches!(&record.kind, Some(Kind::Content(piece)) if piece.lost));
+        losses.extend(lost.map(|record| format!("the {noun} {:.512} was left out: its content is lost", record.name)));
+    }
+    losses
 }
 
 /// True for the records that make up databases. The owner and the receipts belong to the original's table server.

@@ -9,7 +9,7 @@ use sha2::{Digest, Sha256};
 use crate::records::Record;
 
 /// The annotation with the name under which MeshAgent's clients know the room.
-const MESHAGENT_NAME: &str = "meshagent.name";
+pub const MESHAGENT_NAME: &str = "meshagent.name";
 /// Linked meshworks address their messages to the id in this entry.
 const MESHWORK: &str = "board/identity/meshwork";
 /// The annotation and the entry with the id of a parc room.

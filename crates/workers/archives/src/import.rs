@@ -12,13 +12,13 @@ use conclave_proto::status::ApiError;
 use conclave_proto::v1::archive_record::Kind;
 use conclave_proto::v1::{self, ArchiveChunk, ArchiveRecord, ErrorReason, Upload};
 use conclave_records::{Result, put};
-use conclave_types::file::FILE_PART_BYTES;
+use conclave_types::file::{FILE_BYTES_RANGE, FILE_PART_BYTES, MAX_FILES_RANGE};
 use conclave_types::limits::{MAX_BATCH_BYTES, MAX_COMMIT_RECORDS};
 use futures::{StreamExt, TryStreamExt, stream};
 use prost::Message;
 use sha2::{Digest, Sha256};
 
-use crate::export::{SETTINGS_PER_CHUNK, is_table_data};
+use crate::export::{SETTINGS_PER_CHUNK, is_table_data, losses};
 use crate::frame::Frame;
 use crate::records::Import;
 use crate::{identity, invalid, tables_room, unless};
@@ -34,14 +34,10 @@ impl Import {
     pub async fn write(&mut self, Frame { chunk, is_last }: Frame, checksum: &[u8]) -> Result<()> {
         let size_bytes = chunk.encoded_len() as u64;
         self.check(&chunk)?;
-        Box::pin(conclave_usage::check_import(
-            &self.edge,
-            &self.project,
-            &self.record.room,
-            self.record.public.size_bytes,
-            size_bytes,
-        ))
-        .await?;
+        if self.record.room_uid.is_empty() {
+            Box::pin(conclave_usage::check_new_room(&self.edge, &self.project, &self.record.room)).await?;
+        }
+        let losses = losses(&chunk);
         let ArchiveChunk { mut records, table_records, schedules, services } = chunk;
         records.iter_mut().for_each(|record| identity::replace(record, &self.record));
         if self.record.public.frames == 0 {
@@ -51,16 +47,25 @@ impl Import {
         if table_records.first().is_some_and(|record| matches!(record.kind, Some(Kind::Room(_)))) {
             self.create_room(&tables).await?;
         }
-        for (room, records) in [(self.record.staging.clone(), records), (tables, table_records)] {
+        for (room, mut records) in [(self.record.staging.clone(), records), (tables.clone(), table_records)] {
+            self.postpone_file_limits(&room, records.first_mut());
             let place = Sha256::new().chain_update(&room).chain_update(self.record.public.frames.to_be_bytes());
             let id = hex::encode(&place.chain_update(checksum).finalize()[..16]);
             let writer = Writer { client: &self.system, room, id, calls: 0, batch: Vec::new(), batch_bytes: 0 };
             Box::pin(writer.write(records, &mut self.record.upload)).await?;
         }
+        let sizes = async { Ok([self.size_of(&self.record.staging).await?, self.size_of(&tables).await?]) };
+        Box::pin(conclave_usage::check_import(&self.edge, &self.project, &self.record.room, sizes)).await?;
         self.keep_settings(schedules, services).await?;
         if is_last && self.record.upload.is_some() {
             return Err(invalid("ends inside a file"));
         }
+        if is_last {
+            for limits in self.record.file_limits.clone() {
+                self.system.call_with_retries(limits).await?;
+            }
+        }
+        losses.into_iter().for_each(|loss| self.warn(loss));
         self.record.checksum = checksum.to_vec();
         self.record.is_complete = is_last;
         self.record.public.frames += 1;
@@ -79,6 +84,35 @@ impl Import {
             return Err(invalid(format!("has a frame with more than {SETTINGS_PER_CHUNK} schedules and services")));
         }
         Ok(())
+    }
+
+    fn postpone_file_limits(&mut self, room: &str, first: Option<&mut ArchiveRecord>) {
+        let Some(Kind::Room(v1::ArchivedRoom { file_limits: Some(limits), .. })) =
+            first.and_then(|first| first.kind.as_mut())
+        else {
+            return;
+        };
+        self.record.file_limits.push(v1::UpdateFileLimitsRequest {
+            parent: room.into(),
+            limits: Some(*limits),
+            ..Default::default()
+        });
+        for (limit, allowed) in [
+            (&mut limits.max_files, MAX_FILES_RANGE),
+            (&mut limits.max_embedded_bytes, FILE_BYTES_RANGE),
+            (&mut limits.max_object_bytes, FILE_BYTES_RANGE),
+        ] {
+            // The host judges any other value.
+            if allowed.contains(limit) {
+                *limit = *allowed.end();
+            }
+        }
+    }
+
+    async fn size_of(&self, room: &str) -> Result<u64> {
+        let request = v1::GetRoomRequest { name: room.to_owned(), with_summary: true, ..Default::default() };
+        let found = unless(ErrorReason::RoomNotFound, self.system.call_with_retries(request).await)?;
+        Ok(found.and_then(|found| found.room?.summary).map_or(0, |summary| summary.stored_bytes))
     }
 
     /// Creates the staging room, and records its uid before anything else is named after it.
@@ -128,6 +162,7 @@ impl Writer<'_> {
         for mut record in records {
             match &mut record.kind {
                 Some(Kind::Update(update)) => self.push(&record.name, take(update)).await?,
+                Some(Kind::Content(piece)) if piece.lost => self.abandon(upload.take()).await?,
                 Some(Kind::Content(piece)) => *upload = Some(self.upload(&record.name, piece, upload.take()).await?),
                 Some(Kind::File(file)) => {
                     file.upload = upload.take().unwrap_or_default().id;
@@ -208,6 +243,13 @@ impl Writer<'_> {
         // An earlier attempt may have finished the file. Otherwise the file's record is refused.
         unless(ErrorReason::UploadNotFound, stored)?;
         Ok(upload)
+    }
+
+    async fn abandon(&self, upload: Option<Upload>) -> Result<()> {
+        let Some(Upload { path, id, .. }) = upload else { return Ok(()) };
+        let request =
+            v1::DeleteUploadRequest { name: format!("{}/files/{path}", self.room), upload: id, ..Default::default() };
+        self.client.call_with_retries(request).await.map(drop)
     }
 
     fn next_id(&mut self) -> String {

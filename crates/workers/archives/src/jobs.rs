@@ -19,7 +19,6 @@ use crate::{invalid, is_temporary, system_client, tables_room, unless};
 const KIND: JobKind = JobKind { name: "imports", concurrency: 32, timeout: Duration::from_secs(24 * 60 * 60) };
 const IDLE_MS: u64 = 60 * 60 * 1_000;
 const MAX_FORK_ATTEMPTS: u32 = 10;
-const MAX_WARNINGS: usize = 100;
 
 /// The payload of a job, whose key is the import's name.
 #[derive(Serialize, Deserialize)]
@@ -133,7 +132,13 @@ impl Import {
         if !self.record.room_uid.is_empty() {
             let staging = find_staging_room(&self.system, &self.record.room).await?;
             let transaction = discarding(&self.project, &self.record);
-            self.record = Record { staging, room_uid: String::new(), upload: None, ..self.record.clone() };
+            self.record = Record {
+                staging,
+                room_uid: String::new(),
+                upload: None,
+                file_limits: Vec::new(),
+                ..self.record.clone()
+            };
             self.record.public.frames = 0;
             self.record.public.size_bytes = 0;
             self.save(transaction).await?;
@@ -157,12 +162,7 @@ impl Import {
                 let (subject, created) = create_paused(owner, &self.record, chunk).await;
                 match created {
                     Err(error) if is_temporary(&error) => return Err(error),
-                    Err(error) if self.record.public.warnings.len() < MAX_WARNINGS => {
-                        self.record
-                            .public
-                            .warnings
-                            .push(format!("{subject:.140} was left out: {:.256}", error.message));
-                    }
+                    Err(error) => self.warn(format!("{subject:.140} was left out: {:.256}", error.message)),
                     _ => {}
                 }
             }

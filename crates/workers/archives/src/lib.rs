@@ -22,6 +22,7 @@ mod jobs;
 mod client;
 
 pub mod projects;
+pub mod restore;
 
 use conclave_client::{Client, ClientError};
 use conclave_edge::{Edge, refusal};
@@ -29,7 +30,7 @@ use conclave_proto::status::ApiError;
 use conclave_proto::v1::ErrorReason;
 use conclave_records::Result;
 
-pub use client::{Exporter, Importer, copy};
+pub use client::{Exporter, Importer};
 pub use jobs::add_jobs;
 pub use service::add_methods;
 

@@ -9,11 +9,13 @@ use conclave_client::{Client, ClientError};
 use conclave_edge::{Edge, Transaction, refusal};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::room_import::State;
-use conclave_proto::v1::{ErrorReason, RoomImport, Upload};
+use conclave_proto::v1::{ErrorReason, RoomImport, UpdateFileLimitsRequest, Upload};
 use conclave_records::fields::time_of;
 use conclave_records::{Collection, Result, Store, put};
 
 use crate::{jobs, system_client};
+
+const MAX_WARNINGS: usize = 100;
 
 pub static IMPORTS: Collection = Collection { segment: "imports", purpose: "imports", noun: "import", limit: 100_000 };
 
@@ -42,6 +44,9 @@ pub struct Record {
     /// True once the last frame is written.
     #[prost(bool, tag = "8")]
     pub is_complete: bool,
+    /// The limits that take effect once all files have arrived, because a room may hold more than its limits allow.
+    #[prost(message, repeated, tag = "9")]
+    pub file_limits: Vec<UpdateFileLimitsRequest>,
 }
 
 /// An import that this process works on.
@@ -90,6 +95,12 @@ impl Import {
         self.record.public.set_state(State::Failed);
         self.record.public.error = format!("{:.1024}", error.message);
         self.save(jobs::discarding(&self.project, &self.record)).await
+    }
+
+    pub fn warn(&mut self, warning: String) {
+        if self.record.public.warnings.len() < MAX_WARNINGS {
+            self.record.public.warnings.push(warning);
+        }
     }
 
     pub fn settings_prefix(&self) -> String {

@@ -12,7 +12,7 @@ use conclave_records::fields::{self, time_of};
 use conclave_records::{Result, rooms};
 use uuid::Uuid;
 
-use crate::export::{Export, Position};
+use crate::export::{Export, Position, losses};
 use crate::frame::{self, Frame};
 use crate::records::{self, Import, Record};
 use crate::{invalid, is_temporary, jobs, projects, system_client};
@@ -40,11 +40,13 @@ async fn export(ctx: ServiceContext, request: v1::ExportRoomRequest) -> Result<v
         token.ok_or_else(|| fields::invalid("page_token", "is not one that ExportRoom returned"))?;
     let mut export = Export::new(&ctx.edge, ctx.project(), &request.name)?;
     export.includes_secrets = request.secrets;
+    export.accepts_losses = request.accept_losses;
     let frame = Box::pin(export.next(&mut position)).await?;
     let is_last = frame.is_last;
+    let warnings = losses(&frame.chunk);
     let data = blocking(move || frame.encode(&previous)).await?;
     let token = (!is_last).then(|| URL_SAFE_NO_PAD.encode(to_json(&(position, frame::checksum(&data)))));
-    Ok(v1::ExportRoomResponse { data, next_page_token: token.unwrap_or_default() })
+    Ok(v1::ExportRoomResponse { data, next_page_token: token.unwrap_or_default(), warnings })
 }
 
 async fn create(ctx: ServiceContext, request: v1::CreateRoomImportRequest) -> Result<v1::CreateRoomImportResponse> {

@@ -141,6 +141,8 @@ async fn follow(engine: &Engine, key: &str) -> Result<()> {
         folders = folders.sync(engine, Pass::Ordinary).await?;
     }
     let container = engine.backend.inspect(key).await.map_err(of_backend)?;
+    // Only new passes are sure to look at every file.
+    folders.open_passes(engine).await?;
     folders.sync(engine, if has_exited(&container) { Pass::Last } else { Pass::Ordinary }).await.map(drop)
 }
 
@@ -169,6 +171,13 @@ impl Folders {
         let Some(home) = home(engine, key) else { return Ok(None) };
         let Some(plan_file) = optional(File::open(home.join(PLAN)))? else { return Ok(None) };
         let plan: Plan = serde_json::from_reader(io::BufReader::new(&plan_file)).map_err(unusable)?;
+        let mut folders = Folders { home, plan_file, plan, passes: Vec::new() };
+        folders.open_passes(engine).await?;
+        Ok(Some(folders))
+    }
+
+    async fn open_passes(&mut self, engine: &Engine) -> Result<()> {
+        let Folders { home, plan, passes, .. } = self;
         let client = plan.access.client(&engine.edge).await?;
         let folders = plan.folders.iter().enumerate().map(|(index, folder)| SyncedFolder {
             client: client.clone(),
@@ -178,8 +187,8 @@ impl Folders {
             files: home.join(index.to_string()).join(FILES),
             state: home.join(index.to_string()),
         });
-        let passes = folders.map(engine.open_sync).collect();
-        Ok(Some(Folders { home, plan_file, plan, passes }))
+        *passes = folders.map(engine.open_sync).collect();
+        Ok(())
     }
 
     async fn sync(mut self, engine: &Engine, pass: Pass) -> Result<Folders> {

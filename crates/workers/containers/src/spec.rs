@@ -165,7 +165,7 @@ impl Start<'_> {
         let place = if folder.prefix.is_empty() { "/" } else { &folder.prefix };
         let arguments = |flag: Option<&str>| {
             let flags = flag.into_iter().chain(folder.read_only.then_some("--read-only"));
-            let command = ["room", "files", "sync", "--shared"].into_iter().chain(flags);
+            let command = ["room", "files", "sync", "--for-container"].into_iter().chain(flags);
             command.chain(["--", &self.name.room, Source::SIDECAR_FOLDER, place]).map(String::from).collect()
         };
         Source::Sidecar {

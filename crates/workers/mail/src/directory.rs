@@ -12,6 +12,7 @@ use conclave_client::ClientError;
 use conclave_edge::{Actor, Edge, to_json};
 use conclave_proto::time::timestamp;
 use conclave_proto::v1;
+use conclave_records::restore::{Place, Transfer};
 use conclave_records::{Collection, Listed, etag, rooms};
 use conclave_types::Timestamp;
 use conclave_types::mail::MAIL_PARTICIPANT;
@@ -31,9 +32,20 @@ pub struct Mailbox {
     pub create_ms: u64,
     #[serde(default)]
     pub creator: String,
+    #[serde(default)]
+    pub paused: bool,
 }
 
 pub type Directory = conclave_records::Directory<Mailbox>;
+
+/// Brings back the mailboxes of a restored room.
+pub async fn restore(transfer: &mut Transfer) -> Result<(), ClientError> {
+    let adopt = |saved, to: &Place| {
+        let Place { project, room, room_uid, .. } = to.clone();
+        Mailbox { uid: uuid::Uuid::new_v4().to_string(), project, room, room_uid, paused: true, ..saved }
+    };
+    transfer.directory(adopt).await
+}
 
 impl Mailbox {
     pub fn actor(&self, edge: &Edge) -> Actor {
@@ -46,11 +58,22 @@ impl Mailbox {
     }
 
     pub fn into_message(self) -> v1::Mailbox {
-        let Mailbox { uid, address, room, room_uid, queue, public, annotations, create_ms, creator, .. } = self;
+        let Mailbox { uid, address, room, room_uid, queue, public, annotations, create_ms, creator, paused, .. } = self;
         let (name, create_time) = (format!("rooms/{room}/mailboxes/{address}"), Some(timestamp(Timestamp(create_ms))));
         let etag = String::new();
-        let mailbox =
-            v1::Mailbox { name, address, room, room_uid, queue, public, annotations, create_time, etag, creator };
+        let mailbox = v1::Mailbox {
+            name,
+            address,
+            room,
+            room_uid,
+            queue,
+            public,
+            annotations,
+            create_time,
+            etag,
+            creator,
+            paused,
+        };
         v1::Mailbox { etag: etag::of(&uid, Some(&mailbox)), ..mailbox }
     }
 }

@@ -118,5 +118,8 @@ async fn find(edge: &Edge, options: &Options, address: &str) -> Result<Option<Ma
     let Some(address) = address::of_mailbox(address) else { return Ok(None) };
     let Some(stored) = Directory::of(edge).get(&address).await? else { return Ok(None) };
     let works = options.domains.allow(&address, &stored.value.project) && stored.value.find_room(edge).await?.is_some();
+    if works && stored.value.paused {
+        return Err(Reply::new(450, "4.2.1 the mailbox is paused; try again later"));
+    }
     Ok(works.then_some(stored.value))
 }

@@ -28,6 +28,7 @@ mod sent;
 
 pub use address::Domains;
 pub use cleanup::{add_jobs, delete_project};
+pub use directory::restore;
 pub use relay::Relay;
 pub use service::add_methods;
 pub use smtp::{Server, SignIn};

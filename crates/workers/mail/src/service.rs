@@ -54,6 +54,7 @@ async fn create(
         queue: check_queue_field(&ctx, "queue", &request.queue).map(|()| request.queue)?,
         annotations: checked_annotations(&request.annotations)?,
         public: request.public,
+        paused: false,
         project: ctx.project().to_owned(),
         creator: ctx.claims.participant.to_string(),
         room_uid: rooms::get(&ctx.actor(), &room).await?.uid,
@@ -82,8 +83,10 @@ async fn update(ctx: ServiceContext, request: v1::UpdateMailboxRequest) -> Resul
         ("queue", request.queue.is_some()),
         ("public", request.public.is_some()),
         ("annotations", !request.annotations.is_empty()),
+        ("paused", request.paused.is_some()),
     ];
-    let [moves, sets_queue, sets_public, sets_annotations] = mask::select(request.update_mask.as_ref(), fields)?;
+    let [moves, sets_queue, sets_public, sets_annotations, sets_paused] =
+        mask::select(request.update_mask.as_ref(), fields)?;
     let current = find(&ctx, "name", &request.name).await?;
     let destination = if moves { Some(rooms::destination(&ctx, request.new_room()).await?) } else { None };
     let plan = |mut mailbox: Mailbox| {
@@ -100,8 +103,11 @@ async fn update(ctx: ServiceContext, request: v1::UpdateMailboxRequest) -> Resul
         if sets_annotations {
             mailbox.annotations = checked_annotations(&request.annotations)?;
         }
+        if sets_paused {
+            mailbox.paused = request.paused();
+        }
         // Each of these opens a queue to further senders.
-        if moves || sets_queue || (sets_public && mailbox.public) {
+        if moves || sets_queue || (sets_public && mailbox.public) || (sets_paused && !mailbox.paused) {
             check_queue_field(&ctx, "queue", &mailbox.queue)?;
         }
         Ok(Some(mailbox))

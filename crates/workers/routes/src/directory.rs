@@ -8,6 +8,7 @@
 
 use conclave_edge::Edge;
 use conclave_proto::v1::Route;
+use conclave_records::restore::{Place, Transfer};
 use conclave_records::{Collection, Listed, Result, etag};
 use prost::Message;
 
@@ -23,6 +24,16 @@ pub struct Record {
     pub project: String,
     #[prost(message, required, tag = "2")]
     pub route: Route,
+}
+
+/// Brings back the routes of a restored room.
+pub async fn restore(transfer: &mut Transfer) -> Result<()> {
+    let adopt = |Record { route, .. }, to: &Place| {
+        let name = format!("{}/routes/{}", to.path(), route.domain);
+        let route = Route { name, room: to.room.clone(), room_uid: to.room_uid.clone(), paused: true, ..route };
+        Record { project: to.project.clone(), route }
+    };
+    transfer.directory(adopt).await
 }
 
 impl Record {

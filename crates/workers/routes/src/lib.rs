@@ -14,6 +14,7 @@ mod service;
 mod serve;
 
 pub use cleanup::{add_jobs, delete_project};
+pub use directory::restore;
 pub use domains::Domains;
 pub use serve::{Options, service};
 pub use service::add_methods;

@@ -66,6 +66,9 @@ async fn answer(shared: Arc<Shared>, request: Request<Body>) -> Result<Response<
     if !record.is_live(&shared.edge, &shared.options.domains).await? {
         return Err(missing());
     }
+    if record.route.paused {
+        return Err(Failure::unavailable("the route is paused"));
+    }
     let mut visit = Visit::new(shared, record, head, path, permit);
     match &rule.target {
         Some(Target::Port(number)) => Box::pin(port::answer(visit, &rule, *number, body)).await,

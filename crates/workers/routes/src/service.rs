@@ -59,8 +59,9 @@ async fn update(ctx: ServiceContext, request: v1::UpdateRouteRequest) -> Result<
         ("new_room", request.new_room.is_some()),
         ("rules", !request.rules.is_empty()),
         ("annotations", !request.annotations.is_empty()),
+        ("paused", request.paused.is_some()),
     ];
-    let [moves, sets_rules, sets_annotations] = mask::select(request.update_mask.as_ref(), fields)?;
+    let [moves, sets_rules, sets_annotations, sets_paused] = mask::select(request.update_mask.as_ref(), fields)?;
     check_labels("annotations", &request.annotations)?;
     let current = find(&ctx, &request.name).await?;
     let destination = if moves { Some(rooms::destination(&ctx, request.new_room()).await?) } else { None };
@@ -69,8 +70,12 @@ async fn update(ctx: ServiceContext, request: v1::UpdateRouteRequest) -> Result<
         if let Some(room) = destination.clone() {
             set_room(&mut record.route, room);
         }
+        let resumes = sets_paused && record.route.paused && !request.paused();
+        if sets_paused {
+            record.route.paused = request.paused();
+        }
         // In another room, the same rules hand out other files and queues.
-        if moves || sets_rules {
+        if moves || sets_rules || resumes {
             let rules = if sets_rules { &request.rules } else { &record.route.rules };
             record.route.rules = rules::checked(rules.clone(), &ctx.claims)?;
         }

@@ -10,9 +10,11 @@ mod records;
 mod service;
 mod settings;
 
+mod restore;
 mod run;
 mod watermark;
 
+pub use restore::restore;
 pub use run::add_jobs;
 pub use service::add_methods;
 pub use timetable::Timetable;

@@ -94,9 +94,12 @@ async fn update(ctx: ServiceContext, request: v1::UpdateScheduleRequest) -> Resu
         paths.iter().try_for_each(|path| settings::update(settings, &new, path))?;
         let timetable = settings::check(&ctx, settings)?;
         let is_resumed = old.paused && !settings.paused;
-        if is_resumed || settings.timing != old.timing || settings.time_zone != old.time_zone {
-            set_next_run(schedule, transaction, ctx.project(), Some(timetable.first(ctx.edge.now_ms())?), None);
-        } else if settings.paused {
+        let is_retimed = settings.timing != old.timing || settings.time_zone != old.time_zone;
+        if is_resumed || is_retimed {
+            let restored = conclave_records::fields::ms_of(schedule.next_run_time).filter(|_| !is_retimed);
+            let next = restored.map_or_else(|| timetable.first(ctx.edge.now_ms()), Ok)?;
+            set_next_run(schedule, transaction, ctx.project(), Some(next), None);
+        } else if settings.paused && !old.paused {
             schedule.next_run_time = None;
         }
         Ok(())

@@ -2,7 +2,7 @@
 
 use conclave_client::ClientError;
 use conclave_edge::{Edge, refusal};
-use conclave_proto::v1::{ListQuotasRequest, ListRoomSizesRequest};
+use conclave_proto::v1::{ListQuotasRequest, ListRoomSizesRequest, ListRoomSizesResponse};
 
 use crate::quotas::{Field, PROJECT, Quotas, subjects};
 
@@ -17,24 +17,41 @@ pub async fn check_containers(
     check(&read(edge, project).await?, (project, room), Field::Containers, (in_project + 1, in_room + 1))
 }
 
-/// Fails unless a room that is being imported may grow by `bytes`. With its first bytes, it counts as a room.
+/// Fails unless the project may have one more room.
+pub async fn check_new_room(edge: &Edge, project: &str, room: &str) -> Result<(), ClientError> {
+    let quotas = read(edge, project).await?;
+    let used = measure(edge, project, &quotas, Field::Rooms).await?;
+    check(&quotas, (project, room), Field::Rooms, (used.room_count + 1, 0))
+}
+
+/// Fails if an import has outgrown a quota. `sizes` measures its staging room and its tables.
 pub async fn check_import(
     edge: &Edge,
     project: &str,
     room: &str,
-    imported_bytes: u64,
-    bytes: u64,
+    sizes: impl Future<Output = Result<[u64; 2], ClientError>>,
 ) -> Result<(), ClientError> {
     let quotas = read(edge, project).await?;
-    let counts_rooms = imported_bytes == 0 && quotas.get(PROJECT, Field::Rooms).is_some();
-    let used = match counts_rooms || quotas.get(PROJECT, Field::StoredBytes).is_some() {
-        true => edge.own_actor(project).call(ListRoomSizesRequest { page_size: 1, ..Default::default() }).await?,
-        false => Default::default(),
-    };
-    if counts_rooms {
-        check(&quotas, (project, room), Field::Rooms, (used.room_count + 1, 0))?;
+    if quotas.limits(&subjects(project, room, ""), Field::StoredBytes).into_iter().next().is_none() {
+        return Ok(());
     }
-    check(&quotas, (project, room), Field::StoredBytes, (used.stored_bytes + bytes, imported_bytes + bytes))
+    let [staged, tables] = sizes.await?;
+    // The project's size includes staging rooms, but not their tables.
+    let used = measure(edge, project, &quotas, Field::StoredBytes).await?;
+    check(&quotas, (project, room), Field::StoredBytes, (used.stored_bytes + tables, staged + tables))
+}
+
+/// Measures the project only if it has a quota for `field`.
+async fn measure(
+    edge: &Edge,
+    project: &str,
+    quotas: &Quotas,
+    field: Field,
+) -> Result<ListRoomSizesResponse, ClientError> {
+    match quotas.get(PROJECT, field) {
+        Some(_) => edge.own_actor(project).call(ListRoomSizesRequest { page_size: 1, ..Default::default() }).await,
+        None => Ok(Default::default()),
+    }
 }
 
 fn check(

@@ -21,6 +21,6 @@ mod checks;
 mod metrics;
 mod service;
 
-pub use checks::{check_containers, check_import};
+pub use checks::{check_containers, check_import, check_new_room};
 pub use ledger::Ledger;
 pub use service::add_methods;

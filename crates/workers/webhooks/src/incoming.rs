@@ -16,6 +16,7 @@ use conclave_edge::{Edge, ServiceContext, Services, Transaction};
 use conclave_proto::v1::incoming_webhook_settings::Sender;
 use conclave_proto::v1::{self, IncomingWebhook, IncomingWebhookSettings};
 use conclave_records::fields::{check_labels, check_queue, invalid, time_of, unknown_path};
+use conclave_records::restore::Transfer;
 use conclave_records::{Collection, Name, Result, Store, etag, mask, rooms};
 use conclave_types::limits::MAX_SECRETS;
 use conclave_worker::{Attempt, JobKind, Next, Worker};
@@ -43,6 +44,32 @@ pub fn add_methods(services: &mut Services) {
 pub fn add_jobs(worker: &mut Worker) {
     rooms::send_job_on_deletion(worker, CLEAN.name);
     worker.handle(CLEAN, clean);
+}
+
+pub async fn restore(transfer: &mut Transfer) -> Result<()> {
+    let [from, to] = [transfer.from.clone(), transfer.to.clone()];
+    let [source, target] = [&from, &to].map(|place| place.store::<IncomingWebhook>(&INCOMING));
+    for saved in source.select(&from.path(), |saved| (saved.room_uid == from.room_uid).then_some(saved)).await? {
+        let name = transfer.rename(&saved.name);
+        let uid = secrets::restored_uid(&saved.uid, &to);
+        let mut webhook = IncomingWebhook {
+            path: format!("/hooks/{}/{}/{}", to.project, to.room, INCOMING.parse(&name)?.id),
+            name,
+            uid,
+            room_uid: to.room_uid.clone(),
+            ..saved.clone()
+        };
+        webhook.settings.get_or_insert_default().paused = true;
+        match target.get(&webhook.name).await?.map(|found| found.value) {
+            Some(former) if former.room_uid != to.room_uid => remove(&target, &former, "").await?,
+            Some(_) => continue,
+            None => {}
+        }
+        let creation = target.create(&webhook.name, &webhook, Transaction::default());
+        let created = secrets::restore_with((&source.room, &saved.uid), (&target.room, &webhook.uid), creation).await;
+        transfer.note(INCOMING.noun, &webhook.name, created)?;
+    }
+    Ok(())
 }
 
 async fn create(

@@ -30,3 +30,9 @@ pub fn add_jobs(worker: &mut Worker, options: Options) {
     outgoing::add_jobs(worker, options);
     incoming::add_jobs(worker);
 }
+
+/// Brings back the webhooks of a restored room or project, with their secrets.
+pub async fn restore(transfer: &mut conclave_records::restore::Transfer) -> conclave_records::Result<()> {
+    Box::pin(outgoing::restore(transfer)).await?;
+    Box::pin(incoming::restore(transfer)).await
+}

@@ -21,6 +21,7 @@ use std::time::Duration;
 
 use conclave_edge::{Edge, Transaction};
 use conclave_proto::v1::Webhook;
+use conclave_records::restore::Transfer;
 use conclave_records::{Collection, Result, Store, etag, rooms};
 use conclave_worker::{Attempt, Dispatch, Event, Job, JobKind, Next, Worker};
 
@@ -36,6 +37,27 @@ pub fn add_jobs(worker: &mut Worker, options: Options) {
     worker.handle(DELIVER, move |attempt| deliver::attempt(attempt, options.clone()));
     worker.handle(RETRY, |attempt| ready(Ok(Next::Job(deliver::in_lane(attempt.job)))));
     worker.handle(CLEAN, clean);
+}
+
+pub async fn restore(transfer: &mut Transfer) -> Result<()> {
+    let [from, to] = [transfer.from.clone(), transfer.to.clone()];
+    let [source, target] = [&from, &to].map(|place| place.store::<Webhook>(&WEBHOOKS));
+    for saved in source.select(&from.path(), |saved| (saved.room_uid == from.room_uid).then_some(saved)).await? {
+        let name = transfer.rename(&saved.name);
+        let uid = secrets::restored_uid(&saved.uid, &to);
+        let mut webhook =
+            Webhook { failing_since_time: None, name, uid, room_uid: to.room_uid.clone(), ..saved.clone() };
+        webhook.settings.get_or_insert_default().paused = true;
+        match target.get(&webhook.name).await?.map(|found| found.value) {
+            Some(former) if former.room_uid != to.room_uid => remove(&target, &former.name, &former.uid, "").await?,
+            Some(_) => continue,
+            None => {}
+        }
+        let creation = target.create(&webhook.name, &webhook, Transaction::default());
+        let created = secrets::restore_with((&source.room, &saved.uid), (&target.room, &webhook.uid), creation).await;
+        transfer.note(WEBHOOKS.noun, &webhook.name, created)?;
+    }
+    Ok(())
 }
 
 fn open(edge: &Edge, project: &str) -> Store<Webhook> {

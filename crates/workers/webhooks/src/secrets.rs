@@ -8,6 +8,7 @@ use conclave_proto::status::ApiError;
 use conclave_proto::v1::{DeleteSecretRequest, ErrorReason, GetSecretRequest, PutSecretRequest};
 use conclave_records::Result;
 use conclave_records::fields::{check_size, invalid};
+use conclave_records::restore::Place;
 
 use crate::standard;
 
@@ -57,6 +58,26 @@ pub async fn get(room: &Room, uid: &str) -> Result<Option<String>> {
         Err(error) if error.reason == Some(ErrorReason::SecretNotFound) => Ok(None),
         found => Ok(String::from_utf8(found?.value.to_vec()).ok()),
     }
+}
+
+/// Returns the same uid to each attempt of a restore, which thus finds the secret of an interrupted one.
+pub fn restored_uid(saved: &str, to: &Place) -> String {
+    uuid::Uuid::from_u128(xxhash_rust::xxh3::xxh3_128(format!("{saved} {} {}", to.project, to.room_uid).as_bytes()))
+        .to_string()
+}
+
+/// Copies a secret between two pairs of a room and a uid, and then creates its record, which marks the copy as done.
+pub async fn restore_with(
+    from: (&Room, &str),
+    to: (&Room, &str),
+    record: impl Future<Output = Result<()>>,
+) -> Result<()> {
+    put(to.0, to.1, &get(from.0, from.1).await?.unwrap_or_default()).await?;
+    let created = record.await;
+    if created.as_ref().is_err_and(|error| error.reason == Some(ErrorReason::RecordLimit)) {
+        delete(to.0, to.1).await?;
+    }
+    created
 }
 
 /// Deletes a secret and its record. A deletion with an etag can be refused, so there the record goes first.
