@@ -6,6 +6,7 @@
 //! A failure leaves only parts without a manifest, which the next backup reuses and a prune deletes.
 
 mod copy;
+mod predecessor;
 
 use std::time::Duration;
 
@@ -14,15 +15,18 @@ use conclave_cluster::{ClusterTable, MetaClient};
 use conclave_edge::{Edge, Room, Transaction};
 use conclave_objects::Objects;
 use conclave_types::FeatureLevel;
-use conclave_types::system::{EFFECTS_PURPOSE, HOLD_KEY, LAST_BACKUP_KEY, RUNNING_BACKUPS_PREFIX};
+use conclave_types::system::{EFFECTS_PURPOSE, LAST_BACKUP_KEY, RUNNING_BACKUPS_PREFIX, SUCCESSOR_KEY};
 use futures::future::LocalBoxFuture;
 use tokio_util::sync::CancellationToken;
 
 use crate::lock::{LIFETIME_MS, Lock, RENEW_EVERY};
 use crate::manifest::check_level;
 use crate::progress::note;
+use crate::repository::MANIFESTS;
 use crate::snapshot::HostLost;
+use crate::verify::{self, Share};
 use crate::{Manifest, Repository};
+use predecessor::Predecessor;
 
 const BACKUP_LEVEL: FeatureLevel = FeatureLevel(3);
 /// Number of snapshots after which a backup gives up on hosts that keep failing.
@@ -41,7 +45,16 @@ pub struct Creation {
     /// True to write the parts that the repository already has again, which repairs them.
     pub is_full: bool,
     pub accepts_missing_objects: bool,
+    /// The parts that are read, and repaired if need be, before the backup counts as good.
+    pub verified: Option<Share>,
     pub stop: CancellationToken,
+}
+
+/// Lets the next backup of `cluster` continue a repository of the cluster from which it was made.
+pub async fn allow_succession(edge: &Edge, cluster: conclave_types::ClusterUuid) -> Result<()> {
+    let mut transaction = Transaction::default();
+    transaction.put(SUCCESSOR_KEY, &cluster.to_string());
+    Ok(Box::pin(transaction.commit(&edge.cluster_room(EFFECTS_PURPOSE))).await.map(drop)?)
 }
 
 impl Creation {
@@ -60,6 +73,7 @@ impl Creation {
             transaction.delete(&running);
             if let Ok(backup) = &result {
                 transaction.put(LAST_BACKUP_KEY, &backup.time_ms);
+                transaction.delete(SUCCESSOR_KEY);
             }
             let recorded = Box::pin(transaction.commit(&room)).await;
             let backup = result.context("no backup was made")?;
@@ -71,44 +85,50 @@ impl Creation {
 
     async fn write_under_lock(&self, room: &Room) -> Result<Manifest> {
         let Repository { store, .. } = &self.repository;
-        self.repository.create_if_absent().await?;
-        let expected_bytes = Box::pin(self.check_predecessor(room)).await?;
+        let prepare = async {
+            self.repository.prepare().await?;
+            Predecessor::read(self, room).await
+        };
+        let predecessor = self.stop.run_until_cancelled(Box::pin(prepare)).await.context("interrupted")??;
         let lock = Lock::new(store, "create")?;
         let work = async {
-            let backup = self.copy_until_complete(expected_bytes).await?;
+            let backup = self.copy_until_complete(&predecessor).await?;
             store.sync("parts").await?;
+            Box::pin(self.check(&backup)).await?;
             lock.check()?;
-            self.repository.write(format!("backups/{}", backup.id()), serde_json::to_vec(&backup)?).await?;
-            store.sync("backups").await.map(|()| backup)
+            for folder in MANIFESTS {
+                self.repository.write(format!("{folder}/{}", backup.id()), serde_json::to_vec(&backup)?).await?;
+                store.sync(folder).await?;
+            }
+            Ok(backup)
         };
         lock.hold(&self.stop, Box::pin(work)).await
     }
 
-    /// Keeps an empty new cluster and a drill from displacing the real backups. Returns the size of the last backup.
-    async fn check_predecessor(&self, room: &Room) -> Result<u64> {
-        for id in self.repository.ids().await?.iter().rev() {
-            let Ok(last) = self.repository.manifest(id).await else { continue };
-            let former = last.table()?;
-            ensure!(
-                former.secret == self.table.secret,
-                "the repository holds the backups of another cluster, {}: give each cluster its own",
-                former.cluster
-            );
-            ensure!(
-                former.cluster == self.table.cluster || room.entry(HOLD_KEY).await?.is_none(),
-                "this cluster is a restored copy: run `conclave backup allow-effects`, or use another repository"
-            );
-            return Ok(last.size_bytes);
+    async fn check(&self, backup: &Manifest) -> Result<()> {
+        if self.verified.is_none() && backup.missing_objects == 0 {
+            return Ok(());
         }
-        Ok(0)
+        let found = verify::parts(&self.repository, backup, self.verified).await?;
+        ensure!(found.problems.is_empty(), "the repository does not return what was written: {}", found.summary());
+        if !found.losses.is_empty() {
+            found.losses.iter().for_each(|loss| note(&format!("lost: {loss}")));
+            let remedy = "check --object-store, replace or delete the files, or add --accept-missing-objects";
+            ensure!(
+                self.accepts_missing_objects,
+                "objects are missing or damaged in the object store ({}): {remedy}",
+                found.summary()
+            );
+        }
+        Ok(())
     }
 
-    async fn copy_until_complete(&self, expected_bytes: u64) -> Result<Manifest> {
+    async fn copy_until_complete(&self, predecessor: &Predecessor) -> Result<Manifest> {
         let mut table = self.table.clone();
         let written = Default::default();
         let mut attempts = 1;
         loop {
-            match Box::pin(copy::run(self, &mut table, expected_bytes, &written)).await {
+            match Box::pin(copy::run(self, &mut table, predecessor, &written)).await {
                 Err(error) if error.is::<HostLost>() && attempts < MAX_ATTEMPTS => {
                     note(&format!("notice: {error:#}; continuing with a new snapshot"));
                     attempts += 1;

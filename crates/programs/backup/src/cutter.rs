@@ -4,6 +4,7 @@
 use anyhow::Result;
 use conclave_proto::internal::v1::BackupRecord;
 use conclave_room::RoomState;
+use conclave_room::backup::files::content_of;
 use conclave_room::backup::{Meaning, meaning, room_of};
 use conclave_types::{RoomUid, ShardId};
 use xxhash_rust::xxh3::xxh3_64;
@@ -19,7 +20,11 @@ const FULL_PART_BYTES: u64 = 4 << 20;
 /// Something to save.
 pub enum Piece {
     /// At least one record.
-    Records(ShardId, Vec<BackupRecord>),
+    Records {
+        shard: ShardId,
+        records: Vec<BackupRecord>,
+        needs_spare: bool,
+    },
     Object {
         key: String,
         size_bytes: u32,
@@ -35,12 +40,26 @@ pub struct Cutter {
     part_bytes: u64,
     room: Option<RoomUid>,
     room_bytes: u64,
-    header: Option<(RoomState, u64)>,
+    /// The current room's state and revision, and whether it has documents.
+    header: Option<(RoomState, u64, bool)>,
+    is_room_shared: bool,
+    /// True if the current part has records of the whole shard, or of a shared system room.
+    needs_spare: bool,
 }
 
 impl Cutter {
     pub fn new(shard: ShardId) -> Cutter {
-        Cutter { pieces: Vec::new(), shard, part: Vec::new(), part_bytes: 0, room: None, room_bytes: 0, header: None }
+        Cutter {
+            pieces: Vec::new(),
+            shard,
+            part: Vec::new(),
+            part_bytes: 0,
+            room: None,
+            room_bytes: 0,
+            header: None,
+            is_room_shared: false,
+            needs_spare: false,
+        }
     }
 
     pub fn push(&mut self, record: BackupRecord) -> Result<()> {
@@ -51,16 +70,24 @@ impl Cutter {
                 self.cut();
             }
             (self.room, self.room_bytes, self.header) = (room, 0, None);
+            self.is_room_shared = false;
         }
         if let Some(room) = room {
             self.describe(room, &record)?;
         }
         let bytes = (record.key.len() + record.value.len()) as u64;
         // Keep the bulk of a large room apart from its header and from small rooms, which change more often.
-        if (self.room_bytes..self.room_bytes + bytes).contains(&SHARED_PART_BYTES) {
+        let becomes_large = (self.room_bytes..self.room_bytes + bytes).contains(&SHARED_PART_BYTES);
+        // A damaged part that holds only the content of files costs only those files.
+        let is_content = |record: &BackupRecord| content_of(self.shard.group(), &record.key).is_some();
+        let begins_content =
+            self.room_bytes >= SHARED_PART_BYTES && is_content(&record) && !self.part.last().is_some_and(is_content);
+        if becomes_large || begins_content {
             self.cut();
         }
-        let ends_part = xxh3_64(&record.key) % PART_BYTES < bytes;
+        // A room's header stays with its name, which decides about a spare.
+        let ends_part = self.room_bytes > 0 && xxh3_64(&record.key) % PART_BYTES < bytes;
+        self.needs_spare |= room.is_none() || self.is_room_shared;
         self.part.push(record);
         self.part_bytes += bytes;
         self.room_bytes += bytes;
@@ -73,19 +100,29 @@ impl Cutter {
     /// Ends the current part.
     pub fn cut(&mut self) {
         if std::mem::take(&mut self.part_bytes) > 0 {
-            self.pieces.push(Piece::Records(self.shard, std::mem::take(&mut self.part)));
+            let records = std::mem::take(&mut self.part);
+            self.pieces.push(Piece::Records {
+                shard: self.shard,
+                records,
+                needs_spare: std::mem::take(&mut self.needs_spare),
+            });
         }
     }
 
     fn describe(&mut self, room: RoomUid, record: &BackupRecord) -> Result<()> {
         match (meaning(self.shard.group(), room, &record.key, record.value.clone())?, self.header) {
-            (Meaning::RoomHeader { state, revision }, _) => self.header = Some((state, revision.0)),
-            (Meaning::RoomName { project, name }, Some((RoomState::Active, revision))) => {
+            (Meaning::RoomHeader { state, revision, has_documents }, _) => {
+                self.header = Some((state, revision.0, has_documents))
+            }
+            (Meaning::RoomName { project, name }, Some((RoomState::Active, revision, has_documents))) => {
                 let (project, name) = (project.to_string(), name.to_string());
-                self.pieces.push(Piece::Room(SavedRoom { project, name, uid: room.to_string(), revision }));
+                let room =
+                    SavedRoom { project, name, uid: room.to_string(), revision, has_documents: Some(has_documents) };
+                self.is_room_shared = room.is_shared();
+                self.pieces.push(Piece::Room(room));
             }
             // The objects of a deleted room may be gone before their records.
-            (Meaning::Object { key, size_bytes, crc32c }, Some((state, _))) if state != RoomState::Deleting => {
+            (Meaning::Object { key, size_bytes, crc32c }, Some((state, ..))) if state != RoomState::Deleting => {
                 self.pieces.push(Piece::Object { key, size_bytes, crc32c });
             }
             _ => {}

@@ -27,15 +27,21 @@ pub fn get(path: &Path, max_bytes: u64) -> io::Result<Option<Vec<u8>>> {
     Ok(Some(data))
 }
 
-/// Returns the relative paths of all files below a folder.
-pub fn list(folder: &Path) -> io::Result<Vec<String>> {
+pub fn size(path: &Path) -> io::Result<Option<u64>> {
+    Ok(if_present(fs::metadata(path))?.map(|found| found.len()))
+}
+
+/// Returns the relative paths and the sizes of all files below a folder.
+pub fn list(folder: &Path) -> io::Result<Vec<(String, u64)>> {
     let mut names = Vec::new();
     for entry in if_present(fs::read_dir(folder))?.into_iter().flatten() {
         let entry = entry?;
         let name = entry.file_name().to_string_lossy().into_owned();
         match entry.file_type()?.is_dir() {
-            true => names.extend(list(&entry.path())?.iter().map(|inner| format!("{name}/{inner}"))),
-            false => names.push(name),
+            true => {
+                names.extend(list(&entry.path())?.into_iter().map(|(inner, size)| (format!("{name}/{inner}"), size)))
+            }
+            false => names.extend(size(&entry.path())?.map(|size| (name, size))),
         }
     }
     Ok(names)

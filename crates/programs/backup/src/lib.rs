@@ -7,6 +7,9 @@ mod manifest;
 mod repository;
 
 pub mod create;
+pub mod files;
+pub mod losses;
+pub mod objects;
 pub mod progress;
 pub mod prune;
 pub mod restore;
@@ -14,15 +17,17 @@ pub mod verify;
 
 mod cutter;
 mod folder;
+mod index;
 mod lock;
 mod seal;
 mod snapshot;
 mod store;
+mod tables;
 
 pub use manifest::{Manifest, SavedRoom, is_id};
 pub use repository::Repository;
 pub use seal::Key;
-pub use store::Location;
+pub use store::{DEFAULT_PATIENCE, Location};
 
 /// Number of parts that are in transit at once. It bounds the memory.
 const PARTS_AT_ONCE: usize = 8;

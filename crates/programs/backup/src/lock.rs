@@ -1,9 +1,11 @@
 //! Keeps a prune and a backup apart, because a running backup relies on parts that no manifest names yet.
 //!
 //! A command writes its lock and then looks for others, so of two commands at least one sees the other. A lock is an
-//! empty file with its expiry in the name, which also fits on a full disk.
+//! empty file with its expiry in the name, which also fits on a full disk. A command that may not delete files ends
+//! its lock with a further file, whose expiry is 0.
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
@@ -16,6 +18,8 @@ use crate::store::Store;
 /// Time after which the lock of a killed command expires. The holder relies on half of it, as clocks may differ.
 pub const LIFETIME_MS: u64 = 10 * 60 * 1_000;
 pub const RENEW_EVERY: Duration = Duration::from_secs(60);
+
+const RELEASE_WITHIN: Duration = Duration::from_secs(10);
 
 /// A lock that commands of the same kind share.
 pub struct Lock<'a> {
@@ -32,7 +36,7 @@ impl<'a> Lock<'a> {
 
     /// Holds the lock while `work` runs.
     pub async fn hold<T>(&self, stop: &CancellationToken, work: LocalBoxFuture<'_, Result<T>>) -> Result<T> {
-        let result = match self.renew().await {
+        let result = match stop.run_until_cancelled(self.renew()).await.unwrap_or_else(|| Err(anyhow!("interrupted"))) {
             Err(error) => Err(error),
             Ok(()) => tokio::select! {
                 result = work => result,
@@ -40,12 +44,8 @@ impl<'a> Lock<'a> {
                 () = stop.cancelled() => Err(anyhow!("interrupted")),
             },
         };
-        // A lock that cannot be deleted expires.
-        for name in self.store.list("locks").await.unwrap_or_default() {
-            if name.starts_with(&self.owner) {
-                let _ = self.store.delete(&format!("locks/{name}")).await;
-            }
-        }
+        // A lock that is not released expires.
+        let _ = tokio::time::timeout(RELEASE_WITHIN, self.release()).await;
         result
     }
 
@@ -53,6 +53,15 @@ impl<'a> Lock<'a> {
     pub fn check(&self) -> Result<()> {
         let age_ms = now_ms().abs_diff(self.renewed_ms.get());
         ensure!(age_ms < LIFETIME_MS / 2, "the lock on the repository was not renewed in time: try again");
+        Ok(())
+    }
+
+    async fn release(&self) -> Result<()> {
+        for name in self.store.list("locks").await?.iter().filter(|name| name.starts_with(&self.owner)) {
+            if self.store.delete(&format!("locks/{name}")).await.is_err() {
+                return self.store.put(&format!("locks/{}-0", self.owner), Default::default()).await;
+            }
+        }
         Ok(())
     }
 
@@ -70,11 +79,14 @@ impl<'a> Lock<'a> {
         self.store.put(&format!("locks/{}-{}", self.owner, now + LIFETIME_MS), Default::default()).await?;
         self.check()?;
         self.renewed_ms.set(now);
-        for name in self.store.list("locks").await? {
-            let [command, _, expiry] = name.split('-').collect::<Vec<_>>()[..] else { continue };
+        let names = BTreeSet::from_iter(self.store.list("locks").await?);
+        let mut may_delete = true;
+        // In this order, the file that ends a lock is deleted last.
+        for name in names.iter().rev() {
+            let [command, owner, expiry] = name.split('-').collect::<Vec<_>>()[..] else { continue };
             let Ok(expiry_ms) = expiry.parse::<u64>() else { continue };
-            if expiry_ms < now {
-                self.store.delete(&format!("locks/{name}")).await?;
+            if expiry_ms < now || names.contains(&format!("{command}-{owner}-0")) {
+                may_delete = may_delete && self.store.delete(&format!("locks/{name}")).await.is_ok();
                 continue;
             }
             ensure!(

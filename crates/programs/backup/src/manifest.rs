@@ -3,6 +3,7 @@
 use anyhow::{Result, ensure};
 use conclave_cluster::{ClusterTable, ClusterToken};
 use conclave_proto::time::timestamp;
+use conclave_types::system::ROOM_PREFIX;
 use conclave_types::{FeatureLevel, Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -29,10 +30,13 @@ pub struct Manifest {
     pub(crate) token_check: String,
     /// The parts that each hold a list of [`Entry`].
     pub(crate) index: Vec<String>,
+    /// A spare for each of those parts. Empty before version 0.4.0, when the manifest had no spare either.
+    #[serde(default)]
+    pub(crate) spare_index: Vec<String>,
 }
 
 /// One element of a backup. The entries of a shard are adjacent, and its records are in key order.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Entry {
     /// The records from the key `first` to the key `last`, both in hex.
@@ -40,12 +44,14 @@ pub enum Entry {
         shard: u16,
         first: String,
         last: String,
-        part: String,
+        #[serde(flatten)]
+        part: Part,
     },
     /// An object of a file. The key lacks the cluster's prefix.
     Object {
         key: String,
-        part: String,
+        #[serde(flatten)]
+        part: Part,
     },
     MissingObject {
         key: String,
@@ -53,13 +59,27 @@ pub enum Entry {
     Room(SavedRoom),
 }
 
+/// Refers to content in the repository.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Part {
+    #[serde(rename = "part")]
+    pub id: String,
+    /// Size of its file; unknown before version 0.4.0.
+    pub stored_bytes: Option<u64>,
+    /// Id of a second file with the same content, if many rooms depend on that content.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub spare: Option<String>,
+}
+
 /// A room, and the revision at which a backup holds it.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub struct SavedRoom {
     pub project: String,
     pub name: String,
     pub uid: String,
     pub revision: u64,
+    /// Unknown before version 0.4.0.
+    pub has_documents: Option<bool>,
 }
 
 impl Manifest {
@@ -77,14 +97,47 @@ impl Manifest {
         Ok(())
     }
 
-    pub(crate) fn table(&self) -> Result<ClusterTable> {
+    pub(crate) fn index_parts(&self) -> Vec<Part> {
+        let part = |(page, id): (usize, &String)| Part {
+            id: id.clone(),
+            stored_bytes: None,
+            spare: self.spare_index.get(page).cloned(),
+        };
+        self.index.iter().enumerate().map(part).collect()
+    }
+
+    pub fn table(&self) -> Result<ClusterTable> {
         check_level(FeatureLevel(self.feature_level))?;
         Ok(ClusterTable::decode(&hex::decode(&self.table)?)?)
     }
 }
 
+impl Part {
+    pub fn copies(&self) -> impl Iterator<Item = &String> {
+        std::iter::once(&self.id).chain(&self.spare)
+    }
+}
+
+impl SavedRoom {
+    /// Returns the purpose of a system room.
+    pub fn purpose(&self) -> Option<&str> {
+        self.name.strip_prefix(ROOM_PREFIX)
+    }
+
+    /// Returns the uid of the room whose databases this system room stores.
+    pub fn tables_of(&self) -> Option<&str> {
+        self.purpose()?.strip_prefix("tables-")
+    }
+
+    /// True for the system rooms with the settings and jobs of many rooms. The others can be many and large.
+    pub fn is_shared(&self) -> bool {
+        let others = ["tables-", "import-", "audit", "cluster-audit", "cluster-table-calls-"];
+        self.purpose().is_some_and(|purpose| !others.iter().any(|start| purpose.starts_with(start)))
+    }
+}
+
 impl Entry {
-    pub fn part(&self) -> Option<&str> {
+    pub fn part(&self) -> Option<&Part> {
         match self {
             Entry::Records { part, .. } | Entry::Object { part, .. } => Some(part),
             Entry::MissingObject { .. } | Entry::Room(_) => None,
@@ -117,4 +170,9 @@ pub fn is_id(text: &str) -> bool {
 
 pub fn is_part_id(text: &str) -> bool {
     text.len() == 64 && text.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+/// Returns a number that stands for a part's id where a rare collision does no harm.
+pub fn short_id(id: &str) -> u64 {
+    xxhash_rust::xxh3::xxh3_64(id.as_bytes())
 }

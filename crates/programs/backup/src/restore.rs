@@ -1,135 +1,122 @@
 //! Loads a backup into an empty store, from which a recovery then makes a new cluster.
+//!
+//! ```text
+//! records ─► objects ─► name the losses ─► (consent) ─► remove their remains ─► hold effects ─► cluster table
+//! ```
 
 mod hold;
+mod load;
 mod scratch;
+mod selection;
 
-use std::ops::Range;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use anyhow::{Context, Result, ensure};
-use bytes::Bytes;
+use anyhow::{Result, bail, ensure};
 use conclave_cluster::recovery;
 use conclave_objects::Objects;
-use conclave_proto::internal::v1::BackupRecords;
-use conclave_room::backup::{room_ranges, shard_range};
-use conclave_storage::{Engine, Family, KeyRange, Staging};
-use conclave_types::system::ROOM_PREFIX;
-use conclave_types::{ClusterUuid, RoomUid, ShardId};
+use conclave_room::backup::{own_ranges, salvage, shard_range};
+use conclave_storage::Engine;
+use conclave_types::{ClusterUuid, RoomUid};
+use futures::TryStreamExt;
 use futures::future::{LocalBoxFuture, ready};
-use futures::{StreamExt, TryStreamExt};
-use prost::Message;
-use tokio_util::task::AbortOnDropHandle;
 
-use crate::manifest::Entry;
-use crate::progress::Progress;
-use crate::store::Store;
-use crate::{Manifest, PARTS_AT_ONCE, Repository};
-pub use scratch::Scratch;
+use crate::index::no_such_room;
+use crate::losses::{Loss, Losses, abridged};
+use crate::progress::{Progress, note};
+use crate::tables::Tables;
+use crate::{Manifest, Repository, SavedRoom};
+pub use scratch::{Scratch, Stage};
+use selection::Selection;
 
-/// Starts of the names of the system rooms that belong to one room. They can be many and large.
-const OF_ONE_ROOM: [&str; 2] = ["tables-", "import-"];
 const NEEDS_OBJECTS: &str = "the backup has files in an object store: give --object-store";
 
 pub struct Restore {
     pub backup: Manifest,
     /// The object store for the files of the new cluster.
     pub objects: Option<Objects>,
+    /// True to go on without the rooms and files whose parts are damaged.
+    pub accepts_losses: bool,
     repository: Repository,
     /// `None` for the whole cluster.
     selection: Option<Selection>,
     progress: Progress,
 }
 
-#[derive(Default)]
-struct Selection {
-    uids: Vec<String>,
-    keys: Vec<Range<Vec<u8>>>,
+pub async fn find_room(repository: &Repository, backup: &Manifest, project: &str, name: &str) -> Result<SavedRoom> {
+    let mut found = repository.rooms(backup).try_filter(|room| ready(room.project == project && room.name == name));
+    found.try_next().await?.ok_or_else(|| no_such_room(backup, project, name))
 }
 
 impl Restore {
     pub fn of_cluster(repository: Repository, backup: Manifest, objects: Option<Objects>) -> Result<Restore> {
         ensure!(backup.objects == 0 || objects.is_some(), NEEDS_OBJECTS);
         let progress = Progress::new("restored", backup.size_bytes);
-        Ok(Restore { backup, objects, repository, selection: None, progress })
+        Ok(Restore { backup, objects, accepts_losses: false, repository, selection: None, progress })
     }
 
-    /// Selects one room, and the system rooms that hold its tables, schedules and services, for reading only.
-    pub async fn of_room(
+    /// Selects some rooms, and the system rooms that hold their tables and settings, for reading only.
+    pub async fn of_rooms(
         repository: Repository,
         backup: Manifest,
         objects: Option<Objects>,
         project: &str,
-        name: &str,
+        rooms: &[SavedRoom],
     ) -> Result<Restore> {
-        let shards = backup.table()?.shard_count();
-        let of_project = || repository.rooms(&backup).try_filter(|room| ready(room.project == project));
-        let found = of_project().try_filter(|room| ready(room.name == name)).try_next().await?;
-        let found = found.with_context(|| {
-            let id = backup.id();
-            format!("backup {id} has no room {name} in project {project}: see `conclave backup list --backup {id}`")
-        })?;
-        let is_needed = |purpose: &str| {
-            purpose.ends_with(&found.uid) || !OF_ONE_ROOM.iter().any(|start| purpose.starts_with(start))
-        };
-        let mut selection = Selection::default();
-        let mut rooms = of_project();
-        while let Some(room) = rooms.try_next().await? {
-            if room.name == name || room.name.strip_prefix(ROOM_PREFIX).is_some_and(is_needed) {
-                let uid: RoomUid = room.uid.parse()?;
-                let group = conclave_placement::shard_of(uid.slot, shards).group();
-                selection.keys.extend(room_ranges(group, uid, &project.parse()?, &room.name.parse()?));
-                selection.uids.push(room.uid);
-            }
-        }
-        Ok(Restore { backup, objects, repository, selection: Some(selection), progress: Progress::new("read", 0) })
-    }
-
-    /// Stores the records and the former cluster's table, and holds back effects. Blocks its thread at times.
-    pub fn load_records(&self, engine: Arc<dyn Engine>) -> LocalBoxFuture<'_, Result<()>> {
-        Box::pin(async move {
-            let table = self.backup.table()?;
-            let parts = self.repository.entries(&self.backup).try_filter_map(|entry| ready(self.wanted_records(entry)));
-            // Tasks go on reading while this thread waits for the disk.
-            let parts = parts.map_ok(|(shard, part)| {
-                let repository = self.repository.clone();
-                let task = AbortOnDropHandle::new(tokio::spawn(async move { repository.read_part(&part).await }));
-                async move { anyhow::Ok((shard, task.await??)) }
-            });
-            let mut parts = parts.try_buffered(PARTS_AT_ONCE).boxed_local();
-            let mut next = parts.try_next().await?;
-            while let Some((shard, _)) = next {
-                ensure!(table.shard(shard).is_some(), "the index is damaged: there is no shard {}", shard.0);
-                let keys = shard_range(shard.group());
-                let mut staging = engine.clone().stage(Family::State, KeyRange { from: keys.start, to: keys.end })?;
-                while let Some((_, content)) = next.take_if(|(other, _)| *other == shard) {
-                    self.stage(&mut *staging, content.into())?;
-                    next = parts.try_next().await?;
-                }
-                staging.install()?;
-            }
-            if self.selection.is_none() {
-                hold::hold_effects(&*engine, table.shard_count(), &self.backup.id())?;
-            }
-            Ok(engine.write(recovery::storing(&table))?)
+        let selection = Some(Selection::of(&repository, &backup, project, rooms).await?);
+        Ok(Restore {
+            backup,
+            objects,
+            accepts_losses: false,
+            repository,
+            selection,
+            progress: Progress::new("read", 0),
         })
     }
 
-    /// Writes the objects of files under the prefix of the new cluster.
-    pub fn load_objects(&self, cluster: ClusterUuid) -> LocalBoxFuture<'_, Result<()>> {
-        let load = move |entry| async move {
-            let Entry::Object { key, part } = entry else { return Ok(()) };
-            if self.selection.as_ref().is_some_and(|only| !only.uids.iter().any(|uid| key.starts_with(uid))) {
-                return Ok(());
+    /// Fills `engine`, the store in `scratch`, and returns what the backup has lost. Blocks its thread at times.
+    pub fn load<'a>(
+        &'a self,
+        engine: Arc<dyn Engine>,
+        scratch: &'a mut Scratch,
+    ) -> LocalBoxFuture<'a, Result<Vec<Loss>>> {
+        Box::pin(async move {
+            if scratch.stage() != Stage::New {
+                note(&format!("going on after {} MiB", scratch.journal.done_bytes >> 20));
             }
-            let store = Store::Objects(self.objects.clone().context(NEEDS_OBJECTS)?);
-            let data = self.repository.read_part(&part).await?;
-            self.progress.add(data.len());
-            store.put(&format!("{cluster}/{key}"), data.into()).await
-        };
-        Box::pin(self.repository.entries(&self.backup).try_for_each_concurrent(PARTS_AT_ONCE, load))
+            if scratch.stage() != Stage::Salvaging {
+                self.progress.add(scratch.journal.done_bytes as usize);
+                Box::pin(self.load_repaired(&*engine, scratch)).await?;
+                Box::pin(self.load_records(&engine, scratch)).await?;
+                Box::pin(self.load_objects(scratch)).await?;
+            }
+            let losses = self.assess(scratch).await?;
+            // The operator has already accepted the objects that were missing when the backup was taken.
+            let is_damaged = scratch.journal.lost.iter().any(|entry| entry.part().is_some());
+            if is_damaged && !losses.named.is_empty() && !self.accepts_losses {
+                losses.named.iter().for_each(|loss| note(&format!("lost: {loss}")));
+                bail!(
+                    "the backup has lost {}: use another backup, or add --accept-losses to restore all else",
+                    abridged(&losses.named)
+                );
+            }
+            scratch.save(Stage::Salvaging)?;
+            let table = self.backup.table()?;
+            remove_remains(&Tables(&*engine), table.shard_count(), &losses)?;
+            if self.selection.is_none() {
+                hold::hold_effects(&Tables(&*engine), table.shard_count(), &self.backup.id())?;
+            }
+            engine.write(recovery::storing(&table))?;
+            Ok(losses.named)
+        })
     }
 
-    /// Undoes [`Restore::load_objects`].
+    /// Returns the result of a finished [`Restore::load`] again.
+    pub async fn losses(&self, scratch: &Scratch) -> Result<Vec<Loss>> {
+        Ok(self.assess(scratch).await?.named)
+    }
+
+    /// Deletes the objects of a cluster that will not run again.
     pub async fn delete_objects(&self, cluster: ClusterUuid) {
         if let Some(objects) = self.objects.as_ref().filter(|_| self.backup.objects > 0)
             && let Err(error) = Box::pin(objects.delete_prefix(&cluster.to_string())).await
@@ -138,23 +125,28 @@ impl Restore {
         }
     }
 
-    fn wanted_records(&self, entry: Entry) -> Result<Option<(ShardId, String)>> {
-        let Entry::Records { shard, first, last, part } = entry else { return Ok(None) };
-        Ok(self.wants(&hex::decode(first)?, &hex::decode(last)?).then_some((ShardId(shard), part)))
+    async fn assess(&self, scratch: &Scratch) -> Result<Losses> {
+        Box::pin(Losses::assess(&self.repository, &self.backup, &scratch.journal.lost, &|room| self.wants_room(room)))
+            .await
     }
 
-    fn wants(&self, first: &[u8], last: &[u8]) -> bool {
-        let overlaps = |keys: &Range<Vec<u8>>| first < keys.end.as_slice() && keys.start.as_slice() <= last;
-        self.selection.as_ref().is_none_or(|only| only.keys.iter().any(overlaps))
+    fn wants_room(&self, room: RoomUid) -> bool {
+        self.selection.as_ref().is_none_or(|only| only.rooms.contains(&room))
     }
+}
 
-    fn stage(&self, staging: &mut dyn Staging, content: Bytes) -> Result<()> {
-        self.progress.add(content.len());
-        for record in BackupRecords::decode(content)?.records {
-            if self.wants(&record.key, &record.key) {
-                staging.put(&record.key, &record.value)?;
-            }
+fn remove_remains(tables: &Tables<'_>, shards: u16, losses: &Losses) -> Result<()> {
+    let group_of = |room: &RoomUid| conclave_placement::shard_of(room.slot, shards).group();
+    let rooms = losses.rooms.iter().flat_map(|room| own_ranges(group_of(room), *room));
+    rooms.chain(losses.shards.iter().copied().map(shard_range)).try_for_each(|keys| tables.delete(keys))?;
+    for (room, ranges) in &losses.content {
+        for lost in ranges {
+            tables.write(salvage::forget_content(tables, group_of(room), *room, lost)?)?;
         }
-        Ok(())
     }
+    for group in losses.rooms.iter().chain(losses.content.keys()).map(group_of).collect::<BTreeSet<_>>() {
+        tables.write(salvage::forget_rooms(tables, group, &losses.rooms)?)?;
+        tables.write(salvage::recount(tables, group)?)?;
+    }
+    Ok(())
 }

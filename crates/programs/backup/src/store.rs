@@ -8,11 +8,15 @@ use std::{fs, io};
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use conclave_objects::{ObjectError, Objects, StoreUrl};
+use tokio::time::{Instant, sleep};
 
 use crate::folder;
+use crate::progress::note;
 
-/// Pauses before a failed request to an object store is repeated.
-const RETRY_PAUSES: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(1)];
+/// Time for which long work repeats a failed request to an object store.
+pub const DEFAULT_PATIENCE: Duration = Duration::from_secs(5 * 60);
+/// Bounds of the pause before a repetition, which grows with the time waited.
+const PAUSES: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(10)];
 
 /// A folder, or `s3://BUCKET[/PREFIX]`.
 #[derive(Debug, Clone)]
@@ -35,35 +39,56 @@ impl FromStr for Location {
 #[derive(Clone)]
 pub enum Store {
     Folder(PathBuf),
-    Objects(Objects),
+    /// With the time for which a failed request is repeated.
+    Objects(Objects, Duration),
 }
 
 impl Store {
+    pub fn patient(objects: Objects, patience: Duration) -> Store {
+        Store::Objects(objects.allowing_slow_lines(), patience)
+    }
+
     pub async fn put(&self, name: &str, data: Bytes) -> Result<()> {
         match self {
             Store::Folder(root) => on_disk(root.join(name), move |path| folder::put(path, &data)).await,
-            Store::Objects(objects) => {
-                retrying(name, || objects.put(name, data.clone())).await?.context("the bucket does not exist")
+            Store::Objects(objects, patience) => retrying(name, *patience, || objects.put(name, data.clone()))
+                .await?
+                .context("the bucket does not exist"),
+        }
+    }
+
+    /// Reads a file, or its first `max_bytes`.
+    pub async fn get(&self, name: &str, max_bytes: u64) -> Result<Option<Vec<u8>>> {
+        match self {
+            Store::Folder(root) => on_disk(root.join(name), move |path| folder::get(path, max_bytes)).await,
+            Store::Objects(objects, patience) => {
+                retrying(name, *patience, || objects.get(name, max_bytes as usize)).await
             }
         }
     }
 
-    /// Reads the start of a file that is not empty.
-    pub async fn get(&self, name: &str, max_bytes: u64) -> Result<Option<Vec<u8>>> {
+    pub async fn size(&self, name: &str) -> Result<Option<u64>> {
         match self {
-            Store::Folder(root) => on_disk(root.join(name), move |path| folder::get(path, max_bytes)).await,
-            Store::Objects(objects) => Ok(retrying(name, || objects.get(name, 0..max_bytes)).await?.map(Vec::from)),
+            Store::Folder(root) => on_disk(root.join(name), folder::size).await,
+            Store::Objects(objects, patience) => retrying(name, *patience, || objects.size(name)).await,
         }
     }
 
     /// Returns the names below a folder, without the folder's own name.
     pub async fn list(&self, name: &str) -> Result<Vec<String>> {
+        Ok(self.list_with_sizes(name).await?.into_iter().map(|(name, _)| name).collect())
+    }
+
+    pub async fn list_with_sizes(&self, name: &str) -> Result<Vec<(String, u64)>> {
         match self {
             Store::Folder(root) => on_disk(root.join(name), folder::list).await,
-            Store::Objects(objects) => {
-                let keys = retrying(name, || objects.list(name, usize::MAX)).await?;
+            Store::Objects(objects, patience) => {
+                let keys = retrying(name, *patience, || objects.list(name)).await?;
                 let keys = keys.context("the bucket does not exist")?;
-                Ok(keys.into_iter().filter_map(|key| key.get(name.len() + 1..).map(str::to_owned)).collect())
+                Ok(keys
+                    .into_iter()
+                    .filter_map(|(key, size)| Some((key.get(name.len() + 1..)?.to_owned(), size)))
+                    .collect())
             }
         }
     }
@@ -71,7 +96,7 @@ impl Store {
     pub async fn delete(&self, name: &str) -> Result<()> {
         let deleted = match self {
             Store::Folder(root) => on_disk(root.join(name), |path| folder::if_present(fs::remove_file(path))).await,
-            Store::Objects(objects) => retrying(name, || objects.delete(name)).await,
+            Store::Objects(objects, patience) => retrying(name, *patience, || objects.delete(name)).await,
         };
         deleted.map(drop)
     }
@@ -80,7 +105,7 @@ impl Store {
     pub async fn sync(&self, name: &str) -> Result<()> {
         match self {
             Store::Folder(root) => on_disk(root.join(name), folder::sync).await,
-            Store::Objects(_) => Ok(()),
+            Store::Objects(..) => Ok(()),
         }
     }
 }
@@ -92,19 +117,26 @@ async fn on_disk<T: Send + 'static>(
     tokio::task::spawn_blocking(move || work(&path).with_context(|| path.display().to_string())).await?
 }
 
-/// Returns `None` if the object or its bucket does not exist.
-async fn retrying<T, F>(name: &str, request: impl Fn() -> F) -> Result<Option<T>>
+/// Returns `None` if the object does not exist.
+async fn retrying<T, F>(name: &str, patience: Duration, request: impl Fn() -> F) -> Result<Option<T>>
 where
     F: Future<Output = Result<T, ObjectError>>,
 {
-    let mut pauses = RETRY_PAUSES.into_iter();
+    let mut failing_since = None;
     loop {
-        let pause = match (Box::pin(request()).await, pauses.next()) {
-            (Ok(answer), _) => return Ok(Some(answer)),
-            (Err(ObjectError::NotFound), _) => return Ok(None),
-            (Err(error), None) => return Err(error).context(format!("the object store failed at {name}")),
-            (Err(_), Some(pause)) => pause,
+        let error = match Box::pin(request()).await {
+            Ok(answer) => return Ok(Some(answer)),
+            Err(ObjectError::NotFound) => return Ok(None),
+            Err(error) => error,
         };
-        tokio::time::sleep(pause).await;
+        let waited = failing_since.map(|since: Instant| since.elapsed());
+        if matches!(error, ObjectError::Refused(_)) || waited.unwrap_or_default() >= patience {
+            return Err(error).context(format!("the object store failed at {name}"));
+        }
+        if waited.is_none() {
+            note(&format!("notice: the object store failed, trying again for {} s: {error}", patience.as_secs()));
+            failing_since = Some(Instant::now());
+        }
+        sleep((waited.unwrap_or_default() / 4).clamp(PAUSES[0], PAUSES[1])).await;
     }
 }

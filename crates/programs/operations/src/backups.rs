@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use anyhow::Context;
 use conclave_backup::create::Creation;
-use conclave_backup::restore::Restore;
-use conclave_backup::{Manifest, Repository, SavedRoom};
-use conclave_client::{Client, ClientError};
+use conclave_backup::restore::{Restore, find_room};
+use conclave_backup::verify::Share;
+use conclave_backup::{DEFAULT_PATIENCE, Manifest, Repository, SavedRoom};
+use conclave_client::ClientError;
 use conclave_cluster::ClusterToken;
 use conclave_edge::{Edge, ServiceContext, refusal};
 use conclave_objects::Objects;
@@ -53,10 +54,10 @@ pub struct RoomCopy {
     pub restore: Restore,
     /// The cluster token of the backup.
     pub token: ClusterToken,
-    pub project: ProjectId,
-    pub room: RoomName,
-    /// A client of the project that gets the new room.
-    pub writer: Client,
+    pub room: SavedRoom,
+    /// Reaches the running cluster.
+    pub edge: Edge,
+    pub new_project: ProjectId,
     pub new_room: RoomName,
     pub stop: CancellationToken,
 }
@@ -155,7 +156,7 @@ pub async fn start(
 ) -> Answer<v1::StartBackupResponse> {
     let backups = configured(&operations)?;
     let creation = Box::new(Creation {
-        repository: backups.repository.clone(),
+        repository: backups.repository.clone().patient(DEFAULT_PATIENCE),
         client: operations.observer.client.clone(),
         table: (*operations.observer.table()?).clone(),
         edge: backups.edge.clone(),
@@ -163,6 +164,7 @@ pub async fn start(
         bytes_per_second: BYTES_PER_SECOND,
         is_full: false,
         accepts_missing_objects: false,
+        verified: None,
         stop: CancellationToken::new(),
     });
     let work: task::Work =
@@ -181,11 +183,13 @@ pub async fn verify(
     let backup = backups.find("name", &request.name).await?;
     let id = backup.id();
     let description = format!("Check of backup {id}");
-    let repository = backups.repository.clone();
+    let repository = backups.repository.clone().patient(DEFAULT_PATIENCE);
     let work: task::Work = Box::new(|stop| {
         Box::pin(async move {
-            let checked = stop.run_until_cancelled(conclave_backup::verify::run(&repository, &backup)).await;
-            checked.context("interrupted")?.map(|()| Vec::new())
+            let checked = stop
+                .run_until_cancelled(conclave_backup::verify::run(&repository, &backup, Share::of_today(100)))
+                .await;
+            checked.context("interrupted")??.check(&backup).map(|()| Vec::new())
         })
     });
     Ok(v1::VerifyBackupResponse { task: Some(task::start(backups, &ctx, description, Some(id), work).await?) })
@@ -204,12 +208,15 @@ pub async fn restore_room(
     let token = operations.observer.client.cluster_token().clone();
     backup.check_token(&token).context("use `conclave backup restore-room --backup-token-file`").map_err(unreadable)?;
     let description = format!("Restore of {project}/{room} from backup {} as {new_room}", backup.id());
-    let writer = backups.edge.own_actor(project.as_str()).client()?;
-    let (repository, objects, copy_room) = (backups.repository.clone(), backups.objects.clone(), backups.copy_room);
+    let edge = backups.edge.clone();
+    let (repository, objects, copy_room) =
+        (backups.repository.clone().patient(DEFAULT_PATIENCE), backups.objects.clone(), backups.copy_room);
     let work: task::Work = Box::new(move |stop| {
         Box::pin(async move {
-            let restore = Restore::of_room(repository, backup, objects, project.as_str(), room.as_str()).await?;
-            copy_room(RoomCopy { restore, token, project, room, writer, new_room, stop }).await
+            let room = find_room(&repository, &backup, project.as_str(), room.as_str()).await?;
+            let restore =
+                Restore::of_rooms(repository, backup, objects, project.as_str(), std::slice::from_ref(&room)).await?;
+            copy_room(RoomCopy { restore, token, room, edge, new_project: project, new_room, stop }).await
         })
     });
     Ok(v1::RestoreRoomResponse { task: Some(task::start(backups, &ctx, description, None, work).await?) })

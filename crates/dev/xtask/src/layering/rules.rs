@@ -360,6 +360,7 @@ pub const EDGES: [(&str, &[&str]); 54] = [
             "conclave-mail",
             "conclave-archives",
             "conclave-backup",
+            "conclave-records",
             "conclave-operations",
             "conclave-containers",
             "conclave-routes",

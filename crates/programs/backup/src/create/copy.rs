@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::pin::pin;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use conclave_cluster::ClusterTable;
 use conclave_proto::internal::v1::{BackupRecord, BackupRecords};
 use conclave_types::ShardId;
@@ -14,11 +14,11 @@ use futures::{SinkExt, StreamExt, TryStreamExt};
 use prost::Message;
 use tokio::time::{Instant, sleep_until};
 
-use super::Creation;
+use super::{Creation, Predecessor};
 use crate::cutter::{Cutter, Piece};
-use crate::manifest::{Entry, token_check};
+use crate::manifest::{Entry, Part, short_id, token_check};
 use crate::progress::{Progress, note};
-use crate::repository::part_name;
+use crate::repository::{part_name, unless_damaged};
 use crate::snapshot::{self, HostSnapshot};
 use crate::store::Store;
 use crate::{Manifest, PARTS_AT_ONCE, now_ms};
@@ -31,6 +31,7 @@ const BURST: Duration = Duration::from_millis(20);
 struct Copier<'a> {
     creation: &'a Creation,
     progress: Progress,
+    predecessor: &'a Predecessor,
     written: &'a Cell<u64>,
     /// Time at which the rate limit allows the next read.
     next_read: Cell<Instant>,
@@ -39,14 +40,14 @@ struct Copier<'a> {
 pub async fn run(
     creation: &Creation,
     table: &mut ClusterTable,
-    expected_bytes: u64,
+    predecessor: &Predecessor,
     written: &Cell<u64>,
 ) -> Result<Manifest> {
     let time_ms = now_ms();
     let hosts = snapshot::take(&creation.client, table).await?;
     note(&format!("took a snapshot of {} shards", table.shard_count()));
-    let progress = Progress::new("read", expected_bytes);
-    let copier = Copier { creation, progress, written, next_read: Instant::now().into() };
+    let progress = Progress::new("read", predecessor.size_bytes);
+    let copier = Copier { creation, progress, predecessor, written, next_read: Instant::now().into() };
     let (tx, rx) = mpsc::channel(0);
     let ((), contents) = tokio::try_join!(Box::pin(copier.read(hosts, tx)), Box::pin(copier.save_all(rx)))?;
     Ok(Manifest {
@@ -97,7 +98,9 @@ impl Copier<'_> {
                     Entry::Records { .. } => {}
                 }
             }
-            backup.index.push(self.save_content(serde_json::to_vec(&page)?).await?);
+            let part = self.save_twice(serde_json::to_vec(&page)?).await?;
+            backup.index.push(part.id);
+            backup.spare_index.extend(part.spare);
         }
         Ok(backup)
     }
@@ -106,52 +109,84 @@ impl Copier<'_> {
         match piece {
             Piece::Room(room) => Ok(Entry::Room(room)),
             Piece::Object { key, size_bytes, crc32c } => self.save_object(key, size_bytes, crc32c).await,
-            Piece::Records(shard, records) => {
+            Piece::Records { shard, records, needs_spare } => {
                 let [first, last] = [0, records.len() - 1].map(|index| hex::encode(&records[index].key));
                 let content = BackupRecords { records }.encode_to_vec();
                 self.progress.add(content.len());
-                Ok(Entry::Records { shard: shard.0, first, last, part: self.save_content(content).await? })
+                let part = if needs_spare {
+                    self.save_twice(content).await?
+                } else {
+                    self.save_content("content", content).await?
+                };
+                Ok(Entry::Records { shard: shard.0, first, last, part })
             }
         }
     }
 
     /// An object never changes, so its name identifies its part, and a saved object is not read again.
     async fn save_object(&self, key: String, size_bytes: u32, crc32c: u32) -> Result<Entry> {
-        let Creation { repository, objects, table, accepts_missing_objects, .. } = self.creation;
+        let Creation { repository, objects, table, .. } = self.creation;
         let objects = objects.clone().context("the cluster has files in an object store: give --object-store")?;
-        let part = repository.key.digest("object", format!("{key} {size_bytes} {crc32c}").as_bytes());
-        if self.needs(&part).await? {
+        let id = repository.key.digest("object", format!("{key} {size_bytes} {crc32c}").as_bytes());
+        let mut stored_bytes = self.reusable(&id).await?;
+        if stored_bytes.is_none() {
             self.pace(size_bytes as usize).await;
             let name = format!("{}/{key}", table.cluster);
-            let data = Store::Objects(objects).get(&name, size_bytes.max(1).into()).await?;
-            let Some(data) = data.filter(|data| crc32c::crc32c(data) == crc32c) else {
-                let problem = format!("the object {name:?} of a file is missing or damaged");
-                ensure!(accepts_missing_objects, "{problem}: check --object-store, or add --accept-missing-objects");
-                eprintln!("notice: {problem}");
-                return Ok(Entry::MissingObject { key });
+            let data = Store::patient(objects, repository.patience).get(&name, size_bytes.into()).await?;
+            stored_bytes = match data.filter(|data| crc32c::crc32c(data) == crc32c) {
+                Some(data) => Some(self.write(&id, data).await?),
+                // The repository may have the last copy.
+                None => self.size_if_whole(&id, None).await?,
             };
-            self.write(&part, data).await?;
+        }
+        if stored_bytes.is_none() {
+            return Ok(Entry::MissingObject { key });
         }
         self.progress.add(size_bytes as usize);
-        Ok(Entry::Object { key, part })
+        Ok(Entry::Object { key, part: Part { id, stored_bytes, spare: None } })
     }
 
-    async fn save_content(&self, content: Vec<u8>) -> Result<String> {
-        let part = self.creation.repository.key.digest("content", &content);
-        if self.needs(&part).await? {
-            self.write(&part, content).await?;
+    async fn save_twice(&self, content: Vec<u8>) -> Result<Part> {
+        let spare = self.save_content("spare", content.clone()).await?;
+        Ok(Part { spare: Some(spare.id), ..self.save_content("content", content).await? })
+    }
+
+    async fn save_content(&self, purpose: &str, content: Vec<u8>) -> Result<Part> {
+        let id = self.creation.repository.key.digest(purpose, &content);
+        let stored_bytes = match self.reusable(&id).await? {
+            Some(size) => size,
+            None => self.write(&id, content).await?,
+        };
+        Ok(Part { id, stored_bytes: Some(stored_bytes), spare: None })
+    }
+
+    /// Returns the size of a part's file, unless it must be written.
+    async fn reusable(&self, id: &str) -> Result<Option<u64>> {
+        match self.creation.verified {
+            _ if self.creation.is_full => Ok(None),
+            Some(share) if share.includes(id) => self.size_if_whole(id, None).await,
+            _ => self.size_if_whole(id, self.predecessor.stored_bytes.get(&short_id(id)).copied()).await,
         }
-        Ok(part)
     }
 
-    async fn needs(&self, part: &str) -> Result<bool> {
-        Ok(self.creation.is_full || self.creation.repository.store.get(&part_name(part)?, 1).await?.is_none())
+    /// Reads the file, unless it has the `trusted` size.
+    async fn size_if_whole(&self, id: &str, trusted: Option<u64>) -> Result<Option<u64>> {
+        let repository = &self.creation.repository;
+        let size = repository.store.size(&part_name(id)?).await?;
+        if size.is_some()
+            && size != trusted
+            && let Err(damage) = unless_damaged(repository.read(part_name(id)?).await)?
+        {
+            note(&format!("notice: {damage}"));
+            return Ok(None);
+        }
+        Ok(size)
     }
 
-    async fn write(&self, part: &str, content: Vec<u8>) -> Result<()> {
-        let bytes = self.creation.repository.write(part_name(part)?, content).await?;
+    async fn write(&self, id: &str, content: Vec<u8>) -> Result<u64> {
+        let bytes = self.creation.repository.write(part_name(id)?, content).await?;
         self.written.set(self.written.get() + bytes);
-        Ok(())
+        Ok(bytes)
     }
 
     async fn pace(&self, bytes: usize) {

@@ -1,0 +1,64 @@
+//! Reads the repository's newest backup, from which the next one goes on.
+
+use std::collections::HashMap;
+
+use anyhow::{Result, ensure};
+use conclave_edge::Room;
+use conclave_types::system::{HOLD_KEY, SUCCESSOR_KEY};
+use futures::StreamExt;
+
+use super::Creation;
+use crate::Manifest;
+use crate::manifest::short_id;
+use crate::repository::unless_damaged;
+
+#[derive(Default)]
+pub struct Predecessor {
+    pub size_bytes: u64,
+    /// The size of each part's file, by its [`short_id`].
+    pub stored_bytes: HashMap<u64, u64>,
+}
+
+impl Predecessor {
+    pub async fn read(creation: &Creation, effects: &Room) -> Result<Predecessor> {
+        let repository = &creation.repository;
+        for id in repository.ids().await?.iter().rev() {
+            let Ok(last) = unless_damaged(repository.manifest(id).await)? else { continue };
+            Box::pin(check_succession(creation, &last, effects)).await?;
+            let mut stored_bytes = HashMap::new();
+            let mut entries = repository.entries(&last);
+            while let Some(entry) = entries.next().await {
+                if let Some(part) = unless_damaged(entry)?.ok().as_ref().and_then(|entry| entry.part()) {
+                    stored_bytes.extend(part.copies().filter_map(|id| Some((short_id(id), part.stored_bytes?))));
+                }
+            }
+            return Ok(Predecessor { size_bytes: last.size_bytes, stored_bytes });
+        }
+        Ok(Predecessor::default())
+    }
+}
+
+/// Keeps an empty new cluster, a drill and a replaced cluster from displacing the real backups.
+async fn check_succession(Creation { table, .. }: &Creation, last: &Manifest, effects: &Room) -> Result<()> {
+    let former = last.table()?;
+    ensure!(
+        former.secret == table.secret,
+        "the repository holds the backups of another cluster, {}: give each cluster its own",
+        former.cluster
+    );
+    if former.cluster == table.cluster {
+        return Ok(());
+    }
+    ensure!(
+        effects.entry(HOLD_KEY).await?.is_none(),
+        "this cluster is a restored copy: run `conclave backup allow-effects`, or use another repository"
+    );
+    ensure!(
+        effects.get::<String>(SUCCESSOR_KEY).await?.is_some_and(|allowed| allowed.value == table.cluster.to_string()),
+        "the newest backup is of cluster {}, and this is {}: if this one replaces it, run \
+         `conclave backup allow-effects`; otherwise use another repository",
+        former.cluster,
+        table.cluster
+    );
+    Ok(())
+}

@@ -1,0 +1,87 @@
+//! Holds the rooms and the key ranges of a backup in memory, to read single records from it.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use anyhow::Result;
+use bytes::Bytes;
+use conclave_proto::internal::v1::{BackupRecord, BackupRecords};
+use conclave_room::File;
+use conclave_room::backup::files;
+use conclave_types::{FilePath, GroupId, RoomUid};
+use futures::TryStreamExt;
+use prost::Message;
+
+use crate::manifest::{Entry, Part};
+use crate::{Manifest, Repository, SavedRoom};
+
+pub struct Index {
+    pub repository: Repository,
+    pub rooms: BTreeMap<RoomUid, SavedRoom>,
+    shards: u16,
+    /// The first key and the part, by the last key.
+    spans: BTreeMap<Vec<u8>, (Vec<u8>, Part)>,
+    /// The id and the records of the part that was read last.
+    recent: (String, Vec<BackupRecord>),
+}
+
+impl Index {
+    pub async fn read(repository: &Repository, backup: &Manifest) -> Result<Index> {
+        let mut rooms = BTreeMap::new();
+        let mut spans = BTreeMap::new();
+        let mut entries = repository.entries(backup);
+        while let Some(entry) = entries.try_next().await? {
+            match entry {
+                Entry::Room(room) => drop(rooms.insert(room.uid.parse()?, room)),
+                Entry::Records { first, last, part, .. } => {
+                    drop(spans.insert(hex::decode(last)?, (hex::decode(first)?, part)))
+                }
+                Entry::Object { .. } | Entry::MissingObject { .. } => {}
+            }
+        }
+        Ok(Index {
+            repository: repository.clone(),
+            rooms,
+            shards: backup.table()?.shard_count(),
+            spans,
+            recent: Default::default(),
+        })
+    }
+
+    pub fn group(&self, room: RoomUid) -> GroupId {
+        conclave_placement::shard_of(room.slot, self.shards).group()
+    }
+
+    /// Returns the parts that may have records in `keys`, in order.
+    pub fn parts(&self, keys: &Range<Vec<u8>>) -> Vec<Part> {
+        let spans = self.spans.range(keys.start.clone()..).map(|(_, span)| span);
+        spans.take_while(|(first, _)| *first < keys.end).map(|(_, part)| part.clone()).collect()
+    }
+
+    pub async fn records(&mut self, part: &Part, keys: &Range<Vec<u8>>) -> Result<Vec<BackupRecord>> {
+        if self.recent.0 != part.id {
+            let content = Bytes::from(self.repository.read_part(part).await?);
+            self.recent = (part.id.clone(), BackupRecords::decode(content)?.records);
+        }
+        let [start, end] =
+            [&keys.start, &keys.end].map(|key| self.recent.1.partition_point(|record| record.key < *key));
+        Ok(self.recent.1[start..end].to_vec())
+    }
+
+    pub async fn files(&mut self, room: RoomUid, prefix: &str) -> Result<Vec<(FilePath, File)>> {
+        let group = self.group(room);
+        let keys = files::file_range(group, room, prefix);
+        let mut found = Vec::new();
+        for part in self.parts(&keys) {
+            for record in self.records(&part, &keys).await? {
+                found.push(files::file(group, &record.key, record.value)?);
+            }
+        }
+        Ok(found)
+    }
+}
+
+pub fn no_such_room(backup: &Manifest, project: &str, name: &str) -> anyhow::Error {
+    let id = backup.id();
+    anyhow::anyhow!("backup {id} has no room {name} in project {project}: see `conclave backup list --backup {id}`")
+}

@@ -1,0 +1,89 @@
+//! Gives a recovered cluster its own copies of the objects of its files. The former cluster's objects stay as they are.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+
+use anyhow::Result;
+use conclave_cluster::ClusterTable;
+use conclave_objects::Objects;
+use conclave_room::backup::files::{NeededObject, needed_objects};
+use conclave_room::backup::rooms;
+use conclave_room::read;
+use conclave_storage::Engine;
+use futures::{StreamExt, TryStreamExt, stream};
+
+use crate::losses::Loss;
+use crate::progress::Progress;
+use crate::store::Store;
+use crate::tables::Tables;
+use crate::{DEFAULT_PATIENCE, PARTS_AT_ONCE};
+
+/// Returns the size of the content that the rooms in a stopped store keep in an object store.
+pub fn size_bytes(engine: &dyn Engine, table: &ClusterTable) -> Result<u64> {
+    let tables = Tables(engine);
+    let mut bytes = 0;
+    for group in table.shards().map(|(shard, _)| shard.group()) {
+        for room in rooms(&tables, group)? {
+            if let Some(view) = read::FilesView::open(&tables, group, room)? {
+                bytes += view.header()?.object_bytes;
+            }
+        }
+    }
+    Ok(bytes)
+}
+
+/// Copies the objects that the cluster of `table` lacks from the clusters `sources`. Returns the files that stay incomplete.
+pub async fn copy(
+    engine: &dyn Engine,
+    table: &ClusterTable,
+    objects: Objects,
+    sources: &[String],
+) -> Result<Vec<Loss>> {
+    let tables = Tables(engine);
+    let progress = Progress::new("copied", size_bytes(engine, table)?);
+    let mut losses = Vec::new();
+    for group in table.shards().map(|(shard, _)| shard.group()) {
+        for room in rooms(&tables, group)? {
+            let lost = RefCell::new(BTreeSet::new());
+            let copy = async |needed: NeededObject| {
+                if !copy_one(&objects, sources, &table.cluster.to_string(), &needed).await? {
+                    lost.borrow_mut().insert(needed.path.to_string());
+                }
+                progress.add(needed.size_bytes as usize);
+                anyhow::Ok(())
+            };
+            stream::iter(needed_objects(&tables, group, room)?)
+                .map(Ok)
+                .try_for_each_concurrent(PARTS_AT_ONCE, &copy)
+                .await?;
+            let Some(found) = read::room(&tables, group, room)? else { continue };
+            let loss = |path| Loss {
+                project: found.project.to_string(),
+                room: found.name.to_string(),
+                tables: false,
+                path: Some(path),
+            };
+            losses.extend(lost.take().into_iter().map(loss));
+        }
+    }
+    Ok(losses)
+}
+
+/// Returns false if no source has the object.
+async fn copy_one(objects: &Objects, sources: &[String], cluster: &str, needed: &NeededObject) -> Result<bool> {
+    let store = Store::patient(objects.clone(), DEFAULT_PATIENCE);
+    let size = u64::from(needed.size_bytes);
+    let target = format!("{cluster}/{}", needed.key);
+    if store.size(&target).await? == Some(size) {
+        return Ok(true);
+    }
+    for source in sources.iter().map(|source| format!("{source}/{}", needed.key)) {
+        if objects.copy(&source, &target).await.is_ok() && store.size(&target).await? == Some(size) {
+            return Ok(true);
+        }
+        if let Some(data) = store.get(&source, size).await?.filter(|data| data.len() as u64 == size) {
+            return store.put(&target, data.into()).await.map(|()| true);
+        }
+    }
+    Ok(false)
+}
