@@ -145,7 +145,8 @@ class Containers(unittest.TestCase):
         (FOLDER / "private").write_text("of the machine")
         container("exec lab box -- sh -c", f"ln -s {FOLDER}/private /site/link; echo made >/site/new")
         until(lambda: WEB.open(url).read() == b"second" and file("lab", "site/new") == "made\n")
-        self.assertEqual(file("lab", "site/link"), "")
+        until(lambda: file("lab", "site/link"))
+        self.assertEqual(file("lab", "site/link"), f"{FOLDER}/private")
         forward.kill()
         forward.communicate()
 

@@ -113,6 +113,18 @@ pub struct PutFilesArgs {
     /// Continue the newest unfinished upload of the same path and size, if there is one
     #[arg(long)]
     pub resume: bool,
+    #[command(flatten)]
+    pub choice: FileChoice,
+}
+
+#[derive(Debug, Clone, Default, Args)]
+pub struct FileChoice {
+    /// Leave out what has this name, such as '*.tmp', or with a slash this path, such as /build; may be repeated
+    #[arg(long, value_name = "PATTERN")]
+    pub exclude: Vec<crate::verbs::files::local::Exclusion>,
+    /// Only report what would be done
+    #[arg(long)]
+    pub dry_run: bool,
 }
 
 #[derive(Debug, Clone, Args)]
@@ -129,8 +141,16 @@ pub struct SyncFilesArgs {
     /// Let every local user read, change and run the downloaded files, as the user of a container must
     #[arg(long)]
     pub shared: bool,
-    /// Keep running; SIGINT or SIGTERM ends the command after a last pass
+    /// Delete in the room even if nearly all local files have vanished, or a whole disk
     #[arg(long)]
+    pub allow_mass_delete: bool,
+    /// Act as a container's mount: imply --shared and --allow-mass-delete, and only name files that can never be copied
+    #[arg(long)]
+    pub for_container: bool,
+    #[command(flatten)]
+    pub choice: FileChoice,
+    /// Keep running; SIGINT or SIGTERM ends the command after a last pass
+    #[arg(long, conflicts_with = "dry_run")]
     pub watch: bool,
     /// Pause between two passes of --watch: 10ms to 1h
     #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = duration::within(10..=3_600_000))]
@@ -183,7 +203,7 @@ impl Place {
 }
 
 /// Refuses an empty text, because an unset shell variable must not mean all files.
-fn place(text: &str) -> Result<Place, NameError> {
+pub(super) fn place(text: &str) -> Result<Place, NameError> {
     match text.strip_suffix('/') {
         Some("") => Ok(Place::Root),
         Some(folder) => folder.parse().map(Place::Folder),

@@ -1,7 +1,7 @@
 //! Implements `conclave room files …`.
 
 mod get;
-mod local;
+pub mod local;
 mod manage;
 mod progress;
 mod put;

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail, ensure};
 use conclave_proto::v1;
 use indicatif::ProgressBar;
 
-use super::local::{Draft, Folder, is_reserved};
+use super::local::{Draft, Folder, Kind, is_mark, is_reserved};
 use super::progress::{self, Batch};
 use super::remote::Remote;
 use super::{last_name, print_files};
@@ -46,7 +46,7 @@ async fn get_file(remote: &Remote, file: &v1::File, target: Option<PathBuf>) -> 
     let name = target.file_name().and_then(|name| name.to_str());
     let (parent, name) = target.parent().zip(name).context("the target needs a name in UTF-8")?;
     let cannot_write = || format!("cannot write {target:?}");
-    let mut draft = Folder::create(parent)?.draft(name).with_context(cannot_write)?;
+    let mut draft = draft(&Folder::create(parent)?, name, file).with_context(cannot_write)?;
     let file = remote.download(&file.path, &mut draft.file, &progress::bar(Some(file.size_bytes))).await?;
     draft.keep().with_context(cannot_write)?;
     Ok(file)
@@ -58,11 +58,12 @@ async fn get_folder(remote: &Remote, output: Output, place: &Place, target: Opti
     let target = target.unwrap_or_else(|| Path::new(".").join(last_name(prefix.trim_end_matches('/'))));
     let target = Target { folder: Folder::create(&target)?, written: RefCell::default() };
     let bar = progress::bar(Some(files.iter().map(|file| file.size_bytes).sum()));
-    let paths: Vec<String> = files.into_iter().map(|file| file.path).collect();
+    let files: BTreeMap<_, _> = files.into_iter().map(|file| (file.path.clone(), file)).collect();
+    let paths: Vec<String> = files.keys().cloned().collect();
     let mut batch = Batch::<v1::File>::run(&paths, &bar, async |path: &str| {
         let relative = path.strip_prefix(&prefix).context("the path is outside the folder")?;
         ensure!(!is_reserved(relative), "the name is reserved; get this file alone, under another name");
-        let mut draft = target.folder.draft(relative)?;
+        let mut draft = draft(&target.folder, relative, &files[path])?;
         let file = remote.download(path, &mut draft.file, &bar).await?;
         target.keep(relative, draft).map(|()| file)
     })
@@ -71,6 +72,13 @@ async fn get_folder(remote: &Remote, output: Output, place: &Place, target: Opti
     batch.done.sort_by(|one, other| one.path.cmp(&other.path));
     print_files(output, &[], &batch.done)?;
     batch.check()
+}
+
+fn draft(folder: &Folder, path: &str, file: &v1::File) -> Result<Draft> {
+    let kind = Kind::of_labels(&file.metadata);
+    let replaces_link = folder.stamp(path)?.is_some_and(|stamp| stamp.is_link());
+    ensure!(!replaces_link || kind == Some(Kind::Link), "the local path is a symbolic link; remove the link");
+    folder.draft(path, kind)
 }
 
 /// The local folder of a download.
@@ -84,6 +92,9 @@ impl Target {
     /// Refuses to replace a file of this same download. That would happen on a file system that ignores case or Unicode
     /// normalization, and asking the file system is the only way to know its rules.
     fn keep(&self, path: &str, draft: Draft) -> Result<()> {
+        if is_mark(path) {
+            return Ok(());
+        }
         let mut written = self.written.borrow_mut();
         if let Some(twin) = self.folder.stamp(path)?.and_then(|stamp| written.get(&stamp.inode)) {
             bail!("this file system takes the name for {twin:?}; get this file alone, under another name");
@@ -101,7 +112,7 @@ mod tests {
     fn second_name_of_a_downloaded_file_does_not_replace_it() {
         let root = tempfile::tempdir().unwrap();
         let target = Target { folder: Folder::create(root.path()).unwrap(), written: RefCell::default() };
-        let keep = |path| target.keep(path, target.folder.draft(path).unwrap());
+        let keep = |path| target.keep(path, target.folder.draft(path, None).unwrap());
         keep("first").unwrap();
         // A hard link gives one file two names, as a file system without case does.
         std::fs::hard_link(root.path().join("first"), root.path().join("second")).unwrap();

@@ -7,7 +7,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use tonic::Code;
 
 /// Number of files that are transferred at once. A small file mostly waits for its round trip.
-const CONCURRENT_FILES: usize = 8;
+pub const CONCURRENT_FILES: usize = 8;
 
 /// Returns a bar on standard error, which is hidden unless that is a terminal. Dropping the bar clears it.
 pub fn bar(total_bytes: Option<u64>) -> ProgressBar {
@@ -36,7 +36,7 @@ impl<T> Batch<T> {
         while let Some((path, result)) = results.next().await {
             match result {
                 Ok(done) => batch.done.push(done),
-                Err(error) if matches!(code(&error), Some(Code::Unavailable | Code::Unauthenticated)) => {
+                Err(error) if is_fatal(&error) => {
                     return Batch { fatal: Some(error), ..batch };
                 }
                 Err(error) => {
@@ -54,6 +54,11 @@ impl<T> Batch<T> {
         ensure!(self.failed == 0, "{} of {} files failed", self.failed, self.failed + self.done.len());
         Ok(())
     }
+}
+
+/// True for an error that every further file would get too.
+pub fn is_fatal(error: &anyhow::Error) -> bool {
+    matches!(code(error), Some(Code::Unavailable | Code::Unauthenticated))
 }
 
 /// Returns the status code of an error that comes from the cluster.

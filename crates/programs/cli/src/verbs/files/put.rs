@@ -4,12 +4,12 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use conclave_proto::v1;
 use conclave_proto::v1::file_condition::Kind;
 use indicatif::ProgressBar;
 
-use super::local::{Folder, report_skipped};
+use super::local::{Folder, Skipped, Tree, is_mark};
 use super::print_files;
 use super::progress::{self, Batch};
 use super::remote::{Remote, send};
@@ -37,6 +37,9 @@ pub async fn run(remote: &Remote, output: Output, arguments: &PutFilesArgs) -> R
         // Pipes and the files of /proc report a size of 0.
         (path, Some(file.metadata()?.len()).filter(|size| *size > 0), Box::new(file))
     };
+    if own_name(source).is_ok_and(|name| arguments.choice.exclude.iter().any(|exclusion| exclusion.covers(name))) {
+        return print_files(output, &[], &[]);
+    }
     let uploader = Uploader { remote, arguments, bar: progress::bar(size) };
     let file = uploader.put(&path, size, content).await?;
     drop(uploader);
@@ -49,9 +52,13 @@ async fn put_folder(remote: &Remote, output: Output, arguments: &PutFilesArgs) -
         None if arguments.source.file_name().is_none() => String::new(),
         None => format!("{}/", own_name(&arguments.source)?),
     };
-    let folder = Folder::create(&arguments.source)?;
-    let (files, skipped) = folder.scan()?;
-    report_skipped(&skipped);
+    let folder = Folder::create(&arguments.source)?.excluding(&arguments.choice.exclude);
+    let Tree { entries: mut files, skipped, .. } = Tree::read(&folder, &mut |_, _| {})?;
+    skipped.iter().for_each(|(path, why)| eprintln!("{}", why.describe(path)));
+    for (path, _) in files.iter().filter(|(_, stamp)| stamp.is_link()) {
+        eprintln!("notice: {path:?} is left out: it is a link, which only `sync` keeps");
+    }
+    files.retain(|path, stamp| !stamp.is_link() && !is_mark(path));
     let bar = progress::bar(Some(files.values().map(|stamp| stamp.size_bytes).sum()));
     let uploader = Uploader { remote, arguments, bar };
     let paths: Vec<String> = files.into_keys().collect();
@@ -63,12 +70,17 @@ async fn put_folder(remote: &Remote, output: Output, arguments: &PutFilesArgs) -
     drop(uploader);
     batch.done.sort_by(|one, other| one.path.cmp(&other.path));
     print_files(output, &[], &batch.done)?;
-    batch.check()
+    batch.check()?;
+    ensure!(skipped.values().all(|why| *why == Skipped::Unsupported), "some paths cannot be read");
+    Ok(())
 }
 
 impl Uploader<'_> {
     async fn put(&self, path: &str, size: Option<u64>, content: Box<dyn Read>) -> Result<v1::File> {
         let Uploader { remote, arguments, bar } = self;
+        if arguments.choice.dry_run {
+            return self.rehearse(path, size).await;
+        }
         let etag = arguments.if_etag.map(|etag| Kind::Etag(etag.to_string()));
         let condition = etag.or(arguments.if_absent.then_some(Kind::Absent(true)));
         let mut options = remote.upload_options(path, size);
@@ -84,6 +96,17 @@ impl Uploader<'_> {
         };
         send(content, &mut writer, bar).await?;
         Ok(writer.finish().await?)
+    }
+
+    async fn rehearse(&self, path: &str, size: Option<u64>) -> Result<v1::File> {
+        let etag = self.remote.file(path).await?.map(|file| file.etag);
+        ensure!(!self.arguments.if_absent || etag.is_none(), "the file exists");
+        ensure!(
+            self.arguments.if_etag.is_none_or(|wanted| etag == Some(wanted.to_string())),
+            "the file does not have this etag"
+        );
+        self.bar.suspend(|| eprintln!("would {} {path:?}", if etag.is_some() { "replace" } else { "create" }));
+        Ok(v1::File { path: path.to_owned(), size_bytes: size.unwrap_or(0), ..Default::default() })
     }
 }
 

@@ -13,6 +13,7 @@ use crate::flags::Place;
 
 const PAGE_SIZE: u32 = 1_000;
 
+#[derive(Clone)]
 pub struct Remote {
     pub client: Client,
     /// `rooms/{room}`.
@@ -65,6 +66,11 @@ impl Remote {
         request.page_token = std::mem::take(&mut all.next_page_token);
         while !request.page_token.is_empty() {
             let page = self.client.call_with_retries(request.clone()).await?;
+            anyhow::ensure!(
+                (page.room_create_time, page.history_start_revision)
+                    == (all.room_create_time, all.history_start_revision),
+                "the room was replaced or restored during the listing"
+            );
             all.files.extend(page.files);
             all.folders.extend(page.folders);
             request.page_token = page.next_page_token;
@@ -103,7 +109,17 @@ impl Remote {
 
     /// Writes the current content of a file to `target`, and returns the version that it was.
     pub async fn download(&self, path: &str, target: &mut dyn Write, bar: &ProgressBar) -> Result<v1::File> {
-        let mut reader = self.client.download(self.name(path), 0..u64::MAX).await?;
+        self.download_version(path, "", target, bar).await
+    }
+
+    pub async fn download_version(
+        &self,
+        path: &str,
+        etag: &str,
+        target: &mut dyn Write,
+        bar: &ProgressBar,
+    ) -> Result<v1::File> {
+        let mut reader = self.client.download_version(self.name(path), etag, 0..u64::MAX).await?;
         while let Some(chunk) = reader.next().await? {
             target.write_all(&chunk)?;
             bar.inc(chunk.len() as u64);

@@ -1,27 +1,33 @@
 //! Implements `conclave room files sync`.
 //!
-//! A *pass* compares both sides with the [`state`] after the previous pass, [`plan`]s one step for each path that has
-//! changed, and runs the [`steps`]. A pass may be killed at any point: the next one finds equal files by their content.
+//! A [`pass`] takes a [`view`] of both sides and of the [`state`] after the previous pass, [`plan`]s one step for each
+//! path that has changed, and runs the [`steps`]. It may be killed at any point: the next one finds equal files by their
+//! content.
 
+mod guard;
+mod listing;
 mod mounted;
+#[cfg_attr(not(target_os = "linux"), path = "sync/no_notices.rs")]
+mod notices;
+mod pass;
 mod plan;
 mod state;
 mod steps;
+mod view;
 
 use std::pin::pin;
 use std::time::Duration;
 
-use anyhow::Result;
-use conclave_client::{Client, UpdateKind};
-use conclave_proto::v1;
-use tokio_util::task::AbortOnDropHandle;
+use anyhow::{Result, bail, ensure};
+use conclave_client::ClientError;
+use conclave_proto::v1::ErrorReason;
 use tonic::Code;
 
 pub use self::mounted::open_mounted;
-use self::state::{Listing, State};
-use self::steps::Pass;
-use super::local::{Folder, report_skipped};
-use super::progress::{self, Batch};
+use self::pass::{Failures, Pass};
+use self::view::View;
+use super::local::{Folder, Unfit};
+use super::progress;
 use super::remote::Remote;
 use crate::flags::{Output, SyncFilesArgs};
 use crate::roles::shutdown_signal;
@@ -29,57 +35,66 @@ use crate::roles::shutdown_signal;
 /// Limit for the pause of `--watch`, which doubles after each failed pass.
 const MAX_BACKOFF: Duration = Duration::from_secs(10);
 
-struct Syncer<'a> {
-    remote: &'a Remote,
-    /// `None` prints nothing.
+struct Syncer {
+    remote: Remote,
+    /// `None` prints nothing, and logs the problems.
     output: Option<Output>,
-    arguments: &'a SyncFilesArgs,
+    arguments: SyncFilesArgs,
     folder: Folder,
     state_folder: Folder,
-    /// The room's files after a pass without steps, and a task that ends once they may have changed.
-    unchanged: Option<(Listing, AbortOnDropHandle<()>)>,
-    has_reported_skipped: bool,
+    /// `None` before the first pass, and after one that has failed as a whole.
+    view: Option<View>,
 }
 
 pub async fn run(remote: &Remote, output: Output, arguments: &SyncFilesArgs) -> Result<()> {
-    let folder = Folder::create(&arguments.folder)?;
-    folder.lock()?;
-    let folder = if arguments.shared { folder.shared() } else { folder };
-    let state_folder = Folder::create(&arguments.folder)?;
+    let is_dry_run = arguments.choice.dry_run;
+    let stand_in = (is_dry_run && !arguments.folder.exists()).then(tempfile::tempdir).transpose()?;
+    let path = stand_in.as_ref().map_or(arguments.folder.as_path(), |empty| empty.path());
+    let mut folder = Folder::create(path)?.excluding(&arguments.choice.exclude);
+    if !is_dry_run {
+        folder.lock()?;
+        if arguments.shared || arguments.for_container {
+            folder = folder.shared();
+        }
+    }
     let mut syncer = Syncer {
-        remote,
+        remote: remote.clone(),
         output: Some(output),
-        arguments,
+        arguments: arguments.clone(),
         folder,
-        state_folder,
-        unchanged: None,
-        has_reported_skipped: false,
+        state_folder: Folder::create(path)?,
+        view: None,
     };
     if arguments.watch {
         syncer.watch().await?;
-        syncer.unchanged = None;
+        (syncer.view, syncer.arguments.watch) = (None, false);
     }
     // Dropping the pass removes its unfinished files.
-    tokio::select! {
-        done = syncer.pass() => done,
-        _ = shutdown_signal() => anyhow::bail!("the pass was interrupted; run the command again"),
+    let failures = tokio::select! {
+        done = syncer.pass() => done?,
+        _ = shutdown_signal() => bail!("the pass was interrupted; run the command again"),
+    };
+    if let Some(view) = syncer.view.filter(|_| !is_dry_run) {
+        view.state.close(&syncer.state_folder)?;
     }
+    check(&failures)
 }
 
-impl Syncer<'_> {
-    /// Repeats passes until a signal arrives, or until the room or the credential is gone.
+impl Syncer {
+    /// Repeats passes until a signal arrives, or until the folder, the room or the credential is gone.
     async fn watch(&mut self) -> Result<()> {
         let interval = self.arguments.interval;
         let mut signal = pin!(shutdown_signal());
         let mut pause = interval;
         loop {
             pause = match self.pass().await {
-                Ok(()) => interval,
+                Ok(_) => interval,
                 Err(error) => {
-                    if matches!(
+                    let is_refused = matches!(
                         progress::code(&error),
                         Some(Code::Unauthenticated | Code::PermissionDenied | Code::NotFound)
-                    ) {
+                    );
+                    if is_refused || !self.folder.is_in_place() {
                         return Err(error);
                     }
                     eprintln!("error: {error:#}; trying again");
@@ -92,44 +107,40 @@ impl Syncer<'_> {
         }
     }
 
-    async fn pass(&mut self) -> Result<()> {
-        let prefix = self.arguments.path.prefix();
-        let (listing, change) = match self.unchanged.take() {
-            Some((listing, change)) if !change.is_finished() => (listing, Some(change)),
-            _ => (Listing::read(self.remote, &prefix).await?, None),
+    /// Reports the paths that have failed, and returns those that make the command fail.
+    async fn pass(&mut self) -> Result<Failures> {
+        ensure!(self.folder.is_in_place(), "the folder was removed, moved or unmounted");
+        let mut kept = self.view.take();
+        if let Some(view) = &mut kept
+            && !Box::pin(view.refresh(self)).await?
+        {
+            kept = None;
+        }
+        let mut view = match kept {
+            Some(view) => view,
+            None => Box::pin(View::read(self)).await?,
         };
-        let (local, skipped) = self.folder.scan()?;
-        if !std::mem::replace(&mut self.has_reported_skipped, true) {
-            report_skipped(&skipped);
-        }
-        let mut state = State::load(&self.state_folder, &listing)?;
-        let mut steps = plan::plan(&state.files, &local, &listing.files);
-        steps.retain(|_, step| !(self.arguments.read_only && step.changes_only_the_room()));
-        if steps.is_empty() {
-            let request =
-                v1::WatchFilesRequest { parent: self.remote.room.clone(), after_revision: listing.revision, prefix };
-            let watch = || AbortOnDropHandle::new(tokio::spawn(wait_for_change(self.remote.client.clone(), request)));
-            self.unchanged = self.arguments.watch.then(|| (listing, change.unwrap_or_else(watch)));
-            return Ok(());
-        }
+        let mut failures = Box::pin(Pass { syncer: self, view: &mut view, failures: Failures::new() }.run()).await?;
+        self.view = Some(view);
+        failures.iter().for_each(|(path, error)| self.warn(&format!("error: {path:?}: {error:#}")));
+        failures.retain(|_, error| !(self.arguments.for_container && can_never_be_copied(error)));
+        Ok(failures)
+    }
 
-        let bar = progress::bar(Some(steps.values().map(plan::Step::size_bytes).sum()));
-        let pass =
-            Pass { remote: self.remote, folder: &self.folder, arguments: self.arguments, output: self.output, bar };
-        // Deletions go first, because a file may have taken the name of a folder.
-        let (deletions, others): (Vec<_>, Vec<_>) = steps.keys().cloned().partition(|path| steps[path].is_deletion());
-        let mut result = Ok(());
-        for paths in [deletions, others] {
-            let batch = Batch::run(&paths, &pass.bar, async |path: &str| pass.run(path, &steps[path]).await).await;
-            batch.done.iter().flatten().for_each(|change| state.record(change));
-            result = result.and(batch.check());
+    fn warn(&self, problem: &str) {
+        match self.output {
+            Some(_) => eprintln!("{problem}"),
+            None => tracing::info!(room = self.remote.room, problem, "a mounted folder differs from its room"),
         }
-        state.save(&self.state_folder).and(result)
     }
 }
 
-/// Returns at the first change of a file, or when the stream fails.
-async fn wait_for_change(client: Client, request: v1::WatchFilesRequest) {
-    let Ok(mut changes) = client.watch_files(request).await else { return };
-    while matches!(changes.next().await, Some(Ok(update)) if matches!(update.kind, UpdateKind::Live(_))) {}
+fn can_never_be_copied(error: &anyhow::Error) -> bool {
+    let reason = error.downcast_ref::<ClientError>().and_then(|error| error.reason);
+    error.is::<Unfit>() || matches!(reason, Some(ErrorReason::FileContentLost | ErrorReason::NameInvalid))
+}
+
+fn check(failures: &Failures) -> Result<()> {
+    let Some((path, error)) = failures.first_key_value() else { return Ok(()) };
+    bail!("{} of the files failed, such as {path:?}: {error:#}", failures.len())
 }

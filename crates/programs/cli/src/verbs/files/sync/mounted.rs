@@ -9,36 +9,39 @@ use conclave_edge::refusal;
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::ErrorReason;
 
-use super::{Folder, Remote, Syncer};
-use crate::flags::{Place, SyncFilesArgs};
+use super::{Folder, Remote, Syncer, check};
+use crate::flags::{FileChoice, Place, SyncFilesArgs};
 
 pub fn open_mounted(mounted: SyncedFolder) -> SyncPass {
-    let remote = Remote { client: mounted.client.clone(), room: format!("rooms/{}", mounted.room) };
-    let mut unchanged = None;
+    let mut kept = None;
     let mut pass = move || -> Result<()> {
-        let arguments = SyncFilesArgs {
-            room: mounted.room.parse()?,
-            folder: mounted.files.clone(),
-            path: mounted.prefix.strip_suffix('/').map(str::parse).transpose()?.map_or(Place::Root, Place::Folder),
-            read_only: mounted.read_only,
-            shared: true,
-            watch: true,
-            interval: Duration::ZERO,
-        };
-        let mut syncer = Syncer {
-            remote: &remote,
-            output: None,
-            arguments: &arguments,
-            folder: Folder::create(&mounted.files)?.shared(),
-            state_folder: Folder::create(&mounted.state)?,
-            unchanged: unchanged.take(),
-            has_reported_skipped: true,
-        };
-        let result = tokio::runtime::Handle::current().block_on(Box::pin(syncer.pass()));
-        unchanged = syncer.unchanged;
-        result
+        let syncer = kept.take().map_or_else(|| open(&mounted), Ok)?;
+        check(&tokio::runtime::Handle::current().block_on(Box::pin(kept.insert(syncer).pass()))?)
     };
     Box::new(move || pass().map_err(explain))
+}
+
+fn open(mounted: &SyncedFolder) -> Result<Syncer> {
+    let arguments = SyncFilesArgs {
+        room: mounted.room.parse()?,
+        folder: mounted.files.clone(),
+        path: mounted.prefix.strip_suffix('/').map(str::parse).transpose()?.map_or(Place::Root, Place::Folder),
+        read_only: mounted.read_only,
+        shared: true,
+        allow_mass_delete: true,
+        for_container: true,
+        choice: FileChoice::default(),
+        watch: true,
+        interval: Duration::ZERO,
+    };
+    Ok(Syncer {
+        remote: Remote { client: mounted.client.clone(), room: format!("rooms/{}", mounted.room) },
+        output: None,
+        arguments,
+        folder: Folder::create(&mounted.files)?.shared(),
+        state_folder: Folder::create(&mounted.state)?,
+        view: None,
+    })
 }
 
 fn explain(error: anyhow::Error) -> ClientError {

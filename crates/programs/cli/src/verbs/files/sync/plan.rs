@@ -1,104 +1,183 @@
-//! Decides what to do with each path. A change always wins over a deletion.
+//! Decides what to do with one path. A change always wins over a deletion.
+//!
+//! Invariant: a local file is replaced or deleted only if its content was read, and is the content that the room had.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use anyhow::Result;
+use conclave_client::Checksums;
 use conclave_proto::v1::File;
 
-use super::state::Synced;
-use crate::verbs::files::local::Stamp;
+use super::state::{Side, Synced};
+use crate::verbs::files::local::{Kind, Stamp};
 
-/// The work for one path. Each step holds what it expects to find, and fails if that has changed.
-#[derive(Debug, PartialEq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
-    Upload {
-        local: Stamp,
-        replaces: Option<Box<File>>,
-    },
-    Download {
-        remote: Box<File>,
-        replaces: Option<Stamp>,
-    },
-    /// Both sides have changed, possibly to the same content.
-    Reconcile {
-        local: Stamp,
-        remote: Box<File>,
-    },
-    DeleteLocal(Stamp),
-    DeleteRemote {
-        etag: String,
-    },
-    /// Both sides have deleted the file.
-    Forget,
+    /// With the new label of the file's kind, if it changes.
+    Upload(Option<Kind>),
+    Download,
+    /// The local entry gets another name, which frees the path for the room's version.
+    SetAside,
+    DeleteLocal,
+    DeleteRemote,
+    /// Both sides agree.
+    Record,
 }
 
 impl Step {
-    pub fn changes_only_the_room(&self) -> bool {
-        matches!(self, Step::Upload { .. } | Step::DeleteRemote { .. })
-    }
-
-    pub fn is_deletion(&self) -> bool {
-        matches!(self, Step::DeleteLocal(_) | Step::DeleteRemote { .. })
-    }
-
-    /// Returns the number of bytes that the step is sure to transfer.
-    pub fn size_bytes(&self) -> u64 {
+    pub fn changed_side(self) -> Option<Side> {
         match self {
-            Step::Upload { local, .. } => local.size_bytes,
-            Step::Download { remote, .. } => remote.size_bytes,
-            _ => 0,
+            Step::Upload(_) | Step::DeleteRemote => Some(Side::Remote),
+            Step::Download | Step::SetAside | Step::DeleteLocal => Some(Side::Local),
+            Step::Record => None,
         }
     }
 }
 
-pub fn plan(
-    synced: &BTreeMap<String, Synced>,
-    local: &BTreeMap<String, Stamp>,
-    remote: &BTreeMap<String, File>,
-) -> BTreeMap<String, Step> {
-    let paths: BTreeSet<&String> = synced.keys().chain(local.keys()).chain(remote.keys()).collect();
-    let step = |path: &String| decide(synced.get(path), local.get(path).copied(), remote.get(path));
-    paths.into_iter().filter_map(|path| step(path).map(|step| (path.clone(), step))).collect()
+/// The state of one path.
+#[derive(Clone, Copy)]
+pub struct Sides<'a> {
+    pub synced: Option<&'a Synced>,
+    pub local: Option<Stamp>,
+    pub remote: Option<&'a File>,
 }
 
-fn decide(synced: Option<&Synced>, local: Option<Stamp>, remote: Option<&File>) -> Option<Step> {
-    let local_changed = local != synced.map(|synced| synced.stamp);
-    let remote_changed = remote.map(|file| (&file.etag, file.crc32c)) != synced.map(|old| (&old.etag, old.crc32c));
-    (local_changed || remote_changed).then(|| match (local, remote.cloned().map(Box::new)) {
-        (None, None) => Step::Forget,
-        (Some(local), Some(remote)) if local_changed && remote_changed => Step::Reconcile { local, remote },
-        (Some(local), replaces) if local_changed => Step::Upload { local, replaces },
-        (replaces, Some(remote)) if remote_changed => Step::Download { remote, replaces },
-        (Some(local), None) => Step::DeleteLocal(local),
-        (_, Some(remote)) => Step::DeleteRemote { etag: remote.etag },
-    })
+impl Sides<'_> {
+    /// Calls `read` for the local content if the stamps do not settle the matter.
+    pub fn decide(self, read: impl FnOnce() -> Result<Checksums>) -> Result<Option<Step>> {
+        // An older version comes only from a room that has gone back.
+        let synced = self.synced.filter(|synced| self.remote.is_none_or(|remote| remote.revision >= synced.revision));
+        let is_remote_same = synced.zip(self.remote).is_some_and(|(synced, remote)| synced.is_of(remote));
+        let changing = synced.and_then(|synced| synced.changing);
+        let Some(local) = self.local else {
+            return Ok(match self.remote {
+                None => synced.map(|_| Step::Record),
+                Some(_) if is_remote_same && changing != Some(Side::Local) => Some(Step::DeleteRemote),
+                Some(_) => Some(Step::Download),
+            });
+        };
+        let Some(remote) = self.remote else {
+            let is_untouched =
+                |old: &Stamp| *old == local || (old.changed.is_none() && old.identity() == local.identity());
+            return Ok(Some(match synced.filter(|_| changing != Some(Side::Remote)) {
+                Some(synced) if is_untouched(&synced.stamp) && synced.has_content(&read()?) => Step::DeleteLocal,
+                _ => Step::Upload(local.kind),
+            }));
+        };
+        if is_remote_same && synced.is_some_and(|synced| synced.stamp == local) {
+            return Ok(changing.map(|_| Step::Record));
+        }
+        let may_be_known = local.size_bytes == remote.size_bytes
+            || synced.is_some_and(|synced| synced.stamp.size_bytes == local.size_bytes);
+        Ok(Some(compare(synced, local, may_be_known.then(read).transpose()?.as_ref(), remote)))
+    }
+}
+
+/// Decides for a path that both sides have.
+fn compare(synced: Option<&Synced>, local: Stamp, content: Option<&Checksums>, remote: &File) -> Step {
+    let label = Kind::of_labels(&remote.metadata);
+    let new_kind = local.kind.filter(|kind| match synced.and_then(|synced| synced.stamp.kind) {
+        Some(former) => former != *kind,
+        None => label.is_none() && *kind != Kind::Plain,
+    });
+    // The mark of a folder has neither content nor a kind.
+    if local.kind.is_none() {
+        return Step::Record;
+    }
+    if local.is_link() == (label == Some(Kind::Link)) && content.is_some_and(|content| content.matches(remote)) {
+        return match (new_kind, label) {
+            _ if label == local.kind => Step::Record,
+            (Some(_), _) => Step::Upload(new_kind),
+            (None, Some(_)) if !synced.is_some_and(|synced| synced.is_of(remote)) => Step::Download,
+            (None, _) => Step::Record,
+        };
+    }
+    match synced {
+        Some(synced) if synced.is_of(remote) => Step::Upload(new_kind),
+        // The user may have put the former content back after a transfer that was not recorded.
+        Some(synced) if synced.changing.is_some() && synced.stamp != local => Step::SetAside,
+        Some(synced)
+            if synced.stamp.is_link() == local.is_link()
+                && content.is_some_and(|content| synced.has_content(content)) =>
+        {
+            Step::Download
+        }
+        _ => Step::SetAside,
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    /// A version's text, and its revision or change time.
+    type Version = Option<(&'static str, u64)>;
+
+    fn sums(text: &str) -> Checksums {
+        let mut sums = Checksums::default();
+        sums.update(text.as_bytes());
+        sums
+    }
+
+    fn step(changing: Option<Side>, local: Version, remote: Version) -> Option<Step> {
+        let stamp = |time: u64| Stamp {
+            size_bytes: 3,
+            changed: Some((time as i64, 0)),
+            kind: Some(Kind::Plain),
+            ..Default::default()
+        };
+        let file = |(text, revision): (&str, u64)| File {
+            etag: revision.to_string(),
+            revision,
+            size_bytes: 3,
+            crc32c: sums(text).crc32c,
+            ..Default::default()
+        };
+        let synced = Synced { changing, ..Synced::new(&file(("old", 5)), stamp(5)) };
+        let remote = remote.map(file);
+        Sides { synced: Some(&synced), local: local.map(|(_, time)| stamp(time)), remote: remote.as_ref() }
+            .decide(|| Ok(sums(local.unwrap().0)))
+            .unwrap()
+    }
+
     #[test]
-    fn only_an_unchanged_file_is_replaced_or_deleted() {
-        // Each number is a version, and 0 is no file. The columns: last synced, local, in the room.
-        let stamp = |inode: u64| (inode > 0).then(|| Stamp { inode, ..Stamp::default() });
-        let file = |etag: u64| (etag > 0).then(|| File { etag: etag.to_string(), ..File::default() });
-        for (synced, local, remote, expected) in [
-            (1, 1, 1, "None"),
-            (0, 1, 0, "Some(Upload"),
-            (1, 2, 1, "Some(Upload"),
-            (1, 2, 0, "Some(Upload"),
-            (0, 0, 1, "Some(Download"),
-            (1, 1, 2, "Some(Download"),
-            (1, 0, 2, "Some(Download"),
-            (0, 1, 1, "Some(Reconcile"),
-            (1, 2, 2, "Some(Reconcile"),
-            (1, 1, 0, "Some(DeleteLocal"),
-            (1, 0, 1, "Some(DeleteRemote"),
-            (1, 0, 0, "Some(Forget"),
+    fn only_content_that_the_room_had_is_replaced_or_deleted() {
+        let [same, touched, edited, edited_unseen, newer, older] =
+            [("old", 5), ("old", 6), ("own", 6), ("own", 5), ("new", 6), ("was", 4)].map(Some);
+        assert_eq!(step(None, same, same), None);
+        for (local, remote, expected) in [
+            (same, None, Step::DeleteLocal),
+            (same, newer, Step::Download),
+            (same, older, Step::SetAside),
+            (touched, same, Step::Record),
+            (touched, newer, Step::Download),
+            (touched, None, Step::Upload(Some(Kind::Plain))),
+            (edited, same, Step::Upload(None)),
+            (edited, newer, Step::SetAside),
+            (edited, edited, Step::Record),
+            (edited_unseen, newer, Step::SetAside),
+            (edited_unseen, None, Step::Upload(Some(Kind::Plain))),
+            (None, same, Step::DeleteRemote),
+            (None, newer, Step::Download),
+            (None, None, Step::Record),
         ] {
-            let record = file(synced).zip(stamp(synced)).map(|(file, stamp)| Synced::new(&file, stamp));
-            let step = format!("{:?}", decide(record.as_ref(), stamp(local), file(remote).as_ref()));
-            assert!(step.starts_with(expected), "{synced} {local} {remote}: {step}");
+            assert_eq!(step(None, local, remote), Some(expected), "{local:?} {remote:?}");
+        }
+    }
+
+    #[test]
+    fn what_a_user_puts_back_after_an_unfinished_pass_stays() {
+        let [same, put_back, edited, newer] = [("old", 5), ("old", 6), ("own", 6), ("new", 6)].map(Some);
+        for (side, local, remote, expected) in [
+            (Side::Remote, put_back, newer, Step::SetAside),
+            (Side::Remote, same, None, Step::Upload(Some(Kind::Plain))),
+            (Side::Local, put_back, newer, Step::SetAside),
+            (Side::Local, None, same, Step::Download),
+            (Side::Remote, edited, same, Step::Upload(None)),
+            (Side::Remote, None, same, Step::DeleteRemote),
+            (Side::Local, same, newer, Step::Download),
+            (Side::Local, same, None, Step::DeleteLocal),
+            (Side::Local, same, same, Step::Record),
+        ] {
+            assert_eq!(step(Some(side), local, remote), Some(expected), "{side:?} {local:?} {remote:?}");
         }
     }
 }

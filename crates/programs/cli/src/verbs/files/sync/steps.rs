@@ -1,140 +1,132 @@
-//! Runs the steps of a pass. Every write to the room has a condition, and every local write checks the file first.
+//! Runs single steps. Every write to the room has a condition, and every local write checks the file first.
 
-use std::io::{BufRead, BufReader};
-
-use anyhow::{Context, Result, bail, ensure};
-use conclave_client::Checksums;
-use conclave_proto::v1::file_condition::Kind;
+use anyhow::{Context, Result, ensure};
+use conclave_proto::v1::file_condition::Kind as Condition;
 use conclave_proto::v1::{DeleteFileRequest, File, FileCondition};
 use indicatif::ProgressBar;
 use serde_json::json;
 
-use super::plan::Step;
-use super::state::{Change, Synced};
-use crate::flags::{Output, SyncFilesArgs};
+use super::Syncer;
+use super::plan::{Sides, Step};
+use crate::flags::Output;
 use crate::verbs::files::last_name;
-use crate::verbs::files::local::{Folder, Stamp};
-use crate::verbs::files::remote::{Remote, send};
+use crate::verbs::files::local::{Kind, Stamp, is_mark};
+use crate::verbs::files::remote::send;
 use crate::verbs::print;
 
 const CHANGED: &str = "the local file changed during the pass, or this file system takes two names for the same file";
+/// Leaves space for the suffix of a conflict within the 255 bytes of a name.
+const MAX_STEM_BYTES: usize = 237;
 
-pub struct Pass<'a> {
-    pub remote: &'a Remote,
-    pub folder: &'a Folder,
-    pub arguments: &'a SyncFilesArgs,
-    pub output: Option<Output>,
-    pub bar: ProgressBar,
-}
+/// The versions on which both sides agree after a step; `None` if neither has the path.
+pub type Agreed = Option<(File, Stamp)>;
 
-impl Pass<'_> {
-    pub async fn run(&self, path: &str, step: &Step) -> Result<Vec<Change>> {
-        let synced = match step {
-            Step::Upload { local, replaces: Some(remote) } | Step::Reconcile { local, remote }
-                if local.size_bytes == remote.size_bytes && self.checksums(path)?.matches(remote) =>
-            {
-                Some(Synced::new(remote, *local))
+impl Syncer {
+    /// Runs any step but [`Step::SetAside`].
+    pub(super) async fn run_step(&self, path: &str, step: Step, sides: Sides<'_>, bar: &ProgressBar) -> Result<Agreed> {
+        let agreed = match (step, sides.local, sides.remote) {
+            (Step::Upload(kind), Some(local), replaces) => {
+                Some((self.upload(path, local, kind, replaces, bar).await?, local))
             }
-            Step::Upload { local, replaces } => Some(self.upload(path, *local, replaces.as_deref()).await?),
-            Step::Download { replaces, .. } => Some(self.download(path, *replaces).await?),
-            Step::Reconcile { local, .. } => return self.keep_both(path, *local).await,
-            Step::DeleteLocal(local) => self.delete_local(path, *local).await.map(|()| None)?,
-            Step::DeleteRemote { etag } => self.delete_remote(path, etag).await.map(|()| None)?,
-            Step::Forget => None,
+            (Step::Download, replaces, Some(remote)) => {
+                Some((remote.clone(), self.download(path, remote, replaces, bar).await?))
+            }
+            (Step::DeleteLocal, local, _) => self.delete_local(path, local).await.map(|()| None)?,
+            (Step::DeleteRemote, _, Some(remote)) => self.delete_remote(path, &remote.etag).await.map(|()| None)?,
+            (_, local, remote) => remote.cloned().zip(local),
         };
-        Ok(vec![(path.to_owned(), synced)])
+        bar.suspend(|| self.report(step, path));
+        Ok(agreed)
     }
 
-    async fn upload(&self, path: &str, local: Stamp, replaces: Option<&File>) -> Result<Synced> {
-        let source = self.folder.open(path)?.context(CHANGED)?;
-        let mut options = self.remote.upload_options(&self.in_room(path), Some(local.size_bytes));
-        let kind = replaces.map_or(Kind::Absent(true), |file| Kind::Etag(file.etag.clone()));
-        options.condition = Some(FileCondition { kind: Some(kind) });
-        if let Some(file) = replaces {
-            options.content_type.clone_from(&file.content_type);
-            options.metadata.clone_from(&file.metadata);
-        }
-        let mut writer = self.remote.client.upload(options);
-        if let Err(error) = send(source, &mut writer, &self.bar).await.and_then(|()| self.expect(path, Some(local))) {
-            writer.abort().await;
-            return Err(error);
-        }
-        let file = writer.finish().await?;
-        self.report("uploaded", path);
-        Ok(Synced::new(&file, local))
-    }
-
-    async fn download(&self, path: &str, replaces: Option<Stamp>) -> Result<Synced> {
-        self.expect(path, replaces)?;
-        let mut draft = self.folder.draft(path)?;
-        let file = self.remote.download(&self.in_room(path), &mut draft.file, &self.bar).await?;
-        // After a power cut, a truncated file would otherwise be uploaded as a change.
-        draft.file.sync_all()?;
-        self.expect(path, replaces)?;
-        let stamp = draft.keep()?;
-        self.report("downloaded", path);
-        Ok(Synced::new(&file, stamp))
-    }
-
-    /// Gives the path to the room's version, and keeps the local version beside it.
-    async fn keep_both(&self, path: &str, local: Stamp) -> Result<Vec<Change>> {
-        let copy = format!("{path}.conflict-{:08x}", getrandom::u32()?);
+    /// Gives a file, link or folder a name that marks a conflict, and returns the new path.
+    pub(super) fn set_aside(&self, path: &str) -> Result<String> {
+        let name = last_name(path);
+        let end = (0..=name.len().min(MAX_STEM_BYTES)).rfind(|end| name.is_char_boundary(*end)).unwrap_or(0);
+        let copy = format!("{}.conflict-{:08x}", &path[..path.len() - name.len() + end], getrandom::u32()?);
         self.folder.rename(path, last_name(&copy))?;
-        self.report("conflict", &copy);
-        let mut changes = vec![(path.to_owned(), Some(self.download(path, None).await?))];
-        if !self.arguments.read_only {
-            let synced = self.upload(&copy, local, None).await?;
-            changes.push((copy, Some(synced)));
-        }
-        Ok(changes)
+        self.report(Step::SetAside, &copy);
+        Ok(copy)
     }
 
-    async fn delete_local(&self, path: &str, local: Stamp) -> Result<()> {
-        // A list also lacks the files that the credential may no longer read.
-        if self.remote.file(&self.in_room(path)).await?.is_some() {
-            bail!("the file came back to the room during the pass");
-        }
-        self.expect(path, Some(local))?;
-        self.folder.remove(path)?;
-        self.report("deleted_here", path);
-        Ok(())
-    }
-
-    async fn delete_remote(&self, path: &str, etag: &str) -> Result<()> {
-        self.expect(path, None)?;
-        let condition = Some(FileCondition { kind: Some(Kind::Etag(etag.to_owned())) });
-        let name = self.remote.name(&self.in_room(path));
-        self.remote.client.call_with_retries(DeleteFileRequest { name, condition, ..Default::default() }).await?;
-        self.report("deleted_in_room", path);
-        Ok(())
-    }
-
-    fn checksums(&self, path: &str) -> Result<Checksums> {
-        let mut file = BufReader::new(self.folder.open(path)?.context(CHANGED)?);
-        let mut checksums = Checksums::default();
-        while !file.fill_buf()?.is_empty() {
-            checksums.update(file.buffer());
-            file.consume(file.buffer().len());
-        }
-        Ok(checksums)
-    }
-
-    fn expect(&self, path: &str, expected: Option<Stamp>) -> Result<()> {
-        ensure!(self.folder.stamp(path)? == expected, "{CHANGED}");
-        Ok(())
-    }
-
-    fn in_room(&self, path: &str) -> String {
-        self.arguments.path.prefix() + path
-    }
-
-    fn report(&self, action: &str, path: &str) {
+    pub(super) fn report(&self, step: Step, path: &str) {
+        let (done, planned) = match step {
+            Step::Upload(_) => ("uploaded", "would_upload"),
+            Step::Download => ("downloaded", "would_download"),
+            Step::SetAside => ("conflict", "would_conflict"),
+            Step::DeleteLocal => ("deleted_here", "would_delete_here"),
+            Step::DeleteRemote => ("deleted_in_room", "would_delete_in_room"),
+            Step::Record => return,
+        };
+        let action = if self.arguments.choice.dry_run { planned } else { done };
         let line = match self.output {
             None => return,
             Some(Output::Table) => format!("{:<16} {path}", action.replace('_', " ")),
             Some(Output::Json) => print::json_line(&json!({"action": action, "path": path})),
         };
         // A closed output must not make a finished step count as failed.
-        let _ = self.bar.suspend(|| print::line(&line));
+        let _ = print::line(&line);
+    }
+
+    async fn upload(
+        &self,
+        path: &str,
+        local: Stamp,
+        kind: Option<Kind>,
+        replaces: Option<&File>,
+        bar: &ProgressBar,
+    ) -> Result<File> {
+        let source = self.folder.read(path)?;
+        let mut options = self.remote.upload_options(&self.in_room(path), Some(local.size_bytes));
+        let condition = replaces.map_or(Condition::Absent(true), |file| Condition::Etag(file.etag.clone()));
+        options.condition = Some(FileCondition { kind: Some(condition) });
+        if let Some(file) = replaces {
+            options.content_type.clone_from(&file.content_type);
+            options.metadata.clone_from(&file.metadata);
+        }
+        options.metadata.extend(kind.map(Kind::label));
+        let mut writer = self.remote.client.upload(options);
+        if let Err(error) = send(source, &mut writer, bar).await.and_then(|()| self.expect(path, Some(local))) {
+            writer.abort().await;
+            return Err(error);
+        }
+        Ok(writer.finish().await?)
+    }
+
+    async fn download(&self, path: &str, file: &File, replaces: Option<Stamp>, bar: &ProgressBar) -> Result<Stamp> {
+        self.expect(path, replaces)?;
+        let mut draft = self.folder.draft(path, Kind::of_labels(&file.metadata))?;
+        self.remote.download_version(&self.in_room(path), &file.etag, &mut draft.file, bar).await?;
+        // After a power cut, a truncated file would otherwise be uploaded as a change.
+        draft.file.sync_all()?;
+        self.expect(path, replaces)?;
+        draft.keep()
+    }
+
+    async fn delete_local(&self, path: &str, local: Option<Stamp>) -> Result<()> {
+        // A list also lacks the files that the credential may no longer read.
+        ensure!(
+            self.remote.file(&self.in_room(path)).await?.is_none(),
+            "the file came back to the room during the pass"
+        );
+        self.expect(path, local)?;
+        self.folder.remove(path)
+    }
+
+    async fn delete_remote(&self, path: &str, etag: &str) -> Result<()> {
+        self.expect(path, None)?;
+        let condition = Some(FileCondition { kind: Some(Condition::Etag(etag.to_owned())) });
+        let name = self.remote.name(&self.in_room(path));
+        self.remote.client.call_with_retries(DeleteFileRequest { name, condition, ..Default::default() }).await?;
+        Ok(())
+    }
+
+    /// The mark of a folder holds no data, and comes and goes with the other steps in that folder.
+    fn expect(&self, path: &str, expected: Option<Stamp>) -> Result<()> {
+        (is_mark(path) || self.folder.stamp(path)? == expected).then_some(()).context(CHANGED)
+    }
+
+    fn in_room(&self, path: &str) -> String {
+        self.arguments.path.prefix() + path
     }
 }
