@@ -49,6 +49,8 @@ pub use worker::{JobsConfig, WorkerConfig, load_worker};
 /// Configuration of the `host` role.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostConfig {
+    /// Used only by restores and recoveries, because a running host never contacts the store.
+    pub object_store: Option<StoreUrl>,
     /// Bind address of the internal listener; port 0 lets the system choose.
     pub listen: Address,
     /// Address advertised to other nodes; `None` means the bound address.
@@ -215,6 +217,7 @@ pub fn load_host(flags: &HostFlags, environment: &[(String, String)]) -> Result<
     let data = layers.required(&options::HOST_DATA, parse::folder)?;
     let given_token = token(&layers)?.narrowed_by_folder(&data);
     Ok(HostConfig {
+        object_store: layers.optional(&options::CLUSTER_OBJECT_STORE, str::parse).ok().flatten(),
         data,
         zone: layers.optional(&options::HOST_ZONE, parse::zone)?.unwrap_or_default(),
         log_bounds: LogBounds {

@@ -4,7 +4,7 @@
 //! Tests can therefore cover every failure by passing in a made-up measurement.
 //!
 //! The command changes nothing on the machine. The disk check writes to an unnamed temporary file, which disappears
-//! when the process exits.
+//! when the process exits. The check of the object store deletes the one object that it writes.
 //!
 //! Start reading at [`Finding`], then read the checks: [`machine`], [`disk`], [`folder`], [`port`],
 //! [`certificates`] and [`peers()`].
@@ -17,6 +17,7 @@ mod folder;
 mod machine;
 mod peers;
 mod port;
+mod stores;
 
 use std::path::Path;
 use std::time::{Duration, SystemTime};
@@ -116,6 +117,7 @@ async fn gateway(flags: &GatewayFlags, environment: &[(String, String)]) -> Resu
     let hosts: Vec<String> = config.hosts.iter().map(Address::to_string).collect();
     let token = config.token.resolve(&network, &hosts, Duration::ZERO).await;
     findings.extend(peers(&network, &hosts, &token, Need::AtLeastOneHost).await);
+    findings.extend(Box::pin(stores::check(&config, &token)).await);
     Ok(findings)
 }
 

@@ -60,7 +60,7 @@ pub use credential::{CredentialArgs, SecretText};
 pub use dev::DevFlags;
 pub use duration::{parse as parse_duration, written as written_duration};
 pub use events::{FollowArgs, StopConditionArgs};
-pub use files::{FileLimitsArgs, FilesCommand, Place, PutFilesArgs, SyncFilesArgs};
+pub use files::{FileChoice, FileLimitsArgs, FilesCommand, Place, PutFilesArgs, SyncFilesArgs};
 pub use history::{HistoryCommand, ListEventsArgs};
 pub use mail::MailFlags;
 pub use mailboxes::{MailboxArgs, MailboxesCommand, SendMailArgs};

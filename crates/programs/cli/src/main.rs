@@ -99,7 +99,7 @@ async fn run(command: Command) -> Result<()> {
         Command::Status(status) => verbs::status::print_status(status).await,
         Command::Node { command } => verbs::node::run(command).await,
         Command::ClusterToken { command } => Box::pin(verbs::cluster_token::run(command)).await,
-        Command::Recover(arguments) => verbs::recover::run(&arguments),
+        Command::Recover(arguments) => Box::pin(verbs::recover::run(&arguments)).await,
         Command::Backup { command } => Box::pin(roles::run_backup(command)).await,
         Command::Doctor(arguments) => doctor::run(arguments).await,
         Command::Version => {

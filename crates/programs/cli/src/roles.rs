@@ -30,6 +30,8 @@ use crate::config::{Address, process_environment};
 #[cfg(not(feature = "rocksdb"))]
 use memory_store as store;
 
+pub(crate) use assembly::open_objects;
+pub(crate) use backup::open_repository;
 pub use backup::run as run_backup;
 pub use dev::run as run_dev;
 pub use gateway::run as run_gateway;

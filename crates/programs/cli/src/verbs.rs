@@ -29,7 +29,7 @@ mod credential;
 mod documents;
 mod events;
 mod failure;
-mod files;
+pub mod files;
 mod history;
 mod memory;
 mod messaging;

@@ -15,6 +15,9 @@ pub enum ArchivesCommand {
         /// Include the room's secrets, unencrypted
         #[arg(long)]
         secrets: bool,
+        /// Leave out the files whose content the object store has lost
+        #[arg(long)]
+        accept_losses: bool,
     },
     /// Create a room from an archive
     Import {

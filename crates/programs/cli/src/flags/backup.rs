@@ -8,7 +8,7 @@ use conclave_backup::Location;
 use conclave_objects::StoreUrl;
 use conclave_types::{ProjectId, RoomName};
 
-use super::{HostFlags, OperatorFlags, Output, parse_duration};
+use super::{HostFlags, OperatorFlags, Output, Place, parse_duration};
 
 #[derive(Debug, Subcommand)]
 pub enum BackupCommand {
@@ -22,13 +22,18 @@ pub enum BackupCommand {
         #[arg(long, value_name = "ID")]
         backup: Option<String>,
     },
-    /// Read a whole backup, and check every checksum
-    Verify(SourceFlags),
+    /// Check a backup and the cluster token, if one is given, and name what a restore would lack
+    Verify(Box<VerifyArgs>),
     /// Fill an empty data folder from a backup, for the first host of a new cluster (needs the cluster token)
     Restore(Box<RestoreArgs>),
     /// Copy one room from a backup into the running cluster, as a new room (needs the cluster token)
     RestoreRoom(Box<RestoreRoomArgs>),
-    /// Let a restored cluster send webhooks and mail, and start services (needs the cluster token)
+    /// Copy a project's settings and missing rooms from a backup into the running cluster (needs the cluster token)
+    RestoreProject(Box<RestoreProjectArgs>),
+    /// Copy a file or a folder from a backup into a local folder; needs no cluster
+    RestoreFile(Box<RestoreFileArgs>),
+    /// Let a restored or recovered cluster send webhooks and mail, start services, and continue the backups (needs the
+    /// cluster token)
     AllowEffects(Box<OperatorFlags>),
     /// Delete old backups, and the data that only they need
     Prune(PruneArgs),
@@ -42,6 +47,9 @@ pub struct RepositoryFlags {
     /// File with a random secret of at least 32 characters that encrypts the backups
     #[arg(long, value_name = "FILE", env = "CONCLAVE_BACKUP_KEY_FILE")]
     pub key_file: Option<PathBuf>,
+    /// Time for which a failed request to an object store is repeated
+    #[arg(long, value_name = "DURATION", env = "CONCLAVE_BACKUP_RETRY_FOR", default_value = "5m", value_parser = parse_duration)]
+    pub retry_for: Duration,
     /// Output format
     #[arg(long, value_enum, default_value_t = Output::Table)]
     pub output: Output,
@@ -56,7 +64,7 @@ pub struct SourceFlags {
     pub backup: String,
 }
 
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 pub struct FileStoreFlags {
     /// The cluster's object store for files, if it has one
     #[arg(long, value_name = "URL", env = "CONCLAVE_CLUSTER_OBJECT_STORE")]
@@ -78,6 +86,9 @@ pub struct CreateArgs {
     /// Finish even if the object store has lost content of files
     #[arg(long)]
     pub accept_missing_objects: bool,
+    /// Read this share of the backup before it counts as good, and repair what is damaged: 1 to 100
+    #[arg(long, value_name = "PERCENT", value_parser = percent)]
+    pub verify: Option<u8>,
     #[command(flatten)]
     pub operator: OperatorFlags,
 }
@@ -92,6 +103,9 @@ pub struct RestoreArgs {
     /// --initial-hosts restores, and the others wait until it runs
     #[arg(long)]
     pub if_needed: bool,
+    /// Restore all else if the backup has lost rooms or files
+    #[arg(long)]
+    pub accept_losses: bool,
     #[command(flatten, next_help_heading = "Settings of the host, as for `conclave host`")]
     pub host: HostFlags,
 }
@@ -110,6 +124,59 @@ pub struct RestoreRoomArgs {
     /// Project of the new room, if it is another
     #[arg(long, value_name = "PROJECT")]
     pub to_project: Option<ProjectId>,
+    #[command(flatten)]
+    pub copy: CopyFlags,
+}
+
+#[derive(Debug, Args)]
+pub struct RestoreProjectArgs {
+    /// Name of the project, which is created if it does not exist
+    #[arg(long)]
+    pub project: ProjectId,
+    /// Let the project's API keys and identity providers work again, even those that were revoked after the backup
+    #[arg(long)]
+    pub with_keys: bool,
+    /// Restore even if another project has this name now; its users get the data
+    #[arg(long)]
+    pub into_existing: bool,
+    #[command(flatten)]
+    pub copy: CopyFlags,
+}
+
+#[derive(Debug, Args)]
+pub struct RestoreFileArgs {
+    /// Name of the room in the backup
+    #[arg(long)]
+    pub room: RoomName,
+    /// File or folder in that room; / is all files
+    #[arg(long, value_parser = super::files::place)]
+    pub path: Place,
+    /// Local folder that gets the file or folder; nothing in it is replaced
+    #[arg(long, value_name = "FOLDER", default_value = ".")]
+    pub to: PathBuf,
+    /// Project of the room
+    #[arg(long, default_value = "default")]
+    pub project: ProjectId,
+    #[command(flatten)]
+    pub source: SourceFlags,
+}
+
+#[derive(Debug, Args)]
+pub struct VerifyArgs {
+    #[command(flatten)]
+    pub source: SourceFlags,
+    /// Read this share, another one each day, and check only the sizes of the rest: 1 to 100
+    #[arg(long, default_value = "100", value_parser = percent)]
+    pub percent: u8,
+    #[command(flatten)]
+    pub token: super::operator::ClusterTokenFlags,
+}
+
+#[derive(Debug, Args)]
+pub struct CopyFlags {
+    /// Restore all else if the backup has lost rooms or files
+    #[arg(long)]
+    pub accept_losses: bool,
     /// File with the cluster token of the backup, if the running cluster has another
     #[arg(long, value_name = "FILE")]
     pub backup_token_file: Option<String>,
@@ -132,10 +199,27 @@ pub struct PruneArgs {
     /// Keep the backups of this period, such as 30d, and always the newest
     #[arg(long, value_name = "DURATION", group = "rule", value_parser = parse_duration)]
     pub keep_within: Option<Duration>,
+    /// Keep the newest backup of each of this many days that have one
+    #[arg(long, value_name = "COUNT", group = "rule", conflicts_with = "backup", value_parser = value_parser!(u32).range(1..))]
+    pub keep_daily: Option<u32>,
+    /// Keep the newest backup of each of this many weeks that have one
+    #[arg(long, value_name = "COUNT", group = "rule", conflicts_with = "backup", value_parser = value_parser!(u32).range(1..))]
+    pub keep_weekly: Option<u32>,
+    /// Keep the newest backup of each of this many months that have one
+    #[arg(long, value_name = "COUNT", group = "rule", conflicts_with = "backup", value_parser = value_parser!(u32).range(1..))]
+    pub keep_monthly: Option<u32>,
     /// Delete only this backup
     #[arg(long, value_name = "ID", group = "rule", conflicts_with_all = ["keep_last", "keep_within"])]
     pub backup: Option<String>,
     /// Only report what would be deleted
     #[arg(long)]
     pub dry_run: bool,
+}
+
+fn percent(text: &str) -> Result<u8, &'static str> {
+    text.trim_end_matches('%')
+        .parse()
+        .ok()
+        .filter(|percent| (1..=100).contains(percent))
+        .ok_or("must be a whole number from 1 to 100")
 }

@@ -47,6 +47,10 @@ pub enum MailboxesCommand {
         #[arg(long = "annotation", value_name = "KEY=VALUE", value_parser = parse_key_value_pair)]
         annotations: Vec<(String, String)>,
     },
+    /// Defer all mail from and to a mailbox
+    Pause(MailboxArgs),
+    /// Let a paused mailbox work again
+    Resume(MailboxArgs),
     /// Delete a mailbox; the mail in its room stays
     Delete(MailboxArgs),
     /// Send a mail from a mailbox's address

@@ -20,15 +20,8 @@ pub struct OperatorFlags {
     /// Internal addresses of hosts, separated by commas
     #[arg(long, value_name = "HOST:PORT,…", env = "CONCLAVE_GATEWAY_HOSTS", default_value = "127.0.0.1:7100")]
     hosts: String,
-    /// Secret that the nodes of the cluster share
-    #[arg(long, value_name = "SECRET", env = "CONCLAVE_CLUSTER_TOKEN", hide_env_values = true)]
-    cluster_token: Option<GivenToken>,
-    /// File that contains the cluster token
-    #[arg(long, value_name = "FILE", env = "CONCLAVE_CLUSTER_TOKEN_FILE", conflicts_with = "cluster_token")]
-    cluster_token_file: Option<String>,
-    /// File that contains the token to which the cluster is changing
-    #[arg(long, value_name = "FILE", env = "CONCLAVE_CLUSTER_NEXT_TOKEN_FILE", value_parser = GivenToken::from_file)]
-    next_token_file: Option<GivenToken>,
+    #[command(flatten)]
+    token: ClusterTokenFlags,
     /// Certificate (PEM) to present to hosts that use TLS
     #[arg(long, value_name = "FILE", env = "CONCLAVE_CLUSTER_NODE_TLS_CERT")]
     node_tls_cert: Option<PathBuf>,
@@ -42,6 +35,19 @@ pub struct OperatorFlags {
     /// with TLS
     #[arg(long, value_name = "MODE", env = "CONCLAVE_CLUSTER_NODE_TLS_MODE", default_value = "require")]
     node_tls_mode: NodeTlsMode,
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct ClusterTokenFlags {
+    /// Secret that the nodes of the cluster share
+    #[arg(long, value_name = "SECRET", env = "CONCLAVE_CLUSTER_TOKEN", hide_env_values = true)]
+    cluster_token: Option<GivenToken>,
+    /// File that contains the cluster token
+    #[arg(long, value_name = "FILE", env = "CONCLAVE_CLUSTER_TOKEN_FILE", conflicts_with = "cluster_token")]
+    cluster_token_file: Option<String>,
+    /// File that contains the token to which the cluster is changing
+    #[arg(long, value_name = "FILE", env = "CONCLAVE_CLUSTER_NEXT_TOKEN_FILE", value_parser = GivenToken::from_file)]
+    next_token_file: Option<GivenToken>,
 }
 
 impl OperatorFlags {
@@ -60,6 +66,12 @@ impl OperatorFlags {
     }
 
     pub fn token(&self) -> Result<GivenToken, ConfigError> {
+        self.token.read()
+    }
+}
+
+impl ClusterTokenFlags {
+    pub fn read(&self) -> Result<GivenToken, ConfigError> {
         match (&self.cluster_token, &self.cluster_token_file) {
             (Some(token), _) => Ok(token.clone().with_next(self.next_token_file.clone())),
             (None, Some(path)) => Ok(read_token_file(path)?.with_next(self.next_token_file.clone())),

@@ -12,6 +12,11 @@ pub struct RecoverArgs {
     /// Recover even if the folder lacks some shards; all rooms of those shards are lost
     #[arg(long)]
     pub accept_missing_shards: bool,
+    /// Only finish copying the objects of files, for a folder that is already recovered
+    #[arg(long, conflicts_with = "confirm")]
+    pub objects_only: bool,
+    #[command(flatten)]
+    pub files: super::backup::FileStoreFlags,
     /// Output format
     #[arg(long, value_enum, default_value_t = Output::Table)]
     pub output: Output,

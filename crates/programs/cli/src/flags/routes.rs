@@ -35,6 +35,10 @@ pub enum RoutesCommand {
         #[arg(long, value_name = "ROOM")]
         move_to: Option<String>,
     },
+    /// Answer all requests with the status 503
+    Pause(RouteArgs),
+    /// Serve a paused route again
+    Resume(RouteArgs),
     /// Delete a route, and free its domain
     Delete(RouteArgs),
 }

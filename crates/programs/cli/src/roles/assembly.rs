@@ -128,6 +128,6 @@ impl Assembly {
 }
 
 /// Opens the object store, if one is configured. Makes no request.
-pub(super) fn open_objects(url: Option<&StoreUrl>) -> Result<Option<Objects>> {
+pub(crate) fn open_objects(url: Option<&StoreUrl>) -> Result<Option<Objects>> {
     url.map(|url| Objects::open(url, &process_environment())).transpose().context("cluster.object_store")
 }

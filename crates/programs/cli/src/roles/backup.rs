@@ -1,14 +1,19 @@
 //! Implements `conclave backup`. Like a worker, it reaches rooms through a gateway of its own that has no port.
 
 mod connection;
+mod file;
+mod project;
 mod restore;
+mod rooms;
 
 use std::io::Read;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use conclave_backup::create::Creation;
-use conclave_backup::prune::{Prune, Rule};
+use conclave_backup::create::{Creation, allow_succession};
+use conclave_backup::losses::Loss;
+use conclave_backup::prune::{Prune, Retention, Rule};
+use conclave_backup::verify::Share;
 use conclave_backup::{Key, Location, Manifest, Repository, verify};
 use conclave_proto::time::timestamp;
 use conclave_types::system::ROOM_PREFIX;
@@ -18,12 +23,12 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::assembly::open_objects;
-use crate::config::process_environment;
+use crate::config::{ConfigError, process_environment};
 use crate::flags::Output;
-use crate::flags::backup::{BackupCommand, CreateArgs, PruneArgs, RepositoryFlags};
+use crate::flags::backup::{BackupCommand, CreateArgs, PruneArgs, RepositoryFlags, VerifyArgs};
 use crate::verbs::print;
 use connection::Connection;
-pub(super) use restore::copy_room;
+pub(super) use rooms::copy_room;
 
 const COLUMNS: [&str; 7] = ["id", "time", "cluster", "rooms", "size_bytes", "written_bytes", "missing_objects"];
 const MAX_KEY_FILE_BYTES: u64 = 4_096;
@@ -33,16 +38,14 @@ pub async fn run(command: BackupCommand) -> Result<()> {
         BackupCommand::Create(arguments) => Box::pin(create(&arguments)).await,
         BackupCommand::List { common, backup: None } => list(&common).await,
         BackupCommand::List { common, backup: Some(id) } => list_rooms(&common, &id).await,
-        BackupCommand::Verify(source) => {
-            let repository = open(&source.common)?;
-            let backup = repository.find(&source.backup).await?;
-            verify::run(&repository, &backup).await?;
-            report(source.common.output, &format!("Backup {} is intact.", backup.id()), &describe(&backup))
-        }
+        BackupCommand::Verify(arguments) => Box::pin(check(&arguments)).await,
         BackupCommand::Restore(arguments) => Box::pin(restore::cluster(&arguments)).await,
-        BackupCommand::RestoreRoom(arguments) => Box::pin(restore::room(&arguments)).await,
+        BackupCommand::RestoreRoom(arguments) => Box::pin(rooms::run(&arguments)).await,
+        BackupCommand::RestoreProject(arguments) => Box::pin(project::run(&arguments)).await,
+        BackupCommand::RestoreFile(arguments) => Box::pin(file::run(&arguments)).await,
         BackupCommand::AllowEffects(operator) => {
             let cluster = Box::pin(Connection::open(&operator, None)).await?;
+            Box::pin(allow_succession(&cluster.edge, cluster.table.cluster)).await?;
             Box::pin(cluster.edge.release_effects()).await?;
             print::line(&format!("Cluster {} may send webhooks and mail, and start services.", cluster.table.cluster))
         }
@@ -60,11 +63,40 @@ async fn create(arguments: &CreateArgs) -> Result<()> {
         objects: open_objects(arguments.files.object_store.as_ref())?,
         bytes_per_second: arguments.mib_per_second << 20,
         is_full: arguments.full,
+        verified: arguments.verify.map(Share::of_today),
         accepts_missing_objects: arguments.accept_missing_objects,
         stop: stop_on_signal(),
     };
     let backup = creation.run().await?;
     report(arguments.common.output, print::table(&COLUMNS, &[record(&backup)]).trim_end(), &describe(&backup))
+}
+
+async fn check(VerifyArgs { source, percent, token }: &VerifyArgs) -> Result<()> {
+    let token = match token.read() {
+        Err(ConfigError::Missing { .. }) => None,
+        given => Some(given?),
+    };
+    let repository = open(&source.common)?;
+    let backup = repository.find(&source.backup).await?;
+    let found = verify::run(&repository, &backup, Share::of_today(*percent)).await?;
+    if token.is_none() {
+        eprintln!("notice: give --cluster-token-file to check that your token can restore this backup");
+    }
+    let verdict =
+        found.check(&backup).and(token.map_or(Ok(()), |token| restore::token_of(&backup, token.forms()).map(drop)));
+    let mut lines = [found.problems.clone(), lines_of(&found.losses)].concat();
+    if lines.is_empty() {
+        let extent = if *percent < 100 {
+            format!(", as far as its sizes and {percent}% of its content show")
+        } else {
+            String::new()
+        };
+        lines.push(format!("Backup {} is intact{extent}.", backup.id()));
+    }
+    let mut json = describe(&backup);
+    json["problems"] = json!(found.problems);
+    json["lost"] = json!(found.losses);
+    report(source.common.output, &lines.join("\n"), &json).and(verdict)
 }
 
 async fn list(flags: &RepositoryFlags) -> Result<()> {
@@ -92,8 +124,11 @@ async fn list_rooms(flags: &RepositoryFlags, id: &str) -> Result<()> {
 }
 
 async fn prune(arguments: PruneArgs) -> Result<()> {
-    let PruneArgs { common, keep_last, keep_within, backup, dry_run } = arguments;
-    let keep = Rule::Keep { last: keep_last.unwrap_or(1) as usize, within: keep_within.unwrap_or_default() };
+    let PruneArgs { common, keep_last, keep_within, keep_daily, keep_weekly, keep_monthly, backup, dry_run } =
+        arguments;
+    let [last, daily, weekly, monthly] =
+        [keep_last, keep_daily, keep_weekly, keep_monthly].map(|count| count.unwrap_or(0) as usize);
+    let keep = Rule::Keep(Retention { last, within: keep_within.unwrap_or_default(), daily, weekly, monthly });
     let rule = backup.map_or(keep, Rule::Delete);
     let done = Prune { repository: open(&common)?, rule, is_dry_run: dry_run, stop: stop_on_signal() }.run().await?;
     let verb = if dry_run { "would delete" } else { "deleted" };
@@ -104,11 +139,11 @@ async fn prune(arguments: PruneArgs) -> Result<()> {
 }
 
 fn open(flags: &RepositoryFlags) -> Result<Repository> {
-    open_repository(&flags.repository, flags.key_file.as_deref())
+    Ok(open_repository(&flags.repository, flags.key_file.as_deref())?.patient(flags.retry_for))
 }
 
 /// If any `BACKUP_AWS_*` variable is set, the repository ignores the `AWS_*` variables of the files' store.
-pub(super) fn open_repository(location: &Location, key_file: Option<&Path>) -> Result<Repository> {
+pub(crate) fn open_repository(location: &Location, key_file: Option<&Path>) -> Result<Repository> {
     let key = match key_file {
         Some(path) => read_key(path).with_context(|| format!("--key-file {}", path.display()))?,
         None => Key::none(),
@@ -136,9 +171,13 @@ fn stop_on_signal() -> CancellationToken {
 
 fn report(output: Output, text: &str, json: &Value) -> Result<()> {
     match output {
-        Output::Table => print::line(text),
+        Output::Table => text.lines().try_for_each(print::line),
         Output::Json => print::text(&print::document(json)?),
     }
+}
+
+fn lines_of(losses: &[Loss]) -> Vec<String> {
+    losses.iter().map(|loss| format!("lost: {loss}")).collect()
 }
 
 fn describe(backup: &Manifest) -> Value {

@@ -21,8 +21,9 @@ const RESTARTS: usize = 3;
 
 pub async fn run(client: &Client, output: Output, command: ArchivesCommand) -> Result<()> {
     let importer = match command {
-        ArchivesCommand::Export { room, file, secrets } => {
-            let request = v1::ExportRoomRequest { name: format!("rooms/{room}"), secrets, ..Default::default() };
+        ArchivesCommand::Export { room, file, secrets, accept_losses } => {
+            let request =
+                v1::ExportRoomRequest { name: format!("rooms/{room}"), secrets, accept_losses, ..Default::default() };
             return export(client, request, &file).await;
         }
         ArchivesCommand::Import { room, file } => import(client, &room, &file).await?,
@@ -76,6 +77,7 @@ async fn download(client: &Client, request: v1::ExportRoomRequest, to: &mut (dyn
         bytes += frame.len() as u64;
         show_progress(bytes);
     }
+    exporter.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
     Ok(())
 }
 

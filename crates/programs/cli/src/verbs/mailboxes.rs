@@ -10,7 +10,7 @@ use super::access_output::{self, optional, time};
 use super::{payload, rooms};
 use crate::flags::{ClientFlags, MailboxArgs, MailboxesCommand, Output, SendMailArgs};
 
-const COLUMNS: [&str; 6] = ["address", "room", "queue", "public", "annotations", "create_time"];
+const COLUMNS: [&str; 7] = ["address", "room", "queue", "public", "annotations", "create_time", "paused"];
 const SENT_COLUMNS: [&str; 6] = ["mail_id", "send_time", "participant", "recipient", "code", "reason"];
 
 pub async fn run(flags: &ClientFlags, command: MailboxesCommand) -> Result<()> {
@@ -24,6 +24,10 @@ pub async fn run(flags: &ClientFlags, command: MailboxesCommand) -> Result<()> {
         MailboxesCommand::Delete(target) => {
             client.call(v1::DeleteMailboxRequest { name: name(&target), ..Default::default() }).await?;
             return access_output::one(output, &["address", "deleted"], vec![json!(target.mailbox), json!(true)]);
+        }
+        MailboxesCommand::Pause(ref target) | MailboxesCommand::Resume(ref target) => {
+            let paused = Some(matches!(command, MailboxesCommand::Pause(_)));
+            client.call(v1::UpdateMailboxRequest { name: name(target), paused, ..Default::default() }).await?.mailbox
         }
         MailboxesCommand::Get(target) => client.call(v1::GetMailboxRequest { name: name(&target) }).await?.mailbox,
         MailboxesCommand::Create { target, queue, public, annotations } => {
@@ -100,6 +104,8 @@ fn name(target: &MailboxArgs) -> String {
     format!("{}/mailboxes/{}", rooms::name(&target.room), target.mailbox)
 }
 
-fn record(v1::Mailbox { address, room, queue, public, annotations, create_time, .. }: v1::Mailbox) -> Vec<Value> {
-    vec![json!(address), json!(room), json!(queue), json!(public), json!(annotations), time(create_time)]
+fn record(
+    v1::Mailbox { address, room, queue, public, annotations, create_time, paused, .. }: v1::Mailbox,
+) -> Vec<Value> {
+    vec![json!(address), json!(room), json!(queue), json!(public), json!(annotations), time(create_time), json!(paused)]
 }

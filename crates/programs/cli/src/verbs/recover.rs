@@ -1,4 +1,6 @@
-//! Implements `conclave recover`, which makes a cluster from one data folder. It uses no network.
+//! Implements `conclave recover`, which makes a cluster from one data folder. It contacts no host.
+
+mod objects;
 
 use std::sync::Arc;
 
@@ -17,12 +19,16 @@ use crate::system_clock::SystemClock;
 
 const COLUMNS: [&str; 4] = ["shard", "replica", "last_write", "unconfirmed_entries"];
 
-pub fn run(arguments: &RecoverArgs) -> Result<()> {
+pub async fn run(arguments: &RecoverArgs) -> Result<()> {
     let config = load_host(&arguments.host, &process_environment())?;
     let folder = open_folder(&config)?;
     let node = folder.node();
     let engine = open_store(&folder)?;
-    let recovery = Recovery::plan(folder, engine, SystemClock::new().wall())?;
+    let store = crate::roles::open_objects(arguments.files.object_store.as_ref().or(config.object_store.as_ref()));
+    if arguments.objects_only {
+        return objects::finish(&config.data, &*engine, store?).await;
+    }
+    let recovery = Recovery::plan(folder, engine.clone(), SystemClock::new().wall())?;
     let others = recovery.former.nodes_not_removed().filter(|other| other.node != node);
     let mut report = Report {
         former_cluster: recovery.former.cluster,
@@ -30,12 +36,15 @@ pub fn run(arguments: &RecoverArgs) -> Result<()> {
         shards: recovery.shards.clone(),
         address: config.own_address().to_string(),
         cluster: None,
+        object_bytes: conclave_backup::objects::size_bytes(&*engine, &recovery.former)?,
     };
     if arguments.confirm {
         if !arguments.accept_missing_shards {
             report.check_no_shard_is_missing()?;
         }
+        objects::remember_source(&config.data, report.former_cluster)?;
         report.cluster = Some(recovery.run(report.address.clone(), config.zone)?);
+        report.object_bytes = objects::copy_if_possible(&config.data, &*engine, store).await?;
     }
     match arguments.output {
         Output::Table => print::text(&report.text()),
@@ -57,7 +66,7 @@ fn open_folder(config: &HostConfig) -> Result<DataFolder> {
 
 /// Opens the store and holds its lock. Unlike a host, never creates, condemns or replaces a store.
 #[cfg(feature = "rocksdb")]
-fn open_store(folder: &DataFolder) -> Result<Arc<dyn Engine>> {
+pub fn open_store(folder: &DataFolder) -> Result<Arc<dyn Engine>> {
     use anyhow::Context;
     use conclave_storage::Damage;
     use conclave_storage_rocksdb::{RocksEngine, RocksOptions};
@@ -72,7 +81,7 @@ fn open_store(folder: &DataFolder) -> Result<Arc<dyn Engine>> {
 }
 
 #[cfg(not(feature = "rocksdb"))]
-fn open_store(_folder: &DataFolder) -> Result<Arc<dyn Engine>> {
+pub fn open_store(_folder: &DataFolder) -> Result<Arc<dyn Engine>> {
     bail!("this build has no RocksDB: build conclave with its default features")
 }
 
@@ -83,6 +92,8 @@ struct Report {
     address: String,
     /// The new cluster, once the folder has been rewritten.
     cluster: Option<ClusterUuid>,
+    /// Size of the content in the object store that the new cluster still needs a copy of.
+    object_bytes: u64,
 }
 
 impl Report {
@@ -113,10 +124,19 @@ impl Report {
             let hosts = self.other_hosts.join(", ");
             lines.push(format!("- the other hosts, which can join again only with empty folders: {hosts}"));
         }
+        if self.object_bytes > 0 {
+            let remedy =
+                if self.cluster.is_some() { objects::REMEDY } else { "with --object-store, the recovery copies them" };
+            lines.push(format!(
+                "- {} MiB of files and databases in the object store, until they are copied: {remedy}",
+                self.object_bytes.div_ceil(1 << 20)
+            ));
+        }
         lines.push(match self.cluster {
             Some(cluster) => format!(
                 "\nThe folder now holds cluster {cluster}, whose only host is {}.\n\
-                 Start the host, restart the gateways, and repeat recent revocations.\n",
+                 Start the host, restart the gateways, and repeat recent revocations.\n\
+                 To continue the former cluster's backups, run `conclave backup allow-effects`.\n",
                 self.address
             ),
             None => "\nNo data was changed. To recover, keep a copy of the folder and add --confirm.\n".to_owned(),
@@ -131,6 +151,7 @@ impl Report {
             "other_hosts": self.other_hosts,
             "shards": self.shards.iter().map(shard).collect::<Value>(),
             "host": self.address,
+            "uncopied_object_bytes": self.object_bytes,
             "cluster": self.cluster.map(|cluster| cluster.to_string()),
         })
     }
@@ -160,6 +181,7 @@ mod tests {
             shards: vec![present, ShardReport { shard: ShardId(1), has_replica: false, ..present }],
             address: "a:1".into(),
             cluster: None,
+            object_bytes: 0,
         };
         assert!(report.text().contains("no replica of 1 of 2 shards"), "{}", report.text());
         assert_eq!(report.json()["shards"][1]["replica"], "missing");

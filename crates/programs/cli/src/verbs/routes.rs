@@ -12,7 +12,7 @@ use super::rooms;
 use crate::flags::routes::{RouteArgs, RouteSettings, RoutesCommand};
 use crate::flags::{ClientFlags, Output};
 
-const COLUMNS: [&str; 5] = ["domain", "room", "rules", "annotations", "create_time"];
+const COLUMNS: [&str; 6] = ["domain", "room", "rules", "annotations", "create_time", "paused"];
 
 pub async fn run(flags: &ClientFlags, command: RoutesCommand) -> Result<()> {
     let (client, output) = (flags.connect().await?, flags.output);
@@ -23,6 +23,10 @@ pub async fn run(flags: &ClientFlags, command: RoutesCommand) -> Result<()> {
         RoutesCommand::Delete(route) => {
             client.call(v1::DeleteRouteRequest { name: name(&route), ..Default::default() }).await?;
             return access_output::one(output, &["domain", "deleted"], vec![json!(route.domain), json!(true)]);
+        }
+        RoutesCommand::Pause(ref target) | RoutesCommand::Resume(ref target) => {
+            let paused = Some(matches!(command, RoutesCommand::Pause(_)));
+            client.call(v1::UpdateRouteRequest { name: name(target), paused, ..Default::default() }).await?.route
         }
         RoutesCommand::Get(route) => client.call(v1::GetRouteRequest { name: name(&route) }).await?.route,
         RoutesCommand::Create { route: RouteArgs { room, domain }, settings } => {
@@ -97,12 +101,15 @@ fn name(route: &RouteArgs) -> String {
     format!("{}/routes/{}", rooms::name(&route.room), route.domain)
 }
 
-fn record(output: Output, v1::Route { domain, room, rules, annotations, create_time, .. }: v1::Route) -> Vec<Value> {
+fn record(
+    output: Output,
+    v1::Route { domain, room, rules, annotations, create_time, paused, .. }: v1::Route,
+) -> Vec<Value> {
     let rules = match output {
         Output::Table => rules.iter().map(rule_as_text).collect::<Vec<_>>().join(", ").into(),
         _ => rules.into_iter().map(rule_as_json).collect(),
     };
-    vec![json!(domain), json!(room), rules, json!(annotations), time(create_time)]
+    vec![json!(domain), json!(room), rules, json!(annotations), time(create_time), json!(paused)]
 }
 
 fn rule_as_text(rule: &RouteRule) -> String {

@@ -21,8 +21,8 @@ use reports::{HostReport, Reports};
 const HOST_COLUMNS: [&str; 7] = ["host", "store", "replicas", "leading", "metadata", "stopped", "state"];
 /// Fields of a host that appear only in the JSON output. They cannot be appended to the table, because `state` must
 /// stay its last column: scripts read that free text up to the end of the line. `conclave node list` shows the first
-/// three in a table, and slow peers get a notice.
-const HOST_JSON_KEYS: [&str; 4] = ["zone", "membership", "node", "slow_peers_ms"];
+/// three in a table, and the others get a notice.
+const HOST_JSON_KEYS: [&str; 5] = ["zone", "membership", "node", "slow_peers_ms", "effects_held"];
 const SHARD_COLUMNS: [&str; 9] =
     ["shard", "epoch", "leader", "voters", "learners", "stopped", "caught_up", "behind", "moving"];
 /// Maximum lag, in log entries, at which a replica counts as caught up, provided that the lag does not last. Even
@@ -49,6 +49,9 @@ pub async fn print_status(arguments: StatusArgs) -> Result<()> {
     print::text(&rendered_hosts(&table, &reports.last, arguments.output)?)?;
     if matches!(arguments.output, Output::Table) {
         reports.last.iter().filter_map(slow_peers::notice).for_each(|notice| eprintln!("{notice}"));
+        if are_effects_held(&reports.last) {
+            eprintln!("notice: effects are held: webhooks, mail and services wait for `conclave backup allow-effects`");
+        }
     }
     Ok(())
 }
@@ -59,6 +62,10 @@ fn small_lags_have_ended(table: &ClusterTable, reports: &Reports) -> bool {
         let record = |required_index| shard(table, id, &reports.last, required_index);
         record(highest_applied_index(id, &reports.first)) == record(0)
     })
+}
+
+fn are_effects_held(asked: &[HostReport]) -> bool {
+    asked.iter().flat_map(|report| &report.status).any(|status| status.effects_held)
 }
 
 fn highest_applied_index(id: ShardId, asked: &[HostReport]) -> u64 {
@@ -78,6 +85,7 @@ fn rendered_hosts(table: &ClusterTable, asked: &[HostReport], output: Output) ->
             json!(membership(table, node)),
             json!(node.node.to_string()),
             json!(slow_peers::of(report)),
+            json!(are_effects_held(asked)),
         ];
         host(report, asked).into_iter().chain(more).take(columns.len()).collect()
     };

@@ -22,6 +22,7 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(20);
 pub struct Connection {
     pub client: MetaClient,
     pub table: Arc<ClusterTable>,
+    pub tables: conclave_cluster::TableWatch,
     pub edge: Edge,
     _stops_gateway: DropGuard,
 }
@@ -43,6 +44,6 @@ impl Connection {
         let found = tokio::time::timeout(ANSWER_WITHIN, tables.wait_for(Option::is_some)).await;
         let table = found.ok().and_then(|table| table.ok()?.clone());
         let table = table.context("no host answered: check --hosts and the cluster token with `conclave status`")?;
-        Ok(Connection { client, table, edge, _stops_gateway: stop.drop_guard() })
+        Ok(Connection { client, table, tables, edge, _stops_gateway: stop.drop_guard() })
     }
 }

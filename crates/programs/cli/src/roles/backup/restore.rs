@@ -1,33 +1,24 @@
-//! Implements `conclave backup restore` and `restore-room`.
-//!
-//! Both make a cluster with one host from the backup. For a room, that cluster runs in this process until the room is
-//! exported, so the room arrives exactly as an import would bring it.
+//! Implements `conclave backup restore`, which makes a cluster with one host from a backup.
 
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use conclave_backup::Manifest;
-use conclave_backup::restore::{Restore, Scratch};
+use conclave_backup::losses::Loss;
+use conclave_backup::restore::{Restore, Scratch, Stage};
 use conclave_cluster::{ClusterToken, DataFolder, MetaClient, Origin};
 use conclave_host::recovery::Recovery;
-use conclave_operations::RoomCopy;
-use conclave_proto::v1::RoomImport;
 use conclave_storage::Engine;
-use conclave_types::{Clock, ClusterUuid};
-use futures::future::LocalBoxFuture;
+use conclave_types::Clock;
 use serde_json::json;
-use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use super::{Connection, open, report, stop_on_signal};
-use crate::config::{HostConfig, load_host, network_to_hosts, process_environment, read_token_file};
-use crate::flags::backup::{RestoreArgs, RestoreRoomArgs};
-use crate::flags::{HostAndGatewayFlags, HostFlags};
+use super::{lines_of, open, report, stop_on_signal};
+use crate::config::{HostConfig, load_host, network_to_hosts, process_environment};
+use crate::flags::backup::RestoreArgs;
 use crate::origin;
-use crate::roles::assembly::open_objects;
-use crate::roles::{host, store};
+use crate::roles::{open_objects, store};
 use crate::system_clock::SystemClock;
 
 const ASK_EVERY: Duration = Duration::from_millis(500);
@@ -41,62 +32,29 @@ pub async fn cluster(arguments: &RestoreArgs) -> Result<()> {
         return report(output, "This host needs no restore.", &json!({ "backup": null }));
     }
     let repository = open(&arguments.source.common)?;
-    let backup = repository.find(&arguments.source.backup).await?;
+    let backup = unless_stopped(&stop, repository.find(&arguments.source.backup)).await?;
     config.cluster.token = token_of(&backup, config.token_forms())?;
-    let restore = Restore::of_cluster(repository, backup, open_objects(arguments.files.object_store.as_ref())?)?;
-    let scratch = Scratch::inside(&config.data)?;
-    let cluster = fill(&scratch.path, &restore, &config, &stop).await.context("nothing was restored")?;
+    let (id, address) = (backup.id(), config.own_address().to_string());
+    let object_store = arguments.files.object_store.as_ref().or(config.object_store.as_ref());
+    let task = format!("{id} {} {address} {object_store:?}", backup.cluster);
+    let mut restore = Restore::of_cluster(repository, backup, open_objects(object_store)?)?;
+    restore.accepts_losses = arguments.accept_losses;
+    let (mut scratch, abandoned) = Scratch::inside(&config.data, task)?;
+    if let Some(cluster) = abandoned {
+        eprintln!("notice: starting anew, because the unfinished restore has another backup, address or object store");
+        restore.delete_objects(cluster).await;
+    }
+    let filled = unless_stopped(&stop, Box::pin(fill(&mut scratch, &restore, &config))).await;
+    let losses = filled.context("the restore is unfinished, and goes on when you run the command again")?;
     scratch.publish(&config.data)?;
-    let (id, address) = (restore.backup.id(), config.own_address().to_string());
+    let cluster = scratch.cluster();
     let text = format!(
         "Backup {id} is now cluster {cluster}, whose only host is {address}.\n\
          Start that host, let other hosts join it, and repeat the revocations and deletions since the backup.\n\
          Webhooks, mail and services wait for `conclave backup allow-effects`."
     );
-    report(output, &text, &json!({ "backup": id, "cluster": cluster.to_string(), "host": address }))
-}
-
-pub async fn room(arguments: &RestoreRoomArgs) -> Result<()> {
-    let RestoreRoomArgs { room, to, project, source, operator, .. } = arguments;
-    [room, to].into_iter().try_for_each(|name| name.check_not_system())?;
-    let objects = open_objects(arguments.files.object_store.as_ref())?;
-    let repository = open(&source.common)?;
-    let backup = repository.find(&source.backup).await?;
-    let target = Box::pin(Connection::open(operator, objects.clone())).await?;
-    let tokens = match &arguments.backup_token_file {
-        Some(path) => read_token_file(path)?.forms(),
-        None => vec![target.client.cluster_token().clone()],
-    };
-    let token = token_of(&backup, tokens).context("--backup-token-file")?;
-    let restore = Restore::of_room(repository, backup, objects, project.as_str(), room.as_str()).await?;
-
-    let id = restore.backup.id();
-    let copy = RoomCopy {
-        restore,
-        token,
-        project: project.clone(),
-        room: room.clone(),
-        writer: target.edge.own_actor(arguments.to_project.as_ref().unwrap_or(project).as_str()).client()?,
-        new_room: to.clone(),
-        stop: stop_on_signal(),
-    };
-    let warnings = copy_room(copy).await?;
-    warnings.iter().for_each(|warning| eprintln!("notice: {}", warning.escape_debug()));
-    let json = json!({ "backup": id, "room": to.as_str(), "warnings": warnings });
-    report(source.common.output, &format!("Room {room} of backup {id} is now room {to}."), &json)
-}
-
-/// Returns the warnings of the import.
-pub fn copy_room(copy: RoomCopy) -> LocalBoxFuture<'static, Result<Vec<String>>> {
-    Box::pin(async move {
-        let scratch = Scratch::temporary()?;
-        let listener = TcpListener::bind("127.0.0.1:0").await?;
-        let config = temporary_host(&scratch.path, &listener, copy.token.clone())?;
-        let cluster = fill(&scratch.path, &copy.restore, &config, &copy.stop).await?;
-        let copied = Box::pin(serve_and_copy(&copy, config, listener)).await;
-        copy.restore.delete_objects(cluster).await;
-        Ok(copied?.warnings)
-    })
+    let json = json!({ "backup": id, "cluster": cluster.to_string(), "host": address, "lost": losses });
+    report(output, &[lines_of(&losses), vec![text]].concat().join("\n"), &json)
 }
 
 /// True if this host must restore. Any other host of a new cluster returns once that cluster runs.
@@ -122,54 +80,34 @@ async fn is_needed(config: &HostConfig) -> Result<bool> {
 }
 
 /// Returns the one of `tokens` that fits the backup.
-fn token_of(backup: &Manifest, tokens: Vec<ClusterToken>) -> Result<ClusterToken> {
+pub fn token_of(backup: &Manifest, tokens: Vec<ClusterToken>) -> Result<ClusterToken> {
     let checked = tokens.into_iter().map(|token| backup.check_token(&token).map(|()| token));
     checked.reduce(Result::or).context("the cluster token is missing")?
 }
 
-/// Makes `path` the data folder of the only host of a new cluster.
-async fn fill(path: &Path, restore: &Restore, config: &HostConfig, stop: &CancellationToken) -> Result<ClusterUuid> {
+/// Makes the data folder of the only host of a new cluster, and returns what the backup has lost.
+pub async fn fill(scratch: &mut Scratch, restore: &Restore, config: &HostConfig) -> Result<Vec<Loss>> {
     let address = config.own_address().to_string();
-    let folder = DataFolder::open(path, &config.cluster.token, Origin::founder(vec![address.clone()], &address)?)?;
-    let engine: Arc<dyn Engine> = Arc::new(store::open(&folder)?);
-    unless_stopped(stop, restore.load_records(engine.clone())).await?;
-    let cluster = Recovery::plan(folder, engine, SystemClock::new().wall())?.run(address, config.zone.clone())?;
-    let loaded = unless_stopped(stop, restore.load_objects(cluster)).await;
-    if loaded.is_err() {
-        restore.delete_objects(cluster).await;
-    }
-    loaded.map(|()| cluster)
-}
-
-fn temporary_host(data: &Path, listener: &TcpListener, token: ClusterToken) -> Result<HostConfig> {
-    let listen = Some(listener.local_addr()?.to_string());
-    let common = HostAndGatewayFlags { listen, cluster_token: Some("is replaced below".into()), ..Default::default() };
-    let flags = HostFlags { common, data: Some(data.display().to_string()), ..Default::default() };
-    let mut config = load_host(&flags, &[])?;
-    config.cluster.token = token;
-    config.cluster.disk_reserve_bytes = Some(0);
-    Ok(config)
-}
-
-async fn serve_and_copy(copy: &RoomCopy, config: HostConfig, listener: TcpListener) -> Result<RoomImport> {
-    let RoomCopy { restore, project, room, writer, new_room, stop, .. } = copy;
-    let address = config.own_address().to_string();
-    let HostConfig { cluster, log_bounds, zone, data, .. } = config;
-    let folder = DataFolder::open_existing_node_folder(data, &cluster.token)?;
-    let connections = host::Connections::new(listener, None, &address)?;
-    let running = host::start(&cluster, log_bounds, zone, Vec::new(), address.clone(), folder, connections).await?;
-    let copy = async {
-        let source = Connection::to(vec![address], MetaClient::new(cluster.token), restore.objects.clone()).await?;
-        let reader = source.edge.own_actor(project.as_str()).client()?;
-        conclave_backup::progress::note("importing the room, which a worker of the cluster completes");
-        Ok(Box::pin(conclave_archives::copy(&reader, room.as_str(), writer, new_room.as_str())).await?)
+    let token = &config.cluster.token;
+    let folder = match scratch.stage() {
+        Stage::New => DataFolder::open(scratch.data(), token, Origin::founder(vec![address.clone()], &address)?)?,
+        Stage::Loading | Stage::Salvaging => DataFolder::open_for_recovery(&scratch.data(), token)?,
+        Stage::Publishing => return restore.losses(scratch).await,
     };
-    let copied = unless_stopped(stop, Box::pin(copy)).await;
-    // The folder is deleted next, so a failed stop loses nothing.
-    let _ = running.stop().await;
-    copied
+    let engine: Arc<dyn Engine> = match scratch.stage() {
+        Stage::New => Arc::new(store::open(&folder)?),
+        // A host would replace a damaged store with an empty one, of which the journal knows nothing.
+        _ => crate::verbs::recover::open_store(&folder).context("empty --data to start anew")?,
+    };
+    let losses = restore.load(engine.clone(), scratch).await?;
+    Recovery::plan(folder, engine, SystemClock::new().wall())?.run_as(
+        scratch.cluster(),
+        address,
+        config.zone.clone(),
+    )?;
+    Ok(losses)
 }
 
-async fn unless_stopped<T>(stop: &CancellationToken, work: impl Future<Output = Result<T>>) -> Result<T> {
+pub async fn unless_stopped<T>(stop: &CancellationToken, work: impl Future<Output = Result<T>>) -> Result<T> {
     stop.run_until_cancelled(work).await.unwrap_or_else(|| Err(anyhow!("interrupted")))
 }
