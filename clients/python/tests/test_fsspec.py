@@ -52,3 +52,32 @@ class TestFileSystem(
             raise KeyError
         with pytest.raises(FileNotFoundError):
             fs.rm(fs_target)
+
+    def test_move_into_its_own_source_keeps_every_file(self, fs, fs_path):
+        for name in ["may", "june"]:
+            fs.pipe(f"{fs_path}/in/{name}", name.encode())
+            fs.mv(f"{fs_path}/in/*", f"{fs_path}/in/done/", recursive=True)
+        fs.mv(f"{fs_path}/in", f"{fs_path}/in/old", recursive=True)
+        assert fs.cat(fs.find(fs_path)) == {f"{fs_path}/in/old/done/{name}": name.encode() for name in ["may", "june"]}
+
+    def test_move_in_which_one_file_would_replace_another_changes_nothing(self, fs, fs_path):
+        files = {f"{fs_path}/{path}": path.encode() for path in ["a/x", "b/x"]}
+        fs.pipe(files)
+        for target in [f"{fs_path}/c/", list(reversed(files))]:
+            with pytest.raises(FileExistsError):
+                fs.mv(list(files), target)
+        assert fs.cat(fs.find(fs_path)) == files
+
+    def test_move_with_maxdepth_leaves_the_deeper_files(self, fs, fs_path):
+        fs.pipe({f"{fs_path}/a/{path}": b"" for path in ["x", "y", "deep/z"]})
+        fs.mv(f"{fs_path}/a", f"{fs_path}/b", recursive=True, maxdepth=1)
+        assert fs.find(fs_path) == [f"{fs_path}/{path}" for path in ["a/deep/z", "b/x", "b/y"]]
+
+    def test_name_of_an_existing_file_is_no_pattern(self, fs, fs_path, tmp_path):
+        named = f"{fs_path}/r[1].pdf"
+        fs.pipe({named: b"named", f"{fs_path}/r1.pdf": b"other"})
+        fs.get(named, str(tmp_path / "got"))
+        fs.cp(named, f"{fs_path}/copy")
+        assert fs.cat(named) == fs.cat(f"{fs_path}/copy") == (tmp_path / "got").read_bytes() == b"named"
+        fs.rm(named)
+        assert fs.find(fs_path) == [f"{fs_path}/copy", f"{fs_path}/r1.pdf"]

@@ -2,12 +2,15 @@
 
 import errno
 import functools
-from collections.abc import Generator
+import os
+from collections.abc import Callable, Generator
 from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
+from glob import has_magic
 from typing import Any
 
 from fsspec.spec import AbstractBufferedFile, AbstractFileSystem
+from fsspec.utils import other_paths
 
 from conclave import blocking, errors, v1
 from conclave._channel import Options
@@ -100,19 +103,59 @@ class ConclaveFileSystem(AbstractFileSystem):  # type: ignore[misc]
             with self._at(path1) as (source, old), self._at(path2) as (target, new):
                 target.files.write(new, source.files.stream(old, etag=details["etag"]), **_write_options(details, None))
 
-    def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **options: Any) -> None:
-        if isinstance(path1, str) and isinstance(path2, str):
-            if self._strip_protocol(path1) == self._strip_protocol(path2):
-                return
-            if self.isfile(path1):
-                if path2.endswith("/") or self.isdir(path2):
-                    path2 = f"{path2.rstrip('/')}/{path1.rpartition('/')[2]}"
-                with self._at(path1) as (room, old), self._at(path2) as (target, new):
-                    if room.name == target.name:
-                        if old != new:
-                            room.files.move(old, new, overwrite=True)
-                        return
-        super().mv(path1, path2, recursive=recursive, maxdepth=maxdepth, **options)
+    def expand_path(self, path: Any, recursive: bool = False, maxdepth: int | None = None, **_: Any) -> list[str]:
+        """Takes a path for a pattern only if nothing has exactly that name."""
+        if maxdepth is not None and maxdepth < 1:
+            raise ValueError("maxdepth must be at least 1")
+        found: set[str] = set()
+        for one in map(self._strip_protocol, _as_list(path)):
+            folders, depth = [one], maxdepth
+            if self._is_pattern(one):
+                matches = self.glob(one, maxdepth=maxdepth, detail=True)
+                found.update(matches)
+                folders = [name for name, details in matches.items() if details["type"] != "file"]
+                depth = maxdepth and maxdepth - 1
+            elif not recursive:
+                found.add(one)
+            for folder in folders if recursive and depth != 0 else ():
+                found.update(self.find(folder, depth, withdirs=True))
+        if not found:
+            raise FileNotFoundError(path)
+        return sorted(found)
+
+    def copy(
+        self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, *more: Any, **options: Any
+    ) -> None:
+        if self._only_looks_like_pattern(path1):
+            pairs = self._pairs(path1, path2, recursive, maxdepth, self.isdir)
+            path1, path2 = [old for old, _ in pairs], [new for _, new in pairs]
+        super().copy(path1, path2, recursive, maxdepth, *more, **options)
+
+    def get(self, rpath: Any, lpath: Any, recursive: bool = False, *more: Any, **options: Any) -> None:
+        if self._only_looks_like_pattern(rpath):
+            pairs = self._pairs(rpath, lpath, recursive, options.get("maxdepth"), os.path.isdir)
+            rpath, lpath = [old for old, _ in pairs], [new for _, new in pairs]
+        super().get(rpath, lpath, recursive, *more, **options)
+
+    def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **_: Any) -> None:
+        """Moves the files that match at the start. Changes nothing if one would replace another of them."""
+        sources, targets = ([self._strip_protocol(one) for one in _as_list(path)] for path in (path1, path2))
+        if sources == targets:
+            return
+        if not recursive and any(self.isdir(one) for one in sources if not self._is_pattern(one)):
+            raise IsADirectoryError(errno.EISDIR, "a folder needs recursive=True", path1)
+        pairs = self._pairs(path1, path2, recursive, maxdepth, self.isdir)
+        if len(targets) == 1 and any(old == targets[0] for old, _ in pairs):
+            pairs = [(old, new) for old, new in pairs if not f"{old}/".startswith(f"{targets[0]}/")]
+        pairs = [(old, new) for old, new in pairs if old != new and self.info(old)["type"] == "file"]
+        _check_overlap(pairs)
+        for source, target in pairs:
+            with self._at(source) as (room, old), self._at(target) as (other, new):
+                if room.name == other.name:
+                    room.files.move(old, new, overwrite=True)
+                elif file := room.files.stat(old):
+                    self.cp_file(source, target)
+                    room.files.delete(old, if_revision=file.revision)
 
     def rm_file(self, path: str) -> None:
         with self._at(path) as (room, inner):
@@ -150,6 +193,35 @@ class ConclaveFileSystem(AbstractFileSystem):  # type: ignore[misc]
         if mode == "rb" and file.details["type"] != "file":
             raise IsADirectoryError(errno.EISDIR, "cannot read a folder", path)
         return file
+
+    def _is_pattern(self, path: str) -> bool:
+        room = self._strip_protocol(path).lstrip("/").partition("/")[0]
+        return has_magic(room) or (has_magic(path) and not self.exists(path))
+
+    def _only_looks_like_pattern(self, path: object) -> bool:
+        return isinstance(path, str) and has_magic(path) and not self._is_pattern(path)
+
+    def _pairs(
+        self, source: Any, target: Any, recursive: bool, maxdepth: int | None, is_folder: Callable[[str], bool]
+    ) -> list[tuple[str, str]]:
+        """Returns each path that `source` stands for with its new path, by fsspec's rules for copies."""
+        if isinstance(source, list) and isinstance(target, list):
+            parts = (self._pairs(*pair, recursive, maxdepth, is_folder) for pair in zip(source, target, strict=True))
+            return [pair for part in parts for pair in part]
+        paths = self.expand_path(source, recursive, maxdepth)
+        is_one = isinstance(source, str | os.PathLike)
+        if is_one and (not recursive or maxdepth is not None):
+            paths = [path for path in paths if not self.isdir(path)]
+        if not paths:
+            return []
+        target = target if isinstance(target, list) else os.fspath(target)
+        keeps_name = False
+        if is_one and self._is_pattern(os.fspath(source)):
+            keeps_name = len(paths) == 1
+        elif is_one and isinstance(target, str):
+            keeps_name = (target.endswith("/") or is_folder(target)) and not os.fspath(source).endswith("/")
+        targets = other_paths(paths, target, exists=keeps_name, flatten=not is_one)
+        return list(zip(paths, map(self._strip_protocol, targets), strict=True))
 
     def _file(self, path: str) -> dict[str, Any] | None:
         if "/" in self._strip_protocol(path):
@@ -230,6 +302,17 @@ class ConclaveFile(AbstractBufferedFile):  # type: ignore[misc]
         except BaseException:
             self.discard()
             raise
+
+
+def _as_list(paths: Any) -> list[Any]:
+    return [paths] if isinstance(paths, str | os.PathLike) else list(paths)
+
+
+def _check_overlap(pairs: list[tuple[str, str]]) -> None:
+    holders = {old: old for old, _ in pairs}
+    for old, new in pairs:
+        if holders.setdefault(new, old) != old:
+            raise FileExistsError(errno.EEXIST, f"{old} would replace {holders[new]}: choose another target", new)
 
 
 def _write_options(given: dict[str, Any], revision: int | None) -> WriteOptions:
