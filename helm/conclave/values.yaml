@@ -124,10 +124,20 @@ backup:
   keySecret: ""
   # Number of backups to keep.
   keepLast: 14
+  # Also keeps the newest backup of each of this many days, weeks and months.
+  keepDaily: 0
+  keepWeekly: 0
+  keepMonthly: 0
+  # Share of each backup that is read before it counts as good. Each day reads another share.
+  verifyPercent: 10
+  # False for a key that may not delete; then run `conclave backup prune` elsewhere.
+  prune: true
   # Rate at which a backup reads the cluster.
   mibPerSecond: 32
   # Age of the last good backup at which ConclaveBackupOld fires.
   maxAgeHours: 26
+  # Lets a restore go on without the rooms and files that its backup has lost.
+  acceptLosses: false
   # Id of the backup with which a new installation starts, or `latest`. Clear it afterwards.
   restore: ""
   resources:

@@ -1219,7 +1219,7 @@ spec:
             - key: example.org/edge
               operator: Exists
           restartPolicy: Never
-          # Old backups are deleted only after a new one has succeeded.
+          # Old backups are deleted only after a new one has been verified.
           initContainers:
             - name: create
               image: "registry.example/conclave@sha256:0f1e2d3c4b5a69788796a5b4c3d2e1f00f1e2d3c4b5a69788796a5b4c3d2e1f0"
@@ -1240,7 +1240,7 @@ spec:
                   mountPath: /etc/conclave
                   readOnly: true
                 - {name: backup-key, mountPath: /etc/conclave-backup, readOnly: true}
-              args: [backup, create, --mib-per-second, "32"]
+              args: [backup, create, --mib-per-second, "32", --verify, "10"]
               env:
                 - name: CONCLAVE_GATEWAY_HOSTS
                   value: "conclave-rooms-host-0.conclave-rooms-hosts:7100,conclave-rooms-host-1.conclave-rooms-hosts:7100,conclave-rooms-host-2.conclave-rooms-hosts:7100"
@@ -1280,7 +1280,10 @@ spec:
                   mountPath: /etc/conclave
                   readOnly: true
                 - {name: backup-key, mountPath: /etc/conclave-backup, readOnly: true}
-              args: [backup, prune, --keep-last, "14"]
+              args:
+                - backup
+                - prune
+                - --keep-last=14
               env:
                 - name: CONCLAVE_BACKUP_REPOSITORY
                   value: "s3://rooms/backups"

@@ -60,7 +60,7 @@ volumeMounts:
 - name: restore
   {{- include "conclave.backupContainer" . | nindent 2 }}
     - {name: data, mountPath: /data}
-  args: [backup, restore, --if-needed, --backup, {{ quote .Values.backup.restore }}]
+  args: [backup, restore, --if-needed, --backup, {{ quote .Values.backup.restore }}{{ if .Values.backup.acceptLosses }}, --accept-losses{{ end }}]
   env:
     - name: POD_NAME
       valueFrom:

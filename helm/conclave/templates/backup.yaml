@@ -23,11 +23,11 @@ spec:
           {{- . | nindent 10 }}
           {{- end }}
           restartPolicy: Never
-          # Old backups are deleted only after a new one has succeeded.
+          # Old backups are deleted only after a new one has been verified.
           initContainers:
             - name: create
               {{- include "conclave.backupContainer" . | nindent 14 }}
-              args: [backup, create, --mib-per-second, {{ $backup.mibPerSecond | default 32 | int | quote }}]
+              args: [backup, create, --mib-per-second, {{ $backup.mibPerSecond | default 32 | int | quote }}, --verify, {{ $backup.verifyPercent | default 10 | int | quote }}]
               env:
                 - name: CONCLAVE_GATEWAY_HOSTS
                   value: {{ include "conclave.contacts" . | quote }}
@@ -37,7 +37,19 @@ spec:
           containers:
             - name: prune
               {{- include "conclave.backupContainer" . | nindent 14 }}
-              args: [backup, prune, --keep-last, {{ $backup.keepLast | default 14 | int | quote }}]
+              {{- if eq (toString $backup.prune) "false" }}
+              args: [backup, list]
+              {{- else }}
+              args:
+                - backup
+                - prune
+                - --keep-last={{ $backup.keepLast | default 14 | int }}
+                {{- range $period := list "Daily" "Weekly" "Monthly" }}
+                {{- with get $backup (print "keep" $period) | int }}
+                - --keep-{{ lower $period }}={{ . }}
+                {{- end }}
+                {{- end }}
+              {{- end }}
               env:
                 {{- include "conclave.backupVariables" . | nindent 16 }}
               resources:
