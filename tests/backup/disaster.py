@@ -34,7 +34,7 @@ from stage import (
 )
 
 PAGE = (HERE / "../../docs/backup.md").read_text("utf-8")
-SETTINGS, DAILY, ONE_ROOM, RESTORE, ADD_HOST, ALLOW = re.findall(r"(?ms)^```sh\n(.*?)^```", PAGE)
+SETTINGS, DAILY, ONE_FILE, ONE_ROOM, PROJECT, RESTORE, ADD_HOST, ALLOW = re.findall(r"(?ms)^```sh\n(.*?)^```", PAGE)
 BUSY_ROOMS = [f"busy-{number}" for number in range(8)]
 CONTENT = os.urandom(3 << 19)
 AT_COPY = f"--address {COPY}"
@@ -101,7 +101,7 @@ def records(address, room, path, field):
 def fill():
     for room in BUSY_ROOMS:
         api(ORIGINAL, room, "POST", {})
-    fetch(f"{ORIGINAL}/v1/rooms/lab/files/big", "PUT", CONTENT)
+    fetch(f"{ORIGINAL}/v1/rooms/lab/files/reports/big", "PUT", CONTENT)
     api(ORIGINAL, "lab/secrets/password", "PUT", {"value": "c2VzYW1l"})
     conclave("room queue send lab jobs --text waiting")
     conclave("schedules create lab yearly --queue jobs --text due --cron @yearly")
@@ -136,7 +136,7 @@ def back_up_while_a_host_is_killed(hosts):
 
 
 def check_lab(address, room):
-    assert fetch(f"{address}/v1/rooms/{room}/files/big") == CONTENT
+    assert fetch(f"{address}/v1/rooms/{room}/files/reports/big") == CONTENT
     assert conclave(f"room secrets get {room} password --address {address}") == "sesame"
     assert "waiting" in conclave(f"room queue peek {room} jobs --address {address}")
     assert "yearly" in conclave(f"schedules list {room} --address {address}")
@@ -185,11 +185,12 @@ def main():
     keys = fill()
     revisions = back_up_while_a_host_is_killed(hosts)
     type_text(ORIGINAL, "lost,", "saved,lost,")
-    api(ORIGINAL, "lab/files/big", "DELETE")
+    api(ORIGINAL, "lab/files/reports/big", "DELETE")
     conclave("participants revoke bot --project default")
     lost = int(conclave("room state put lab lock ann --if-absent --field revision"))
 
-    as_written("one-room", ONE_ROOM)
+    as_written("parts", ONE_FILE + ONE_ROOM + PROJECT)
+    assert Path("rescued/reports/big").read_bytes() == CONTENT
     check_lab(ORIGINAL, "lab-restored")
     as_written("restore", RESTORE)
     until(lambda: api(COPY, "lab"))

@@ -64,7 +64,7 @@ def main():
         f"http://{serve(socketserver.ThreadingTCPServer(('127.0.0.1', 0), FailingProxy))}"
     )
     refused("backup create --object-store s3://conclave/other", "missing or damaged")
-    refused("backup create --repository s3://conclave/failing", "the object store failed at parts/", **failing)
+    refused("backup create --repository s3://conclave/failing --retry-for 1s", "the object store failed at parts/", **failing)
     assert data("backup list") == data("backup list --repository s3://conclave/failing") == []
     assert data("backup create")["written_bytes"] > len(KEPT)
 

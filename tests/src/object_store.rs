@@ -72,7 +72,7 @@ impl ObjectStore {
 
     /// Returns the keys of all objects except the probe.
     pub async fn keys(&self) -> Result<Vec<String>> {
-        let mut keys = self.objects.list("", usize::MAX).await?;
+        let mut keys: Vec<_> = self.objects.list("").await?.into_iter().map(|(key, _)| key).collect();
         keys.retain(|key| key != PROBE_KEY);
         Ok(keys)
     }

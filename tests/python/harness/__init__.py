@@ -9,7 +9,8 @@ from .node import Node, free_address
 from .scale import in_full_form
 from .shell import Shell
 from .sockets import Socket
+from .store import Store
 from .tenant import Platform, Tenant
 from .waiting import until
 
-__all__ = ["Cluster", "Node", "Platform", "Shell", "Socket", "Tenant", "free_address", "in_full_form", "until"]
+__all__ = ["Cluster", "Node", "Platform", "Shell", "Socket", "Store", "Tenant", "free_address", "in_full_form", "until"]

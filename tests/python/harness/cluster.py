@@ -1,7 +1,9 @@
 """Starts the nodes of a cluster on loopback."""
 
+import json
 import sys
 from pathlib import Path
+from urllib.parse import quote
 
 from .node import Node, free_address
 from .shell import Shell
@@ -55,6 +57,33 @@ class Cluster:
         until("a table server", lambda: "table server is serving" in server.log())
         return server
 
+    def restore(self, flags: str = "") -> str:
+        """Replaces a cluster of one host with its newest backup, and returns the report."""
+        self.stop()
+        report = self.sh(f"rm -r data-0; conclave backup restore --data data-0 --listen {self.hosts[0].address} {flags}")
+        self.resume()
+        return report
+
+    def stop(self) -> None:
+        for node in self._nodes:
+            node.kill()
+
+    def resume(self) -> None:
+        for node in self._nodes:
+            node.start()
+        until("a gateway", lambda: self.gateways[-1].fetch("/v1/rooms", self.token)[0] == 200)
+
+    def put(self, room: str, path: str, content: bytes) -> None:
+        status, answer = self.gateways[0].fetch(f"/v1/rooms/{room}/files/{quote(path)}", self.token, "PUT", content)
+        assert status in (200, 201), answer
+
+    def files(self, room: str) -> dict[str, bytes]:
+        """Returns those of the room's first 1,000 files that can be read."""
+        fetch = self.gateways[0].fetch
+        listed = json.loads(fetch(f"/v1/rooms/{room}/files?pageSize=1000", self.token)[1]).get("files", [])
+        read = {file["path"]: fetch(f"/v1/rooms/{room}/files/{quote(file['path'])}", self.token) for file in listed}
+        return {path: content for path, (status, content) in read.items() if status == 200}
+
     def spawn(self, kind: str, command: str, address: str = "") -> Node:
         """Starts any command, which ends with the cluster."""
         self._nodes.append(Node(self.sh, f"{kind}-{len(self._nodes)}", command, address))
@@ -62,8 +91,7 @@ class Cluster:
 
     def close(self) -> None:
         """Kills all nodes and prints the ends of their logs. Fails if a node has panicked."""
-        for node in self._nodes:
-            node.kill()
+        self.stop()
         for node in self._nodes:
             print(f"== {node.name}\n{node.log()[-LOG_TAIL_CHARACTERS:]}", file=sys.stderr)
         panicked = [node.name for node in self._nodes if "panicked" in node.log()]

@@ -24,6 +24,7 @@ class Platform:
         cluster.sh.variables["CONCLAVE_ADDRESS"] = f"http://{self.gateway.address}"
         cluster.add_worker()
         cluster.add_table_server()
+        self.cluster = cluster
         self.sh = cluster.sh
 
 

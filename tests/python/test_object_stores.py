@@ -1,0 +1,116 @@
+"""Files, backups and recoveries with an object store that fails, loses objects or forbids things."""
+
+import base64
+import contextlib
+import hashlib
+import os
+import urllib.request
+
+import pytest
+from harness import Store, until
+
+MIB = 1 << 20
+FILM = os.urandom(5 * MIB)
+PATH = "/v1/rooms/lab/files/film"
+
+
+@pytest.fixture
+def store(cluster):
+    store = Store()
+    cluster.start(CONCLAVE_BACKUP_REPOSITORY="s3://vault", CONCLAVE_WORKER_OBJECT_GRACE="0s", **store.settings)
+    cluster.sh("conclave rooms create lab")
+    cluster.put("lab", "film", FILM)
+    return store
+
+
+def test_restore_outlasts_an_outage_and_goes_on_after_a_kill(cluster, store):
+    cluster.sh("conclave backup create")
+    cluster.stop()
+    last = next(key for key, data in store.under("vault/").items() if FILM[-99:] in data)
+    first = next(key for key, data in store.under("vault/").items() if FILM[:99] in data)
+    store.refuse = lambda request: 503 if request.path.endswith(last) else None
+    restore = f"conclave backup restore --data data-0 --listen {cluster.hosts[0].address}"
+    cluster.sh("rm -r data-0")
+    attempt = cluster.spawn("restore", restore)
+    until("more than three attempts", lambda: store.requests.count(("GET", last)) > 9)
+    assert attempt.process.poll() is None
+    attempt.kill()
+    store.requests.clear()
+    store.refuse = lambda _: 503 if store.requests.count(("GET", last)) in range(1, 5) else None
+    cluster.sh(restore)
+    assert ("GET", first) not in store.requests and len(store.under("files/")) == 6
+    assert len({key for _, key in store.requests if "/parts/" in key}) == 2, "only the index and the last object"
+    cluster.resume()
+    assert cluster.files("lab") == {"film": FILM}
+
+
+def test_bucket_may_demand_checksums_forbid_deleting_and_lack_bulk_deletion(cluster, store):
+    def protect(request):
+        if request.command == "PUT" and "x-amz-checksum-sha256" not in request.headers:
+            return 400
+        return 403 if request.command == "DELETE" else None
+
+    store.refuse = protect
+    store.objects["vault/locks/create-0-1"] = b""
+    cluster.sh("conclave backup create; conclave backup create")
+    assert "cannot list and delete" in cluster.sh.attempt("conclave doctor gateway").stdout
+    store.refuse = lambda _: None
+    assert len(cluster.sh.json("conclave backup prune --keep-last 1")["deleted"]) == 1
+    assert "can write, read, list and delete" in cluster.sh.attempt("conclave doctor gateway").stdout
+    assert not store.under("vault/locks/")
+    cluster.add_worker()
+    cluster.sh("conclave rooms delete lab")
+    until("the deletion of the objects", lambda: all("doctor" in key for key in store.under("files/")))
+
+
+def test_checksums_hold_over_http_and_a_lost_object_stops_only_its_file(cluster, store):
+    sh, fetch = cluster.sh, cluster.gateways[0].fetch
+    md5, sha256 = (base64.b64encode(hashlib.new(name, FILM).digest()).decode() for name in ["md5", "sha256"])
+    stated = {"Content_MD5": md5, "Content_Digest": f"new=:AA==:, sha-256=:{sha256}:", "Digest": f"SHA-256={sha256}"}
+    for header, value in [*stated.items(), ("Content_MD5", "nonsense"), ("Repr_Digest", "new=:AA==:")]:
+        status, answer = fetch(PATH, cluster.token, "PUT", b"other", **{header: value})
+        assert status == 400 and header.lower().replace("_", "-") in answer.decode()
+    request = urllib.request.Request(cluster.address + PATH, headers={"Authorization": f"Bearer {cluster.token}"})
+    with contextlib.closing(urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request)) as response:
+        assert f"sha-256=:{sha256}:" in response.headers["Repr-Digest"] and response.read() == FILM
+    _, middle, last = store.under("files/")
+    assert fetch(f"{PATH}2", cluster.token, "PUT", FILM, **stated)[0] in (200, 201)
+
+    sh("conclave backup create")
+    store.objects[middle] = store.objects[middle][::-1]
+    del store.objects[last]
+    for offset in [3 * MIB, 4 * MIB]:
+        assert b"FILE_CONTENT_LOST" in fetch(PATH, cluster.token, Range=f"bytes={offset}-{offset + 9}")[1]
+    sh("conclave backup create --full --accept-missing-objects; conclave backup prune --keep-last 1")
+    sh("conclave backup verify; conclave backup restore-file --room lab --path film")
+    assert (sh.folder / "film").read_bytes() == FILM
+
+    cluster.add_worker()
+    sh.refused("conclave rooms export lab lab.room", "lost content of film")
+    sh("conclave rooms export lab lab.room --accept-losses")
+    assert "film was left out" in sh.attempt("conclave rooms import rest lab.room").stderr
+    assert cluster.files("rest") == {"film2": FILM}
+    sh.variables["CONCLAVE_BACKUP_REPOSITORY"] = "new"
+    lost = 'file "film" of room default/lab'
+    sh.refused("conclave backup create", lost)
+    sh.refused("conclave backup create --accept-missing-objects 2>&1; conclave backup verify", lost)
+    assert lost in sh("conclave backup restore --data new-0")
+
+
+def test_recovered_cluster_has_its_objects_and_only_one_cluster_continues_the_backups(cluster, store):
+    sh, original = cluster.sh, store.under("files/")
+    sh("conclave backup create")
+    cluster.stop()
+    recover = f"conclave recover --listen {cluster.hosts[0].address} --data"
+    sh(f"cp -a data-0 former; cp -a data-0 late; {recover} data-0 --confirm")
+    assert "--objects-only" in sh(f"unset CONCLAVE_CLUSTER_OBJECT_STORE; {recover} late --confirm")
+    sh(f"{recover} late --objects-only")
+    assert len(store.under("files/")) == 3 * len(original) and original.items() < store.objects.items()
+    cluster.resume()
+    assert cluster.files("lab") == {"film": FILM}
+    sh.refused("conclave backup create", "the newest backup is of cluster")
+    sh("conclave backup allow-effects; conclave backup create")
+    cluster.stop()
+    sh("rm -r data-0; mv former data-0")
+    cluster.resume()
+    sh.refused("conclave backup create", "the newest backup is of cluster")

@@ -1,0 +1,117 @@
+"""Brings deleted rooms and projects back from a backup, with their addresses, limits, jobs and keys."""
+
+import json
+import os
+import smtplib
+import time
+from datetime import datetime
+
+import pytest
+from harness import Tenant, until
+
+
+@pytest.fixture
+def sh(platform, tenant):
+    platform.sh.variables |= {"CONCLAVE_BACKUP_REPOSITORY": "backups", "CONCLAVE_TOKEN": tenant.key}
+    yield platform.sh
+    platform.sh.variables["CONCLAVE_TOKEN"] = platform.cluster.token
+
+
+def mail_code(platform, address):
+    with smtplib.SMTP(platform.smtp, local_hostname="test") as smtp:
+        smtp.ehlo()
+        smtp.mail("ada@far.test")
+        return smtp.rcpt(address)[0]
+
+
+def test_room_gets_its_addresses_back_paused_and_its_files_beyond_their_limit(platform, tenant, sh):
+    scan = os.urandom(300_000)
+    tenant("PUT rooms/lab/files/scan", scan)
+    sh(f"conclave webhooks create audit --room lab --url {platform.outside.url}/audit --events file.written")
+    hook = tenant("POST rooms/lab/incomingWebhooks/in", {"settings": {"queue": "in", "sender": "SENDER_BEARER"}})
+    sh("for name in kept taken; do conclave routes create lab $name.localhost --files / --public; done")
+    sh("conclave mailboxes create lab lab@rooms.test --queue mail --public")
+    sh("conclave room keys create lab --name bot --scope files; conclave room files limits lab --max-embedded-bytes 9")
+    sh("conclave backup create; conclave rooms delete lab; conclave rooms create other")
+    sh("conclave routes create other taken.localhost --files /")
+
+    route, key = sh.json(f"conclave backup restore-room --project {tenant.name} --room lab --to lab")["warnings"]
+    assert "taken.localhost was left out" in route and "of bot was left out" in key
+    assert sh.json("conclave room files limits lab")["max_embedded_bytes"] == 9
+    post = f"POST {hook['incomingWebhook']['path']}"
+    assert tenant("GET rooms/lab/webhooks/audit")["webhook"]["settings"]["paused"]
+    assert tenant.status("", "GET /scan", Host="kept.localhost") == tenant.status(hook["secret"], post, {}) == 503
+    assert mail_code(platform, "lab@rooms.test") == 450
+
+    sh("conclave routes resume lab kept.localhost; conclave mailboxes resume lab lab@rooms.test")
+    sh("conclave webhooks resume audit --room lab")
+    tenant("PATCH rooms/lab/incomingWebhooks/in", {"settings": {}, "updateMask": "paused"})
+    assert tenant.fetch("", "GET /scan", Host="kept.localhost") == (200, scan)
+    assert tenant.status(hook["secret"], post, {}) < 300 and mail_code(platform, "lab@rooms.test") == 250
+    tenant("PUT rooms/lab/files/after", b"")
+    until("the webhook", lambda: "after" in str(platform.outside.bodies.get("/audit")))
+
+
+def test_import_counts_the_same_bytes_as_the_quota(tenant, sh):
+    for number in range(30):
+        tenant(f"PUT rooms/lab/files/{number}", b"x" * 100)
+    quota = f"conclave quota set --project {tenant.name} --room copy --stored-bytes"
+    sh(f"conclave rooms export lab lab.room; {quota} 2999")
+    sh.refused("conclave rooms import copy lab.room", "QUOTA_EXCEEDED")
+    sh(f"{quota} 3000; conclave rooms import copy lab.room")
+
+
+def test_project_gets_its_settings_back_and_its_keys_only_with_the_switch(platform, tenant, sh):
+    operator = "unset CONCLAVE_TOKEN; conclave"
+    restore = f"conclave backup restore-project --project {tenant.name}"
+    sh("conclave room sql create lab shop; conclave room sql run lab shop 'CREATE TABLE t AS SELECT 4711'")
+    sh(f"conclave webhooks create all --url {platform.outside.url} --events room.created")
+    spec = {"metadata": {"name": "courier"}, "external": {"url": platform.outside.url}}
+    tenant("POST rooms/-/services", {"source": {"text": json.dumps(spec)}})
+    secret = tenant(f"POST {tenant.rest}/secrets", {"name": "login", "type": "keys", "data": {"user": "ada"}})
+    sh(f"{operator} quota set --project {tenant.name} --rooms 1; conclave participants revoke eve --project {tenant.name}")
+    sh(f"{operator} backup create; conclave projects delete {tenant.name} --yes")
+
+    report = sh.json(restore)
+    assert report["restored"] == ["lab"] and ["--with-keys" in warning for warning in report["warnings"]] == [True]
+    assert tenant.status(tenant.key, "GET rooms/lab") == 401
+    report = sh.json(f"{restore} --with-keys")
+    assert (report["restored"], report["present"], report["warnings"]) == ([], ["lab"], [])
+    until("the key", lambda: tenant.status(tenant.key, "GET rooms/lab") == 200)
+    assert "4711" in sh("conclave room sql run lab shop 'SELECT * FROM t'")
+    assert tenant("GET rooms/-/webhooks/all")["webhook"]["settings"]["paused"]
+    assert tenant("GET rooms/-/services/courier")["service"]["paused"]
+    assert secret["id"] in str(tenant(f"GET {tenant.rest}/secrets"))
+    assert "eve" in sh(f"conclave revocations --project {tenant.name}")
+    sh.refused("conclave rooms create second", "QUOTA_EXCEEDED")
+
+    sh(f"{operator} projects delete {tenant.name} --yes")
+    sh.variables["CONCLAVE_TOKEN"] = platform.cluster.token
+    Tenant(platform, tenant.name)
+    sh.refused(restore, "--into-existing")
+
+
+def test_runs_that_were_due_follow_their_setting_after_both_kinds_of_restore(cluster):
+    def runs(room, missed):
+        listed = json.loads(cluster.gateways[0].fetch(f"/v1/rooms/{room}/schedules/{missed}/runs", cluster.token)[1])
+        return [(seconds(run["scheduleTime"]), run["state"]) for run in reversed(listed.get("runs", []))]
+
+    def seconds(text):
+        return datetime.fromisoformat(text).timestamp()
+
+    cluster.start(CONCLAVE_BACKUP_REPOSITORY="backups")
+    cluster.sh("conclave rooms create lab")
+    create = "conclave schedules create lab {0} --queue {0} --text due --every 2s --grace 1s --missed {0}"
+    due = {missed: seconds(cluster.sh.json(create.format(missed))["next_run_time"]) for missed in ["all", "one", "skip"]}
+    cluster.sh("conclave backup create")
+    cluster.restore()
+    until("two missed runs", lambda: time.time() > due["skip"] + 3)
+    cluster.add_worker()
+    cluster.sh("conclave backup restore-room --room lab --to copy")
+    for missed, first in due.items():
+        cluster.sh(f"conclave schedules resume copy {missed}")
+        for room in ["lab", "copy"]:
+            until("two runs", lambda room=room, missed=missed: len(runs(room, missed)) > 1)
+            earliest, (second, _), *_ = runs(room, missed)
+            assert earliest == (first, "STATE_SKIPPED" if missed == "skip" else "STATE_SENT")
+            assert (round(second - first) == 2) == (missed == "all")
