@@ -85,6 +85,17 @@ def test_content_that_is_put_back_after_a_killed_pass_stays(lab):
     assert b"good" in files("one").values()
 
 
+def test_moved_file_keeps_its_old_name_until_the_room_has_the_new_one(lab):
+    token = lab.sh("conclave token create --name laptop --room lab --scope 'files=a/*' --scope 'files.read=*'")
+    lab.sh(f"mkdir one/a; touch one/a/x one/a/y; {SYNC} one; mv one/a/x one/x")
+    lab.sh.refused(f"CONCLAVE_TOKEN={token} {SYNC} one", '"x"')
+    assert set(lab.files("lab")) == {"a/x", "a/y"}
+    lab.sh(f"mv one/a/y one/y; {SYNC} one")
+    assert set(lab.files("lab")) == {"x", "y", f"a/{MARK}"}
+    lab.sh(f"rmdir one/a; {SYNC} one; mv one/x one/t; mkdir one/x; mv one/t one/x/; {SYNC} one")
+    assert set(lab.files("lab")) == {"x/t", "y"}
+
+
 def test_emptied_folder_needs_consent_but_a_renamed_one_does_not(lab):
     lab.sh(f"mkdir one/a; cd one/a; touch $(seq 50); cd ../..; {SYNC} one; mv one/a one/b; {SYNC} one; rm -r one/*")
     lab.sh.refused(f"{SYNC} one", "50 of 50 files have vanished")

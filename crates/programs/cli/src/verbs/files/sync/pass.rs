@@ -1,7 +1,7 @@
 //! Brings the changed paths in step.
 //!
 //! ```text
-//! plan ─► guard ─► deletions ─► set aside what is in the way of the room's files ─► plan again ─► transfers
+//! plan ─► guard ─► deletions ─► set aside what is in the way ─► plan again ─► transfers ─► old names of moved files
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,6 +55,8 @@ impl Pass<'_> {
                 .partition(|(path, step)| *step == Step::DeleteRemote || self.view.sides(path).remote.is_none());
         }
         // Deletions go first, because a file may have taken the name of a folder.
+        let moves = self.moves(&steps);
+        steps.retain(|path, _| !moves.contains_key(path));
         let (deletions, mut steps): (Steps, Steps) =
             steps.into_iter().partition(|(_, step)| matches!(step, Step::DeleteLocal | Step::DeleteRemote));
         self.remember_mounts();
@@ -64,13 +66,16 @@ impl Pass<'_> {
         self.plan(&mut steps);
         // A folder that is about to get files needs no mark.
         let gets_files = |mark: &str| {
-            folders_above(mark).next_back().is_some_and(|path| below(&self.view.remote.files, path).next().is_some())
+            folders_above(mark)
+                .next_back()
+                .is_some_and(|path| below(&self.view.remote.files, path).any(|file| !moves.contains_key(file)))
         };
         steps.retain(|path, step| !(matches!(step, Step::Upload(_)) && is_mark(path) && gets_files(path)));
         // Deletions that have come up meanwhile must pass the guard.
         let (transfers, late): (Steps, Steps) =
             steps.into_iter().partition(|(_, step)| matches!(step, Step::Upload(_) | Step::Download | Step::Record));
         self.run_steps(&transfers).await?;
+        self.finish_moves(moves).await?;
         self.view.changed.extend(postponed.into_keys().chain(late.into_keys()));
         self.view.failed.extend(self.failures.keys().map(|path| (path.clone(), Instant::now())));
         Ok(self.failures)
@@ -108,6 +113,37 @@ impl Pass<'_> {
                 Err(error) => drop(self.failures.insert(path, error)),
             }
         }
+    }
+
+    /// Returns the new names by the old ones, for the moved files whose old names are in the way of no upload.
+    fn moves(&self, steps: &Steps) -> BTreeMap<String, String> {
+        let View { local, state, failed, .. } = &*self.view;
+        let uploads = steps.iter().filter(|(_, step)| matches!(step, Step::Upload(_))).map(|(path, _)| path);
+        let arrived: BTreeMap<_, _> =
+            uploads.chain(failed.keys()).filter_map(|path| Some((local.entries.get(path)?.identity(), path))).collect();
+        let is_in_the_way = |path: &str| {
+            below(&local.entries, path).next().is_some()
+                || folders_above(path).any(|above| local.entries.contains_key(above))
+        };
+        let new_name = |path: &String| arrived.get(&state.files.get(path)?.stamp.identity()).copied();
+        steps
+            .iter()
+            .filter(|(path, step)| **step == Step::DeleteRemote && !is_mark(path) && !is_in_the_way(path))
+            .filter_map(|(path, _)| Some((path.clone(), new_name(path)?.clone())))
+            .collect()
+    }
+
+    /// Deletes an old name only if the room has taken the new one.
+    async fn finish_moves(&mut self, moves: BTreeMap<String, String>) -> Result<()> {
+        let mut deletions = Steps::new();
+        for (old, new) in moves {
+            if self.failures.contains_key(&new) || self.view.failed.contains_key(&new) {
+                self.view.failed.insert(old, Instant::now());
+            } else {
+                deletions.insert(old, Step::DeleteRemote);
+            }
+        }
+        self.run_steps(&deletions).await
     }
 
     /// Remembers a disk until its files are forgotten.
