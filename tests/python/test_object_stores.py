@@ -97,6 +97,21 @@ def test_checksums_hold_over_http_and_a_lost_object_stops_only_its_file(cluster,
     assert lost in sh("conclave backup restore --data new-0")
 
 
+def test_database_with_a_lost_object_is_named_everywhere(cluster, store):
+    sh, film = cluster.sh, store.under("files/")
+    cluster.add_table_server()
+    sh("conclave room sql create lab shop; conclave room sql run lab shop 'create table t as select randomblob(3000000)'")
+    cluster.stop()
+    for key in store.under("files/").keys() - film.keys():
+        del store.objects[key]
+    lost = '"databases/shop" of the databases of room default/lab'
+    sh.refused(f"conclave recover --listen {cluster.hosts[0].address} --data data-0 --confirm", lost)
+    cluster.resume()
+    sh.refused("conclave backup create", lost)
+    until("the refusal", lambda: '"databases/shop" is lost' in sh.attempt("conclave room sql run lab shop 'select 1'").stderr)
+    sh("conclave room sql delete lab shop")
+
+
 def test_recovered_cluster_has_its_objects_and_only_one_cluster_continues_the_backups(cluster, store):
     sh, original = cluster.sh, store.under("files/")
     sh("conclave backup create")

@@ -13,7 +13,7 @@ use futures::TryStreamExt;
 use prost::Message;
 
 use crate::manifest::{Entry, Part};
-use crate::{Manifest, Repository, SavedRoom};
+use crate::{Manifest, Repository, SavedRoom, databases};
 
 pub struct Index {
     pub repository: Repository,
@@ -66,6 +66,14 @@ impl Index {
         let [start, end] =
             [&keys.start, &keys.end].map(|key| self.recent.1.partition_point(|record| record.key < *key));
         Ok(self.recent.1[start..end].to_vec())
+    }
+
+    /// Returns the name of the database to which a file of a table server's room belongs.
+    pub async fn database(&mut self, room: RoomUid, path: &str) -> Result<Option<String>> {
+        let Some(key) = databases::head_key(self.group(room), room, path) else { return Ok(None) };
+        let keys = key.clone()..[key, vec![0]].concat();
+        let Some(part) = self.parts(&keys).pop() else { return Ok(None) };
+        Ok(self.records(&part, &keys).await?.pop().and_then(|record| databases::name(record.value)))
     }
 
     pub async fn files(&mut self, room: RoomUid, prefix: &str) -> Result<Vec<(FilePath, File)>> {

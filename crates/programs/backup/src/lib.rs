@@ -16,6 +16,7 @@ pub mod restore;
 pub mod verify;
 
 mod cutter;
+mod databases;
 mod folder;
 mod index;
 mod lock;

@@ -29,7 +29,7 @@ pub struct Loss {
     pub room: String,
     /// True if the loss is in the room's databases, tables or memories.
     pub tables: bool,
-    /// `None` if everything is lost.
+    /// The file or database; `None` if everything is lost.
     pub path: Option<String>,
 }
 
@@ -74,6 +74,7 @@ impl Losses {
             losses.name(&mut index, uid, &room).await?;
         }
         losses.named.sort();
+        losses.named.dedup();
         Ok(losses)
     }
 
@@ -116,7 +117,10 @@ impl Losses {
             };
             let files = index.files(uid, "").await?.into_iter();
             let lost = files.filter(|(_, file)| file.content.size_bytes > 0 && is_lost(file.content.id));
-            self.named.extend(lost.map(|(path, _)| Loss { path: Some(path.to_string()), ..whole.clone() }));
+            for (path, _) in lost {
+                let database = if whole.tables { index.database(uid, path.as_str()).await? } else { None };
+                self.named.push(Loss { path: database.or(Some(path.to_string())), ..whole.clone() });
+            }
         }
         Ok(())
     }
@@ -125,7 +129,7 @@ impl Losses {
 impl fmt::Display for Loss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(path) = &self.path {
-            write!(f, "file {path:?} of ")?;
+            write!(f, "{}{path:?} of ", if self.tables { "" } else { "file " })?;
         }
         write!(f, "{}room {}/{}", if self.tables { "the databases of " } else { "" }, self.project, self.room)
     }

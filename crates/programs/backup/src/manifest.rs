@@ -126,7 +126,7 @@ impl SavedRoom {
 
     /// Returns the uid of the room whose databases this system room stores.
     pub fn tables_of(&self) -> Option<&str> {
-        self.purpose()?.strip_prefix("tables-")
+        crate::databases::owner(&self.name)
     }
 
     /// True for the system rooms with the settings and jobs of many rooms. The others can be many and large.

@@ -8,15 +8,16 @@ use conclave_cluster::ClusterTable;
 use conclave_objects::Objects;
 use conclave_room::backup::files::{NeededObject, needed_objects};
 use conclave_room::backup::rooms;
-use conclave_room::read;
+use conclave_room::{TableReads, read};
 use conclave_storage::Engine;
+use conclave_types::RoomUid;
 use futures::{StreamExt, TryStreamExt, stream};
 
 use crate::losses::Loss;
 use crate::progress::Progress;
 use crate::store::Store;
 use crate::tables::Tables;
-use crate::{DEFAULT_PATIENCE, PARTS_AT_ONCE};
+use crate::{DEFAULT_PATIENCE, PARTS_AT_ONCE, databases};
 
 /// Returns the size of the content that the rooms in a stopped store keep in an object store.
 pub fn size_bytes(engine: &dyn Engine, table: &ClusterTable) -> Result<u64> {
@@ -56,17 +57,28 @@ pub async fn copy(
                 .map(Ok)
                 .try_for_each_concurrent(PARTS_AT_ONCE, &copy)
                 .await?;
-            let Some(found) = read::room(&tables, group, room)? else { continue };
-            let loss = |path| Loss {
-                project: found.project.to_string(),
-                room: found.name.to_string(),
-                tables: false,
-                path: Some(path),
-            };
-            losses.extend(lost.take().into_iter().map(loss));
+            for path in lost.take() {
+                losses.extend(loss(&tables, table, room, path)?);
+            }
         }
     }
+    losses.dedup();
     Ok(losses)
+}
+
+fn loss(tables: &Tables<'_>, table: &ClusterTable, room: RoomUid, path: String) -> Result<Option<Loss>> {
+    let group_of = |room: RoomUid| conclave_placement::shard_of(room.slot, table.shard_count()).group();
+    let find = |room| read::room(tables, group_of(room), room);
+    let Some(found) = find(room)? else { return Ok(None) };
+    let owner = databases::owner(found.name.as_str()).and_then(|uid| uid.parse().ok()).map(find).transpose()?.flatten();
+    let head = databases::head_key(group_of(room), room, &path).filter(|_| owner.is_some());
+    let database = head.map(|key| tables.get(&key)).transpose()?.flatten().and_then(databases::name);
+    Ok(Some(Loss {
+        project: found.project.to_string(),
+        tables: owner.is_some(),
+        room: owner.unwrap_or(found).name.to_string(),
+        path: database.or(Some(path)),
+    }))
 }
 
 /// Returns false if no source has the object.

@@ -8,12 +8,12 @@ pub mod salvage;
 use std::ops::Range;
 
 use bytes::Bytes;
-use conclave_types::{GroupId, ProjectId, Revision, RoomName, RoomNumber, RoomUid, Slot, Timestamp};
+use conclave_types::{EntryKey, GroupId, ProjectId, Revision, RoomName, RoomNumber, RoomUid, Slot, Timestamp};
 
 use crate::codec::{Record, damaged};
 use crate::keys::{Keys, Tag};
 use crate::room::{RoomHeader, RoomNameAndLabels};
-use crate::{FilePart, PartBody, RoomState, TableError, TableReads, object_prefix};
+use crate::{Entry, FilePart, PartBody, RoomState, TableError, TableReads, object_prefix};
 
 /// The meaning of a record. A room's header is its first record, and its name the second.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,6 +58,15 @@ pub fn own_ranges(group: GroupId, room: RoomUid) -> [Range<Vec<u8>>; 2] {
         keys.room_header_key(room)..keys.room_data_key_range(room).end,
         keys.local_document_key_prefix(room, first)..keys.end_of_local_document_keys(room, last),
     ]
+}
+
+pub fn entry_key(group: GroupId, room: RoomUid, key: &EntryKey) -> Vec<u8> {
+    Keys::new(group).entry(room, key)
+}
+
+/// Decodes the record at an [`entry_key`].
+pub fn entry(value: Bytes) -> Result<Entry, TableError> {
+    Entry::decode(value)
 }
 
 /// Returns the room whose data or documents a key belongs to.

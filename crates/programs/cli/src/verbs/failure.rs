@@ -126,7 +126,9 @@ fn remedy(reason: ErrorReason) -> Option<&'static str> {
         }
         ErrorReason::FileNotFound => "look for the path in `conclave room files list`",
         ErrorReason::FileVersionGone => "the file was replaced or deleted meanwhile; download it again",
-        ErrorReason::FileContentLost => "get the file from a backup with `conclave backup restore-file`",
+        ErrorReason::FileContentLost => {
+            "`conclave backup restore-file` brings back a file, and `restore-room` a database"
+        }
         ErrorReason::PathConflict => "choose another path; `conclave room files move --overwrite` replaces a file",
         ErrorReason::FilesFull => "see `conclave room files limits` and `conclave room files uploads`",
         ErrorReason::UploadNotFound | ErrorReason::UploadMismatch => "upload the file again, while it does not change",

@@ -38,18 +38,21 @@ pub async fn run(arguments: &RecoverArgs) -> Result<()> {
         cluster: None,
         object_bytes: conclave_backup::objects::size_bytes(&*engine, &recovery.former)?,
     };
+    let mut lost = 0;
     if arguments.confirm {
         if !arguments.accept_missing_shards {
             report.check_no_shard_is_missing()?;
         }
         objects::remember_source(&config.data, report.former_cluster)?;
         report.cluster = Some(recovery.run(report.address.clone(), config.zone)?);
-        report.object_bytes = objects::copy_if_possible(&config.data, &*engine, store).await?;
+        (report.object_bytes, lost) = objects::copy_if_possible(&config.data, &*engine, store).await?;
     }
     match arguments.output {
-        Output::Table => print::text(&report.text()),
-        Output::Json => print::text(&print::document(&report.json())?),
+        Output::Table => print::text(&report.text())?,
+        Output::Json => print::text(&print::document(&report.json())?)?,
     }
+    ensure!(lost == 0, "the folder is recovered and its host can start, but {lost} files or databases lack objects");
+    Ok(())
 }
 
 fn open_folder(config: &HostConfig) -> Result<DataFolder> {

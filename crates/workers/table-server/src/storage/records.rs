@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use conclave_client::UploadOptions;
+use conclave_edge::refusal;
 use conclave_proto::internal::v1::DatabaseHead;
 use conclave_proto::internal::v1::engine_input::Kind as Input;
-use conclave_proto::v1::{CommitWrite, CreateUploadRequest};
+use conclave_proto::status::ApiError;
+use conclave_proto::v1::{CommitWrite, CreateUploadRequest, ErrorReason};
 
 use super::{Storage, log_prefix};
 use crate::server::{Engine, Failure};
@@ -23,6 +25,13 @@ impl Storage {
         let sent = self.send_records(head, engine).await;
         // A new owner may have added or removed records meanwhile.
         self.confirm().await?;
+        if let Err(Failure::Repeat(error)) = &sent
+            && matches!(error.reason, Some(ErrorReason::FileNotFound | ErrorReason::FileContentLost))
+        {
+            let message =
+                format!("stored content of {:?} is lost; restore its room from a backup, or delete it", head.key);
+            return Err(Failure::Refused(refusal(ApiError::new(ErrorReason::FileContentLost, message))));
+        }
         if sent? != head.records {
             return Err(Failure::Refused(unavailable("records of the database are missing; restore it from a backup")));
         }

@@ -22,23 +22,28 @@ pub fn remember_source(data: &Path, former: ClusterUuid) -> Result<()> {
     Ok(file.sync_all()?)
 }
 
-/// Returns the size of the content that was not copied, because no store was given or its settings are unusable.
-pub async fn copy_if_possible(data: &Path, engine: &dyn Engine, store: Result<Option<Objects>>) -> Result<u64> {
+/// Returns the size of the content that was not copied, because no store was given or its settings are unusable,
+/// and the number of files whose objects the store lacks.
+pub async fn copy_if_possible(
+    data: &Path,
+    engine: &dyn Engine,
+    store: Result<Option<Objects>>,
+) -> Result<(u64, usize)> {
     let bytes = size_bytes(engine, &table(engine)?)?;
     if bytes == 0 {
         fs::remove_file(data.join(SOURCES))?;
-        return Ok(0);
+        return Ok((0, 0));
     }
-    let Ok(Some(store)) = store.inspect_err(|error| eprintln!("notice: {error:#}")) else { return Ok(bytes) };
+    let Ok(Some(store)) = store.inspect_err(|error| eprintln!("notice: {error:#}")) else { return Ok((bytes, 0)) };
     let unfinished = || format!("the folder is recovered, but objects are not copied yet ({REMEDY})");
-    copy_missing(data, engine, store).await.with_context(unfinished).map(|_| 0)
+    copy_missing(data, engine, store).await.with_context(unfinished).map(|lost| (0, lost))
 }
 
 /// Implements `--objects-only`.
 pub async fn finish(data: &Path, engine: &dyn Engine, store: Option<Objects>) -> Result<()> {
     if data.join(SOURCES).exists() {
         let lost = copy_missing(data, engine, store.context("--objects-only needs --object-store")?).await?;
-        ensure!(lost == 0, "{lost} files lack objects");
+        ensure!(lost == 0, "{lost} files or databases lack objects");
     }
     eprintln!("No object is left to copy.");
     Ok(())
