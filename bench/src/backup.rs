@@ -1,4 +1,6 @@
-//! Measures backups of a cluster at two sizes, and the fork of a room.
+//! Measures backups and restores of a cluster at two sizes, the fork of a room, and `sync --watch`.
+
+mod sync;
 
 use std::ops::Range;
 use std::process::Stdio;
@@ -16,7 +18,7 @@ use serde_json::Value;
 use tokio::process::Command;
 use tokio::time::{Instant, interval, sleep};
 
-use crate::bench::{Bench, ROUNDS};
+use crate::bench::{Bench, HOSTS, ROUNDS};
 use crate::flags::parse_numbers;
 use crate::report::{Row, Target};
 use crate::usage::{free_disk_bytes, resident_mib};
@@ -41,7 +43,7 @@ pub async fn run(arguments: &[String]) -> Result<Vec<Row>> {
     );
     let client = bench.cluster.client_with_room("bench", "probe").await?;
     let _worker = Worker::start_and_wait(&bench.cluster, &[]).await?;
-    let mut rows = Vec::new();
+    let mut rows = sync::measure(&bench).await?;
     let first_mib = measure(&bench, &client, 0..small, &mut rows).await?;
     let second_mib = measure(&bench, &client, small..large, &mut rows).await?;
     let growth = Row::new("backup: growth of memory", &format!("{small} to {large} MiB"), second_mib / first_mib, "x");
@@ -67,16 +69,22 @@ async fn measure(bench: &Bench, client: &Client, added: Range<u32>, rows: &mut V
     sleep(QUIET).await;
     let end = Instant::now() + QUIET;
     let alone_ms = write_p99_ms(client, || Ok(Instant::now() >= end)).await?;
+    let idle_mib = largest_host_mib(bench);
     let full = back_up(bench, client).await?;
     for number in (0..rooms).step_by(100) {
         put_files(client, &format!("room-{number}"), 4).await?;
     }
     let next = back_up(bench, client).await?;
+    let (restore_seconds, restore_mib) = restore(bench).await?;
     std::fs::remove_dir_all(bench.cluster.folder().join("backups"))?;
     let config = format!("{rooms} rooms of 1 MiB");
     rows.extend([
         Row::new("backup: rate", &config, f64::from(rooms) / full.seconds, "MiB/s"),
         Row::new("backup: peak memory of the command", &config, full.peak_mib, "MiB"),
+        Row::new("backup: peak memory of a host", &config, full.host_mib, "MiB")
+            .detail(format!("{idle_mib:.0} MiB before")),
+        Row::new("backup: time to restore", &config, restore_seconds, "s"),
+        Row::new("backup: peak memory of the restore", &config, restore_mib, "MiB"),
         Row::new("backup: written after 1% of the rooms changed", &config, next.written / full.written * 100.0, "%")
             .target(Target::AtMost(5.0)),
         Row::new("backup: p99 of writes, against no backup", &config, full.p99_ms / alone_ms, "x")
@@ -89,6 +97,7 @@ async fn measure(bench: &Bench, client: &Client, added: Range<u32>, rows: &mut V
 struct Measurement {
     seconds: f64,
     peak_mib: f64,
+    host_mib: f64,
     written: f64,
     p99_ms: f64,
 }
@@ -100,14 +109,37 @@ async fn back_up(bench: &Bench, client: &Client) -> Result<Measurement> {
     let started = Instant::now();
     let mut child = command.stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
     let mut peak_mib: f64 = 0.0;
+    let mut host_mib: f64 = 0.0;
     let has_ended = || {
+        host_mib = host_mib.max(largest_host_mib(bench));
         peak_mib = peak_mib.max(child.id().and_then(|pid| resident_mib(pid).ok()).unwrap_or_default());
         Ok(child.try_wait()?.is_some())
     };
     let p99_ms = write_p99_ms(client, has_ended).await?;
     let backup: Value = serde_json::from_slice(&child.wait_with_output().await?.stdout).context("the backup failed")?;
     let written = backup["written_bytes"].as_f64().context("the backup names no size")?;
-    Ok(Measurement { seconds: started.elapsed().as_secs_f64(), peak_mib, written, p99_ms })
+    Ok(Measurement { seconds: started.elapsed().as_secs_f64(), peak_mib, host_mib, written, p99_ms })
+}
+
+/// Returns the seconds until the data folder is complete, and the command's peak memory.
+async fn restore(bench: &Bench) -> Result<(f64, f64)> {
+    let mut command = Command::new(binary()?);
+    command.args(["backup", "restore", "--repository=backups", "--data=restored", "--cluster-token", CLUSTER_TOKEN]);
+    let started = Instant::now();
+    let mut child = command.current_dir(bench.cluster.folder()).stdout(Stdio::null()).kill_on_drop(true).spawn()?;
+    let mut peak_mib: f64 = 0.0;
+    while child.try_wait()?.is_none() {
+        peak_mib = peak_mib.max(child.id().and_then(|pid| resident_mib(pid).ok()).unwrap_or_default());
+        sleep(WRITE_EVERY).await;
+    }
+    let seconds = started.elapsed().as_secs_f64();
+    ensure!(child.wait().await?.success(), "the restore failed");
+    std::fs::remove_dir_all(bench.cluster.folder().join("restored"))?;
+    Ok((seconds, peak_mib))
+}
+
+fn largest_host_mib(bench: &Bench) -> f64 {
+    (0..HOSTS).filter_map(|index| resident_mib(bench.cluster.host_pid(index)?).ok()).fold(0.0, f64::max)
 }
 
 /// Writes one entry at a time until `has_ended` says so.
