@@ -73,10 +73,10 @@ async function choose(address, item) {
     await page.getByRole("menuitem", { name: item }).click();
 }
 
-async function runCopiedCommand() {
+async function runCopiedCommand(close = () => press(dialog, "Cancel")) {
     await press(dialog, "Copy as command");
     await cluster.sh(await clipboard(page), { CONCLAVE_TOKEN: cluster.operatorKey });
-    await press(dialog, "Cancel");
+    await close();
     await page.mouse.move(0, 0);
 }
 
@@ -205,7 +205,8 @@ test("a new host is drained, resumed, drained again and removed", async () => {
     await press(dialog, "Drain");
     await dialog.waitFor({ state: "detached" });
     await choose(address, "Undo drain…");
-    await runCopiedCommand();
+    // This dialog closes by itself once the host no longer drains.
+    await runCopiedCommand(() => dialog.waitFor({ state: "detached" }));
     assert.equal((await host()).draining, false);
     await raw.drainHost({ name: (await host()).name });
     await see(rowOf(address), "Drained", "Yes, it holds no replicas");
