@@ -15,8 +15,8 @@ export const START_MS = 120_000;
 export const nodes = new Set();
 process.prependListener("exit", () => nodes.forEach((node) => node.kill()));
 
-/** Lies below the ports that the system assigns, so that a stopped host gets its port back. */
-let nextPort = randomInt(10_000, 16_000);
+/** Lies above the ports that browsers block, and below those that the system could take from a stopped host. */
+let nextPort = randomInt(10_100, 16_000);
 
 export function freeAddress() {
     return until(async () => {
