@@ -148,13 +148,13 @@ impl Group {
         let (payload, appended) = Payload::awaited(payload);
         let write = replica.raft.write(payload).with_leader(LeaderId::from(tenure));
         replica.gate.run(write.responder(Answer(answer)).into_future()).await.map_err(|_| ProposeError::Stopped)?;
-        let mut proposed = Proposed { replica, tenure, leading, outcome, _permit: permit };
+        let mut proposed = Proposed { replica, tenure, leading, outcome, reply: None, _permit: permit };
         tokio::select! {
             biased;
             () = appended.notified() => Ok(proposed),
-            // The outcome arrived before the proposal was appended to the log, which means that openraft rejected the
-            // proposal.
-            refused = proposed.settled() => Err(refused.err().unwrap_or(ProposeError::Unknown)),
+            // Usually openraft has rejected the proposal. But if this thread was paused between the two branches, the
+            // proposal may have been appended and applied meanwhile.
+            settled = proposed.settled() => Ok(Proposed { reply: Some(settled?), ..proposed }),
         }
     }
 
@@ -314,6 +314,8 @@ pub struct Proposed {
     tenure: LeaderTerm,
     leading: watch::Receiver<Option<LeaderTerm>>,
     outcome: oneshot::Receiver<Written>,
+    /// Set if `outcome` has been read already.
+    reply: Option<Reply>,
     _permit: OwnedSemaphorePermit,
 }
 
@@ -323,11 +325,14 @@ impl Proposed {
     /// Waits until this replica has applied the proposal, and returns the state machine's reply. [`Group::propose`]
     /// calls this method after [`Group::begin`].
     pub async fn outcome(mut self) -> Result<Reply, ProposeError> {
-        self.settled().await
+        match self.reply.take() {
+            Some(reply) => Ok(reply),
+            None => self.settled().await,
+        }
     }
 
     async fn settled(&mut self) -> Result<Reply, ProposeError> {
-        let Proposed { replica, tenure, leading, outcome, _permit } = self;
+        let Proposed { replica, tenure, leading, outcome, .. } = self;
         let outcome = tokio::select! {
             biased;
             outcome = outcome => outcome.map_err(|_| ProposeError::Unknown)?,
