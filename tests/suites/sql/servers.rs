@@ -4,6 +4,7 @@ use anyhow::{Context, Result, ensure};
 use conclave_client::Client;
 use conclave_proto::v1::{
     DeleteRoomRequest, ErrorReason, ExecuteSqlRequest, GetRoomRequest, ListEntriesRequest, ListFilesRequest,
+    ReadSpoolRequest, WriteSpoolRequest,
 };
 use conclave_tests::claims::{says, within};
 use conclave_tests::cluster::Cluster;
@@ -33,6 +34,7 @@ async fn engines_are_confined_and_databases_live_as_long_as_their_room() -> Resu
         for room in ["calm", "wild", "brief"] {
             create(&client, room, SCHEMA).await?;
         }
+        Box::pin(spool_outlasts_the_engines_of_its_room(&client)).await?;
         let greedy = format!("{COUNTING} SELECT zeroblob(5000000) || i FROM n ORDER BY -i");
         Box::pin(runaway_sql_ends_while_another_room_works(&client, "memory", &greedy)).await?;
         commands_copy_a_database_through_files(&cluster, &cluster.token("ada").await?)?;
@@ -51,6 +53,22 @@ async fn engines_are_confined_and_databases_live_as_long_as_their_room() -> Resu
         Box::pin(storage_is_hidden_and_ends_with_its_room(&cluster, &client)).await
     })
     .await
+}
+
+async fn spool_outlasts_the_engines_of_its_room(client: &Client) -> Result<()> {
+    let mut spool = String::new();
+    for (index, data) in [(0, "first"), (1, "second")] {
+        spool = client
+            .call(WriteSpoolRequest { parent: "rooms/calm".into(), spool, index, data: data.into() })
+            .await?
+            .spool;
+        for room in ["wild", "brief"] {
+            client.call(request(room, COUNT)).await?;
+        }
+    }
+    let chunk = client.call(ReadSpoolRequest { parent: "rooms/calm".into(), spool, index: 1 }).await?;
+    ensure!(chunk.data == "second" && !chunk.more, "{chunk:?}");
+    Ok(())
 }
 
 async fn runaway_sql_ends_while_another_room_works(client: &Client, limit: &str, sql: &str) -> Result<()> {

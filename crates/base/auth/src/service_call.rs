@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use conclave_proto::methods::Method;
+use conclave_types::FeatureLevel;
 
 use crate::{Claims, RootKey};
 
@@ -11,6 +12,8 @@ pub struct ServiceCall {
     pub method: Method,
     pub claims: Arc<Claims>,
     pub rank: Rank,
+    /// The cluster's level.
+    pub feature_level: FeatureLevel,
     /// Encrypts the call's receipt.
     pub root_key: RootKey,
     /// The encoded request.

@@ -10,6 +10,7 @@ pub mod ids;
 pub mod level;
 pub mod limits;
 pub mod mail;
+pub mod markup;
 pub mod names;
 pub mod position;
 pub mod selector;

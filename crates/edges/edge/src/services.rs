@@ -38,6 +38,7 @@ pub struct ServiceContext {
     pub edge: Edge,
     pub claims: Arc<Claims>,
     pub rank: Rank,
+    pub feature_level: conclave_types::FeatureLevel,
 }
 
 impl Services {
@@ -97,7 +98,15 @@ impl Services {
         let (service, handler) =
             self.methods.get(call.method.path).ok_or_else(|| refusal(ApiError::unimplemented("the method")))?;
         authorize(&call, service).map_err(refusal)?;
-        handler(ServiceContext { edge: self.edge.clone(), claims: call.claims.clone(), rank: call.rank }, &call)
+        handler(
+            ServiceContext {
+                edge: self.edge.clone(),
+                claims: call.claims.clone(),
+                rank: call.rank,
+                feature_level: call.feature_level,
+            },
+            &call,
+        )
     }
 }
 
@@ -209,6 +218,7 @@ mod tests {
                         claims,
                         rank,
                         request: Vec::new(),
+                        feature_level: conclave_types::FeatureLevel::LATEST,
                     },
                     "runs",
                 )

@@ -11,15 +11,20 @@ mod table;
 
 // Conversions between the API and Arrow.
 mod data;
+mod evolution;
+mod losses;
 mod schema;
 mod values;
 
 // DataFusion.
 mod expression;
+mod integers;
 mod json;
+mod numbers;
 mod provider;
 mod pushdown;
 mod session;
+mod times;
 
 // Indexes.
 mod graph;
@@ -31,6 +36,7 @@ mod alter;
 mod branches;
 mod catalog;
 mod indexes;
+mod merge;
 mod query;
 mod search;
 mod versions;
@@ -49,6 +55,7 @@ pub fn add_methods(methods: &mut crate::Methods) {
     methods.add(catalog::rename);
     methods.add(alter::alter);
     methods.add(writes::insert);
+    methods.add(merge::merge);
     methods.add(writes::update);
     methods.add(writes::delete);
     methods.add(search::search);

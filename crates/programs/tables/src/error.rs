@@ -60,9 +60,11 @@ impl From<rusqlite::Error> for Error {
                 Error::limit("memory", "the call needs more than tables.memory_mib; work on fewer rows at once")
             }
             Some(ErrorCode::TooBig) => Error::limit("value", "a value or row exceeds 64 MiB; store it as a file"),
-            Some(ErrorCode::DiskFull) => {
-                Error::limit("size", "the database would exceed 1 GiB, or the table server's disk is full; delete rows")
-            }
+            Some(ErrorCode::DiskFull) => Error::limit(
+                "size",
+                "the database would exceed 1 GiB, or the table server's disk is full; delete rows, and free the old \
+                 versions of a table with `conclave room table optimize --keep 0s`",
+            ),
             Some(ErrorCode::SystemIoFailure | ErrorCode::CannotOpen) => io::Error::other(error.to_string()).into(),
             _ => Error::sql(error),
         }

@@ -17,6 +17,7 @@ mod names;
 mod process;
 #[cfg(test)]
 mod testing;
+mod words;
 
 use std::process::ExitCode;
 

@@ -5,11 +5,15 @@
 mod graph;
 mod records;
 
+mod documents;
 mod ingest;
+mod sequences;
+mod sources;
 mod text;
 
 mod cypher;
 mod embeddings;
+mod filter;
 mod recall;
 
 #[cfg(test)]
@@ -20,7 +24,7 @@ use conclave_proto::v1;
 use graph::Graph;
 use prost_types::Timestamp;
 
-use crate::{Error, Family, Head, Methods, Result, Store, name_of};
+use crate::{Error, Family, Head, Methods, Result, Store, name_of, words};
 
 /// Maximum number of records or passages in one call.
 const MAX_RECORDS: usize = 10_000;
@@ -39,6 +43,9 @@ pub fn add_methods(methods: &mut Methods) {
     methods.add(records::list);
     methods.add(records::delete);
     methods.add(ingest::ingest);
+    methods.add(documents::extract);
+    methods.add(sources::list);
+    methods.add(sources::delete);
     methods.add(recall::recall);
     methods.add(cypher::query);
     methods.add(embeddings::list_missing);
@@ -78,7 +85,7 @@ fn delete(store: &mut Store, request: v1::DeleteMemoryRequest) -> Result<v1::Del
 }
 
 fn optimize(store: &mut Store, request: v1::OptimizeMemoryRequest) -> Result<v1::OptimizeMemoryResponse> {
-    let graph = open(store, &request.name)?;
+    let graph = open_to_write(store, &request.name)?;
     let before = graph.count("PRAGMA page_count", &[])?;
     graph.execute("INSERT INTO words (words) VALUES ('optimize')", &[])?;
     let after = graph.count("PRAGMA page_count", &[])? - graph.count("PRAGMA freelist_count", &[])?;
@@ -101,10 +108,31 @@ fn existing_key(store: &Store, resource: &str) -> Result<String> {
 
 fn open(store: &mut Store, resource: &str) -> Result<Graph> {
     let key = existing_key(store, resource)?;
-    // Always three decimals, so that times sort as text.
-    let seconds = Timestamp { nanos: 0, ..timestamp(store.now_ms()) }.to_string();
-    let now = format!("{}.{:03}Z", seconds.trim_end_matches('Z'), store.now_ms() % 1_000);
-    Ok(Graph { database: store.open(&key)?, now })
+    let database = store.open(&key)?;
+    let is_upgraded = database.lock().query_row("PRAGMA user_version", [], |row| row.get::<_, i64>(0))? > 1;
+    Ok(Graph { database, now: time_text(timestamp(store.now_ms())), is_upgraded })
+}
+
+/// Opens a memory, and gives it the stored form of feature level 4 once that is allowed.
+fn open_to_write(store: &mut Store, resource: &str) -> Result<Graph> {
+    let mut graph = open(store, resource)?;
+    if store.has_level_4() && !graph.is_upgraded {
+        graph.database.lock().execute_batch(&format!(include_str!("memory/upgrade.sql"), words::TOKENIZER))?;
+        graph.is_upgraded = true;
+        for entity_ids in graph.texts("SELECT entity_id FROM entities ORDER BY id", &[])?.chunks(MAX_RECORDS) {
+            entity_ids
+                .iter()
+                .try_for_each(|entity_id| graph.index(entity_id, &graph::searchable(&graph.entity(entity_id)?)))?;
+            store.restart_clock()?;
+        }
+    }
+    Ok(graph)
+}
+
+/// Always has three decimals, so that times sort as text.
+fn time_text(time: Timestamp) -> String {
+    let seconds = Timestamp { nanos: 0, ..time }.to_string();
+    format!("{}.{:03}Z", seconds.trim_end_matches('Z'), time.nanos / 1_000_000)
 }
 
 fn describe(name: String, head: &Head) -> v1::Memory {

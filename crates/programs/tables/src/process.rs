@@ -91,6 +91,12 @@ fn serve(link: Link, folder: PathBuf, time_limit: Duration) -> io::Result<()> {
                 link.finish(methods.run(&mut store, &call, now_ms))?;
             }
             Input::Snapshot(key) => link.finish(store.snapshot(&key))?,
+            Input::ParkSpools(folder) => {
+                link.finish(store.transact(&|store| store.park_spools(folder.as_ref()).map(|()| Vec::new())))?
+            }
+            Input::ResumeSpools(folder) => {
+                link.finish(store.transact(&|store| store.resume_spools(folder.as_ref()).map(|()| Vec::new())))?
+            }
             Input::Records(_) => return Err(unexpected()),
         }
     }

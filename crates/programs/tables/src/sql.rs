@@ -2,6 +2,7 @@
 
 mod arrow;
 mod execute;
+mod foreign_keys;
 mod guard;
 mod import;
 mod rows;
@@ -9,12 +10,17 @@ mod rows;
 mod tests;
 
 use std::io;
+use std::os::unix::fs::FileExt;
 
 use conclave_proto::time::timestamp;
 use conclave_proto::v1::{self, ErrorReason};
 use conclave_types::Timestamp;
 
 use crate::{Error, Family, Head, Methods, Result, Store, name_of};
+
+const SQLITE_MAGIC: &[u8; 16] = b"SQLite format 3\0";
+/// A script is held in memory.
+const MAX_SCRIPT_BYTES: u64 = 128 << 20;
 
 pub fn add_methods(methods: &mut Methods) {
     methods.add(create);
@@ -35,29 +41,50 @@ fn create(store: &mut Store, request: v1::CreateDatabaseRequest) -> Result<v1::C
     if request.spool.is_empty() {
         store.create(&key)?;
     } else {
-        restore(store, &key, &request.spool).map_err(|error| match error.0.reason {
-            ErrorReason::SqlInvalid => Error::invalid("spool", format!("is not an intact SQLite file: {error}")),
+        restore(store, &request).map_err(|error| match error.0.reason {
+            ErrorReason::SqlInvalid => {
+                Error::invalid("spool", format!("is not an intact SQLite file or SQL script: {error}"))
+            }
             _ => error,
         })?;
     }
     Ok(v1::CreateDatabaseResponse { database: store.head(&key).map(|head| describe(&request.name, head)) })
 }
 
-fn restore(store: &mut Store, key: &str, spool: &str) -> Result<()> {
-    let mut file = store.take_spool(spool)?.into_file()?;
+fn restore(store: &mut Store, request: &v1::CreateDatabaseRequest) -> Result<()> {
+    let key = &key_of(&request.name)?;
+    let mut file = store.take_spool(&request.spool)?.into_file()?;
     // SQLite takes a file of one byte for an empty database.
     if file.metadata()?.len() <= 1 {
         return Err(Error::sql("it is empty"));
+    }
+    let mut start = [0; SQLITE_MAGIC.len()];
+    if file.read_exact_at(&mut start, 0).is_err() || start != *SQLITE_MAGIC {
+        store.create(key)?;
+        return run_script(store, &request.name, file);
     }
     let database = store.create_from(key, &mut file)?;
     store.restart_clock()?;
     let connection = database.lock();
     let verdict: String = connection.query_row("PRAGMA integrity_check(1)", [], |row| row.get(0))?;
-    if verdict != "ok" {
-        return Err(Error::sql(verdict));
+    if verdict == "ok" { Ok(()) } else { Err(Error::sql(verdict)) }
+}
+
+fn run_script(store: &mut Store, name: &str, mut file: std::fs::File) -> Result<()> {
+    if file.metadata()?.len() > MAX_SCRIPT_BYTES {
+        return Err(Error::limit(
+            "spool",
+            "an SQL script may have 128 MiB; run it with sqlite3, and give that database",
+        ));
     }
-    let has_orphans = connection.prepare("PRAGMA foreign_key_check")?.exists([])?;
-    if has_orphans { Err(Error::sql("a foreign key refers to a missing row")) } else { Ok(()) }
+    let mut bytes = Vec::new();
+    io::copy(&mut file, &mut bytes)?;
+    let sql = conclave_types::text::decode(&bytes).map_err(|error| Error::sql(format!("it {error}")))?;
+    drop(bytes);
+    // As in SQLite itself, a dump may have children before their parents.
+    let statements =
+        ["PRAGMA foreign_keys = OFF".into(), sql].map(|sql| v1::SqlStatement { sql, ..Default::default() }).into();
+    execute::execute(store, v1::ExecuteSqlRequest { name: name.into(), statements, ..Default::default() }).map(drop)
 }
 
 fn get(store: &mut Store, request: v1::GetDatabaseRequest) -> Result<v1::GetDatabaseResponse> {

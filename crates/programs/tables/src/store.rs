@@ -4,6 +4,7 @@
 
 mod caller;
 mod database;
+mod math;
 mod record;
 pub mod spools;
 #[cfg(test)]

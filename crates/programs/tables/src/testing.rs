@@ -18,6 +18,7 @@ pub struct TestRoom {
     pub participant: String,
     pub scopes: Vec<String>,
     pub now_ms: u64,
+    pub feature_level: u32,
     /// Takes effect at the next [`TestRoom::reopen`].
     pub time_limit: Duration,
     pub store: Store,
@@ -41,6 +42,7 @@ impl TestRoom {
             participant: "ada".into(),
             scopes: vec!["admin".into()],
             now_ms: 1_800_000_000_000,
+            feature_level: conclave_types::FeatureLevel::LATEST.0,
             time_limit,
             store: Store::new(Box::new(committed.clone()), folder.path().into(), time_limit),
             methods: Methods::all(),
@@ -62,6 +64,7 @@ impl TestRoom {
         let call = TableCall {
             participant: self.participant.clone(),
             scopes: self.scopes.clone(),
+            feature_level: self.feature_level,
             method: R::METHOD.path.into(),
             request: request.encode_to_vec().into(),
             ..Default::default()

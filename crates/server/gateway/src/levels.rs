@@ -38,6 +38,10 @@ impl Levels {
         self.0.read().is_some()
     }
 
+    pub fn of_cluster(&self) -> FeatureLevel {
+        self.0.read().as_ref().map_or(FeatureLevel::LATEST, |upgrading| upgrading.cluster)
+    }
+
     pub fn check(&self, method: &Method) -> Result<(), ApiError> {
         match &*self.0.read() {
             Some(Upgrading { cluster, hosts }) if method.feature_level > *cluster => {

@@ -39,6 +39,7 @@ pub async fn answer(call: &Call<'_>, method: &Method, request: Run) -> Result<By
         method: *method,
         claims: caller.claims.clone(),
         rank: caller.rank(),
+        feature_level: call.core.levels.of_cluster(),
         request,
     };
     Ok(prefixed(&handler(call).await?))
@@ -70,6 +71,7 @@ pub async fn answer_in_project(
         method: *method,
         claims,
         rank: caller.rank(),
+        feature_level: call.core.levels.of_cluster(),
         request: request.to_vec(),
     })
     .await

@@ -20,6 +20,23 @@ const CALL_ROOMS: u64 = 8;
 /// Maximum number of servers that get work: one page of entries.
 const MAX_SERVERS: usize = 1_000;
 
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Lease {
+    pub server: String,
+    pub revision: u64,
+    /// The time until the next renewal. Servers before 0.4.0 state none.
+    pub interval: Option<Duration>,
+}
+
+pub async fn leases(edge: &Edge) -> Result<Vec<Lease>, ClientError> {
+    let leases = room(edge).list(PREFIX, false, MAX_SERVERS).await?.into_iter().map(|entry| Lease {
+        interval: serde_json::from_slice(&entry.value).ok().map(Duration::from_millis),
+        server: entry.key,
+        revision: entry.revision,
+    });
+    Ok(leases.collect())
+}
+
 /// Returns the ids of the listed servers.
 pub async fn list(edge: &Edge) -> Result<Vec<String>, ClientError> {
     Ok(room(edge).list(PREFIX, true, MAX_SERVERS).await?.into_iter().map(|entry| entry.key).collect())
@@ -37,16 +54,32 @@ pub fn call_room(edge: &Edge, server: &str) -> Room {
 }
 
 /// Lists a server for `lease`. `previous` is the result of its last renewal; if that lease has expired, this fails.
-pub async fn renew(edge: &Edge, server: &str, lease: Duration, previous: Option<u64>) -> Result<u64, ClientError> {
+pub async fn renew(
+    edge: &Edge,
+    server: &str,
+    lease: Duration,
+    interval: Duration,
+    previous: Option<u64>,
+) -> Result<u64, ClientError> {
     let room = room(edge);
     room.prepare().await?;
     let request = PutEntryRequest {
         name: format!("{}/state/{PREFIX}{server}", room.path()),
+        value: interval.as_millis().to_string().into(),
         ttl: Some(duration_of_ms(lease.as_millis() as u64)),
         condition: previous.map(|revision| EntryCondition { kind: Some(Kind::Revision(revision)) }),
         ..Default::default()
     };
     Ok(room.actor.client()?.call_with_retries(request).await?.revision)
+}
+
+/// Ends a lease, unless it has been renewed.
+pub async fn end(edge: &Edge, lease: &Lease) -> Result<(), ClientError> {
+    let key = format!("{PREFIX}{}", lease.server);
+    let mut transaction = Transaction::default();
+    transaction.require(&key, lease.revision);
+    transaction.delete(&key);
+    transaction.commit(&room(edge)).await.map(drop)
 }
 
 pub async fn leave(edge: &Edge, server: &str) -> Result<(), ClientError> {

@@ -105,6 +105,7 @@ impl Router {
                 room_uid,
                 participant: ctx.claims.participant.as_str().into(),
                 scopes: table_scopes(ctx),
+                feature_level: ctx.feature_level.0,
                 ..call
             };
             let closed = async {

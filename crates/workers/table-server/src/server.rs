@@ -2,7 +2,9 @@
 
 mod engine;
 mod failure;
+mod lease;
 mod owned_room;
+mod parking;
 mod queue;
 mod receipts;
 
@@ -45,7 +47,7 @@ pub struct Options {
     pub program: PathBuf,
     /// Folder for the local copies of databases.
     pub cache: PathBuf,
-    /// Time after which other servers take the rooms of a silent one.
+    /// Time after which a silent server is no longer listed.
     pub lease: Duration,
     /// Time for which one call may compute.
     pub time_limit: Duration,
@@ -72,6 +74,8 @@ struct Tenure {
     slots: Arc<Semaphore>,
     /// Asks the room that has been idle longest to give up its engine.
     slot_wanted: Notify,
+    /// One permit for each MiB of parked spools.
+    parking_mib: Arc<Semaphore>,
 }
 
 impl Server {
@@ -100,6 +104,7 @@ impl Server {
                 options: options.clone(),
                 slots: Arc::new(Semaphore::new(options.max_rooms)),
                 slot_wanted: Notify::new(),
+                parking_mib: Arc::new(Semaphore::new(options.max_rooms * parking::MIB_PER_ENGINE)),
             });
             if let Some(Err(error)) = edge.closing().run_until_cancelled(Box::pin(tenure.serve(&listed))).await {
                 info!(%error, "table server has no lease, and asks for a new one");
@@ -119,18 +124,8 @@ impl Tenure {
         let tools = vec![Tool { name: directory::TOOL.into(), ..Default::default() }];
         let offer = session.offer(Toolkit { name: self.id.clone(), tools, ..Default::default() }).await?;
         tokio::select! {
-            ended = self.keep_lease(listed) => ended,
+            ended = Box::pin(lease::keep(self, listed)) => ended,
             ended = self.accept(offer) => ended,
-        }
-    }
-
-    async fn keep_lease(&self, listed: &Notify) -> Result<Infallible, ClientError> {
-        let mut revision = directory::renew(&self.edge, &self.id, self.options.lease, None).await?;
-        info!(id = self.id.as_str(), "table server is serving");
-        listed.notify_one();
-        loop {
-            sleep(self.options.lease / 4).await;
-            revision = directory::renew(&self.edge, &self.id, self.options.lease, Some(revision)).await?;
         }
     }
 

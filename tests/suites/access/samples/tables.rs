@@ -35,6 +35,7 @@ pub async fn samples(client: &Client, method: &str, room: &str) -> Result<Vec<Sa
         sample(request!(DeleteTableRequest { name: name })),
         sample(request!(RenameTableRequest { name: name, new_table: "u" })),
         sample(request!(AlterTableRequest { name: name })),
+        sample(request!(MergeTableRowsRequest { name: name })),
         sample(request!(InsertTableRowsRequest { name: name, rows: rows })),
         sample(request!(UpdateTableRowsRequest { name: name, filter: "true", assignments: assignments })),
         sample(request!(DeleteTableRowsRequest { name: name, filter: "true" })),

@@ -63,6 +63,7 @@ async fn method_whose_scope_depends_on_the_request_is_refused_without_a_guard() 
         method: SendMailRequest::METHOD,
         claims: claims.clone().into(),
         rank: conclave_auth::Rank::Participant,
+        feature_level: conclave_types::FeatureLevel::LATEST,
         root_key: conclave_auth::RootKey::new([0; 32]),
         request: Vec::new(),
     };

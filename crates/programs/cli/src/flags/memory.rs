@@ -4,6 +4,10 @@ use std::path::PathBuf;
 
 use clap::{ArgGroup, Args, Subcommand};
 use conclave_types::RoomName;
+use prost_types::Timestamp;
+
+use super::client::parse_key_value_pair;
+use super::moment::moment;
 
 #[derive(Debug, Clone, Subcommand)]
 pub enum MemoryCommand {
@@ -35,7 +39,11 @@ pub enum MemoryCommand {
         /// Maximum number of entities
         #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=1_000))]
         limit: u32,
+        #[command(flatten)]
+        filter: Box<RecallFilterArgs>,
     },
+    /// List the documents and conversations that have passages
+    Sources(MemoryArgs),
     /// Run a Cypher statement that only reads
     Query {
         #[command(flatten)]
@@ -67,7 +75,7 @@ pub enum MemoryCommand {
         #[arg(long, default_value = "Entity")]
         dataset: String,
     },
-    /// Delete entities, relationships or datasets
+    /// Delete entities, relationships, datasets or sources
     Forget(ForgetArgs),
     /// Merge the text index, and compute missing embeddings
     Optimize(MemoryArgs),
@@ -92,12 +100,18 @@ pub struct IngestArgs {
     /// Local image
     #[arg(long, group = "content", value_name = "FILE")]
     pub image: Option<PathBuf>,
-    /// Local text file, or `-` for standard input; may be repeated
+    /// Local file with text, PDF, DOCX or HTML, or `-` for standard input; may be repeated
     #[arg(long, group = "content")]
     pub file: Vec<PathBuf>,
     /// Name of the conversation or document that these three continue
     #[arg(long, value_name = "NAME")]
     pub source: Option<String>,
+    /// Metadata for the passages of these three; may be repeated
+    #[arg(long, value_name = "KEY=VALUE", value_parser = parse_key_value_pair, conflicts_with_all = ["room_file", "table"])]
+    pub metadata: Vec<(String, String)>,
+    /// Time of these three; by default now
+    #[arg(long, value_name = "TIME", value_parser = moment, conflicts_with_all = ["room_file", "table"])]
+    pub at: Option<Timestamp>,
     /// File or folder of the room; may be repeated
     #[arg(long, group = "content", value_name = "PATH")]
     pub room_file: Vec<String>,
@@ -132,4 +146,23 @@ pub struct ForgetArgs {
     /// Further dataset to delete; may be repeated
     #[arg(long, group = "records")]
     pub dataset: Vec<String>,
+    /// Conversation, document or `files/PATH` to delete, where a final `*` matches any rest; may be repeated
+    #[arg(long, group = "records", value_name = "NAME", conflicts_with_all = ["entity", "relationship", "dataset"])]
+    pub source: Vec<String>,
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct RecallFilterArgs {
+    /// Only this conversation, document or `files/PATH`, where a final `*` matches any rest; may be repeated
+    #[arg(long, value_name = "NAME")]
+    pub source: Vec<String>,
+    /// Only entities with this metadata; may be repeated
+    #[arg(long, value_name = "KEY=VALUE", value_parser = parse_key_value_pair)]
+    pub metadata: Vec<(String, String)>,
+    /// Only entities from this time on, such as 2030-01-31T09:00:00Z
+    #[arg(long, value_name = "TIME", value_parser = moment)]
+    pub since: Option<Timestamp>,
+    /// Only entities before this time
+    #[arg(long, value_name = "TIME", value_parser = moment)]
+    pub before: Option<Timestamp>,
 }

@@ -7,11 +7,11 @@ use conclave_types::RoomName;
 
 #[derive(Debug, Clone, Subcommand)]
 pub enum SqlCommand {
-    /// Create a database, empty or from an SQLite file
+    /// Create a database, empty or from an SQLite file or dump
     Create {
         #[command(flatten)]
         target: DatabaseArgs,
-        /// SQLite file to start from; `-` reads standard input
+        /// SQLite file or SQL script to start from; `-` reads standard input
         #[arg(long, value_name = "FILE")]
         from: Option<PathBuf>,
         /// Replace an existing database
@@ -36,7 +36,7 @@ pub enum SqlCommand {
         /// csv, tsv, json, jsonl or parquet, with options as in `csv;decimal=comma`; by default from the extension
         #[arg(long)]
         format: Option<String>,
-        /// Drop an existing table first
+        /// Empty a table that has a key and the file's columns, and drop any other first
         #[arg(long)]
         replace: bool,
     },

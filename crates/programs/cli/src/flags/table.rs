@@ -160,12 +160,16 @@ pub struct ImportArgs {
     pub target: TableArgs,
     /// File with the rows; `-` for standard input
     pub file: PathBuf,
-    /// csv, tsv, jsonl, json, parquet or arrow, with options as in `csv;decimal=comma`; by default the extension
+    /// csv, tsv, jsonl, json, parquet, feather or arrow, with options as in `csv;decimal=comma`; by default the
+    /// extension
     #[arg(long)]
     pub format: Option<String>,
-    /// Update the rows that have the same value in this column; the table must exist
+    /// Update the rows that have the same value in this column; may be repeated
     #[arg(long, value_name = "COLUMN")]
-    pub merge_on: Option<String>,
+    pub merge_on: Vec<String>,
+    /// Add the columns that the table lacks, and widen those that the rows do not fit
+    #[arg(long, conflicts_with = "replace")]
+    pub evolve: bool,
     /// Replace the table's columns and rows with those of the file, and drop its indexes
     #[arg(long, conflicts_with = "merge_on")]
     pub replace: bool,
@@ -262,7 +266,7 @@ pub struct ExportArgs {
     /// New file for the rows
     #[arg(long, value_name = "FILE")]
     pub to: Option<PathBuf>,
-    /// csv, tsv, jsonl, json or parquet, with options as in `csv;delimiter=semicolon`; by default the extension
+    /// csv, tsv, jsonl, json, parquet or feather, with options as in `csv;delimiter=tab`; by default the extension
     #[arg(long)]
     pub format: Option<String>,
 }

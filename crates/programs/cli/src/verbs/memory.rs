@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result, anyhow, ensure};
 use conclave_client::Client;
 use conclave_proto::v1;
+use conclave_types::markup::Markup;
 use serde_json::{Value, json};
 
-use super::{access_output, payload, print, rooms};
+use super::{access_output, body, payload, print, rooms};
 use crate::flags::{ForgetArgs, IngestArgs, MemoryArgs, MemoryCommand, Output};
 
 /// Bounds of one call of an import.
@@ -35,9 +36,25 @@ pub async fn run(client: &Client, output: Output, command: MemoryCommand) -> Res
             access_output::one(output, &["name", "deleted"], vec![json!(target.memory), json!(true)])
         }
         MemoryCommand::Ingest(arguments) => ingest(client, output, *arguments).await,
-        MemoryCommand::Recall { target, query, limit } => {
-            let request = v1::RecallMemoryRequest { name: name(&target), query, limit, ..Default::default() };
-            print_matches(output, &client.call(request).await?.matches)
+        MemoryCommand::Recall { target, query, limit, filter } => {
+            let filter = v1::MemoryFilter {
+                sources: filter.source,
+                metadata: filter.metadata.into_iter().collect(),
+                start_time: filter.since,
+                end_time: filter.before,
+            };
+            let filter = (filter != Default::default()).then_some(filter);
+            recall(
+                client,
+                output,
+                v1::RecallMemoryRequest { name: name(&target), query, limit, filter, ..Default::default() },
+            )
+            .await
+        }
+        MemoryCommand::Sources(target) => {
+            let request = v1::ListMemorySourcesRequest { name: name(&target), ..Default::default() };
+            let sources = client.list_all(request, |page| page.sources).await?;
+            access_output::list(output, &["source"], sources.into_iter().map(|source| vec![json!(source)]))
         }
         MemoryCommand::Query { target, statement, params } => {
             let parameters_json = params.unwrap_or_default();
@@ -53,6 +70,16 @@ pub async fn run(client: &Client, output: Output, command: MemoryCommand) -> Res
             access_output::one(output, &["records"], vec![json!(count)])
         }
         MemoryCommand::Export { target, dataset } => export(client, name(&target), dataset).await,
+        MemoryCommand::Forget(ForgetArgs { target, source, .. }) if !source.is_empty() => {
+            let done = client
+                .call(v1::DeleteMemorySourcesRequest { name: name(&target), sources: source, ..Default::default() })
+                .await?;
+            access_output::one(
+                output,
+                &["entities", "relationships"],
+                vec![json!(done.entity_count), json!(done.relationship_count)],
+            )
+        }
         MemoryCommand::Forget(arguments) => forget(client, output, arguments).await,
         MemoryCommand::Optimize(target) => {
             let done = client.call(v1::OptimizeMemoryRequest { name: name(&target), ..Default::default() }).await?;
@@ -81,7 +108,12 @@ async fn list(client: &Client, output: Output, parent: String) -> Result<()> {
 }
 
 async fn ingest(client: &Client, output: Output, arguments: IngestArgs) -> Result<()> {
-    let named = v1::MemorySource { source: arguments.source.unwrap_or_default(), ..Default::default() };
+    let named = v1::MemorySource {
+        source: arguments.source.unwrap_or_default(),
+        metadata: arguments.metadata.into_iter().collect(),
+        valid_time: arguments.at,
+        ..Default::default()
+    };
     let mut sources = Vec::new();
     if arguments.text.is_some() || arguments.image.is_some() {
         let image = arguments.image.map(|path| payload::read_file(&path).with_context(|| path.display().to_string()));
@@ -89,7 +121,7 @@ async fn ingest(client: &Client, output: Output, arguments: IngestArgs) -> Resul
         sources.push(v1::MemorySource { text, image, ..named.clone() });
     }
     for path in &arguments.file {
-        sources.push(v1::MemorySource { text: read_text(path)?, ..named.clone() });
+        sources.push(v1::MemorySource { text: read_document(client, &arguments.target, path).await?, ..named.clone() });
     }
     let request = v1::IngestMemoryRequest {
         name: name(&arguments.target),
@@ -106,8 +138,28 @@ async fn ingest(client: &Client, output: Output, arguments: IngestArgs) -> Resul
     if arguments.extract && done.model.is_empty() {
         eprintln!("No model was used, because the operator has not set gateway.openai_memory_models.");
     }
+    for (path, reason) in &done.skipped_files {
+        eprintln!("Skipped {path:?}: {}", body::line(reason.as_bytes()));
+    }
     let counts = [done.source_count, done.entity_count, done.relationship_count].map(Value::from);
     access_output::one(output, &["sources", "entities", "relationships"], counts.into())
+}
+
+async fn read_document(client: &Client, target: &MemoryArgs, path: &Path) -> Result<String> {
+    let file_name = path.display().to_string();
+    let content = payload::read_file(path).context(file_name.clone())?;
+    if Markup::of(&file_name, &content).is_none() {
+        return conclave_types::text::decode(&content).map_err(|error| anyhow!("{file_name} {error}"));
+    }
+    let spool = client.write_spool_from(&rooms::name(&target.room), &mut content.as_ref()).await?;
+    Ok(client.call(v1::ExtractMemoryTextRequest { name: name(target), spool, file_name }).await?.text)
+}
+
+async fn recall(client: &Client, output: Output, request: v1::RecallMemoryRequest) -> Result<()> {
+    let has_filter = request.filter.is_some();
+    let found = client.call(request).await?;
+    ensure!(found.filtered || !has_filter, "filters need gateways of release 0.4.0 or later");
+    print_matches(output, &found.matches)
 }
 
 fn print_matches(output: Output, matches: &[v1::MemoryMatch]) -> Result<()> {

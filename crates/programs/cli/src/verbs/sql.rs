@@ -83,7 +83,7 @@ fn check_no_log_beside(path: &Path) -> Result<()> {
 
 fn format_of(path: &Path) -> Result<String> {
     Ok(match path.extension().unwrap_or_default().to_ascii_lowercase().to_str() {
-        Some(format @ ("csv" | "tsv" | "json" | "jsonl" | "parquet")) => format.into(),
+        Some(format @ ("csv" | "tsv" | "json" | "jsonl" | "parquet" | "feather")) => format.into(),
         Some("ndjson") => "jsonl".into(),
         _ => bail!("the name {} does not tell the format: add --format", path.display()),
     })

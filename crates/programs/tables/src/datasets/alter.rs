@@ -3,18 +3,18 @@
 use std::sync::Arc;
 
 use arrow_schema::Field;
-use conclave_proto::v1::{AlterTableRequest, AlterTableResponse, TableAssignment};
+use conclave_proto::v1::{AlterTableRequest, AlterTableResponse, CreateTableIndexRequest, TableAssignment, TableIndex};
 
 use super::change::Change;
 use super::expression::Expression;
 use super::scan::{Among, Scan};
 use super::table::{Column, Table, position};
-use super::{schema, values};
+use super::{indexes, schema, values};
 use crate::{Result, Store};
 
 pub fn alter(store: &mut Store, request: AlterTableRequest) -> Result<AlterTableResponse> {
     let table = Table::named(store, &request.name, &request.branch)?;
-    let mut change = Change::begin(&table);
+    let mut change = Change::begin(store, &table);
     let mut columns = table.columns.clone();
     for name in &request.drop_columns {
         columns.remove(position(&columns, "drop_columns", name)?);
@@ -28,6 +28,8 @@ pub fn alter(store: &mut Store, request: AlterTableRequest) -> Result<AlterTable
     for (position, name) in renamed.into_iter().zip(request.rename_columns.values()) {
         columns[position].field = Arc::new(Field::clone(&columns[position].field).with_name(name));
     }
+    let old_indexes = indexes::all(&table)?;
+    let mut carried = Vec::new();
     for wanted in &request.change_columns {
         let position = position(&columns, "change_columns", &wanted.name)?;
         let converted = change.new_column(schema::parse(wanted)?)?;
@@ -35,6 +37,10 @@ pub fn alter(store: &mut Store, request: AlterTableRequest) -> Result<AlterTable
             let rows = rows?;
             change.fill(&converted, &rows.ids, rows.batch.column(0))?;
         }
+        let own = old_indexes.iter().filter(|index| index.column.id == columns[position].id);
+        carried.extend(own.filter_map(|index| {
+            indexes::complete(TableIndex { column: wanted.name.clone(), ..index.description.clone() }, &converted).ok()
+        }));
         columns[position] = converted;
     }
     for field in schema::of_request(&request.add_columns, &request.add_arrow_schema)?.fields() {
@@ -47,7 +53,13 @@ pub fn alter(store: &mut Store, request: AlterTableRequest) -> Result<AlterTable
         columns.push(compute(&table, &change, assignment)?);
     }
     change.set_schema(columns, table.metadata.clone())?;
-    Ok(AlterTableResponse { version: change.finish(store, "alter")? })
+    let version = change.finish(store, "alter")?;
+    // Without its index, a vector search would change its metric.
+    for index in carried {
+        let (name, branch) = (request.name.clone(), request.branch.clone());
+        indexes::create(store, CreateTableIndexRequest { name, branch, index: Some(index), ..Default::default() })?;
+    }
+    Ok(AlterTableResponse { version })
 }
 
 fn compute(table: &Table, change: &Change, assignment: &TableAssignment) -> Result<Column> {

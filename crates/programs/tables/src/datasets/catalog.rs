@@ -11,9 +11,10 @@ use conclave_types::Timestamp;
 
 use super::change::Change;
 use super::data::{self, Batches};
+use super::evolution::Evolution;
 use super::keys::{self, Address};
 use super::table::{Column, Table, uid};
-use super::{indexes, schema, writes};
+use super::{indexes, merge, schema, writes};
 use crate::{Error, Family, Head, Need, Result, Store};
 
 pub fn create(store: &mut Store, request: CreateTableRequest) -> Result<CreateTableResponse> {
@@ -21,7 +22,9 @@ pub fn create(store: &mut Store, request: CreateTableRequest) -> Result<CreateTa
     let mode = Mode::try_from(request.mode).map_err(|_| Error::invalid("mode", "is unknown"))?;
     let mut schema = schema::of_request(&request.columns, &request.arrow_schema)?;
     if mode == Mode::Append && address.head(store).is_ok() {
-        schema = Schema::clone(&Table::open(store, &address)?.schema());
+        let table = Table::open(store, &address)?;
+        let (version, row_count) = merge::write(store, &table, request.rows, &[], Evolution::Untyped)?;
+        return Ok(CreateTableResponse { version, row_count });
     }
     let (found, batches) = data::read(store, request.rows, &schema)?;
     if schema.fields().is_empty() {
@@ -41,9 +44,9 @@ pub fn create_with(
     address.require_branch(store)?;
     let (table, operation) = match (address.head(store).is_ok(), mode) {
         (false, _) => (Table::create(store, address)?, "create"),
-        (true, Mode::Unspecified) => return Err(Error::exists(address)),
+        (true, Mode::Unspecified | Mode::Append) => return Err(Error::exists(address)),
         (true, Mode::Replace) => (Table::open(store, address)?, "replace"),
-        (true, Mode::Append) => (Table::open(store, address)?, "insert"),
+
         (true, Mode::Keep) => {
             return Ok(CreateTableResponse {
                 version: Table::open(store, address)?.version.number as u64,
@@ -51,10 +54,8 @@ pub fn create_with(
             });
         }
     };
-    let mut change = Change::begin(&table);
-    if table.version.number == 0 || mode == Mode::Replace {
-        start_over(&table, &mut change, schema)?;
-    }
+    let mut change = Change::begin(store, &table);
+    start_over(&table, &mut change, schema)?;
     let row_count = writes::each_batch(store, batches, &mut |batch| change.insert_all(batch))?;
     Ok(CreateTableResponse { version: change.finish(store, operation)?, row_count })
 }

@@ -1,20 +1,21 @@
 //! Converts Arrow arrays to SQLite values and back, without loss. This is a stored format.
 
+mod nested;
+
 use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Float64Type, Int64Type, UInt64Type};
 use arrow_array::{
-    Array, ArrayRef, BinaryArray, FixedSizeListArray, Float64Array, Int64Array, RecordBatch, StringArray, UInt32Array,
-    UInt64Array, make_array, new_null_array,
+    Array, ArrayRef, BinaryArray, FixedSizeListArray, Float64Array, Int64Array, StringArray, UInt64Array, make_array,
+    new_null_array,
 };
 use arrow_schema::{DataType, FieldRef};
 use datafusion::arrow::array::ArrayData;
 use datafusion::arrow::buffer::{Buffer, NullBuffer};
-use datafusion::arrow::compute::{concat, take};
+
 use rusqlite::types::Value;
 
-use super::data;
 use super::schema::cast;
 use crate::Result;
 
@@ -37,7 +38,7 @@ pub enum Form<'a> {
         size: usize,
         width: usize,
     },
-    /// An Arrow IPC stream with one value.
+    /// See [`nested`].
     Nested,
 }
 
@@ -64,6 +65,10 @@ impl Form<'_> {
     pub fn is_ordered(&self) -> bool {
         matches!(self, Form::Integer | Form::Unsigned | Form::Real | Form::Text | Form::Binary)
     }
+}
+
+pub fn encode_for_level_3(array: &ArrayRef) -> Result<Vec<Value>> {
+    if Form::of(array.data_type()) == Form::Nested { nested::encode_streams(array) } else { encode(array) }
 }
 
 pub fn encode(array: &ArrayRef) -> Result<Vec<Value>> {
@@ -107,10 +112,7 @@ pub fn decode(values: &[Value], data_type: &DataType) -> Result<ArrayRef> {
             let items = from_raw(values, item.data_type(), size, width)?;
             Arc::new(FixedSizeListArray::try_new(item.clone(), size as i32, items, Some(nulls))?)
         }
-        Form::Nested => {
-            let arrays = cells.map(|cell| from_nested(cell, data_type)).collect::<Result<Vec<_>>>()?;
-            concat(&arrays.iter().map(|array| array.as_ref()).collect::<Vec<&dyn Array>>())?
-        }
+        Form::Nested => nested::decode(values, data_type)?,
     };
     Ok(cast(&plain, data_type)?)
 }
@@ -132,12 +134,7 @@ fn encode_one(form: &Form<'_>, array: &ArrayRef, row: usize) -> Result<Value> {
         Form::Binary => Value::Blob(array.as_binary::<i32>().value(row).to_vec()),
         Form::Raw(width) => to_raw(&array.slice(row, 1), *width),
         Form::Vector { width, .. } => to_raw(&array.as_fixed_size_list().value(row), *width),
-        Form::Nested => {
-            // Unlike a slice, the copy holds no bytes of other rows.
-            let value = take(array.as_ref(), &UInt32Array::from(vec![row as u32]), None)?;
-            let batch = RecordBatch::try_from_iter([("", value)])?;
-            Value::Blob(data::to_ipc(&batch.schema(), Some(&batch))?)
-        }
+        Form::Nested => nested::encode(array, row)?,
     })
 }
 
@@ -165,13 +162,6 @@ fn from_raw(cells: &[Value], item: &DataType, size: usize, width: usize) -> Resu
     }
     let data = ArrayData::builder(item.clone()).len(valid.len()).add_buffer(Buffer::from(bytes)).align_buffers(true);
     Ok(make_array(data.nulls(has_null.then(|| NullBuffer::from(valid))).build()?))
-}
-
-fn from_nested(cell: &Value, data_type: &DataType) -> Result<ArrayRef> {
-    match blob(cell) {
-        Some(stream) => Ok(data::from_ipc(stream)?.column(0).clone()),
-        None => Ok(new_null_array(data_type, 1)),
-    }
 }
 
 fn integer(cell: &Value) -> Option<i64> {

@@ -17,6 +17,7 @@ pub struct Change {
     table: Table,
     before: Version,
     statements: Statements,
+    encode: fn(&ArrayRef) -> Result<Vec<Value>>,
 }
 
 /// The SQL for one row of the current columns.
@@ -43,10 +44,16 @@ impl Patch {
 }
 
 impl Change {
-    pub fn begin(newest: &Table) -> Change {
+    pub fn begin(store: &Store, newest: &Table) -> Change {
         let mut table = newest.clone();
         table.version.number += 1;
-        Change { table, before: newest.version, statements: Statements::new(&newest.columns) }
+        let encode = if store.has_level_4() { cells::encode } else { cells::encode_for_level_3 };
+        Change { table, before: newest.version, statements: Statements::new(&newest.columns), encode }
+    }
+
+    /// Returns the version that is being written.
+    pub fn table(&self) -> &Table {
+        &self.table
     }
 
     /// Makes space for a column, which [`Self::set_schema`] must then name.
@@ -71,7 +78,7 @@ impl Change {
             column.home(),
             column.id
         );
-        for (id, value) in ids.iter().zip(cells::encode(&schema::conform(values, &column.field)?)?) {
+        for (id, value) in ids.iter().zip((self.encode)(&schema::conform(values, &column.field)?)?) {
             self.table.execute(&sql, params![id, value])?;
         }
         Ok(())
@@ -104,11 +111,14 @@ impl Change {
     pub fn patch(&self, batch: &RecordBatch) -> Result<Patch> {
         let mut patch = Patch::default();
         for (field, array) in batch.schema_ref().fields().iter().zip(batch.columns()) {
-            let position = position(&self.table.columns, "rows", field.name())?;
+            let position = position(&self.table.columns, "rows", field.name()).map_err(|mut error| {
+                error.0.message.push_str("; the option `evolve` adds columns");
+                error
+            })?;
             if patch.values_of(position).is_some() {
                 return Err(schema::bad_column(field, "is given twice"));
             }
-            patch.0.push((position, cells::encode(&schema::conform(array, &self.table.columns[position].field)?)?));
+            patch.0.push((position, (self.encode)(&schema::conform(array, &self.table.columns[position].field)?)?));
         }
         Ok(patch)
     }
@@ -134,15 +144,18 @@ impl Change {
         if self.remove(id)? { self.copy(id, patch, row) } else { Ok(()) }
     }
 
+    /// True if an update would change a value.
+    pub fn differs(&self, id: i64, patch: &Patch, row: usize) -> Result<bool> {
+        let stored = self.read(id)?;
+        Ok(patch.0.iter().any(|(position, values)| match (&stored[1 + position], &values[row]) {
+            (Value::Real(old), Value::Real(new)) => old.to_bits() != new.to_bits(),
+            (old, new) => old != new,
+        }))
+    }
+
     /// Adds a successor of a removed row.
     pub fn copy(&mut self, id: i64, patch: &Patch, row: usize) -> Result<()> {
-        let count = self.table.columns.len();
-        let mut values: Vec<Value> = self
-            .table
-            .database
-            .lock()
-            .prepare_cached(&self.statements.read)?
-            .query_row([id], |stored| (0..=count).map(|position| stored.get::<_, Value>(position)).collect())?;
+        let mut values = self.read(id)?;
         let origin = values.remove(0);
         patch.apply(row, &mut values);
         self.add(origin, &values)
@@ -162,7 +175,7 @@ impl Change {
     }
 
     /// Records the version unless nothing has changed, and returns the table's newest version.
-    pub fn finish(self, store: &Store, operation: &str) -> Result<u64> {
+    pub fn finish(self, store: &mut Store, operation: &str) -> Result<u64> {
         let Version { number, schema_id, last_row, row_count } = self.table.version;
         if self.table.version == (Version { number, ..self.before }) {
             return Ok(self.before.number as u64);
@@ -171,9 +184,17 @@ impl Change {
             "INSERT INTO versions VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)",
             params![number, schema_id, last_row, row_count, store.now_ms() as i64, operation, store.participant()],
         )?;
-        indexes::add_rows_after(&self.table, self.before.last_row)?;
+        indexes::update(store, &Table { version: self.before, ..self.table.clone() }, &self.table)?;
         versions::remove_expired(&self.table, store.now_ms())?;
         Ok(number as u64)
+    }
+
+    /// Returns a row's origin, and then its values.
+    fn read(&self, id: i64) -> Result<Vec<Value>> {
+        let positions = 0..=self.table.columns.len();
+        let connection = self.table.database.lock();
+        let mut statement = connection.prepare_cached(&self.statements.read)?;
+        Ok(statement.query_row([id], |stored| positions.map(|position| stored.get::<_, Value>(position)).collect())?)
     }
 
     fn add(&mut self, origin: Value, values: &[Value]) -> Result<()> {

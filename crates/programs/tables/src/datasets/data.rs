@@ -16,6 +16,7 @@ use prost::Message;
 
 use super::scan::MAX_BATCH_ROWS;
 use super::values;
+use crate::formats::Omitted;
 use crate::{Error, Result, Spool, Store, formats};
 
 pub const ARROW: &str = "arrow";
@@ -32,11 +33,20 @@ pub type Batches = Box<dyn Iterator<Item = Result<RecordBatch>>>;
 
 /// Decodes rows. Formats without exact types take them from the columns of `known`.
 pub fn read(store: &mut Store, rows: Option<TableData>, known: &Schema) -> Result<(SchemaRef, Batches)> {
+    read_with(store, rows, known, Omitted::Null)
+}
+
+pub fn read_with(
+    store: &mut Store,
+    rows: Option<TableData>,
+    known: &Schema,
+    omitted: Omitted,
+) -> Result<(SchemaRef, Batches)> {
     let Some(rows) = rows.filter(|rows| !rows.data.is_empty() || !rows.spool.is_empty()) else {
         return Ok((Arc::new(Schema::empty()), Box::new(std::iter::empty())));
     };
     let spool = match (rows.format.as_str(), rows.spool.as_str()) {
-        (RECORDS, "") => return read_records(&rows.data, known),
+        (RECORDS, "") => return read_records(&rows.data, known, omitted),
         (_, "") => {
             let mut spool = store.new_spool()?;
             spool.write_all(&rows.data)?;
@@ -45,8 +55,8 @@ pub fn read(store: &mut Store, rows: Option<TableData>, known: &Schema) -> Resul
         (_, id) => store.take_spool(id)?,
     };
     match or_default(&rows.format) {
-        RECORDS => read_records(&read_bounded(spool.into_file()?)?, known),
-        format => formats::decode_as(format, spool.into_file()?, known),
+        RECORDS => read_records(&read_bounded(spool.into_file()?)?, known, omitted),
+        format => formats::decode(format, spool.into_file()?, known, omitted),
     }
 }
 
@@ -110,17 +120,33 @@ fn read_bounded(mut file: File) -> Result<Vec<u8>> {
     Ok(bytes)
 }
 
-fn read_records(bytes: &[u8], known: &Schema) -> Result<(SchemaRef, Batches)> {
+fn read_records(bytes: &[u8], known: &Schema, omitted: Omitted) -> Result<(SchemaRef, Batches)> {
     let records = TableRecords::decode(bytes)
         .map_err(|error| Error::invalid("rows", format!("must be a TableRecords: {error}")))?
         .records;
-    let typed = |field: Field| known.field_with_name(field.name()).cloned().unwrap_or(field).with_nullable(true);
+    let typed = |field: Field| {
+        known
+            .field_with_name(field.name())
+            .ok()
+            .filter(|known| !known.data_type().is_null())
+            .cloned()
+            .unwrap_or(field)
+            .with_nullable(true)
+    };
     let schema =
         Arc::new(Schema::new(values::infer_fields(&mut records.iter()).into_iter().map(typed).collect::<Vec<_>>()));
     let shared = schema.clone();
-    let batches = (0..records.len()).step_by(MAX_BATCH_ROWS).map(move |start| {
+    let batches = (0..records.len()).step_by(MAX_BATCH_ROWS).flat_map(move |start| {
         let rows: Vec<Option<&TableRecord>> = records[start..].iter().take(MAX_BATCH_ROWS).map(Some).collect();
-        batch(shared.clone(), values::to_columns(&rows, shared.fields())?, rows.len())
+        let named = |record: &&TableRecord| {
+            record.fields.iter().filter_map(|field| shared.index_of(&field.name).ok()).collect()
+        };
+        match values::to_columns(&rows, shared.fields()).and_then(|arrays| batch(shared.clone(), arrays, rows.len())) {
+            Ok(whole) if omitted == Omitted::Absent => {
+                formats::split_by_shape(&whole, rows.iter().flatten().map(named).collect())
+            }
+            other => vec![other],
+        }
     });
     Ok((schema, Box::new(batches)))
 }

@@ -19,7 +19,7 @@ use datafusion::sql::sqlparser::ast;
 use super::pushdown::Condition;
 use super::scan::{Among, Scan};
 use super::table::{Column, Table};
-use super::{schema, session, values};
+use super::{numbers, schema, session, values};
 use crate::{Error, Result};
 
 /// Never holds a table, so all calls can share it.
@@ -36,6 +36,10 @@ pub struct Expression {
 impl Expression {
     /// Parses the text of the request's `field`.
     pub fn parse(table: &Table, field: &str, sql: &str) -> Result<Expression> {
+        Expression::parse_for(table, field, sql, &DataType::Null)
+    }
+
+    fn parse_for(table: &Table, field: &str, sql: &str, target: &DataType) -> Result<Expression> {
         session::check_length(field, sql)?;
         let state = context()?.state_ref();
         let state = state.read();
@@ -45,17 +49,24 @@ impl Expression {
             return Err(Error::sql(format!("{field} has the unexpected word {alias} at its end")));
         }
         keep_case_of_columns(table, &mut parsed.expr);
+        numbers::keep_digits(&mut parsed.expr);
         let schema = Arc::new(DFSchema::try_from(table.schema())?);
-        let logical = state.create_logical_expr_from_sql_expr(parsed, &schema)?;
-        let simplifier =
-            ExprSimplifier::new(SimplifyContext::builder().with_schema(schema.clone()).with_current_time().build());
+        let logical = numbers::as_written(state.create_logical_expr_from_sql_expr(parsed, &schema)?, &schema)?.data;
+        let logical = numbers::for_column(logical, &schema, target);
+        let simplifier = ExprSimplifier::new(
+            SimplifyContext::builder()
+                .with_schema(schema.clone())
+                .with_current_time()
+                .with_config_options(state.config_options().clone())
+                .build(),
+        );
         Expression::compile(table, simplifier.simplify(simplifier.coerce(logical, &schema)?)?)
     }
 
     /// Reads an assignment, whose value gets the type of `target`.
     pub fn of_assignment(table: &Table, assignment: &TableAssignment, target: &Field) -> Result<Expression> {
         if !assignment.expression.is_empty() {
-            return Expression::parse(table, "expression", &assignment.expression);
+            return Expression::parse_for(table, "expression", &assignment.expression, target.data_type());
         }
         let array = values::to_array(&[values::cell(&assignment.value)], target)?;
         Expression::compile(table, Expr::Literal(ScalarValue::try_from_array(array.as_ref(), 0)?, None))

@@ -2,9 +2,13 @@
 //!
 //! A graph is a cache. It holds at least the newest version's vectors up to some row, and searches add later rows, so
 //! writes never wait for it. A stored copy spares another table server from building it again.
+//!
+//! Rows with equal vectors share one node, because many equal nodes link only to each other, and trap a search.
 
-use std::collections::HashMap;
+mod members;
+
 use std::collections::hash_map::Entry;
+use std::collections::{HashMap, HashSet};
 use std::fmt::Display;
 use std::io::{self, Read, Write};
 use std::num::NonZero;
@@ -14,6 +18,7 @@ use std::time::{Duration, Instant};
 
 use arrow_schema::DataType;
 use conclave_proto::v1::table_index::Metric;
+use members::{Members, ZERO, key_of};
 use rusqlite::params;
 use tempfile::NamedTempFile;
 use usearch::{IndexOptions, MetricKind, ScalarKind};
@@ -22,7 +27,7 @@ use super::expression::Ranking;
 use super::indexes::Index;
 use super::scan::{Among, Rows, Scan};
 use super::table::Table;
-use super::vector::each_vector;
+use super::vector::{distance, each_vector};
 use crate::{Error, Result, Store};
 
 /// HNSW's `M` and `efConstruction`.
@@ -38,6 +43,8 @@ const MAX_THREADS: usize = 4;
 /// A smaller graph is built quickly by one thread, and then depends only on its rows.
 const MIN_VECTORS_FOR_THREADS: usize = 2_000;
 const MIN_VECTORS_PER_THREAD: usize = 8;
+/// A copy from 0.3.0 is not used if it has one vector more often than this.
+const MAX_EQUAL_NODES: usize = 4;
 
 /// The loaded graphs of a table, by the id of the index.
 #[derive(Default)]
@@ -45,23 +52,31 @@ struct Graphs(HashMap<i64, Graph>);
 
 struct Graph {
     vectors: usearch::Index,
-    last_row: i64,
+    members: Members,
     /// Number of vectors in the stored copy.
     stored: usize,
 }
 
-/// Returns up to `count` near rows, of which some may be removed, and the last row that the graph covers.
+/// Returns the rows of up to `count` near vectors, and the last row that the graph covers.
 pub fn nearest(newest: &Table, index: &Index, vector: &[f32], count: usize) -> Result<(Ranking, i64)> {
     let cache = newest.database.cache::<Graphs>();
     let mut graphs = cache.lock();
     let graph = graphs.get(newest, index)?;
     graph.extend(newest, index)?;
-    if graph.vectors.size() == 0 {
-        return Ok((Vec::new(), graph.last_row));
+    let Graph { vectors, members, .. } = graph;
+    let mut nodes = Vec::new();
+    if vectors.size() > 0 {
+        vectors.change_expansion_search(count);
+        let found = vectors.filtered_search(vector, count, |key| members.has(key)).map_err(failed)?;
+        nodes.extend(found.keys.into_iter().zip(found.distances));
     }
-    graph.vectors.change_expansion_search(count);
-    let found = graph.vectors.search(vector, count).map_err(failed)?;
-    Ok((found.keys.into_iter().map(|key| key as i64).zip(found.distances).collect(), graph.last_row))
+    if members.has(ZERO) {
+        let to_zero = distance(index.description.metric(), vector, &vec![0.0; vector.len()]);
+        nodes.insert(nodes.partition_point(|(_, distance)| *distance < to_zero), (ZERO, to_zero));
+        nodes.truncate(count);
+    }
+    let rows = nodes.into_iter().flat_map(|(key, distance)| members.rows(key).map(move |id| (id, distance)));
+    Ok((rows.collect(), members.last_row))
 }
 
 /// Adds all rows to the graph, and renews a stale copy.
@@ -69,7 +84,7 @@ pub fn refresh(store: &mut Store, newest: &Table, index: &Index) -> Result<()> {
     let cache = newest.database.cache::<Graphs>();
     let mut graphs = cache.lock();
     let graph = graphs.get(newest, index)?;
-    while graph.last_row < newest.version.last_row {
+    while graph.members.last_row < newest.version.last_row {
         graph.extend(newest, index)?;
         store.restart_clock()?;
     }
@@ -94,6 +109,7 @@ impl Graphs {
         if graph.vectors.size() as i64 > 2 * newest.version.row_count {
             *graph = Graph::new(index)?;
         }
+        graph.members.drop_removed(newest)?;
         Ok(graph)
     }
 }
@@ -115,28 +131,52 @@ impl Graph {
             expansion_add: BUILD_EFFORT,
             ..IndexOptions::default()
         };
-        Ok(Graph { vectors: usearch::Index::new(&options).map_err(failed)?, last_row: 0, stored: 0 })
+        Ok(Graph { vectors: usearch::Index::new(&options).map_err(failed)?, members: Members::default(), stored: 0 })
     }
 
     /// Reads the stored copy. Without one that this version of the library can read, the graph starts empty.
+    ///
+    /// Copies lie under the negative id of their index. Those of 0.3.0 lie under the id, and have the ids of rows as keys.
     fn load(table: &Table, index: &Index) -> Result<Graph> {
         let connection = table.database.lock();
-        let mut statement =
-            connection.prepare("SELECT last_row, piece FROM graphs WHERE index_id = ?1 ORDER BY rowid")?;
+        let sql = "SELECT iif(index_id > 0, last_row, 0), piece FROM graphs
+            WHERE index_id = (SELECT min(index_id) FROM graphs WHERE abs(index_id) = ?1) ORDER BY rowid";
+        let mut statement = connection.prepare(sql)?;
         let mut rows = statement.query([index.id])?;
+        let mut last_old_key = None;
         let mut graph = Graph::new(index)?;
         // A buffer instead of the file would double the memory that the graph needs.
         let mut copy = NamedTempFile::new()?;
         while let Some(row) = rows.next()? {
-            graph.last_row = row.get(0)?;
+            last_old_key = Some(row.get::<_, i64>(0)? as u64);
             copy.write_all(&row.get::<_, Vec<u8>>(1)?)?;
         }
-        if graph.last_row == 0 || graph.vectors.load(&copy.path().to_string_lossy()).is_err() {
+        let Some(last_old_key) = last_old_key else { return Ok(graph) };
+        if graph.vectors.load(&copy.path().to_string_lossy()).is_err() {
             return Graph::new(index);
         }
         graph.stored = graph.vectors.size();
         graph.reserve(graph.stored)?;
-        Ok(graph)
+        if graph.replace_old_keys(last_old_key)? { Ok(graph) } else { Graph::new(index) }
+    }
+
+    /// Returns false if equal vectors may have spoilt the graph.
+    fn replace_old_keys(&self, last: u64) -> Result<bool> {
+        let mut counts: HashMap<u64, usize> = HashMap::new();
+        let mut vector = vec![0.0_f32; self.vectors.dimensions()];
+        for id in (1..=last).filter(|id| self.vectors.contains(*id)) {
+            self.vectors.get(id, &mut vector).map_err(failed)?;
+            let key = key_of(&vector);
+            let count = counts.entry(key).or_default();
+            *count += 1;
+            if key == ZERO || *count > MAX_EQUAL_NODES {
+                return Ok(false);
+            }
+            if *count == 1 {
+                self.vectors.rename(id, key).map_err(failed)?;
+            }
+        }
+        Ok(true)
     }
 
     fn save(&mut self, table: &Table, index: &Index) -> Result<()> {
@@ -149,7 +189,8 @@ impl Graph {
         self.vectors.save(&copy.path().to_string_lossy()).map_err(io::Error::other)?;
         let mut piece = Vec::new();
         while copy.as_file().take(PIECE_BYTES).read_to_end(&mut piece)? > 0 {
-            table.execute("INSERT INTO graphs VALUES (?1, ?2, ?3)", params![index.id, self.last_row, piece])?;
+            table
+                .execute("INSERT INTO graphs VALUES (?1, ?2, ?3)", params![-index.id, self.members.last_row, piece])?;
             piece.clear();
         }
         Ok(())
@@ -158,28 +199,32 @@ impl Graph {
     /// Adds missing rows for about [`EXTEND_TIME`].
     fn extend(&mut self, newest: &Table, index: &Index) -> Result<()> {
         let start = Instant::now();
-        for rows in Scan::new(newest, std::slice::from_ref(&index.column), Among::After(self.last_row)) {
+        for rows in Scan::new(newest, std::slice::from_ref(&index.column), Among::After(self.members.last_row)) {
             let rows = rows?;
             self.add(&rows)?;
-            self.last_row = rows.ids.last().copied().unwrap_or(self.last_row);
+            self.members.last_row = rows.ids.last().copied().unwrap_or(self.members.last_row);
             if start.elapsed() > EXTEND_TIME {
                 return Ok(());
             }
         }
-        self.last_row = newest.version.last_row;
+        self.members.last_row = newest.version.last_row;
         Ok(())
     }
 
-    fn add(&self, rows: &Rows) -> Result<()> {
+    fn add(&mut self, rows: &Rows) -> Result<()> {
         let needed = self.vectors.size() + rows.ids.len();
         if needed > self.vectors.capacity() {
             self.reserve(2 * needed)?;
         }
+        let mut seen = HashSet::new();
         let mut missing: Vec<(u64, Vec<f32>)> = Vec::new();
         each_vector(rows, self.vectors.dimensions(), &mut |id, vector| {
-            // A call that failed may have added a part of these rows.
-            if vector.iter().all(|number| number.is_finite()) && !self.vectors.contains(id as u64) {
-                missing.push((id as u64, vector.to_vec()));
+            if vector.iter().all(|number| number.is_finite()) {
+                let key = key_of(vector);
+                self.members.add(id, key);
+                if key != ZERO && !self.vectors.contains(key) && seen.insert(key) {
+                    missing.push((key, vector.to_vec()));
+                }
             }
             Ok(())
         })?;
@@ -201,7 +246,7 @@ impl Graph {
     }
 
     fn add_each(&self, vectors: &[(u64, Vec<f32>)]) -> Result<()> {
-        vectors.iter().try_for_each(|(id, vector)| self.vectors.add(*id, vector.as_slice()).map_err(failed))
+        vectors.iter().try_for_each(|(key, vector)| self.vectors.add(*key, vector.as_slice()).map_err(failed))
     }
 
     fn reserve(&self, capacity: usize) -> Result<()> {
@@ -210,7 +255,7 @@ impl Graph {
 }
 
 fn delete_copy(table: &Table, index: &Index) -> Result<()> {
-    table.execute("DELETE FROM graphs WHERE index_id = ?1", [index.id]).map(drop)
+    table.execute("DELETE FROM graphs WHERE abs(index_id) = ?1", [index.id]).map(drop)
 }
 
 fn failed(error: impl Display) -> Error {

@@ -12,7 +12,7 @@ use super::cells::Form;
 use super::pushdown::is_comparable;
 use super::schema::bad_column;
 use super::table::{Column, Table};
-use super::{graph, text, vector};
+use super::{graph, merge, text, vector};
 use crate::{Error, Result, Store};
 
 const MAX_INDEXES: usize = 32;
@@ -92,13 +92,13 @@ pub fn of_kind(table: &Table, kind: Kind) -> Result<Vec<Index>> {
     Ok(all(table)?.into_iter().filter(|index| index.description.kind() == kind).collect())
 }
 
-/// Adds new rows to the text indexes. SQLite keeps B-trees current, and searches do so for graphs.
-pub fn add_rows_after(table: &Table, after: i64) -> Result<()> {
-    of_kind(table, Kind::Text)?.iter().try_for_each(|index| text::add(table, index, after, i64::MAX))
+/// Updates the text indexes after a write. SQLite keeps B-trees current, and searches do so for graphs.
+pub fn update(store: &mut Store, before: &Table, table: &Table) -> Result<()> {
+    of_kind(table, Kind::Text)?.iter().try_for_each(|index| text::update(store, before, table, index))
 }
 
 pub fn remove_of_column(table: &Table, column: &Column) -> Result<()> {
-    table.execute(&format!("DROP INDEX IF EXISTS key_c{}", column.id), [])?;
+    merge::remove_key_indexes(table, column)?;
     all(table)?.iter().filter(|index| index.column.id == column.id).try_for_each(|index| remove(table, index))
 }
 
@@ -114,7 +114,7 @@ fn remove(table: &Table, index: &Index) -> Result<()> {
 }
 
 /// Checks a description, and fills in its defaults.
-fn complete(mut index: TableIndex, column: &Column) -> Result<TableIndex> {
+pub fn complete(mut index: TableIndex, column: &Column) -> Result<TableIndex> {
     if index.index.len().max(index.label.len()) > MAX_NAME_BYTES {
         return Err(Error::invalid("index", format!("must have a name and a label of at most {MAX_NAME_BYTES} bytes")));
     }

@@ -23,7 +23,7 @@ use super::provider::Provider;
 use super::schema::ROW_ID;
 use super::session::{self, Execution};
 use super::table::Table;
-use super::{catalog, data, values};
+use super::{catalog, data, numbers, values};
 use crate::{Error, Family, Need, Result, Store};
 
 /// Maximum number of tables in a statement. All of them are open at once.
@@ -59,7 +59,10 @@ pub fn query(store: &mut Store, request: QueryTablesRequest) -> Result<QueryTabl
 impl Query<'_> {
     /// Registers the tables that the statement names, and plans it.
     fn plan(&mut self, context: &SessionContext) -> Result<LogicalPlan> {
-        let statement = self.state.sql_to_statement(&self.request.sql, &Dialect::Generic)?;
+        let mut statement = self.state.sql_to_statement(&self.request.sql, &Dialect::Generic)?;
+        if let Statement::Statement(standard) = &mut statement {
+            numbers::keep_digits(standard);
+        }
         let provide = provider_for(&statement)?;
         let references = self.state.resolve_table_references(&statement)?;
         if references.len() > MAX_TABLES {
@@ -78,7 +81,7 @@ impl Query<'_> {
         }
         let plan = futures::executor::block_on(Box::pin(self.state.statement_to_plan(statement)))?;
         let parameters = parameters(&self.request)?;
-        Ok(if parameters.is_empty() { plan } else { plan.with_param_values(parameters)? })
+        Ok(numbers::plan_as_written(if parameters.is_empty() { plan } else { plan.with_param_values(parameters)? })?)
     }
 
     fn read(&mut self, plan: &LogicalPlan) -> Result<QueryTablesResponse> {
@@ -101,7 +104,7 @@ impl Query<'_> {
         };
         let address = self.target(&statement.table_name, Use::Write)?;
         let table = Table::open(self.store, &address)?;
-        let mut change = Change::begin(&table);
+        let mut change = Change::begin(self.store, &table);
         let mut row_count = 0;
         for batch in self.start(&statement.input)? {
             let mut batch = batch?;

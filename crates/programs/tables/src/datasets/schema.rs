@@ -4,13 +4,16 @@ use std::collections::HashSet;
 use std::fmt::Display;
 use std::sync::Arc;
 
+use arrow_array::cast::AsArray;
 use arrow_array::timezone::Tz;
-use arrow_array::{Array, ArrayRef, new_null_array};
+use arrow_array::types::Float64Type;
+use arrow_array::{Array, ArrayRef, StringArray, new_null_array};
 use arrow_cast::{CastOptions, cast_with_options};
 use arrow_schema::{ArrowError, DataType, Field, FieldRef, Schema, TimeUnit};
 use conclave_proto::v1::{ErrorReason, TableColumn};
 
 use super::{data, values};
+use crate::formats::shapes;
 use crate::{Error, Result};
 
 /// The column under which SQL's UPDATE and DELETE see the ids of rows.
@@ -144,9 +147,10 @@ pub fn conform(array: &ArrayRef, field: &Field) -> Result<ArrayRef> {
         return Ok(new_null_array(to, array.len()));
     }
     // Arrow's cast makes neither JSON nor UUIDs, and needs all fields of a struct.
-    let is_json = from.is_nested() && to.is_string();
+    let is_json =
+        from != to && from.is_nested() && innermost(to).is_string() && !matches!(from, DataType::Dictionary(..));
     let is_uuid = from.is_string() && values::is_uuid(field);
-    if is_json || is_uuid || (from != to && matches!(to, DataType::Struct(_))) {
+    if is_json || is_uuid || (from != to && matches!(innermost(to), DataType::Struct(_))) {
         let given = values::from_array(array, &Field::new("", from.clone(), true))?;
         return values::to_array(&given.iter().map(|value| value.kind.as_ref()).collect::<Vec<_>>(), field);
     }
@@ -156,15 +160,34 @@ pub fn conform(array: &ArrayRef, field: &Field) -> Result<ArrayRef> {
 /// Casts values to a field's type, without cutting off fractions.
 pub fn convert(array: &ArrayRef, field: &Field) -> Result<ArrayRef> {
     let (from, to) = (array.data_type(), field.data_type());
+    if from.is_numeric() && shapes::is_untyped(field) {
+        return Err(number_in_untyped(field));
+    }
+    if *from == DataType::Float64 && to.is_decimal() {
+        // Arrow would show the binary fraction's error in a decimal with many places.
+        let texts = array.as_primitive::<Float64Type>().iter().map(|number| Some(number?.to_string()));
+        return convert(&(Arc::new(StringArray::from_iter(texts)) as ArrayRef), field);
+    }
     let converted = cast(array, to).map_err(|error| bad_column(field, format!("has the type {to}: {error}")))?;
-    if from.is_numeric()
-        && !from.is_integer()
-        && to.is_integer()
+    if (innermost(from).is_floating() || innermost(from).is_decimal())
+        && innermost(to).is_integer()
         && cast(&converted, from)?.to_data() != array.to_data()
     {
-        return Err(bad_column(field, format!("would lose a fraction as {to}; round the values, or use Float64")));
+        return Err(bad_column(
+            field,
+            format!("would lose a fraction as {to}; round the values, use Float64, or import with `evolve`"),
+        ));
     }
     Ok(converted)
+}
+
+fn innermost(data_type: &DataType) -> &DataType {
+    match data_type {
+        DataType::List(item) | DataType::LargeList(item) | DataType::FixedSizeList(item, _) => {
+            innermost(item.data_type())
+        }
+        other => other,
+    }
 }
 
 /// Casts, and fails where Arrow's default would make a null.
@@ -177,6 +200,10 @@ pub fn cast(array: &ArrayRef, to: &DataType) -> Result<ArrayRef, ArrowError> {
 
 pub fn bad_column(field: &Field, problem: impl Display) -> Error {
     Error::invalid("column", format!("{:?} {problem}", field.name()))
+}
+
+pub fn number_in_untyped(field: &Field) -> Error {
+    bad_column(field, "is text, because it began with nulls; change its type, or send the number as text")
 }
 
 pub fn value_required(field: &Field) -> Error {

@@ -34,7 +34,7 @@ pub fn search(store: &mut Store, mut request: SearchTableRequest) -> Result<Sear
     if request.count_only && filter.selects_all() && request.text.is_empty() && request.vector.is_empty() {
         return Ok(SearchTableResponse { rows: None, row_count: end.saturating_sub(request.offset), version });
     }
-    let (mut ranking, rank_column) = rank(&filter, &request, end as usize)?;
+    let (mut ranking, rank_column) = rank(store, &filter, &request, end as usize)?;
     ranking.drain(..ranking.len().min(request.offset as usize));
     let row_count = ranking.len() as u64;
     let rank_column = rank_column.filter(|name| !table.has_column(name));
@@ -43,8 +43,13 @@ pub fn search(store: &mut Store, mut request: SearchTableRequest) -> Result<Sear
 }
 
 /// Returns the first `limit` rows, and the name of the column for their ranks.
-fn rank(filter: &Filter<'_>, request: &SearchTableRequest, limit: usize) -> Result<(Ranking, Option<&'static str>)> {
-    let by_text = |limit| text::search(filter, &request.text, &request.text_columns, limit);
+fn rank(
+    store: &mut Store,
+    filter: &Filter<'_>,
+    request: &SearchTableRequest,
+    limit: usize,
+) -> Result<(Ranking, Option<&'static str>)> {
+    let mut by_text = |limit| text::search(store, filter, &request.text, &request.text_columns, limit);
     Ok(match (request.text.is_empty(), request.vector.is_empty()) {
         (true, true) => (filter.ids(Among::ALL, limit)?.into_iter().map(|id| (id, 0.0)).collect(), None),
         (false, true) => (by_text(limit)?, Some(SCORE)),

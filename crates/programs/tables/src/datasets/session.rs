@@ -15,8 +15,8 @@ use datafusion::physical_plan::{SendableRecordBatchStream, execute_stream};
 use futures::StreamExt;
 use tokio::runtime::{Builder, Runtime};
 
-use super::json;
 use super::scan::MAX_BATCH_ROWS;
+use super::{json, numbers};
 use crate::{Error, Result};
 
 const MAX_SQL_BYTES: usize = 256 << 10;
@@ -36,8 +36,11 @@ pub fn context() -> Result<SessionContext> {
     // Many Arrow libraries cannot read views.
     config.options_mut().sql_parser.map_string_types_to_utf8view = false;
     config.options_mut().optimizer.expand_views_at_output = true;
+    // Without a zone, `now()` would count as a local time of the column that it meets.
+    config.options_mut().execution.time_zone = Some("+00:00".parse()?);
     let context = SessionContext::new_with_config_rt(config, environment);
     json::register(&context);
+    numbers::register(&context);
     Ok(context)
 }
 

@@ -11,12 +11,15 @@ macro_rules! call {
     };
 }
 
+mod evolution;
+mod exactness;
 mod history;
 mod malformed;
 mod model;
 mod searching;
 mod sql;
 mod types;
+mod updates;
 
 use arrow_array::RecordBatch;
 use arrow_cast::display::array_value_to_string;
@@ -30,6 +33,14 @@ use crate::testing::TestRoom;
 fn arrow(batch: &RecordBatch) -> Option<TableData> {
     let data = data::to_ipc(&batch.schema(), Some(batch)).unwrap().into();
     Some(TableData { format: format(), data, ..Default::default() })
+}
+
+fn file(format: &str, text: &str) -> Option<TableData> {
+    Some(TableData { format: format.into(), data: text.to_owned().into(), ..Default::default() })
+}
+
+fn json(text: &str) -> Option<TableData> {
+    file("jsonl", text)
 }
 
 fn format() -> String {

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use arrow_array::cast::AsArray;
 use arrow_array::types::Float64Type;
 use arrow_array::{
-    Array, ArrayRef, BinaryArray, BooleanArray, Float64Array, Int64Array, ListArray, StringArray, StructArray,
-    new_null_array,
+    Array, ArrayRef, BinaryArray, BooleanArray, Float64Array, Int64Array, ListArray, MapArray, StringArray,
+    StructArray, new_null_array,
 };
 use arrow_cast::display::array_value_to_string;
 use arrow_schema::{DataType, Field, FieldRef, Fields, TimeUnit};
@@ -17,8 +17,9 @@ use datafusion::arrow::buffer::{NullBuffer, OffsetBuffer};
 use serde_json::{Value, json};
 
 use super::cells::Form;
-use super::schema::{bad_column, cast, convert};
+use super::schema::{bad_column, cast, convert, number_in_untyped};
 use crate::Result;
+use crate::formats::{loses_time, shapes};
 
 const EXTENSION: &str = "ARROW:extension:name";
 const JSON: &str = "arrow.json";
@@ -51,13 +52,9 @@ pub fn infer_fields(records: &mut dyn Iterator<Item = &TableRecord>) -> Vec<Fiel
 /// Chooses the type that holds all values. Mixed values become text.
 pub fn infer(name: &str, values: &[&Kind]) -> Field {
     let field = |data_type| Field::new(name, data_type, true);
-    let Some(&first) = values.first() else { return field(DataType::Utf8) };
+    let Some(&first) = values.first() else { return shapes::untyped(name) };
     if values.iter().any(|&value| std::mem::discriminant(value) != std::mem::discriminant(first)) {
-        return field(if values.iter().all(|value| real(value).is_some()) {
-            DataType::Float64
-        } else {
-            DataType::Utf8
-        });
+        return field(if values.iter().all(|value| fits_real(value)) { DataType::Float64 } else { DataType::Utf8 });
     }
     match first {
         Kind::Boolean(_) => field(DataType::Boolean),
@@ -73,7 +70,14 @@ pub fn infer(name: &str, values: &[&Kind]) -> Field {
             let items = values.iter().copied().filter_map(list).flatten().filter_map(|item| item.kind.as_ref());
             field(DataType::List(Arc::new(infer("item", &items.collect::<Vec<_>>()))))
         }
-        Kind::Record(_) => field(DataType::Struct(infer_fields(&mut values.iter().copied().filter_map(record)).into())),
+        Kind::Record(_) => {
+            let fields = infer_fields(&mut values.iter().copied().filter_map(record));
+            field(if fields.len() <= shapes::MAX_STRUCT_FIELDS {
+                DataType::Struct(fields.into())
+            } else {
+                DataType::Utf8
+            })
+        }
     }
 }
 
@@ -81,6 +85,9 @@ pub fn infer(name: &str, values: &[&Kind]) -> Field {
 pub fn to_array(cells: &[Cell<'_>], field: &Field) -> Result<ArrayRef> {
     if cells.iter().all(Option::is_none) {
         return Ok(new_null_array(field.data_type(), cells.len()));
+    }
+    if shapes::is_untyped(field) && cells.iter().flatten().any(|kind| real(kind).is_some()) {
+        return Err(number_in_untyped(field));
     }
     let nulls = Some(cells.iter().map(Option::is_some).collect::<NullBuffer>());
     let misfit = || bad_column(field, format!("has the type {}, which a value does not fit", field.data_type()));
@@ -90,6 +97,11 @@ pub fn to_array(cells: &[Cell<'_>], field: &Field) -> Result<ArrayRef> {
             let offsets = OffsetBuffer::from_lengths(lists.iter().map(|list| list.map_or(0, <[_]>::len)));
             let items: Vec<_> = lists.into_iter().flatten().flatten().map(|item| item.kind.as_ref()).collect();
             Arc::new(ListArray::try_new(item.clone(), offsets, to_array(&items, item)?, nulls)?)
+        }
+        DataType::Map(entry, is_sorted) => {
+            let lists = to_array(cells, &field.clone().with_data_type(DataType::List(entry.clone())))?;
+            let (_, offsets, entries, _) = lists.as_list::<i32>().clone().into_parts();
+            Arc::new(MapArray::try_new(entry.clone(), offsets, entries.as_struct().clone(), nulls, *is_sorted)?)
         }
         DataType::Struct(fields) => {
             let arrays = to_columns(&all(cells, record).ok_or_else(misfit)?, fields)?;
@@ -107,7 +119,9 @@ pub fn to_columns(records: &[Option<&TableRecord>], fields: &Fields) -> Result<V
     let mut columns: Vec<Vec<Cell<'_>>> = vec![vec![None; records.len()]; fields.len()];
     for (row, record) in records.iter().enumerate() {
         for given in record.iter().flat_map(|record| &record.fields) {
-            let unknown = || bad_column(&infer(&given.name, &[]), "is not a field of its struct");
+            let unknown = || {
+                bad_column(&infer(&given.name, &[]), "is not a field of its struct; add it with the option `evolve`")
+            };
             columns[*positions.get(given.name.as_str()).ok_or_else(unknown)?][row] = cell(&given.value);
         }
     }
@@ -116,6 +130,15 @@ pub fn to_columns(records: &[Option<&TableRecord>], fields: &Fields) -> Result<V
 
 /// Builds an array of a simple type that can be cast to `target`.
 fn to_plain(cells: &[Cell<'_>], target: &DataType) -> Option<ArrayRef> {
+    let would_change = |kind: &&Kind| match (kind, target) {
+        (Kind::Timestamp(text) | Kind::Text(text), _) => loses_time(target, text),
+        (Kind::Integer(value), DataType::Boolean) => !matches!(value, 0 | 1),
+        (Kind::Integer(value), DataType::Float64) => *value as f64 as i128 != i128::from(*value),
+        _ => false,
+    };
+    if cells.iter().flatten().any(would_change) {
+        return None;
+    }
     if Form::of(target) == Form::Binary {
         return Some(Arc::new(BinaryArray::from_iter(all(cells, binary)?)));
     }
@@ -151,6 +174,13 @@ fn real(kind: &Kind) -> Option<f64> {
         Kind::Integer(value) => Some(*value as f64),
         Kind::Real(value) => Some(*value),
         _ => None,
+    }
+}
+
+fn fits_real(kind: &Kind) -> bool {
+    match kind {
+        Kind::Integer(value) => value.unsigned_abs() <= shapes::MAX_EXACT_INTEGER,
+        other => matches!(other, Kind::Real(_)),
     }
 }
 

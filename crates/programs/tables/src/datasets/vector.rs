@@ -127,7 +127,7 @@ fn choose_column<'a>(table: &'a Table, request: &SearchTableRequest) -> Result<&
     }
 }
 
-fn distance(metric: Metric, a: &[f32], b: &[f32]) -> f32 {
+pub fn distance(metric: Metric, a: &[f32], b: &[f32]) -> f32 {
     let dot = |a: &[f32], b: &[f32]| sum(a, b, |a, b| a * b);
     match metric {
         Metric::L2 | Metric::Unspecified => sum(a, b, |a, b| (a - b) * (a - b)),

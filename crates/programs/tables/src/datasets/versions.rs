@@ -10,7 +10,7 @@ use conclave_types::Timestamp;
 
 use super::change::{Change, Patch};
 use super::table::Table;
-use super::{graph, indexes, keys, text};
+use super::{graph, indexes, keys};
 use crate::{Error, Result, Store};
 
 /// Time for which a version is kept after the next one was written.
@@ -48,7 +48,7 @@ pub fn restore(store: &mut Store, request: RestoreTableRequest) -> Result<Restor
         return Err(Error::invalid("version", "is required; ListTableVersions shows the versions"));
     }
     let earlier = table.at(request.version)?;
-    let mut change = Change::begin(&table);
+    let mut change = Change::begin(store, &table);
     change.set_schema(earlier.columns.clone(), earlier.metadata.clone())?;
     change.remove_range(earlier.version.last_row + 1, i64::MAX)?;
     for id in removed_since(&earlier, "id")? {
@@ -63,6 +63,8 @@ pub fn optimize(store: &mut Store, request: OptimizeTableRequest) -> Result<Opti
     let by_count = (table.version.number as u64 + 1).saturating_sub(request.keep_versions) as i64;
     let removed_versions = remove_before(&table, by_time.min(by_count))? as u64;
     drop_unused_columns(store, &table)?;
+    // This only replaces the text indexes of feature level 3.
+    indexes::update(store, &table, &table)?;
     for index in indexes::of_kind(&table, Kind::Vector)? {
         graph::refresh(store, &table, &index)?;
     }
@@ -90,9 +92,6 @@ fn newest_at(table: &Table, time_ms: u64, within: i64) -> Result<i64> {
 fn remove_before(table: &Table, oldest: i64) -> Result<usize> {
     let count = table.execute("DELETE FROM versions WHERE number < ?1", [oldest])?;
     if count > 0 {
-        for index in indexes::of_kind(table, Kind::Text)? {
-            text::forget_removed(table, &index, oldest)?;
-        }
         table.execute("DELETE FROM wide WHERE id IN (SELECT id FROM narrow WHERE removed <= ?1)", [oldest])?;
         table.execute("DELETE FROM narrow WHERE removed <= ?1", [oldest])?;
         table.execute("DELETE FROM schemas WHERE id < (SELECT schema_id FROM versions WHERE number = ?1)", [oldest])?;

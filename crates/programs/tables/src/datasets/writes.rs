@@ -1,4 +1,4 @@
-//! Inserts, merges, updates and deletes rows.
+//! Inserts, updates and deletes rows.
 
 use arrow_array::RecordBatch;
 use conclave_proto::v1::{
@@ -7,10 +7,13 @@ use conclave_proto::v1::{
 };
 
 use super::change::Change;
-use super::data::{self, Batches};
+use super::data::Batches;
+use super::evolution::Evolution;
 use super::expression::{Expression, Filter};
+use super::merge;
 use super::scan::{Among, MAX_BATCH_ROWS, Scan};
-use super::table::{Table, position};
+use super::table::Table;
+
 use crate::{Error, Result, Store};
 
 /// Number of written rows that earn a call new time. The size of a table bounds how often that happens.
@@ -18,15 +21,9 @@ const ROWS_PER_TIME_LIMIT: usize = 10_000;
 
 pub fn insert(store: &mut Store, request: InsertTableRowsRequest) -> Result<InsertTableRowsResponse> {
     let table = Table::named(store, &request.name, &request.branch)?;
-    let (_, batches) = data::read(store, request.rows, &table.schema())?;
-    let mut change = Change::begin(&table);
-    let (operation, row_count) = if request.merge_on.is_empty() {
-        ("insert", each_batch(store, batches, &mut |batch| change.insert_all(batch))?)
-    } else {
-        let key = prepare_key(&table, &request.merge_on)?;
-        ("merge", each_batch(store, batches, &mut |batch| merge(&table, &mut change, key, batch))?)
-    };
-    Ok(InsertTableRowsResponse { version: change.finish(store, operation)?, row_count })
+    let keys = Vec::from_iter(Some(request.merge_on).filter(|name| !name.is_empty()));
+    let (version, row_count) = merge::write(store, &table, request.rows, &keys, Evolution::Untyped)?;
+    Ok(InsertTableRowsResponse { version, row_count })
 }
 
 pub fn update(store: &mut Store, request: UpdateTableRowsRequest) -> Result<UpdateTableRowsResponse> {
@@ -43,7 +40,7 @@ pub fn update(store: &mut Store, request: UpdateTableRowsRequest) -> Result<Upda
     inputs.retain(|column| assigned.iter().any(|(_, expression)| expression.inputs.contains(column)));
     let ids = selected(&table, &request.filter)?;
     let row_count = ids.len() as u64;
-    let mut change = Change::begin(&table);
+    let mut change = Change::begin(store, &table);
     for rows in Scan::of_ids(&table, &inputs, ids) {
         let rows = rows?;
         let arrays =
@@ -56,7 +53,7 @@ pub fn update(store: &mut Store, request: UpdateTableRowsRequest) -> Result<Upda
 pub fn delete(store: &mut Store, request: DeleteTableRowsRequest) -> Result<DeleteTableRowsResponse> {
     let table = Table::named(store, &request.name, &request.branch)?;
     let ids = selected(&table, &request.filter)?;
-    let mut change = Change::begin(&table);
+    let mut change = Change::begin(store, &table);
     for id in &ids {
         change.remove(*id)?;
     }
@@ -90,38 +87,4 @@ fn selected(table: &Table, filter: &str) -> Result<Vec<i64>> {
         return Err(Error::invalid("filter", "is required; write `true` to select all rows"));
     }
     filter.ids(Among::ALL, usize::MAX)
-}
-
-/// Returns the position of a merge's key. The first merge indexes it, so that later ones need not scan.
-fn prepare_key(table: &Table, name: &str) -> Result<usize> {
-    // Like the header of a CSV file, the name may differ in case, unless case tells columns apart.
-    let alike = Vec::from_iter(table.columns.iter().filter(|column| column.name().eq_ignore_ascii_case(name)));
-    let name = if let [only] = alike[..] { only.name() } else { name };
-    let key = position(&table.columns, "merge_on", name)?;
-    let column = &table.columns[key];
-    if column.is_wide() {
-        return Err(Error::invalid("merge_on", format!("must not name a column of the type {}", column.data_type())));
-    }
-    table.execute(
-        &format!("CREATE INDEX IF NOT EXISTS key_c{0} ON narrow (c{0}) WHERE removed IS NULL", column.id),
-        [],
-    )?;
-    Ok(key)
-}
-
-fn merge(table: &Table, change: &mut Change, key: usize, batch: &RecordBatch) -> Result<()> {
-    let patch = change.patch(batch)?;
-    let keys =
-        patch.values_of(key).ok_or_else(|| Error::invalid("rows", "must have the column that merge_on names"))?;
-    let sql = format!("SELECT id FROM narrow WHERE c{} = ?1 AND removed IS NULL", table.columns[key].id);
-    for (row, key) in keys.iter().enumerate() {
-        let ids = table.integers(&sql, [key])?;
-        if ids.is_empty() {
-            change.insert(&patch, row)?;
-        }
-        for id in ids {
-            change.update(id, &patch, row)?;
-        }
-    }
-    Ok(())
 }

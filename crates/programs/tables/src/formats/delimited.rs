@@ -2,7 +2,9 @@
 //! from all its cells, and this module converts the cells.
 
 mod export;
+mod header;
 mod numbers;
+mod quotes;
 mod sheet;
 mod summaries;
 mod types;
@@ -18,7 +20,7 @@ use sheet::{Row, Sheet};
 use types::Column;
 
 use super::options::Options;
-use super::{BATCH_ROWS, Decoded, loses_time, time_example};
+use super::{BATCH_ROWS, Decoded, json, loses_time, time_example};
 use crate::Result;
 
 pub fn read(text: String, options: &Options, table: &Schema) -> Result<Decoded> {
@@ -38,26 +40,27 @@ pub fn read(text: String, options: &Options, table: &Schema) -> Result<Decoded> 
 
 /// Converts the cells of a column, or names the first that does not fit.
 fn array(sheet: &Sheet, column: &Column, rows: &[Row]) -> Result<ArrayRef> {
-    let cells: Vec<&str> = rows.iter().map(|row| row.cell(column.index)).collect();
+    let cells: Vec<Option<&str>> = rows.iter().map(|row| row.value(column.index)).collect();
     convert(column, &cells).ok_or_else(|| {
         let bad = cells.chunks(1).position(|cell| convert(column, cell).is_none()).unwrap_or_default();
         let (name, data_type) = (column.field.name(), column.field.data_type());
         let remedy =
             time_example(data_type).map_or("correct or empty it".into(), |time| format!("write it like {time}"));
-        let cell = cells[bad];
+        let cell = cells[bad].unwrap_or_default();
         sheet.error(&rows[bad], format!("has `{cell:.80}` in the column {name:?}, which is no {data_type}; {remedy}"))
     })
 }
 
-fn convert(column: &Column, cells: &[&str]) -> Option<ArrayRef> {
+fn convert(column: &Column, cells: &[Option<&str>]) -> Option<ArrayRef> {
     let data_type = column.field.data_type();
     if data_type.is_nested() || data_type.is_binary() {
         return convert_json(data_type, cells);
     }
     let mut texts: Vec<Option<String>> = Vec::with_capacity(cells.len());
     for cell in cells {
-        texts.push(match if data_type.is_string() { *cell } else { cell.trim() } {
-            "" => None,
+        let text = cell.unwrap_or_default();
+        texts.push(match if data_type.is_string() { text } else { text.trim() } {
+            "" if cell.is_none() || !data_type.is_string() => None,
             cell if loses_time(data_type, cell) => return None,
             cell if data_type.is_numeric() && numbers::is_missing(cell) => None,
             cell if data_type.is_numeric() => Some(numbers::for_column(cell, column.decimal, data_type)?),
@@ -68,14 +71,17 @@ fn convert(column: &Column, cells: &[&str]) -> Option<ArrayRef> {
 }
 
 /// Converts cells that hold JSON, or bytes in hexadecimal.
-fn convert_json(data_type: &DataType, cells: &[&str]) -> Option<ArrayRef> {
-    let builder = ReaderBuilder::new_with_field(Field::new("cell", data_type.clone(), true));
-    let mut decoder = builder.with_strict_mode(true).build_decoder().ok()?;
-    let values = cells.iter().map(|cell| match cell.trim() {
-        "" => Some(serde_json::Value::Null),
-        cell if data_type.is_binary() => Some(cell.into()),
-        cell => serde_json::from_str(cell).ok(),
-    });
-    decoder.serialize(&values.collect::<Option<Vec<_>>>()?).ok()?;
+fn convert_json(data_type: &DataType, cells: &[Option<&str>]) -> Option<ArrayRef> {
+    let field = Field::new("cell", data_type.clone(), true);
+    let mut decoder = ReaderBuilder::new_with_field(field.clone()).with_strict_mode(true).build_decoder().ok()?;
+    for cell in cells {
+        let text = match cell.unwrap_or_default().trim() {
+            "" if cell.is_none() || !data_type.is_binary() => "null".to_owned(),
+            cell if data_type.is_binary() => serde_json::to_string(cell).ok()?,
+            cell => cell.to_owned(),
+        };
+        json::check(&field, &serde_json::from_str(&text).ok()?).ok()?;
+        decoder.decode(format!("{text}\n").as_bytes()).ok()?;
+    }
     decoder.flush().ok()??.columns().first().cloned()
 }

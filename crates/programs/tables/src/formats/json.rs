@@ -1,18 +1,22 @@
 //! Reads and writes JSON objects, one on each line or all in one array.
 
+mod numbers;
+mod quoting;
+
 use std::collections::{HashMap, HashSet};
 use std::fmt;
 use std::io::{Cursor, Write};
 use std::sync::Arc;
 
-use arrow_json::reader::infer_json_schema_from_iterator;
 use arrow_json::writer::JsonFormat;
 use arrow_json::{ReaderBuilder, WriterBuilder};
 use arrow_schema::{DataType, Field, Schema};
+pub use numbers::Floats;
 use serde::de::{Deserialize, Deserializer, Error as _, MapAccess, Visitor};
 use serde_json::Value;
 
-use super::{BATCH_ROWS, Batches, Decoded, invalid, loses_time, time_example};
+use super::shapes::{self, Shape};
+use super::{BATCH_ROWS, Batches, Decoded, Omitted, invalid, loses_time, split_by_shape, time_example};
 use crate::{Error, Result};
 
 /// An object with its keys in the order of the file, which becomes the order of the columns.
@@ -20,55 +24,87 @@ struct Row(Vec<(String, Value)>);
 
 struct RowVisitor;
 
-pub fn read(mut text: String, table: &Schema) -> Result<Decoded> {
-    let fields = table.fields().iter().filter(|field| settles(field.data_type()));
-    let mut types: HashMap<String, DataType> =
-        fields.map(|field| (field.name().clone(), field.data_type().clone())).collect();
-    let (mut names, mut seen, mut has_nested_text) = (Vec::new(), HashSet::new(), false);
+pub fn read(mut text: String, table: &Schema, omitted: Omitted) -> Result<Decoded> {
     let columns: HashMap<_, _> = table.fields().iter().map(|field| (field.name(), field)).collect();
+    let mut positions = HashMap::new();
+    let mut found: Vec<(String, Shape)> = Vec::new();
+    let mut named = Vec::new();
+    let mut has_nested = false;
     for (index, row) in rows(&text).enumerate() {
+        let mut own = Vec::new();
         for (name, value) in row?.0 {
             if let Some(column) = columns.get(&name) {
-                check_time(column, &value, index + 1)?;
+                check(column, &value)
+                    .map_err(|problem| invalid(format!("in record {} under {name:?} {problem}", index + 1)))?;
             }
-            has_nested_text |= is_nested_text(types.get(&name), &value);
-            if value.is_u64() && !value.is_i64() {
-                // A floating-point column would round the number.
-                types.entry(name.clone()).or_insert(DataType::Utf8);
-            }
-            if seen.insert(name.clone()) {
-                names.push(name);
-            }
+            has_nested |= value.is_array() || value.is_object();
+            let position = *positions.entry(name).or_insert_with_key(|name| {
+                found.push((name.clone(), Shape::Null));
+                found.len() - 1
+            });
+            found[position].1.add(&value);
+            own.push(position);
         }
+        named.extend((omitted == Omitted::Absent).then_some(own));
     }
-    let open = |row: Row| Value::Object(row.0.into_iter().filter(|(name, _)| !types.contains_key(name)).collect());
-    let inferred = infer_json_schema_from_iterator(rows(&text).flatten().map(open).map(Ok))?;
-    if has_nested_text {
-        text = rows(&text).flatten().map(|row| with_nested_as_text(row, &types)).collect();
-    }
-    let typed = inferred.fields().iter().filter(|field| !field.data_type().is_null());
-    types.extend(typed.map(|field| (field.name().clone(), field.data_type().clone())));
-    let fields = names.iter().map(|name| Field::new(name, types.remove(name).unwrap_or(DataType::Utf8), true));
+    let fields = found.iter().map(|(name, shape)| match columns.get(name) {
+        Some(column) if settles(column.data_type()) => Field::new(name, column.data_type().clone(), true),
+        _ => shape.field(name),
+    });
     let schema = Arc::new(Schema::new(Vec::from_iter(fields)));
+    if has_nested {
+        text = quoting::nested_as_text(&text, schema.fields()).map_err(invalid)?;
+    }
     let builder = ReaderBuilder::new(schema.clone()).with_batch_size(BATCH_ROWS).with_flatten(true);
     let reader = builder.with_coerce_primitive(true).with_strict_mode(true).build(Cursor::new(text))?;
-    Ok((schema, Box::new(reader.map(|batch| batch.map_err(Error::from)))))
+    let mut named = named.into_iter();
+    let batches = reader.flat_map(move |batch| match batch {
+        Ok(batch) if omitted == Omitted::Absent => {
+            split_by_shape(&batch, named.by_ref().take(batch.num_rows()).collect())
+        }
+        other => vec![other.map_err(Error::from)],
+    });
+    Ok((schema, Box::new(batches)))
 }
 
 pub fn write<F: JsonFormat>(batches: Batches<'_>, out: &mut dyn Write) -> Result<()> {
-    let mut writer = WriterBuilder::new().with_explicit_nulls(true).build::<_, F>(out);
+    let mut writer =
+        WriterBuilder::new().with_explicit_nulls(true).with_encoder_factory(Arc::new(Floats)).build::<_, F>(out);
     for batch in batches {
         writer.write(&batch?)?;
     }
     Ok(writer.finish()?)
 }
 
-/// Refuses a number as a date or timestamp, because its unit is unknown, and a date with a time of day.
-fn check_time(column: &Field, value: &Value, record: usize) -> Result<()> {
-    let (name, data_type) = (column.name(), column.data_type());
-    match time_example(data_type) {
-        Some(time) if value.is_number() || value.as_str().is_some_and(|text| loses_time(data_type, text)) => {
-            Err(invalid(format!("in record {record} has no {data_type} under {name:?}; write it like {time:?}")))
+/// Refuses the values that Arrow would change, at any depth.
+pub fn check(field: &Field, value: &Value) -> Result<(), String> {
+    let data_type = field.data_type();
+    // The unit of a number is unknown.
+    if let Some(time) = time_example(data_type)
+        && (value.is_number() || value.as_str().is_some_and(|text| loses_time(data_type, text)))
+    {
+        return Err(format!("has no {data_type}; write it like {time:?}"));
+    }
+    match (data_type, value) {
+        (DataType::List(item) | DataType::LargeList(item) | DataType::FixedSizeList(item, _), Value::Array(items)) => {
+            items.iter().try_for_each(|value| check(item, value))
+        }
+        (DataType::Struct(fields), Value::Object(members)) => {
+            members.iter().try_for_each(|(name, value)| match fields.find(name) {
+                Some((_, field)) => check(field, value),
+                None => Err(format!("has the new key {name:?}; add it with the option `evolve`")),
+            })
+        }
+        (DataType::Map(entries, _), Value::Object(members)) => match entries.data_type() {
+            DataType::Struct(pair) => members.values().try_for_each(|value| check(&pair[1], value)),
+            _ => Ok(()),
+        },
+        _ if data_type.is_integer() && value.as_f64().is_some_and(|number| number.fract() != 0.0) => Err(format!(
+            "has {value}, which would lose a fraction as {data_type}; round it, or use Float64 or `evolve`"
+        )),
+        (DataType::Utf8, Value::Number(_)) if shapes::is_untyped(field) => {
+            Err("has a number, but the column is text, because it began with nulls; change its type, or send text"
+                .into())
         }
         _ => Ok(()),
     }
@@ -80,20 +116,6 @@ fn settles(data_type: &DataType) -> bool {
         || data_type.is_binary()
         || data_type.is_nested()
         || (data_type.is_numeric() && !data_type.is_integer())
-}
-
-fn is_nested_text(column: Option<&DataType>, value: &Value) -> bool {
-    column.is_some_and(DataType::is_string) && (value.is_array() || value.is_object())
-}
-
-/// Returns a line in which the lists and objects of text columns have become JSON text.
-fn with_nested_as_text(mut row: Row, types: &HashMap<String, DataType>) -> String {
-    for (name, value) in &mut row.0 {
-        if is_nested_text(types.get(name.as_str()), value) {
-            *value = Value::String(value.to_string());
-        }
-    }
-    format!("{}\n", Value::Object(row.0.into_iter().collect()))
 }
 
 fn rows(text: &str) -> Box<dyn Iterator<Item = Result<Row>> + '_> {

@@ -6,8 +6,8 @@ use crate::{Error, Result};
 
 /// The delimiters by name. If several fit a file equally well, the earlier one wins.
 pub const DELIMITERS: [(&str, u8); 4] = [("tab", b'\t'), ("semicolon", b';'), ("comma", b','), ("pipe", b'|')];
-const KNOWN: &str = "delimiter=comma|semicolon|tab|pipe, decimal=point|comma, header=LINE, \
-    skip=LINE,LINE (at most 16), summaries=keep and encoding=NAME";
+const KNOWN: &str = "delimiter=comma|semicolon|tab|pipe, decimal=point|comma, header=LINE|none, \
+    skip=LINE,LINE (at most 16), summaries=keep, quotes=double|none and encoding=NAME";
 /// Each skipped line is sought from the start of the file.
 const MAX_SKIPPED_LINES: usize = 16;
 
@@ -18,6 +18,7 @@ pub enum Format {
     JsonArray,
     Parquet,
     Arrow,
+    Feather,
 }
 
 /// An absent option is taken from the file.
@@ -28,6 +29,9 @@ pub struct Options {
     pub decimal: Option<char>,
     /// Counts from 1.
     pub header_line: Option<usize>,
+    pub lacks_header: bool,
+    /// False if quotes are ordinary characters.
+    pub quotes: Option<bool>,
     /// The lines on which rows start that are not data.
     pub skipped_lines: Vec<usize>,
     /// True if rows that look like units or totals are data.
@@ -46,10 +50,11 @@ impl Options {
             "json" => (Format::JsonArray, None),
             "parquet" => (Format::Parquet, None),
             "arrow" => (Format::Arrow, None),
+            "feather" => (Format::Feather, None),
             other => {
                 return Err(Error::invalid(
                     "format",
-                    format!("must be csv, tsv, jsonl, json, parquet or arrow, not {other:?}"),
+                    format!("must be csv, tsv, jsonl, json, parquet, feather or arrow, not {other:?}"),
                 ));
             }
         };
@@ -58,6 +63,8 @@ impl Options {
             delimiter,
             decimal: None,
             header_line: None,
+            lacks_header: false,
+            quotes: None,
             skipped_lines: Vec::new(),
             keeps_summaries: false,
             encoding: None,
@@ -74,6 +81,8 @@ impl Options {
             ("delimiter", name) => self.delimiter = Some(DELIMITERS.iter().find(|(known, _)| *known == name)?.1),
             ("decimal", "point") => self.decimal = Some('.'),
             ("decimal", "comma") => self.decimal = Some(','),
+            ("header", "none") => self.lacks_header = true,
+            ("quotes", kind @ ("double" | "none")) => self.quotes = Some(kind == "double"),
             ("header", line) => self.header_line = Some(number(line)?),
             ("summaries", "keep") => self.keeps_summaries = true,
             ("skip", lines) => {

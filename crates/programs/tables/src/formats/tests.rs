@@ -4,14 +4,14 @@ use std::io::{Seek, Write};
 
 use arrow_schema::{DataType, Field, Schema};
 
-use super::{Decoded, decode_as, encode};
+use super::{Decoded, Omitted, decode, encode};
 use crate::Result;
 
 fn open(format: &str, content: &[u8], table: &Schema) -> Result<Decoded> {
     let mut file = tempfile::tempfile()?;
     file.write_all(content)?;
     file.rewind()?;
-    decode_as(format, file, table)
+    decode(format, file, table, Omitted::Null)
 }
 
 fn save(format: &str, (schema, mut batches): Decoded) -> Result<Vec<u8>> {
@@ -149,4 +149,59 @@ fn every_format_restores_its_own_export() {
         assert_eq!(read_as(format, &save(format, rows()).unwrap(), &rows().0), json, "{format}");
     }
     assert_eq!(read("arrow", save("arrow", rows()).unwrap().repeat(2)), format!("{json}\n{json}"));
+}
+
+#[test]
+fn no_row_is_taken_for_a_title_a_header_or_a_part_of_another() {
+    assert_eq!(read("csv", ",capital\nfr,Paris\nit,Rome").lines().count(), 2);
+    assert_eq!(read("csv", "land,2025,2026\nfr,1,2").lines().count(), 1);
+    for (format, option, text) in [
+        ("csv", "delimiter=comma", "tags\nred\na;b\nc;d"),
+        ("csv", "header=none", "1,tea\n2,rice\n3,salt"),
+        ("tsv", "quotes=none", "id\tsize\n1\t\"a\n2\t12\"\n3\tc"),
+        ("csv", "quotes=none", "id,name\n1,\"Big\" Al\n2,b\n3,c"),
+    ] {
+        assert!(read(format, text).contains(option), "{text:?}");
+        assert_eq!(read(&format!("{format};{option}"), text).lines().count(), 3, "{text:?}");
+    }
+}
+
+/// Writes a Parquet file with one value.
+fn raw_parquet<T: parquet::data_type::DataType>(column: &str, value: T::T) -> Vec<u8> {
+    let schema = parquet::schema::parser::parse_message_type(&format!("message m {{ required {column}; }}")).unwrap();
+    let mut file =
+        parquet::file::writer::SerializedFileWriter::new(Vec::new(), schema.into(), Default::default()).unwrap();
+    let mut group = file.next_row_group().unwrap();
+    let mut column = group.next_column().unwrap().unwrap();
+    column.typed::<T>().write_batch(&[value], None, None).unwrap();
+    column.close().unwrap();
+    group.close().unwrap();
+    file.into_inner().unwrap()
+}
+
+#[test]
+fn parquet_gives_its_values_or_an_error() {
+    use parquet::data_type::{FixedLenByteArrayType, Int96Type};
+    let time = |nanoseconds, day| raw_parquet::<Int96Type>("int96 a", vec![nanoseconds, 0, day].into());
+    let interval = |months| {
+        raw_parquet::<FixedLenByteArrayType>(
+            "fixed_len_byte_array(12) a (INTERVAL)",
+            [months, 3, 0].map(u32::to_le_bytes).concat().into(),
+        )
+    };
+    let mut uncounted = time(0, 2_440_588);
+    // The footer's count of rows stands before its list of one row group.
+    let count = uncounted.windows(4).position(|bytes| bytes == [0x16, 2, 0x19, 0x1c]).unwrap() + 1;
+    uncounted[count] = 0;
+    for (file, expected) in [
+        (time(0, 5_373_484), "9999-12-31T00:00:00"),
+        (time(1, 2_440_588), "00.000000001"),
+        (time(1, 5_373_484), "TIMESTAMP_MICROS"),
+        (interval(0), "3 days"),
+        (interval(1), "with months"),
+        (uncounted, "states 0 rows"),
+    ] {
+        let found = read("parquet", file);
+        assert!(found.contains(expected), "{expected}: {found}");
+    }
 }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::{at_most, check_key, text};
-use crate::{Database, Error, Result};
+use crate::{Database, Error, Result, words};
 
 /// The type of an entity that holds a piece of an ingested text.
 pub const PASSAGE: &str = "MEMORY";
@@ -27,6 +27,8 @@ pub struct Graph {
     pub database: Database,
     /// The time of the call, in RFC 3339.
     pub now: String,
+    /// True after `upgrade.sql`.
+    pub is_upgraded: bool,
 }
 
 impl Graph {
@@ -51,11 +53,59 @@ impl Graph {
         )?;
         let content = searchable(&record);
         if content != searchable(&stored) {
-            let id = self.row_id(&entity_id)?;
-            self.execute("REPLACE INTO words (rowid, text) VALUES (?1, ?2)", params![id, text::spaced(&content)])?;
-            self.execute("REPLACE INTO embeddings (id) VALUES (?1)", params![id])?;
+            self.index(&entity_id, &content)?;
+            self.execute("REPLACE INTO embeddings (id) VALUES (?1)", params![self.row_id(&entity_id)?])?;
         }
         Ok(entity_id)
+    }
+
+    pub fn index(&self, entity_id: &str, content: &str) -> Result<()> {
+        let tokens = if self.is_upgraded { words::tokens(content) } else { text::spaced(content) };
+        self.execute("REPLACE INTO words (rowid, text) VALUES (?1, ?2)", params![self.row_id(entity_id)?, tokens])
+            .map(drop)
+    }
+
+    /// Makes an entity the last passage of a sequence, unless it has a place already.
+    pub fn append(&self, sequence: &str, entity_id: &str) -> Result<()> {
+        let sql = "UPDATE entities SET source = ?1, position = ?2 WHERE entity_id = ?3 AND source IS NULL";
+        self.execute(sql, params![sequence, self.next_position(sequence)?, entity_id]).map(drop)
+    }
+
+    pub fn next_position(&self, sequence: &str) -> Result<i64> {
+        Ok(1 + self.count(
+            "SELECT position FROM entities WHERE source = ?1 ORDER BY position DESC LIMIT 1",
+            params![sequence],
+        )? as i64)
+    }
+
+    /// Makes a passage the newest entity.
+    pub fn renew(&self, entity_id: &str, time: &str) -> Result<()> {
+        let (id, newest) = (self.row_id(entity_id)?, self.count("SELECT max(id) + 1 FROM entities", &[])? as i64);
+        self.execute(
+            "UPDATE entities SET properties = json_set(properties, '$.valid_at', ?2) WHERE id = ?1",
+            params![id, time],
+        )?;
+        for table in ["words", "embeddings", "entities"] {
+            self.execute(&format!("UPDATE {table} SET rowid = ?2 WHERE rowid = ?1"), params![id, newest])?;
+        }
+        Ok(())
+    }
+
+    /// Returns the row id of the stored relationship with a record's key.
+    pub fn relationship_id(&self, record: &Value) -> Result<Option<i64>> {
+        let sql = "SELECT id FROM relationships
+            WHERE source_entity_id = ?1 AND target_entity_id = ?2 AND relationship_type = ?3";
+        let kind = record["relationship_type"].as_str().unwrap_or(DEFAULT_RELATIONSHIP);
+        Ok(self
+            .rows(sql, params![string(record, "source_entity_id"), string(record, "target_entity_id"), kind], |row| {
+                row.get(0)
+            })?
+            .pop())
+    }
+
+    /// Runs a statement on the tables that only an upgraded memory has.
+    pub fn note_origin(&self, sql: &str, values: &[&dyn ToSql]) -> Result<()> {
+        if self.is_upgraded { self.execute(sql, values).map(drop) } else { Ok(()) }
     }
 
     /// Stores a relationship, and returns its type. Its entities need not exist yet.
@@ -151,7 +201,8 @@ impl Graph {
         Ok(self.rows(sql, values, |row| row.get::<_, i64>(0))?.pop().unwrap_or_default() as u64)
     }
 
-    fn record(&self, sql: &str, values: &[&dyn ToSql]) -> Result<Value> {
+    /// Returns the JSON that a query yields, or null.
+    pub fn record(&self, sql: &str, values: &[&dyn ToSql]) -> Result<Value> {
         self.texts(sql, values)?.pop().map_or(Ok(Value::Null), |json| serde_json::from_str(&json).map_err(Error::sql))
     }
 

@@ -1,4 +1,4 @@
-//! Ranks entities by BM25, and fuses that ranking with the one by embeddings.
+//! Ranks entities by BM25 and by their embeddings.
 
 use std::collections::BTreeMap;
 
@@ -6,8 +6,8 @@ use conclave_proto::v1;
 use rusqlite::params;
 
 use super::graph::{Graph, UNTYPED};
-use super::{MAX_QUERY_BYTES, at_most, embeddings, open, text};
-use crate::{Result, Store};
+use super::{MAX_QUERY_BYTES, at_most, embeddings, filter, open, text};
+use crate::{Result, Store, words};
 
 const DEFAULT_LIMIT: usize = 5;
 const MAX_LIMIT: usize = 1_000;
@@ -18,10 +18,10 @@ const MIN_CANDIDATES: usize = 200;
 const NEIGHBOUR_SHARES: [f64; 2] = [0.5, 0.25];
 /// The weight of an entity that is only a name. BM25 favours it for being short, but it tells little.
 const BARE_NAME_WEIGHT: f64 = 0.5;
-/// The usual constant of reciprocal rank fusion.
-const RANK_OFFSET: f64 = 60.0;
-/// The weight of the ranking by embeddings, where that by words has 1.
-const VECTOR_WEIGHT: f64 = 0.3;
+/// The weight of the nearest embedding, where the best match of words has at most 1. Tuned on LoCoMo.
+const VECTOR_WEIGHT: f64 = 0.5;
+/// The lowest place of the entity with the nearest embedding, however many others share a word with the question.
+const PLACE_OF_NEAREST: usize = 3;
 /// Maximum number of an entity's relationships in each direction.
 const MAX_RELATIONSHIPS: i64 = 25;
 
@@ -34,14 +34,26 @@ pub fn recall(store: &mut Store, request: v1::RecallMemoryRequest) -> Result<v1:
     at_most("query", MAX_QUERY_BYTES, request.query.len())?;
     let graph = open(store, &request.name)?;
     let candidates = limit.max(MIN_CANDIDATES);
-    let mut response = v1::RecallMemoryResponse::default();
-    let mut scores = by_words(&graph, &request.query, candidates)?;
+    let retain = |scores, count| filter::retain(&graph, request.filter.as_ref(), ranked(scores), count);
+    let mut response = v1::RecallMemoryResponse { filtered: request.filter.is_some(), ..Default::default() };
+    let mut scores = retain(by_words(&graph, &request.query)?, candidates)?;
+    let mut similar = Scores::new();
     if !request.vector.is_empty() {
-        let similar = embeddings::similarities(&graph, &request.model, &request.vector)?;
-        scores = [by_rank(best(scores, candidates), 1.0), by_rank(best(similar, candidates), VECTOR_WEIGHT)].concat();
+        similar = retain(embeddings::similarities(&graph, &request.model, &request.vector)?, candidates)?;
+        let floor = similar.get(candidates - 1).map_or(0.0, |(_, cosine)| *cosine);
+        similar = ranked(weighted(&graph, scaled(similar, floor, f64::EPSILON))?);
+        // This is about the score of a word that occurs once. A word that many entities share thus stays weak.
+        scores = scaled(scores, 0.0, (graph.count("SELECT count(*) FROM entities", &[])? as f64).ln_1p());
         response.model = request.model;
     }
-    for (id, score) in best(scores, limit) {
+    let nearest = similar.first().map(|(id, _)| *id);
+    let mut scores = with_neighbours(&graph, weighted(&graph, scores)?)?;
+    scores.extend(similar.into_iter().map(|(id, nearness)| (id, VECTOR_WEIGHT * nearness)));
+    let mut ranking = retain(scores, limit)?;
+    if let Some(nearest) = nearest {
+        promote(&mut ranking, nearest);
+    }
+    for (id, score) in ranking.into_iter().take(limit) {
         response.matches.extend(graph.rows(
             "SELECT entity_id, properties FROM entities WHERE id = ?1",
             params![id],
@@ -56,41 +68,61 @@ pub fn recall(store: &mut Store, request: v1::RecallMemoryRequest) -> Result<v1:
     Ok(response)
 }
 
-fn by_words(graph: &Graph, question: &str, candidates: usize) -> Result<Scores> {
-    let terms = text::any_word(question);
+fn by_words(graph: &Graph, question: &str) -> Result<Scores> {
+    let terms = text::any_word(question, if graph.is_upgraded { words::terms } else { text::spaced_terms });
     if terms.is_empty() {
         return Ok(Scores::new());
     }
-    graph.rows(
-        "WITH hits AS MATERIALIZED (
-             SELECT rowid AS id, -rank AS score FROM words WHERE words MATCH ?1 ORDER BY rank LIMIT ?2
-         )
-         SELECT id, score * iif(entity_type = ?3 AND properties ->> '$.context' IS NULL, ?4, 1)
-         FROM hits CROSS JOIN entities USING (id)
-         UNION ALL
-         SELECT near.id, score * iif(abs(near.position - hit.position) = 1, ?5, ?6)
-         FROM hits CROSS JOIN entities hit USING (id) CROSS JOIN entities near
-         WHERE near.source = hit.source AND near.position BETWEEN hit.position - 2 AND hit.position + 2
-         AND near.id != hit.id",
-        params![terms, candidates as i64, UNTYPED, BARE_NAME_WEIGHT, NEIGHBOUR_SHARES[0], NEIGHBOUR_SHARES[1]],
-        |row| Ok((row.get(0)?, row.get(1)?)),
-    )
+    graph.rows("SELECT rowid, -rank FROM words(?1)", params![terms], |row| Ok((row.get(0)?, row.get(1)?)))
 }
 
-/// Adds up the scores of each entity, and returns the highest. Among equals, the newer entity comes first.
-fn best(scores: Scores, count: usize) -> Scores {
+/// Maps `floor` to 0, and the best score to 1, unless that is less than `least_range` above.
+fn scaled(ranking: Scores, floor: f64, least_range: f64) -> Scores {
+    let range = ranking.first().map_or(0.0, |(_, best)| best - floor).max(least_range);
+    ranking.into_iter().map(|(id, score)| (id, (score - floor) / range)).collect()
+}
+
+fn weighted(graph: &Graph, mut scores: Scores) -> Result<Scores> {
+    let is_bare = "SELECT 1 FROM entities WHERE id = ?1 AND entity_type = ?2 AND properties ->> '$.context' IS NULL";
+    for (id, score) in &mut scores {
+        if graph.count(is_bare, params![*id, UNTYPED])? > 0 {
+            *score *= BARE_NAME_WEIGHT;
+        }
+    }
+    Ok(scores)
+}
+
+fn with_neighbours(graph: &Graph, mut scores: Scores) -> Result<Scores> {
+    let sql = "SELECT near.id, iif(abs(near.position - hit.position) = 1, ?2, ?3)
+        FROM entities hit CROSS JOIN entities near WHERE hit.id = ?1 AND near.id != ?1
+        AND near.source = hit.source AND near.position BETWEEN hit.position - 2 AND hit.position + 2";
+    for (id, score) in scores.clone() {
+        let [next, further] = NEIGHBOUR_SHARES.map(|share| share * score);
+        scores.extend(graph.rows(sql, params![id, next, further], |row| Ok((row.get(0)?, row.get(1)?)))?);
+    }
+    Ok(scores)
+}
+
+/// Moves an entity up to [`PLACE_OF_NEAREST`], with the score of that place.
+fn promote(ranking: &mut Scores, nearest: i64) {
+    if let Some(&(_, score)) = ranking.get(PLACE_OF_NEAREST - 1)
+        && ranking[..PLACE_OF_NEAREST].iter().all(|(id, _)| *id != nearest)
+    {
+        ranking.retain(|(id, _)| *id != nearest);
+        ranking.insert(PLACE_OF_NEAREST - 1, (nearest, score));
+    }
+}
+
+/// Adds up the scores of each entity, and puts the highest first. Among equals, the newer entity comes first.
+fn ranked(scores: Scores) -> Scores {
     let mut sums = BTreeMap::<i64, f64>::new();
     for (id, score) in scores {
         *sums.entry(id).or_default() += score;
     }
     let mut ranking: Scores = sums.into_iter().rev().collect();
     ranking.sort_by(|one, other| other.1.total_cmp(&one.1));
-    ranking.truncate(count);
-    ranking
-}
 
-fn by_rank(ranking: Scores, weight: f64) -> Scores {
-    ranking.into_iter().enumerate().map(|(rank, (id, _))| (id, weight / (RANK_OFFSET + rank as f64))).collect()
+    ranking
 }
 
 fn relationships(graph: &Graph, entity_id: &str) -> Result<Vec<String>> {

@@ -4,13 +4,15 @@ use conclave_proto::v1;
 use rusqlite::params;
 use serde_json::Value;
 
-use super::graph::{Graph, Mode};
-use super::{MAX_RECORDS, at_most, check_key, open};
+use super::graph::{Graph, Mode, digest, string};
+use super::{MAX_RECORDS, at_most, check_key, open, open_to_write};
 use crate::{Error, Result, Store};
 
 const ENTITY_PROPERTIES: &str = "entity_id name entity_type context confidence created_at valid_at metadata";
 const RELATIONSHIP_PROPERTIES: &str = "source_entity_id target_entity_id relationship_type description confidence \
     created_at valid_at expired_at invalid_at source_entity_name target_entity_name metadata";
+/// The property that names the sequence of a listed passage, so that writing the list again restores their order.
+const SEQUENCE: &str = "_sequence";
 const DEFAULT_PAGE_SIZE: usize = 100;
 const MAX_PAGE_SIZE: usize = 1_000;
 const MAX_PAGE_BYTES: usize = 1 << 20;
@@ -63,7 +65,7 @@ impl Table {
 }
 
 pub fn upsert(store: &mut Store, request: v1::UpsertMemoryRecordsRequest) -> Result<v1::UpsertMemoryRecordsResponse> {
-    let graph = open(store, &request.name)?;
+    let graph = open_to_write(store, &request.name)?;
     let records: Vec<Value> = serde_json::from_str(&request.records_json)
         .map_err(|error| Error::invalid("records_json", format!("must be a JSON array of objects: {error}")))?;
     at_most("records", MAX_RECORDS, records.len())?;
@@ -76,8 +78,12 @@ pub fn upsert(store: &mut Store, request: v1::UpsertMemoryRecordsRequest) -> Res
     let record_count = records.len() as u64;
     for (index, record) in records.into_iter().enumerate() {
         let written = check(table, &record).and_then(|()| match table {
-            Table::Entities => graph.put_entity(record, mode).map(drop),
-            Table::Relationships => graph.put_relationship(record, mode).map(drop),
+            Table::Entities => put_entity(&graph, record, mode),
+            Table::Relationships => {
+                graph
+                    .note_origin("DELETE FROM derived_facts WHERE id = ?1", params![graph.relationship_id(&record)?])?;
+                graph.put_relationship(record, mode).map(drop)
+            }
             Table::Records => graph.put_record(&request.dataset, record, mode),
         });
         if let Err(Error(mut error)) = written {
@@ -89,15 +95,19 @@ pub fn upsert(store: &mut Store, request: v1::UpsertMemoryRecordsRequest) -> Res
 }
 
 pub fn list(store: &mut Store, request: v1::ListMemoryRecordsRequest) -> Result<v1::ListMemoryRecordsResponse> {
-    let size = if request.page_size == 0 { DEFAULT_PAGE_SIZE } else { request.page_size as usize };
-    at_most("page_size", MAX_PAGE_SIZE, size)?;
+    let size = page_size(request.page_size)?;
     let first: i64 = match request.page_token.as_str() {
         "" => 0,
         token => token.parse().map_err(|_| Error::invalid("page_token", "must come from the previous page"))?,
     };
     let graph = open(store, &request.name)?;
     let connection = graph.database.lock();
-    let sql = format!("SELECT id, properties {} AND id >= ?2 ORDER BY id", Table::of(&request.dataset).selection());
+    let table = Table::of(&request.dataset);
+    let record = match table {
+        Table::Entities => format!("iif(source IS NULL, properties, json_set(properties, '$.{SEQUENCE}', source))"),
+        _ => "properties".to_owned(),
+    };
+    let sql = format!("SELECT id, {record} {} AND id >= ?2 ORDER BY id", table.selection());
     let mut statement = connection.prepare(&sql)?;
     let mut rows = statement.query(params![request.dataset, first])?;
     let (mut page, mut bytes) = (v1::ListMemoryRecordsResponse::default(), 0);
@@ -154,8 +164,27 @@ pub fn datasets(graph: &Graph) -> Result<Vec<v1::MemoryDataset>> {
     Ok(datasets)
 }
 
+pub fn page_size(wanted: u32) -> Result<usize> {
+    let size = if wanted == 0 { DEFAULT_PAGE_SIZE } else { wanted as usize };
+    at_most("page_size", MAX_PAGE_SIZE, size).map(|()| size)
+}
+
 pub fn has_dataset(graph: &Graph, dataset: &str) -> Result<bool> {
     Ok(graph.count("SELECT 1 FROM records WHERE dataset = ?1 LIMIT 1", params![dataset])? > 0)
+}
+
+fn put_entity(graph: &Graph, mut record: Value, mode: Mode) -> Result<()> {
+    let stated = record.as_object_mut().and_then(|properties| properties.remove(SEQUENCE));
+    // In the lists of 0.3.0, only its id marks a passage.
+    let is_passage = record["entity_id"] == digest(&[string(&record, "source"), string(&record, "context")]);
+    let sequence = stated.or_else(|| is_passage.then(|| record["source"].clone()));
+    let entity_id = graph.put_entity(record, mode)?;
+    graph.note_origin("DELETE FROM derived_names WHERE id = ?1", params![graph.row_id(&entity_id)?])?;
+    match sequence {
+        None | Some(Value::Null) => Ok(()),
+        Some(Value::String(sequence)) => graph.append(&sequence, &entity_id),
+        Some(_) => Err(Error::invalid(SEQUENCE, "must be a text")),
+    }
 }
 
 fn further_datasets(graph: &Graph) -> Result<Vec<String>> {

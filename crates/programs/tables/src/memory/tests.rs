@@ -1,5 +1,7 @@
 //! Tests memories through their requests.
 
+mod sources;
+
 use conclave_proto::v1;
 use serde_json::{Value, json};
 
@@ -37,8 +39,7 @@ fn ingest(room: &mut TestRoom, source: v1::MemorySource) -> Vec<String> {
 
 fn recall(room: &mut TestRoom, query: &str, vector: &[f32]) -> Vec<String> {
     let (name, query, model) = (NAME.into(), query.into(), "small".into());
-    let request =
-        v1::RecallMemoryRequest { name, query, model, vector: vector.into(), limit: 3, omit_relationships: false };
+    let request = v1::RecallMemoryRequest { name, query, model, vector: vector.into(), limit: 3, ..Default::default() };
     room.call(request).unwrap().matches.into_iter().map(|found| found.entity_id).collect()
 }
 

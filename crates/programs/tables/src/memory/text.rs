@@ -64,15 +64,18 @@ pub fn names_in_row(passage: &str) -> Vec<String> {
 }
 
 /// Returns an FTS5 query for any word of a question. Stop words count only if there are no others.
-pub fn any_word(question: &str) -> String {
-    let question = spaced(&question.to_lowercase());
-    let words = question.split(is_separator).filter(|word| !word.is_empty());
-    let (common, telling): (BTreeSet<&str>, BTreeSet<&str>) = words.partition(|word| is_stop_word(word));
-    let terms = if telling.is_empty() { common } else { telling };
-    Vec::from_iter(terms.into_iter().take(MAX_TERMS).map(|term| format!("\"{term}\""))).join(" OR ")
+pub fn any_word(question: &str, terms: fn(&str) -> Vec<String>) -> String {
+    let (common, telling): (BTreeSet<String>, BTreeSet<String>) =
+        terms(question).into_iter().partition(|word| is_stop_word(word));
+    crate::words::any_of(if telling.is_empty() { common } else { telling }.into_iter().take(MAX_TERMS))
 }
 
-/// Makes each Chinese and Japanese character a word, because these scripts have no spaces.
+/// Returns the terms for an index of [`spaced`] texts.
+pub fn spaced_terms(question: &str) -> Vec<String> {
+    spaced(&question.to_lowercase()).split(is_separator).filter(|word| !word.is_empty()).map(String::from).collect()
+}
+
+/// Makes each Chinese and Japanese character a word, as the index does before feature level 4.
 pub fn spaced(text: &str) -> String {
     let mut spaced = String::with_capacity(text.len());
     for letter in text.chars() {

@@ -32,10 +32,12 @@ pub fn declared_type(data_type: &DataType) -> &'static str {
     }
 }
 
-pub fn schema_of(rows: &Rows) -> Result<SchemaRef> {
+pub fn schema_of(rows: &Rows, format: &str) -> Result<SchemaRef> {
     let mut candidates: Vec<Vec<DataType>> = Vec::new();
     for column in &rows.columns {
-        let declared = arrow_type(&column.declared_type);
+        // A text file gets times as they are stored.
+        let declared = arrow_type(&column.declared_type)
+            .filter(|declared| !declared.is_temporal() || !crate::formats::is_text(format));
         candidates.push(declared.into_iter().chain([DataType::Int64, DataType::Float64, DataType::Utf8]).collect());
     }
     let mut has_values = vec![false; candidates.len()];

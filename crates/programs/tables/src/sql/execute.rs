@@ -7,12 +7,16 @@ use rusqlite::fallible_iterator::FallibleIterator;
 use rusqlite::types::ValueRef;
 use rusqlite::{Batch, Connection, Statement};
 
-use super::guard::{Guard, guarded};
+use super::foreign_keys::ForeignKeys;
+use super::guard::{Guard, Special, guarded};
 use super::key_of;
 use super::rows::Rows;
 use crate::{Error, Family, Need, Result, Store, name_of};
 
 const MAX_STATEMENTS: usize = 1_000;
+/// Number of statements for each of which a script gets the time limit again, as a long dump needs.
+const STATEMENTS_PER_TIME_LIMIT: usize = 50_000;
+const UNPAIRED: &str = "each call is one transaction, so BEGIN and COMMIT must come in pairs within it";
 /// Size of the rows in one response. Further rows go into spools.
 const INLINE_BYTES: usize = 1 << 20;
 
@@ -23,6 +27,9 @@ struct Execution<'a> {
     request: &'a ExecuteSqlRequest,
     /// The part of [`INLINE_BYTES`] that is left.
     inline_bytes: usize,
+    foreign_keys: ForeignKeys<'a>,
+    /// True between BEGIN and COMMIT, which have no other effect.
+    has_begun: bool,
 }
 
 pub fn execute(store: &mut Store, request: ExecuteSqlRequest) -> Result<ExecuteSqlResponse> {
@@ -31,11 +38,23 @@ pub fn execute(store: &mut Store, request: ExecuteSqlRequest) -> Result<ExecuteS
     }
     let database = store.open(&key_of(&request.name)?)?;
     guarded(&database, request.access.as_ref(), |connection, guard| {
-        let mut execution = Execution { store, connection, guard, request: &request, inline_bytes: INLINE_BYTES };
+        let mut execution = Execution {
+            store,
+            connection,
+            guard,
+            request: &request,
+            inline_bytes: INLINE_BYTES,
+            foreign_keys: ForeignKeys::of(connection),
+            has_begun: false,
+        };
         let mut results = Vec::new();
         for (index, statement) in request.statements.iter().enumerate() {
             results.push(execution.run(statement).map_err(|error| guard.explain(error).0.with("index", index))?);
         }
+        if execution.has_begun {
+            return Err(Error::sql(UNPAIRED));
+        }
+        execution.foreign_keys.finish()?;
         Ok(ExecuteSqlResponse { results })
     })
 }
@@ -49,14 +68,22 @@ impl Execution<'_> {
         let mut script = Batch::new(self.connection, &text);
         let mut last = None;
         let mut changes = 0;
-        while let Some(mut statement) = script.next()? {
+        for number in 1.. {
+            let Some(mut statement) = script.next()? else { break };
+            if number % STATEMENTS_PER_TIME_LIMIT == 0 {
+                self.store.restart_clock()?;
+            }
+            let special = self.guard.take_special();
             if last.is_some() && !may_be_script {
                 return Err(Error::sql("the text has several statements; give each by itself, with its parameters"));
             }
             self.authorize(&statement)?;
             bind(&mut statement, input)?;
             let total_before = self.connection.total_changes();
-            last = Some(Rows::collect(self.store, &mut statement, self.inline_bytes)?);
+            let rows = self.step(&mut statement, special.as_ref())?;
+            if last.is_none() || !matches!(special, Some(Special::Commit)) {
+                last = Some(rows);
+            }
             // After any other kind of statement, SQLite still reports the count of an earlier one.
             if self.connection.total_changes() != total_before {
                 changes += self.connection.changes();
@@ -71,6 +98,23 @@ impl Execution<'_> {
         let result = SqlResult { changes, last_insert_rowid, ..rows.into_result(self.store, &self.request.format)? };
         self.inline_bytes = self.inline_bytes.saturating_sub(result.encoded_len());
         Ok(result)
+    }
+
+    fn step(&mut self, statement: &mut Statement<'_>, special: Option<&Special>) -> Result<Rows> {
+        let mut collect = || Rows::collect(self.store, statement, self.inline_bytes);
+        let rows = match special {
+            Some(Special::Drop(table)) => self.foreign_keys.replacing(table, collect)?,
+            _ => collect()?,
+        };
+        // SQLite may have compiled the statement again.
+        self.guard.take_special();
+        match (special.filter(|_| statement.is_explain() == 0), self.has_begun) {
+            (Some(Special::Begin), true) | (Some(Special::Commit), false) => return Err(Error::sql(UNPAIRED)),
+            (Some(Special::Begin | Special::Commit), has_begun) => self.has_begun = !has_begun,
+            (Some(Special::ForeignKeys(is_on)), _) => self.foreign_keys.set_enforced(*is_on)?,
+            (Some(Special::Drop(_)) | None, _) => {}
+        }
+        Ok(rows)
     }
 
     fn authorize(&self, statement: &Statement<'_>) -> Result<()> {
@@ -94,18 +138,40 @@ fn check_text(sql: &str) -> Result<()> {
 }
 
 fn bind(statement: &mut Statement<'_>, input: &SqlStatement) -> Result<()> {
-    let mut positional = input.parameters.iter();
+    let mut positional = Vec::new();
     for index in 1..=statement.parameter_count() {
         let name = statement.parameter_name(index).map_or_else(|| format!("?{index}"), str::to_owned);
-        let named = input.named_parameters.get(&name).or_else(|| input.named_parameters.get(&name[1..]));
-        let value = named.or_else(|| positional.next());
-        let value = value.ok_or_else(|| Error::sql(format!("the parameter {name} has no value")))?;
-        statement.raw_bind_parameter(index, value_ref(value))?;
+        match input.named_parameters.get(&name).or_else(|| input.named_parameters.get(&name[1..])) {
+            Some(value) => statement.raw_bind_parameter(index, value_ref(value))?,
+            None => positional.push((index, name)),
+        }
     }
-    match positional.len() {
+    order_by_number(&mut positional)?;
+    if let Some((_, name)) = positional.get(input.parameters.len()) {
+        return Err(Error::sql(format!("the parameter {name} has no value")));
+    }
+    for ((index, _), value) in positional.iter().zip(&input.parameters) {
+        statement.raw_bind_parameter(*index, value_ref(value))?;
+    }
+    match input.parameters.len() - positional.len() {
         0 => Ok(()),
         extra => Err(Error::sql(format!("there are {extra} more values than parameters"))),
     }
+}
+
+/// SQLite takes `$2` for a name, and would give it the first value if it comes first.
+fn order_by_number(parameters: &mut [(usize, String)]) -> Result<()> {
+    let number = |(_, name): &(usize, String)| name.strip_prefix(['$', ':', '@'])?.parse::<usize>().ok();
+    if parameters.iter().all(|parameter| number(parameter).is_some()) {
+        parameters.sort_by_key(number);
+    } else if parameters
+        .iter()
+        .zip(1..)
+        .any(|(parameter, place)| number(parameter).is_some_and(|number| number != place))
+    {
+        return Err(Error::sql("numbered parameters such as $1 are mixed with others; number all, or none"));
+    }
+    Ok(())
 }
 
 fn value_ref(value: &SqlValue) -> ValueRef<'_> {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::SqlTableAccess;
 use parking_lot::Mutex;
-use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
+use rusqlite::hooks::{AuthAction, AuthContext, Authorization, TransactionOperation};
 use rusqlite::{Connection, Statement};
 
 use crate::{Database, Error, Result};
@@ -30,6 +30,15 @@ pub struct Guard {
     may_create: bool,
     /// The reason for the first denial. SQLite only says "not authorized".
     denial: Mutex<Option<Error>>,
+    special: Mutex<Option<Special>>,
+}
+
+/// A statement that SQLite must not simply run.
+pub enum Special {
+    Begin,
+    Commit,
+    ForeignKeys(bool),
+    Drop(String),
 }
 
 #[derive(Clone, Copy)]
@@ -48,9 +57,10 @@ pub fn guarded<T>(
     let mut connection = database.lock();
     let limited = access.map(|access| limited_tables(&connection, access)).transpose()?.unwrap_or_default();
     let may_create = access.is_none_or(|access| access.create);
-    let guard = Arc::new(Guard { limited, may_create, denial: Mutex::new(None) });
+    let guard = Arc::new(Guard { limited, may_create, denial: Mutex::new(None), special: Mutex::new(None) });
     let asked = guard.clone();
     connection.authorizer(Some(move |context: AuthContext<'_>| match asked.check(context) {
+        Ok(()) if matches!(context.action, AuthAction::Transaction { .. }) => Authorization::Ignore,
         Ok(()) => Authorization::Allow,
         Err(error) => {
             asked.denial.lock().get_or_insert(error);
@@ -66,6 +76,11 @@ impl Guard {
     /// Replaces SQLite's error by the reason for a denial, if there was one.
     pub fn explain(&self, error: Error) -> Error {
         self.denial.lock().take().unwrap_or(error)
+    }
+
+    /// Describes the statement that was compiled since the last call.
+    pub fn take_special(&self) -> Option<Special> {
+        self.special.lock().take()
     }
 
     /// Checks the tables that a compiled statement opens. The authorizer misses some, such as in a `NATURAL JOIN`.
@@ -91,9 +106,19 @@ impl Guard {
         let temporary = "temporary tables, views and triggers are not allowed; use WITH or an ordinary table";
         match context.action {
             Attach { .. } | Detach { .. } => Err(Error::sql("ATTACH is not allowed: SQL cannot open other files")),
-            Transaction { .. } => Err(Error::sql("each call is one transaction; leave out BEGIN, COMMIT and ROLLBACK")),
+            Transaction { operation: TransactionOperation::Rollback } => Err(Error::sql(
+                "each call is one transaction, which ROLLBACK has undone; leave it out, or use a savepoint",
+            )),
+            Transaction { operation: TransactionOperation::Begin } => self.note(Special::Begin),
+            Transaction { .. } => self.note(Special::Commit),
             CreateTempTable { .. } | CreateTempView { .. } | CreateTempTrigger { .. } => Err(Error::sql(temporary)),
             Insert { .. } if context.database_name == Some("temp") => Err(Error::sql(temporary)),
+            Pragma { pragma_name, pragma_value: Some(value) } if has("foreign_keys", pragma_name) => {
+                self.switch_foreign_keys(value)
+            }
+            DropTable { table_name } => self
+                .need(table_name, "alter", |table| table.alter)
+                .and_then(|()| self.note(Special::Drop(table_name.into()))),
             Pragma { pragma_name, pragma_value } => check_pragma(pragma_name, pragma_value),
             Function { function_name } if REFUSED_FUNCTIONS.contains(&function_name) => {
                 Err(Error::sql(format!("the function {function_name} is not allowed")))
@@ -115,13 +140,25 @@ impl Guard {
             AlterTable { table_name, .. } => self.need(table_name, "alter", |table| table.alter && table.read),
             CreateIndex { table_name, .. }
             | DropIndex { table_name, .. }
-            | DropTable { table_name }
             | DropTrigger { table_name, .. }
             | DropView { view_name: table_name }
             | DropVtable { table_name, .. } => self.need(table_name, "alter", |table| table.alter),
             CreateTable { .. } | CreateView { .. } | CreateVtable { .. } | CreateTrigger { .. } => Ok(()),
             Select | Recursive | Function { .. } | Savepoint { .. } | Analyze { .. } | Reindex { .. } => Ok(()),
             _ => Err(Error::sql("this kind of statement is not allowed")),
+        }
+    }
+
+    fn note(&self, special: Special) -> Result<()> {
+        *self.special.lock() = Some(special);
+        Ok(())
+    }
+
+    fn switch_foreign_keys(&self, value: &str) -> Result<()> {
+        match (has("on 1 true yes", value), has("off 0 false no", value)) {
+            (false, false) => Err(Error::sql("PRAGMA foreign_keys must be ON or OFF")),
+            (false, true) if !self.limited.is_empty() => Err(denied("use all tables")),
+            (is_on, _) => self.note(Special::ForeignKeys(is_on)),
         }
     }
 
@@ -133,12 +170,18 @@ impl Guard {
     }
 }
 
+fn has(list: &str, word: &str) -> bool {
+    list.split(' ').any(|listed| listed.eq_ignore_ascii_case(word))
+}
+
 fn check_pragma(name: &str, value: Option<&str>) -> Result<()> {
-    let has = |list: &str, word: &str| list.split(' ').any(|listed| listed.eq_ignore_ascii_case(word));
-    // Many programs begin by turning foreign keys on, which they always are.
-    let changes_nothing = value.is_none_or(|value| has("foreign_keys", name) && has("on 1 true", value));
-    if has(PRAGMAS, name) || (has(READABLE_PRAGMAS, name) && changes_nothing) {
+    if has(PRAGMAS, name) || (has(READABLE_PRAGMAS, name) && value.is_none()) {
         return Ok(());
+    }
+    if has("writable_schema", name) {
+        return Err(Error::sql(
+            "PRAGMA writable_schema is not allowed; for a dump with virtual tables, use the SQLite file itself",
+        ));
     }
     Err(Error::sql(format!("this use of PRAGMA {name} is not allowed; these are: {PRAGMAS}")))
 }

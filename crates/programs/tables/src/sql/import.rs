@@ -1,23 +1,28 @@
 //! Inserts the rows of a file into a table.
 
-use std::sync::Arc;
+mod columns;
+
+use std::fs::File;
+use std::io::Seek;
 
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Float64Type, Int64Type};
-use arrow_array::{Array, ArrayRef, RecordBatch, StringArray};
-use arrow_cast::{CastOptions, cast_with_options};
-use arrow_json::writer::{EncoderOptions, make_encoder};
-use arrow_schema::{DataType, Field, FieldRef, Schema};
+use arrow_array::{Array, ArrayRef, RecordBatch};
+use arrow_schema::{DataType, Schema};
 use conclave_proto::v1::import_sql_rows_request::Mode;
 use conclave_proto::v1::{ImportSqlRowsRequest, ImportSqlRowsResponse};
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, params_from_iter};
 
-use super::arrow::{arrow_type, declared_type};
+use super::arrow::declared_type;
+use super::foreign_keys::ForeignKeys;
 use super::guard::guarded;
 use super::key_of;
 use crate::{Error, Result, Store, formats};
+use columns::Columns;
 
+/// MeshAgent's format. Its programs expect decimals as text, and a `T` in times.
+const ARROW: &str = "arrow";
 /// Number of rows for each of which an import gets the time limit again.
 const ROWS_PER_TIME_LIMIT: u64 = 100_000;
 
@@ -29,42 +34,77 @@ pub fn import(store: &mut Store, request: ImportSqlRowsRequest) -> Result<Import
     let database = store.open(&key_of(&request.name)?)?;
     let mut spool = if request.spool.is_empty() { store.new_spool()? } else { store.take_spool(&request.spool)? };
     std::io::Write::write_all(&mut spool, &request.data)?;
+    let file = spool.into_file()?;
+    let (table, format) = (request.table.as_str(), request.format.as_str());
+    // Only the form of the stored times is read here, which needs no permission.
+    let mut columns = Columns::of(&database.lock(), table)?;
     guarded(&database, request.access.as_ref(), |connection, _| {
+        let mut foreign_keys = ForeignKeys::of(connection);
         if mode == Mode::Replace {
-            connection.execute(&format!("DROP TABLE IF EXISTS {}", quoted(&request.table)), [])?;
+            let keeps_table = has_key(connection, table)?
+                && decode(format, &file, &columns.types(&Schema::empty()))?
+                    .0
+                    .fields()
+                    .iter()
+                    .all(|field| columns.has(field.name()));
+            let removal =
+                format!("{} {}", if keeps_table { "DELETE FROM" } else { "DROP TABLE IF EXISTS" }, quoted(table));
+            foreign_keys.replacing(table, || Ok(connection.execute(&removal, [])?))?;
+            if !keeps_table {
+                columns = Columns::default();
+            }
         }
-        let known = text_columns(connection, &request.table)?;
-        let (schema, batches) = formats::decode_as(&request.format, spool.into_file()?, &known)?;
-        prepare_table(connection, &request.table, &schema, mode)?;
+        let (schema, mut batches) = decode(format, &file, &columns.types(&Schema::empty()))?;
+        prepare_table(connection, &request, &schema, &mut columns)?;
+        let types = columns.types(&schema);
+        if formats::is_text(format) && types != columns.types(&Schema::empty()) {
+            drop(batches);
+            batches = decode(format, &file, &types)?.1;
+        }
         let mut changes = 0;
         for batch in batches {
             let before = changes;
-            changes += insert(connection, &request.table, &batch?, before)?;
+            changes += insert(connection, &request, &columns, &batch?, before)?;
             if changes / ROWS_PER_TIME_LIMIT > before / ROWS_PER_TIME_LIMIT {
                 store.restart_clock()?;
             }
         }
+        foreign_keys.finish()?;
         Ok(ImportSqlRowsResponse { changes })
     })
 }
 
-/// Returns the columns in which a value such as `1.50` must stay as it is written.
-fn text_columns(connection: &Connection, table: &str) -> Result<Schema> {
-    let mut columns = connection.prepare("SELECT name, type FROM pragma_table_info(?)")?;
-    let mut rows = columns.query([table])?;
-    let mut fields = Vec::new();
-    while let Some(row) = rows.next()? {
-        if arrow_type(&row.get::<_, String>(1)?) == Some(DataType::Utf8) {
-            fields.push(Field::new(row.get::<_, String>(0)?, DataType::Utf8, true));
-        }
-    }
-    Ok(Schema::new(fields))
+fn decode(format: &str, mut file: &File, types: &Schema) -> Result<formats::Decoded> {
+    file.rewind()?;
+    // An omitted value gets the default of its column.
+    formats::decode(format, file.try_clone()?, types, formats::Omitted::Absent)
 }
 
-fn prepare_table(connection: &Connection, table: &str, schema: &Schema, mode: Mode) -> Result<()> {
+fn has_key(connection: &Connection, table: &str) -> Result<bool> {
+    // The hidden columns are those of a virtual table, whose key is its rowid.
+    let sql = "SELECT 1 FROM pragma_table_xinfo(?1) WHERE pk OR hidden = 1
+        UNION SELECT 1 FROM pragma_index_list(?1) WHERE \"unique\"";
+    Ok(connection.prepare(sql)?.exists([table])?)
+}
+
+fn prepare_table(
+    connection: &Connection,
+    request: &ImportSqlRowsRequest,
+    schema: &Schema,
+    known: &mut Columns,
+) -> Result<()> {
+    let (table, mode) = (request.table.as_str(), request.mode());
     let exists = connection.prepare("SELECT 1 FROM pragma_table_info(?)")?.exists([table])?;
-    let definition = |field: &FieldRef| format!("{} {}", quoted(field.name()), declared_type(field.data_type()));
-    let columns: Vec<String> = schema.fields().iter().map(definition).collect();
+    let mut columns = Vec::new();
+    for field in schema.fields() {
+        let declared = if field.data_type().is_decimal() && request.format != ARROW {
+            "NUMERIC"
+        } else {
+            declared_type(field.data_type())
+        };
+        known.add(field.name(), declared);
+        columns.push(format!("{} {declared}", quoted(field.name())));
+    }
     let statements = match (mode, exists) {
         (Mode::Create, true) => return Err(Error::exists(format!("the table {table:?}"))),
         (Mode::Append | Mode::AddColumns, false) => return Err(Error::not_found(format!("the table {table:?}"))),
@@ -78,16 +118,27 @@ fn prepare_table(connection: &Connection, table: &str, schema: &Schema, mode: Mo
     Ok(statements.iter().try_for_each(|statement| connection.execute(statement, []).map(drop))?)
 }
 
-fn insert(connection: &Connection, table: &str, batch: &RecordBatch, rows_before: u64) -> Result<u64> {
+fn insert(
+    connection: &Connection,
+    request: &ImportSqlRowsRequest,
+    known: &Columns,
+    batch: &RecordBatch,
+    rows_before: u64,
+) -> Result<u64> {
     if batch.num_rows() == 0 {
         return Ok(0);
     }
+    let batch = batch.project(&Vec::from_iter(
+        (0..batch.num_columns()).filter(|index| !known.is_generated(batch.schema_ref().field(*index).name())),
+    ))?;
     let fields = batch.schema_ref().fields();
     let names: Vec<String> = fields.iter().map(|field| quoted(field.name())).collect();
     let marks = vec!["?"; names.len()].join(", ");
-    let mut statement =
-        connection.prepare(&format!("INSERT INTO {} ({}) VALUES ({marks})", quoted(table), names.join(", ")))?;
-    let columns = fields.iter().zip(batch.columns()).map(|(field, column)| storable(field, column));
+    let values =
+        if names.is_empty() { "DEFAULT VALUES".into() } else { format!("({}) VALUES ({marks})", names.join(", ")) };
+    let mut statement = connection.prepare(&format!("INSERT INTO {} {values}", quoted(&request.table)))?;
+    let separator = if request.format == ARROW { "T" } else { " " };
+    let columns = fields.iter().zip(batch.columns()).map(|(field, column)| known.fit(field, column, separator));
     let columns = columns.collect::<Result<Vec<_>>>()?;
     for row in 0..batch.num_rows() {
         statement.execute(params_from_iter(columns.iter().map(|column| value_at(column, row)))).map_err(|error| {
@@ -97,29 +148,6 @@ fn insert(connection: &Connection, table: &str, batch: &RecordBatch, rows_before
         })?;
     }
     Ok(batch.num_rows() as u64)
-}
-
-/// Converts a column to one of the four types of SQLite. Lists and structs become JSON.
-fn storable(field: &FieldRef, column: &ArrayRef) -> Result<ArrayRef> {
-    if column.data_type().is_nested() {
-        let options = EncoderOptions::default().with_explicit_nulls(true);
-        let mut encoder = make_encoder(field, column.as_ref(), &options)?;
-        let texts = (0..column.len()).map(|row| {
-            let mut json = column.is_valid(row).then(Vec::new)?;
-            encoder.encode(row, &mut json);
-            String::from_utf8(json).ok()
-        });
-        return Ok(Arc::new(texts.collect::<StringArray>()));
-    }
-    let data_type = match declared_type(column.data_type()) {
-        "BOOLEAN" | "INTEGER" => DataType::Int64,
-        "REAL" => DataType::Float64,
-        "BLOB" => DataType::Binary,
-        _ => DataType::Utf8,
-    };
-    let converted = cast_with_options(column, &data_type, &CastOptions { safe: false, ..Default::default() });
-    converted
-        .map_err(|error| Error::invalid("data", format!("has a bad value in the column {:?}: {error}", field.name())))
 }
 
 fn value_at(column: &ArrayRef, row: usize) -> ValueRef<'_> {

@@ -91,7 +91,7 @@ impl Rows {
     }
 
     fn encode(&self, store: &Store, format: &str, result: &mut SqlResult) -> Result<Option<Spool>> {
-        let schema = arrow::schema_of(self)?;
+        let schema = arrow::schema_of(self, format)?;
         let mut batches = self.pages().map(|page| arrow::batch_of(&schema, &page?));
         if format != "arrow" {
             let mut spool = store.new_spool()?;

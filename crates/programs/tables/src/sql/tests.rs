@@ -1,5 +1,8 @@
 //! Tests of `DatabaseService` inside the engine.
 
+mod imports;
+mod scripts;
+
 use std::time::Duration;
 
 use arrow_ipc::reader::StreamReader;
@@ -30,6 +33,22 @@ fn run(room: &mut TestRoom, sql: &str) -> Result<SqlResult> {
 
 fn value(room: &mut TestRoom, sql: &str) -> Kind {
     run(room, sql).unwrap().rows[0].values[0].kind.clone().unwrap()
+}
+
+/// Returns the values of one expression with spaces between them.
+fn listed(room: &mut TestRoom, expression: &str, source: &str) -> String {
+    let Kind::Text(text) = value(room, &format!("SELECT group_concat(quote({expression}), ' ') FROM {source}")) else {
+        unreachable!()
+    };
+    text
+}
+
+fn teams() -> TestRoom {
+    let mut room = shop();
+    let schema = "CREATE TABLE team (id INTEGER PRIMARY KEY, tier TEXT); INSERT INTO team VALUES (1, 'free');
+        CREATE TABLE seat (team REFERENCES Team ON DELETE CASCADE); INSERT INTO seat VALUES (1), (1)";
+    run(&mut room, schema).unwrap();
+    room
 }
 
 fn reason<T>(result: Result<T>) -> Option<ErrorReason> {

@@ -13,14 +13,21 @@ pub(super) struct Caller {
     participant: String,
     rights: Rights,
     now_ms: u64,
+    feature_level: u32,
 }
 
 impl Store {
     /// Notes the caller and the time of the next transaction.
     pub fn admit(&mut self, call: &TableCall, now_ms: u64) {
         let rights = Rights::from_scopes(&call.scopes).unwrap_or_default();
-        self.caller = Caller { participant: call.participant.clone(), rights, now_ms };
+        self.caller =
+            Caller { participant: call.participant.clone(), rights, now_ms, feature_level: call.feature_level };
         self.expire_spools();
+    }
+
+    /// True once no table server of 0.3.0 needs to read what the call stores.
+    pub fn has_level_4(&self) -> bool {
+        self.caller.feature_level >= 4
     }
 
     pub fn participant(&self) -> &str {

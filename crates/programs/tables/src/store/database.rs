@@ -76,6 +76,7 @@ impl Database {
         connection.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true)?;
         connection.set_limit(Limit::SQLITE_LIMIT_ATTACHED, 0)?;
         connection.set_limit(Limit::SQLITE_LIMIT_LENGTH, MAX_VALUE_BYTES)?;
+        super::math::register(&mut connection)?;
         // Setting `auto_vacuum` writes a page, and a stored file must not change outside a call.
         for setting in SETTINGS.split(';').filter(|setting| is_new || !setting.contains("auto_vacuum")) {
             run(&connection, setting)?;

@@ -1,5 +1,7 @@
 //! Keeps spools: temporary lists of chunks, for inputs and results that exceed one message.
 
+mod parking;
+
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::unix::fs::FileExt;
@@ -9,6 +11,7 @@ use conclave_proto::v1::{
     DeleteSpoolRequest, DeleteSpoolResponse, ErrorReason, ReadSpoolRequest, ReadSpoolResponse, WriteSpoolRequest,
     WriteSpoolResponse,
 };
+use tempfile::NamedTempFile;
 
 use super::random;
 use crate::{Error, Methods, Result, Store};
@@ -25,9 +28,9 @@ const MAX_TOTAL_BYTES: u64 = 2 << 30;
 /// Time for which an unused spool is kept.
 const KEPT_FOR_MS: u64 = 10 * 60 * 1_000;
 
-/// A list of chunks in a file without a name.
+/// A list of chunks in a file.
 pub struct Spool {
-    file: File,
+    file: NamedTempFile,
     /// The offset at which each chunk starts.
     starts: Vec<u64>,
     size_bytes: u64,
@@ -59,22 +62,22 @@ impl Spool {
     pub fn chunk(&self, index: usize) -> Result<Vec<u8>> {
         let [start, end] = [index, index + 1].map(|index| self.starts.get(index).copied().unwrap_or(self.size_bytes));
         let mut chunk = vec![0; (end - start) as usize];
-        self.file.read_exact_at(&mut chunk, start)?;
+        self.file.as_file().read_exact_at(&mut chunk, start)?;
         Ok(chunk)
     }
 
     /// Returns a file with all chunks, positioned at its start.
     pub fn into_file(self) -> Result<File> {
         // A failed append may have left bytes behind.
-        self.file.set_len(self.size_bytes)?;
-        Ok(self.file)
+        self.file.as_file().set_len(self.size_bytes)?;
+        Ok(self.file.into_file())
     }
 
     fn append(&mut self, bytes: &[u8]) -> Result<()> {
         if self.size_bytes + bytes.len() as u64 > MAX_SPOOL_BYTES {
             return Err(Error::limit("spool", "an input or result exceeds 1 GiB; split it"));
         }
-        self.file.write_all_at(bytes, self.size_bytes)?;
+        self.file.as_file().write_all_at(bytes, self.size_bytes)?;
         self.size_bytes += bytes.len() as u64;
         Ok(())
     }
@@ -95,7 +98,7 @@ impl Write for Spool {
 
 impl Store {
     pub fn new_spool(&self) -> Result<Spool> {
-        Ok(Spool { file: tempfile::tempfile_in(&self.folder)?, starts: Vec::new(), size_bytes: 0 })
+        Ok(Spool { file: NamedTempFile::new_in(&self.folder)?, starts: Vec::new(), size_bytes: 0 })
     }
 
     /// Keeps a spool for later calls of the same participant, and returns its id.

@@ -22,6 +22,7 @@ pub fn add(services: &mut Services, router: &Router) {
     router.forward::<v1::RenameTableRequest>(services, Family::Tables, Need::Write);
     router.forward::<v1::AlterTableRequest>(services, Family::Tables, Need::Write);
     router.forward::<v1::InsertTableRowsRequest>(services, Family::Tables, Need::Write);
+    router.forward::<v1::MergeTableRowsRequest>(services, Family::Tables, Need::Write);
     router.forward::<v1::UpdateTableRowsRequest>(services, Family::Tables, Need::Write);
     router.forward::<v1::DeleteTableRowsRequest>(services, Family::Tables, Need::Write);
     router.forward::<v1::SearchTableRequest>(services, Family::Tables, Need::Read);

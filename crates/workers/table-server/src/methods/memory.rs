@@ -1,6 +1,7 @@
 //! Serves memories. An engine has no network, so the gateway reads the [`sources`] and asks the [`models`].
 
 mod extraction;
+mod files;
 mod models;
 mod sources;
 
@@ -40,6 +41,9 @@ pub fn add(services: &mut Services, router: &Router, models: MemoryModels) {
     router.forward::<v1::DeleteMemoryRequest>(services, Family::Memory, Need::Write);
     router.forward::<v1::ListMemoryRecordsRequest>(services, Family::Memory, Need::Read);
     router.forward::<v1::DeleteMemoryRecordsRequest>(services, Family::Memory, Need::Write);
+    router.forward::<v1::ListMemorySourcesRequest>(services, Family::Memory, Need::Read);
+    router.forward::<v1::DeleteMemorySourcesRequest>(services, Family::Memory, Need::Write);
+    router.forward::<v1::ExtractMemoryTextRequest>(services, Family::Memory, Need::Write);
     router.forward::<v1::QueryMemoryRequest>(services, Family::Memory, Need::Read);
     router.forward::<v1::ListMissingEmbeddingsRequest>(services, Family::Memory, Need::Read);
     router.forward::<v1::PutMemoryEmbeddingsRequest>(services, Family::Memory, Need::Write);
@@ -74,12 +78,13 @@ async fn upsert(visit: Visit, request: v1::UpsertMemoryRecordsRequest) -> Result
 }
 
 async fn ingest(visit: Visit, mut request: v1::IngestMemoryRequest) -> Result<v1::IngestMemoryResponse> {
-    let sources = Box::pin(sources::gather(&visit, &mut request)).await?;
+    let files::Gathered { sources, gone, skipped } = Box::pin(sources::gather(&visit, &mut request)).await?;
     let source_count = sources.len() as u64;
-    let (sources, model) = Box::pin(extraction::enrich(&visit, &request, sources)).await?;
+    let (mut sources, model) = Box::pin(extraction::enrich(&visit, &request, sources)).await?;
+    sources.extend(gone);
     let response = visit.call(v1::IngestMemoryRequest { sources, ..request }).await?;
     optional(Box::pin(visit.embed_missing())).await;
-    Ok(v1::IngestMemoryResponse { source_count, model, ..response })
+    Ok(v1::IngestMemoryResponse { source_count, model, skipped_files: skipped.into_iter().collect(), ..response })
 }
 
 async fn recall(visit: Visit, mut request: v1::RecallMemoryRequest) -> Result<v1::RecallMemoryResponse> {
@@ -89,7 +94,12 @@ async fn recall(visit: Visit, mut request: v1::RecallMemoryRequest) -> Result<v1
         request.vector = vectors.unwrap_or_default().pop().unwrap_or_default();
         request.model.clone_from(model);
     }
-    visit.call(request).await
+    let has_filter = request.filter.is_some();
+    let response = visit.call(request).await?;
+    if has_filter && !response.filtered {
+        return Err(invalid("filter", "needs table servers of release 0.4.0 or later; upgrade them"));
+    }
+    Ok(response)
 }
 
 async fn optimize(visit: Visit, request: v1::OptimizeMemoryRequest) -> Result<v1::OptimizeMemoryResponse> {
@@ -100,6 +110,11 @@ async fn optimize(visit: Visit, request: v1::OptimizeMemoryRequest) -> Result<v1
 impl Visit {
     async fn call<R: Call>(&self, request: R) -> Result<R::Response> {
         Box::pin(self.router.call(&self.ctx, request)).await
+    }
+
+    /// Returns the resource name of the room.
+    fn room(&self) -> String {
+        Vec::from_iter(self.name.split('/').take(2)).join("/")
     }
 
     /// Computes missing embeddings in batches, and returns their number. A later call continues if this is dropped.

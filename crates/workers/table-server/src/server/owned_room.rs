@@ -1,5 +1,6 @@
 //! Keeps a room's engine and its storage in step. After any failure, the caller must drop both.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -111,6 +112,14 @@ impl OwnedRoom {
             self.storage.sweep().await?;
         }
         Ok(())
+    }
+
+    pub async fn park_spools(&mut self, folder: &Path) -> Result<(), Failure> {
+        self.run(Input::ParkSpools(folder.display().to_string())).await.map(drop)
+    }
+
+    pub async fn resume_spools(&mut self, folder: &Path) -> Result<(), Failure> {
+        self.run(Input::ResumeSpools(folder.display().to_string())).await.map(drop)
     }
 
     async fn execute(&mut self, call: &TableCall) -> Result<Execution, Failure> {

@@ -18,6 +18,7 @@ use tokio::time::{Instant, timeout};
 use tracing::{debug, info};
 
 use super::owned_room::OwnedRoom;
+use super::parking::Parked;
 use super::{Failure, Tenure};
 
 /// Maximum number and total size of the calls that wait in one room.
@@ -62,12 +63,15 @@ impl Queue {
 
 async fn serve(tenure: Arc<Tenure>, mut requests: mpsc::Receiver<(Request, OwnedSemaphorePermit)>) {
     let mut owned: Option<OwnedRoom> = None;
+    let mut parked: Option<Parked> = None;
     let mut snapshots_from = Instant::now();
     loop {
         let next = tokio::select! {
             biased;
             () = tenure.slot_wanted.notified(), if owned.is_some() => {
-                owned = None;
+                if let Some(room) = owned.take() {
+                    parked = Box::pin(Parked::take_from(room, &tenure)).await;
+                }
                 continue;
             }
             next = timeout(IDLE_TIMEOUT, requests.recv()) => next,
@@ -76,7 +80,7 @@ async fn serve(tenure: Arc<Tenure>, mut requests: mpsc::Receiver<(Request, Owned
         if request.output.closed().now_or_never().is_some() {
             continue;
         }
-        owned = Box::pin(answer(&tenure, owned, request)).await;
+        owned = Box::pin(answer(&tenure, owned, &mut parked, request)).await;
         if let Some(room) = &mut owned
             && let Err(failure) = Box::pin(room.tidy(snapshots_from)).await
         {
@@ -93,6 +97,7 @@ async fn serve(tenure: Arc<Tenure>, mut requests: mpsc::Receiver<(Request, Owned
 async fn answer(
     tenure: &Arc<Tenure>,
     owned: Option<OwnedRoom>,
+    parked: &mut Option<Parked>,
     Request { call, output }: Request,
 ) -> Option<OwnedRoom> {
     let name = Method::by_path(&call.method).map_or("unknown", |method| method.name);
@@ -102,6 +107,9 @@ async fn answer(
             Some(room) => room,
             None => Box::pin(OwnedRoom::take(tenure, &call)).await?,
         };
+        if let Some(parked) = parked.take() {
+            Box::pin(room.resume_spools(parked.folder.path())).await?;
+        }
         Box::pin(room.answer(&call)).await.map(|answer| (room, answer))
     };
     match answering.await {

@@ -57,7 +57,7 @@ pub async fn run(client: &Client, write: TableWrite) -> Result<Written> {
 }
 
 async fn import(client: &Client, arguments: ImportArgs) -> Result<Written> {
-    let ImportArgs { target, file, format, merge_on, replace } = arguments;
+    let ImportArgs { target, file, format, mut merge_on, evolve, replace } = arguments;
     let format = format.map_or_else(|| format_of(&file), Ok)?;
     let mut source: Box<dyn Read + Send> = match file.to_str() {
         Some("-") => Box::new(std::io::stdin()),
@@ -65,7 +65,13 @@ async fn import(client: &Client, arguments: ImportArgs) -> Result<Written> {
     };
     let spool = client.write_spool_from(&rooms::name(&target.place.room), &mut source).await?;
     let ((name, branch), rows) = (locate(&target), Some(v1::TableData { format, spool, ..Default::default() }));
-    if let Some(merge_on) = merge_on {
+    if evolve || merge_on.len() > 1 {
+        let request =
+            v1::MergeTableRowsRequest { name, branch, rows, key_columns: merge_on, evolve, ..Default::default() };
+        let done = client.call(request).await?;
+        return Ok((done.version, Some(done.row_count)));
+    }
+    if let Some(merge_on) = merge_on.pop() {
         let done =
             client.call(v1::InsertTableRowsRequest { name, branch, rows, merge_on, ..Default::default() }).await?;
         return Ok((done.version, Some(done.row_count)));

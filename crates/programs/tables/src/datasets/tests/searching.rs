@@ -11,11 +11,11 @@ use super::*;
 const SIZE: i32 = 12;
 
 /// Returns a scattered point that depends only on the id.
-fn point(id: i64) -> Vec<f32> {
+pub fn point(id: i64) -> Vec<f32> {
     (0..SIZE).map(|axis| ((id as f64 * 12.99 + f64::from(axis) * 78.23).sin() * 43_758.5).fract() as f32).collect()
 }
 
-fn points(range: std::ops::Range<i64>) -> Option<TableData> {
+pub fn points(range: std::ops::Range<i64>) -> Option<TableData> {
     let lists = range.clone().map(|id| Some(point(id).into_iter().map(Some)));
     let vectors: ArrayRef = Arc::new(FixedSizeListArray::from_iter_primitive::<Float32Type, _, _>(lists, SIZE));
     let ids: ArrayRef = Arc::new(Int64Array::from_iter_values(range));

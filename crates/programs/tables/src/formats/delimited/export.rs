@@ -1,14 +1,16 @@
 //! Writes CSV in which no text becomes a formula of a spreadsheet.
 
 use std::io::Write;
+use std::sync::Arc;
 
 use arrow_array::Array;
 use arrow_cast::display::{ArrayFormatter, FormatOptions};
 use arrow_json::writer::{EncoderOptions, make_encoder};
-use arrow_schema::{FieldRef, Schema};
+use arrow_schema::{DataType, FieldRef, Schema};
 
 use crate::Result;
 use crate::formats::Batches;
+use crate::formats::json::Floats;
 use crate::formats::options::Options;
 
 const FORMULA_STARTS: [char; 8] = ['=', '+', '-', '@', '＝', '＋', '－', '＠'];
@@ -19,13 +21,25 @@ pub fn write(schema: &Schema, batches: Batches<'_>, options: &Options, out: &mut
     let delimiter = char::from(options.delimiter.unwrap_or(b',')).to_string();
     let names: Vec<String> = schema.fields().iter().map(|field| quoted(&with_guard(field.name()))).collect();
     writeln!(out, "{}", names.join(&delimiter))?;
+    // Readers skip an empty row. So a row of nulls gets `""` in one column, where possible in one that reads it as null.
+    let marked = schema
+        .fields()
+        .iter()
+        .position(|field| field.data_type().is_primitive() || *field.data_type() == DataType::Boolean)
+        .unwrap_or(0);
     for batch in batches {
         let batch = batch?;
         let columns = schema.fields().iter().zip(batch.columns());
         let columns =
             columns.map(|(field, array)| cells(field, array.as_ref(), options)).collect::<Result<Vec<_>>>()?;
+        let nulls = Vec::from_iter(batch.columns().iter().map(|array| array.logical_nulls()));
         for row in 0..batch.num_rows() {
-            writeln!(out, "{}", Vec::from_iter(columns.iter().map(|cells| quoted(&cells[row]))).join(&delimiter))?;
+            let is_null = |column: usize| nulls[column].as_ref().is_some_and(|nulls| nulls.is_null(row));
+            let marked = (0..columns.len()).all(is_null).then_some(marked);
+            let cell = |column| {
+                if is_null(column) && marked != Some(column) { String::new() } else { quoted(&columns[column][row]) }
+            };
+            writeln!(out, "{}", Vec::from_iter((0..columns.len()).map(cell)).join(&delimiter))?;
         }
     }
     Ok(())
@@ -64,7 +78,7 @@ fn cells(field: &FieldRef, array: &dyn Array, options: &Options) -> Result<Vec<S
 }
 
 fn json_cells(field: &FieldRef, array: &dyn Array) -> Result<Vec<String>> {
-    let options = EncoderOptions::default();
+    let options = EncoderOptions::default().with_explicit_nulls(true).with_encoder_factory(Arc::new(Floats));
     let mut encoder = make_encoder(field, array, &options)?;
     let cell = |row: usize| {
         let mut json = Vec::new();
@@ -77,5 +91,9 @@ fn json_cells(field: &FieldRef, array: &dyn Array) -> Result<Vec<String>> {
 }
 
 fn quoted(cell: &str) -> String {
-    if cell.contains(QUOTED) { format!("\"{}\"", cell.replace('"', "\"\"")) } else { cell.to_owned() }
+    if cell.contains(QUOTED) || cell.trim().is_empty() {
+        format!("\"{}\"", cell.replace('"', "\"\""))
+    } else {
+        cell.to_owned()
+    }
 }

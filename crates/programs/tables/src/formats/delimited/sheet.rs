@@ -8,7 +8,7 @@ use conclave_types::text::trim_invisible;
 use csv::{ReaderBuilder, StringRecord};
 
 use super::export::without_guard;
-use super::numbers::is_number;
+use super::{header, quotes};
 use crate::formats::options::{DELIMITERS, Options};
 use crate::formats::{invalid, line_at};
 use crate::{Error, Result};
@@ -23,14 +23,18 @@ pub struct Sheet {
     text: String,
     pub delimiter: u8,
     pub header: Row,
+    quotes: Option<bool>,
     /// The first bytes of the rows that are left out.
     skipped: Vec<usize>,
+    /// True if the header shows that the writer quotes only where it must. Then `""` is an empty text, and not null.
+    quotes_sparingly: bool,
 }
 
-/// A row that is not empty.
 #[derive(Clone)]
 pub struct Row {
     cells: StringRecord,
+    /// Empty unless [`Sheet::quotes_sparingly`].
+    quoted: Vec<bool>,
     /// Its bytes in the text.
     pub span: Range<usize>,
 }
@@ -43,26 +47,31 @@ impl Sheet {
         };
         let start = options.header_line.map_or(start, |line| start_of_line(&text, line));
         let delimiter = options.delimiter.or(declared).unwrap_or_else(|| likeliest_delimiter(&text, start));
-        let sample: Vec<Row> = rows(&text, start, delimiter).take(SAMPLE_ROWS).collect::<Result<_>>()?;
-        // A title fills one cell.
-        let titles =
-            sample.iter().position(|row| options.header_line.is_some() || row.filled().count() > 1).unwrap_or(0);
+        let quotes = options.quotes;
+        let sample: Vec<Row> = rows(&text, start, delimiter, quotes).take(SAMPLE_ROWS).collect::<Result<_>>()?;
+        let is_described = options.header_line.is_some() || options.lacks_header;
+        let titles = if is_described { 0 } else { header::count_titles(&sample) };
         let mut header =
             sample.get(titles).cloned().ok_or_else(|| invalid("is empty; it needs a header with column names"))?;
         if header.cells.len() > 1 && header.cells.iter().skip(1).all(|cell| cell.starts_with(' ')) {
             remove_padding(&mut text, header.span.start, char::from(delimiter));
-            header = rows(&text, header.span.start, delimiter).next().transpose()?.unwrap_or(header);
+            header = rows(&text, header.span.start, delimiter, quotes).next().transpose()?.unwrap_or(header);
+        }
+        if options.lacks_header {
+            header = Row {
+                cells: (1..=header.width()).map(|number| format!("column_{number}")).collect(),
+                span: start..start,
+                quoted: Vec::new(),
+            };
         }
         let skipped = options.skipped_lines.iter().map(|line| start_of_line(&text, *line)).collect();
-        let sheet = Sheet { text, delimiter, header, skipped };
-        let is_doubtful = match titles {
-            0 => sheet.header.filled().all(is_number),
-            _ => sheet.header.filled().any(is_number) || titles + 1 == sample.len(),
-        };
-        if is_doubtful && options.header_line.is_none() {
-            return Err(sheet.error(&sheet.header, format!("looks like values, but must be the header; {REMEDY}")));
+        let quotes_sparingly = quotes::quoted_cells(&text[header.span.clone()], delimiter).contains(&false);
+        let sheet = Sheet { text, delimiter, header, quotes, skipped, quotes_sparingly };
+        let is_guessed = options.delimiter.or(declared).is_none();
+        match header::doubt(&sheet, &sample, titles, is_guessed).filter(|_| !is_described) {
+            Some(doubt) => Err(sheet.error(&sheet.header, doubt)),
+            None => Ok(sheet),
         }
-        Ok(sheet)
     }
 
     /// Returns the cells of the header. Those of columns without a name are empty.
@@ -81,8 +90,14 @@ impl Sheet {
 
     /// Returns the rows from the byte `start` on.
     pub fn rows(&self, start: usize) -> impl Iterator<Item = Result<Row>> {
-        rows(&self.text, start, self.delimiter)
-            .filter(|row| !row.as_ref().is_ok_and(|row| self.skipped.contains(&self.first_byte(row))))
+        records(&self.text, start, self.delimiter, self.quotes).filter_map(|row| {
+            let Ok(mut row) = row else { return Some(row) };
+            let written = &self.text[row.span.clone()];
+            if self.quotes_sparingly && written.contains('"') {
+                row.quoted = quotes::quoted_cells(written, self.delimiter);
+            }
+            (!row.is_empty() && !self.skipped.contains(&self.first_byte(&row))).then_some(Ok(row))
+        })
     }
 
     /// Checks that a row fits the header. Only the first column may have values without a name, as pandas writes it.
@@ -90,7 +105,17 @@ impl Sheet {
         let is_unnamed = |index: usize| index > 0 && names.get(index).is_none_or(|name| name.is_empty());
         let stray = row.cells.iter().enumerate().position(|(index, cell)| is_unnamed(index) && !cell.trim().is_empty());
         let problem = match stray {
-            _ if self.ends_inside_quotes(row) => return Err(self.error(row, "has a quote that is never closed")),
+            _ if self.ends_inside_quotes(row) => {
+                return Err(self.error(row, "has a quote that is never closed; close it, or add `;quotes=none`"));
+            }
+            _ if self.quotes.is_none()
+                && quotes::look_stray(&self.text[row.span.clone()], self.delimiter, names.len()) =>
+            {
+                return Err(self.error(
+                    row,
+                    "has quotes that may be text; add `;quotes=none` to the format to keep them, or `;quotes=double`",
+                ));
+            }
             Some(index) => format!("has a value in column {}, which has no name", index + 1),
             None if row.cells.len() < names.len() => {
                 format!("has only {} of the {} columns", row.cells.len(), names.len())
@@ -111,7 +136,7 @@ impl Sheet {
     /// The parser accepts an open quote, and takes the rest of the file as one cell. It would take a further row too.
     fn ends_inside_quotes(&self, row: &Row) -> bool {
         row.span.end == self.text.len()
-            && rows(&format!("{}\nx", &self.text[row.span.clone()]), 0, self.delimiter).count() == 1
+            && records(&format!("{}\nx", &self.text[row.span.clone()]), 0, self.delimiter, self.quotes).count() == 1
     }
 
     /// A row's span includes the line ends before it.
@@ -121,8 +146,21 @@ impl Sheet {
 }
 
 impl Row {
+    pub fn width(&self) -> usize {
+        self.cells.len()
+    }
+
     pub fn cell(&self, index: usize) -> &str {
         self.cells.get(index).unwrap_or_default()
+    }
+
+    /// Returns a cell, or `None` if it is null.
+    pub fn value(&self, index: usize) -> Option<&str> {
+        self.cells.get(index).filter(|cell| !cell.is_empty() || self.quoted.get(index) == Some(&true))
+    }
+
+    fn is_empty(&self) -> bool {
+        self.filled().next().is_none() && !self.quoted.contains(&true)
     }
 
     pub fn filled(&self) -> impl Iterator<Item = &str> {
@@ -130,22 +168,23 @@ impl Row {
     }
 }
 
-fn rows(text: &str, start: usize, delimiter: u8) -> impl Iterator<Item = Result<Row>> {
+fn rows(text: &str, start: usize, delimiter: u8, quotes: Option<bool>) -> impl Iterator<Item = Result<Row>> {
+    records(text, start, delimiter, quotes).filter(|row| !row.as_ref().is_ok_and(Row::is_empty))
+}
+
+fn records(text: &str, start: usize, delimiter: u8, quotes: Option<bool>) -> impl Iterator<Item = Result<Row>> {
     let mut reader = ReaderBuilder::new()
         .delimiter(delimiter)
         .has_headers(false)
         .flexible(true)
+        .quoting(quotes != Some(false))
         .from_reader(&text.as_bytes()[start..]);
     std::iter::from_fn(move || {
-        loop {
-            let (mut cells, first) = (StringRecord::new(), start + reader.position().byte() as usize);
-            let has_row = reader.read_record(&mut cells);
-            let row = Row { cells, span: first..start + reader.position().byte() as usize };
-            match has_row {
-                Ok(true) if row.filled().next().is_none() => {}
-                Ok(has_row) => return has_row.then_some(Ok(row)),
-                Err(error) => return Some(Err(invalid(format!("is not CSV: {error}")))),
-            }
+        let (mut cells, first) = (StringRecord::new(), start + reader.position().byte() as usize);
+        match reader.read_record(&mut cells) {
+            Ok(has_row) => has_row
+                .then(|| Ok(Row { cells, quoted: Vec::new(), span: first..start + reader.position().byte() as usize })),
+            Err(error) => Some(Err(invalid(format!("is not CSV: {error}")))),
         }
     })
 }
@@ -170,7 +209,7 @@ fn remove_padding(text: &mut String, start: usize, delimiter: char) {
 fn likeliest_delimiter(text: &str, start: usize) -> u8 {
     let (mut best, mut most) = (b',', 0);
     for (_, delimiter) in DELIMITERS {
-        let sample = rows(text, start, delimiter).take(SAMPLE_ROWS).flatten();
+        let sample = rows(text, start, delimiter, None).take(SAMPLE_ROWS).flatten();
         let mut widths: Vec<usize> = sample.map(|row| row.cells.len()).filter(|width| *width > 1).collect();
         widths.sort_unstable();
         let alike = widths.chunk_by(|one, other| one == other).map(<[usize]>::len).max().unwrap_or(0);

@@ -9,6 +9,7 @@ use super::sheet::{Row, Sheet};
 use super::summaries;
 use crate::Result;
 use crate::formats::options::Options;
+use crate::formats::shapes;
 
 /// The name of a first column whose header is empty.
 const FIRST_COLUMN: &str = "column_1";
@@ -43,7 +44,10 @@ struct Reading {
 }
 
 pub fn columns(sheet: &Sheet, options: &Options, table: &Schema) -> Result<Vec<Column>> {
-    let names = sheet.names()?;
+    let mut names = sheet.names()?;
+    if options.lacks_header && table.fields().len() == names.len() {
+        names = table.fields().iter().map(|field| field.name().as_str()).collect();
+    }
     let mut findings = vec![Evidence::default(); names.len()];
     let mut last = None;
     for row in sheet.rows(sheet.header.span.end) {
@@ -68,8 +72,8 @@ pub fn columns(sheet: &Sheet, options: &Options, table: &Schema) -> Result<Vec<C
         let by_standard = (sheet.delimiter == b',' && evidence.with_point.has_fractions).then_some('.');
         let decimal = options.decimal.or(evidence.mark()).or(usual).or(by_standard);
         let data_type = match table.field_with_name(name) {
-            Ok(field) => field.data_type().clone(),
-            Err(_) => evidence.data_type(decimal, usual),
+            Ok(field) if !field.data_type().is_null() => field.data_type().clone(),
+            _ => evidence.data_type(decimal, usual),
         };
         if let (None, Some(row), true) = (decimal, &evidence.ambiguous, data_type.is_numeric()) {
             let problem = format!("has `{}` in the column {name:?}, which can be two numbers", row.cell(index));
@@ -77,7 +81,9 @@ pub fn columns(sheet: &Sheet, options: &Options, table: &Schema) -> Result<Vec<C
                 sheet.error(row, format!("{problem}; use the format `csv;decimal=point` or `csv;decimal=comma`"))
             );
         }
-        columns.push(Column { index, field: Field::new(name, data_type, true), decimal: decimal.unwrap_or('.') });
+        let is_blank = evidence.other_type.is_none() && data_type == DataType::Utf8;
+        let field = if is_blank { shapes::untyped(name) } else { Field::new(name, data_type, true) };
+        columns.push(Column { index, field, decimal: decimal.unwrap_or('.') });
     }
     Ok(columns)
 }

@@ -75,7 +75,12 @@ fn without_model(mut source: MemorySource) -> Result<MemorySource> {
 /// Splits a long text. The first piece keeps the image, and all else that must happen only once.
 fn pieces(mut first: MemorySource) -> Vec<MemorySource> {
     let text = std::mem::take(&mut first.text);
-    let later = MemorySource { source: first.source.clone(), metadata: first.metadata.clone(), ..Default::default() };
+    let later = MemorySource {
+        source: first.source.clone(),
+        metadata: first.metadata.clone(),
+        valid_time: first.valid_time,
+        ..Default::default()
+    };
     let (mut pieces, mut next, mut rest) = (Vec::new(), first, text.as_str());
     while rest.len() > PIECE_BYTES {
         let most = &rest[..rest.floor_char_boundary(PIECE_BYTES)];

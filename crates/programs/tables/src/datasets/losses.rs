@@ -1,0 +1,54 @@
+//! Refuses the conversions of given rows that change more than the last digits of a value, and any rounding of a key.
+
+use arrow_array::cast::AsArray;
+use arrow_array::types::Float64Type;
+use arrow_array::{Array, ArrayRef};
+use arrow_schema::{DataType, Field, TimeUnit};
+
+use super::schema::{bad_column, cast, conform};
+use crate::Result;
+
+/// Returns the type in which the values for a column must be read, so that [`check`] can see a loss.
+pub fn finer_type(column: &DataType, is_key: bool) -> Option<DataType> {
+    match column {
+        DataType::Float16 | DataType::Float32 => Some(DataType::Float64),
+        DataType::Timestamp(unit, zone) if is_key && *unit < TimeUnit::Microsecond => {
+            Some(DataType::Timestamp(TimeUnit::Microsecond, zone.clone()))
+        }
+        _ => None,
+    }
+}
+
+pub fn check(given: &ArrayRef, column: &Field, is_key: bool) -> Result<()> {
+    use DataType::*;
+    let changes_as = |common: &DataType| -> Result<bool> {
+        Ok(cast(&conform(given, column)?, common)?.to_data() != cast(given, common)?.to_data())
+    };
+    let is_lost = match (given.data_type(), column.data_type()) {
+        (from, to) if from == to => false,
+        (from @ Timestamp(..), Date32) => changes_as(from)?,
+        (from, Boolean) if from.is_numeric() => changes_as(&Float64)?,
+        (from, Float32 | Float64) if from.is_integer() && is_key => changes_as(from)?,
+        (Float64, Float16 | Float32) => infinities(&conform(given, column)?)? > infinities(given)?,
+        (from, to @ Timestamp(..)) if !from.is_numeric() => {
+            finer_type(to, is_key).map_or(Ok(false), |finer| changes_as(&finer))?
+        }
+        _ => false,
+    };
+    if is_lost {
+        return Err(bad_column(
+            column,
+            format!("has the type {}, which would change a value; round it, or change the type", column.data_type()),
+        ));
+    }
+    Ok(())
+}
+
+fn infinities(floats: &ArrayRef) -> Result<usize> {
+    Ok(cast(floats, &DataType::Float64)?
+        .as_primitive::<Float64Type>()
+        .iter()
+        .flatten()
+        .filter(|number| number.is_infinite())
+        .count())
+}

@@ -1,0 +1,71 @@
+//! Extracts the readable text of PDF, DOCX and HTML. Their parsers run here, because the engine is confined.
+
+mod html;
+
+use std::fmt::Display;
+use std::io::{Cursor, Read};
+use std::panic::catch_unwind;
+
+use conclave_proto::v1;
+use conclave_types::markup::Markup;
+use office_oxide::{Document, DocumentFormat};
+
+use super::at_most;
+use crate::{Error, Result, Store};
+
+const MAX_FILE_BYTES: usize = 64 << 20;
+const MAX_TEXT_BYTES: usize = 2 << 20;
+
+pub fn extract(store: &mut Store, request: v1::ExtractMemoryTextRequest) -> Result<v1::ExtractMemoryTextResponse> {
+    let mut file = store.take_spool(&request.spool)?.into_file()?;
+    at_most("file", MAX_FILE_BYTES, file.metadata()?.len() as usize)?;
+    let mut content = Vec::new();
+    file.read_to_end(&mut content)?;
+    // The PDF library panics on fonts and operators that it does not know.
+    let text = catch_unwind(|| text_of(&request.file_name, content))
+        .unwrap_or_else(|_| Err("is damaged, or uses an unsupported feature".into()));
+    let text = text.map_err(|problem| {
+        Error::invalid("file", format!("{:?} {problem}; save it as UTF-8 text", request.file_name))
+    })?;
+    at_most("text", MAX_TEXT_BYTES, text.len())?;
+    Ok(v1::ExtractMemoryTextResponse { text: text.replace('\0', "") })
+}
+
+fn text_of(file_name: &str, content: Vec<u8>) -> Result<String, String> {
+    match Markup::of(file_name, &content).ok_or("is no PDF, DOCX or HTML")? {
+        Markup::Pdf => {
+            let text = text_of_pdf(&content).map_err(|error| unreadable("PDF", error))?;
+            if text.trim().is_empty() {
+                Err("has no text, and may be a scan or need a password".into())
+            } else {
+                Ok(text)
+            }
+        }
+        Markup::Docx => {
+            let document = Document::from_reader(Cursor::new(content), DocumentFormat::Docx);
+            // Unlike the library's plain text, HTML keeps superscripts and struck-out text apart.
+            html::text(&document.map_err(|error| unreadable("DOCX", error))?.to_html())
+                .map_err(|error| unreadable("DOCX", error))
+        }
+        Markup::Html => html::text(&html::decode(&content)).map_err(|error| unreadable("HTML", error)),
+    }
+}
+
+/// Returns the text of the pages, and then the filled fields of a form.
+fn text_of_pdf(content: &[u8]) -> Result<String, pdf_extract::OutputError> {
+    let mut text = pdf_extract::extract_text_from_mem(content)? + "\n";
+    for field in pdf_extract::Document::load_mem(content)?.objects.values().filter_map(|object| object.as_dict().ok()) {
+        let read = |key: &[u8]| match field.get(key).ok()? {
+            pdf_extract::Object::Name(name) => String::from_utf8(name.clone()).ok(),
+            string => pdf_extract::decode_text_string(string).ok().filter(|text| !text.is_empty()),
+        };
+        if let (Some(name), Some(value)) = (read(b"TU").or_else(|| read(b"T")), read(b"V")) {
+            text += &format!("\n{name}: {value}");
+        }
+    }
+    Ok(text)
+}
+
+fn unreadable(kind: &str, cause: impl Display) -> String {
+    format!("cannot be read as {kind}: {:.200}", cause.to_string())
+}
