@@ -7,7 +7,7 @@ from conclave.blocking._loop import LIST_BATCH
 def test_blocking_api_has_every_name_of_the_asynchronous_one(blocking_client, blocking_room):
     room = blocking_room
     parts = [room.state, room.messages, room.presence, room.documents, room.files, room.tools]
-    parts += [room.tables, room.database("a", create=True)]
+    parts += [room.tables, room.database("a", create=True), room.memory("a", create=True)]
     for blocking in [blocking_client, room, *parts, room.queue("a"), room.lock("a"), room.files.upload("a")]:
         assert {name for name in dir(blocking._inner) if not name.startswith("_")} <= set(dir(blocking))
 

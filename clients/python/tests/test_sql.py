@@ -4,6 +4,8 @@ from datetime import UTC, date, datetime
 from pathlib import Path
 from uuid import uuid4
 
+import numpy as np
+import pandas as pd
 import pytest
 from relay import relayed
 
@@ -90,3 +92,41 @@ def test_query_in_the_manual_of_tables_joins_across_namespaces(blocking_room):
     blocking_room.tables.insert("people", [{"id": 1, "name": "Ada"}])
     blocking_room.tables.insert("shop/orders", [{"id": 1, "amount": amount} for amount in [1, 2, 3]])
     assert [list(row.values()) for row in blocking_room.tables.query(sql, {"least": 1})] == [["Ada", 5]]
+
+
+def test_tables_are_merged_indexed_and_searched(blocking_room):
+    tables = blocking_room.tables
+    tables.create("t", {"a": "Int64", "b": "Utf8", "v": "FixedSizeList(2 x Float32)"})
+    tables.insert("t", [{"a": np.int64(1), "b": "tea", "v": np.array([9, 0])}, {"a": 1, "b": "rice", "v": [1, 1]}])
+    tables.merge("t", [{"a": 1, "b": "tea", "new": 5}], on=["a", "b"], evolve=True)
+    tables.create_index("t", "v", "vector", metric="cosine")
+    index = tables.create_index("t", "b", "text")
+    tables.optimize("t")
+    assert [row["new"] for row in tables.search("t", vector=np.array([1.0, 0.0]))] == [5, None]
+    assert list(tables.search_frame("t", text="rice", filter="a = 1").b) == ["rice"]
+    tables.drop_index("t", index)
+    assert len(tables.describe("t").indexes) == 1
+    tables.drop("t")
+    assert list(tables.list()) == []
+
+
+def test_large_frame_comes_back_with_its_index_and_its_long_integers(blocking_room):
+    frame = pd.DataFrame({"id": range(40), "big": pd.array([2**62 + 1, None] * 20, "int64[pyarrow]"), "body": LONG})
+    blocking_room.tables.insert("t", frame.set_index("id"))
+    blocking_room.tables.merge("t", frame.iloc[[3, 1, 2]], on="id")
+    assert blocking_room.tables.query_frame("SELECT * FROM t").to_dict() == frame.to_dict()
+
+
+def test_memory_recalls_with_filters_and_forgets_a_source(blocking_room):
+    memory = blocking_room.memory("m", create=True)
+    memory.ingest("green tea", source="a", metadata={"user": "ada"}, at=datetime(2020, 1, 1, tzinfo=UTC))
+    memory.ingest("black tea", source="b")
+    for only in [{"source": "a"}, {"metadata": {"user": "ada"}}, {"before": datetime(2021, 1, 1, tzinfo=UTC)}]:
+        assert [found.text for found in memory.recall("tea", **only)] == ["green tea"]
+    assert memory.recall("tea", source=[]) == memory.recall("tea", source="") == []
+    assert (memory.forget_source("a"), list(memory.sources())) == (1, ["b"])
+    memory.upsert([{"entity_id": "x", "name": "Ada"}])
+    assert memory.query("MATCH (e {name: $n}) RETURN e.entity_id AS id", {"n": "Ada"}) == [{"id": "x"}]
+    assert (memory.forget("x"), len(list(memory.records()))) == (1, 1)
+    memory.delete()
+    assert list(blocking_room.memories()) == []

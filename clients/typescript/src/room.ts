@@ -5,6 +5,7 @@ import type { DocumentOptions, SharedDocument } from "./document.js";
 import { Files } from "./files.js";
 import type * as api from "./generated/api.js";
 import { type Lock, type LockOptions, withLock } from "./lock.js";
+import { Memory } from "./memory.js";
 import { Messages } from "./messages.js";
 import { Presence } from "./presence.js";
 import { Queue } from "./queue.js";
@@ -120,6 +121,16 @@ export class Room {
     async *databases(prefix = ""): AsyncGenerator<api.Database, void> {
         const { raw, parent } = this.#ctx;
         for await (const page of pages(raw.listDatabases, { parent, prefix })) yield* page.databases;
+    }
+
+    /** Opens a memory. Without `create`, a missing one throws `RecordNotFound`. */
+    memory(name: string, options: { create?: boolean } = {}): Promise<Memory> {
+        return Memory.open(this.#ctx, name, options);
+    }
+
+    async *memories(prefix = ""): AsyncGenerator<api.Memory, void> {
+        const { raw, parent } = this.#ctx;
+        for await (const page of pages(raw.listMemories, { parent, prefix })) yield* page.memories;
     }
 
     /** Closes the room, and deletes it with all its data. */

@@ -6,6 +6,7 @@ from conclave.client import Client, connect
 from conclave.database import Database, SqlResult, Statement
 from conclave.errors import ConclaveError, ConditionFailed, HistoryGap, LockLost, OutcomeUnknown, Reject, Retry
 from conclave.lock import Lock
+from conclave.memory import Memory, Recalled
 from conclave.messages import Message
 from conclave.queues import Queue
 from conclave.room import Room
@@ -23,10 +24,12 @@ __all__ = [
     "Job",
     "Lock",
     "LockLost",
+    "Memory",
     "Message",
     "OutcomeUnknown",
     "Payload",
     "Queue",
+    "Recalled",
     "Reject",
     "Retry",
     "Room",

@@ -18,7 +18,11 @@ def decode_record(record: v1.TableRecord) -> dict[str, Any]:
     return {field.name: _decode(field.value) for field in record.fields}
 
 
-def _encode(value: object) -> v1.TableValue:
+def decode_records(data: bytes) -> list[dict[str, Any]]:
+    return [decode_record(record) for record in v1.TableRecords.FromString(data).records]
+
+
+def _encode(value: Any) -> v1.TableValue:
     match value:
         case None:
             return v1.TableValue()
@@ -44,6 +48,9 @@ def _encode(value: object) -> v1.TableValue:
             return v1.TableValue(list=v1.TableList(values=map(_encode, value)))
         case Mapping():
             return v1.TableValue(record=encode_record(value))
+    # NumPy's numbers and arrays, as embedding models return them.
+    if getattr(getattr(value, "dtype", None), "kind", None) in ("b", "i", "u", "f"):
+        return _encode(value.tolist())
     raise TypeError(f"a table cannot hold {type(value).__name__}; convert it to a number, text, a list or a mapping")
 
 

@@ -17,6 +17,7 @@ from conclave.database import Database
 from conclave.documents import Documents
 from conclave.files import Files
 from conclave.lock import DEFAULT_TTL_SECONDS, Lock
+from conclave.memory import Memory
 from conclave.messages import Messages
 from conclave.presence import Presence
 from conclave.queues import Queue
@@ -98,6 +99,18 @@ class Room:
         async for page in pages(self.raw.list_databases, v1.ListDatabasesRequest(parent=self.path, prefix=prefix)):
             for database in page.databases:
                 yield database
+
+    async def memory(self, name: str, *, create: bool = False) -> Memory:
+        """Opens a memory. Without `create`, a missing one raises `RecordNotFound`."""
+        memory = Memory(self, name)
+        await memory._open(create=create)
+        return memory
+
+    async def memories(self, prefix: str = "") -> AsyncGenerator[v1.Memory, None]:
+        """Lists the memories with their sizes."""
+        async for page in pages(self.raw.list_memories, v1.ListMemoriesRequest(parent=self.path, prefix=prefix)):
+            for memory in page.memories:
+                yield memory
 
     async def describe(self) -> v1.Room:
         """Returns the room's metadata and settings."""

@@ -59,4 +59,36 @@ export default {
         equal(intactIds(await all(found)), range(40));
         equal(await all(tables.list("n"), "name"), [`${parent}/tables/numbers`]);
     },
+
+    async "tables are merged, indexed and searched"({ room: { tables } }) {
+        await tables.create("t", { id: "Int64", word: "Utf8", v: "FixedSizeList(2 x Float32)" });
+        const rows = range(40).map((id) => ({ id, word: `w${id}`, v: [id, 1], body: LONG }));
+        await tables.insert("t", rows, { evolve: true });
+        await tables.merge("t", [{ id: 3, word: "w3", v: [-9, 0] }], { on: ["id", "word"] });
+        await tables.createIndex("t", "v", { kind: "vector", metric: "cosine" });
+        const index = await tables.createIndex("t", "word", { kind: "text" });
+        await tables.optimize("t");
+        equal(intactIds(await all(tables.search("t", { vector: Float32Array.of(-1, 0), limit: 2 }))), [3, 0]);
+        equal(await all(tables.search("t", { text: "w7 w8", filter: "id < 8" }), "id"), [7]);
+        await tables.dropIndex("t", index);
+        equal((await tables.describe("t")).indexes.length, 1);
+        await tables.drop("t");
+        await fails(tables.describe("t"), RecordNotFound);
+    },
+
+    async "a memory recalls with filters and forgets a source"({ room }) {
+        const memory = await room.memory("m", { create: true });
+        await memory.ingest("green tea", { source: "a", metadata: { user: "ada" }, at: new Date(0) });
+        await memory.ingest("black tea", { source: "b" });
+        for (const only of [{ source: "a" }, { metadata: { user: "ada" } }, { before: new Date(1) }]) {
+            equal(await all(await memory.recall("tea", only), "text"), ["green tea"]);
+        }
+        for (const source of ["", []]) equal(await memory.recall("tea", { source }), []);
+        equal([await memory.forgetSource("a"), await all(memory.sources())], [1, ["b"]]);
+        await memory.upsert([{ entity_id: "x", name: "Ada" }]);
+        equal(await memory.query("MATCH (e {name: $n}) RETURN e.entity_id AS id", { n: "Ada" }), [{ id: "x" }]);
+        equal([await memory.forget("x"), await all(memory.records(), "name")], [1, ["black tea"]]);
+        await memory.delete();
+        equal(await all(room.memories()), []);
+    },
 };

@@ -6,6 +6,6 @@ A background thread runs the asynchronous client, so leases and locks are renewe
 from conclave.blocking.client import Client, Room, connect
 from conclave.blocking.parts import Lock
 from conclave.blocking.queues import Queue
-from conclave.blocking.sql import Database
+from conclave.blocking.sql import Database, Memory
 
-__all__ = ["Client", "Database", "Lock", "Queue", "Room", "connect"]
+__all__ = ["Client", "Database", "Lock", "Memory", "Queue", "Room", "connect"]

@@ -12,7 +12,7 @@ from conclave._values import T
 from conclave.blocking import parts
 from conclave.blocking._loop import Blocking, listing, on_loop, run, waiting
 from conclave.blocking.queues import Queue
-from conclave.blocking.sql import Database, Tables
+from conclave.blocking.sql import Database, Memory, Tables
 from conclave.lock import DEFAULT_TTL_SECONDS
 
 
@@ -50,6 +50,7 @@ class Room(Blocking[conclave.Room]):
 
     queues = listing(conclave.Room.queues)
     databases = listing(conclave.Room.databases)
+    memories = listing(conclave.Room.memories)
     commit = waiting(conclave.Room.commit)
     describe = waiting(conclave.Room.describe)
     uid = waiting(conclave.Room.uid)
@@ -86,3 +87,6 @@ class Room(Blocking[conclave.Room]):
 
     def database(self, name: str, *, create: bool = False) -> Database:
         return Database(run(self._inner.database(name, create=create)))
+
+    def memory(self, name: str, *, create: bool = False) -> Memory:
+        return Memory(run(self._inner.memory(name, create=create)))
