@@ -117,6 +117,16 @@ def test_large_frame_comes_back_with_its_index_and_its_long_integers(blocking_ro
     assert blocking_room.tables.query_frame("SELECT * FROM t").to_dict() == frame.to_dict()
 
 
+def test_frame_whose_values_would_change_their_meaning_is_refused(blocking_room):
+    tables = blocking_room.tables
+    row = {"id": ["1"], "n": [np.nan], "month": [pd.Period("2024-01")], "bin": pd.cut([1], [0, 2])}
+    tables.insert("t", pd.DataFrame(row | {"level": pd.Categorical(["high"], ["low", "high"], ordered=True)}))
+    assert not tables.query_frame("SELECT level FROM t").level.cat.ordered
+    for change in [{"id": [1.0]}, {"n": ["01067"]}, {"month": [pd.Period("2024-01-01")]}]:
+        with pytest.raises(errors.FieldInvalid, match="would change"):
+            tables.merge("t", pd.DataFrame(row | change), on="id")
+
+
 def test_memory_recalls_with_filters_and_forgets_a_source(blocking_room):
     memory = blocking_room.memory("m", create=True)
     memory.ingest("green tea", source="a", metadata={"user": "ada"}, at=datetime(2020, 1, 1, tzinfo=UTC))

@@ -67,6 +67,13 @@ class TestDocuments:
             memory.ingest_files("docs")
             assert passages(memory) == left
 
+    def test_pdf_keeps_superscripts_and_empty_cells_apart(self, room):
+        table = "a) Tj 60 0 Td (b) Tj 60 0 Td (c) Tj -120 -20 Td (d) Tj 120 0 Td (e"
+        room.files.write("a.pdf", pdf(f"10) Tj 5 Ts (6) Tj 0 Ts 0 -40 Td ({table}"))
+        memory = room.memory("m", create=True)
+        memory.ingest_files("a.pdf")
+        assert passages(memory) == ["10^6", f"a{'b':>10}{'c':>10}\nd{'e':>20}"]
+
     def test_commands_ingest_a_local_document_and_filter_and_forget_it(self, served, room):
         sh, memory = served.sh, room.memory("m", create=True)
         (sh.folder / "a.pdf").write_bytes(pdf("high tides"))

@@ -107,7 +107,8 @@ pub struct IngestArgs {
     #[arg(long, value_name = "NAME")]
     pub source: Option<String>,
     /// Metadata for the passages of these three; may be repeated
-    #[arg(long, value_name = "KEY=VALUE", value_parser = parse_key_value_pair, conflicts_with_all = ["room_file", "table"])]
+    #[arg(long, value_name = "KEY=VALUE", value_parser = parse_key_value_pair)]
+    #[arg(conflicts_with_all = ["room_file", "table"])]
     pub metadata: Vec<(String, String)>,
     /// Time of these three; by default now
     #[arg(long, value_name = "TIME", value_parser = moment, conflicts_with_all = ["room_file", "table"])]

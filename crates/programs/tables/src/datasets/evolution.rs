@@ -103,23 +103,21 @@ fn copy(store: &mut Store, table: &Table, change: &Change, from: &Column, to: &C
 
 fn widen(array: &ArrayRef, from: &Field, to: &Field) -> Result<ArrayRef> {
     let before = values::from_array(array, from)?;
-    let widened = values::to_array(&Vec::from_iter(before.iter().map(|value| value.kind.as_ref())), to)?;
-    if !before
-        .iter()
-        .zip(values::from_array(&widened, to)?)
-        .all(|(old, new)| is_kept(old.kind.as_ref(), new.kind.as_ref()))
-    {
-        return Err(schema::bad_column(
-            from,
-            format!("has values that would change as {}; change its type first", to.data_type()),
-        ));
+    let refusal = || {
+        schema::bad_column(from, format!("has values that would change as {}; change its type first", to.data_type()))
+    };
+    let cells = Vec::from_iter(before.iter().map(|value| value.kind.as_ref()));
+    let widened = values::to_array(&cells, to).map_err(|_| refusal())?;
+    let after = values::from_array(&widened, to)?;
+    if cells.into_iter().zip(&after).all(|(old, new)| is_kept(old, new.kind.as_ref())) {
+        Ok(widened)
+    } else {
+        Err(refusal())
     }
-    Ok(widened)
 }
 
 fn is_kept(old: Cell<'_>, new: Cell<'_>) -> bool {
     match (old, new) {
-        (Some(Kind::Integer(old)), Some(Kind::Real(new))) => i128::from(*old) == *new as i128,
         (Some(Kind::Text(_)), new) => old == new,
         (Some(Kind::List(old)), Some(Kind::List(new))) => {
             old.values.iter().zip(&new.values).all(|(old, new)| is_kept(old.kind.as_ref(), new.kind.as_ref()))

@@ -136,7 +136,8 @@ impl Graph {
 
     /// Reads the stored copy. Without one that this version of the library can read, the graph starts empty.
     ///
-    /// Copies lie under the negative id of their index. Those of 0.3.0 lie under the id, and have the ids of rows as keys.
+    /// Copies lie under the negative id of their index. Those of 0.3.0 lie under the id, and have the ids of rows as
+    /// keys.
     fn load(table: &Table, index: &Index) -> Result<Graph> {
         let connection = table.database.lock();
         let sql = "SELECT iif(index_id > 0, last_row, 0), piece FROM graphs

@@ -2,7 +2,7 @@
 
 use arrow_array::cast::AsArray;
 use arrow_array::types::Float64Type;
-use arrow_array::{Array, ArrayRef};
+use arrow_array::{Array, ArrayRef, RecordBatch};
 use arrow_schema::{DataType, Field, TimeUnit};
 
 use super::schema::{bad_column, cast, conform};
@@ -19,13 +19,28 @@ pub fn finer_type(column: &DataType, is_key: bool) -> Option<DataType> {
     }
 }
 
-pub fn check(given: &ArrayRef, column: &Field, is_key: bool) -> Result<()> {
+/// True for text such as `01067`, which a number would shorten.
+pub fn is_code(text: &str) -> bool {
+    text.len() > 1 && text.starts_with('0') && text.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+pub fn check(batch: &RecordBatch, column: &Field, is_key: bool) -> Result<()> {
     use DataType::*;
+    let Some((position, field)) = batch.schema_ref().column_with_name(column.name()) else { return Ok(()) };
+    let given = batch.column(position);
+    // Periods of pandas, for one, count in the unit that their metadata states.
+    let meaning = |field: &Field| serde_json::from_str::<serde_json::Value>(field.extension_type_metadata()?).ok();
     let changes_as = |common: &DataType| -> Result<bool> {
         Ok(cast(&conform(given, column)?, common)?.to_data() != cast(given, common)?.to_data())
     };
     let is_lost = match (given.data_type(), column.data_type()) {
+        _ if meaning(field).zip(meaning(column)).is_some_and(|(one, other)| one != other) => true,
+        _ if given.logical_null_count() == given.len() => false,
         (from, to) if from == to => false,
+        (from, to) if from.is_floating() && to.is_string() => is_key,
+        (from, to) if from.is_string() && to.is_numeric() => {
+            cast(given, &Utf8)?.as_string::<i32>().iter().flatten().any(is_code)
+        }
         (from @ Timestamp(..), Date32) => changes_as(from)?,
         (from, Boolean) if from.is_numeric() => changes_as(&Float64)?,
         (from, Float32 | Float64) if from.is_integer() && is_key => changes_as(from)?,
@@ -38,7 +53,7 @@ pub fn check(given: &ArrayRef, column: &Field, is_key: bool) -> Result<()> {
     if is_lost {
         return Err(bad_column(
             column,
-            format!("has the type {}, which would change a value; round it, or change the type", column.data_type()),
+            format!("has the type {}, which would change a value; convert it, or change the type", column.data_type()),
         ));
     }
     Ok(())

@@ -56,9 +56,7 @@ pub fn write(
     let key = (!keys.is_empty()).then(|| Key::prepare(change.table(), keys, &given)).transpose()?;
     let row_count = each_batch(store, batches, &mut |batch| {
         for column in &change.table().columns {
-            batch
-                .column_by_name(column.name())
-                .map_or(Ok(()), |given| losses::check(given, &column.field, is_key(column.name())))?;
+            losses::check(batch, &column.field, is_key(column.name()))?;
         }
         match &key {
             Some(key) => key.merge(&mut change, batch),

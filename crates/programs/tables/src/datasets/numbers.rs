@@ -1,8 +1,8 @@
 //! Lets a number in SQL mean what was written.
 //!
-//! DataFusion reads `16.99` as a 64-bit float, which equals neither the decimal nor the 32-bit float of that name. Where
-//! such a constant is compared with one of those, or stored as a decimal, it gets the other side's kind of type. The
-//! types of results stay as they are.
+//! DataFusion reads `16.99` as a 64-bit float, which equals neither the decimal nor the 32-bit float of that name.
+//! Where such a constant is compared with one of those, or stored as a decimal, it gets the other side's kind of type.
+//! The types of results stay as they are.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;

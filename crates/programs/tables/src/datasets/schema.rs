@@ -97,7 +97,8 @@ fn storable_at(field: &Field, depth: usize) -> Result<FieldRef> {
         Struct(fields) => Struct(fields.iter().map(inner).collect::<Result<Vec<_>>>()?.into()),
         other => other.clone(),
     };
-    Ok(Arc::new(field.clone().with_data_type(data_type)))
+    // The order of a dictionary's values is not stored.
+    Ok(Arc::new(field.clone().with_dict_is_ordered(false).with_data_type(data_type)))
 }
 
 /// False for the types that can be written down, but of which Arrow cannot build an array.
@@ -146,9 +147,13 @@ pub fn conform(array: &ArrayRef, field: &Field) -> Result<ArrayRef> {
     if array.logical_null_count() == array.len() {
         return Ok(new_null_array(to, array.len()));
     }
+    if let DataType::Dictionary(_, plain) = from
+        && from != to
+    {
+        return conform(&cast(array, plain)?, field);
+    }
     // Arrow's cast makes neither JSON nor UUIDs, and needs all fields of a struct.
-    let is_json =
-        from != to && from.is_nested() && innermost(to).is_string() && !matches!(from, DataType::Dictionary(..));
+    let is_json = from != to && from.is_nested() && innermost(to).is_string();
     let is_uuid = from.is_string() && values::is_uuid(field);
     if is_json || is_uuid || (from != to && matches!(innermost(to), DataType::Struct(_))) {
         let given = values::from_array(array, &Field::new("", from.clone(), true))?;

@@ -1,8 +1,8 @@
 //! Keeps and searches text indexes.
 //!
 //! The FTS5 table `words{id}` holds only the newest version's rows, because removed ones would change the scores. Other
-//! versions get a temporary index. Before feature level 4, `text{id}` holds the unprepared rows of all kept versions. The
-//! first write at that level replaces it.
+//! versions get a temporary index. Before feature level 4, `text{id}` holds the unprepared rows of all kept versions.
+//! The first write at that level replaces it.
 
 use std::collections::HashMap;
 

@@ -9,7 +9,8 @@ use datafusion::logical_expr::{Expr, cast};
 
 /// True for the types to which [`align`] adapts.
 pub fn is_coarse(data_type: &DataType) -> bool {
-    matches!(data_type, DataType::Timestamp(unit, _) | DataType::Time32(unit) | DataType::Time64(unit) if *unit != Nanosecond)
+    use DataType::{Time32, Time64, Timestamp};
+    matches!(data_type, Timestamp(unit, _) | Time32(unit) | Time64(unit) if *unit != Nanosecond)
 }
 
 pub fn align(term: &mut Expr, own: DataType, column: &DataType) {

@@ -131,6 +131,7 @@ pub fn to_columns(records: &[Option<&TableRecord>], fields: &Fields) -> Result<V
 /// Builds an array of a simple type that can be cast to `target`.
 fn to_plain(cells: &[Cell<'_>], target: &DataType) -> Option<ArrayRef> {
     let would_change = |kind: &&Kind| match (kind, target) {
+        (Kind::Text(text), _) if target.is_numeric() => super::losses::is_code(text),
         (Kind::Timestamp(text) | Kind::Text(text), _) => loses_time(target, text),
         (Kind::Integer(value), DataType::Boolean) => !matches!(value, 0 | 1),
         (Kind::Integer(value), DataType::Float64) => *value as f64 as i128 != i128::from(*value),

@@ -1,6 +1,7 @@
 //! Extracts the readable text of PDF, DOCX and HTML. Their parsers run here, because the engine is confined.
 
 mod html;
+mod pdf;
 
 use std::fmt::Display;
 use std::io::{Cursor, Read};
@@ -34,7 +35,7 @@ pub fn extract(store: &mut Store, request: v1::ExtractMemoryTextRequest) -> Resu
 fn text_of(file_name: &str, content: Vec<u8>) -> Result<String, String> {
     match Markup::of(file_name, &content).ok_or("is no PDF, DOCX or HTML")? {
         Markup::Pdf => {
-            let text = text_of_pdf(&content).map_err(|error| unreadable("PDF", error))?;
+            let text = pdf::text(&content).map_err(|error| unreadable("PDF", error))?;
             if text.trim().is_empty() {
                 Err("has no text, and may be a scan or need a password".into())
             } else {
@@ -49,21 +50,6 @@ fn text_of(file_name: &str, content: Vec<u8>) -> Result<String, String> {
         }
         Markup::Html => html::text(&html::decode(&content)).map_err(|error| unreadable("HTML", error)),
     }
-}
-
-/// Returns the text of the pages, and then the filled fields of a form.
-fn text_of_pdf(content: &[u8]) -> Result<String, pdf_extract::OutputError> {
-    let mut text = pdf_extract::extract_text_from_mem(content)? + "\n";
-    for field in pdf_extract::Document::load_mem(content)?.objects.values().filter_map(|object| object.as_dict().ok()) {
-        let read = |key: &[u8]| match field.get(key).ok()? {
-            pdf_extract::Object::Name(name) => String::from_utf8(name.clone()).ok(),
-            string => pdf_extract::decode_text_string(string).ok().filter(|text| !text.is_empty()),
-        };
-        if let (Some(name), Some(value)) = (read(b"TU").or_else(|| read(b"T")), read(b"V")) {
-            text += &format!("\n{name}: {value}");
-        }
-    }
-    Ok(text)
 }
 
 fn unreadable(kind: &str, cause: impl Display) -> String {

@@ -1,8 +1,8 @@
 //! Switches foreign keys off for a part of one call.
 //!
 //! While they are on, SQLite deletes a table's rows before it drops the table, and with them the rows that refer to
-//! them. Migrations drop a table to put a changed copy in its place. A drop therefore runs without foreign keys, and the
-//! call fails if it ends with new orphans.
+//! them. Migrations drop a table to put a changed copy in its place. A drop therefore runs without foreign keys, and
+//! the call fails if it ends with new orphans.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! Renews a server's lease, and ends those of silent servers early.
 //!
-//! A short lease would also expire whenever the hosts elect a leader. Silence therefore counts only between this server's
-//! own successful renewals, which show that the other one could have renewed too.
+//! A short lease would also expire whenever the hosts elect a leader. Silence therefore counts only between this
+//! server's own successful renewals, which show that the other one could have renewed too.
 
 use std::collections::HashMap;
 use std::convert::Infallible;

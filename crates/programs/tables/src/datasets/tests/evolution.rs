@@ -67,7 +67,7 @@ fn evolution_that_would_change_a_stored_value_is_refused() {
     let mut room = TestRoom::new();
     let mut write = |rows, evolve| call!(room, MergeTableRowsRequest { rows: json(rows), evolve: evolve });
     write(r#"{"id":9007199254740993,"codes":[]}"#, false).unwrap();
-    write(r#"{"codes":["007"]}"#, false).unwrap();
+    write(r#"{"codes":["7"]}"#, false).unwrap();
     refused(write(r#"{"id":0.5}"#, true), "Float64");
     refused(write(r#"{"codes":[1]}"#, true), "would change");
 }

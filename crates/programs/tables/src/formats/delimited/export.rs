@@ -21,7 +21,8 @@ pub fn write(schema: &Schema, batches: Batches<'_>, options: &Options, out: &mut
     let delimiter = char::from(options.delimiter.unwrap_or(b',')).to_string();
     let names: Vec<String> = schema.fields().iter().map(|field| quoted(&with_guard(field.name()))).collect();
     writeln!(out, "{}", names.join(&delimiter))?;
-    // Readers skip an empty row. So a row of nulls gets `""` in one column, where possible in one that reads it as null.
+    // Readers skip an empty row. So a row of nulls gets `""` in one column, where possible in one that reads it as
+    // null.
     let marked = schema
         .fields()
         .iter()

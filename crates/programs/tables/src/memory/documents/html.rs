@@ -8,6 +8,7 @@ use html2text::{Error, Handle, config};
 const HEAD_BYTES: usize = 1_024;
 /// Wide enough to leave paragraphs on one line.
 const LINE_WIDTH: usize = 10_000;
+const MAX_SPAN: usize = 1_000;
 /// The library would join the text of these to that of the next element.
 const BLOCKS: &str =
     "address article aside button caption figcaption footer header label main nav option section summary";
@@ -25,7 +26,12 @@ pub fn text(page: &str) -> Result<String, Error> {
     while let Some(node) = open.pop() {
         let mut children = node.children.borrow_mut();
         match node.element_name().unwrap_or_default().as_str() {
-            "tr" => join_cells(&mut children, &space, &bar),
+            "thead" | "tbody" | "tfoot" => {
+                let mut covered = Vec::new();
+                for row in children.iter().filter(|row| row.element_name().as_deref() == Some("tr")) {
+                    join_cells(&mut row.children.borrow_mut(), &mut covered, &space, &bar);
+                }
+            }
             "s" | "del" | "strike" => {
                 children.insert(0, strike.clone());
                 children.extend([strike.clone(), space.clone()]);
@@ -50,19 +56,36 @@ pub fn decode(content: &[u8]) -> String {
     })
 }
 
-/// Moves the content of all cells into the first, so that an empty cell still shows.
-fn join_cells(cells: &mut Vec<Handle>, space: &Handle, bar: &Handle) {
+/// Moves the content of all cells into the first, so that an empty cell still shows. `covered` counts for each column
+/// the rows that a merged cell still takes.
+fn join_cells(cells: &mut Vec<Handle>, covered: &mut Vec<usize>, space: &Handle, bar: &Handle) {
     cells.retain(|cell| matches!(cell.element_name().as_deref(), Some("td" | "th")));
     let inline = |part: Handle| match part.element_name().as_deref() {
         Some("p") => [part.children.take(), vec![space.clone()]].concat(),
         _ => vec![part],
     };
-    let contents =
-        Vec::from_iter(cells.iter().map(|cell| Vec::from_iter(cell.children.take().into_iter().flat_map(inline))));
+    let mut contents: Vec<Vec<Handle>> = Vec::new();
+    for cell in cells.iter() {
+        while covered.get(contents.len()).is_some_and(|rows| *rows > 0) {
+            contents.push(Vec::new());
+        }
+        let columns = contents.len()..contents.len() + take_span(cell, "colspan");
+        contents.push(cell.children.take().into_iter().flat_map(inline).collect());
+        contents.resize(columns.end, Vec::new());
+        covered.resize(covered.len().max(columns.end), 0);
+        covered[columns].fill(take_span(cell, "rowspan"));
+    }
+    covered.iter_mut().for_each(|rows| *rows = rows.saturating_sub(1));
     cells.truncate(1);
     if let Some(first) = cells.first() {
         first.children.replace(contents.join(bar));
     }
+}
+
+fn take_span(cell: &Handle, name: &str) -> usize {
+    let html2text::Element { attrs, .. } = &cell.data else { return 1 };
+    let span = attrs.borrow_mut().extract_if(.., |attribute| &*attribute.name.local == name).last();
+    span.and_then(|span| span.value.parse().ok()).unwrap_or(1).clamp(1, MAX_SPAN)
 }
 
 #[cfg(test)]
@@ -73,6 +96,7 @@ mod tests {
     fn cells_and_corrections_stay_apart() {
         for (page, expected) in [
             ("<table><tr><td><p>ada<td><td>5<tr><td>bob<td>5<td></table>", "ada | | 5\nbob | 5 |"),
+            ("<table><tr><td rowspan=2>a<td colspan=2>b<td>c<tr><td>d<td>e<td>f", "a | b | | c\n| d | e | f"),
             ("fee <del>100</del><ins>200</ins> of 10<sup>6</sup>", "fee ~~100~~ 200 of 10⁶"),
             ("<header>a</header><main>b</main><noscript><img src=x></noscript>", "a b"),
         ] {

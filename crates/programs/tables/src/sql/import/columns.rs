@@ -84,7 +84,8 @@ impl Columns {
         self.0.contains_key(&name.to_ascii_lowercase())
     }
 
-    /// Returns the types with which to read a text file, after a first reading has `found` some. `Null` leaves one open.
+    /// Returns the types with which to read a text file, after a first reading has `found` some. `Null` leaves one
+    /// open.
     pub fn types(&self, found: &Schema) -> Schema {
         let found: HashMap<_, _> =
             found.fields().iter().map(|field| (field.name().to_ascii_lowercase(), field.data_type())).collect();
