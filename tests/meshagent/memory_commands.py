@@ -50,7 +50,7 @@ async def _(stage):
         ("lighthouse", f"ingest-image -f {stage.file('a.png', 'pixels')} --caption lighthouse"),
         ("glaciers", "ingest-file --text glaciers --strategy llm"),
         ("tides", "ingest-file --path a.txt"),
-        ("comets", "ingest-from-storage -p notes/b.txt"),
+        ("comets", "ingest-from-storage -p room://notes/b.txt"),
         ("fram", "ingest-from-table -t ships --text-column ship"),
     ]:
         equal((await stage.cli(f"room memory {line} @ -m m")).value["stats"]["sources"], 1, line)

@@ -67,6 +67,7 @@ RULES = {"paths": [{"path": "users", "recursive": True, "actions": ["list", "rea
 def test_memory_ingests_the_files_that_storage_allows(tenant, storage):
     tenant("PUT rooms/lab/files/users/1/notes.txt", b"The bicycle is green.")
     tenant("PUT rooms/lab/files/users/12/notes.txt", b"The bicycle is stolen.")
+    tenant("PUT rooms/lab/files/users/1/tool", b"\x7fELF\0\xff")
     tenant("PUT rooms/lab/memories/notes", {})
     token = tenant.meshagent_token(storage=storage, memory={})
     assert tenant.join(token).call("memory", "ingest_file", name="notes", path="users/12/notes.txt")["type"] == "error"
@@ -74,6 +75,11 @@ def test_memory_ingests_the_files_that_storage_allows(tenant, storage):
     found = str(tenant.join(token).call("memory", "recall", name="notes", query="bicycle"))
     assert ("green" in found, "stolen" in found) == (True, False)
     assert tenant.status(token, "DELETE rooms/lab/files/users/12/notes.txt") == 403
+    tenant("POST rooms/lab/memories/notes:ingest", {"files": ["users/12"]})
+    for name in ["notes.txt", "tool"]:
+        tenant(f"DELETE rooms/lab/files/users/1/{name}")
+    tenant.join(token).call("memory", "ingest_from_storage", name="notes", paths=["users"])
+    assert tenant("POST rooms/lab/memories/notes:listSources", {})["sources"] == ["files/users/12/notes.txt"]
 
 
 def test_read_only_folder_with_a_leading_slash_stays_read_only(tenant):

@@ -1,10 +1,12 @@
 //! The five tools that ingest, which differ only in their sources.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use conclave_proto::v1::{IngestMemoryRequest, ListFilesRequest, ListFilesResponse, MemorySource};
+use conclave_proto::v1::{
+    ErrorReason, IngestMemoryRequest, ListFilesRequest, ListFilesResponse, ListMemorySourcesRequest, MemorySource,
+};
 use conclave_types::limits::MAX_PAGE_SIZE;
 use serde_json::json;
 
@@ -15,6 +17,9 @@ use crate::error::{Error, Result};
 use crate::grants::Grants;
 use crate::storage::{Action, Permissions};
 
+/// The start of a file's name as a source.
+const FILES: &str = "files/";
+
 pub(super) async fn run(request: &Request, sources: fn(&Request) -> Result<IngestMemoryRequest>) -> Result<Content> {
     let extract = match request.optional::<String>("strategy")?.as_str() {
         "" | "heuristic" => false,
@@ -24,13 +29,14 @@ pub(super) async fn run(request: &Request, sources: fn(&Request) -> Result<Inges
     let (model, temperature) = (request.optional("llm_model")?, request.optional("llm_temperature")?);
     let mut ingest =
         IngestMemoryRequest { name: request.memory("ingest")?, extract, model, temperature, ..sources(request)? };
+    ingest.files = ingest.files.iter().map(|path| path.strip_prefix("room://").unwrap_or(path).into()).collect();
     if let Some(rules) = file_rules(&request.connection.grants) {
-        ingest.files = readable_files(request, rules, &ingest.files).await?;
-        ingest.exact_files = true;
+        choose_files(request, rules, &mut ingest).await?;
     }
+    let gone = ingest.sources.iter().filter(|source| source.replace).count() as u64;
     let done = request.call(ingest).await?;
-    let stats =
-        json!({"entities": done.entity_count, "relationships": done.relationship_count, "sources": done.source_count});
+    let sources = done.source_count - gone;
+    let stats = json!({"entities": done.entity_count, "relationships": done.relationship_count, "sources": sources});
     Ok(Content::json(json!({"name": request.input["name"], "stats": stats, "entity_ids": done.entity_ids})))
 }
 
@@ -82,11 +88,24 @@ pub(super) fn file_rules(grants: &Grants) -> Option<Permissions<'_>> {
     Permissions::of(grants).ok().filter(|permissions| matches!(permissions, Permissions::Rules(_)))
 }
 
-/// Replaces each folder with the files in it that the rules let the caller list and read.
-async fn readable_files(request: &Request, rules: Permissions<'_>, named: &[String]) -> Result<Vec<String>> {
-    let mut paths = Vec::new();
-    for path in named.iter().map(|path| path.trim_matches('/')) {
+/// Replaces each folder with the files in it that the rules let the caller list and read. Empties the sources of
+/// such files that have left the folder.
+async fn choose_files(request: &Request, rules: Permissions<'_>, ingest: &mut IngestMemoryRequest) -> Result<()> {
+    ingest.exact_files = true;
+    for path in std::mem::take(&mut ingest.files).iter().map(|path| path.trim_matches('/')) {
         let prefix = if path.is_empty() { String::new() } else { format!("{path}/") };
+        let sources = ListMemorySourcesRequest {
+            name: ingest.name.clone(),
+            prefix: format!("{FILES}{prefix}"),
+            ..Default::default()
+        };
+        let remembered = match request.client.list_all(sources, |page| page.sources).await {
+            // The ingest itself reports a missing memory.
+            Err(error) if matches!(error.reason, Some(ErrorReason::NotYetAvailable | ErrorReason::RecordNotFound)) => {
+                Vec::new()
+            }
+            listed => listed?,
+        };
         let list = ListFilesRequest {
             parent: request.connection.room.clone(),
             prefix,
@@ -96,14 +115,23 @@ async fn readable_files(request: &Request, rules: Permissions<'_>, named: &[Stri
         let is_readable = |path: &String| rules.allows(Action::List, path) && rules.allows(Action::Read, path);
         let select =
             |page: ListFilesResponse| page.files.into_iter().map(|file| file.path).filter(is_readable).collect();
-        let found = request.client.list_all(list, select).await?;
-        if found.is_empty() {
+        let found = BTreeSet::from_iter(request.client.list_all(list, select).await?);
+        let is_gone = |source: &String| {
+            source.strip_prefix(FILES).is_some_and(|path| !found.contains(path) && is_readable(&path.into()))
+        };
+        let gone = Vec::from_iter(remembered.into_iter().filter(is_gone));
+        if found.is_empty() && gone.is_empty() {
             rules.require(Action::Read, path)?;
-            paths.push(path.into());
+            ingest.files.push(path.into());
         }
-        paths.extend(found);
+        ingest.files.extend(found);
+        ingest.sources.extend(gone.into_iter().map(|source| MemorySource {
+            source,
+            replace: true,
+            ..Default::default()
+        }));
     }
-    Ok(paths)
+    Ok(())
 }
 
 fn only(source: MemorySource) -> IngestMemoryRequest {

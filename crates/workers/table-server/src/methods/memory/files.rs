@@ -48,8 +48,12 @@ impl Gathered {
             }
             let is_emptied_folder = !remembered.is_empty();
             if present.is_empty() && !is_emptied_folder {
-                self.sources.push(Box::pin(read(visit, path)).await?);
-                self.check_size()?;
+                // Several exact files stand for a folder that the caller has listed itself.
+                let is_member = request.exact_files && request.files.len() > 1;
+                match Box::pin(read(visit, path)).await {
+                    Err(error) if !is_member || error.reason == Some(ErrorReason::FileNotFound) => return Err(error),
+                    source => self.add_member(path, source)?,
+                }
             }
         }
         Ok(())
