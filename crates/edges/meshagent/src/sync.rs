@@ -12,7 +12,7 @@
 //! | [`writer`] | checks the remaining updates and stores them |
 //! | [`outlines`] | shares the index for those checks between a gateway's clients |
 
-mod built_in;
+pub mod built_in;
 mod inbox;
 mod open;
 mod outlines;

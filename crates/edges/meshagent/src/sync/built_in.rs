@@ -84,9 +84,17 @@ const TRANSCRIPT: &[Element] = &[
     element("segment", "One speaker's turn", "participant_id participant_name time text"),
 ];
 
+const DOCUMENT: &[Element] = &[
+    Element { children: Children::AnyOf("content", "heading body file"), ..element("document", "A text in parts", "") },
+    element("heading", "The title of the parts after it", "text"),
+    element("body", "A paragraph", "text"),
+    element("file", "A link to one of the room's files", "name"),
+];
+
 /// Returns the schema that stands in for a missing file of the folder `.schemas`.
 pub fn schema(file: &str) -> Option<Value> {
     let elements = match file {
+        ".schemas/document.json" => DOCUMENT,
         ".schemas/thread.json" => THREAD,
         ".schemas/threadl.json" => THREAD_LIST,
         ".schemas/transcript.json" => TRANSCRIPT,
@@ -139,7 +147,7 @@ mod tests {
     #[test]
     fn schemas_are_valid_and_a_thread_takes_only_its_own_attributes() {
         let read = |ending: &str| Schema::from_json(schema(&format!(".schemas/{ending}.json")).unwrap()).unwrap();
-        let [thread, ..] = ["thread", "threadl", "transcript"].map(read);
+        let [thread, ..] = ["thread", "threadl", "transcript", "document"].map(read);
         let fits = |item: Value| {
             let json = json!({"thread": {"properties": [{"members": {"items": []}}, {"messages": {"items": [item]}}]}});
             build(&thread, &json, YjsClient(1), &|| "id".to_owned()).is_ok()
