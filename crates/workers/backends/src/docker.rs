@@ -10,6 +10,8 @@ mod network;
 mod project_images;
 
 use std::collections::HashMap;
+use std::fs::{File, TryLockError};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -216,5 +218,18 @@ impl Docker {
     async fn remove_container(&self, name: &str) -> Result<(), BackendError> {
         let options = RemoveContainerOptions { force: true, v: true, ..Default::default() };
         or_gone(self.engine.client().await?.remove_container(name, Some(options)).await.map_err(failure)).map(drop)
+    }
+}
+
+/// Waits for a lock that all processes with this folder share.
+async fn lock(folder: &Path, name: &str) -> std::io::Result<File> {
+    tokio::fs::create_dir_all(folder).await?;
+    let file = File::create(folder.join(name))?;
+    loop {
+        match file.try_lock() {
+            Ok(()) => return Ok(file),
+            Err(TryLockError::WouldBlock) => tokio::time::sleep(PAUSE).await,
+            Err(TryLockError::Error(error)) => return Err(error),
+        }
     }
 }

@@ -5,13 +5,14 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 
 use bollard::models::NetworkCreateRequest;
+use bollard::query_parameters::ListNetworksOptions;
 use parking_lot::Mutex;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::JoinSet;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::engine::{failure, verbatim};
-use super::{Docker, PAUSE};
+use super::engine::{Client, failure, verbatim};
+use super::{Docker, PAUSE, lock};
 use crate::BackendError;
 use crate::error::or_gone;
 
@@ -26,15 +27,12 @@ impl Docker {
     pub(super) async fn prepare_network(&self, project: &str) -> Result<Ipv4Addr, BackendError> {
         let client = self.engine.client().await?;
         let name = self.project_name(project);
-        let network = match or_gone(client.inspect_network(&name, None).await.map_err(failure))? {
-            Some(network) => network,
-            None => {
-                // Docker always isolates bridges from each other, Podman with this option.
-                let options = Some([("isolate".to_owned(), "true".to_owned())].into());
-                let driver = Some("bridge".into());
-                let request = NetworkCreateRequest { name: name.clone(), driver, options, ..Default::default() };
-                // Creation fails if another call was faster.
-                let refusal = client.create_network(request).await.err();
+        let network = match client.inspect_network(&name, None).await {
+            Ok(network) => network,
+            Err(_) => {
+                let _lock = lock(&self.options.folder.join("locks"), "networks").await?;
+                // Creation fails if a process with another folder was faster.
+                let refusal = Box::pin(make_one_network(client, &name)).await.err();
                 client.inspect_network(&name, None).await.map_err(|error| verbatim(refusal.unwrap_or(error)))?
             }
         };
@@ -80,6 +78,35 @@ impl Docker {
         relays.insert(project.to_owned(), (address, AbortOnDropHandle::new(tokio::spawn(relay(listener, gateway)))));
         Ok(())
     }
+}
+
+/// Before release 25, Docker creates any number of networks of one name, and then refuses the name as ambiguous.
+async fn make_one_network(client: &Client, name: &str) -> Result<(), bollard::errors::Error> {
+    let filters = Some([("name".to_owned(), vec![name.to_owned()])].into());
+    let listed = client.list_networks(Some(ListNetworksOptions { filters })).await?;
+    let ids = Vec::from_iter(
+        listed.into_iter().filter(|network| network.name.as_deref() == Some(name)).filter_map(|network| network.id),
+    );
+    let mut left = ids.len();
+    for id in &ids {
+        // The engine keeps a network that is in use.
+        if left > 1 && client.remove_network(id).await.is_ok() {
+            left -= 1;
+        }
+    }
+    if left == 0 {
+        // Docker always isolates bridges from each other, Podman with this option.
+        let options = Some([("isolate".to_owned(), "true".to_owned())].into());
+        client
+            .create_network(NetworkCreateRequest {
+                name: name.into(),
+                driver: Some("bridge".into()),
+                options,
+                ..Default::default()
+            })
+            .await?;
+    }
+    Ok(())
 }
 
 async fn relay(listener: TcpListener, gateway: SocketAddr) {

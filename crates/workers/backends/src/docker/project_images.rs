@@ -3,7 +3,7 @@
 //! The project's `registry/path:tag` is stored as `conclave.invalid/PROJECT/registry/path:tag`. An image has its public
 //! name only during a pull or a push, under a lock. Names below `localhost/` that the project lacks are the operator's.
 
-use std::fs::{File, TryLockError};
+use std::fs::File;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -16,8 +16,8 @@ use bytes::Bytes;
 use futures::channel::mpsc;
 use futures::{StreamExt, TryStreamExt, future, stream};
 
+use super::Docker;
 use super::engine::{Client, failure, patient, verbatim};
-use super::{Docker, PAUSE};
 use crate::error::or_gone;
 use crate::reference::Reference;
 use crate::{BackendError, Chunks, Credential, labels};
@@ -170,16 +170,8 @@ impl ProjectImages {
 
     /// Locks a public name against all workers that share the folder.
     async fn lock(&self, name: &str) -> std::io::Result<File> {
-        tokio::fs::create_dir_all(&self.locks).await?;
         // Three digits bound the number of files.
-        let file = File::create(self.locks.join(&labels::digest(name)[..3]))?;
-        loop {
-            match file.try_lock() {
-                Ok(()) => return Ok(file),
-                Err(TryLockError::WouldBlock) => tokio::time::sleep(PAUSE).await,
-                Err(TryLockError::Error(error)) => return Err(error),
-            }
-        }
+        super::lock(&self.locks, &labels::digest(name)[..3]).await
     }
 }
 
