@@ -23,7 +23,7 @@ use crate::engine::Engine;
 use crate::error::{failure, need, of_backend};
 use crate::name::{Name, to_message};
 use crate::service::CONTAINERS;
-use crate::{Containers, Result, run};
+use crate::{Containers, Result, folders, run};
 
 const READ_BYTES: usize = 64 << 10;
 /// Interval at which a stream verifies its credential, and counts as activity in its room.
@@ -92,7 +92,7 @@ fn authorize(caller: &Caller, name: &Name, target: &Target) -> Result<()> {
 }
 
 async fn open(
-    engine: &Engine,
+    engine: &Arc<Engine>,
     caller: &Caller,
     name: &Name,
     target: Target,
@@ -110,11 +110,26 @@ async fn open(
             let is_admin = caller.scopes.iter().any(|scope| scope == "admin");
             need(is_open || is_admin, "admin, for another participant's private container")?;
             let terminal = terminal.map(|(width, height)| TerminalSize { width, height });
+            folders::catch_up(engine, &key).await;
             let process = engine.backend.exec(&key, Exec { command, terminal }).await.map_err(of_backend)?;
-            Ok(of_process(process, inputs))
+            let (output, feeding) = of_process(process, inputs);
+            Ok((saving_files_before_exit(output, engine.clone(), key), feeding))
         }
         Target::Port(port) => Ok(of_connection(engine.backend.connect(&key, port).await.map_err(of_backend)?, inputs)),
     }
+}
+
+fn saving_files_before_exit(output: Outputs, engine: Arc<Engine>, key: String) -> Outputs {
+    let saving = output.and_then(move |item| {
+        let (engine, key) = (engine.clone(), key.clone());
+        async move {
+            if matches!(item, Output::Exit(_)) {
+                folders::catch_up(&engine, &key).await;
+            }
+            Ok(item)
+        }
+    });
+    saving.boxed()
 }
 
 fn of_process(process: Process, inputs: mpsc::Receiver<Input>) -> Ends {

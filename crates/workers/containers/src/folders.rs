@@ -3,6 +3,7 @@
 //! | path in a container's *home* | content |
 //! | --- | --- |
 //! | `plan.json` | the [`Plan`], until the last pass is done. The worker that follows the container locks it |
+//! | `last-pass` | the id of the [`Folders`] that ran the last pass |
 //! | `N/` | the state of folder N's passes, which the container cannot reach |
 //! | `N/files/` | the mounted folder |
 //!
@@ -31,6 +32,7 @@ use crate::tokens::FileAccess;
 use crate::{Containers, Result};
 
 const PLAN: &str = "plan.json";
+const LAST_PASS: &str = "last-pass";
 const FILES: &str = "files";
 const INTERVAL: Duration = Duration::from_secs(1);
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(10);
@@ -81,6 +83,11 @@ pub async fn create(engine: &Engine, key: &str, plan: &Plan) -> Result<()> {
     let draft = home.join("draft");
     fs::write(&draft, to_json(plan)).and_then(|()| fs::rename(&draft, home.join(PLAN))).map_err(unusable)?;
     sync_once(engine, key, Pass::Ordinary).await
+}
+
+/// Runs a pass now. The worker that follows the container repeats and reports one that fails.
+pub async fn catch_up(engine: &Engine, key: &str) {
+    let _ = Box::pin(sync_once(engine, key, Pass::Ordinary)).await;
 }
 
 /// Runs the last pass for a container that has ended, unless that is done.
@@ -142,7 +149,8 @@ async fn follow(engine: &Engine, key: &str) -> Result<()> {
     }
     let container = engine.backend.inspect(key).await.map_err(of_backend)?;
     // Only new passes are sure to look at every file.
-    folders.open_passes(engine).await?;
+    folders.passes.clear();
+    folders.client = folders.plan.access.client(&engine.edge).await?;
     folders.sync(engine, if has_exited(&container) { Pass::Last } else { Pass::Ordinary }).await.map(drop)
 }
 
@@ -163,6 +171,9 @@ struct Folders {
     /// Loses its link when the folders are finished or removed, even if a new container gets the same home.
     plan_file: File,
     plan: Plan,
+    id: Uuid,
+    client: Client,
+    open_sync: OpenSync,
     passes: Vec<SyncPass>,
 }
 
@@ -171,14 +182,26 @@ impl Folders {
         let Some(home) = home(engine, key) else { return Ok(None) };
         let Some(plan_file) = optional(File::open(home.join(PLAN)))? else { return Ok(None) };
         let plan: Plan = serde_json::from_reader(io::BufReader::new(&plan_file)).map_err(unusable)?;
-        let mut folders = Folders { home, plan_file, plan, passes: Vec::new() };
-        folders.open_passes(engine).await?;
-        Ok(Some(folders))
+        let client = plan.access.client(&engine.edge).await?;
+        Ok(Some(Folders {
+            home,
+            plan_file,
+            plan,
+            id: Uuid::new_v4(),
+            client,
+            open_sync: engine.open_sync,
+            passes: Vec::new(),
+        }))
     }
 
-    async fn open_passes(&mut self, engine: &Engine) -> Result<()> {
-        let Folders { home, plan, passes, .. } = self;
-        let client = plan.access.client(&engine.edge).await?;
+    /// Passes remember the folder's state, so they start anew after those of another task.
+    fn open_passes(&mut self) -> Result<()> {
+        let Folders { home, plan, id, client, open_sync, passes, .. } = self;
+        let last_pass = home.join(LAST_PASS);
+        if !passes.is_empty() && fs::read(&last_pass).is_ok_and(|last| last == id.as_bytes()) {
+            return Ok(());
+        }
+        fs::write(last_pass, id.as_bytes()).map_err(unusable)?;
         let folders = plan.folders.iter().enumerate().map(|(index, folder)| SyncedFolder {
             client: client.clone(),
             room: plan.access.room.clone(),
@@ -187,7 +210,7 @@ impl Folders {
             files: home.join(index.to_string()).join(FILES),
             state: home.join(index.to_string()),
         });
-        *passes = folders.map(engine.open_sync).collect();
+        *passes = folders.map(*open_sync).collect();
         Ok(())
     }
 
@@ -195,6 +218,7 @@ impl Folders {
         let Plan { access, room_uid, .. } = &self.plan;
         // A later room with the same name must not get these files.
         if rooms::find(&engine.edge.own_actor(&access.project), &access.room, room_uid).await?.is_none() {
+            self.plan.folders.clear();
             self.passes.clear();
         }
         spawn_blocking(move || self.run_passes(pass).map(|()| self)).await.map_err(unusable)?
@@ -205,6 +229,7 @@ impl Folders {
         if self.plan_file.metadata().map_err(unusable)?.nlink() == 0 {
             return Ok(());
         }
+        self.open_passes()?;
         let results: Vec<_> = self.passes.iter_mut().map(|run| run()).collect();
         results.into_iter().collect::<Result<()>>()?;
         if pass == Pass::Last { fs::remove_file(self.home.join(PLAN)).map_err(unusable) } else { Ok(()) }
