@@ -23,7 +23,7 @@ macro_rules! files {
     };
 }
 
-files!(cluster_token, damaged_backups, edges, grants, lives, object_stores, restores, roles, sync, tables);
+files!(agents, cluster_token, damaged_backups, edges, grants, lives, object_stores, restores, roles, sync, tables);
 
 #[test]
 fn every_file_is_listed() -> Result<()> {

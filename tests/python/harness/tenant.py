@@ -63,7 +63,7 @@ class Tenant:
     def join(self, token: str) -> Socket:
         return Socket(self.platform.gateway.address, f"/meshagent/rooms/lab?v=0.56.0&token={token}")
 
-    def deploy(self, parent: str = "rooms/lab", **grant: object) -> str:
+    def deploy(self, parent: str = "rooms/lab", room: str = "lab", **grant: object) -> str:
         """Deploys the external service `courier` with a published port, and returns the token that it gets."""
         outside, path = self.platform.outside, f"/{uuid.uuid4()}"
         endpoint = {"path": path, "meshagent": {"identity": "courier", **grant}}
@@ -71,5 +71,5 @@ class Tenant:
         spec = json.dumps({"metadata": {"name": "courier"}, "external": {"url": outside.url}, "ports": [port]})
         gateway_url = f"http://{self.platform.gateway.address}"
         self(f"POST {parent}/services", {"source": {"text": spec}, "gatewayUrl": gateway_url, "replace": True})
-        self("POST rooms/lab/services/courier:wake", {})
+        self(f"POST rooms/{room}/services/courier:wake", {})
         return str(json.loads(until("the call", lambda: outside.bodies.get(path))[-1])["data"]["token"])

@@ -27,6 +27,7 @@ mod system;
 mod tokens;
 mod transaction;
 pub mod web;
+pub mod work;
 
 pub use actor::Actor;
 pub use caller::{Caller, last_path_segment};

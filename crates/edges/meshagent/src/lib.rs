@@ -89,6 +89,7 @@ struct Shared {
     containers: Arc<dyn ContainerStreams>,
     rooms: rooms::Rooms,
     sync: sync::Shared,
+    working_rooms: conclave_edge::work::WorkingRooms,
 }
 
 /// Returns the edge's HTTP service. `models` is the service of the model proxy.
@@ -100,6 +101,7 @@ pub fn service(
 ) -> HttpService {
     let shared = Arc::new(Shared {
         edge,
+        working_rooms: Default::default(),
         options,
         models,
         refusals: Default::default(),

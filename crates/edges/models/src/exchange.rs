@@ -4,15 +4,17 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use bytes::Bytes;
+use conclave_edge::work::Work;
 use conclave_edge::{Body, Caller, web};
 use conclave_proto::v1::CredentialKind;
 use http::request::Parts;
 use http::{Request, Response, StatusCode};
+use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep_until};
 
 use crate::Shared;
-use crate::endpoint::{Api, Endpoint};
+use crate::endpoint::{Api, Endpoint, Kind};
 use crate::events::within_silence_limit;
 use crate::failure::Failure;
 use crate::limits::{MAX_LIFETIME, MAX_MODEL_BYTES};
@@ -31,6 +33,8 @@ pub struct Exchange {
     patterns: Vec<String>,
     deadline: Instant,
     _permit: OwnedSemaphorePermit,
+    /// A WebSocket works only while it has an answer in progress.
+    work: Arc<Mutex<Option<Work>>>,
 }
 
 impl Exchange {
@@ -58,7 +62,22 @@ impl Exchange {
         let valid_for = expiry.map_or(MAX_LIFETIME, |time| time.duration_since(shared.edge.now()).unwrap_or_default());
         let deadline = Instant::now() + valid_for.min(MAX_LIFETIME);
         let permit = shared.edge.acquire_wait_permit()?;
-        Ok(Exchange { shared, endpoint, provider, template, caller, patterns, deadline, _permit: permit })
+        let work = if matches!(endpoint.kind, Kind::Socket) {
+            None
+        } else {
+            shared.working_rooms.begin(&shared.edge, &caller)
+        };
+        Ok(Exchange {
+            shared,
+            endpoint,
+            provider,
+            template,
+            caller,
+            patterns,
+            deadline,
+            _permit: permit,
+            work: Arc::new(Mutex::new(work)),
+        })
     }
 
     /// Checks that the caller may use a model. The empty name stands for a model that the proxy does not know, and
@@ -75,7 +94,7 @@ impl Exchange {
         Err(Failure::new(StatusCode::FORBIDDEN, format!("the credential does not allow this model: {remedy}")))
     }
 
-    /// Checks a request to run a model, and returns the model's name.
+    /// Checks a request to run a model, counts it as work, and returns the model's name.
     pub fn check_request(&self, request: &Object<'_>) -> Result<String, Failure> {
         if request.is_set("background") {
             return Err(Failure::invalid(
@@ -84,6 +103,7 @@ impl Exchange {
         }
         let model = request.text("model").unwrap_or_default();
         self.require_model(&model)?;
+        *self.work.lock() = self.shared.working_rooms.begin(&self.shared.edge, &self.caller);
         Ok(model)
     }
 
@@ -92,7 +112,11 @@ impl Exchange {
         let ledger = self.shared.ledger.clone();
         let project = self.caller.project.clone();
         let api = self.endpoint.api;
-        Meter::new(model, move |model, counts| ledger.add(&project, api, model, counts))
+        let work = self.work.clone();
+        Meter::new(model, move |model, counts| {
+            work.lock().take();
+            ledger.add(&project, api, model, counts);
+        })
     }
 
     /// Sends a request to the provider. Fails for the responses that only the operator can act on.

@@ -24,6 +24,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::{Request, State};
 use conclave_edge::outgoing::Outgoing;
+use conclave_edge::work::WorkingRooms;
 use conclave_edge::{Body, Edge, HttpService, web};
 use http::Response;
 use tokio::sync::Semaphore;
@@ -53,6 +54,7 @@ struct Shared {
     /// One permit for each byte of the request bodies in memory.
     body_space: Semaphore,
     ledger: usage::Ledger,
+    working_rooms: WorkingRooms,
 }
 
 /// Returns the edge's HTTP service.
@@ -62,7 +64,14 @@ struct Shared {
 pub fn service(edge: Edge, options: Options) -> HttpService {
     let ledger = usage::Ledger::new(edge.clone());
     let body_space = Semaphore::new(limits::MAX_BODIES_BYTES);
-    let shared = Shared { edge, options, outgoing: Outgoing::unrestricted(), body_space, ledger };
+    let shared = Shared {
+        edge,
+        options,
+        outgoing: Outgoing::unrestricted(),
+        body_space,
+        ledger,
+        working_rooms: WorkingRooms::default(),
+    };
     web::service(Router::new().fallback(answer).with_state(Arc::new(shared)))
 }
 

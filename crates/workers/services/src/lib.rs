@@ -18,6 +18,7 @@ mod goal;
 mod supervise;
 
 mod endpoints;
+mod health;
 mod launch;
 
 mod tethers;

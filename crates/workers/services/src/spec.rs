@@ -80,8 +80,21 @@ pub struct Agent {
 #[derive(Deserialize)]
 struct AgentSchedule {
     schedule: String,
-    queue: String,
+    queue: ScheduledQueue,
     payload: Option<Value>,
+    active: Option<bool>,
+    once: Option<bool>,
+}
+
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum ScheduledQueue {
+    Name(String),
+    /// The form in an annotation of the kind `ScheduledTask`.
+    Task {
+        name: String,
+        payload: Option<Value>,
+    },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -187,6 +200,15 @@ impl Spec {
         self.container.as_ref().is_some_and(|container| container.on_demand == Some(true))
     }
 
+    /// True if the service has a path that Conclave probes or calls.
+    pub fn has_called_paths(&self) -> bool {
+        self.has_liveness() || self.endpoint_tokens().next().is_some()
+    }
+
+    pub fn has_liveness(&self) -> bool {
+        self.ports.iter().flatten().any(|port| port.liveness.is_some())
+    }
+
     /// Returns the address of an external service, without a final slash.
     pub fn url(&self) -> Option<String> {
         let url = self.external.as_ref()?.url.as_deref()?.trim().trim_end_matches('/');
@@ -219,9 +241,16 @@ impl Spec {
 
     /// Returns the tokens of the variables, and then those of the endpoints.
     pub fn tokens(&self) -> impl Iterator<Item = &Token> {
-        let endpoints = self.ports.iter().flatten().flat_map(|port| port.endpoints.iter().flatten());
         let variables = self.environment().iter().filter_map(|variable| variable.token.as_ref());
-        variables.chain(endpoints.filter_map(|endpoint| endpoint.meshagent.as_ref()))
+        variables.chain(self.endpoint_tokens())
+    }
+
+    pub fn endpoint_tokens(&self) -> impl Iterator<Item = &Token> {
+        self.endpoints().filter_map(|endpoint| endpoint.meshagent.as_ref())
+    }
+
+    fn endpoints(&self) -> impl Iterator<Item = &Endpoint> {
+        self.ports.iter().flatten().flat_map(|port| port.endpoints.iter().flatten())
     }
 
     pub fn environment(&self) -> &[Variable] {
@@ -230,17 +259,28 @@ impl Spec {
 
     pub fn schedules(&self) -> serde_json::Result<Vec<ScheduleSettings>> {
         let settings = |text: &String| {
-            let AgentSchedule { schedule, queue, payload } = serde_json::from_str(text)?;
-            Ok(ScheduleSettings {
+            let AgentSchedule { schedule, queue, payload, active, once } = serde_json::from_str(text)?;
+            let (queue, payload) = match queue {
+                ScheduledQueue::Name(name) => (name, payload),
+                ScheduledQueue::Task { .. } if once == Some(true) => {
+                    return Err(serde::de::Error::custom("once is not supported"));
+                }
+                ScheduledQueue::Task { .. } if active == Some(false) => return Ok(None),
+                ScheduledQueue::Task { name, payload } => (name, payload),
+            };
+            Ok(Some(ScheduleSettings {
                 queue,
                 timing: Some(Timing::Cron(schedule)),
                 body: payload.unwrap_or(Object::new().into()).to_string().into(),
                 content_type: "application/json".into(),
                 ..Default::default()
-            })
+            }))
         };
         let annotations = self.agents.iter().flatten().filter_map(|agent| agent.annotations.as_ref());
-        annotations.filter_map(|all| all.get(SCHEDULE_ANNOTATION)).map(settings).collect()
+        annotations
+            .filter_map(|all| all.get(SCHEDULE_ANNOTATION))
+            .filter_map(|text| settings(text).transpose())
+            .collect()
     }
 }
 

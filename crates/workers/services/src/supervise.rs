@@ -25,8 +25,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::endpoints::Endpoints;
 use crate::goal::{self, CONTAINER_PREFIX, Goal, Unchanged};
-use crate::launch;
 use crate::records::{Instance, RoomServices};
+use crate::{health, launch};
 
 /// The time limit allows for pulling a large image.
 pub const START: JobKind = JobKind { name: "service-start", concurrency: 256, timeout: Duration::from_secs(30 * 60) };
@@ -87,6 +87,7 @@ pub async fn step(attempt: Attempt, containers: Containers) -> Result<Next> {
                 () = keep_awake(room), if is_first => None,
             }
         }
+        State::Running if goal.spec.has_called_paths() => Box::pin(watch(room, &containers, &goal, &instance)).await?,
         State::Running if goal.spec.container.is_none() => return Ok(Next::Done),
         State::Running => wait_for_end(room, &instance.status.container_id).await?,
         // A repeated job finds the backoff that it has itself begun.
@@ -104,6 +105,10 @@ pub async fn step(attempt: Attempt, containers: Containers) -> Result<Next> {
     put(&mut transaction, &key, &instance, None);
     let is_current = instance == current.value || room.store.commit(transaction).await?;
     let due_ms = ms_of(instance.status.restart_time).filter(|_| is_current).unwrap_or(0);
+    // No job waits for an external service that runs.
+    let is_idle =
+        instance.status.state() == State::Running && goal.spec.container.is_none() && goal.spec.has_called_paths();
+    let due_ms = if is_idle { attempt.edge.now_ms() + WAIT.as_millis() as u64 } else { due_ms };
     Ok(Next::Job(job(room, &instance, WATCH).due_at(due_ms)))
 }
 
@@ -143,6 +148,26 @@ async fn start(
     instance.status.set_state(State::Running);
     instance.status.error.clear();
     Ok(None)
+}
+
+/// Checks a service's health once, but notices the end of its container meanwhile.
+async fn watch(room: &RoomServices, containers: &Containers, goal: &Goal, instance: &Instance) -> Result<Option<End>> {
+    let container_id = &instance.status.container_id;
+    if !container_id.is_empty()
+        && let Some(end) = wait_for_end(room, container_id).await?
+    {
+        return Ok(Some(end));
+    }
+    let endpoints = Endpoints { room, containers, goal, container_id };
+    let mut checking = Box::pin(health::check(&endpoints, instance));
+    loop {
+        tokio::select! {
+            failure = &mut checking => return Ok(failure?.map(End::Failure)),
+            end = wait_for_end(room, container_id) => if let Some(end) = end? {
+                return Ok(Some(end));
+            },
+        }
+    }
 }
 
 async fn keep_awake(room: &RoomServices) {

@@ -6,12 +6,14 @@
 //! | the socket ends first | is released to the next receiver |
 //! | the gateway dies first | goes to the next receiver when its lease expires |
 
+use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::time::Duration;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use conclave_client::{Client, Reply};
+use conclave_edge::work::Work;
 use conclave_proto::time::duration_of_ms;
 use conclave_proto::v1::{
     AckDeliveriesRequest, Delivery, DeliveryId, ExtendLeasesRequest, NackDeliveriesRequest, ReceiveItemsRequest,
@@ -42,11 +44,28 @@ pub struct State {
     waiting: Semaphore,
     /// Held while a mail is in memory.
     mail_turn: Mutex<()>,
+    /// The items that the client is working on, with their queues. Asking a queue again ends one.
+    jobs: parking_lot::Mutex<VecDeque<(String, Work)>>,
 }
 
 impl Default for State {
     fn default() -> State {
-        State { waiting: Semaphore::new(MAX_WAITING), mail_turn: Mutex::new(()) }
+        State { waiting: Semaphore::new(MAX_WAITING), mail_turn: Mutex::new(()), jobs: Default::default() }
+    }
+}
+
+impl State {
+    fn begin_job(&self, queue: &str, work: Work) {
+        let mut jobs = self.jobs.lock();
+        jobs.push_front((queue.into(), work));
+        jobs.truncate(MAX_WAITING);
+    }
+
+    fn end_job(&self, queue: &str) {
+        let mut jobs = self.jobs.lock();
+        if let Some(oldest) = jobs.iter().rposition(|(own, _)| own == queue) {
+            jobs.remove(oldest);
+        }
     }
 }
 
@@ -62,7 +81,11 @@ pub async fn receive(call: &mut Call) -> Result<Content> {
         create: arguments.create,
         ..Default::default()
     };
+    connection.queues.end_job(&parent);
     let Some(delivery) = lease(connection, request).await? else { return Ok(Content::empty()) };
+    if let Some(work) = connection.shared.working_rooms.begin(&connection.shared.edge, &connection.caller) {
+        connection.queues.begin_job(&parent, work);
+    }
     let deliveries = Vec::from_iter(delivery.id);
     let mail_file = mail::file_of(&delivery);
     let answering = async {

@@ -10,7 +10,7 @@ use conclave_types::{ParticipantName, QueueName};
 use http::Uri;
 use http::uri::PathAndQuery;
 
-use super::{Container, MAX_PARTS, Port, SCHEDULE_ANNOTATION, Spec, Storage, Token, Variable};
+use super::{Container, Endpoint, MAX_PARTS, Port, SCHEDULE_ANNOTATION, Spec, Storage, Token, Variable};
 
 const MAX_NAME_BYTES: usize = 128;
 const MAX_URL_BYTES: usize = 2 << 10;
@@ -24,6 +24,7 @@ impl Spec {
         require(self.files.is_none(), "files", "is not supported: use container.storage.files")?;
         match (&self.container, &self.external) {
             (Some(container), None) => container.check()?,
+            (None, Some(_)) if self.url().is_none() && self.has_only_connectors() => {}
             (None, Some(_)) => check_url("external.url", &self.url().unwrap_or_default())?,
             _ => return Err(invalid("container", "or else external must be set, but not both")),
         }
@@ -37,13 +38,27 @@ impl Spec {
         self.check_agents()
     }
 
+    /// The model's provider hosts a connector, so it needs no address.
+    fn has_only_connectors(&self) -> bool {
+        let is_connector = |endpoint: &Endpoint| {
+            endpoint.mcp.as_ref().and_then(|mcp| mcp.get("openai_connector_id")).is_some_and(|id| id.is_string())
+        };
+        let is_published = self.ports().iter().any(|(_, port)| port.published == Some(true));
+        self.endpoints().next().is_some()
+            && self.endpoints().all(is_connector)
+            && !self.has_called_paths()
+            && !is_published
+    }
+
     fn check_agents(&self) -> Result<()> {
         for agent in self.agents.iter().flatten() {
             require(agent.email.is_none(), "agents.email", "is not supported: create a mailbox")?;
             require(agent.heartbeat.is_none(), "agents.heartbeat", "is not supported: create a schedule")?;
         }
         let field = SCHEDULE_ANNOTATION;
-        let schedules = self.schedules().map_err(|_| invalid(field, "must be JSON with schedule and queue"))?;
+        let schedules = self.schedules().map_err(|error| {
+            invalid(field, &format!("must be JSON with schedule and queue: {:.200}", error.to_string()))
+        })?;
         check_size(field, MAX_PARTS, schedules.len())?;
         for schedule in schedules {
             require(schedule.queue.parse::<QueueName>().is_ok(), field, "must name a valid queue")?;

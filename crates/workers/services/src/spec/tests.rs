@@ -96,3 +96,17 @@ fn chosen_port_avoids_the_numbers_of_the_others() {
     let ports = install(&source).unwrap().port_messages();
     assert_eq!(ports.iter().map(|port| port.number).collect::<Vec<_>>(), [8081, 8080]);
 }
+
+#[test]
+fn connector_needs_no_address_and_a_scheduled_task_is_a_schedule() {
+    let task = r#"{"kind": "ScheduledTask", "schedule": "0 6 * * *", "queue": {"name": "jobs", "payload": {"a": 1}}}"#;
+    let text = format!(
+        "metadata: {{name: a}}
+external: {{}}
+ports: [{{endpoints: [{{path: /, mcp: {{openai_connector_id: b}}}}]}}]
+agents: [{{name: a, annotations: {{meshagent.agent.schedule: '{task}'}}}}]"
+    );
+    assert!(spec(&text.replace("openai_connector_id", "label")).unwrap_err().contains("external.url"));
+    let schedule = install(&ServiceSource { text, ..Default::default() }).unwrap().schedules().unwrap().remove(0);
+    assert_eq!((schedule.queue.as_str(), &schedule.body[..]), ("jobs", &br#"{"a":1}"#[..]));
+}
