@@ -23,6 +23,8 @@ pub enum Tether {
     Room { room: String, uid: String },
     /// The same, for the token with which a container's files move.
     Mount { room: String, uid: String },
+    /// Holds while the project's storage has this uid, and lets the containers of the room `guest` mount it.
+    Share { uid: String, guest: String, read_only: bool },
     /// Holds until a room of this name is deleted after `since_ms`. It is for links that know no uid.
     RoomName { room: String, since_ms: u64 },
     /// Holds while the room exists, and the service runs in it with this `Service.token_epoch`.
@@ -30,6 +32,8 @@ pub enum Tether {
     /// Stands in for the tether that release 0.3.0 did not write. Holds while a service would still get such a token.
     /// `api` is that grant as JSON, and empty if the service has passed its rights on.
     EarlierService { room: String, identity: String, issued_ms: u64, api: String },
+    /// Holds while the room exists, and the user's room grant has this id. Each change gives the grant a new one.
+    Grant { room: String, uid: String, user: String, id: String },
     /// Holds until the link with this id has stored a file.
     Unspent { link: String },
 }
@@ -55,7 +59,10 @@ impl Tether {
     }
 
     pub fn is_of_container(&self) -> bool {
-        matches!(self, Tether::Mount { .. } | Tether::Service { .. } | Tether::EarlierService { .. })
+        matches!(
+            self,
+            Tether::Mount { .. } | Tether::Share { .. } | Tether::Service { .. } | Tether::EarlierService { .. }
+        )
     }
 
     /// Returns the error for a credential whose tether no longer holds.
@@ -63,6 +70,8 @@ impl Tether {
         ApiError::token_revoked(match self {
             Tether::Room { .. } | Tether::Mount { .. } | Tether::RoomName { .. } => "access to a deleted room",
             Tether::Service { .. } | Tether::EarlierService { .. } => "token of a deleted, paused or changed service",
+            Tether::Share { .. } => "access to a project storage that no longer lists the room",
+            Tether::Grant { .. } => "token of a deleted or changed room grant",
             Tether::Unspent { .. } => "used link for one upload",
         })
     }

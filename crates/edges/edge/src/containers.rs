@@ -3,11 +3,29 @@
 use bytes::Bytes;
 use conclave_client::ClientError;
 pub use conclave_network::Connection;
+use conclave_proto::v1::{CreateRoomRequest, ErrorReason, GetRoomRequest, Room};
 use futures::channel::mpsc;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 
-use crate::Caller;
+use crate::{Actor, Caller};
+
+/// The room whose files are the project's storage, which the containers of other rooms can mount.
+pub const PROJECT_STORAGE: &str = "conclave-project-storage";
+
+/// Returns the room [`PROJECT_STORAGE`], which its first use creates.
+pub async fn project_storage(actor: &Actor) -> Result<Room, ClientError> {
+    let name = format!("rooms/{PROJECT_STORAGE}");
+    let get = || Box::pin(actor.call(GetRoomRequest { name: name.clone(), ..Default::default() }));
+    match get().await {
+        Err(error) if error.reason == Some(ErrorReason::RoomNotFound) => {}
+        found => return Ok(found?.room.unwrap_or_default()),
+    }
+    match Box::pin(actor.call(CreateRoomRequest { name: name.clone(), ..Default::default() })).await {
+        Err(error) if error.reason != Some(ErrorReason::RoomExists) => Err(error),
+        _ => Ok(get().await?.room.unwrap_or_default()),
+    }
+}
 
 /// Opens streams to the container with the resource name `name`.
 pub trait ContainerStreams: Send + Sync {
@@ -43,7 +61,14 @@ pub struct Attachment {
 #[derive(Debug)]
 pub enum Input {
     Bytes(Bytes),
-    Resize { width: u16, height: u16 },
+    Resize {
+        width: u16,
+        height: u16,
+    },
+    /// Ends the bytes of the input.
+    End,
+    /// Kills the program of [`Target::Exec`] with its children.
+    Kill,
 }
 
 #[derive(Debug)]

@@ -157,6 +157,14 @@ impl Edge {
         self.0.environment.api.clone()
     }
 
+    /// Opens a connection to the gateway, for a client in another process.
+    pub async fn dial(&self) -> std::io::Result<Box<dyn conclave_network::Connection>> {
+        match &self.0.environment.network {
+            Network::Tls(network) | Network::Other(network) => network.dial("gateway:80").await,
+            Network::System => Err(std::io::ErrorKind::Unsupported.into()),
+        }
+    }
+
     /// Returns a client for streams and sessions.
     pub fn client(&self, credential: &str) -> Result<Client, ClientError> {
         self.next_client().with_token(credential)

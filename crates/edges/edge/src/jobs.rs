@@ -12,6 +12,9 @@ use serde_json::Value;
 
 use crate::Transaction;
 
+/// The kind of job that tells a room's agents of an [`Event`], which is its payload.
+pub const AGENT_EVENT: &str = "service-event";
+
 /// Work that a worker does at least once, no earlier than its due time.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Job {

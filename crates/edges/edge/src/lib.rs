@@ -26,6 +26,7 @@ pub mod slots;
 mod system;
 mod tokens;
 mod transaction;
+pub mod vault;
 pub mod web;
 pub mod work;
 

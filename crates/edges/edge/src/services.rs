@@ -11,9 +11,9 @@ use std::sync::Arc;
 use conclave_auth::{Claims, Rank, ServiceCall};
 use conclave_client::ClientError;
 use conclave_proto::envelope::peek_resource_name;
-use conclave_proto::methods::{Call, Repeat, Scope};
+use conclave_proto::methods::{Call, Method, Repeat, Scope};
 use conclave_proto::status::ApiError;
-use conclave_proto::v1::ErrorReason;
+use conclave_proto::v1::{ErrorReason, GetCallerRequest};
 use conclave_types::RoomName;
 use futures::future::BoxFuture;
 use prost::Message;
@@ -116,6 +116,20 @@ impl ServiceContext {
         self.claims.project.as_str()
     }
 
+    /// Refuses a feature of an older method while some nodes may not know it.
+    pub fn require_level(
+        &self,
+        feature_level: conclave_types::FeatureLevel,
+        name: &'static str,
+    ) -> Result<(), ClientError> {
+        let needed = Method { name, feature_level, ..GetCallerRequest::METHOD };
+        if self.feature_level < feature_level {
+            Err(refusal(ApiError::not_yet_available(&needed, &[])))
+        } else {
+            Ok(())
+        }
+    }
+
     /// Returns a [system room](Edge::project_room) of the caller's project.
     pub fn room(&self, purpose: &str) -> Room {
         self.edge.project_room(self.project(), purpose)
@@ -185,7 +199,7 @@ fn need(granted: bool, scope: &str) -> Result<(), ApiError> {
 #[cfg(test)]
 mod tests {
     use conclave_auth::{AccessibleRooms, NEVER, Rights, Role};
-    use conclave_proto::methods::Method;
+
     use conclave_proto::v1::GetRunRequest;
 
     use super::*;

@@ -43,6 +43,9 @@ pub struct Plan {
     pub response_if_unchanged: Option<Vec<u8>>,
 }
 
+/// The methods by which services get their own keys, and private sites find their providers.
+const SYSTEM_METHODS: [&str; 3] = ["CreateApiKey", "RevokeApiKey", "ListIdentityProviders"];
+
 /// Checks a call of a `ProjectService` method, and returns the command to commit, if any, and the response to send.
 /// `request` is the encoded request message.
 pub fn plan(ctx: &Context<'_>, method: &Method, request: &[u8]) -> Result<Plan, ApiError> {
@@ -50,6 +53,7 @@ pub fn plan(ctx: &Context<'_>, method: &Method, request: &[u8]) -> Result<Plan, 
         Scope::None => {}
         _ if ctx.caller.is_deletion() && method.name == "DeleteProject" => {}
         Scope::Project if ctx.caller.manages_project() => {}
+        Scope::Project if ctx.caller.is_system() && SYSTEM_METHODS.contains(&method.name) => {}
         // Workers apply the quota of containers.
         Scope::Project if method.name == "ListQuotas" && matches!(ctx.caller.credential, Credential::Edge) => {}
         Scope::Project => return Err(ApiError::scope_missing("project")),

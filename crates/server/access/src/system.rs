@@ -12,9 +12,13 @@ use crate::signing_keys::{check_project_exists, is_console_key};
 use crate::{Credential, Identity};
 
 impl Identity {
+    pub(crate) fn is_system(&self) -> bool {
+        self.claims.rooms == AccessibleRooms::System
+    }
+
     /// True for the worker that removes the data of a deleted project.
     pub(crate) fn is_deletion(&self) -> bool {
-        self.claims.rooms == AccessibleRooms::System && self.claims.participant.as_str() == DELETION_PARTICIPANT
+        self.is_system() && self.claims.participant.as_str() == DELETION_PARTICIPANT
     }
 
     /// Builds the identity for [`EdgeGrant::System`](conclave_auth::EdgeGrant::System).

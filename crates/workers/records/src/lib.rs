@@ -14,6 +14,7 @@ pub mod etag;
 pub mod fields;
 pub mod links;
 pub mod mask;
+pub mod requests;
 pub mod restore;
 pub mod rooms;
 

@@ -13,6 +13,7 @@ pub(super) fn samples(room: &str) -> Vec<Sample> {
         sample(request!(ListContainersRequest { parent: room })),
         sample(request!(GetContainerRequest { name: container })),
         sample(request!(ReadContainerLogRequest { name: container })),
+        sample(request!(ListServiceLogsRequest { parent: format!("{room}/services/clerk") })),
         sample(request!(StopContainerRequest { name: container })),
         sample(request!(DeleteContainerRequest { name: container })),
         sample(request!(ListImagesRequest { parent: room })),

@@ -302,6 +302,7 @@ pub const EDGES: [(&str, &[&str]); 54] = [
             "conclave-proto",
             "conclave-records",
             "conclave-types",
+            "conclave-webhooks",
             "conclave-worker",
         ],
     ),
