@@ -6,33 +6,35 @@ mod dockerfile;
 mod engine;
 mod exec;
 mod images;
+mod init;
 mod network;
 mod project_images;
+mod state;
+mod tool;
 
 use std::collections::HashMap;
 use std::fs::{File, TryLockError};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bollard::container::LogOutput;
-use bollard::models::{ContainerInspectResponse, ContainerStateStatusEnum, ContainerSummaryStateEnum};
-use bollard::query_parameters::{ListContainersOptions, LogsOptions, RemoveContainerOptions, StopContainerOptions};
+use bollard::query_parameters::{LogsOptions, RemoveContainerOptions, StopContainerOptions};
 use futures::{StreamExt, TryStreamExt};
 use parking_lot::Mutex;
 
-use self::engine::{Engine, failure, patient};
+use self::engine::{CALL_TIMEOUT, Engine, failure, patient};
 use crate::error::or_gone;
-use crate::labels::{self, IDENTITY, Identity};
+
 use crate::{
     Backend, BackendError, Chunks, Connection, Container, ContainerSpec, DockerOptions, Exec, Images, Labels, Logs,
-    Process, State, Stop, streams,
+    Process, State, Stop, Tool, labels, streams,
 };
 
 /// Pause before the engine is asked again about something that is about to change.
 const PAUSE: Duration = Duration::from_millis(50);
-const MAX_CACHED_CONTAINERS: usize = 10_000;
+
 /// The most lines of a log in one chunk.
 const LINES_PER_CHUNK: usize = 64;
 
@@ -42,6 +44,7 @@ pub fn docker(options: DockerOptions) -> Arc<dyn Backend> {
         engine: Engine::new(&options.socket),
         relays: Default::default(),
         ended: Default::default(),
+        programs: Default::default(),
         options,
     })
 }
@@ -50,6 +53,7 @@ struct Docker {
     options: DockerOptions,
     engine: Engine,
     relays: network::Relays,
+    programs: init::Programs,
     /// Ended containers by the engine's id. They never change, and the engine's list lacks their exit codes.
     ended: Mutex<HashMap<String, Container>>,
 }
@@ -62,66 +66,17 @@ impl Backend for Docker {
 
     async fn run(&self, spec: ContainerSpec) -> Result<Container, BackendError> {
         crate::validation::check(&spec)?;
-        let created = Box::pin(self.create(&spec)).await?;
-        if let Err(error) = self.engine.client().await?.start_container(&created, None).await {
-            let error = failure(error);
-            if error != BackendError::NotFound {
-                self.remove(&spec.id).await?;
-            }
-            return Err(error);
-        }
+        let _network = self.use_network(&spec.project).await?;
+        Box::pin(self.start(&spec)).await?;
         self.inspect(&spec.id).await
     }
 
     async fn list(&self, labels: &Labels) -> Result<Vec<Container>, BackendError> {
-        let client = self.engine.client().await?;
-        let filters = Some([("label".to_owned(), labels::selector(&self.options.cluster, labels))].into());
-        let options = ListContainersOptions { all: true, filters, ..Default::default() };
-        // Podman fails the whole list if one container is removed meanwhile.
-        let mut retries = 0..3;
-        let summaries = loop {
-            match client.list_containers(Some(options.clone())).await.map_err(failure) {
-                Err(BackendError::NotFound) if retries.next().is_some() => tokio::time::sleep(PAUSE).await,
-                Err(BackendError::NotFound) => return Err(BackendError::Unavailable("its list keeps changing".into())),
-                result => break result?,
-            }
-        };
-        let mut containers = Vec::new();
-        for summary in summaries {
-            let time = SystemTime::UNIX_EPOCH + Duration::from_secs(summary.created.unwrap_or(0).unsigned_abs());
-            let found = summary.labels.and_then(|all| Identity::decode(all.get(IDENTITY)?, State::Running, time));
-            // Containers inherit the labels of their images, so only the name and the identity are trusted.
-            let names = summary.names.unwrap_or_default();
-            let found =
-                found.filter(|found| self.name(&found.id).is_ok_and(|name| names.contains(&format!("/{name}"))));
-            let found = found.filter(|found| labels.iter().all(|(key, value)| found.labels.get(key) == Some(value)));
-            let Some(container) = found else { continue };
-            if summary.state == Some(ContainerSummaryStateEnum::RUNNING) {
-                self.resume_relay(&container.project).await?;
-                containers.push(container);
-            } else {
-                containers.extend(or_gone(self.inspect_cached(summary.id.unwrap_or_default(), &container.id).await)?);
-            }
-        }
-        containers.sort_by(|a, b| a.id.cmp(&b.id));
-        Ok(containers)
+        self.read_list(labels).await
     }
 
     async fn inspect(&self, id: &str) -> Result<Container, BackendError> {
-        use ContainerStateStatusEnum::{CREATED, DEAD, EXITED, REMOVING, STOPPED};
-        let details = self.details(id).await?;
-        let status = details.state.unwrap_or_default();
-        let state = match status.status {
-            Some(CREATED) => State::Created,
-            Some(EXITED | STOPPED | DEAD | REMOVING) => State::Exited {
-                code: status.exit_code.unwrap_or(-1) as i32,
-                time: labels::time(status.finished_at.as_deref()),
-            },
-            _ => State::Running,
-        };
-        let time = labels::time(details.created.as_deref());
-        let found = details.config.and_then(|config| Identity::decode(config.labels?.get(IDENTITY)?, state, time));
-        found.ok_or(BackendError::NotFound)
+        state::of_details(&self.details(id).await?).ok_or(BackendError::NotFound)
     }
 
     /// Polls ever more slowly, because Podman 4.3 keeps a whole core busy for each open call of the API's own `wait`.
@@ -152,23 +107,34 @@ impl Backend for Docker {
     }
 
     async fn stop(&self, id: &str, stop: Stop) -> Result<(), BackendError> {
-        let seconds = if stop == Stop::Now { 0 } else { Stop::GRACE.as_secs() as i32 };
-        let options = StopContainerOptions { t: Some(seconds), signal: None };
-        self.engine.client().await?.stop_container(&self.name(id)?, Some(options)).await.map(drop).map_err(failure)
+        if stop == Stop::Now {
+            // Docker's own stop always begins with SIGTERM. It follows, because this fails for an ended container.
+            let _ = self.engine.client().await?.kill_container(&self.name(id)?, None).await;
+        }
+        let time = if stop == Stop::Now { Duration::ZERO } else { self.inspect(id).await?.stop_time };
+        let options = StopContainerOptions { t: Some(time.as_secs() as i32), signal: None };
+        self.engine
+            .client()
+            .await?
+            .clone()
+            .with_timeout(time + CALL_TIMEOUT)
+            .stop_container(&self.name(id)?, Some(options))
+            .await
+            .map(drop)
+            .map_err(failure)
     }
 
     async fn remove(&self, id: &str) -> Result<(), BackendError> {
         let Ok(name) = self.name(id) else { return Ok(()) };
         self.remove_container(&name).await?;
-        create::remove_folder(&self.mounts_folder(&name)).await;
+        self.remove_folder(&self.mounts_folder(&name)).await;
         Ok(())
     }
 
     async fn connect(&self, id: &str, port: u16) -> Result<Box<dyn Connection>, BackendError> {
         let details = self.details(id).await?;
-        let running = details.state.and_then(|state| state.running) == Some(true);
-        let address = details.network_settings.and_then(|all| all.networks?.into_values().next()?.ip_address);
-        streams::connect(address.as_deref().filter(|_| running), port).await
+        streams::connect(state::address(&details, "IPAddress").filter(|_| details["State"]["Running"] == true), port)
+            .await
     }
 
     async fn remove_project(&self, project: &str) -> Result<(), BackendError> {
@@ -184,6 +150,14 @@ impl Backend for Docker {
         }
         self.remove_network(project).await
     }
+
+    async fn remove_idle_networks(&self) -> Result<(), BackendError> {
+        self.prune_networks().await
+    }
+
+    async fn run_tool(&self, tool: Tool<'_>) -> Result<String, BackendError> {
+        self.tool_output(tool).await
+    }
 }
 
 impl Docker {
@@ -196,23 +170,8 @@ impl Docker {
         format!("conclave-{}", labels::digest(&format!("{}\0{project}", self.options.cluster)))
     }
 
-    async fn inspect_cached(&self, engine_id: String, id: &str) -> Result<Container, BackendError> {
-        if let Some(container) = self.ended.lock().get(&engine_id) {
-            return Ok(container.clone());
-        }
-        let container = self.inspect(id).await?;
-        if matches!(container.state, State::Exited { .. }) {
-            let mut ended = self.ended.lock();
-            if ended.len() >= MAX_CACHED_CONTAINERS {
-                ended.clear();
-            }
-            ended.insert(engine_id, container.clone());
-        }
-        Ok(container)
-    }
-
-    async fn details(&self, id: &str) -> Result<ContainerInspectResponse, BackendError> {
-        self.engine.client().await?.inspect_container(&self.name(id)?, None).await.map_err(failure)
+    fn locks(&self) -> PathBuf {
+        self.options.folder.join("locks")
     }
 
     async fn remove_container(&self, name: &str) -> Result<(), BackendError> {
@@ -223,10 +182,14 @@ impl Docker {
 
 /// Waits for a lock that all processes with this folder share.
 async fn lock(folder: &Path, name: &str) -> std::io::Result<File> {
+    lock_by(File::try_lock, folder, name).await
+}
+
+async fn lock_by(attempt: fn(&File) -> Result<(), TryLockError>, folder: &Path, name: &str) -> std::io::Result<File> {
     tokio::fs::create_dir_all(folder).await?;
     let file = File::create(folder.join(name))?;
     loop {
-        match file.try_lock() {
+        match attempt(&file) {
             Ok(()) => return Ok(file),
             Err(TryLockError::WouldBlock) => tokio::time::sleep(PAUSE).await,
             Err(TryLockError::Error(error)) => return Err(error),

@@ -2,10 +2,13 @@
 //!
 //! The chart supplies that namespace, its network policy and the rights of the worker.
 
+mod changes;
 mod exec;
+mod group;
 mod images;
 mod manifest;
 mod pod;
+mod pull_secrets;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,11 +16,13 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures::{AsyncReadExt, StreamExt, stream};
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::{DeleteParams, ListParams, LogParams, Patch, PatchParams, PostParams, WatchEvent, WatchParams};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use kube::api::{DeleteParams, ListParams, LogParams, Patch, PatchParams, PostParams};
 use kube::{Api, Resource};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
+use self::changes::Changes;
 use self::manifest::MAIN;
 use self::pod::Pod;
 use crate::error::or_gone;
@@ -29,7 +34,7 @@ use crate::{
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Covers scheduling, pulling the image and copying room files.
 const START_TIMEOUT: Duration = Duration::from_secs(600);
-/// A pod that takes longer to end is on a node that does not answer.
+/// A pod that needs this much more than its grace period is on a node that does not answer.
 const END_TIMEOUT: Duration = Duration::from_secs(30);
 const PAGE_SIZE: u32 = 500;
 
@@ -40,13 +45,22 @@ pub fn kubernetes(options: KubernetesOptions) -> Result<Arc<dyn Backend>, Backen
     })?;
     let client = kube::Client::try_from(config).map_err(failure)?;
     let pods = Api::namespaced(client.clone(), &options.namespace);
-    Ok(Arc::new(Kubernetes { pods, secrets: Api::namespaced(client, &options.namespace), options }))
+    let changes = Changes::start(pods.clone(), labels::selector(&options.cluster, &Labels::new()).join(","));
+    Ok(Arc::new(Kubernetes {
+        pods,
+        secrets: Api::namespaced(client.clone(), &options.namespace),
+        client,
+        changes,
+        options,
+    }))
 }
 
 struct Kubernetes {
     options: KubernetesOptions,
     pods: Api<Pod>,
     secrets: Api<Secret>,
+    client: kube::Client,
+    changes: Changes,
 }
 
 #[async_trait]
@@ -57,11 +71,17 @@ impl Backend for Kubernetes {
 
     async fn run(&self, spec: ContainerSpec) -> Result<Container, BackendError> {
         crate::validation::check(&spec)?;
-        let (pod, mut secret) = manifest::of(&self.options, &spec)?;
-        let pod = call(self.pods.create(&PostParams::default(), &pod)).await?;
+        let (mut pod, mut secret) = manifest::of(&self.options, &spec, Box::pin(self.sidecar_pull_secrets()).await?)?;
+        let pod = match call(self.pods.create(&PostParams::default(), &pod)).await {
+            Err(BackendError::Failed(reason)) if reason.contains("security context constraint") => {
+                manifest::leave_user_to_openshift(&mut pod);
+                call(self.pods.create(&PostParams::default(), &pod)).await?
+            }
+            created => created?,
+        };
         // Kubernetes deletes the secret with its owner. The pod waits at a scheduling gate until the secret exists.
         secret.metadata.owner_references = Some(pod.owner_ref(&()).into_iter().collect());
-        let started = Box::pin(self.start(&spec, &secret)).await;
+        let started = Box::pin(self.start(&spec, &pod, &secret)).await;
         if started.as_ref().is_err_and(|error| *error != BackendError::NotFound) {
             self.remove(&spec.id).await?;
         }
@@ -108,19 +128,25 @@ impl Backend for Kubernetes {
         if self.pod(id).await?.state() != State::Running {
             return Err(BackendError::NotRunning);
         }
-        exec::start(&self.pods, &self.name(id)?, exec).await
+        exec::start_marked(&self.pods, &self.name(id)?, exec).await
     }
 
     async fn stop(&self, id: &str, _: Stop) -> Result<(), BackendError> {
-        match self.pod(id).await?.state() {
+        let pod = self.pod(id).await?;
+        match pod.state() {
             State::Exited { .. } => Ok(()),
             State::Created => self.remove(id).await,
             State::Running => {
                 // Unlike deletion, a deadline in the past keeps the pod and its log.
-                self.change_spec(id, json!({ "activeDeadlineSeconds": 1 })).await?;
-                match timeout(END_TIMEOUT, self.wait(id)).await {
+                self.change(id, json!({ "spec": { "activeDeadlineSeconds": 1 } })).await?;
+                match timeout(pod.grace_period() + END_TIMEOUT, self.wait(id)).await {
                     Ok(ended) => ended.map(drop),
-                    Err(_) => self.remove(id).await,
+                    Err(_) => {
+                        self.remove(id).await?;
+                        Err(BackendError::Failed(
+                            "the pod's node does not answer, so its last files may be lost".into(),
+                        ))
+                    }
                 }
             }
         }
@@ -132,6 +158,14 @@ impl Backend for Kubernetes {
 
     async fn connect(&self, id: &str, port: u16) -> Result<Box<dyn Connection>, BackendError> {
         streams::connect(self.pod(id).await?.address(), port).await
+    }
+
+    async fn sync_sidecars(&self, id: &str) -> Result<(), BackendError> {
+        for sidecar in self.pod(id).await?.followers() {
+            let catch_up = Exec::of(&manifest::CATCH_UP);
+            exec::start(&self.pods, &self.name(id)?, &sidecar, catch_up).await?.finish().await?;
+        }
+        Ok(())
     }
 
     async fn remove_project(&self, project: &str) -> Result<(), BackendError> {
@@ -153,19 +187,25 @@ impl Kubernetes {
         call(self.pods.get(&self.name(id)?)).await
     }
 
-    async fn change_spec(&self, id: &str, spec: Value) -> Result<Pod, BackendError> {
-        call(self.pods.patch(&self.name(id)?, &PatchParams::default(), &Patch::Merge(json!({ "spec": spec })))).await
+    async fn change(&self, id: &str, fields: Value) -> Result<Pod, BackendError> {
+        call(self.pods.patch(&self.name(id)?, &PatchParams::default(), &Patch::Merge(fields))).await
     }
 
-    async fn start(&self, spec: &ContainerSpec, secret: &Secret) -> Result<Container, BackendError> {
-        call(self.secrets.create(&PostParams::default(), secret)).await?;
-        self.change_spec(&spec.id, json!({ "schedulingGates": null })).await?;
+    async fn start(&self, spec: &ContainerSpec, pod: &Pod, secret: &Secret) -> Result<Container, BackendError> {
+        let secret = call(self.secrets.create(&PostParams::default(), secret)).await?;
+        Box::pin(self.join_group(pod)).await?;
+        // `kubectl drain` refuses a pod without a controller. Deleting either object deletes the other.
+        let controller = secret.owner_ref(&()).map(|owner| OwnerReference { controller: Some(true), ..owner });
+        let fields = json!({ "metadata": { "ownerReferences": [controller] }, "spec": { "schedulingGates": null } });
+        self.change(&spec.id, fields).await?;
         let is_decided = |pod: &Pod| pod.state() != State::Created || pod.start_failure().is_some();
         let Ok(pod) = timeout(START_TIMEOUT, self.until(&spec.id, &is_decided)).await else {
             let obstacles = self.pod(&spec.id).await?.obstacles();
             return Err(BackendError::Failed(format!("the pod did not start within {START_TIMEOUT:?}: {obstacles}")));
         };
         let pod = pod?;
+        // Kubernetes may have been deleting the group's objects after their last earlier owner.
+        Box::pin(self.join_group(&pod)).await?;
         pod.start_failure().map_or_else(|| pod.container(), Err)
     }
 
@@ -183,18 +223,13 @@ impl Kubernetes {
 
     /// Waits until the pod meets a condition. Fails with `NotFound` once it is gone.
     async fn until(&self, id: &str, condition: &(dyn Fn(&Pod) -> bool + Sync)) -> Result<Pod, BackendError> {
-        let request = WatchParams::default().fields(&format!("metadata.name={}", self.name(id)?)).disable_bookmarks();
+        let mut changes = self.changes.of(self.name(id)?);
         loop {
             let pod = self.pod(id).await?;
             if condition(&pod) {
                 return Ok(pod);
             }
-            let version = pod.metadata.resource_version.unwrap_or_default();
-            let mut changes = call(self.pods.watch(&request, &version)).await?.boxed();
-            // The version of a pod that has long been unchanged is too old to watch from, so that pod is polled.
-            if let Ok(None | Some(Err(_) | Ok(WatchEvent::Error(_)))) = timeout(CALL_TIMEOUT, changes.next()).await {
-                tokio::time::sleep(Duration::from_secs(1)).await;
-            }
+            let _ = changes.changed().await;
         }
     }
 }

@@ -1,13 +1,16 @@
 //! Names and labels by which a back end finds its containers again.
 
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{BackendError, Container, ContainerSpec, Labels, State};
+use crate::{BackendError, Container, ContainerSpec, Labels, State, Stop};
 
 /// Key of the Docker label, or Kubernetes annotation, that holds an [`Identity`].
 pub const IDENTITY: &str = "conclave-identity";
+
+/// Key of the label that holds the [`group`].
+pub const GROUP: &str = "conclave-group";
 
 /// The exact texts of a spec. Selectable labels cannot hold them, because Kubernetes allows only short words there.
 #[derive(Serialize, Deserialize)]
@@ -16,18 +19,36 @@ pub struct Identity {
     project: String,
     labels: Labels,
     image: String,
+    stop_time: Option<Duration>,
 }
 
 impl Identity {
     pub fn encode(spec: &ContainerSpec) -> String {
         let ContainerSpec { id, project, labels, image, .. } = spec;
-        let identity = Self { id: id.clone(), project: project.clone(), labels: labels.clone(), image: image.clone() };
+        let identity = Self {
+            id: id.clone(),
+            project: project.clone(),
+            labels: labels.clone(),
+            image: image.clone(),
+            stop_time: spec.stop_time,
+        };
         serde_json::to_string(&identity).unwrap_or_default()
     }
 
     pub fn decode(text: &str, state: State, create_time: SystemTime) -> Option<Container> {
-        let Self { id, project, labels, image } = serde_json::from_str(text).ok()?;
-        Some(Container { id, project, labels, image, state, create_time })
+        let Self { id, project, labels, image, stop_time } = serde_json::from_str(text).ok()?;
+        Some(Container {
+            id,
+            project,
+            labels,
+            image,
+            state,
+            create_time,
+            stop_time: stop_time.unwrap_or(Stop::GRACE),
+            image_id: None,
+            exit_reason: None,
+            lost_files: None,
+        })
     }
 }
 
@@ -40,10 +61,16 @@ pub fn is_id(id: &str) -> bool {
     id.len() <= 48 && is_word(id)
 }
 
+/// Returns the DNS label of a container's group.
+pub fn group(cluster: &str, spec: &ContainerSpec) -> String {
+    format!("room-{}", digest(&format!("{cluster}\0{}\0{}", spec.project, spec.group)))
+}
+
 /// Returns the engine's labels for a new container.
 pub fn of(cluster: &str, spec: &ContainerSpec) -> Labels {
     let mut labels = selectable(cluster, &spec.labels);
     labels.insert("conclave-project".into(), word(&spec.project));
+    labels.insert(GROUP.into(), group(cluster, spec));
     labels
 }
 
@@ -73,7 +100,7 @@ fn word(text: &str) -> String {
     if is_word(text) { text.to_owned() } else { format!("hash.{}", digest(text)) }
 }
 
-fn is_word(text: &str) -> bool {
+pub fn is_word(text: &str) -> bool {
     (1..=63).contains(&text.len())
         && text.trim_matches('-') == text
         && text.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'))

@@ -3,10 +3,21 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use crate::AllowedImages;
+
 /// Host name by which a container on a Docker engine reaches the engine's machine.
 pub const GATEWAY_HOST: &str = "conclave.internal";
 
-/// Upper bounds of each container.
+/// The capabilities of a container on a Docker engine.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Capabilities {
+    #[default]
+    None,
+    /// Docker's default ones, except those for devices and raw packets.
+    Usual,
+}
+
+/// Upper bounds of a container.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
     pub memory_bytes: u64,
@@ -33,10 +44,14 @@ pub struct DockerOptions {
     /// A gateway that listens on loopback. The back end listens on the same port of each project's bridge, which is
     /// [`GATEWAY_HOST`] to containers, and relays connections to this address.
     pub relay_to: Option<SocketAddr>,
+    /// Takes the folders that this process cannot remove, because another user owns parts of them.
+    pub trash: PathBuf,
+    pub capabilities: Capabilities,
+    pub allowed_images: AllowedImages,
     pub limits: Limits,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct KubernetesOptions {
     /// Tells apart the clusters that share a namespace.
     pub cluster: String,
@@ -44,5 +59,10 @@ pub struct KubernetesOptions {
     pub namespace: String,
     /// Image whose entry point is `conclave`.
     pub sidecar_image: String,
+    /// Pull secrets for `sidecar_image`, in the namespace of this process.
+    pub sidecar_pull_secrets: Vec<String>,
+    /// Further fields for the spec of each pod, such as `nodeSelector`.
+    pub pod_spec: serde_json::Map<String, serde_json::Value>,
+    pub allowed_images: AllowedImages,
     pub limits: Limits,
 }

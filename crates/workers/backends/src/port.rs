@@ -3,10 +3,12 @@
 //! All state is in the engine, so a new worker finds what an earlier one started. A back end sees only the containers
 //! of its cluster. It checks no permissions: the caller compares the project and labels of a container first.
 
+use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::TryStreamExt;
 use futures::channel::mpsc;
 use futures::stream::BoxStream;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -50,9 +52,32 @@ pub trait Backend: Images + Send + Sync + 'static {
 
     /// Removes the containers, the images and the network of a deleted project.
     async fn remove_project(&self, project: &str) -> Result<(), BackendError>;
+
+    /// Lets the container's sidecars bring their folders in step now.
+    async fn sync_sidecars(&self, _id: &str) -> Result<(), BackendError> {
+        Ok(())
+    }
+
+    /// Frees the address ranges of the projects without running containers.
+    async fn remove_idle_networks(&self) -> Result<(), BackendError> {
+        Ok(())
+    }
+
+    /// Runs a tool of the [toolbox](crate::toolbox) in a container of its own, and returns its output at its end.
+    async fn run_tool(&self, _tool: Tool<'_>) -> Result<String, BackendError> {
+        Err(BackendError::Failed("only a Docker engine runs tools".into()))
+    }
 }
 
-/// The images of each project. Kubernetes answers every call with [`BackendError::Unsupported`].
+#[derive(Clone, Copy)]
+pub enum Tool<'a> {
+    /// Works on the files of all users in `folder`, for the process that owns `sockets`. Has no network.
+    Files { folder: &'a Path, sockets: &'a Path },
+    /// Connects to `host:port` as a container of the project would.
+    Reach { project: &'a str, address: &'a str },
+}
+
+/// The images of each project. Kubernetes keeps none, and refuses to list or change them.
 ///
 /// Long operations return their progress as text. They have succeeded when it ends without an error.
 #[async_trait]
@@ -73,6 +98,19 @@ pub trait Images {
 
     /// Deletes a tag, or all tags of the image with this id.
     async fn delete_image(&self, project: &str, image: &str) -> Result<(), BackendError>;
+
+    /// Lets the next use of an image look its tag up again, if the image came from a registry.
+    async fn outdate_image(&self, _project: &str, _image: &str) -> Result<(), BackendError> {
+        Ok(())
+    }
+
+    /// Returns the id of the image that a container would get now, unless only a start can tell. May pull it.
+    async fn image_id(
+        &self,
+        project: &str,
+        image: &str,
+        credentials: &[Credential],
+    ) -> Result<Option<String>, BackendError>;
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -84,7 +122,15 @@ pub struct Container {
     pub image: String,
     pub state: State,
     pub create_time: SystemTime,
+    pub stop_time: Duration,
+    /// See [`Images::image_id`].
+    pub image_id: Option<String>,
+    pub exit_reason: Option<String>,
+    /// The reason why a sidecar did not save the last files.
+    pub lost_files: Option<String>,
 }
+
+pub(crate) const OUT_OF_MEMORY: &str = "the container ran out of memory: raise its memory_mib";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
@@ -103,7 +149,7 @@ pub struct Logs {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stop {
-    /// SIGTERM, and SIGKILL after [`Stop::GRACE`].
+    /// SIGTERM, and SIGKILL after the container's time to stop.
     Gracefully,
     /// SIGKILL. Kubernetes grants the grace period even so.
     Now,
@@ -119,9 +165,15 @@ pub struct Exec {
     pub command: Vec<String>,
     /// With a terminal, all output is standard output.
     pub terminal: Option<TerminalSize>,
+    /// A unique word by which [`kill`](crate::kill()) finds the program.
+    pub mark: Option<String>,
 }
 
 impl Exec {
+    pub(crate) fn of(words: &[&str]) -> Exec {
+        Exec { command: words.iter().map(|word| word.to_string()).collect(), ..Exec::default() }
+    }
+
     pub(crate) fn command_or_shell(&self) -> Vec<String> {
         if self.command.is_empty() { vec!["sh".into()] } else { self.command.clone() }
     }
@@ -133,12 +185,24 @@ pub struct TerminalSize {
     pub height: u16,
 }
 
-/// A program started by [`Backend::exec`]. Dropping it closes the program's input; neither engine can kill it.
+/// A program started by [`Backend::exec`]. Dropping it closes the program's input, but does not kill it.
 pub struct Process {
     /// Delivered only while `output` is polled. Dropping the sender ends the program's input.
     pub input: mpsc::Sender<Input>,
     /// Ends with [`ExecOutput::Exit`] or an error.
     pub output: BoxStream<'static, Result<ExecOutput, BackendError>>,
+}
+
+impl Process {
+    /// Discards the output, and returns the exit code.
+    pub(crate) async fn finish(mut self) -> Result<i32, BackendError> {
+        while let Some(output) = self.output.try_next().await? {
+            if let ExecOutput::Exit(code) = output {
+                return Ok(code);
+            }
+        }
+        Err(BackendError::NotRunning)
+    }
 }
 
 #[derive(Clone, Debug)]

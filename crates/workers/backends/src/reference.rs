@@ -53,14 +53,14 @@ impl Reference {
         full.strip_prefix("docker.io/library/").or(full.strip_prefix("docker.io/")).unwrap_or(&full).to_owned()
     }
 
-    /// Finds the login for this image's registry, which people also write as a URL.
+    /// True if `registry` is this image's, which people also write as a URL.
+    pub fn is_at(&self, registry: &str) -> bool {
+        let host = registry.rsplit("://").next().and_then(|rest| rest.split('/').next());
+        host.is_some_and(|host| host == self.registry || self.registry == DOCKER_HUB && host.ends_with(".docker.io"))
+    }
+
     pub fn credential<'a>(&self, credentials: &'a [Credential]) -> Option<&'a Credential> {
-        let named = credentials.iter().find(|credential| {
-            let host = credential.registry.rsplit("://").next().and_then(|rest| rest.split('/').next());
-            host.is_some_and(|host| {
-                host == self.registry || self.registry == DOCKER_HUB && host.ends_with(".docker.io")
-            })
-        });
+        let named = credentials.iter().find(|credential| self.is_at(&credential.registry));
         named.or_else(|| credentials.iter().find(|credential| credential.registry.is_empty()))
     }
 

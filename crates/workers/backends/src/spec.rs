@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use crate::Limits;
 
 /// The caller's notes on a container. Keys are short words such as `room` or `started-by`; values are any text.
 pub type Labels = BTreeMap<String, String>;
@@ -22,6 +25,14 @@ pub struct ContainerSpec {
     pub mounts: Vec<Mount>,
     /// `/tmp` is writable in any case.
     pub writable_root: bool,
+    /// Replaces the limits of the back end.
+    pub limits: Option<Limits>,
+    /// Time from SIGTERM to SIGKILL; by default 5 s.
+    pub stop_time: Option<Duration>,
+    /// The containers of a project that have the same group reach each other. Any text.
+    pub group: String,
+    /// The DNS label by which the container's group finds it.
+    pub host_name: Option<String>,
 }
 
 impl ContainerSpec {
@@ -60,16 +71,16 @@ pub enum Source {
     WorkerFolder(PathBuf),
     /// A folder that `conclave` keeps in step from a sidecar, which sees it at [`Source::SIDECAR_FOLDER`].
     Sidecar {
-        /// Arguments of a run that fills the folder and ends, before the container starts.
-        fill: Vec<String>,
-        /// Arguments of a run beside the container. It gets SIGTERM after the container has ended.
-        follow: Vec<String>,
+        /// The arguments of the tools `fill` and `follow` that select the files.
+        arguments: Vec<String>,
         environment: BTreeMap<String, String>,
     },
 }
 
 impl Source {
     pub const SIDECAR_FOLDER: &str = "/files";
+    /// Time that a sidecar has for the last files, after the program's time to stop.
+    pub const SAVE_TIME: Duration = Duration::from_secs(300);
     /// Sidecars, too, see a [`Source::File`] that is mounted here.
     pub const GATEWAY_CA: &str = "/etc/conclave/ca.crt";
 }

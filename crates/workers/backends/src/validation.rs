@@ -3,11 +3,21 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use crate::{BackendError, ContainerSpec, labels};
+use crate::reference::Reference;
+use crate::{BackendError, ContainerSpec, Source, labels};
 
 pub fn check(spec: &ContainerSpec) -> Result<(), BackendError> {
     if !labels::is_id(&spec.id) {
         return Err(BackendError::invalid("id", "must be 1 to 48 of a-z, 0-9 and inner hyphens"));
+    }
+    Reference::parse(&spec.image)?;
+    for mount in &spec.mounts {
+        if let Source::Image { image, .. } = &mount.source {
+            Reference::parse(image)?;
+        }
+    }
+    if spec.host_name.as_deref().is_some_and(|name| !labels::is_word(name)) {
+        return Err(BackendError::invalid("host_name", "must be 1 to 63 of a-z, 0-9 and inner hyphens"));
     }
     if spec.working_dir.as_ref().is_some_and(|path| !path.starts_with('/')) {
         return Err(BackendError::invalid("working_dir", "must be an absolute path"));

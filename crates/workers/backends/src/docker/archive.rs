@@ -1,8 +1,9 @@
 //! Rewrites tar archives between a tenant and the engine, by way of temporary files.
 
 use std::collections::HashMap;
-use std::fs::File;
+use std::fs::{self, File, Permissions};
 use std::io::{self, Read, Seek};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Component, Path, PathBuf};
 
 use futures::TryStreamExt;
@@ -10,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use tar::{Archive, Builder, EntryType, Header};
 use tokio::io::AsyncWriteExt;
 
+use super::dockerfile::Modes;
 use crate::{BackendError, Chunks, streams};
 
 const MANIFEST: &str = "manifest.json";
@@ -85,17 +87,28 @@ pub async fn image_config(folder: &Path, archive: Chunks) -> Result<String, Back
     .await
 }
 
-/// Returns the files and folders of a build context, with this text as its `Dockerfile`.
-pub async fn with_dockerfile(folder: &Path, context: Chunks, dockerfile: String) -> Result<Chunks, BackendError> {
-    let mut input = Archive::new(spool(folder, context).await?);
+/// Returns the files and folders of a build context once for each of `modes`, with this text as its `Dockerfile`.
+pub async fn with_dockerfile(
+    folder: &Path,
+    context: Chunks,
+    dockerfile: String,
+    modes: Modes,
+) -> Result<Chunks, BackendError> {
+    let mut input = spool(folder, context).await?;
     let mut output = Builder::new(tempfile::tempfile_in(folder)?);
     blocking(move || {
-        for entry in input.entries()? {
-            let entry = entry?;
-            let path = normal(&entry.path()?);
-            let is_plain = matches!(entry.header().entry_type(), EntryType::Regular | EntryType::Directory);
-            if is_plain && path.iter().next().is_some_and(|first| first != "Dockerfile" && first != "Containerfile") {
-                output.append_data(&mut entry.header().clone(), path, entry)?;
+        for (prefix, mode) in modes {
+            input.rewind()?;
+            for entry in Archive::new(&input).entries()? {
+                let entry = entry?;
+                let path = normal(&entry.path()?);
+                let mut header = entry.header().clone();
+                let is_plain = matches!(header.entry_type(), EntryType::Regular | EntryType::Directory);
+                if is_plain && path.iter().next().is_some_and(|first| first != "Dockerfile" && first != "Containerfile")
+                {
+                    header.set_mode(mode.map_or_else(|| header.mode(), Ok)?);
+                    output.append_data(&mut header, Path::new(&prefix).join(path), entry)?;
+                }
             }
         }
         Ok(finish(output, "Dockerfile", dockerfile.as_bytes())?)
@@ -103,9 +116,25 @@ pub async fn with_dockerfile(folder: &Path, context: Chunks, dockerfile: String)
     .await
 }
 
+/// The files belong to this process's user, whom the container does not know, so every user may read them.
 pub async fn unpack(folder: &Path, archive: Chunks, target: PathBuf) -> Result<(), BackendError> {
     let input = spool(folder, archive).await?;
-    blocking(move || Ok(Archive::new(input).unpack(target)?)).await
+    blocking(move || {
+        Archive::new(input).unpack(&target)?;
+        let mut paths = vec![target];
+        while let Some(path) = paths.pop() {
+            let found = fs::symlink_metadata(&path)?;
+            let added = if found.is_dir() || found.mode() & 0o100 != 0 { 0o755 } else { 0o644 };
+            if !found.is_symlink() {
+                fs::set_permissions(&path, Permissions::from_mode(found.mode() | added))?;
+            }
+            if found.is_dir() {
+                paths.extend(fs::read_dir(path)?.flatten().map(|entry| entry.path()));
+            }
+        }
+        Ok(())
+    })
+    .await
 }
 
 #[derive(Clone, Copy)]

@@ -5,30 +5,37 @@ use std::io::ErrorKind;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use bollard::models::{ContainerCreateBody, HostConfig, HostConfigLogConfig};
+use bollard::models::{ContainerCreateBody, EndpointSettings, HostConfig, HostConfigLogConfig, NetworkingConfig};
 use bollard::query_parameters::CreateContainerOptions;
 use futures::{StreamExt, TryStreamExt};
 use tokio::fs;
 
 use super::engine::failure;
+use super::init::FirstProcess;
 use super::{Docker, archive};
 use crate::labels::{self, IDENTITY, Identity};
 use crate::reference::Reference;
-use crate::{BackendError, ContainerSpec, GATEWAY_HOST, Limits, Source};
+use crate::{BackendError, Capabilities, ContainerSpec, GATEWAY_HOST, Limits, Source, resolver};
 
 /// The period of CPU quotas.
 pub const CPU_PERIOD_MICROS: i64 = 100_000;
-/// The size at which the engine drops a container's log, so that endless output cannot fill the disk.
-const MAX_LOG: &str = "8m";
+/// Bounds a container's log, so that endless output cannot fill the disk. Docker's followers stop at the end of a full
+/// file unless there is a second one.
+const LOG_LIMITS: [(&str, &str); 2] = [("max-size", "128m"), ("max-file", "2")];
+const USUAL_CAPABILITIES: &str =
+    "AUDIT_WRITE CHOWN DAC_OVERRIDE FOWNER FSETID KILL NET_BIND_SERVICE SETFCAP SETGID SETPCAP SETUID SYS_CHROOT";
 
 impl Docker {
     /// Returns the engine's id of the new container.
-    pub(super) async fn create(&self, spec: &ContainerSpec) -> Result<String, BackendError> {
+    pub(super) async fn create(&self, spec: &ContainerSpec, first: FirstProcess) -> Result<String, BackendError> {
         let image = self.resolve(spec, &spec.image).await?;
         let machine = self.prepare_network(&spec.project).await?;
         // Each attempt has its own folder, so that one which loses the id does not touch the winner's files.
         let attempts = self.mounts_folder(&self.name(&spec.id)?);
         let folder = attempts.join(uuid::Uuid::new_v4().to_string());
+        let domain = format!("{}.internal", labels::group(&self.options.cluster, spec));
+        let aliases = spec.host_name.as_ref().map(|name| vec![format!("{name}.{domain}")]);
+        let endpoint = (self.project_name(&spec.project), EndpointSettings { aliases, ..Default::default() });
         let created = Box::pin(async {
             let host = HostConfig {
                 binds: Some(self.prepare_mounts(spec, &folder).await?),
@@ -36,20 +43,26 @@ impl Docker {
                 extra_hosts: Some(vec![format!("{GATEWAY_HOST}:{machine}")]),
                 readonly_rootfs: Some(!spec.writable_root),
                 tmpfs: (!spec.mounts_tmp()).then(|| [("/tmp".into(), "rw,exec,mode=1777".into())].into()),
-                ..confinement(self.options.limits)
+                init: Some(first == FirstProcess::Init),
+                dns_search: Some([vec![domain], resolver::search_domains()].concat()),
+                // With Docker's own `ndots:0`, musl never searches.
+                dns_options: Some(vec!["ndots:1".into()]),
+                log_config: Some(log_config(self.engine.is_podman().await?)),
+                ..confinement(spec.limits.unwrap_or(self.options.limits), self.options.capabilities)
             };
             let body = ContainerCreateBody {
                 entrypoint: (!spec.command.is_empty()).then(|| spec.command.clone()),
                 working_dir: spec.working_dir.clone(),
                 env: Some(spec.environment.iter().map(|(name, value)| format!("{name}={value}")).collect()),
                 host_config: Some(host),
+                networking_config: Some(NetworkingConfig { endpoints_config: Some([endpoint].into()) }),
                 ..Default::default()
             };
             self.create_labelled(spec, image, body).await
         })
         .await;
         if created.is_err() {
-            remove_folder(&folder).await;
+            self.remove_folder(&folder).await;
             let _ = fs::remove_dir(attempts).await;
         }
         created
@@ -57,6 +70,16 @@ impl Docker {
 
     pub(super) fn mounts_folder(&self, container: &str) -> PathBuf {
         self.options.folder.join("mounts").join(container)
+    }
+
+    pub(super) async fn remove_folder(&self, folder: &Path) {
+        if fs::remove_dir_all(folder).await.is_err_and(|error| error.kind() != ErrorKind::NotFound) {
+            let trash = &self.options.trash;
+            let _ = fs::DirBuilder::new().recursive(true).mode(0o700).create(trash).await;
+            if let Err(error) = fs::rename(folder, trash.join(uuid::Uuid::new_v4().to_string())).await {
+                tracing::warn!(folder = %folder.display(), %error, "cannot remove the mounts of a container");
+            }
+        }
     }
 
     async fn resolve(&self, spec: &ContainerSpec, image: &str) -> Result<String, BackendError> {
@@ -101,7 +124,8 @@ impl Docker {
                     return Err(BackendError::Unsupported { backend: "Docker", operation: "run sidecars", remedy });
                 }
             };
-            let mode = if mount.read_only { "ro" } else { "rw" };
+            // With SELinux, `z` gives the content the label that containers may use.
+            let mode = if mount.read_only { "ro,z" } else { "rw,z" };
             binds.push(format!("{}:{}:{mode}", std::path::absolute(source)?.display(), mount.path));
         }
         Ok(binds)
@@ -140,17 +164,11 @@ pub fn cpu_quota_micros(limits: Limits) -> i64 {
     i64::from(limits.cpu_millis) * CPU_PERIOD_MICROS / 1000
 }
 
-pub async fn remove_folder(folder: &Path) {
-    if let Err(error) = fs::remove_dir_all(folder).await
-        && error.kind() != ErrorKind::NotFound
-    {
-        tracing::warn!(folder = %folder.display(), %error, "cannot remove the mounts of a container");
-    }
-}
-
-fn confinement(limits: Limits) -> HostConfig {
+fn confinement(limits: Limits, capabilities: Capabilities) -> HostConfig {
     HostConfig {
         cap_drop: Some(vec!["ALL".into()]),
+        cap_add: (capabilities == Capabilities::Usual)
+            .then(|| USUAL_CAPABILITIES.split(' ').map(String::from).collect()),
         security_opt: Some(vec!["no-new-privileges".into()]),
         sysctls: Some([("net.ipv4.ip_unprivileged_port_start".into(), "0".into())].into()),
         memory: Some(limits.memory_bytes as i64),
@@ -158,11 +176,16 @@ fn confinement(limits: Limits) -> HostConfig {
         cpu_period: Some(CPU_PERIOD_MICROS),
         cpu_quota: Some(cpu_quota_micros(limits)),
         pids_limit: Some(limits.processes.into()),
-        log_config: Some(HostConfigLogConfig {
-            typ: Some("json-file".into()),
-            config: Some([("max-size".into(), MAX_LOG.into())].into()),
-        }),
         ..Default::default()
+    }
+}
+
+/// Docker's JSON log damages binary output, and a character at each 16 KiB of a line. Podman's is not JSON.
+fn log_config(is_podman: bool) -> HostConfigLogConfig {
+    let options = LOG_LIMITS.into_iter().chain((!is_podman).then_some(("compress", "false")));
+    HostConfigLogConfig {
+        typ: Some(if is_podman { "json-file" } else { "local" }.into()),
+        config: Some(options.map(|(name, value)| (name.into(), value.into())).collect()),
     }
 }
 

@@ -1,8 +1,11 @@
 //! Rewrites a tenant's Dockerfile, so that it can name only images that its project may use.
 //!
 //! The result has one instruction on each line, and no comments or directives, so the engine reads it as we do.
+//!
+//! Docker's builder without BuildKit lacks `--chmod`. A Dockerfile with that flag therefore gets one copy of its context
+//! for each mode, and each `COPY` reads from one of them.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use crate::BackendError;
 use crate::reference::Reference;
@@ -23,14 +26,19 @@ const PLAIN: [&str; 13] = [
     "WORKDIR",
 ];
 
+const MAX_CONTEXT_COPIES: usize = 8;
+
+/// The prefix of each copy of the context, with the mode of its files.
+pub type Modes = BTreeMap<String, Option<u32>>;
+
 #[derive(Debug)]
 pub enum Piece {
     Text(String),
     Image(Reference),
 }
 
-pub fn parse(text: &str) -> Result<Vec<Piece>, BackendError> {
-    let mut parser = Parser::default();
+pub fn parse(text: &str) -> Result<(Vec<Piece>, Modes), BackendError> {
+    let mut parser = Parser { has_modes: text.contains("--chmod="), ..Parser::default() };
     let mut instruction = String::new();
     for (line, number) in text.trim_start_matches('\u{feff}').lines().zip(1..) {
         let line = line.trim_end();
@@ -46,7 +54,7 @@ pub fn parse(text: &str) -> Result<Vec<Piece>, BackendError> {
     if parser.stage_count == 0 || !instruction.is_empty() {
         return Err(BackendError::invalid("dockerfile", "must have a FROM line, and must not end with a backslash"));
     }
-    Ok(parser.pieces)
+    Ok((parser.pieces, if parser.has_modes { parser.modes } else { [(String::new(), None)].into() }))
 }
 
 #[derive(Default)]
@@ -58,6 +66,8 @@ struct Parser {
     stages: HashSet<String>,
     current_stage: Option<String>,
     stage_count: usize,
+    has_modes: bool,
+    modes: Modes,
 }
 
 impl Parser {
@@ -71,6 +81,7 @@ impl Parser {
             "ADD" if rest.split_whitespace().any(|word| !word.starts_with("--") && word.contains([':', '$', '\\'])) => {
                 return Err("ADD takes only plain paths; download with RUN, or use COPY".into());
             }
+            "ADD" | "COPY" if self.has_modes && !rest.contains("--from=") => self.copy_with_mode(rest)?,
             "ADD" | "COPY" | "RUN" => self.with_flags(rest)?,
             "ARG" if self.stage_count == 0 => {
                 let values = rest.split_whitespace().filter_map(|word| word.split_once('='));
@@ -103,6 +114,28 @@ impl Parser {
             base => self.stage_or_image(base)?,
         }
         self.text(name.map(|name| format!(" AS {name}")).unwrap_or_default());
+        Ok(())
+    }
+
+    fn copy_with_mode(&mut self, mut rest: &str) -> Result<(), String> {
+        let mut mode = None;
+        while rest.starts_with("--") {
+            let (flag, after) = first_word(rest);
+            match flag.strip_prefix("--chmod=").and_then(|digits| u32::from_str_radix(digits, 8).ok()) {
+                Some(bits @ ..=0o7777) => mode = Some(bits),
+                _ => self.with_flags(flag)?,
+            }
+            rest = after;
+        }
+        let prefix = mode.map_or("plain".into(), |bits| format!("mode-{bits:o}"));
+        let mut paths: Vec<String> =
+            serde_json::from_str(rest).unwrap_or_else(|_| rest.split_whitespace().map(String::from).collect());
+        paths.iter_mut().rev().skip(1).for_each(|source| *source = format!("{prefix}/{source}"));
+        self.text(serde_json::json!(paths).to_string());
+        self.modes.insert(prefix, mode);
+        if self.modes.len() > MAX_CONTEXT_COPIES {
+            return Err(format!("files can get at most {MAX_CONTEXT_COPIES} modes; use RUN chmod for further ones"));
+        }
         Ok(())
     }
 
@@ -172,7 +205,7 @@ mod tests {
     fn images_are_told_from_stages_in_a_file_from_windows() {
         let text = "\u{feff}# syntax=x\r\nARG V=3\r\nfrom py:${V} as Base\r\nRUN a \\\r\n# note\r\n b\r\n\r\nFROM base\r\n\
             COPY --from=0 a b\r\nCOPY --chown=1:1 --fr\\\r\nom=tool a b";
-        let pieces = parse(text).unwrap().into_iter().map(|piece| match piece {
+        let pieces = parse(text).unwrap().0.into_iter().map(|piece| match piece {
             Piece::Text(text) => text,
             Piece::Image(image) => format!("<{}>", image.familiar()),
         });

@@ -5,22 +5,28 @@ use std::time::Duration;
 
 pub use bollard::Docker as Client;
 use bollard::errors::Error;
+use bytes::Bytes;
+use http_body_util::{BodyExt, Empty};
+use hyper_util::rt::TokioIo;
+use serde_json::Value;
+use tokio::net::UnixStream;
 use tokio::sync::OnceCell;
 
 use crate::BackendError;
 
-const CALL_TIMEOUT: Duration = Duration::from_secs(60);
+pub const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// Podman sends the headers of a stream only with its first element, and a container may be silent for long.
 const STREAM_TIMEOUT: Duration = Duration::from_secs(30 * 24 * 3600);
 
 pub struct Engine {
     socket: String,
     client: OnceCell<Client>,
+    is_podman: OnceCell<bool>,
 }
 
 impl Engine {
     pub fn new(socket: &Path) -> Self {
-        Self { socket: socket.display().to_string(), client: OnceCell::new() }
+        Self { socket: socket.display().to_string(), client: OnceCell::new(), is_podman: OnceCell::new() }
     }
 
     /// Agrees on a version of the API at the first success. Each call opens its own connection.
@@ -34,6 +40,35 @@ impl Engine {
         };
         let away = |error| BackendError::Unavailable(format!("{error}; start Docker or Podman at {}", self.socket));
         self.client.get_or_try_init(connect).await.map_err(away)
+    }
+
+    pub async fn is_podman(&self) -> Result<bool, BackendError> {
+        let ask = || Box::pin(async { Ok(self.get("/version").await?["Components"].to_string().contains("Podman")) });
+        self.is_podman.get_or_try_init(ask).await.copied()
+    }
+
+    /// Reads plain JSON. The client's types refuse a whole list if one container has a state that only Podman knows.
+    pub async fn get(&self, path: &str) -> Result<Value, BackendError> {
+        let path = format!("/v{}{path}", self.client().await?.client_version());
+        let answer = tokio::time::timeout(CALL_TIMEOUT, Box::pin(self.exchange(path))).await;
+        match answer.unwrap_or_else(|late| Err(late.into())).map_err(|error| BackendError::unavailable(&*error))? {
+            (200, value) => Ok(value),
+            (status_code, value) => {
+                let message = value["message"].as_str().unwrap_or_default().to_owned();
+                Err(failure(Error::DockerResponseServerError { status_code, message }))
+            }
+        }
+    }
+
+    async fn exchange(&self, path: String) -> Result<(u16, Value), Box<dyn std::error::Error + Send + Sync>> {
+        let socket = TokioIo::new(UnixStream::connect(&self.socket).await?);
+        let (mut sender, connection) = hyper::client::conn::http1::handshake(socket).await?;
+        let request = http::Request::get(path).header("host", "engine").body(Empty::<Bytes>::new())?;
+        let answer = async move {
+            let (head, body) = sender.send_request(request).await?.into_parts();
+            Ok((head.status.as_u16(), serde_json::from_slice(&body.collect().await?.to_bytes())?))
+        };
+        tokio::join!(answer, connection).0
     }
 }
 

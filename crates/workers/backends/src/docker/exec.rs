@@ -17,6 +17,7 @@ pub async fn start(client: &Client, container: &str, exec: Exec) -> Result<Proce
         attach_stdout: Some(true),
         attach_stderr: Some(true),
         tty: Some(tty),
+        env: exec.mark.as_ref().map(|mark| vec![format!("{}={mark}", crate::kill::MARK)]),
         cmd: Some(exec.command_or_shell()),
         ..Default::default()
     };

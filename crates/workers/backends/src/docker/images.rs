@@ -50,9 +50,10 @@ impl Images for Docker {
     async fn build_image(&self, project: &str, build: Build) -> Result<Chunks, BackendError> {
         let images = self.images(project).await?;
         let tag = images.stored_name(&parse_tag(&build.tag)?);
-        let dockerfile =
-            Box::pin(resolve_images(&self.options.folder, &images, &build.dockerfile, &build.credentials)).await?;
-        let context = archive::with_dockerfile(&self.options.folder, build.context, dockerfile).await?;
+        let (pieces, modes) = dockerfile::parse(&build.dockerfile)?;
+        let dockerfile = Box::pin(resolve_images(&self.options.folder, &images, pieces, &build.credentials)).await?;
+        let context = archive::with_dockerfile(&self.options.folder, build.context, dockerfile, modes).await?;
+        let network = self.use_network(project).await?;
         self.prepare_network(project).await?;
         let limits = self.options.limits;
         let options = BuildImageOptions {
@@ -73,6 +74,7 @@ impl Images for Docker {
         let (mut progress, lines) = mpsc::channel(0);
         // The steps borrow the client, so one future owns both.
         let forward = async move {
+            let _network = network;
             let context = bollard::body_try_stream(context.map_err(std::io::Error::other));
             let mut steps = client.build_image(options, None, Some(context)).boxed();
             while let Some(step) = steps.next().await {
@@ -109,6 +111,21 @@ impl Images for Docker {
         self.images(project).await?.transfer(Transfer::Push, parse_tag(tag)?, credentials)
     }
 
+    async fn outdate_image(&self, project: &str, image: &str) -> Result<(), BackendError> {
+        Ok(self.images(project).await?.outdate(&Reference::parse(image)?)?)
+    }
+
+    async fn image_id(
+        &self,
+        project: &str,
+        image: &str,
+        credentials: &[Credential],
+    ) -> Result<Option<String>, BackendError> {
+        let images = self.images(project).await?;
+        let name = Box::pin(images.resolve(&Reference::parse(image)?, credentials)).await?;
+        Ok(images.id(&name).await?.as_deref().map(super::state::image_id))
+    }
+
     async fn delete_image(&self, project: &str, image: &str) -> Result<(), BackendError> {
         let digits = image.trim_start_matches("sha256:");
         let mut tags = vec![image.to_owned()];
@@ -142,21 +159,17 @@ fn line(text: String) -> Chunks {
 async fn resolve_images(
     folder: &Path,
     images: &ProjectImages,
-    text: &str,
+    pieces: Vec<Piece>,
     credentials: &[Credential],
 ) -> Result<String, BackendError> {
     let mut resolved = String::new();
-    for piece in dockerfile::parse(text)? {
+    for piece in pieces {
         match piece {
             Piece::Text(text) => resolved += &text,
             Piece::Image(image) => {
                 let name = images.resolve(&image, credentials).await?;
                 // The id pins the image that was checked.
-                let id = images
-                    .inspect(&name)
-                    .await?
-                    .and_then(|found| found.id)
-                    .ok_or_else(|| image.missing("it was deleted"))?;
+                let id = images.id(&name).await?.ok_or_else(|| image.missing("it was deleted"))?;
                 let saved =
                     patient(&images.client).export_image(&id, None::<ExportImageOptions>).map_err(verbatim).boxed();
                 let is_operators = name == image.to_string();

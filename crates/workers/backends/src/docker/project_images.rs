@@ -3,7 +3,7 @@
 //! The project's `registry/path:tag` is stored as `conclave.invalid/PROJECT/registry/path:tag`. An image has its public
 //! name only during a pull or a push, under a lock. Names below `localhost/` that the project lacks are the operator's.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ use super::Docker;
 use super::engine::{Client, failure, patient, verbatim};
 use crate::error::or_gone;
 use crate::reference::Reference;
-use crate::{BackendError, Chunks, Credential, labels};
+use crate::{AllowedImages, BackendError, Chunks, Credential, labels};
 
 const STORE: &str = "conclave.invalid";
 /// Lines of progress that wait for their reader. Further ones are dropped, because a transfer holds a lock.
@@ -32,6 +32,10 @@ pub struct ProjectImages {
     pub client: Client,
     prefix: String,
     locks: PathBuf,
+    /// Has a file with the id of each image that was pulled or pushed, and a second file while the image is outdated.
+    origins: PathBuf,
+    project: String,
+    allowed: AllowedImages,
 }
 
 #[derive(Clone, Copy)]
@@ -44,7 +48,14 @@ impl Docker {
     pub(super) async fn images(&self, project: &str) -> Result<ProjectImages, BackendError> {
         let client = self.engine.client().await?.clone();
         let prefix = format!("{STORE}/{}/", self.project_name(project));
-        Ok(ProjectImages { client, prefix, locks: self.options.folder.join("locks") })
+        Ok(ProjectImages {
+            client,
+            prefix,
+            locks: self.locks(),
+            origins: self.options.folder.join("origins"),
+            project: project.into(),
+            allowed: self.options.allowed_images.clone(),
+        })
     }
 }
 
@@ -67,7 +78,7 @@ impl ProjectImages {
         if self.inspect(&stored).await?.is_some() {
             Ok(stored)
         } else if image.is_local() && self.inspect(&image.to_string()).await?.is_some() {
-            Ok(image.to_string())
+            self.allowed.check(&self.project, image).map(|()| image.to_string())
         } else {
             Err(image.missing("the project has no such image; pull, build or load it first"))
         }
@@ -76,13 +87,49 @@ impl ProjectImages {
     /// Returns the engine's name of an image, which it pulls if necessary.
     pub async fn resolve(&self, image: &Reference, credentials: &[Credential]) -> Result<String, BackendError> {
         match self.find(image).await {
-            Err(BackendError::NoImage { .. }) if !image.is_local() => {
-                let mut progress = self.transfer(Transfer::Pull, image.clone(), credentials)?;
-                while progress.try_next().await?.is_some() {}
-                Ok(self.stored_name(image))
+            Err(BackendError::NoImage { .. }) if !image.is_local() => self.pull(image, credentials).await?,
+            Ok(_) if self.outdated_mark(image).exists() => {
+                if self.is_from_registry(image).await?
+                    && let Err(error) = self.pull(image, credentials).await
+                {
+                    tracing::warn!(%error, "tag was not looked up, so the stored image runs");
+                }
+                let _ = fs::remove_file(self.outdated_mark(image));
             }
-            result => result,
+            result => return result,
         }
+        Ok(self.stored_name(image))
+    }
+
+    pub fn outdate(&self, image: &Reference) -> std::io::Result<()> {
+        if self.origin(image).exists() { fs::write(self.outdated_mark(image), "") } else { Ok(()) }
+    }
+
+    /// Returns the id of the image with this name in the engine.
+    pub async fn id(&self, name: &str) -> Result<Option<String>, BackendError> {
+        Ok(self.inspect(name).await?.and_then(|found| found.id))
+    }
+
+    async fn pull(&self, image: &Reference, credentials: &[Credential]) -> Result<(), BackendError> {
+        self.transfer(Transfer::Pull, image.clone(), credentials)?.try_for_each(|_| future::ok(())).await
+    }
+
+    /// False after a build or a load. A stranger's image of the same name must not replace such an image.
+    async fn is_from_registry(&self, image: &Reference) -> Result<bool, BackendError> {
+        Ok(self.id(&self.stored_name(image)).await? == fs::read_to_string(self.origin(image)).ok())
+    }
+
+    async fn record_origin(&self, image: &Reference) -> Result<(), BackendError> {
+        fs::create_dir_all(&self.origins)?;
+        Ok(fs::write(self.origin(image), self.id(&image.to_string()).await?.unwrap_or_default())?)
+    }
+
+    fn origin(&self, image: &Reference) -> PathBuf {
+        self.origins.join(labels::digest(&self.stored_name(image)))
+    }
+
+    fn outdated_mark(&self, image: &Reference) -> PathBuf {
+        self.origin(image).with_extension("outdated")
     }
 
     /// Runs as a task that outlives its caller, because it must restore the public name in any case.
@@ -95,6 +142,7 @@ impl ProjectImages {
         if image.is_local() || image.registry == STORE {
             return Err(image.missing("its name has no registry; use a name such as registry.example/app:1"));
         }
+        self.allowed.check(&self.project, &image)?;
         let login = image.credential(credentials).map(|credential| DockerCredentials {
             username: Some(credential.username.clone()),
             password: Some(credential.password.clone()),
@@ -106,7 +154,7 @@ impl ProjectImages {
         let task = tokio::spawn(async move {
             let name = image.to_string();
             let _lock = images.lock(&name).await?;
-            let earlier = images.inspect(&name).await?.and_then(|found| found.id);
+            let earlier = images.id(&name).await?;
             let copied =
                 tokio::time::timeout(TRANSFER_TIMEOUT, Box::pin(images.copy(transfer, &image, login, progress))).await;
             match earlier {
@@ -157,15 +205,16 @@ impl ProjectImages {
                     BackendError::Failed(reason) => image.missing(reason),
                     error => error,
                 })?;
-                self.tag(&image.to_string(), &self.stored_name(image)).await
+                self.tag(&image.to_string(), &self.stored_name(image)).await?;
             }
             Transfer::Push => {
                 self.tag(&self.find(image).await?, &image.to_string()).await?;
                 let steps =
                     client.push_image(&image.repository(), Some(PushImageOptions { tag, platform: None }), login);
-                report(steps.map_ok(|step| [None, step.status]).boxed(), progress).await
+                report(steps.map_ok(|step| [None, step.status]).boxed(), progress).await?;
             }
         }
+        self.record_origin(image).await
     }
 
     /// Locks a public name against all workers that share the folder.

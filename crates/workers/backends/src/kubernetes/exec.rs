@@ -9,9 +9,22 @@ use super::{MAIN, call};
 use crate::streams::{self, CHUNK_BYTES};
 use crate::{BackendError, Exec, ExecOutput, Process, TerminalSize};
 
-pub async fn start(pods: &Api<Pod>, name: &str, exec: Exec) -> Result<Process, BackendError> {
+/// Kubernetes cannot give the program a variable, so a shell sets the mark if the image has one.
+pub async fn start_marked(pods: &Api<Pod>, name: &str, mut exec: Exec) -> Result<Process, BackendError> {
+    if let Some(mark) = &exec.mark {
+        let command = exec.command_or_shell();
+        let probe = Exec::of(&["sh", "-c", r#"command -v "$0""#, &command[0]]);
+        if start(pods, name, MAIN, probe).await?.finish().await == Ok(0) {
+            let script = format!(r#"export {}="$0"; exec "$@""#, crate::kill::MARK);
+            exec.command = [Exec::of(&["sh", "-c", &script, mark]).command, command].concat();
+        }
+    }
+    start(pods, name, MAIN, exec).await
+}
+
+pub async fn start(pods: &Api<Pod>, name: &str, container: &str, exec: Exec) -> Result<Process, BackendError> {
     let tty = exec.terminal.is_some();
-    let request = AttachParams::default().container(MAIN).stdin(true).stderr(!tty).tty(tty);
+    let request = AttachParams::default().container(container).stdin(true).stderr(!tty).tty(tty);
     let request = request.max_stdin_buf_size(CHUNK_BYTES).max_stdout_buf_size(CHUNK_BYTES);
     let mut program = call(pods.exec(name, exec.command_or_shell(), &request)).await?;
     let stdin = program.stdin().ok_or_else(lost)?;

@@ -3,6 +3,7 @@
 use async_trait::async_trait;
 
 use super::Kubernetes;
+use crate::reference::Reference;
 use crate::{BackendError, Build, Chunks, Credential, Image, Images};
 
 const REMEDY: &str = "build the image elsewhere, push it to a registry and run it by that name";
@@ -35,6 +36,10 @@ impl Images for Kubernetes {
 
     async fn push_image(&self, _: &str, _: &str, _: &[Credential]) -> Result<Chunks, BackendError> {
         Err(unsupported("push images", REMEDY))
+    }
+
+    async fn image_id(&self, project: &str, image: &str, _: &[Credential]) -> Result<Option<String>, BackendError> {
+        self.options.allowed_images.check(project, &Reference::parse(image)?).map(|()| None)
     }
 
     async fn delete_image(&self, _: &str, _: &str) -> Result<(), BackendError> {

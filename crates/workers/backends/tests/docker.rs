@@ -1,4 +1,4 @@
-//! Runs the Docker back end against a real Podman. Every address here is a server of this test, in its own namespace.
+//! Runs the Docker back end against a real engine. Every address here is a server of this test, in its own namespace.
 
 use std::io::Write;
 use std::process::{Command, Stdio};
@@ -11,27 +11,27 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 const TEST: &str = "containers_and_images_stay_within_their_limits_and_projects";
-const INSIDE: &str = "CONCLAVE_TEST_BESIDE_PODMAN";
+const INSIDE: &str = "CONCLAVE_TEST_BESIDE_ENGINE";
 const BUSYBOX: &str = "localhost/busybox:1";
 const REGISTRY: &str = "127.0.0.1:5000";
 
 #[tokio::test]
 async fn containers_and_images_stay_within_their_limits_and_projects() -> Result<()> {
     if std::env::var_os(INSIDE).is_some() {
-        return tokio::time::timeout(Duration::from_secs(300), Box::pin(beside_podman())).await?;
+        return tokio::time::timeout(Duration::from_secs(300), Box::pin(beside_engine())).await?;
     }
-    let needs = "command -v podman && command -v docker-registry && unshare --net --mount true";
+    let needs = "command -v dockerd && command -v docker-registry && unshare --net --mount true";
     if !Command::new("sh").args(["-c", needs]).output()?.status.success() {
-        writeln!(std::io::stdout(), "\nskipped: {TEST}: it needs root, Podman and docker-registry")?;
+        writeln!(std::io::stdout(), "\nskipped: {TEST}: it needs root, Docker and docker-registry")?;
         return Ok(());
     }
-    let mut script = Command::new("../../../tests/containers/podman.sh");
+    let mut script = Command::new("../../../tests/containers/engine.sh");
     script.arg(std::env::current_exe()?).args(["--exact", TEST, "--nocapture"]).env(INSIDE, "1");
-    ensure!(script.status()?.success(), "the test failed beside Podman");
+    ensure!(script.status()?.success(), "the test failed beside an engine");
     Ok(())
 }
 
-async fn beside_podman() -> Result<()> {
+async fn beside_engine() -> Result<()> {
     serve(7080, "gateway").await?;
     serve(7100, "host").await?;
     let folder = tempfile::tempdir()?;
@@ -39,6 +39,9 @@ async fn beside_podman() -> Result<()> {
         cluster: "test".into(),
         socket: folder.path().join("socket"),
         folder: folder.path().into(),
+        trash: folder.path().join("trash"),
+        capabilities: Capabilities::None,
+        allowed_images: AllowedImages::default(),
         relay_to: Some("127.0.0.1:7080".parse()?),
         limits: Limits { memory_bytes: 64 << 20, cpu_millis: 900, processes: 40 },
     };
@@ -55,6 +58,18 @@ async fn beside_podman() -> Result<()> {
     // Podman 4.3 sometimes kills a build's RUN step while other containers start or stop.
     Box::pin(images(backend)).await?;
     tokio::try_join!(Box::pin(containers(backend)), Box::pin(bad_specs(backend)))?;
+    let usual = docker(DockerOptions { capabilities: Capabilities::Usual, ..options.clone() });
+    for (id, backend, code) in [("none", backend, 1), ("usual", &*usual, 0)] {
+        backend.run(spec(id, "a", "touch /tmp/a; chown 7 /tmp/a")).await?;
+        assert_eq!(backend.wait(id).await?, code, "{id}");
+    }
+    if std::env::var_os("CONCLAVE_FULL").is_some() {
+        // Docker has addresses for about 30 networks.
+        for project in (0..35).map(|number| format!("p{number}")) {
+            backend.run(spec(&project, &project, "true")).await?;
+            backend.remove(&project).await?;
+        }
+    }
     assert_eq!(docker(DockerOptions { cluster: "other".into(), ..options }).list(&Labels::new()).await?, []);
     for project in ["a", "b"] {
         backend.remove_project(project).await?;
@@ -127,7 +142,7 @@ async fn bad_specs(backend: &dyn Backend) -> Result<()> {
     let greedy = "yes $(printf %04000d 0) | head -c 9000000; dd if=/dev/zero of=/dev/null bs=100M count=1";
     backend.run(spec("greedy", "a", greedy)).await?;
     assert_eq!(backend.wait("greedy").await?, 137);
-    assert!(text(backend.logs("greedy", Logs::default()).await).await?.len() <= 8 << 20);
+    assert!(text(backend.logs("greedy", Logs::default()).await).await?.len() >= 9_000_000);
     Ok(())
 }
 
@@ -173,7 +188,9 @@ async fn images(backend: &dyn Backend) -> Result<()> {
     assert_eq!(tags("b").await?, [remote.as_str()]);
     assert_eq!(tags("a").await?.len(), 2);
 
-    let make = format!("printf 'FROM {BUSYBOX}\\nONBUILD RUN true' | podman build --format docker --tag trigger -");
+    let make = format!(
+        "printf 'FROM {BUSYBOX}\\nONBUILD RUN true' | BUILDAH_FORMAT=docker $TEST_ENGINE build -t localhost/trigger -"
+    );
     ensure!(Command::new("sh").args(["-c", &make]).output()?.status.success());
     text(backend.load_image("b", backend.save_image("b", "localhost/trigger").await?).await).await?;
     let error = build(backend, "b", own, "FROM localhost/trigger".into()).await.unwrap_err();
@@ -211,7 +228,8 @@ async fn serve(port: u16, name: &'static str) -> Result<()> {
 
 /// Runs a script in the container `web` with a line of input, and returns its standard output and exit code.
 async fn exec(backend: &dyn Backend, script: &str, terminal: Option<TerminalSize>) -> Result<String> {
-    let Process { mut input, output } = backend.exec("web", Exec { command: shell(script), terminal }).await?;
+    let Process { mut input, output } =
+        backend.exec("web", Exec { command: shell(script), terminal, mark: None }).await?;
     input.send(Input::Bytes("input\n".into())).await?;
     drop(input);
     let output = output.map_ok(|piece| match piece {
