@@ -11,20 +11,22 @@ use conclave_client::ClientError;
 use conclave_edge::containers::{Attachment, Connection, ContainerStreams, Input, Output, Target};
 use conclave_edge::{Caller, refusal};
 use conclave_proto::status::ApiError;
-use conclave_proto::v1::ErrorReason;
+use conclave_proto::v1::{ErrorReason, ListApiKeysRequest};
 use futures::channel::mpsc;
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};
-use futures::{FutureExt, StreamExt, TryStreamExt};
+use futures::{FutureExt, SinkExt, StreamExt, TryStreamExt};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tonic::Code;
 
 use crate::engine::Engine;
 use crate::error::{failure, need, of_backend};
-use crate::name::{Name, to_message};
+use crate::name::{Name, SEALED, label, to_message};
 use crate::service::CONTAINERS;
 use crate::{Containers, Result, folders, run};
 
+const KILL_AGAIN_AFTER: Duration = Duration::from_secs(2);
+const KILL_ATTEMPTS: usize = 4;
 const READ_BYTES: usize = 64 << 10;
 /// Interval at which a stream verifies its credential, and counts as activity in its room.
 const RECHECK: Duration = Duration::from_secs(10);
@@ -105,15 +107,28 @@ async fn open(
             Ok((log.map_ok(Output::Bytes).map_err(of_backend).boxed(), pending().boxed()))
         }
         Target::Exec { command, terminal } => {
-            let container = to_message(&engine.get(name).await?);
+            let found = engine.get(name).await?;
+            if label(&found, SEALED) == "true" {
+                let keys = Box::pin(
+                    caller.actor().call(ListApiKeysRequest { parent: format!("projects/{}", caller.project) }),
+                )
+                .await;
+                need(keys.is_ok(), "an API key, for a container with rights over the project")?;
+            }
+            let container = to_message(&found);
             let is_open = !container.private || container.creator == caller.name;
             let is_admin = caller.scopes.iter().any(|scope| scope == "admin");
             need(is_open || is_admin, "admin, for another participant's private container")?;
             let terminal = terminal.map(|(width, height)| TerminalSize { width, height });
             folders::catch_up(engine, &key).await;
-            let process = engine.backend.exec(&key, Exec { command, terminal }).await.map_err(of_backend)?;
-            let (output, feeding) = of_process(process, inputs);
-            Ok((saving_files_before_exit(output, engine.clone(), key), feeding))
+            let mark = uuid::Uuid::new_v4().to_string();
+            let process = engine
+                .backend
+                .exec(&key, Exec { command, terminal, mark: Some(mark.clone()) })
+                .await
+                .map_err(of_backend)?;
+            let output = of_process(process, inputs, kill(engine.clone(), key.clone(), mark).boxed());
+            Ok((saving_files_before_exit(output, engine.clone(), key), pending().boxed()))
         }
         Target::Port(port) => Ok(of_connection(engine.backend.connect(&key, port).await.map_err(of_backend)?, inputs)),
     }
@@ -132,17 +147,46 @@ fn saving_files_before_exit(output: Outputs, engine: Arc<Engine>, key: String) -
     saving.boxed()
 }
 
-fn of_process(process: Process, inputs: mpsc::Receiver<Input>) -> Ends {
-    let inputs = inputs.map(|input| match input {
-        Input::Bytes(bytes) => conclave_backends::Input::Bytes(bytes),
-        Input::Resize { width, height } => conclave_backends::Input::Resize(TerminalSize { width, height }),
-    });
+/// Returns only after a failure. Repeats the attempt, because the program may not have started yet.
+async fn kill(engine: Arc<Engine>, key: String, mark: String) -> ClientError {
+    for _ in 0..KILL_ATTEMPTS {
+        if let Err(error) = conclave_backends::kill(&*engine.backend, &key, &mark).await {
+            return of_backend(error);
+        }
+        tokio::time::sleep(KILL_AGAIN_AFTER).await;
+    }
+    failure(
+        ErrorReason::ContainerFailed,
+        "the program goes on, because it has cleared its environment or changed its user: stop the container",
+    )
+}
+
+fn of_process(
+    mut process: Process,
+    mut inputs: mpsc::Receiver<Input>,
+    kill: BoxFuture<'static, ClientError>,
+) -> Outputs {
+    let feeding = async move {
+        while let Some(input) = inputs.next().await {
+            // A program may close its input, and go on writing.
+            let _ = match input {
+                Input::Bytes(bytes) => process.input.send(conclave_backends::Input::Bytes(bytes)).await,
+                Input::Resize { width, height } => {
+                    process.input.send(conclave_backends::Input::Resize(TerminalSize { width, height })).await
+                }
+                Input::End => process.input.close().await,
+                Input::Kill => return kill.await,
+            };
+        }
+        process.input.disconnect();
+        pending().await
+    };
     let output = process.output.map_err(of_backend).map_ok(|output| match output {
         ExecOutput::Stdout(bytes) => Output::Bytes(bytes),
         ExecOutput::Stderr(bytes) => Output::StandardError(bytes),
         ExecOutput::Exit(code) => Output::Exit(code),
     });
-    (output.boxed(), inputs.map(Ok).forward(process.input).map(drop).boxed())
+    until_failure(output.boxed(), feeding.boxed())
 }
 
 fn of_connection(connection: Box<dyn conclave_backends::Connection>, mut inputs: mpsc::Receiver<Input>) -> Ends {

@@ -9,16 +9,20 @@ use std::time::Duration;
 use conclave_backends::{BackendError, Container, State, Stop};
 use conclave_edge::Transaction;
 use conclave_worker::{Dispatch, Event, Job, JobKind, Next, Worker};
-use futures::future::join_all;
+use futures::future::{join, join_all};
 
 use crate::engine::Engine;
 use crate::error::of_backend;
 use crate::name::{Name, PROJECT, ROOM, RUN, label};
 use crate::run::active_run;
-use crate::{Containers, Result, folders, lease};
+use crate::{Containers, Result, folders, lease, logs};
 
-const SWEEP: JobKind = JobKind { name: "container-sweep", concurrency: 32, timeout: Duration::from_secs(600) };
+const SWEEP: JobKind = JobKind { name: "container-sweep", concurrency: 32, timeout: Duration::from_secs(900) };
 const CHECK: JobKind = JobKind { name: "container-check", concurrency: 64, ..SWEEP };
+const FORGET: JobKind = JobKind { name: "container-forget", ..SWEEP };
+const TIDY_INTERVAL: Duration = Duration::from_secs(5);
+/// Number of those intervals after which idle networks and old copies go.
+const TIDY_ROUNDS: u32 = 12;
 const FIRST_CHECK_MS: u64 = 5_000;
 const CHECK_INTERVAL_MS: u64 = 60_000;
 
@@ -32,7 +36,10 @@ pub fn add_jobs(worker: &mut Worker, containers: &Containers) {
     worker.handle(SWEEP, move |attempt| sweep(swept.clone(), attempt.job));
     let checked = containers.clone();
     worker.handle(CHECK, move |attempt| check(checked.clone(), attempt.job));
-    let following = Box::pin(folders::follow_all(containers.clone()));
+    conclave_records::rooms::send_job_on_deletion(worker, FORGET.name);
+    let forgetting = containers.clone();
+    worker.handle(FORGET, move |attempt| forget_room(forgetting.clone(), attempt.job));
+    let following = Box::pin(join(folders::follow_all(containers.clone()), tidy(containers.clone())));
     tokio::spawn(worker.edge().closing().clone().run_until_cancelled_owned(following));
 }
 
@@ -46,7 +53,8 @@ impl Containers {
         for container in engine.list(&[(PROJECT, project)]).await? {
             folders::remove(&engine, &container.id).await?;
         }
-        engine.backend.remove_project(project).await.map_err(of_backend)
+        engine.backend.remove_project(project).await.map_err(of_backend)?;
+        forget_copies(&engine, &format!("{project}.")).await
     }
 
     /// Refuses further starts in this process, and removes all containers of the cluster.
@@ -55,7 +63,9 @@ impl Containers {
         *engine.accepts_starts.write().await = false;
         let all = engine.list(&[]).await?;
         let removals = join_all(all.iter().map(|container| remove(&engine, container, Stop::Gracefully))).await;
-        removals.into_iter().collect()
+        removals.into_iter().collect::<Result<()>>()?;
+        // This process's user may be unable to delete the data folder otherwise.
+        forget_copies(&engine, "").await
     }
 }
 
@@ -67,7 +77,12 @@ pub async fn remove(engine: &Engine, container: &Container, stop: Stop) -> Resul
             Err(error) => return Err(of_backend(error)),
         }
     }
-    save_and_remove_folders(engine, &container.id).await?;
+    let loss = save_and_remove_folders(engine, &container.id).await?;
+    if container.state != State::Created
+        && let Err(error) = Box::pin(logs::keep(engine, container, loss)).await
+    {
+        tracing::info!(%error, container = container.id, "log of a service was not kept");
+    }
     engine.backend.remove(&container.id).await.map_err(of_backend)
 }
 
@@ -79,13 +94,42 @@ pub async fn schedule_check(engine: &Engine, name: &Name, run: &str) -> Result<(
     Box::pin(transaction.commit(&engine.records(&name.project))).await.map(drop)
 }
 
-async fn save_and_remove_folders(engine: &Engine, key: &str) -> Result<()> {
-    match folders::finish(engine, key).await {
-        Err(error) if error.code == tonic::Code::Unavailable => return Err(error),
-        Err(error) => tracing::warn!(%error, container = key, "last files of a container did not reach its room"),
-        Ok(()) => {}
+/// Returns the reason if files were lost.
+async fn save_and_remove_folders(engine: &Engine, key: &str) -> Result<Option<String>> {
+    let loss = folders::finish(engine, key).await.err();
+    match &loss {
+        Some(error) if error.code == tonic::Code::Unavailable => return Err(error.clone()),
+        Some(error) => tracing::warn!(%error, container = key, "last files of a container did not reach its room"),
+        None => {}
     }
-    folders::remove(engine, key).await
+    folders::remove(engine, key).await.map(|()| loss.map(|error| error.message))
+}
+
+async fn forget_room(containers: Containers, job: Job) -> Result<Next> {
+    let engine = containers.engine().await?;
+    let uid: String = job.input()?;
+    logs::delete_room(&engine.edge, &job.project, &uid).await?;
+    forget_copies(&engine, &format!("{}.{uid}.", job.project)).await.map(|()| Next::Done)
+}
+
+async fn forget_copies(engine: &Engine, prefix: &str) -> Result<()> {
+    engine.root.iter().for_each(|root| folders::copies::forget(root, prefix));
+    folders::empty_trash(engine).await
+}
+
+async fn tidy(containers: Containers) {
+    for round in (1..=TIDY_ROUNDS).cycle() {
+        tokio::time::sleep(TIDY_INTERVAL).await;
+        let Ok(engine) = containers.engine().await else { continue };
+        let Some(root) = &engine.root else { return };
+        let emptied = folders::empty_trash(&engine).await;
+        if round == TIDY_ROUNDS {
+            emptied.unwrap_or_else(|error| tracing::warn!(%error, "folder of a container was not removed"));
+            folders::copies::expire(root, engine.edge.now());
+            // The engine may be away.
+            let _ = engine.backend.remove_idle_networks().await;
+        }
+    }
 }
 
 fn sweep_job(event: &Event) -> Option<Dispatch> {

@@ -3,12 +3,13 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use conclave_backends::{Backend, BackendError, Container, DockerOptions, KubernetesOptions, Labels};
+use conclave_backends::{Backend, BackendError, Container, KubernetesOptions, Labels};
 use conclave_edge::{Edge, Room};
-use conclave_proto::v1::ErrorReason;
+use conclave_proto::v1::{ErrorReason, RunContainerRequest};
 use tokio::sync::{OnceCell, RwLock};
 
 use crate::error::{failure, of_backend};
+use crate::folders::helper::Helper;
 use crate::name::Name;
 use crate::{BackendOptions, OpenSync, Options, Result};
 
@@ -33,8 +34,11 @@ pub struct Engine {
     pub edge: Edge,
     pub options: Options,
     pub backend: Arc<dyn Backend>,
-    /// The parent of the folders with room files, unless sidecars hold them.
-    pub folders: Option<PathBuf>,
+    /// The cluster's part of `containers.folder`, unless sidecars hold the room files.
+    pub root: Option<PathBuf>,
+    /// Present if this process lacks the rights to the files of containers.
+    pub helper: Option<Arc<Helper>>,
+    pub firewall: crate::firewall::LastProbe,
     pub open_sync: OpenSync,
     /// False once no container may start any more. Each start holds the lock for reading.
     pub accepts_starts: RwLock<bool>,
@@ -56,6 +60,11 @@ impl Containers {
         self.0.options.is_some()
     }
 
+    /// Refuses a request that could never start. Accepts all without a back end.
+    pub fn check(&self, request: &RunContainerRequest) -> Result<()> {
+        self.0.options.iter().try_for_each(|options| crate::spec::check(options, request))
+    }
+
     pub(crate) async fn engine(&self) -> Result<Arc<Engine>> {
         self.0.engine.get_or_try_init(|| async { self.open().map(Arc::new) }).await.cloned()
     }
@@ -66,20 +75,40 @@ impl Containers {
         let options = options.clone().ok_or_else(|| failure(ErrorReason::ContainersUnsupported, unset))?;
         let cluster = cluster().ok_or_else(|| failure(ErrorReason::NoLeader, "no host has answered yet"))?;
         let limits = options.limits;
-        let (backend, folders) = match options.backend.clone() {
+        let (backend, root) = match options.backend.clone() {
             BackendOptions::Docker { socket, folder } => {
-                let files = folder.join(&cluster).join("files");
-                let folder = folder.join(&cluster).join("mounts");
-                let docker = DockerOptions { cluster, socket, folder, relay_to: options.relay_to(), limits };
-                (conclave_backends::docker(docker), Some(files))
+                let root = folder.join(&cluster);
+                (conclave_backends::docker(options.for_docker(cluster, socket, &root)), Some(root))
             }
-            BackendOptions::Kubernetes { namespace, sidecar_image } => {
-                let kubernetes = KubernetesOptions { cluster, namespace, sidecar_image, limits };
+            BackendOptions::Kubernetes { namespace, sidecar_image, sidecar_pull_secrets, pod_spec } => {
+                let allowed_images = options.allowed_images.clone();
+                let kubernetes = KubernetesOptions {
+                    cluster,
+                    namespace,
+                    sidecar_image,
+                    sidecar_pull_secrets,
+                    pod_spec,
+                    allowed_images,
+                    limits,
+                };
                 (conclave_backends::kubernetes(kubernetes).map_err(of_backend)?, None)
             }
         };
+        let helper = root
+            .clone()
+            .filter(|_| !rustix::process::geteuid().is_root())
+            .map(|root| Helper::new(edge.clone(), backend.clone(), root));
         let accepts_starts = RwLock::new(true);
-        Ok(Engine { edge: edge.clone(), options, backend, folders, open_sync: *open_sync, accepts_starts })
+        Ok(Engine {
+            edge: edge.clone(),
+            options,
+            backend,
+            root,
+            helper,
+            firewall: Default::default(),
+            open_sync: *open_sync,
+            accepts_starts,
+        })
     }
 }
 

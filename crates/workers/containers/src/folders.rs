@@ -3,245 +3,144 @@
 //! | path in a container's *home* | content |
 //! | --- | --- |
 //! | `plan.json` | the [`Plan`], until the last pass is done. The worker that follows the container locks it |
-//! | `last-pass` | the id of the [`Folders`] that ran the last pass |
+//! | `last-pass` | the id of the [`Passes`] that ran last |
 //! | `N/` | the state of folder N's passes, which the container cannot reach |
 //! | `N/files/` | the mounted folder |
 //!
 //! A pass and a removal lock the home. A pass would otherwise take the removed files for the container's deletions.
 
+pub mod copies;
+mod follow;
+pub mod helper;
+mod passes;
+mod plan;
+
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::time::Duration;
 
 use conclave_client::{Client, ClientError};
 use conclave_edge::to_json;
 use conclave_proto::v1::ErrorReason;
-use conclave_records::rooms;
 use serde::{Deserialize, Serialize};
-use tokio::task::{JoinSet, spawn_blocking};
-use tokio::time::{sleep, timeout};
+use tokio::task::spawn_blocking;
 use uuid::Uuid;
 
+pub use self::follow::follow_all;
+use self::passes::{Pass, Passes};
+pub use self::plan::{Origin, Plan, PlannedFolder};
+use crate::Result;
 use crate::engine::Engine;
-use crate::error::{failure, of_backend};
-use crate::name::has_exited;
-use crate::tokens::FileAccess;
-use crate::{Containers, Result};
+use crate::error::failure;
 
+/// The parent of the homes, and the folder for all that waits for its removal.
+const HOMES: &str = "files";
+pub const TRASH: &str = "trash";
 const PLAN: &str = "plan.json";
-const LAST_PASS: &str = "last-pass";
-const FILES: &str = "files";
-const INTERVAL: Duration = Duration::from_secs(1);
-const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(10);
+/// A file beside a folder's state. While it exists, the folder is one of the [`copies`], and may hold anything.
+pub const REUSED: &str = "reused";
 
 /// Prepares the passes of `conclave room files sync` over one folder.
-pub type OpenSync = fn(SyncedFolder) -> SyncPass;
+pub type OpenSync = fn(Client, SyncedFolder) -> SyncPass;
 /// Runs one pass, and blocks its thread meanwhile.
 pub type SyncPass = Box<dyn FnMut() -> Result<()> + Send>;
 
+#[derive(Clone, Serialize, Deserialize)]
 pub struct SyncedFolder {
-    pub client: Client,
     pub room: String,
     /// The folder in the room: empty, or with a final slash.
     pub prefix: String,
     pub read_only: bool,
+    /// The paths in the folder at which the container has other mounts. Replacing one would detach its mount.
+    pub covered: Vec<String>,
     pub files: PathBuf,
     pub state: PathBuf,
-}
-
-#[derive(Serialize, Deserialize)]
-pub struct Plan {
-    pub access: FileAccess,
-    pub room_uid: String,
-    pub folders: Vec<PlannedFolder>,
-}
-
-#[derive(Serialize, Deserialize)]
-pub struct PlannedFolder {
-    pub prefix: String,
-    pub read_only: bool,
-}
-
-impl Plan {
-    /// Returns the path to mount.
-    pub fn add(&mut self, home: &Path, folder: PlannedFolder) -> PathBuf {
-        let path = home.join(self.folders.len().to_string()).join(FILES);
-        self.folders.push(folder);
-        path
-    }
 }
 
 /// Creates and fills the folders of a new container.
 pub async fn create(engine: &Engine, key: &str, plan: &Plan) -> Result<()> {
     remove(engine, key).await?;
-    let Some(home) = home(engine, key).filter(|_| !plan.folders.is_empty()) else { return Ok(()) };
-    // The mounted folders are open to every user of the container, so this one keeps the machine's users out.
-    DirBuilder::new().recursive(true).mode(0o700).create(&home).map_err(unusable)?;
+    let (Some(root), Some(home)) = (&engine.root, home(engine, key)) else { return Ok(()) };
+    let folders = plan.folders(&home);
+    if folders.is_empty() {
+        return Ok(());
+    }
+    for (origin, folder) in folders {
+        create_private(&folder.state).map_err(unusable)?;
+        copies::take(root, origin, &folder);
+    }
     let draft = home.join("draft");
     fs::write(&draft, to_json(plan)).and_then(|()| fs::rename(&draft, home.join(PLAN))).map_err(unusable)?;
     sync_once(engine, key, Pass::Ordinary).await
 }
 
-/// Runs a pass now. The worker that follows the container repeats and reports one that fails.
+/// Runs a pass now. The worker or sidecar that follows the container repeats and reports one that fails.
 pub async fn catch_up(engine: &Engine, key: &str) {
+    let _ = engine.backend.sync_sidecars(key).await;
     let _ = Box::pin(sync_once(engine, key, Pass::Ordinary)).await;
 }
 
-/// Runs the last pass for a container that has ended, unless that is done.
+/// Runs the last pass for a container that has ended, unless that is done. Fails if files are not in the room.
 pub async fn finish(engine: &Engine, key: &str) -> Result<()> {
+    if engine.backend.has_sidecars()
+        && let Some(reason) = engine.backend.inspect(key).await.ok().and_then(|found| found.lost_files)
+    {
+        return Err(failure(ErrorReason::ContainerFailed, &format!("the last files did not reach the room: {reason}")));
+    }
     sync_once(engine, key, Pass::Last).await
 }
 
 pub async fn remove(engine: &Engine, key: &str) -> Result<()> {
-    let Some(home) = home(engine, key) else { return Ok(()) };
+    let (Some(root), Some(home)) = (engine.root.clone(), home(engine, key)) else { return Ok(()) };
     let removal = move || {
         let Some(_lock) = lock(&home)? else { return Ok(()) };
         optional(fs::remove_file(home.join(PLAN)))?;
-        let trash = home.with_extension(Uuid::new_v4().to_string());
-        if optional(fs::rename(&home, &trash))?.is_some()
-            && let Err(error) = fs::remove_dir_all(&trash)
-        {
-            tracing::warn!(%error, path = ?trash, "folder of a container was not removed");
-        }
-        Ok(())
+        optional(discard(&root, &home)).map(drop)
     };
     spawn_blocking(removal).await.map_err(unusable)?
 }
 
-/// Follows every container with folders that no other worker follows. Never returns if there can be any.
-pub async fn follow_all(containers: Containers) {
-    let mut tasks = JoinSet::new();
-    let mut has_listed = false;
-    loop {
-        sleep(INTERVAL / 2).await;
-        while tasks.try_join_next().is_some() {}
-        let Ok(engine) = containers.engine().await else { continue };
-        let Some(parent) = &engine.folders else { return };
-        // A list lets the back end relay again for the containers of an earlier process.
-        has_listed = has_listed || engine.list(&[]).await.is_ok();
-        for home in fs::read_dir(parent).into_iter().flatten().flatten() {
-            let Some(lock) = File::open(home.path().join(PLAN)).ok().filter(|plan| plan.try_lock().is_ok()) else {
-                continue;
-            };
-            tasks.spawn(follow_with_lock(engine.clone(), home.file_name().to_string_lossy().into_owned(), lock));
-        }
-    }
+pub async fn empty_trash(engine: &Engine) -> Result<()> {
+    let (Some(root), helper) = (engine.root.clone(), engine.helper.clone()) else { return Ok(()) };
+    let removal = move || {
+        let trash = root.join(TRASH);
+        let _lock = lock(&trash)?;
+        let remove = |path: PathBuf| match (fs::remove_dir_all(&path), &helper) {
+            (Err(_), Some(helper)) => helper.open(helper::Task::Remove(path))(),
+            (removed, _) => removed.map_err(unusable),
+        };
+        let results: Vec<_> = children(&trash).map(remove).collect();
+        results.into_iter().collect()
+    };
+    spawn_blocking(removal).await.map_err(unusable)?
 }
 
-async fn follow_with_lock(engine: Arc<Engine>, key: String, _lock: File) {
-    // The container does not exist yet while its image is pulled.
-    if let Err(error) = Box::pin(follow(&engine, &key)).await
-        && error.reason != Some(ErrorReason::RecordNotFound)
-    {
-        tracing::warn!(%error, container = key, "files of a container are not in step with its room");
-        sleep(PAUSE_AFTER_FAILURE).await;
-    }
-}
-
-async fn follow(engine: &Engine, key: &str) -> Result<()> {
-    let Some(mut folders) = Folders::open(engine, key).await? else { return Ok(()) };
-    let mut exit = engine.backend.wait(key);
-    while timeout(INTERVAL, &mut exit).await.is_err() {
-        folders = folders.sync(engine, Pass::Ordinary).await?;
-    }
-    let container = engine.backend.inspect(key).await.map_err(of_backend)?;
-    // Only new passes are sure to look at every file.
-    folders.passes.clear();
-    folders.client = folders.plan.access.client(&engine.edge).await?;
-    folders.sync(engine, if has_exited(&container) { Pass::Last } else { Pass::Ordinary }).await.map(drop)
+pub fn home(engine: &Engine, key: &str) -> Option<PathBuf> {
+    engine.root.as_ref().map(|root| root.join(HOMES).join(key))
 }
 
 async fn sync_once(engine: &Engine, key: &str, pass: Pass) -> Result<()> {
-    let Some(folders) = Folders::open(engine, key).await? else { return Ok(()) };
-    folders.sync(engine, pass).await.map(drop)
+    let Some(passes) = Box::pin(Passes::open(engine, key)).await? else { return Ok(()) };
+    passes.run(engine, pass).await?.1
 }
 
-#[derive(Clone, Copy, PartialEq)]
-enum Pass {
-    Ordinary,
-    Last,
+fn discard(root: &Path, folder: &Path) -> io::Result<()> {
+    create_private(&root.join(TRASH))?;
+    fs::rename(folder, root.join(TRASH).join(Uuid::new_v4().to_string()))
 }
 
-/// The folders of one container.
-struct Folders {
-    home: PathBuf,
-    /// Loses its link when the folders are finished or removed, even if a new container gets the same home.
-    plan_file: File,
-    plan: Plan,
-    id: Uuid,
-    client: Client,
-    open_sync: OpenSync,
-    passes: Vec<SyncPass>,
+/// The mounted folders are open to every user of a container, so their parents keep the machine's users out.
+fn create_private(folder: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o700).create(folder)
 }
 
-impl Folders {
-    async fn open(engine: &Engine, key: &str) -> Result<Option<Folders>> {
-        let Some(home) = home(engine, key) else { return Ok(None) };
-        let Some(plan_file) = optional(File::open(home.join(PLAN)))? else { return Ok(None) };
-        let plan: Plan = serde_json::from_reader(io::BufReader::new(&plan_file)).map_err(unusable)?;
-        let client = plan.access.client(&engine.edge).await?;
-        Ok(Some(Folders {
-            home,
-            plan_file,
-            plan,
-            id: Uuid::new_v4(),
-            client,
-            open_sync: engine.open_sync,
-            passes: Vec::new(),
-        }))
-    }
-
-    /// Passes remember the folder's state, so they start anew after those of another task.
-    fn open_passes(&mut self) -> Result<()> {
-        let Folders { home, plan, id, client, open_sync, passes, .. } = self;
-        let last_pass = home.join(LAST_PASS);
-        if !passes.is_empty() && fs::read(&last_pass).is_ok_and(|last| last == id.as_bytes()) {
-            return Ok(());
-        }
-        fs::write(last_pass, id.as_bytes()).map_err(unusable)?;
-        let folders = plan.folders.iter().enumerate().map(|(index, folder)| SyncedFolder {
-            client: client.clone(),
-            room: plan.access.room.clone(),
-            prefix: folder.prefix.clone(),
-            read_only: folder.read_only,
-            files: home.join(index.to_string()).join(FILES),
-            state: home.join(index.to_string()),
-        });
-        *passes = folders.map(*open_sync).collect();
-        Ok(())
-    }
-
-    async fn sync(mut self, engine: &Engine, pass: Pass) -> Result<Folders> {
-        let Plan { access, room_uid, .. } = &self.plan;
-        // A later room with the same name must not get these files.
-        if rooms::find(&engine.edge.own_actor(&access.project), &access.room, room_uid).await?.is_none() {
-            self.plan.folders.clear();
-            self.passes.clear();
-        }
-        spawn_blocking(move || self.run_passes(pass).map(|()| self)).await.map_err(unusable)?
-    }
-
-    fn run_passes(&mut self, pass: Pass) -> Result<()> {
-        let _lock = lock(&self.home)?;
-        if self.plan_file.metadata().map_err(unusable)?.nlink() == 0 {
-            return Ok(());
-        }
-        self.open_passes()?;
-        let results: Vec<_> = self.passes.iter_mut().map(|run| run()).collect();
-        results.into_iter().collect::<Result<()>>()?;
-        if pass == Pass::Last { fs::remove_file(self.home.join(PLAN)).map_err(unusable) } else { Ok(()) }
-    }
+fn children(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path())
 }
 
-fn home(engine: &Engine, key: &str) -> Option<PathBuf> {
-    engine.folders.as_ref().map(|parent| parent.join(key))
-}
-
-fn lock(home: &Path) -> Result<Option<File>> {
-    optional(File::open(home).and_then(|folder| folder.lock().map(|()| folder)))
+fn lock(folder: &Path) -> Result<Option<File>> {
+    optional(File::open(folder).and_then(|folder| folder.lock().map(|()| folder)))
 }
 
 fn optional<T>(result: io::Result<T>) -> Result<Option<T>> {

@@ -14,24 +14,30 @@ mod options;
 mod service;
 
 mod lease;
+mod project_storage;
 mod run;
 mod spec;
 mod tokens;
 
 mod cleanup;
+mod firewall;
 mod folders;
+mod logs;
 
 mod attach;
 mod attach_service;
 
 mod images;
+mod tags;
 
 pub use attach_service::{ATTACH_METHOD, PATHS, service};
 pub use cleanup::add_jobs;
-pub use conclave_backends::Limits;
+pub use conclave_backends::{AllowedImages, Capabilities, Limits, Source, toolbox};
 pub use engine::{ClusterId, Containers};
-pub use folders::{OpenSync, SyncPass, SyncedFolder};
+pub use firewall::{FIREWALL_REMEDY, REACHED, UNREACHED, probe_gateway};
+pub use folders::{OpenSync, REUSED, SyncPass, SyncedFolder, helper};
 pub use options::{BackendOptions, Options};
+pub use project_storage::is_shared_with;
 pub use service::add_methods;
 pub use tokens::{meshagent_room_name, sign_token};
 

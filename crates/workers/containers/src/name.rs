@@ -19,6 +19,10 @@ pub const CREATOR: &str = "creator";
 pub const DISPLAY_NAME: &str = "display-name";
 pub const IMAGE: &str = "requested-image";
 pub const PRIVATE: &str = "private";
+pub const SEALED: &str = "sealed";
+pub const ROOM_UID: &str = "room-uid";
+/// The published ports, each as `PORT:ROOM_PORT` and a space.
+pub const PORTS: &str = "ports";
 
 const MAX_ID_BYTES: usize = 128;
 
@@ -90,5 +94,12 @@ pub fn to_message(found: &Container) -> v1::Container {
         private: text(PRIVATE) == "true",
         create_time: Some(found.create_time.into()),
         exit_time,
+        exit_reason: found.exit_reason.clone().unwrap_or_default(),
+        ports: label(found, PORTS).split(' ').filter_map(parse_port).collect(),
     }
+}
+
+fn parse_port(text: &str) -> Option<v1::ContainerPort> {
+    let (port, room_port) = text.split_once(':')?;
+    Some(v1::ContainerPort { port: port.parse().ok()?, room_port: room_port.parse().ok()? })
 }

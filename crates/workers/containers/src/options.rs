@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use conclave_backends::{GATEWAY_HOST, Limits};
+use conclave_backends::{AllowedImages, Capabilities, DockerOptions, GATEWAY_HOST, Limits};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Options {
@@ -17,13 +17,27 @@ pub struct Options {
     pub smtp: Option<(String, u16)>,
     /// The image that runs in place of each of these names.
     pub images: BTreeMap<String, String>,
+    /// Replaces `{SERVER_VERSION}` in the names of images.
+    pub server_version: String,
+    pub allowed_images: AllowedImages,
+    pub capabilities: Capabilities,
+    /// The limits of a container that asks for none.
     pub limits: Limits,
+    pub max_limits: Limits,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum BackendOptions {
-    Docker { socket: PathBuf, folder: PathBuf },
-    Kubernetes { namespace: String, sidecar_image: String },
+    Docker {
+        socket: PathBuf,
+        folder: PathBuf,
+    },
+    Kubernetes {
+        namespace: String,
+        sidecar_image: String,
+        sidecar_pull_secrets: Vec<String>,
+        pod_spec: serde_json::Map<String, serde_json::Value>,
+    },
 }
 
 impl Options {
@@ -38,6 +52,21 @@ impl Options {
     }
 
     pub(crate) fn image(&self, name: &str) -> String {
-        self.images.get(name).map_or(name, String::as_str).to_owned()
+        let filled = name.replace("{SERVER_VERSION}", &self.server_version);
+        self.images.get(name).or(self.images.get(&filled)).cloned().unwrap_or(filled)
+    }
+
+    /// `root` is the cluster's own folder.
+    pub(crate) fn for_docker(&self, cluster: String, socket: PathBuf, root: &Path) -> DockerOptions {
+        DockerOptions {
+            cluster,
+            socket,
+            folder: root.join("mounts"),
+            trash: root.join(crate::folders::TRASH),
+            relay_to: self.relay_to(),
+            capabilities: self.capabilities,
+            allowed_images: self.allowed_images.clone(),
+            limits: self.limits,
+        }
     }
 }

@@ -8,6 +8,7 @@ use conclave_backends::{Container, State, Stop};
 use conclave_edge::{ServiceContext, refusal};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{self, ErrorReason};
+use conclave_types::FeatureLevel;
 use uuid::Uuid;
 
 use crate::engine::Engine;
@@ -30,7 +31,10 @@ pub async fn run(
     }
     let name = Name::new(ctx.project(), &request.parent, &request.id)?;
     need(request.service.is_empty() || ctx.rank >= Rank::Project, "an API key, to set `service`")?;
-    spec::check(&request)?;
+    spec::check(&engine.options, &request)?;
+    if request.mounts.iter().any(|mount| matches!(mount.source, Some(v1::container_mount::Source::ProjectFolder(_)))) {
+        ctx.require_level(FeatureLevel(4), "project storage")?;
+    }
     let accepts_starts = engine.accepts_starts.read().await;
     if !*accepts_starts {
         return Err(refusal(ApiError::draining()));

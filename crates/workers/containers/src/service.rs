@@ -3,19 +3,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use conclave_backends::{Logs, Stop};
+use conclave_backends::Stop;
 use conclave_edge::{ServiceContext, Services, refusal};
 use conclave_proto::methods::Call;
 use conclave_proto::status::ApiError;
 use conclave_proto::v1;
 use conclave_types::limits::MAX_PAGE_SIZE;
-use futures::TryStreamExt;
+
 use futures::future::BoxFuture;
 
 use crate::engine::Engine;
 use crate::error::{at_most, of_backend};
 use crate::name::{Name, PROJECT, ROOM, has_exited, room_of, to_message};
-use crate::{Containers, Result, cleanup, folders, images, lease, run};
+use crate::{Containers, Result, cleanup, firewall, folders, images, lease, logs, run};
 
 /// The name in the scope `manage=SERVICE`.
 pub const CONTAINERS: &str = "containers";
@@ -29,6 +29,7 @@ const MAX_LOG_BYTES: usize = 1 << 20;
 pub fn add_methods(services: &mut Services, containers: &Containers) {
     let listed = containers.clone();
     services.add(CONTAINERS, move |ctx, request| list(listed.clone(), ctx, request));
+    services.add(CONTAINERS, logs::list);
     let mut methods = Methods { services, containers };
     methods.add(CONTAINERS, |engine, ctx, request| to_completion(Box::pin(run::run(engine, ctx, request))));
     methods.add(CONTAINERS, |engine, ctx, request| to_completion(Box::pin(delete(engine, ctx, request))));
@@ -101,9 +102,10 @@ async fn get(
             return Err(of_backend(error));
         }
     }
-    let container = engine.get(&name).await?;
+    let mut container = engine.get(&name).await?;
     if request.wait && has_exited(&container) {
         folders::finish(&engine, &container.id).await?;
+        container.exit_reason = Box::pin(firewall::explain(&engine, &container)).await.or(container.exit_reason);
     }
     Ok(v1::GetContainerResponse { container: Some(to_message(&container)) })
 }
@@ -114,19 +116,8 @@ async fn read_log(
     request: v1::ReadContainerLogRequest,
 ) -> Result<v1::ReadContainerLogResponse> {
     let key = Name::parse(ctx.project(), &request.name)?.key();
-    let tail = Some(if request.tail == 0 { DEFAULT_LOG_LINES } else { request.tail });
-    let mut chunks = engine.backend.logs(&key, Logs { follow: false, tail }).await.map_err(of_backend)?;
-    let mut log = std::collections::VecDeque::<u8>::new();
-    let reading = async {
-        while let Some(chunk) = chunks.try_next().await? {
-            log.extend(&chunk[..]);
-            log.drain(..log.len().saturating_sub(MAX_LOG_BYTES));
-        }
-        Ok(())
-    };
-    // A program may print faster than the engine reads its log.
-    tokio::time::timeout(LONGEST_WAIT, reading).await.unwrap_or(Ok(())).map_err(of_backend)?;
-    Ok(v1::ReadContainerLogResponse { log: String::from_utf8_lossy(log.make_contiguous()).into_owned() })
+    let lines = if request.tail == 0 { DEFAULT_LOG_LINES } else { request.tail };
+    Ok(v1::ReadContainerLogResponse { log: logs::read_end(&engine, &key, lines, MAX_LOG_BYTES).await? })
 }
 
 async fn stop(
@@ -137,8 +128,11 @@ async fn stop(
     let name = Name::parse(ctx.project(), &request.name)?;
     let stop = if request.force { Stop::Now } else { Stop::Gracefully };
     engine.backend.stop(&name.key(), stop).await.map_err(of_backend)?;
-    folders::finish(&engine, &name.key()).await?;
-    Ok(v1::StopContainerResponse { container: Some(to_message(&engine.get(&name).await?)) })
+    let container = engine.get(&name).await?;
+    if has_exited(&container) {
+        folders::finish(&engine, &container.id).await?;
+    }
+    Ok(v1::StopContainerResponse { container: Some(to_message(&container)) })
 }
 
 async fn delete(

@@ -1,24 +1,29 @@
 //! Turns a request into the description of a container: its labels, variables and mounts.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use conclave_auth::Claims;
 use conclave_auth::api_key::project_uuid;
-use conclave_backends::{ContainerSpec, Credential, Mount, Source};
+use conclave_backends::{ContainerSpec, Credential, Limits, Mount, Source};
 use conclave_proto::v1::{self, container_mount};
 use conclave_types::FilePath;
 use prost::Message;
 
 use crate::engine::Engine;
-use crate::error::{at_most, failure, invalid, need};
-use crate::folders::{self, Plan, PlannedFolder};
+use crate::error::{at_most, failure, invalid, of_backend};
+use crate::folders::{self, Origin, Plan, PlannedFolder};
 use crate::name::{self, Name};
 use crate::tokens::FileAccess;
-use crate::{Result, meshagent_room_name};
+use crate::{Options, Result, meshagent_room_name, project_storage};
 
 /// Kubernetes keeps variables and files in one object of at most 1 MiB.
 const MAX_REQUEST_BYTES: usize = 512 << 10;
 const MAX_MOUNTS: usize = 32;
+const MAX_PORTS: usize = 16;
+const MAX_STOP_SECONDS: usize = 300;
+/// Engines cannot start a container with less memory in MiB, or fewer thousandths of a core.
+const MIN_LIMIT: u32 = 10;
 pub const MAX_LABEL_BYTES: usize = 256;
 const CA_PATH: &str = Source::GATEWAY_CA;
 const SUBMISSION_PORT: u16 = 587;
@@ -33,14 +38,82 @@ pub struct Start<'a> {
     pub request: &'a v1::RunContainerRequest,
 }
 
-/// Checks the limits of a request. The back end checks the forms of its images, paths and variables.
-pub fn check(request: &v1::RunContainerRequest) -> Result<()> {
+pub fn check(options: &Options, request: &v1::RunContainerRequest) -> Result<()> {
     at_most("request", MAX_REQUEST_BYTES, request.encoded_len())?;
     at_most("mounts", MAX_MOUNTS, request.mounts.len())?;
     at_most("display_name", MAX_LABEL_BYTES, request.display_name.len())?;
     at_most("service", MAX_LABEL_BYTES, request.service.len())?;
     at_most("image", MAX_LABEL_BYTES, request.image.len())?;
-    if request.image.is_empty() { Err(invalid("image", "is required, such as alpine:3")) } else { Ok(()) }
+    at_most("ports", MAX_PORTS, request.ports.len())?;
+    at_most("stop_seconds", MAX_STOP_SECONDS, request.stop_seconds as usize)?;
+    if request.image.is_empty() {
+        return Err(invalid("image", "is required, such as alpine:3"));
+    }
+    if request.ports.iter().flat_map(|pair| [pair.port, pair.room_port]).any(|port| !(1..=65_535).contains(&port)) {
+        return Err(invalid("ports", "must be numbers from 1 to 65535"));
+    }
+    if !request.host_name.is_empty() && request.service.is_empty() {
+        return Err(invalid("host_name", "is only for services: publish a port instead"));
+    }
+    let most = options.max_limits;
+    for (field, wanted, most) in [
+        ("memory_mib", request.memory_mib, (most.memory_bytes >> 20) as u32),
+        ("cpu_millis", request.cpu_millis, most.cpu_millis),
+    ] {
+        if wanted != 0 && !(MIN_LIMIT..=most).contains(&wanted) {
+            return Err(invalid(
+                field,
+                &format!("must be {MIN_LIMIT} to {most}: the operator can raise containers.max_{field}"),
+            ));
+        }
+    }
+    request.mounts.iter().try_for_each(|mount| synced_folder(mount).map(drop))?;
+    conclave_backends::check(&ContainerSpec { id: "any".into(), ..outline(options, request) }).map_err(of_backend)
+}
+
+/// Returns the parts of the description that follow from the request alone. Synced folders are still empty.
+fn outline(options: &Options, request: &v1::RunContainerRequest) -> ContainerSpec {
+    let mount = |mount: &v1::ContainerMount| {
+        let source = match &mount.source {
+            Some(container_mount::Source::FileText(text)) => Source::File(text.clone().into_bytes()),
+            Some(container_mount::Source::Image(image)) => {
+                Source::Image { image: options.image(image), subpath: mount.image_folder.clone() }
+            }
+            _ => Source::Empty,
+        };
+        Mount { path: mount.path.clone(), read_only: mount.read_only, source }
+    };
+    let given = |number: u32| (number != 0).then_some(number);
+    let by_id =
+        || format!("container-{:.53}", request.id.to_lowercase().replace('_', "-")).trim_end_matches('-').to_owned();
+    ContainerSpec {
+        image: options.image(&request.image),
+        credentials: credentials(&request.logins),
+        command: request.command.clone(),
+        working_dir: Some(request.working_dir.clone()).filter(|folder| !folder.is_empty()),
+        environment: request.environment.clone(),
+        mounts: request.mounts.iter().map(mount).collect(),
+        writable_root: request.writable_root,
+        limits: Some(Limits {
+            memory_bytes: given(request.memory_mib).map_or(options.limits.memory_bytes, |mib| u64::from(mib) << 20),
+            cpu_millis: given(request.cpu_millis).unwrap_or(options.limits.cpu_millis),
+            ..options.limits
+        }),
+        stop_time: given(request.stop_seconds).map(|seconds| Duration::from_secs(seconds.into())),
+        host_name: Some(request.host_name.clone())
+            .filter(|name| !name.is_empty())
+            .or_else(|| (!request.ports.is_empty()).then(by_id)),
+        ..Default::default()
+    }
+}
+
+fn synced_folder(mount: &v1::ContainerMount) -> Result<Option<PlannedFolder>> {
+    let prefix = match &mount.source {
+        Some(container_mount::Source::RoomFolder(folder)) => prefix_of("mounts.room_folder", folder)?,
+        Some(container_mount::Source::ProjectFolder(folder)) => prefix_of("mounts.project_folder", folder)?,
+        _ => return Ok(None),
+    };
+    Ok(Some(PlannedFolder { prefix, read_only: mount.read_only, covered: Vec::new() }))
 }
 
 pub fn credentials(logins: &[v1::RegistryLogin]) -> Vec<Credential> {
@@ -70,23 +143,21 @@ impl Start<'_> {
             (name::DISPLAY_NAME, &request.display_name),
             (name::IMAGE, &request.image),
             (name::PRIVATE, &request.private.to_string()),
+            (name::SEALED, &request.sealed.to_string()),
+            (name::ROOM_UID, &run.room_uid),
+            (
+                name::PORTS,
+                &String::from_iter(request.ports.iter().map(|pair| format!("{}:{} ", pair.port, pair.room_port))),
+            ),
         ]);
         let mut environment = self.native_variables(&request.token);
         environment
             .extend(self.meshagent_variables(&meshagent_room_name(&engine.edge, &name.project, &name.room).await?));
         environment.extend(request.environment.clone());
-        Ok(ContainerSpec {
-            id: name.key(),
-            project: name.project.clone(),
-            labels,
-            image: engine.options.image(&request.image),
-            credentials: credentials(&request.logins),
-            command: request.command.clone(),
-            working_dir: Some(request.working_dir.clone()).filter(|folder| !folder.is_empty()),
-            environment,
-            mounts: self.mounts().await?,
-            writable_root: request.writable_root,
-        })
+        let mut spec = outline(&engine.options, request);
+        Box::pin(self.complete_mounts(&mut spec.mounts)).await?;
+        let group = format!("{}/{}", name.room, run.room_uid);
+        Ok(ContainerSpec { id: name.key(), project: name.project.clone(), labels, environment, group, ..spec })
     }
 
     fn ca_path(self) -> &'static str {
@@ -126,30 +197,20 @@ impl Start<'_> {
         ])
     }
 
-    async fn mounts(self) -> Result<Vec<Mount>> {
+    async fn complete_mounts(self, mounts: &mut Vec<Mount>) -> Result<()> {
         let Start { engine, claims, name, run, request } = self;
-        let mut plan =
-            Plan { access: FileAccess::of(claims, &name.room), room_uid: run.room_uid.clone(), folders: Vec::new() };
-        let mut mounts = Vec::new();
-        for mount in &request.mounts {
-            let source = match &mount.source {
-                None => Source::Empty,
-                Some(container_mount::Source::FileText(text)) => Source::File(text.clone().into_bytes()),
-                Some(container_mount::Source::Image(image)) => {
-                    Source::Image { image: engine.options.image(image), subpath: mount.image_folder.clone() }
-                }
-                Some(container_mount::Source::RoomFolder(folder)) => {
-                    let prefix = prefix_of("mounts.room_folder", folder)?;
-                    need(claims.may_read_file(&prefix), &format!("files.read={prefix}*"))?;
-                    need(mount.read_only || claims.may_write_file(&prefix), &format!("files={prefix}*"))?;
-                    let folder = PlannedFolder { prefix, read_only: mount.read_only };
-                    match &engine.folders {
-                        Some(parent) => Source::WorkerFolder(plan.add(&parent.join(name.key()), folder)),
-                        None => self.sidecar(&folder, &plan.access.token(&engine.edge).await?),
-                    }
-                }
+        let mut plan = Plan::new(Origin { access: FileAccess::of(claims, &name.room), room_uid: run.room_uid.clone() });
+        for (wanted, mount) in request.mounts.iter().zip(mounts.iter_mut()) {
+            let Some(mut folder) = synced_folder(wanted)? else { continue };
+            folder.covered = request.mounts.iter().filter_map(|other| below(&other.path, &wanted.path)).collect();
+            let storage = match wanted.source {
+                Some(container_mount::Source::RoomFolder(_)) => folder.authorize(claims).map(|()| None)?,
+                _ => Some(project_storage::open(&engine.edge, claims, &name.room, &folder).await?),
             };
-            mounts.push(Mount { path: mount.path.clone(), read_only: mount.read_only, source });
+            mount.source = match folders::home(engine, &name.key()) {
+                Some(home) => Source::WorkerFolder(plan.add(&home, storage, folder)),
+                None => self.sidecar(&storage.as_ref().unwrap_or(&plan.room).access, &folder).await?,
+            };
         }
         if let Some(ca) = &engine.options.gateway_ca {
             let unreadable =
@@ -157,23 +218,20 @@ impl Start<'_> {
             let source = Source::File(std::fs::read(ca).map_err(unreadable)?);
             mounts.push(Mount { path: CA_PATH.into(), read_only: true, source });
         }
-        folders::create(engine, &name.key(), &plan).await?;
-        Ok(mounts)
+        folders::create(engine, &name.key(), &plan).await
     }
 
-    fn sidecar(self, folder: &PlannedFolder, token: &str) -> Source {
-        let place = if folder.prefix.is_empty() { "/" } else { &folder.prefix };
-        let arguments = |flag: Option<&str>| {
-            let flags = flag.into_iter().chain(folder.read_only.then_some("--read-only"));
-            let command = ["room", "files", "sync", "--for-container"].into_iter().chain(flags);
-            command.chain(["--", &self.name.room, Source::SIDECAR_FOLDER, place]).map(String::from).collect()
-        };
-        Source::Sidecar {
-            fill: arguments(None),
-            follow: arguments(Some("--watch")),
-            environment: self.native_variables(token),
-        }
+    async fn sidecar(self, access: &FileAccess, folder: &PlannedFolder) -> Result<Source> {
+        let words = folder.read_only.then_some("--read-only").into_iter().chain(["--", &access.room, &folder.prefix]);
+        let environment = self.native_variables(&access.token(&self.engine.edge).await?);
+        Ok(Source::Sidecar { arguments: words.map(String::from).chain(folder.covered.clone()).collect(), environment })
     }
+}
+
+/// Returns the rest of a path that lies inside a folder.
+fn below(path: &str, folder: &str) -> Option<String> {
+    let rest: std::path::PathBuf = std::path::Path::new(path).strip_prefix(folder).ok()?.iter().collect();
+    rest.to_str().filter(|rest| !rest.is_empty()).map(String::from)
 }
 
 /// Leaves out the pairs without a value.

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use crate::Result;
+use crate::folders::PlannedFolder;
 
 /// The release of MeshAgent whose rules the tokens follow.
 const VERSION: &str = "0.56.0";
@@ -62,13 +63,15 @@ pub async fn meshagent_room_name(edge: &Edge, project: &str, room: &str) -> Resu
 }
 
 /// A participant's permissions for the files of one room.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub struct FileAccess {
     pub project: String,
     pub room: String,
     participant: String,
     /// The field `paths` of a token's section `files`.
-    paths: Option<Vec<Value>>,
+    pub paths: Option<Vec<Value>>,
+    /// The room with which the project's storage must stay shared, and whether reading is enough.
+    pub guest: Option<(String, bool)>,
 }
 
 impl FileAccess {
@@ -82,6 +85,16 @@ impl FileAccess {
             room: room.into(),
             participant: claims.participant.to_string(),
             paths: is_limited.then(|| paths.collect()),
+            guest: None,
+        }
+    }
+
+    /// Replaces the participant's own permissions with those for one folder.
+    pub fn for_guest(self, room: &str, PlannedFolder { prefix, read_only, .. }: &PlannedFolder) -> FileAccess {
+        FileAccess {
+            paths: Some(vec![json!({"path": format!("{prefix}*"), "read_only": read_only})]),
+            guest: Some((room.into(), *read_only)),
+            ..self
         }
     }
 
@@ -89,7 +102,10 @@ impl FileAccess {
     pub async fn token(&self, edge: &Edge) -> Result<String> {
         let api = json!({"rooms": {"read": true, "write": false, "list": false}, "files": {"paths": self.paths}});
         let uid = rooms::get(&edge.own_actor(&self.project), &self.room).await?.uid;
-        let tether = Tether::Mount { room: self.room.clone(), uid };
+        let tether = match self.guest.clone() {
+            Some((guest, read_only)) => Tether::Share { uid, guest, read_only },
+            None => Tether::Mount { room: self.room.clone(), uid },
+        };
         Box::pin(sign_token(edge, &self.project, &self.room, (&self.participant, "tool"), Some(&api), tether)).await
     }
 
