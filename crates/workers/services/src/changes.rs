@@ -12,10 +12,10 @@ use conclave_worker::{Attempt, Dispatch, Event, Job, JobKind, Next};
 use serde::{Deserialize, Serialize};
 
 use crate::goal::{self, Unchanged};
-use crate::launch;
 use crate::records::{self, RoomServices, USED, id_of};
 use crate::spec::{MAX_PARTS, SCHEDULE_ANNOTATION, Spec};
 use crate::supervise::unless_gone;
+use crate::{keys, launch};
 
 pub const KIND: JobKind = JobKind { name: "service-change", concurrency: 128, timeout: Duration::from_secs(120) };
 /// Number of rooms whose jobs fit one commit.
@@ -81,6 +81,9 @@ pub async fn jobs(edge: Edge, events: Arc<[Event]>) -> Result<Vec<Dispatch>> {
 pub async fn apply(Attempt { edge, job, .. }: Attempt) -> Result<Next> {
     let room = &RoomServices::open(&edge, &job.project, &job.key);
     let change = job.input::<Change>()?;
+    if !matches!(change, Change::Run) {
+        Box::pin(keys::revoke_ended(&room.store, &room.room)).await?;
+    }
     match &change {
         Change::Project { page_token } => return Box::pin(tell_active_rooms(room, page_token.clone())).await,
         Change::Run | Change::Service { has_schedules: false, .. } => {}
@@ -109,7 +112,7 @@ pub async fn delete_services(room: &RoomServices, room_uid: &str) -> Result<()> 
     for service in room.own().await? {
         room.store.delete(&service.name, &plan).await?;
     }
-    Ok(())
+    Box::pin(keys::revoke_ended(&room.store, &room.room)).await
 }
 
 async fn tell_active_rooms(project: &RoomServices, page_token: String) -> Result<Next> {

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use conclave_edge::ServiceContext;
+use conclave_auth::Rank;
+use conclave_containers::Containers;
+use conclave_edge::{ServiceContext, refusal};
+use conclave_proto::status::ApiError;
 use conclave_proto::v1::service_status::State;
 use conclave_proto::v1::{self, Service};
 use conclave_records::fields::invalid;
@@ -10,6 +13,7 @@ use conclave_records::{ALL_ROOMS, Result};
 use tokio::time::{Instant, sleep};
 
 use crate::goal::{self, Unchanged};
+use crate::images::Images;
 use crate::launch;
 use crate::observe::{open_name, status};
 use crate::records::{RoomServices, SERVICES, serves};
@@ -21,9 +25,14 @@ const MAX_WAIT: Duration = Duration::from_secs(10);
 /// Shortest time between two reads of a starting service. It grows with the wait.
 const MIN_PAUSE: Duration = Duration::from_millis(20);
 
-pub async fn restart(ctx: ServiceContext, request: v1::RestartServiceRequest) -> Result<v1::RestartServiceResponse> {
+pub async fn restart(
+    ctx: ServiceContext,
+    request: v1::RestartServiceRequest,
+    containers: Containers,
+) -> Result<v1::RestartServiceResponse> {
     let (room, id) = open_name(&ctx, &request.name)?;
-    enter(&room, id, CAUSE).await?;
+    let service = enter(&room, id, CAUSE).await?;
+    Images { room: &room, containers: &containers }.outdate(&Spec::of(&service)?).await;
     match Box::pin(goal::decide(&room, id, Unchanged::Restart)).await? {
         (_, Some(_)) => Ok(v1::RestartServiceResponse {}),
         (_, None) => Err(invalid("name", "names a service that is paused or runs on demand: resume or run it")),
@@ -54,6 +63,11 @@ pub async fn start_container(
     let spec = Spec::of(&service)?;
     if service.paused || !spec.is_on_demand() {
         return Err(invalid("name", "must name a service that has container.on_demand and is not paused"));
+    }
+    // A variable can make the program run any code.
+    let has_key = spec.container.iter().any(|container| container.api_key.is_some());
+    if has_key && !request.environment.is_empty() && ctx.rank < Rank::Project {
+        return Err(refusal(ApiError::scope_missing("an API key, to add variables to a service with api_key")));
     }
     let mut run = Box::pin(launch::prepare(&room, &service, &spec)).await?.unwrap_or_default();
     run.environment = request.environment.into_iter().chain(run.environment).collect();

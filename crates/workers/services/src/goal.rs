@@ -13,7 +13,7 @@ use uuid::Uuid;
 
 use crate::records::{Instance, RoomServices, serves};
 use crate::spec::Spec;
-use crate::supervise;
+use crate::{supervise, update};
 
 /// Tells supervised containers from those that run on demand.
 pub const CONTAINER_PREFIX: &str = "service-";
@@ -59,7 +59,10 @@ pub async fn decide(
         };
         instance.status.restart_count = if is_same { before.status.restart_count.saturating_add(1) } else { 0 };
         match &goal {
-            Some(goal) => instance.begin(&goal.spec, room.actor.edge.now_ms()),
+            Some(goal) => {
+                update::inherit(&mut instance, before, goal);
+                instance.begin(&goal.spec, room.actor.edge.now_ms());
+            }
             None => instance.status.set_state(State::Stopped),
         }
         let mut transaction = Transaction::default();

@@ -10,16 +10,21 @@ mod spec;
 mod records;
 
 mod control;
+mod images;
 mod manage;
 mod observe;
 
 mod changes;
+mod events;
 mod goal;
 mod supervise;
+mod update;
 
 mod endpoints;
 mod health;
+mod keys;
 mod launch;
+mod secrets;
 
 mod tethers;
 mod tokens;
@@ -36,17 +41,18 @@ pub use tethers::ClusterTethers;
 const SERVICE: &str = "services";
 
 /// Serves `SupervisorService`.
-pub fn add_methods(services: &mut Services) {
+pub fn add_methods(services: &mut Services, containers: &Containers) {
     let reader = Arc::new(spec::Reader::default());
-    let for_create = reader.clone();
-    let for_update = reader.clone();
+    let for_create = manage::Tools { reader: reader.clone(), containers: containers.clone() };
+    let for_update = for_create.clone();
+    let for_restart = containers.clone();
     services.add(SERVICE, move |ctx, request| manage::create(ctx, request, for_create.clone()));
     services.add(SERVICE, move |ctx, request| manage::update(ctx, request, for_update.clone()));
     services.add(SERVICE, move |_, request| manage::render(request, reader.clone()));
     services.add(SERVICE, manage::delete);
     services.add(SERVICE, observe::get);
     services.add(SERVICE, observe::list);
-    services.add(SERVICE, control::restart);
+    services.add(SERVICE, move |ctx, request| control::restart(ctx, request, for_restart.clone()));
     services.add(SERVICE, control::wake);
     services.add(SERVICE, control::start_container);
 }
@@ -56,6 +62,7 @@ pub fn add_jobs(worker: &mut Worker, containers: &Containers) {
     conclave_records::links::add_jobs(worker);
     worker.listen(changes::jobs);
     worker.handle(changes::KIND, changes::apply);
+    worker.handle(events::KIND, events::deliver);
     for kind in [supervise::START, supervise::WATCH] {
         let containers = containers.clone();
         worker.handle(kind, move |attempt| supervise::step(attempt, containers.clone()));

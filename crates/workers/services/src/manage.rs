@@ -5,38 +5,49 @@ use std::sync::Arc;
 use conclave_auth::free_names::label_of;
 use conclave_auth::{PathRights, Rank};
 use conclave_client::ClientError;
+use conclave_containers::Containers;
 use conclave_edge::{ServiceContext, Transaction, refusal};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{self, ErrorReason, Service};
 use conclave_records::fields::{invalid, time_of};
 use conclave_records::{ALL_ROOMS, Result, etag, put, rooms};
+use conclave_types::FeatureLevel;
 use uuid::Uuid;
 
 use crate::changes::{Change, delete_services};
+use crate::goal::{self, Unchanged};
+use crate::images::Images;
 use crate::observe::{open_name, open_parent};
 use crate::records::{self, RoomServices, USED, id_of, serves};
-use crate::spec::{Reader, SCHEDULE_ANNOTATION, Spec, check_url};
-use crate::tokens;
+use crate::spec::{Container, Reader, SCHEDULE_ANNOTATION, Spec, check_url};
+use crate::{events, keys, launch, tokens};
 
 /// Maximum number of services of one room, and of the project itself. All start with a run.
 const MAX_SERVICES: usize = 32;
+
+#[derive(Clone)]
+pub struct Tools {
+    pub reader: Arc<Reader>,
+    pub containers: Containers,
+}
 
 /// The changes to one service.
 struct Edit {
     spec: Option<Spec>,
     paused: Option<bool>,
     gateway_url: String,
+    containers: Containers,
 }
 
 pub async fn create(
     ctx: ServiceContext,
     request: v1::CreateServiceRequest,
-    reader: Arc<Reader>,
+    Tools { reader, containers }: Tools,
 ) -> Result<v1::CreateServiceResponse> {
     let room = &open_parent(&ctx, &request.parent)?;
     let spec = reader.install(request.source.unwrap_or_default()).await?;
     let title = spec.metadata.name.clone();
-    let edit = Edit::new(Some(spec), request.paused.then_some(true), request.gateway_url)?;
+    let edit = Edit::new(Some(spec), request.paused.then_some(true), request.gateway_url, containers)?;
     let room_uid = if room.room == ALL_ROOMS { String::new() } else { rooms::get(&room.actor, &room.room).await?.uid };
     let (others, stale): (Vec<_>, Vec<_>) = room.own().await?.into_iter().partition(|other| serves(other, &room_uid));
     for Service { room_uid, .. } in stale {
@@ -69,6 +80,8 @@ pub async fn create(
     };
     edit.apply(&ctx, &mut service)?;
     let mut transaction = Change::announce(room, &id, &[service.spec.as_str()]);
+    events::announce(&mut transaction, room, "service.created", &service);
+    Images { room, containers: &edit.containers }.outdate(&Spec::of(&service)?).await;
     put(&mut transaction, USED, &true, None);
     room.store.create(&service.name, &service, transaction).await?;
     Ok(v1::CreateServiceResponse { service: Some(service) })
@@ -77,7 +90,7 @@ pub async fn create(
 pub async fn update(
     ctx: ServiceContext,
     request: v1::UpdateServiceRequest,
-    reader: Arc<Reader>,
+    Tools { reader, containers }: Tools,
 ) -> Result<v1::UpdateServiceResponse> {
     let (room, _) = open_name(&ctx, &request.name)?;
     let mut spec = None;
@@ -87,7 +100,7 @@ pub async fn update(
             return Err(title_taken());
         }
     }
-    let edit = Edit::new(spec, request.paused, request.gateway_url)?;
+    let edit = Edit::new(spec, request.paused, request.gateway_url, containers)?;
     Ok(v1::UpdateServiceResponse {
         service: Some(Box::pin(edit.commit(&ctx, &room, &request.name, &request.etag)).await?),
     })
@@ -101,6 +114,7 @@ pub async fn delete(ctx: ServiceContext, request: v1::DeleteServiceRequest) -> R
         Ok(Some(Change::announce(&room, id, &[service.spec.as_str()])))
     };
     room.store.delete_checked(&request.name, &plan).await?;
+    settle(&room, id).await;
     Ok(v1::DeleteServiceResponse {})
 }
 
@@ -109,12 +123,12 @@ pub async fn render(request: v1::RenderServiceRequest, reader: Arc<Reader>) -> R
 }
 
 impl Edit {
-    fn new(mut spec: Option<Spec>, paused: Option<bool>, gateway_url: String) -> Result<Edit> {
+    fn new(mut spec: Option<Spec>, paused: Option<bool>, gateway_url: String, containers: Containers) -> Result<Edit> {
         if !gateway_url.is_empty() {
             check_url("gateway_url", &gateway_url)?;
         }
         let enabled = spec.as_mut().and_then(|spec| spec.enabled.take());
-        Ok(Edit { spec, paused: paused.or(enabled.map(|enabled| !enabled)), gateway_url })
+        Ok(Edit { spec, paused: paused.or(enabled.map(|enabled| !enabled)), gateway_url, containers })
     }
 
     async fn commit(
@@ -124,14 +138,39 @@ impl Edit {
         name: &str,
         required_etag: &str,
     ) -> Result<Service> {
+        let current = room.store.find(name).await?;
+        let has_new_image = Box::pin(self.look_up_image(ctx, room, &current.value)).await?;
         let change = |service: &mut Service, transaction: &mut Transaction| -> Result<()> {
             etag::check(required_etag, &service.etag)?;
             let before = service.spec.clone();
             self.apply(ctx, service)?;
+            if has_new_image {
+                service.etag = Uuid::new_v4().to_string();
+            }
             *transaction = Change::announce(room, &id_of(service), &[before.as_str(), service.spec.as_str()]);
+            if service.spec != before {
+                events::announce(transaction, room, "service.updated", service);
+            }
             Ok(())
         };
-        room.store.change(name, room.store.find(name).await?, &change).await
+        let service = room.store.change(name, current, &change).await?;
+        settle(room, &id_of(&service)).await;
+        Ok(service)
+    }
+
+    /// Returns true if the service must restart although its spec stays the same.
+    async fn look_up_image(&self, ctx: &ServiceContext, room: &RoomServices, old: &Service) -> Result<bool> {
+        let Some(spec) = self.spec.as_ref().filter(|spec| spec.container.is_some()) else { return Ok(false) };
+        // This checks the caller's permissions before any registry sees a login.
+        let mut new = old.clone();
+        self.apply(ctx, &mut new)?;
+        let images = Images { room, containers: &self.containers };
+        images.outdate(spec).await;
+        if new.paused {
+            return Ok(false);
+        }
+        images.check_replacement(&Spec::of(old)?, spec).await?;
+        Ok(new.etag == old.etag && images.has_moved(old, spec).await)
     }
 
     fn apply(&self, ctx: &ServiceContext, service: &mut Service) -> Result<()> {
@@ -157,7 +196,25 @@ impl Edit {
             service.paused = paused;
         }
         let only_pauses = service.paused && self.spec.is_none() && self.gateway_url.is_empty();
-        if only_pauses { Ok(()) } else { authorize(ctx, &Spec::of(service)?).map_err(refusal) }
+        if only_pauses {
+            return Ok(());
+        }
+        let spec = Spec::of(service)?;
+        authorize(ctx, &spec).map_err(refusal)?;
+        let Some(container) = &spec.container else { return Ok(()) };
+        if container.reaches_project() {
+            ctx.require_level(FeatureLevel(4), "a spec with api_key, run_as or project storage")?;
+        }
+        // An imported service arrives paused, and may come from a cluster with other limits.
+        if service.paused { Ok(()) } else { self.containers.check(&launch::outline(&spec, container)) }
+    }
+}
+
+/// Does at once what the change's job would do a moment later, and still does after a failure here.
+async fn settle(room: &RoomServices, id: &str) {
+    let _ = Box::pin(keys::revoke_ended(&room.store, &room.room)).await;
+    if room.room != ALL_ROOMS {
+        let _ = Box::pin(goal::decide(room, id, Unchanged::Keep)).await;
     }
 }
 
@@ -169,12 +226,16 @@ fn authorize(ctx: &ServiceContext, spec: &Spec) -> std::result::Result<(), ApiEr
     if spec.container.iter().any(|container| container.secrets.is_some() || container.pull_secret.is_some()) {
         return Err(ApiError::scope_missing("an API key, for the secrets of the project"));
     }
+    if spec.container.iter().any(Container::reaches_project) {
+        return Err(ApiError::scope_missing("an API key, for api_key, run_as and project storage"));
+    }
     // A token may have any name, and so reach that name's secrets. Annotations can name queues and secrets.
     let has_annotations = |port: &v1::ServicePort| {
         !port.annotations.is_empty() || port.endpoints.iter().any(|endpoint| !endpoint.annotations.is_empty())
     };
     let acts_in_room = spec.container.is_some()
         || spec.tokens().next().is_some()
+        || spec.subscriptions().next().is_some()
         || spec.port_messages().iter().any(has_annotations)
         || spec.schedules().is_ok_and(|schedules| !schedules.is_empty());
     let rights = &ctx.claims.rights;

@@ -3,6 +3,7 @@
 //! ```text
 //! rooms/{room}/services/{id}  Service; the room is `-` for a service of the project
 //! instances/{room}/{id}       Instance, from the start of a run until the service has stopped
+//! requests/{container}        see `conclave_records::requests`
 //! used                        exists once the project has had a service
 //! ```
 
@@ -38,6 +39,12 @@ pub struct Instance {
     /// True if the instance follows a restart or a change of the spec.
     #[prost(bool, tag = "7")]
     pub is_replacement: bool,
+    /// See [`crate::update::exposure`].
+    #[prost(string, tag = "8")]
+    pub exposure: String,
+    /// The latest containers that were replaced, and may still be finishing their requests.
+    #[prost(string, repeated, tag = "9")]
+    pub retired: Vec<String>,
 }
 
 /// The services of one room, or those of the project if `room` is `-`.

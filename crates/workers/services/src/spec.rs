@@ -4,6 +4,7 @@
 
 mod check;
 mod read;
+mod settings;
 #[cfg(test)]
 mod tests;
 
@@ -16,6 +17,7 @@ use serde_json::{Map, Value};
 
 pub use check::check_url;
 pub use read::Reader;
+pub use settings::{CPU, EVENT_PREFIX, MEMORY, STOP_TIME};
 
 pub const SCHEDULE_ANNOTATION: &str = "meshagent.agent.schedule";
 /// Maximum number of ports, of tokens, of project secrets and of schedules. Each costs calls when a service starts.
@@ -112,15 +114,38 @@ pub struct Container {
     pub environment: Option<Vec<Variable>>,
     /// Ids of the project's secrets whose keys become variables.
     pub secrets: Option<Vec<String>>,
-    pub pull_secret: Option<String>,
+    pub pull_secret: Option<PullSecret>,
     pub storage: Option<Storage>,
     on_demand: Option<bool>,
     pub writable_root_fs: Option<bool>,
     pub private: Option<bool>,
     /// `none` for a container without a token of its own.
     pub template: Option<String>,
-    api_key: Option<Object>,
-    run_as: Option<Value>,
+    pub api_key: Option<ApiKey>,
+    pub run_as: Option<RunAs>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(untagged, expecting = "the id of a project's secret, or an object with the id of a service account's secret")]
+pub enum PullSecret {
+    OfProject(String),
+    OfAccount { id: String },
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ApiKey {
+    role: String,
+    pub name: String,
+    auto_provision: Option<bool>,
+}
+
+/// The service account whose secrets the service gets.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RunAs {
+    pub email: String,
+    scopes: Option<Vec<String>>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -140,7 +165,7 @@ pub struct Token {
     pub api: Option<Object>,
 }
 
-/// A secret of the room. With an identity, it is one that a MeshAgent participant of that name owns.
+/// A secret of the service account, or else of the room. With an identity, a MeshAgent participant of that name owns it.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Secret {
@@ -155,12 +180,12 @@ pub struct Storage {
     pub images: Option<Vec<Mount>>,
     pub files: Option<Vec<Mount>>,
     pub empty_dirs: Option<Vec<Mount>>,
-    project: Option<Vec<Value>>,
+    pub project: Option<Vec<Mount>>,
     volumes: Option<Vec<Value>>,
     configs: Option<Vec<Value>>,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Mount {
     pub path: String,
@@ -285,6 +310,12 @@ impl Spec {
 }
 
 impl Container {
+    /// True if the container gets something that belongs to the whole project, other than the project's secrets.
+    pub fn reaches_project(&self) -> bool {
+        let has_mount = self.storage.iter().any(|storage| storage.project.iter().flatten().next().is_some());
+        has_mount || self.api_key.is_some() || self.run_as.is_some()
+    }
+
     /// Splits the command as a shell does. Returns `None` if a quote is not closed.
     pub fn arguments(&self) -> Option<Vec<String>> {
         shlex::split(self.command.as_deref().unwrap_or_default())

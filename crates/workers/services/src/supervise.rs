@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Every write is conditional on the instance. A job whose chain was replaced may have started a container meanwhile,
-//! so it removes all containers but the present one before it ends.
+//! so it removes all containers that the instance does not name before it ends.
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ use serde::{Deserialize, Serialize};
 use crate::endpoints::Endpoints;
 use crate::goal::{self, CONTAINER_PREFIX, Goal, Unchanged};
 use crate::records::{Instance, RoomServices};
-use crate::{health, launch};
+use crate::{health, launch, update};
 
 /// The time limit allows for pulling a large image.
 pub const START: JobKind = JobKind { name: "service-start", concurrency: 256, timeout: Duration::from_secs(30 * 60) };
@@ -43,24 +43,34 @@ const PROLONG_EVERY: Duration = Duration::from_millis(900);
 
 /// The payload of a job, whose key is the room.
 #[derive(Serialize, Deserialize)]
-struct Step {
-    id: String,
-    chain: String,
+pub struct Step {
+    pub id: String,
+    pub chain: String,
+    pub retire: Option<update::Retirement>,
+}
+
+impl Step {
+    pub fn job(&self, room: &RoomServices, kind: JobKind) -> Job {
+        Job::new(kind.name, &room.actor.project, &room.room, self)
+    }
 }
 
 enum End {
-    Exit(i32),
+    /// With the reason, if one is known.
+    Exit(i32, String),
     Failure(String),
 }
 
 pub fn job(room: &RoomServices, instance: &Instance, kind: JobKind) -> Job {
-    let step = Step { id: instance.id.clone(), chain: instance.chain.clone() };
-    Job::new(kind.name, &room.actor.project, &room.room, &step)
+    Step { id: instance.id.clone(), chain: instance.chain.clone(), retire: None }.job(room, kind)
 }
 
 pub async fn step(attempt: Attempt, containers: Containers) -> Result<Next> {
-    let Step { id, chain } = attempt.job.input()?;
+    let Step { id, chain, retire } = attempt.job.input()?;
     let room = &RoomServices::open(&attempt.edge, &attempt.job.project, &attempt.job.key);
+    if let Some(old) = retire {
+        return update::remove_when_idle(attempt, room, old).await;
+    }
     let (current, goal) = Box::pin(goal::decide(room, &id, Unchanged::Keep)).await?;
     if current.value.chain != chain {
         return remove_leftovers(room, &id).await.map(|()| Next::Done);
@@ -102,6 +112,7 @@ pub async fn step(attempt: Attempt, containers: Containers) -> Result<Next> {
         back_off(&mut instance, end, attempt.edge.now_ms());
         tracing::debug!(room = room.room, service = id, error = instance.status.error, "service will be restarted");
     }
+    update::retire_previous(room, &mut instance, &goal, &mut transaction);
     put(&mut transaction, &key, &instance, None);
     let is_current = instance == current.value || room.store.commit(transaction).await?;
     let due_ms = ms_of(instance.status.restart_time).filter(|_| is_current).unwrap_or(0);
@@ -125,7 +136,14 @@ async fn start(
     let container_id = instance.status.container_id.clone();
     if let Some(mut request) = Box::pin(launch::prepare(room, &goal.service, &goal.spec)).await? {
         request.id.clone_from(&container_id);
-        Box::pin(room.actor.client()?.call(request)).await?;
+        let started = Box::pin(room.actor.client()?.call(request)).await;
+        // A quota that has no space for both versions must not hold the update up for good.
+        if started.as_ref().is_err_and(|error| error.reason == Some(ErrorReason::QuotaExceeded))
+            && !std::mem::take(&mut instance.status.previous_container_id).is_empty()
+        {
+            return Ok(None);
+        }
+        started?;
     }
     let endpoints = Endpoints { room, containers, goal, container_id: &container_id };
     let start_ms = ms_of(instance.status.start_time).unwrap_or(0);
@@ -184,9 +202,17 @@ async fn wait_for_end(room: &RoomServices, container_id: &str) -> Result<Option<
         return Ok(None);
     }
     let request = GetContainerRequest { name: format!("{}/containers/{container_id}", room.path()), wait: true };
-    let found = unless_gone(Box::pin(room.actor.client()?.call(request)).await)?;
+    let found = match unless_gone(Box::pin(room.actor.client()?.call(request)).await) {
+        // The container has ended, and its last files were refused.
+        Err(error) if error.reason == Some(ErrorReason::ContainerFailed) => {
+            return Ok(Some(End::Failure(error.message)));
+        }
+        found => found?,
+    };
     Ok(match found.container {
-        Some(found) => (found.state() == container::State::Exited).then_some(End::Exit(found.exit_code)),
+        Some(found) => {
+            (found.state() == container::State::Exited).then_some(End::Exit(found.exit_code, found.exit_reason))
+        }
         None => Some(End::Failure("the container was removed".into())),
     })
 }
@@ -202,10 +228,11 @@ fn back_off(instance: &mut Instance, end: End, now_ms: u64) {
     status.set_state(State::Backoff);
     status.restart_time = Some(time_of(now_ms + pause_ms));
     status.error = match end {
-        End::Exit(code) => {
+        End::Exit(code, reason) => {
             status.exit_code = Some(code);
             status.exit_time = Some(time_of(now_ms));
-            format!("the program ended with status {code}: read the container's log")
+            let reason = if reason.is_empty() { "read the container's log" } else { &reason };
+            format!("the program ended with status {code}: {reason:.1000}")
         }
         End::Failure(reason) => format!("{reason:.1000}"),
     };
@@ -217,9 +244,10 @@ async fn remove_leftovers(room: &RoomServices, id: &str) -> Result<()> {
     loop {
         let page = unless_gone(Box::pin(client.call(request.clone())).await)?;
         // Read after the list, so that every other listed container is older than this one.
-        let present = room.instance(id).await?.unwrap_or_default().value.status.container_id;
+        let Instance { status, retired, .. } = room.instance(id).await?.unwrap_or_default().value;
+        let named = [vec![status.container_id, status.previous_container_id], retired].concat();
         for found in page.containers {
-            if found.service == id && found.id.starts_with(CONTAINER_PREFIX) && found.id != present {
+            if found.service == id && found.id.starts_with(CONTAINER_PREFIX) && !named.contains(&found.id) {
                 unless_gone(
                     Box::pin(client.call(DeleteContainerRequest {
                         name: found.name,
@@ -255,7 +283,7 @@ mod tests {
         let pause_after = |life_ms: u64| {
             instance.status.set_state(State::Running);
             instance.status.start_time = Some(time_of(0));
-            back_off(&mut instance, End::Exit(1), life_ms);
+            back_off(&mut instance, End::Exit(1, String::new()), life_ms);
             (ms_of(instance.status.restart_time).unwrap() - life_ms) / 1_000
         };
         assert_eq!([5, 5, 5, 5, 5, 5, 5, 5, STABLE_MS].map(pause_after), [1, 2, 4, 8, 16, 32, 60, 60, 1]);

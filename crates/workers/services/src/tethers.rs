@@ -2,6 +2,8 @@
 
 use conclave_auth::meter::Pending;
 use conclave_auth::tether::{Tether, Tethers};
+use conclave_containers::is_shared_with;
+use conclave_edge::containers::PROJECT_STORAGE;
 use conclave_edge::{Edge, last_path_segment};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::Room;
@@ -46,8 +48,16 @@ impl ClusterTethers {
         let actor = &edge.own_actor(project);
         Ok(match tether {
             Tether::Room { room, uid } | Tether::Mount { room, uid } => rooms::find(actor, room, uid).await?.is_some(),
+            Tether::Share { uid, guest, read_only } => rooms::find(actor, PROJECT_STORAGE, uid)
+                .await?
+                .is_some_and(|storage| is_shared_with(&storage, guest, *read_only)),
             Tether::RoomName { room, since_ms } => {
                 !Links::of(edge, project).is_room_deleted_after(room, *since_ms).await?
+            }
+            Tether::Grant { room, uid, user, id } => {
+                let records = edge.project_room(project, "meshagent");
+                let grant = Box::pin(records.get::<Value>(&format!("grants/{room}.{uid}/{user}"))).await?;
+                grant.is_some_and(|grant| grant.value["id"] == *id) && rooms::find(actor, room, uid).await?.is_some()
             }
             Tether::Unspent { link } => !Links::of(edge, project).is_spent(link).await?,
             Tether::Service { room, uid, id, epoch } => {

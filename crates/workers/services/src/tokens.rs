@@ -25,7 +25,8 @@ pub fn settings(spec: &Spec) -> Value {
     let variables = spec.environment().iter().filter(|variable| variable.token.is_some());
     let names = Vec::from_iter(variables.map(|variable| &variable.name));
     let template = spec.container.as_ref().map(|container| [&container.template]);
-    json!([Vec::from_iter(spec.tokens()), names, template, spec.url()])
+    let key = spec.container.as_ref().map(|container| &container.api_key);
+    json!([Vec::from_iter(spec.tokens()), names, template, spec.url(), key])
 }
 
 /// True if the tokens with this epoch are valid in the room with this uid.

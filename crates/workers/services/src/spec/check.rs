@@ -5,12 +5,13 @@ use std::collections::BTreeSet;
 use conclave_auth::Role;
 use conclave_records::Result;
 use conclave_records::fields::{check_size, invalid};
+use conclave_records::requests::check_validation;
 use conclave_schedules::Timetable;
 use conclave_types::{ParticipantName, QueueName};
 use http::Uri;
 use http::uri::PathAndQuery;
 
-use super::{Container, Endpoint, MAX_PARTS, Port, SCHEDULE_ANNOTATION, Spec, Storage, Token, Variable};
+use super::{Container, Endpoint, MAX_PARTS, Port, PullSecret, SCHEDULE_ANNOTATION, Spec, Storage, Token, Variable};
 
 const MAX_NAME_BYTES: usize = 128;
 const MAX_URL_BYTES: usize = 2 << 10;
@@ -35,6 +36,7 @@ impl Spec {
             require(numbers.insert(number), &format!("ports[{index}].num"), "is used twice")?;
         }
         check_size("tokens", MAX_PARTS, self.tokens().count())?;
+        self.check_settings()?;
         self.check_agents()
     }
 
@@ -43,11 +45,11 @@ impl Spec {
         let is_connector = |endpoint: &Endpoint| {
             endpoint.mcp.as_ref().and_then(|mcp| mcp.get("openai_connector_id")).is_some_and(|id| id.is_string())
         };
-        let is_published = self.ports().iter().any(|(_, port)| port.published == Some(true));
+
         self.endpoints().next().is_some()
             && self.endpoints().all(is_connector)
             && !self.has_called_paths()
-            && !is_published
+            && !self.is_published()
     }
 
     fn check_agents(&self) -> Result<()> {
@@ -74,8 +76,17 @@ impl Container {
         let is_image = !image.is_empty() && image.bytes().all(|byte| byte.is_ascii_graphic());
         require(is_image, "container.image", "must name an image, such as python:3.13")?;
         require(self.arguments().is_some(), "container.command", "has a quote that is not closed")?;
-        require(self.api_key.is_none(), "container.api_key", "is not supported: pass an API key as a secret")?;
-        require(self.run_as.is_none(), "container.run_as", "is not supported: use a variable with a token")?;
+        if let Some(key) = &self.api_key {
+            require(key.role == "admin", "container.api_key.role", "must be admin")?;
+            require(
+                key.auto_provision != Some(false),
+                "container.api_key.auto_provision",
+                "must be true: pass an existing key as a secret",
+            )?;
+            require(!key.name.contains(char::is_control), "container.api_key.name", "must be one line")?;
+        }
+        let needs_account = matches!(self.pull_secret, Some(PullSecret::OfAccount { .. }));
+        require(!needs_account || self.run_as.is_some(), "container.run_as", "must name the owner of the pull_secret")?;
         check_size("container.secrets", MAX_PARTS, self.secrets.iter().flatten().count())?;
         check_size("container.environment", MAX_VARIABLES, self.environment.iter().flatten().count())?;
         for (index, variable) in self.environment.iter().flatten().enumerate() {
@@ -109,20 +120,25 @@ impl Token {
 
 impl Storage {
     fn check(&self) -> Result<()> {
-        for (name, list) in [("project", &self.project), ("volumes", &self.volumes), ("configs", &self.configs)] {
-            let rule = "is not supported: use room, images, files or empty_dirs";
+        for (name, list) in [("volumes", &self.volumes), ("configs", &self.configs)] {
+            let rule = "is not supported: use room, project, images, files or empty_dirs";
             require(list.iter().all(Vec::is_empty), &format!("container.storage.{name}"), rule)?;
         }
-        let lists =
-            [("room", &self.room), ("images", &self.images), ("files", &self.files), ("empty_dirs", &self.empty_dirs)];
+        let lists = [
+            ("room", &self.room),
+            ("project", &self.project),
+            ("images", &self.images),
+            ("files", &self.files),
+            ("empty_dirs", &self.empty_dirs),
+        ];
         for (name, list) in lists {
             for (index, mount) in list.iter().flatten().enumerate() {
                 let field = |part: &str| format!("container.storage.{name}[{index}].{part}");
                 require(mount.path.starts_with('/'), &field("path"), "must start with a slash")?;
                 require(mount.text.is_some() == (name == "files"), &field("text"), "must be set for files only")?;
                 require(mount.image.is_some() == (name == "images"), &field("image"), "must be set for images only")?;
-                let is_allowed = mount.subpath.is_none() || matches!(name, "room" | "images");
-                require(is_allowed, &field("subpath"), "is only for room and images")?;
+                let is_allowed = mount.subpath.is_none() || matches!(name, "room" | "project" | "images");
+                require(is_allowed, &field("subpath"), "is only for room, project and images")?;
             }
         }
         Ok(())
@@ -136,10 +152,12 @@ impl Port {
         let is_type = matches!(self.r#type.as_deref(), None | Some("http" | "tcp"));
         require(is_type, &format!("{field}.type"), "must be http or tcp")?;
         require(self.host_port.is_none(), &format!("{field}.host_port"), "is not supported: create a route")?;
+        self.annotations.iter().try_for_each(check_validation)?;
         self.liveness.iter().try_for_each(|path| check_path(&format!("{field}.liveness"), path))?;
         for (index, endpoint) in self.endpoints.iter().flatten().enumerate() {
             let field = format!("{field}.endpoints[{index}]");
             check_path(&format!("{field}.path"), &endpoint.path)?;
+            endpoint.annotations.iter().try_for_each(check_validation)?;
             endpoint.meshagent.iter().try_for_each(|token| token.check(&format!("{field}.meshagent")))?;
         }
         Ok(())

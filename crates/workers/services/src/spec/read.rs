@@ -13,12 +13,15 @@ use minijinja::{Environment, ErrorKind};
 use serde_json::{Value, json};
 use tokio::sync::{Semaphore, oneshot};
 
-use super::{Spec, TemplateVariable};
+use super::{Mount, Spec, Storage, TemplateVariable};
 
 const TEXT: &str = "source.text";
 const MAX_TEXT_BYTES: usize = 128 << 10;
-const MAX_TEMPLATE_BYTES: usize = 32 << 10;
-/// Jinja recurses once for each operator in a chain, which only the template's size bounds. Unused stack costs no memory.
+/// A stored spec also has its template, and must fit one entry.
+const MAX_STORED_BYTES: usize = 250 << 10;
+/// All text between two tags is one token.
+const MAX_TEMPLATE_TOKENS: usize = 32 << 10;
+/// Jinja recurses once for each operator in a chain, which only the number of tokens bounds. Unused stack costs no memory.
 const STACK_BYTES: usize = 256 << 20;
 /// Maximum number of texts that one gateway reads at a time.
 const THREADS: usize = 2;
@@ -76,7 +79,7 @@ fn install(source: &ServiceSource) -> Result<Spec> {
     }
     spec.kind = Some(SERVICE.into());
     spec.check()?;
-    check_size(TEXT, MAX_TEXT_BYTES, spec.to_json().len())?;
+    check_size(TEXT, MAX_STORED_BYTES, spec.to_json().len())?;
     Ok(spec)
 }
 
@@ -94,7 +97,8 @@ impl Spec {
 }
 
 fn read(source: &ServiceSource) -> Result<Spec> {
-    check_size(TEXT, MAX_TEXT_BYTES, source.text.len())?;
+    // A stored spec can be sent again as it is.
+    check_size(TEXT, if source.template { MAX_TEXT_BYTES } else { MAX_STORED_BYTES }, source.text.len())?;
     check_size(
         "source.values",
         MAX_VALUES_BYTES,
@@ -114,14 +118,33 @@ fn read(source: &ServiceSource) -> Result<Spec> {
     spec.id = None;
     spec.files.take_if(|files| files.is_empty());
     if let Some(container) = &mut spec.container {
-        container.template.take_if(|template| template == "agent");
+        if container.template.take_if(|template| template == "agent").is_some() {
+            mount_room(container.storage.get_or_insert_default());
+        }
         container.secrets.take_if(|secrets| secrets.is_empty());
     }
     Ok(spec)
 }
 
+/// MeshAgent's template `agent` promises the room's files at `/data`, unless the spec has its own mounts for either.
+fn mount_room(storage: &mut Storage) {
+    const DATA: &str = "/data";
+    let others = [&storage.project, &storage.images, &storage.files, &storage.empty_dirs];
+    let is_taken =
+        others.into_iter().flatten().flatten().any(|mount| std::path::Path::new(&mount.path).starts_with(DATA));
+    if !is_taken && storage.room.iter().all(Vec::is_empty) {
+        storage.room = Some(vec![Mount { path: DATA.into(), ..Mount::default() }]);
+    }
+}
+
 fn fill(template: &str, values: &BTreeMap<String, String>) -> Result<String> {
-    check_size(TEXT, MAX_TEMPLATE_BYTES, template.len())?;
+    let mut tokens = minijinja::machinery::tokenize(template, false, Default::default()).map_while(|token| token.ok());
+    if tokens.nth(MAX_TEMPLATE_TOKENS).is_some() {
+        return Err(invalid(
+            TEXT,
+            &format!("has more than {MAX_TEMPLATE_TOKENS} words and signs in its tags: use fewer"),
+        ));
+    }
     let mut jinja = Environment::new();
     jinja.set_fuel(Some(MAX_TEMPLATE_STEPS));
     let text = jinja.render_named_str("template", template, values.clone()).map_err(|error| match error.kind() {
