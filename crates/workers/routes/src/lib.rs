@@ -4,6 +4,7 @@
 //! The [`mod@service`] checks a route's [domain](domains) and [`rules`], and keeps it in the [`directory`]. The gateway
 //! hands all requests for such domains to [`serve`].
 
+mod cors;
 mod domains;
 mod rules;
 
@@ -16,5 +17,5 @@ mod serve;
 pub use cleanup::{add_jobs, delete_project};
 pub use directory::restore;
 pub use domains::Domains;
-pub use serve::{Options, service};
+pub use serve::{LOGIN_PATHS, Options, login_service, service};
 pub use service::add_methods;

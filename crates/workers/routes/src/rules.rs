@@ -77,7 +77,11 @@ fn check_target(rule: &mut RouteRule, claims: &Claims) -> Result<()> {
     }
 }
 
-fn check_files(RouteFiles { folder, index, not_found, .. }: &mut RouteFiles, claims: &Claims) -> Result<()> {
+fn check_files(
+    RouteFiles { folder, index, not_found, cors_rules, .. }: &mut RouteFiles,
+    claims: &Claims,
+) -> Result<()> {
+    crate::cors::check(cors_rules)?;
     for (field, path) in [("folder", &mut *folder), ("index", &mut *index), ("not_found", not_found)] {
         *path = path.trim_matches('/').to_owned();
         if !path.is_empty() {

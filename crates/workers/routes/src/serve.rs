@@ -3,9 +3,11 @@
 mod awake;
 mod failure;
 mod files;
+mod login;
 mod port;
 mod proxy;
 mod queue;
+mod signature;
 mod visit;
 
 use std::convert::Infallible;
@@ -22,7 +24,8 @@ use tokio::sync::Semaphore;
 use crate::directory::Directory;
 use crate::{Domains, rules};
 use failure::{Failure, Result};
-use visit::Visit;
+pub use login::provider::{LOGIN_PATHS, login_service};
+use visit::{Audience, Visit};
 
 /// Memory for the request bodies that are read whole: those for queues and for external services.
 const BUFFER_BYTES: usize = 256 << 20;
@@ -32,19 +35,32 @@ pub struct Options {
     pub containers: Arc<dyn ContainerStreams>,
     /// Gives a caller the room that its credential stands for in another protocol.
     pub sign_in: fn(Caller) -> BoxFuture<'static, std::result::Result<Caller, ClientError>>,
+    pub by_grant: ByGrant,
+    /// The gateway's own address for browsers.
+    pub login_url: Option<String>,
 }
+
+/// Returns a person with the permissions of their grant for the room with this name and uid, if they have one.
+type ByGrant =
+    for<'a> fn(&'a Caller, &'a str, &'a str) -> BoxFuture<'a, std::result::Result<Option<Caller>, ClientError>>;
 
 struct Shared {
     edge: Edge,
     options: Options,
     awake: Arc<awake::BusyRooms>,
     buffers: Arc<Semaphore>,
+    renewals: login::Renewals,
 }
 
 /// Returns the HTTP service for all requests that [`Domains::of_request`] selects.
 pub fn service(edge: Edge, options: Options) -> HttpService {
-    let shared =
-        Arc::new(Shared { edge, options, awake: Arc::default(), buffers: Semaphore::new(BUFFER_BYTES).into() });
+    let shared = Arc::new(Shared {
+        edge,
+        options,
+        awake: Arc::default(),
+        renewals: Default::default(),
+        buffers: Semaphore::new(BUFFER_BYTES).into(),
+    });
     HttpService::new(tower::service_fn(move |request: Request<Body>| {
         let operation = shared.edge.operation("request", request.headers());
         let answer: BoxFuture<'static, _> = Box::pin(answer(shared.clone(), request));
@@ -62,7 +78,7 @@ async fn answer(shared: Arc<Shared>, request: Request<Body>) -> Result<Response<
     })?;
     let domain = shared.options.domains.of_request(&head.uri, &head.headers).ok_or_else(missing)?;
     let record = Directory::of(&shared.edge).get(&domain).await?.ok_or_else(missing)?.value;
-    let rule = rules::find(&record.route.rules, &path).ok_or_else(missing)?.clone();
+    let rule = rules::find(&record.route.rules, &path).cloned();
     if !record.is_live(&shared.edge, &shared.options.domains).await? {
         return Err(missing());
     }
@@ -70,10 +86,14 @@ async fn answer(shared: Arc<Shared>, request: Request<Body>) -> Result<Response<
         return Err(Failure::unavailable("the route is paused"));
     }
     let mut visit = Visit::new(shared, record, head, path, permit);
+    if visit.path.starts_with(login::PREFIX) {
+        return Box::pin(login::answer(&visit, body)).await;
+    }
+    let rule = rule.ok_or_else(missing)?;
     match &rule.target {
         Some(Target::Port(number)) => Box::pin(port::answer(visit, &rule, *number, body)).await,
         Some(Target::Queue(name)) => {
-            visit.admit(rule.public.into()).await?;
+            visit.admit(if rule.public { Audience::Public } else { Audience::Bearers }).await?;
             Box::pin(queue::send(&visit, name, body)).await
         }
         Some(Target::Files(folder)) => Box::pin(files::answer(visit, &rule, folder)).await,

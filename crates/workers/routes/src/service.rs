@@ -4,6 +4,7 @@ use conclave_edge::{ServiceContext, Services, last_path_segment, refusal};
 use conclave_proto::resource::RoomPath;
 use conclave_proto::v1::{self, Route};
 use conclave_records::fields::{check_labels, invalid, time_of};
+use conclave_records::requests::check_validation;
 use conclave_records::{Result, Versioned, etag, mask, rooms};
 
 use crate::directory::{Directory, ROUTES, Record};
@@ -33,6 +34,7 @@ async fn create(
         return Err(invalid("domain", "must be a name that the setting gateway.route_domains allows for this project"));
     }
     check_labels("annotations", &annotations)?;
+    check_validation(&annotations)?;
     let rules = rules::checked(rules, &ctx.claims)?;
     let (create_time, creator) = (Some(time_of(ctx.edge.now_ms())), ctx.claims.participant.to_string());
     let mut route = Route { domain, rules, annotations, create_time, creator, ..Default::default() };
@@ -63,6 +65,7 @@ async fn update(ctx: ServiceContext, request: v1::UpdateRouteRequest) -> Result<
     ];
     let [moves, sets_rules, sets_annotations, sets_paused] = mask::select(request.update_mask.as_ref(), fields)?;
     check_labels("annotations", &request.annotations)?;
+    check_validation(&request.annotations)?;
     let current = find(&ctx, &request.name).await?;
     let destination = if moves { Some(rooms::destination(&ctx, request.new_room()).await?) } else { None };
     let plan = |mut record: Record| {

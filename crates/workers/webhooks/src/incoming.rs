@@ -8,7 +8,7 @@
 //! ```
 
 pub mod receive;
-mod verify;
+pub mod verify;
 
 use std::time::Duration;
 

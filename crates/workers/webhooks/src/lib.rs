@@ -14,6 +14,7 @@ use conclave_edge::Services;
 use conclave_worker::Worker;
 
 pub use incoming::receive::{PATHS, service};
+pub use incoming::verify::{Request as SignedRequest, Verified};
 pub use outgoing::deliver::Options;
 
 /// The name of both services in the scope `manage`.

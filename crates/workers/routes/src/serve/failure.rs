@@ -10,21 +10,27 @@ use tonic::Code;
 pub type Result<T> = std::result::Result<T, Failure>;
 
 pub struct Failure {
-    status: StatusCode,
+    pub status: StatusCode,
     text: String,
+    /// Replaces the JSON, for a browser.
+    page: Option<Box<Response<Body>>>,
 }
 
 impl Failure {
     pub fn new(status: StatusCode, text: impl Into<String>) -> Failure {
-        Failure { status, text: text.into() }
+        Failure { status, text: text.into(), page: None }
     }
 
     pub fn unavailable(text: impl Into<String>) -> Failure {
         Failure::new(StatusCode::SERVICE_UNAVAILABLE, text)
     }
 
+    pub fn shown_as(self, page: Response<Body>) -> Failure {
+        Failure { page: Some(Box::new(page)), ..self }
+    }
+
     pub fn response(self) -> Response<Body> {
-        let mut response = web::json(self.status, &json!({"error": self.text}));
+        let mut response = self.page.map_or_else(|| web::json(self.status, &json!({"error": self.text})), |page| *page);
         let (name, value) = match self.status {
             StatusCode::UNAUTHORIZED => (WWW_AUTHENTICATE, "Bearer"),
             StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => (RETRY_AFTER, "1"),

@@ -9,25 +9,27 @@ use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, header};
 use tonic::Code;
 
 use super::failure::{Failure, Result, empty, wrong_method};
-use super::visit::Visit;
+use super::visit::{Audience, Visit};
+use crate::cors;
 use crate::rules::below;
 
 pub async fn answer(mut visit: Box<Visit>, rule: &RouteRule, site: &RouteFiles) -> Result<Response<Body>> {
+    let cors = cors::headers(site, &visit.head.headers);
+    let private = if cors.contains_key(header::ACCESS_CONTROL_ALLOW_CREDENTIALS) {
+        Audience::MembersOnOtherSite
+    } else {
+        Audience::Members
+    };
     let mut response = match visit.head.method {
         Method::GET | Method::HEAD => {
-            visit.admit(rule.public.into()).await?;
+            visit.admit(if rule.public { Audience::Public } else { private }).await?;
             let rest = below(&visit.path, &rule.path).unwrap_or_default();
             Box::pin(page(&visit, site, rest)).await.unwrap_or_else(Failure::response)
         }
-        Method::OPTIONS if site.cors => empty(StatusCode::NO_CONTENT),
+        Method::OPTIONS if !cors.is_empty() => empty(StatusCode::NO_CONTENT),
         _ => wrong_method("GET, HEAD"),
     };
-    if site.cors {
-        let headers = response.headers_mut();
-        headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
-        headers.insert(header::ACCESS_CONTROL_ALLOW_HEADERS, HeaderValue::from_static("*, authorization"));
-        headers.insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static("*"));
-    }
+    response.headers_mut().extend(cors);
     Ok(visit.stream(response))
 }
 

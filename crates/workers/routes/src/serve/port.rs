@@ -1,62 +1,49 @@
-//! Finds the service that publishes a port, wakes it, and connects to it.
+//! Admits a request for a published port, and passes it to the port or to the queue that its annotation names.
 
-use std::sync::Arc;
-use std::time::Duration;
+mod published;
+mod upload;
 
-use conclave_edge::containers::Connection;
-use conclave_edge::{Body, last_path_segment};
-use conclave_proto::v1::list_services_request::View;
-use conclave_proto::v1::service_status::State;
-use conclave_proto::v1::{ListServicesRequest, RouteRule, ServicePort, WakeServiceRequest};
-use http::{Request, Response, StatusCode};
-use hyper::body::Incoming;
-use hyper::client::conn::http1::SendRequest;
-use parking_lot::Mutex;
-use tokio::time::{sleep, timeout};
+use conclave_edge::Body;
+use conclave_proto::v1::{RouteRule, ServicePort};
+use conclave_records::requests::{VALIDATION_METHOD, VALIDATION_SECRET};
+use conclave_webhooks::Verified;
+use http::header::CONTENT_TYPE;
+use http::{HeaderValue, Response, StatusCode};
+use http_body_util::Full;
 
-use super::awake::CAUSE;
+pub use self::published::Published;
 use super::failure::{Failure, Result};
-use super::visit::{Audience, SILENCE, Visit};
-use super::{proxy, queue};
+use super::visit::{Audience, Visit};
+use super::{proxy, queue, signature};
 use crate::rules::below;
 
 const QUEUE_ANNOTATION: &str = "meshagent.request.queue";
-const VALIDATION_ANNOTATION: &str = "meshagent.request.validation.method";
-/// Time for which a request waits for its service to start, which may include pulling an image.
-const START_TIMEOUT: Duration = Duration::from_secs(60);
-/// Pause before a service that does not listen is woken again.
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
-/// Maximum number of connections to one port that are kept for further requests.
-const MAX_KEPT_CONNECTIONS: usize = 64;
+/// Maximum size of a signed body, which is read whole before its sender is known.
+const MAX_SIGNED_BYTES: usize = 4 << 20;
 
-#[derive(Clone)]
-pub struct Published {
-    /// The service's resource name in the route's room.
-    service: String,
-    port: Arc<ServicePort>,
-    /// The container that has last accepted a connection.
-    container: Option<String>,
-    /// A new connection costs a call to the engine. These close with the cached port, before a server's idle timeout.
-    connections: Arc<Mutex<Vec<SendRequest<Body>>>>,
-}
-
-pub async fn answer(mut visit: Box<Visit>, rule: &RouteRule, number: u32, body: Body) -> Result<Response<Body>> {
+pub async fn answer(mut visit: Box<Visit>, rule: &RouteRule, number: u32, mut body: Body) -> Result<Response<Body>> {
     let recent = visit.shared.awake.recent_port(&visit.route, number);
     let published = match &recent {
         Some(published) => published.clone(),
-        None => Box::pin(find(&visit, number)).await?,
+        None => Box::pin(Published::find(&visit, number)).await?,
     };
     let port = published.port.clone();
     let prefix = if rule.strip_prefix { rule.path.as_str() } else { "" };
     let path = below(&visit.path, prefix).unwrap_or_default().to_owned();
-    let validation =
-        annotation(&port, &path, VALIDATION_ANNOTATION).or(visit.route.annotations.get(VALIDATION_ANNOTATION));
-    let audience = match validation.map(String::as_str) {
-        None => port.public.into(),
-        Some("bearer") => Audience::Room,
-        Some(_) => {
-            let text = format!("{VALIDATION_ANNOTATION} can only be bearer; incoming webhooks verify signatures");
-            return Err(Failure::new(StatusCode::NOT_IMPLEMENTED, text));
+    let setting = |key| annotation(&port, &path, key).or(visit.route.annotations.get(key));
+    let mut signed = None;
+    let audience = match setting(VALIDATION_METHOD).map(String::as_str) {
+        None if port.public => Audience::Public,
+        None | Some("cookie") => Audience::Members,
+        Some("bearer" | "jwt") => Audience::Bearers,
+        Some(sender) => {
+            let (bytes, permit) = visit.read(body, MAX_SIGNED_BYTES).await?;
+            match Box::pin(signature::verify(&visit, sender, setting(VALIDATION_SECRET), &bytes)).await? {
+                Verified::Challenge(text) => return Ok(plain_text(text)),
+                Verified::Event(id) => signed = Some((id, permit)),
+            }
+            body = Body::new(Full::new(bytes));
+            Audience::Public
         }
     };
     visit.admit(audience).await?;
@@ -64,20 +51,28 @@ pub async fn answer(mut visit: Box<Visit>, rule: &RouteRule, number: u32, body: 
     if let (None, Some(room)) = (recent, &visit.room) {
         room.ports.lock().insert(number, published.clone());
     }
-    if let Some(queue) = annotation(&port, &path, QUEUE_ANNOTATION) {
-        return Box::pin(queue::send_wrapped(&visit, queue, body)).await;
+    match annotation(&port, &path, QUEUE_ANNOTATION) {
+        Some(queue) => Box::pin(queue::send_wrapped(&visit, queue, body, signed.and_then(|(id, _)| id))).await,
+        None => Box::pin(pass_on(visit, &published, prefix, body)).await,
     }
+}
+
+async fn pass_on(mut visit: Box<Visit>, published: &Published, prefix: &str, body: Body) -> Result<Response<Body>> {
+    let interrupted = visit.interrupted();
+    let url = &published.port.url;
+    let (body, silence) = upload::watch(body);
     let exchange = Box::pin(async {
-        let request = proxy::request(&visit, &port.url, prefix, body)?;
-        if !port.url.is_empty() {
-            return proxy::send_outside(&visit, request).await;
+        let request = proxy::request(&visit, url, prefix, body)?;
+        if url.is_empty() {
+            published.send(&mut visit, request).await
+        } else {
+            proxy::send_outside(&visit, request).await
         }
-        send(&visit, &published, request).await
     });
-    let silent = |_| Failure::new(StatusCode::GATEWAY_TIMEOUT, "the service did not answer in time");
     let response = tokio::select! {
-        response = timeout(SILENCE, exchange) => response.map_err(silent)??,
-        () = visit.interrupted() => return Err(Failure::unavailable("the gateway stops, or the credential has ended")),
+        response = exchange => response?,
+        () = silence => return Err(Failure::new(StatusCode::GATEWAY_TIMEOUT, "the service did not answer in time")),
+        () = interrupted => return Err(Failure::unavailable("the gateway stops, or the credential has ended")),
     };
     proxy::respond(visit, response)
 }
@@ -89,73 +84,8 @@ fn annotation<'a>(port: &'a ServicePort, path: &str, key: &str) -> Option<&'a St
     values.max().map(|(_, value)| value).or(port.annotations.get(key))
 }
 
-async fn find(visit: &Visit, number: u32) -> Result<Published> {
-    let parent = format!("rooms/{}", visit.route.room);
-    let mut request = ListServicesRequest { parent, view: View::All.into(), ..Default::default() };
-    loop {
-        let page = visit.owner.call(request.clone()).await?;
-        for service in page.services.into_iter().filter(|service| !service.paused) {
-            if let Some(port) = service.ports.into_iter().find(|port| port.published && port.number == number) {
-                let service = format!("{}/services/{}", request.parent, last_path_segment(&service.name));
-                return Ok(Published { service, port: Arc::new(port), container: None, connections: Arc::default() });
-            }
-        }
-        if page.next_page_token.is_empty() {
-            let remedy = "mark the port as published, or resume its service";
-            return Err(Failure::unavailable(format!("no service of the room publishes the port {number}: {remedy}")));
-        }
-        request.page_token = page.next_page_token;
-    }
-}
-
-async fn send(visit: &Visit, published: &Published, request: Request<Body>) -> Result<Response<Incoming>> {
-    let idle = published.connections.lock().extract_if(.., |sender| sender.is_ready()).next();
-    let mut sender = match idle {
-        Some(sender) => sender,
-        None => {
-            let late = |_| Failure::new(StatusCode::GATEWAY_TIMEOUT, "the service did not start in time: try again");
-            let connection = timeout(START_TIMEOUT, connect(visit, published)).await.map_err(late)??;
-            proxy::handshake(connection).await?
-        }
-    };
-    let response = sender.send_request(request).await.map_err(proxy::broken)?;
-    let mut kept = published.connections.lock();
-    kept.retain(|sender| !sender.is_closed());
-    if kept.len() < MAX_KEPT_CONNECTIONS {
-        kept.push(sender);
-    }
-    Ok(response)
-}
-
-/// Retries only the connection. A request is never sent twice.
-async fn connect(visit: &Visit, published: &Published) -> Result<Box<dyn Connection>> {
-    let number = published.port.number;
-    let containers = &visit.shared.options.containers;
-    if let Some(container) = &published.container
-        && let Ok(connection) = containers.connect(&visit.owner.project, container, number as u16).await
-    {
-        return Ok(connection);
-    }
-    loop {
-        let request = WakeServiceRequest { name: published.service.clone(), cause: CAUSE.into() };
-        let status = Box::pin(visit.owner.call(request)).await?.status.unwrap_or_default();
-        match status.state() {
-            State::Starting => {}
-            State::Running => {
-                let container = format!("rooms/{}/containers/{}", visit.route.room, status.container_id);
-                if let Ok(connection) = containers.connect(&visit.owner.project, &container, number as u16).await {
-                    if let Some(room) = &visit.room
-                        && let Some(cached) = room.ports.lock().get_mut(&number)
-                        && cached.service == published.service
-                    {
-                        cached.container = Some(container);
-                    }
-                    return Ok(connection);
-                }
-            }
-            // The service's error may name images and secrets, so a visitor does not get it.
-            _ => return Err(Failure::unavailable("the service is not running: its status gives the reason")),
-        }
-        sleep(RETRY_PAUSE).await;
-    }
+fn plain_text(text: String) -> Response<Body> {
+    let mut response = Response::new(Body::new(text));
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain"));
+    response
 }

@@ -11,6 +11,7 @@ use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 
 use super::failure::{Failure, Result};
+use super::login;
 use super::visit::{OPERATION, Visit};
 use crate::domains::authority;
 
@@ -29,6 +30,10 @@ const HOP_HEADERS: [&str; 8] = [
 ];
 /// Headers that name the verified caller to the service.
 const CALLER_HEADERS: [&str; 2] = ["x-conclave-participant", "x-meshagent-user"];
+
+/// The header with the `api` grant of the caller's token.
+const SCOPE_HEADER: &str = "x-meshagent-api-scope";
+const MAX_SCOPE_BYTES: usize = 4 << 10;
 
 /// Builds the request for the service at `base`, which is empty for a container. Takes `prefix` off the path.
 pub fn request(visit: &Visit, base: &str, prefix: &str, body: Body) -> Result<Request<Body>> {
@@ -79,6 +84,8 @@ pub fn respond(mut visit: Box<Visit>, mut answer: Response<Incoming>) -> Result<
     if answer.status() != StatusCode::SWITCHING_PROTOCOLS {
         return Ok(visit.stream(response.map(|_| Body::new(answer.into_body()))));
     }
+    // A WebSocket may never end, so it does not hold up an update.
+    visit.request_mark = None;
     let client = visit.head.extensions.remove::<OnUpgrade>().filter(|_| is_websocket(&visit.head.headers));
     tokio::spawn(tunnel(visit, client.ok_or_else(|| broken(()))?, hyper::upgrade::on(&mut answer)));
     add_upgrade(response.headers_mut());
@@ -108,11 +115,12 @@ fn request_headers(visit: &Visit) -> HeaderMap {
     let head = &visit.head;
     let mut headers = end_to_end(&head.headers);
     // Some servers read an underscore as a hyphen.
-    let is_reserved = |name: &str| CALLER_HEADERS.contains(&name) || name == "x-meshagent-api-scope";
+    let is_reserved = |name: &str| CALLER_HEADERS.contains(&name) || name == SCOPE_HEADER;
     for name in head.headers.keys().filter(|name| is_reserved(&name.as_str().replace('_', "-"))) {
         headers.remove(name);
     }
-    if visit.caller.is_some() {
+    headers.remove(COOKIE);
+    if visit.caller.is_some() && !visit.has_login {
         // The credential may allow far more than the service should be able to do.
         headers.remove(AUTHORIZATION);
     }
@@ -123,6 +131,14 @@ fn request_headers(visit: &Visit) -> HeaderMap {
     };
     if let Some(caller) = &visit.caller {
         CALLER_HEADERS.into_iter().for_each(|name| set(name, caller.name.as_bytes()));
+        let claims = caller.token_claims().unwrap_or_default();
+        let api = claims["grants"].as_array().into_iter().flatten().find(|grant| grant["name"] == "api");
+        // Many servers refuse a request with more than 8 KiB of headers.
+        if let Some(scope) =
+            Some(api.map_or("{}".into(), |api| api["scope"].to_string())).filter(|text| text.len() <= MAX_SCOPE_BYTES)
+        {
+            set(SCOPE_HEADER, scope.as_bytes());
+        }
     }
     let host = authority(&head.uri, &head.headers).unwrap_or_default();
     set("host", host.as_bytes());
@@ -130,8 +146,8 @@ fn request_headers(visit: &Visit) -> HeaderMap {
     let origin = web::base_url(head, visit.shared.edge.tls());
     set("x-forwarded-proto", origin.split(':').next().unwrap_or_default().as_bytes());
     // HTTP/2 may split the cookies, which HTTP/1.1 wants in one header.
-    let cookies: Vec<&[u8]> = head.headers.get_all(COOKIE).iter().map(HeaderValue::as_bytes).collect();
-    if cookies.len() > 1 {
+    let cookies = login::cookies::of_service(&head.headers);
+    if !cookies.is_empty() {
         set("cookie", &cookies.join(&b"; "[..]));
     }
     headers

@@ -2,12 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
 use conclave_edge::{Actor, Body, web};
 use conclave_proto::v1::{NewItem, SendItemsRequest};
 use conclave_records::rooms;
 use conclave_types::limits::MAX_ITEM_BYTES;
 use http::{Method, Response, StatusCode};
 use serde_json::json;
+use sha2::{Digest, Sha256};
 
 use super::awake::CAUSE;
 use super::failure::{Failure, Result, empty, wrong_method};
@@ -24,7 +27,7 @@ pub async fn send(visit: &Visit, queue: &str, body: Body) -> Result<Response<Bod
 }
 
 /// Sends `{"body": TEXT}`, as the annotation of a service's port asks.
-pub async fn send_wrapped(visit: &Visit, queue: &str, body: Body) -> Result<Response<Body>> {
+pub async fn send_wrapped(visit: &Visit, queue: &str, body: Body, event_id: Option<String>) -> Result<Response<Body>> {
     let (body, _permit) = visit.read(body, MAX_ITEM_BYTES).await?;
     let text = str::from_utf8(&body).map_err(|_| Failure::new(StatusCode::BAD_REQUEST, "the body must be UTF-8"))?;
     let body = json!({"body": text}).to_string();
@@ -32,7 +35,9 @@ pub async fn send_wrapped(visit: &Visit, queue: &str, body: Body) -> Result<Resp
         return Err(web::Refusal::TooLarge { limit: MAX_ITEM_BYTES }.into());
     }
     let item = NewItem { body: body.into(), content_type: "application/json".into(), ..Default::default() };
-    commit(visit, &visit.owner, queue, item).await
+    let message_id =
+        event_id.map(|id| format!("event/{}", BASE64_STANDARD.encode(Sha256::digest(id)))).unwrap_or_default();
+    commit(visit, &visit.owner, queue, NewItem { message_id, ..item }).await
 }
 
 async fn commit(visit: &Visit, sender: &Actor, queue: &str, item: NewItem) -> Result<Response<Body>> {
@@ -40,7 +45,7 @@ async fn commit(visit: &Visit, sender: &Actor, queue: &str, item: NewItem) -> Re
     let headers = BTreeMap::from([("route".to_owned(), visit.route.domain.clone()), ("path".to_owned(), path)]);
     // The prefix keeps a visitor from suppressing the items of other senders.
     let key = Some(header(visit, "idempotency-key")).filter(|key| !key.is_empty());
-    let message_id = key.map(|key| format!("route/{key}")).unwrap_or_default();
+    let message_id = key.map(|key| format!("route/{key}")).unwrap_or(item.message_id);
     // Wait for the run, so that no crash leaves the item in a sleeping room.
     rooms::wake(&visit.owner, &visit.route.room, CAUSE).await?;
     let parent = format!("rooms/{}/queues/{queue}", visit.route.room);

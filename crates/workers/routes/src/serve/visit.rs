@@ -9,16 +9,16 @@ use conclave_proto::v1::{CredentialKind, Route};
 use futures::StreamExt;
 use futures::future::OptionFuture;
 use http::request::Parts;
-use http::{Response, StatusCode};
+use http::{HeaderValue, Response, StatusCode, header};
 use http_body::Body as _;
 use http_body_util::{BodyExt, StreamBody};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{sleep, timeout};
 use tonic::{Code, Status};
 
-use super::Shared;
 use super::awake::BusyRoom;
 use super::failure::{Failure, Result};
+use super::{Shared, login};
 use crate::directory::Record;
 
 /// The name of a request in quotas and usage.
@@ -43,20 +43,23 @@ pub struct Visit {
     pub account: Arc<dyn Account>,
     /// Set once the request is admitted.
     pub room: Option<Arc<BusyRoom>>,
+    /// See [`BusyRoom::begin_request`].
+    pub request_mark: Option<Arc<()>>,
+    /// True if a cookie has named the caller.
+    pub has_login: bool,
     _permit: OwnedSemaphorePermit,
 }
 
 /// The clients that a target serves.
-#[derive(PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Audience {
     Public,
-    Room,
-}
-
-impl From<bool> for Audience {
-    fn from(is_public: bool) -> Audience {
-        if is_public { Audience::Public } else { Audience::Room }
-    }
+    /// The room's members who send their credential.
+    Bearers,
+    /// These, and members with a login on the route's own pages.
+    Members,
+    /// The same on a page whose origin the route trusts.
+    MembersOnOtherSite,
 }
 
 impl Visit {
@@ -70,13 +73,25 @@ impl Visit {
         let Record { project, route } = record;
         let owner = shared.edge.own_actor(&project);
         let account = shared.edge.account(&project, &route.room, "");
-        Box::new(Visit { shared, route, head, path, owner, caller: None, account, room: None, _permit: permit })
+        Box::new(Visit {
+            shared,
+            route,
+            head,
+            path,
+            owner,
+            caller: None,
+            account,
+            room: None,
+            request_mark: None,
+            has_login: false,
+            _permit: permit,
+        })
     }
 
     /// Checks the credential and the quotas, and only then wakes the room.
     pub async fn admit(&mut self, audience: Audience) -> Result<()> {
-        if audience == Audience::Room {
-            let caller = Box::pin(self.authenticate()).await?;
+        if audience != Audience::Public {
+            let caller = Box::pin(self.authenticate(audience)).await?;
             self.account = self.shared.edge.account_of(&caller, &self.route.room);
             self.caller = Some(caller);
         }
@@ -112,7 +127,11 @@ impl Visit {
 
     /// Passes each piece of an answer on as it arrives. An answer that is cut off ends with an error, so that the client
     /// cannot take it for complete.
-    pub fn stream(self: Box<Self>, response: Response<Body>) -> Response<Body> {
+    pub fn stream(self: Box<Self>, mut response: Response<Body>) -> Response<Body> {
+        if self.has_login {
+            // Shared caches spare a request with `Authorization`, but not one with a cookie.
+            response.headers_mut().append(header::CACHE_CONTROL, HeaderValue::from_static("private"));
+        }
         if response.body().is_end_stream() {
             return response;
         }
@@ -130,15 +149,32 @@ impl Visit {
         Response::from_parts(head, Body::new(StreamBody::new(frames.boxed())))
     }
 
-    async fn authenticate(&self) -> Result<Caller> {
-        let missing =
-            || Failure::new(StatusCode::UNAUTHORIZED, "send a token of the room as Authorization: Bearer TOKEN");
-        let caller = self.shared.edge.authenticate(web::bearer(&self.head.headers).ok_or_else(missing)?).await?;
+    async fn authenticate(&mut self, audience: Audience) -> Result<Caller> {
+        let refused = match web::bearer(&self.head.headers) {
+            None => Failure::new(StatusCode::UNAUTHORIZED, "send a token of the room as Authorization: Bearer TOKEN"),
+            Some(credential) => match self.shared.edge.authenticate(credential).await {
+                // An application behind a login may have bearer tokens of its own.
+                Err(error) if error.code == Code::Unauthenticated => error.into(),
+                caller => return self.as_member(caller?).await,
+            },
+        };
+        if audience == Audience::Bearers {
+            return Err(refused);
+        }
+        self.has_login = true;
+        Box::pin(login::member(self, audience, refused)).await
+    }
+
+    /// Refuses a caller that does not belong to the route's room.
+    pub async fn as_member(&self, caller: Caller) -> Result<Caller> {
         // Edges issue room keys without scopes for their own protocols.
         let is_member = caller.is_member() && (caller.kind != CredentialKind::RoomKey || !caller.scopes.is_empty());
         let foreign = || Failure::new(StatusCode::FORBIDDEN, "the credential does not cover the route's room");
         if !is_member || *caller.project != *self.owner.project {
             return Err(foreign());
+        }
+        if let Some(person) = (self.shared.options.by_grant)(&caller, &self.route.room, &self.route.room_uid).await? {
+            return Ok(person);
         }
         match (self.shared.options.sign_in)(caller).await {
             Err(error) if error.code == Code::NotFound => Err(foreign()),

@@ -1,5 +1,6 @@
 //! Checks that a request comes from the holder of a secret, and finds the id that its repeats share. Does no I/O.
 
+mod named;
 #[cfg(test)]
 mod tests;
 
@@ -26,7 +27,7 @@ type Result<T> = std::result::Result<T, &'static str>;
 pub enum Verified {
     /// An event, with its id if it has one.
     Event(Option<String>),
-    /// Slack tests the URL, and expects this text back.
+    /// The sender tests the URL, and expects this text back.
     Challenge(String),
 }
 
