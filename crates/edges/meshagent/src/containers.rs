@@ -62,7 +62,7 @@ pub async fn invoke(call: &mut Call) -> Result<Content> {
 }
 
 /// Gives a MeshAgent token the scopes that its section stands for. Other credentials need them themselves.
-fn actor(Connection { caller, grants, .. }: &Connection) -> Actor {
+pub fn actor(Connection { caller, grants, .. }: &Connection) -> Actor {
     if !grants.is_meshagent_token {
         return caller.actor();
     }
@@ -105,7 +105,8 @@ fn describe(found: &v1::Container) -> Value {
         "private": found.private,
         "started_by": {"id": found.creator, "name": found.creator},
         "service_id": Some(&found.service).filter(|service| !service.is_empty()),
-        "exit_status": found.exit_time.map(|_| json!({"exit_code": found.exit_code})),
+        "exit_status": found.exit_time.map(|_| json!({"exit_code": found.exit_code, "message": Some(&found.exit_reason).filter(|reason| !reason.is_empty())})),
+        "ports": found.ports.iter().map(|pair| json!({"container_port": pair.port, "host_port": pair.room_port})).collect::<Value>(),
     })
 }
 
@@ -139,7 +140,8 @@ async fn wait(connection: &Connection, subject: Subject) -> Result<Content> {
     loop {
         let found = client.call(v1::GetContainerRequest { name: name.clone(), wait: true }).await?.container;
         if let Some(ended) = found.filter(|found| found.state() == container::State::Exited) {
-            return Ok(Content::json(json!({"exit_code": ended.exit_code})));
+            let message = Some(ended.exit_reason).filter(|reason| !reason.is_empty());
+            return Ok(Content::json(json!({"exit_code": ended.exit_code, "message": message})));
         }
     }
 }

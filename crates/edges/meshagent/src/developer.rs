@@ -3,11 +3,14 @@
 //! A broadcast would reach gRPC clients that lack the grant `developer`. So the edge adds a participant under its own
 //! name for each stream of logs, and entries are addressed to those participants.
 
+mod service_logs;
+
 use std::time::Duration;
 
 use conclave_client::{Session, Subscription, UpdateKind};
 use conclave_proto::v1::{AttachParticipantRequest, ErrorReason, NewMessage, SendEphemeralRequest, Subscribe};
-use conclave_types::limits::{MAX_MESSAGE_BYTES, MAX_RECEIVERS};
+use conclave_types::limits::MAX_RECEIVERS;
+use futures::StreamExt;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use tokio::time::timeout;
@@ -18,7 +21,7 @@ use crate::connection::Connection;
 use crate::content::Content;
 use crate::error::{Error, Result};
 use crate::limits::FINISH_TIMEOUT;
-use crate::messaging::envelope;
+use crate::messaging::{envelope, parcel};
 
 /// Marks an ephemeral message as a log entry.
 pub const LOG_HEADER: &str = "meshagent-log";
@@ -62,14 +65,15 @@ pub async fn invoke(call: &mut Call) -> Result<Content> {
 }
 
 async fn write(connection: &Connection, message: NewMessage) -> Result<()> {
-    if message.body.len() > MAX_MESSAGE_BYTES {
-        return Err(Error::too_large("the log entry", MAX_MESSAGE_BYTES, message.body.len()));
-    }
     // The turn keeps entries in order while the roster loads.
     let turn = connection.window_turn.lock().await;
     let mut roster = connection.active_room.roster();
     drop(timeout(ROSTER_TIMEOUT, roster.wait_for(|roster| roster.is_loaded())).await);
     let watchers: Vec<String> = roster.borrow().log_watchers.iter().map(ToString::to_string).collect();
+    if watchers.is_empty() {
+        return Ok(());
+    }
+    let message = parcel::pack(connection, message).await?;
     let mut replies = Vec::new();
     for to in watchers.chunks(MAX_RECEIVERS) {
         connection.session.ready().await;
@@ -116,6 +120,7 @@ async fn subscribe(connection: &Connection, session: &Session) -> Result<Subscri
 
 /// Streams new entries until the client closes its input.
 async fn forward(call: &mut Call, mut updates: Subscription) -> Result<Content> {
+    let mut lines = service_logs::follow(call.connection.clone()).fuse();
     call.output.open().await?;
     loop {
         let update = tokio::select! {
@@ -124,13 +129,20 @@ async fn forward(call: &mut Call, mut updates: Subscription) -> Result<Content> 
                 None => return Ok(Content::empty()),
             },
             () = call.connection.closed.cancelled() => return Err(Error::disconnected()),
+            Some(entry) = lines.next() => {
+                call.output.send(entry).await?;
+                continue;
+            }
             update = updates.next() => update.ok_or_else(Error::disconnected)??,
         };
         if let UpdateKind::Gap(gap) = &update.kind {
             call.connection.warn(&envelope::describe_gap(gap)).await?;
         }
-        for (_, message) in envelope::messages(&update) {
-            if message.headers.contains_key(LOG_HEADER) && envelope::object(&message.body).is_some() {
+        for (sender, message) in envelope::messages(&update) {
+            if message.headers.contains_key(LOG_HEADER)
+                && let Some(message) = parcel::unpack(&call.connection, &sender, message).await?
+                && envelope::object(&message.body).is_some()
+            {
                 call.output.send(Content::binary(json!({"type": message.r#type}), message.body)).await?;
             }
         }

@@ -38,6 +38,7 @@ mod records;
 mod requests;
 mod rest;
 mod room_call;
+mod room_grants;
 mod rooms;
 mod secrets;
 mod serve;
@@ -61,6 +62,7 @@ use http::StatusCode;
 
 pub use livekit::LiveKit;
 pub use mail::admit_sender;
+pub use room_grants::admit_by_grant;
 
 /// The path under which a gateway mounts this edge.
 pub const PATHS: [&str; 1] = ["/meshagent"];

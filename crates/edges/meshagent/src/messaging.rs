@@ -4,6 +4,7 @@
 
 mod delivery;
 pub mod envelope;
+pub mod parcel;
 pub mod profile;
 
 use std::sync::Arc;
@@ -64,7 +65,7 @@ pub async fn invoke(call: &mut Call) -> Result<Content> {
         "send" => send(connection, call.parse()?).await?,
         "broadcast" => {
             connection.grants.require("messaging", "broadcast")?;
-            let message = Some(call.parse::<Outgoing>()?.encode(&connection.id)?);
+            let message = Some(parcel::pack(connection, call.parse::<Outgoing>()?.encode(&connection.id)?).await?);
             let request = SendEphemeralRequest { parent: connection.room.clone(), message, to: Vec::new() };
             connection.submit(request).await.await?;
         }
@@ -103,7 +104,7 @@ async fn enable(connection: &Arc<Connection>, member: &mut Member) -> Result<()>
 async fn send(connection: &Connection, mut outgoing: Outgoing) -> Result<()> {
     connection.grants.require("messaging", "send")?;
     let to = outgoing.to_participant_id.take().ok_or_else(|| Error::invalid("to_participant_id is missing"))?;
-    let message = Some(outgoing.encode(&connection.id)?);
+    let message = Some(parcel::pack(connection, outgoing.encode(&connection.id)?).await?);
     let request = SendEphemeralRequest { parent: connection.room.clone(), message, to: vec![to.clone()] };
     let deadline = Instant::now() + RETRY_FOR;
     loop {

@@ -1,5 +1,6 @@
 //! The toolkit `queues`. Its queues are the room's own, and the hosts check the token's grants.
 
+mod large;
 mod receive;
 
 use conclave_proto::v1::queue_settings::State as QueueState;
@@ -75,11 +76,16 @@ async fn send(connection: &Connection, arguments: Arguments) -> Result<()> {
         Value::String(text) => (text, receive::TEXT),
         json => (json.to_string(), JSON),
     };
-    if body.len() > MAX_ITEM_BYTES {
-        return Err(Error::too_large("message", MAX_ITEM_BYTES, body.len()));
+    let item = NewItem { body: body.into(), content_type: content_type.into(), ..Default::default() };
+    let request = SendItemsRequest { parent, create: arguments.create, ..Default::default() };
+    // Later items wait for the upload of a large one.
+    let turn = connection.queues.send_turn.lock().await;
+    if item.body.len() > MAX_ITEM_BYTES {
+        return Box::pin(large::send(connection, request, item)).await;
     }
-    let items = vec![NewItem { body: body.into(), content_type: content_type.into(), ..Default::default() }];
-    connection.submit(SendItemsRequest { parent, items, create: arguments.create, ..Default::default() }).await.await?;
+    let reply = connection.submit(SendItemsRequest { items: vec![item], ..request }).await;
+    drop(turn);
+    reply.await?;
     Ok(())
 }
 
@@ -113,6 +119,7 @@ async fn set_state(connection: &Connection, arguments: Arguments, state: QueueSt
 /// Discards items in batches. Stops after as many as the queue held at first, even if senders go on.
 async fn drain(connection: &Connection, arguments: Arguments) -> Result<()> {
     let request = PurgeItemsRequest { parent: arguments.queue(connection)?, ..Default::default() };
+    Box::pin(large::drain(connection, &request.parent)).await?;
     let mut remaining = u64::MAX;
     while remaining > 0 {
         let purged = connection.submit(request.clone()).await.await?;

@@ -5,6 +5,10 @@
 //! | `meshagent` | `aliases/HOME` | the place of a renamed room; see [`crate::aliases`] |
 //! | `meshagent` | `name` | the project's name, if Conclave does not allow it |
 //! | `meshagent` | `keys/ID` | the description of an API key |
+//! | `meshagent` | `accounts/KEY`; `key-owners/ID` | a service account; the account of an API key |
+//! | `meshagent` | the secrets `accounts/KEY/ID`, `users/API_KEY/ID` | a secret of a service account, or of a key |
+//! | `meshagent` | `grants/ROOM_ID/USER`; `user-grants/USER/ROOM_ID` | a [room grant](crate::room_grants), twice |
+//! | `parcels` | a hash and a number | a part of a [large message](crate::messaging::parcel) |
 //! | `meshagent` | the secret `project/ID` | a secret of the project |
 //! | `logins` | a hash | an encrypted API key; see [`crate::login`] |
 
@@ -25,13 +29,22 @@ impl Records {
         Records { room: edge.project_room(project, "meshagent") }
     }
 
-    /// Logins have their own room, so that they cannot use up the space of the other records.
-    pub fn of_logins(edge: &Edge, project: &str) -> Records {
-        Records { room: edge.project_room(project, "logins") }
-    }
-
     pub async fn get<T: DeserializeOwned>(&self, key: &str) -> Result<Option<Stored<T>>, ClientError> {
         optional(Box::pin(self.room.get::<T>(key)).await).map(Option::flatten)
+    }
+
+    /// Returns all records under a prefix, whose keys lack it.
+    pub async fn all<T: DeserializeOwned>(&self, prefix: &str) -> Result<Vec<(String, T)>, ClientError> {
+        let (mut all, mut token) = (Vec::new(), String::new());
+        loop {
+            let (page, next) =
+                Box::pin(self.room.page::<T>(prefix, conclave_types::limits::MAX_PAGE_SIZE, token)).await?;
+            all.extend(page.into_iter().map(|(key, stored)| (key, stored.value)));
+            if next.is_empty() {
+                return Ok(all);
+            }
+            token = next;
+        }
     }
 
     pub async fn put_text(&self, key: &str, text: &str) -> Result<(), ClientError> {

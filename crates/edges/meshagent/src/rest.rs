@@ -3,11 +3,15 @@
 //! To add a resource, write a module like [`secrets`] and add its routes to [`RESOURCES`]. A handler gets a [`Request`]
 //! whose caller may manage the project, and returns JSON.
 
+mod account_secrets;
 mod api_keys;
 mod failure;
+mod iam;
 mod mailboxes;
+mod project_storage;
 mod projects;
 mod request;
+mod room_grants;
 mod room_list;
 mod rooms;
 mod routes;
@@ -15,6 +19,7 @@ mod runs;
 mod scheduled_tasks;
 mod secrets;
 mod sent_mail;
+mod service_accounts;
 mod services;
 mod tokens;
 mod webhooks;
@@ -32,16 +37,22 @@ use serde_json::{Value, json};
 use crate::{Shared, login};
 pub use failure::{Failure, Result};
 use request::Request;
+pub use tokens::{SECTIONS, VERSION as TOKEN_VERSION};
 
 const GET: MethodFilter = MethodFilter::GET;
 const POST: MethodFilter = MethodFilter::POST;
 const PUT: MethodFilter = MethodFilter::PUT;
+const PATCH: MethodFilter = MethodFilter::PATCH;
 const DELETE: MethodFilter = MethodFilter::DELETE;
 
 type Handler = for<'a> fn(&'a Request) -> BoxFuture<'a, Result<Value>>;
 /// A method, a path, the label of the metrics, and the handler. A path that starts with `/` lies below `/meshagent`,
 /// and any other below the project. Routes must use the same name for a parameter in the same place.
 type Route = (MethodFilter, &'static str, &'static str, Handler);
+
+const PROJECT: &str = "/meshagent/accounts/projects/{project}/";
+/// The starts of the labels whose changes stay in the edge's own records, so that the gateway does not see them.
+const AUDITED: [&str; 4] = ["project_secrets.", "account_secrets.", "service_accounts.", "room_grants."];
 
 const RESOURCES: &[&[Route]] = &[
     projects::ROUTES,
@@ -56,15 +67,25 @@ const RESOURCES: &[&[Route]] = &[
     sent_mail::ROUTES,
     secrets::ROUTES,
     services::ROUTES,
+    service_accounts::ROUTES,
+    room_grants::ROUTES,
+    iam::ROUTES,
 ];
 
 pub fn routes() -> Router<Arc<Shared>> {
     let mut router = Router::new()
         .route("/meshagent/config", get(config))
         .route("/meshagent/oauth/authorize", on(GET.or(POST), login::authorize::answer))
-        .route("/meshagent/oauth/token", post(login::token::answer));
-    for &(method, path, name, handler) in RESOURCES.iter().copied().flatten() {
-        let parent = if path.starts_with('/') { "/meshagent" } else { "/meshagent/accounts/projects/{project}/" };
+        .route("/meshagent/oauth/token", post(login::token::answer))
+        .route("/meshagent/projects/{project}/storage/upload", post(project_storage::answer))
+        .route("/meshagent/projects/{project}/storage/download", get(project_storage::answer));
+    let plain = RESOURCES.iter().map(|routes| (PROJECT.to_owned(), *routes));
+    let owners = ["/meshagent/accounts/users/me/".to_owned(), format!("{PROJECT}service-accounts/{{account}}/")];
+    let groups = plain.chain(owners.map(|owner| (owner, account_secrets::ROUTES)));
+    for (parent, &(method, path, name, handler)) in
+        groups.flat_map(|(parent, routes)| std::iter::repeat(parent).zip(routes))
+    {
+        let parent = if path.starts_with('/') { "/meshagent" } else { &parent };
         let answer = move |State(shared): State<Arc<Shared>>, parameters: RawPathParams, request: extract::Request| {
             let operation = shared.edge.operation(name, request.headers());
             operation.answer(Box::pin(run((name, handler), shared, parameters, request)))
@@ -85,11 +106,12 @@ async fn run(
     request: extract::Request,
 ) -> Response<Body> {
     let is_deletion = request.method() == http::Method::DELETE;
-    // These changes stay in the edge's own records, so the gateway does not see them.
-    let is_audited = name.starts_with("project_secrets.") && !request.method().is_safe();
+
+    let is_audited =
+        AUDITED.iter().any(|start| name.starts_with(start)) && !name.ends_with(".list") && !request.method().is_safe();
     let path = request.uri().path().to_owned();
     let answer = async {
-        let request = Request::accept(shared, parameters, request).await?;
+        let request = Request::accept(name, shared, parameters, request).await?;
         let usage = request.shared.edge.account_of(&request.account.caller, "");
         if !is_deletion {
             usage.request(name).map_err(conclave_edge::refusal)?;

@@ -20,6 +20,7 @@ use crate::sync::built_in;
 const MAX_LIFETIME: Duration = Duration::from_secs(30 * 86_400);
 /// By these URLs, agents ask for programs that are part of MeshAgent's own server.
 const BUILT_IN_URLS: [&str; 2] = ["http://localhost:8080/toolkits/", SCHEMAS_URL];
+const STORAGE_URL: &str = "http://localhost:8080/toolkits/storage";
 const SCHEMAS_URL: &str = "http://localhost:8080/schemas/";
 /// Pairs of sections of which the second counts only if the first is absent.
 const FALLBACKS: [(&str, &str); 5] = [
@@ -46,7 +47,11 @@ pub struct Arguments {
 
 pub async fn send(connection: &Connection, Arguments { name, url, arguments, api }: Arguments) -> Result<Content> {
     connection.grants.require("agents", "call")?;
-    if url.strip_prefix(SCHEMAS_URL).is_some_and(|name| built_in::schema(&format!(".schemas/{name}.json")).is_some()) {
+    if url == STORAGE_URL
+        || url
+            .strip_prefix(SCHEMAS_URL)
+            .is_some_and(|name| built_in::schema(&format!(".schemas/{name}.json")).is_some())
+    {
         return Ok(Content::empty());
     }
     if BUILT_IN_URLS.iter().any(|start| url.starts_with(start)) {

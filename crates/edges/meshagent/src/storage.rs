@@ -10,6 +10,7 @@
 //! | [`listing`] | lists a folder |
 //! | [`changes`] | deletes, moves and copies |
 //! | [`streams`] | the tools `upload` and `download` |
+//! | [`tools`] | the tools for models |
 //! | [`access`] | opens files for other toolkits |
 //! | [`events`] | pushes changes to the clients |
 
@@ -22,6 +23,7 @@ mod paths;
 mod permissions;
 mod store;
 mod streams;
+pub mod tools;
 
 use conclave_proto::v1::SignFileUrlRequest;
 use serde::Deserialize;
@@ -63,8 +65,10 @@ pub async fn invoke(call: &mut Call) -> Result<Content> {
             return Ok(Content::json(json!({"exists": described["exists"]})));
         }
         "stat" => return Box::pin(stat(&store, call.parse()?)).await.map(Content::json),
-        "list" => return Box::pin(list(&store, call.parse()?)).await,
-        "download_url" => return Box::pin(download_url(&store, &connection.room_url, call.parse()?)).await,
+        "list" | "list_files_in_room" => return Box::pin(list(&store, call.parse()?)).await,
+        "download_url" | "get_file_download_url" => {
+            return Box::pin(download_url(&store, &connection.room_url, call.parse()?)).await;
+        }
         "upload" => Box::pin(streams::upload(&store, call)).await?,
         "download" => Box::pin(streams::download(&store, call)).await?,
         "delete" => {
@@ -77,7 +81,7 @@ pub async fn invoke(call: &mut Call) -> Result<Content> {
             let (from, to) = (normalize(&source_path)?, normalize(&destination_path)?);
             Box::pin(store.move_to(from, &store, to, Existing::from_overwrite(overwrite))).await?;
         }
-        _ => return Err(call.unknown_tool()),
+        _ => return Box::pin(tools::invoke(&store, call)).await,
     }
     Ok(Content::empty())
 }

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use conclave_proto::v1::container_mount::Source;
-use conclave_proto::v1::{ContainerMount, RegistryLogin, RunContainerRequest};
+use conclave_proto::v1::{ContainerMount, ContainerPort, RegistryLogin, RunContainerRequest};
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{actor, require_image};
 use crate::connection::Connection;
@@ -21,7 +21,7 @@ pub struct Arguments {
     working_dir: String,
     name: String,
     env: Vec<Variable>,
-    ports: Vec<Value>,
+    ports: Vec<Port>,
     credentials: Vec<Login>,
     mount_path: Option<String>,
     mount_subpath: String,
@@ -30,6 +30,12 @@ pub struct Arguments {
     participant_name: Option<String>,
     writable_root_fs: bool,
     private: Option<bool>,
+}
+
+#[derive(Deserialize)]
+struct Port {
+    container_port: u32,
+    host_port: u32,
 }
 
 #[derive(Deserialize)]
@@ -59,9 +65,6 @@ pub struct Mount {
 
 pub async fn run(connection: &Connection, arguments: Arguments) -> Result<Content> {
     require_image(connection, "run", &arguments.image)?;
-    if !arguments.ports.is_empty() {
-        connection.warn("a container's ports are not published on a host: use a tunnel or a route").await?;
-    }
     let token = token(connection, &arguments).await?;
     let source = Some(Source::RoomFolder(arguments.mount_subpath));
     let mut mounts =
@@ -78,6 +81,11 @@ pub async fn run(connection: &Connection, arguments: Arguments) -> Result<Conten
         command: shlex::split(&arguments.command)
             .ok_or_else(|| Error::invalid("command has an open quote: close it"))?,
         working_dir: arguments.working_dir,
+        ports: arguments
+            .ports
+            .iter()
+            .map(|pair| ContainerPort { port: pair.container_port, room_port: pair.host_port })
+            .collect(),
         environment: arguments.env.into_iter().map(|Variable { key, value }| (key, value)).collect(),
         mounts,
         logins: logins(arguments.credentials),
@@ -119,6 +127,7 @@ fn convert(connection: &Connection, kind: &str, mount: Mount) -> Result<Containe
     let subpath = mount.subpath.unwrap_or_default();
     let source = match kind {
         "room" => Some(Source::RoomFolder(subpath.clone())),
+        "project" => Some(Source::ProjectFolder(subpath.clone())),
         "files" => Some(Source::FileText(mount.text.unwrap_or_default())),
         "images" => {
             let image = mount.image.unwrap_or_default();
@@ -126,8 +135,13 @@ fn convert(connection: &Connection, kind: &str, mount: Mount) -> Result<Containe
             Some(Source::Image(image))
         }
         "empty_dirs" => None,
-        _ => return Err(Error::invalid(format!("mounts has {}: use room, files, images or empty_dirs", quoted(kind)))),
+        _ => {
+            return Err(Error::invalid(format!(
+                "mounts has {}: use room, project, files, images or empty_dirs",
+                quoted(kind)
+            )));
+        }
     };
-    let read_only = mount.read_only.unwrap_or(matches!(kind, "files" | "images"));
+    let read_only = mount.read_only.unwrap_or(matches!(kind, "files" | "images" | "project"));
     Ok(ContainerMount { path: mount.path, read_only, source, image_folder: subpath })
 }

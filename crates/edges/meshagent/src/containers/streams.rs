@@ -1,7 +1,5 @@
 //! The tools `logs` and `exec`.
 
-use std::future::pending;
-
 use bytes::Bytes;
 use conclave_edge::containers::{Attachment, Input, Output, Target};
 use conclave_proto::v1::GetImageJobRequest;
@@ -22,8 +20,6 @@ const STATUS: u8 = 3;
 const RESIZE: u8 = 4;
 const KILL: u8 = 5;
 const END_OF_INPUT: u8 = 255;
-/// The exit status of a program that SIGKILL has ended.
-const KILLED: i32 = 137;
 const MAX_LINE_BYTES: usize = 64 << 10;
 const TERMINAL: (u16, u16) = (80, 24);
 
@@ -130,13 +126,13 @@ pub async fn exec(Call { connection, input, output, .. }: &mut Call) -> Result<C
     };
     let status = tokio::select! {
         status = printing => status?,
-        killed = feed(input, program) => killed.map(|()| KILLED)?,
+        Err(error) = feed(input, program) => return Err(error),
     };
     output.send(chunk(STATUS, json!({"status": status}).to_string().into())).await?;
     Ok(Content::close())
 }
 
-/// Passes the client's input on. Returns if the client gives the program up.
+/// Passes the client's input on.
 async fn feed(input: &mut call::Input, mut program: mpsc::Sender<Input>) -> Result<()> {
     while let Some(content) = input.next().await? {
         let InputHeaders { channel, width, height } = content.parse()?;
@@ -144,13 +140,12 @@ async fn feed(input: &mut call::Input, mut program: mpsc::Sender<Input>) -> Resu
         let _ = match channel {
             BYTES => program.send(Input::Bytes(content.data)).await,
             RESIZE => program.send(Input::Resize { width, height }).await,
-            END_OF_INPUT => program.close().await,
-            KILL => return Ok(()),
+            END_OF_INPUT => program.send(Input::End).await,
+            KILL => program.send(Input::Kill).await,
             _ => return Err(Error::invalid("channel must be 1, 4, 5 or 255")),
         };
     }
-    drop(program);
-    pending().await
+    Ok(())
 }
 
 async fn read_start(input: &mut call::Input) -> Result<Start> {

@@ -81,6 +81,7 @@ impl Delivery {
             return self.connection.warn(&envelope::describe_gap(gap)).await;
         }
         for (sender, message) in envelope::messages(&update) {
+            let Some(message) = super::parcel::unpack(&self.connection, &sender, message).await? else { continue };
             let Some(Incoming { from, kind, message, attachment }) = Incoming::decode(&sender, message) else {
                 continue;
             };

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use conclave_client::{Update, UpdateKind};
 use conclave_proto::v1::event::Kind;
 use conclave_proto::v1::{Event, Gap, Message, NewMessage};
-use conclave_types::limits::MAX_MESSAGE_BYTES;
+
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -53,9 +53,6 @@ impl Outgoing {
         BASE64_STANDARD
             .decode_vec(&self.attachment_base64, &mut body)
             .map_err(|error| Error::invalid(format!("attachment_base64 must be base64: {error}")))?;
-        if body.len() > MAX_MESSAGE_BYTES {
-            return Err(Error::too_large("the message with its attachment", MAX_MESSAGE_BYTES, body.len()));
-        }
         object(&body[..offset]).ok_or_else(|| Error::invalid("message_json must be the text of a JSON object"))?;
         let mut headers = BTreeMap::from([(FROM_HEADER.into(), from.into())]);
         let has_attachment = body.len() > offset;

@@ -25,6 +25,7 @@ use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{sleep, timeout};
 
 use super::Arguments;
+use super::large::{self, Reference};
 use crate::call::Call;
 use crate::connection::Connection;
 use crate::content::Content;
@@ -42,15 +43,21 @@ const MAX_WAITING: usize = 200;
 /// Bounds the receives of one connection.
 pub struct State {
     waiting: Semaphore,
-    /// Held while a mail is in memory.
-    mail_turn: Mutex<()>,
+    /// Held while a mail or a large item is in memory.
+    file_turn: Mutex<()>,
+    pub(super) send_turn: Mutex<()>,
     /// The items that the client is working on, with their queues. Asking a queue again ends one.
     jobs: parking_lot::Mutex<VecDeque<(String, Work)>>,
 }
 
 impl Default for State {
     fn default() -> State {
-        State { waiting: Semaphore::new(MAX_WAITING), mail_turn: Mutex::new(()), jobs: Default::default() }
+        State {
+            waiting: Semaphore::new(MAX_WAITING),
+            file_turn: Mutex::new(()),
+            send_turn: Mutex::new(()),
+            jobs: Default::default(),
+        }
     }
 }
 
@@ -88,11 +95,17 @@ pub async fn receive(call: &mut Call) -> Result<Content> {
     }
     let deliveries = Vec::from_iter(delivery.id);
     let mail_file = mail::file_of(&delivery);
+    let reference = Reference::of(&delivery);
     let answering = async {
-        let Some(path) = mail_file else { return call.output.answer_and_flush(content_of(&delivery)).await };
-        let _turn = connection.queues.mail_turn.lock().await;
-        let mail = Box::pin(mail::read(connection, path)).await?;
-        call.output.answer_and_flush(mail.unwrap_or_else(|| content_of(&delivery))).await
+        if mail_file.is_none() && reference.is_none() {
+            return call.output.answer_and_flush(content_of(&delivery)).await;
+        }
+        let _turn = connection.queues.file_turn.lock().await;
+        let whole = match &reference {
+            Some(reference) => Box::pin(reference.read(connection)).await?.as_ref().map(content_of),
+            None => Box::pin(mail::read(connection, mail_file.unwrap_or_default())).await?,
+        };
+        call.output.answer_and_flush(whole.unwrap_or_else(|| content_of(&delivery))).await
     };
     let written = tokio::select! {
         written = answering => written,
@@ -102,6 +115,8 @@ pub async fn receive(call: &mut Call) -> Result<Content> {
         let ack = AckDeliveriesRequest { parent, deliveries, ..Default::default() };
         if let Some(path) = mail_file {
             Box::pin(mail::remove(connection, path, ack)).await?;
+        } else if reference.is_some() {
+            Box::pin(large::remove(connection, &ack.parent, &[delivery])).await?;
         } else {
             connection.submit(ack).await.await?;
         }

@@ -30,6 +30,10 @@ impl Failure {
         Failure::new(StatusCode::NOT_FOUND, format!("the {kind} {} was not found", quoted(id)))
     }
 
+    pub fn changed_meanwhile() -> Failure {
+        Failure::new(StatusCode::CONFLICT, "another request has changed this at the same time: try again")
+    }
+
     pub fn response(self) -> Response<Body> {
         let mut response = web::json(self.status, &json!({"error": self.text}));
         if self.status == StatusCode::UNAUTHORIZED {

@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use axum::extract::{self, RawPathParams};
 use bytes::Bytes;
-use conclave_edge::{Actor, Body, web};
+use conclave_edge::{Actor, Body, Caller, web};
 use conclave_proto::v1::{CredentialKind, Room};
 use http::StatusCode;
 use http::request::Parts;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 
 use super::{Failure, Result};
 use crate::Shared;
@@ -19,6 +20,8 @@ use crate::records::Records;
 
 const MAX_BODY_BYTES: usize = 512 << 10;
 const MAX_PAGE_SIZE: usize = 1_000;
+/// The labels of the calls that also take the token of an identity provider. Their handlers ask for [`Request::person`].
+const FOR_PEOPLE: [&str; 2] = ["rooms.connect", "room_grants.of_user"];
 
 /// A request whose caller may manage `project`.
 pub struct Request {
@@ -32,7 +35,12 @@ pub struct Request {
 }
 
 impl Request {
-    pub async fn accept(shared: Arc<Shared>, parameters: RawPathParams, request: extract::Request) -> Result<Request> {
+    pub async fn accept(
+        label: &str,
+        shared: Arc<Shared>,
+        parameters: RawPathParams,
+        request: extract::Request,
+    ) -> Result<Request> {
         let (head, body) = request.into_parts();
         // The body comes first, so that a client cannot delay a request until after its key was revoked.
         let body = web::read_body(Body::new(body), MAX_BODY_BYTES).await?;
@@ -41,11 +49,35 @@ impl Request {
         let credential = web::bearer(&head.headers).filter(|credential| *credential != "None");
         let credential = credential.ok_or_else(|| Failure::new(StatusCode::UNAUTHORIZED, remedy))?;
         let account = Account::verify(&shared.edge, credential).await?;
-        if account.caller.kind != CredentialKind::ApiKey {
+        let is_personal = account.caller.kind == CredentialKind::ProviderToken && FOR_PEOPLE.contains(&label);
+        if account.caller.kind != CredentialKind::ApiKey && !is_personal {
             return Err(Failure::new(StatusCode::FORBIDDEN, remedy));
         }
         let project = account.project(find(&parameters, "project").unwrap_or(&account.caller.project)).await?;
         Ok(Request { shared, account, project, head, parameters, body })
+    }
+
+    /// Returns the caller if it may use only its own room grants.
+    pub fn person(&self) -> Option<&Caller> {
+        Some(&self.account.caller).filter(|caller| caller.kind != CredentialKind::ApiKey)
+    }
+
+    /// Cuts a list down to the page that the token names, and returns the next token. Its items have an `id`.
+    pub fn keep_page(items: &mut Vec<Value>, size: usize, token: &str) -> Value {
+        items.retain(|item| item["id"].as_str() > Some(token));
+        items.sort_by(|one, other| one["id"].as_str().cmp(&other["id"].as_str()));
+        let next = if items.len() > size { items[size - 1]["id"].clone() } else { Value::Null };
+        items.truncate(size);
+        next
+    }
+
+    pub fn has_header(&self, name: &str) -> bool {
+        self.head.headers.contains_key(name)
+    }
+
+    /// Returns the time in the form of RFC 3339.
+    pub fn now(&self) -> String {
+        conclave_proto::time::timestamp(conclave_types::Timestamp(self.shared.edge.now_ms())).to_string()
     }
 
     /// Returns a parameter of the route's path.

@@ -10,6 +10,7 @@ use tonic::Code;
 
 use super::{DELETE, Failure, GET, POST, PUT, Request, Result, Route, room_list};
 use crate::aliases::{DISABLED_ANNOTATION, NAME_ANNOTATION, id_of, name_of};
+use crate::room_grants::Grant;
 
 pub const ROUTES: &[Route] = &[
     (POST, "rooms", "rooms.create", |request| create(request).boxed()),
@@ -27,7 +28,8 @@ struct Settings {
     annotations: Option<BTreeMap<String, String>>,
     enabled: Option<bool>,
     if_not_exists: Option<bool>,
-    permissions: Option<Map<String, Value>>,
+    /// Room grants to add, by user.
+    permissions: Option<BTreeMap<String, Map<String, Value>>>,
 }
 
 async fn create(request: &Request) -> Result<Value> {
@@ -37,10 +39,12 @@ async fn create(request: &Request) -> Result<Value> {
     let directory = request.directory();
     let room = match directory.create(name, CreateRoomRequest { metadata, annotations, ..Default::default() }).await {
         Err(taken) if taken.code == Code::AlreadyExists && settings.if_not_exists == Some(true) => {
-            directory.find(name).await?.ok_or(taken)?
+            // A room that exists keeps its settings, and gets no further owner.
+            return Ok(describe(directory.find(name).await?.ok_or(taken)?));
         }
         created => created?,
     };
+    settings.store_grants(request, &room).await?;
     Ok(describe(room))
 }
 
@@ -51,6 +55,7 @@ async fn get(request: &Request) -> Result<Value> {
 async fn update(request: &Request) -> Result<Value> {
     let settings: Settings = request.json()?;
     let room = settings.apply(by_id(request).await?)?;
+    settings.store_grants(request, &room).await?;
     let name = settings.name.unwrap_or_else(|| name_of(&room));
     Ok(describe(request.directory().update(room, &name).await?))
 }
@@ -61,17 +66,29 @@ async fn delete(request: &Request) -> Result<Value> {
     Ok(json!({}))
 }
 
-async fn by_id(request: &Request) -> Result<Room> {
-    let id = request.parameter("room");
+pub async fn by_id(request: &Request) -> Result<Room> {
+    with_id(request, request.parameter("room")).await
+}
+
+pub async fn with_id(request: &Request, id: &str) -> Result<Room> {
     request.directory().find_by_id(id).await?.ok_or_else(|| Failure::not_found("room with the id", id))
 }
 
 impl Settings {
-    /// Applies all settings but the name.
-    fn apply(&self, mut room: Room) -> Result<Room> {
-        if self.permissions.as_ref().is_some_and(|users| !users.is_empty()) {
-            return Err(Failure::invalid("permissions must be empty, as projects have no members: give users tokens"));
+    fn grants(&self, room: &Room) -> Result<Vec<Grant>> {
+        self.permissions.iter().flatten().map(|(user, api)| Ok(Grant::new(room, user, api.clone())?)).collect()
+    }
+
+    async fn store_grants(&self, request: &Request, room: &Room) -> Result<()> {
+        for grant in self.grants(room)? {
+            grant.write(&request.records()).await?;
         }
+        Ok(())
+    }
+
+    /// Applies all settings but the name and the grants, which it checks.
+    fn apply(&self, mut room: Room) -> Result<Room> {
+        self.grants(&room)?;
         if let Some(metadata) = &self.metadata {
             room.metadata = metadata.iter().map(|(key, value)| (key.clone(), encode(value))).collect();
         }

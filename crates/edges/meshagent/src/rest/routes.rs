@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use conclave_edge::last_path_segment;
 use conclave_proto::v1::route_rule::Target;
-use conclave_proto::v1::{self, RouteFiles, RouteRule};
+use conclave_proto::v1::{self, RouteCorsRule, RouteFiles, RouteRule};
 use conclave_types::limits::MAX_PAGE_SIZE;
 use futures::FutureExt;
 use futures::future::try_join_all;
@@ -48,8 +48,19 @@ struct PathSpec {
 struct Content {
     subpath: String,
     not_found: Option<String>,
-    cors: Vec<Value>,
+    cors: Vec<Cors>,
     iap: bool,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Cors {
+    allowed_origins: Vec<String>,
+    allowed_methods: Vec<String>,
+    allowed_headers: Vec<String>,
+    expose_headers: Vec<String>,
+    max_age_seconds: u32,
+    allow_credentials: bool,
 }
 
 async fn create(request: &Request) -> Result<Value> {
@@ -155,11 +166,11 @@ fn to_rule(PathSpec { path, path_type, strip_prefix, target_port, target_content
     let public = target_content.as_ref().is_some_and(|content| !content.iap);
     let target = match target_content {
         Some(Content { subpath: folder, not_found, cors, .. }) => {
-            if cors.iter().any(|rule| rule["allowedOrigins"] != json!(["*"])) {
-                return Err(Failure::invalid("cors.allowedOrigins can only be [\"*\"]"));
-            }
+            // A rule for all origins allows all headers, and no credentials.
+            let (for_all, named): (Vec<_>, Vec<_>) = cors.into_iter().partition(|rule| rule.allowed_origins == ["*"]);
+            let cors_rules = named.into_iter().map(to_cors_rule).collect();
             let not_found = not_found.unwrap_or_default();
-            Target::Files(RouteFiles { folder, index: String::new(), not_found, cors: !cors.is_empty() })
+            Target::Files(RouteFiles { folder, index: String::new(), not_found, cors: !for_all.is_empty(), cors_rules })
         }
         None => {
             let port = target_port.as_str().map_or_else(|| target_port.to_string().parse(), |text| text.trim().parse());
@@ -167,6 +178,28 @@ fn to_rule(PathSpec { path, path_type, strip_prefix, target_port, target_content
         }
     };
     Ok(RouteRule { path, exact: path_type == "exact", strip_prefix, public, target: Some(target) })
+}
+
+fn to_cors_rule(rule: Cors) -> RouteCorsRule {
+    RouteCorsRule {
+        origins: rule.allowed_origins,
+        methods: rule.allowed_methods,
+        allowed_headers: rule.allowed_headers,
+        exposed_headers: rule.expose_headers,
+        max_age_seconds: rule.max_age_seconds,
+        credentials: rule.allow_credentials,
+    }
+}
+
+fn of_cors_rule(rule: &RouteCorsRule) -> Value {
+    json!({
+        "allowedOrigins": rule.origins,
+        "allowedMethods": if rule.methods.is_empty() { json!(["GET", "HEAD"]) } else { json!(rule.methods) },
+        "allowedHeaders": rule.allowed_headers,
+        "exposeHeaders": rule.exposed_headers,
+        "maxAgeSeconds": rule.max_age_seconds,
+        "allowCredentials": rule.credentials,
+    })
 }
 
 async fn one(request: &Request, route: Option<v1::Route>) -> Result<Value> {
@@ -197,11 +230,13 @@ fn to_path(rule: &RouteRule) -> Value {
             path["targetPort"] = json!(port.to_string());
             path["stripPrefix"] = json!(rule.strip_prefix);
         }
-        Some(Target::Files(RouteFiles { folder, not_found, cors, .. })) => {
+        Some(Target::Files(RouteFiles { folder, not_found, cors, cors_rules, .. })) => {
+            let cors: Value =
+                cors_rules.iter().map(of_cors_rule).chain(cors.then(|| json!({"allowedOrigins": ["*"]}))).collect();
             path["targetContent"] = json!({
                 "subpath": folder,
                 "notFound": Some(not_found).filter(|path| !path.is_empty()),
-                "cors": if *cors { json!([{"allowedOrigins": ["*"]}]) } else { json!([]) },
+                "cors": cors,
                 "index": true,
                 "iap": !rule.public,
                 "compression": "none",

@@ -39,24 +39,24 @@ async fn create(request: &Request) -> Result<Value> {
     let parent = parent(request).await?;
     let source = Some(source(request)?);
     let create = v1::CreateServiceRequest { parent, source, gateway_url: gateway_url(request), ..Default::default() };
-    Ok(spec_of(&request.actor().call(create).await?.service.unwrap_or_default()))
+    Ok(describe(request, &request.actor().call(create).await?.service.unwrap_or_default()))
 }
 
 async fn list(request: &Request) -> Result<Value> {
     let services = read_all(&request.actor(), &parent(request).await?, View::Unspecified).await?;
-    Ok(json!({"services": services.iter().map(spec_of).collect::<Vec<_>>()}))
+    Ok(json!({"services": services.iter().map(|service| describe(request, service)).collect::<Vec<_>>()}))
 }
 
 async fn get(request: &Request) -> Result<Value> {
     let name = name(request).await?;
-    Ok(spec_of(&request.actor().call(v1::GetServiceRequest { name }).await?.service.unwrap_or_default()))
+    Ok(describe(request, &request.actor().call(v1::GetServiceRequest { name }).await?.service.unwrap_or_default()))
 }
 
 async fn find(request: &Request) -> Result<Value> {
     let services = read_all(&request.actor(), &parent(request).await?, View::Unspecified).await?;
     let title = request.parameter("name");
     let found = services.iter().find(|service| service.title == title);
-    found.map(spec_of).ok_or_else(|| Failure::not_found("service", title))
+    found.map(|service| describe(request, service)).ok_or_else(|| Failure::not_found("service", title))
 }
 
 async fn update(request: &Request) -> Result<Value> {
@@ -69,7 +69,7 @@ async fn update(request: &Request) -> Result<Value> {
         gateway_url: gateway_url(request),
         ..Default::default()
     };
-    Ok(spec_of(&request.actor().call(update).await?.service.unwrap_or_default()))
+    Ok(describe(request, &request.actor().call(update).await?.service.unwrap_or_default()))
 }
 
 async fn delete(request: &Request) -> Result<Value> {
@@ -81,6 +81,15 @@ async fn delete(request: &Request) -> Result<Value> {
 async fn render(request: &Request) -> Result<Value> {
     let render = v1::RenderServiceRequest { parent: PROJECT.into(), source: Some(source(request)?) };
     Ok(serde_json::from_str(&request.actor().call(render).await?.spec).unwrap_or_default())
+}
+
+/// Clients before release 0.50 refuse `enabled`. Their only sign is the lack of a header that came with 0.49.
+fn describe(request: &Request, service: &v1::Service) -> Value {
+    let mut spec = spec_of(service);
+    if service.paused && request.has_header("consistency") {
+        spec["enabled"] = false.into();
+    }
+    spec
 }
 
 fn source(request: &Request) -> Result<ServiceSource> {

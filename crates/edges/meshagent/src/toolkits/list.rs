@@ -54,6 +54,14 @@ pub async fn list(connection: &Connection, request: Request) -> Result<Content> 
     listing.add(connection, String::new()).await?;
     let mut answer = json!({});
     answer["tools"] = Value::Object(listing.toolkits.into_iter().map(|(name, kit)| (name, describe(kit))).collect());
+    if connection
+        .grants
+        .section("storage")
+        .and_then(|_| connection.grants.require_listed("agents", "allowed_toolkits", "storage"))
+        .is_ok()
+    {
+        answer["tools"]["storage"] = crate::storage::tools::describe();
+    }
     Ok(Content::json(answer))
 }
 
