@@ -5,12 +5,14 @@
 //!
 //! The command changes nothing on the machine. The disk check writes to an unnamed temporary file, which disappears
 //! when the process exits. The check of the object store deletes the one object that it writes.
+//! The check of containers leaves an empty image in the engine.
 //!
 //! Start reading at [`Finding`], then read the checks: [`machine`], [`disk`], [`folder`], [`port`],
 //! [`certificates`] and [`peers()`].
 
 mod certificates;
 mod clusters;
+mod containers;
 mod disk;
 mod finding;
 mod folder;
@@ -117,6 +119,7 @@ async fn gateway(flags: &GatewayFlags, environment: &[(String, String)]) -> Resu
     let hosts: Vec<String> = config.hosts.iter().map(Address::to_string).collect();
     let token = config.token.resolve(&network, &hosts, Duration::ZERO).await;
     findings.extend(peers(&network, &hosts, &token, Need::AtLeastOneHost).await);
+    findings.extend(Box::pin(containers::check(&config)).await);
     findings.extend(Box::pin(stores::check(&config, &token)).await);
     Ok(findings)
 }

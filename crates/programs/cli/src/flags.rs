@@ -260,6 +260,9 @@ pub enum Command {
     },
     /// Check this machine and a host or gateway configuration, and suggest fixes
     Doctor(DoctorArgs),
+    /// Work beside a room's container; only Conclave itself runs this
+    #[command(hide = true, subcommand)]
+    ContainerTool(crate::container_tool::Tool),
     /// Print the version, the Git commit and the version of the data format
     Version,
 }

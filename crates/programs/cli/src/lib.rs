@@ -7,6 +7,7 @@
 //! Start with [`flags`] (command line) and [`config`] (configuration), then [`roles`] and [`verbs`].
 
 pub mod config;
+pub mod container_tool;
 pub mod doctor;
 pub mod flags;
 pub mod open_files;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use clap::Parser;
 use conclave_cli::flags::{Cli, Command};
-use conclave_cli::{config, doctor, open_files, roles, verbs};
+use conclave_cli::{config, container_tool, doctor, open_files, roles, verbs};
 use conclave_mesh_cli::{MeshArgs, Program};
 
 /// Replaces glibc's allocator, which took 8% of CPU time in `cargo xtask bench sustained 1KiBx64`. RocksDB's C++ code
@@ -30,6 +30,7 @@ fn main() -> ExitCode {
             | Command::Worker(_)
             | Command::Tables(_)
             | Command::Doctor(_)
+            | Command::ContainerTool(_)
             | Command::Recover(_)
             | Command::Backup { .. }
     ) {
@@ -102,6 +103,7 @@ async fn run(command: Command) -> Result<()> {
         Command::Recover(arguments) => Box::pin(verbs::recover::run(&arguments)).await,
         Command::Backup { command } => Box::pin(roles::run_backup(command)).await,
         Command::Doctor(arguments) => doctor::run(arguments).await,
+        Command::ContainerTool(tool) => Box::pin(container_tool::run(tool)).await,
         Command::Version => {
             print_version();
             Ok(())

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use conclave_containers::{BackendOptions, Limits, Options};
+use conclave_containers::{BackendOptions, Capabilities, Limits, Options};
+use serde_json::{Map, Value};
 
 use super::parse::{self, Rule};
 use super::{ConfigError, Layers, options};
@@ -23,18 +24,30 @@ pub(super) fn from_layers(layers: &Layers) -> Result<Option<Box<Options>>, Confi
         Some(_) => BackendOptions::Kubernetes {
             namespace: layers.required(&options::CONTAINERS_NAMESPACE, word)?,
             sidecar_image: layers.required(&options::CONTAINERS_SIDECAR_IMAGE, word)?,
+            sidecar_pull_secrets: layers
+                .optional(&options::CONTAINERS_SIDECAR_PULL_SECRETS, words)?
+                .unwrap_or_default(),
+            pod_spec: layers.optional(&options::CONTAINERS_POD_SPEC, pod_spec)?.unwrap_or_default(),
         },
     };
+    let memory_mib = layers.required(&options::CONTAINERS_MEMORY_MIB, limit)?;
+    let cpu_millis = layers.required(&options::CONTAINERS_CPU_MILLIS, limit)?;
+    let processes = layers.required(&options::CONTAINERS_PROCESSES, limit)?;
+    let most = |option, default: u32| layers.optional(option, limit).map(|most| most.unwrap_or(0).max(default));
     Ok(Some(Box::new(Options {
         backend,
         gateway_url: layers.required(&options::CONTAINERS_GATEWAY_URL, url)?,
         gateway_ca: layers.optional(&options::CONTAINERS_GATEWAY_CA, parse::file)?,
         smtp: layers.optional(&options::CONTAINERS_SMTP, host_and_port)?,
         images: layers.optional(&options::CONTAINERS_IMAGES, images)?.unwrap_or_default(),
-        limits: Limits {
-            memory_bytes: u64::from(layers.required(&options::CONTAINERS_MEMORY_MIB, limit)?) << 20,
-            cpu_millis: layers.required(&options::CONTAINERS_CPU_MILLIS, limit)?,
-            processes: layers.required(&options::CONTAINERS_PROCESSES, limit)?,
+        server_version: layers.required(&options::CONTAINERS_SERVER_VERSION, word)?,
+        allowed_images: layers.optional(&options::CONTAINERS_ALLOWED_IMAGES, str::parse)?.unwrap_or_default(),
+        capabilities: layers.required(&options::CONTAINERS_CAPABILITIES, capabilities)?,
+        limits: Limits { memory_bytes: u64::from(memory_mib) << 20, cpu_millis, processes },
+        max_limits: Limits {
+            memory_bytes: u64::from(most(&options::CONTAINERS_MAX_MEMORY_MIB, memory_mib)?) << 20,
+            cpu_millis: most(&options::CONTAINERS_MAX_CPU_MILLIS, cpu_millis)?,
+            processes,
         },
     })))
 }
@@ -82,7 +95,26 @@ fn word(text: &str) -> Result<String, Rule> {
     is_word.then(|| text.to_owned()).ok_or_else(|| "a name without spaces".into())
 }
 
-fn url(text: &str) -> Result<String, Rule> {
+fn words(text: &str) -> Result<Vec<String>, Rule> {
+    text.split(',').map(str::trim).filter(|name| !name.is_empty()).map(word).collect()
+}
+
+fn capabilities(text: &str) -> Result<Capabilities, Rule> {
+    match text {
+        "none" => Ok(Capabilities::None),
+        "usual" => Ok(Capabilities::Usual),
+        _ => Err("none or usual".into()),
+    }
+}
+
+fn pod_spec(text: &str) -> Result<Map<String, Value>, Rule> {
+    const FIELDS: [&str; 5] = ["nodeSelector", "tolerations", "affinity", "runtimeClassName", "priorityClassName"];
+    let fields = serde_json::from_str::<Map<String, Value>>(text).ok();
+    let known = fields.filter(|fields| fields.keys().all(|field| FIELDS.contains(&field.as_str())));
+    known.ok_or_else(|| format!("a JSON object with fields out of {}", FIELDS.join(", ")))
+}
+
+pub(super) fn url(text: &str) -> Result<String, Rule> {
     let is_base = |uri: http::Uri| {
         matches!(uri.scheme_str(), Some("http" | "https")) && uri.path() == "/" && uri.query().is_none()
     };

@@ -47,6 +47,27 @@ pub struct ContainerFlags {
     /// With kubernetes, the image of Conclave that keeps room files in step
     #[arg(long, value_name = "IMAGE")]
     pub container_sidecar_image: Option<String>,
+    /// Text that replaces {SERVER_VERSION} in the names of images [default: 0.31.4]
+    #[arg(long, value_name = "TAG")]
+    pub container_server_version: Option<String>,
+    /// Images that projects may fetch, each as NAME, PREFIX/* or either with =PROJECT. Without it, all
+    #[arg(long, value_name = "NAME,…")]
+    pub container_allowed_images: Option<String>,
+    /// Most memory in MiB that a container may ask for. Without it, memory_mib
+    #[arg(long, value_name = "MIB")]
+    pub container_max_memory_mib: Option<String>,
+    /// Most thousandths of a core that a container may ask for. Without it, cpu_millis
+    #[arg(long, value_name = "NUMBER")]
+    pub container_max_cpu_millis: Option<String>,
+    /// With docker, the capabilities of containers: none, or usual for programs that change users [default: none]
+    #[arg(long, value_name = "SET")]
+    pub container_capabilities: Option<String>,
+    /// With kubernetes, the pull secrets of sidecar_image, in Conclave's own namespace
+    #[arg(long, value_name = "NAME,…")]
+    pub container_sidecar_pull_secrets: Option<String>,
+    /// With kubernetes, further fields of each pod as JSON, such as nodeSelector and tolerations
+    #[arg(long, value_name = "JSON")]
+    pub container_pod_spec: Option<String>,
 }
 
 impl ContainerFlags {
@@ -65,6 +86,13 @@ impl ContainerFlags {
             (&options::CONTAINERS_FOLDER, &self.container_folder),
             (&options::CONTAINERS_NAMESPACE, &self.container_namespace),
             (&options::CONTAINERS_SIDECAR_IMAGE, &self.container_sidecar_image),
+            (&options::CONTAINERS_SERVER_VERSION, &self.container_server_version),
+            (&options::CONTAINERS_ALLOWED_IMAGES, &self.container_allowed_images),
+            (&options::CONTAINERS_MAX_MEMORY_MIB, &self.container_max_memory_mib),
+            (&options::CONTAINERS_MAX_CPU_MILLIS, &self.container_max_cpu_millis),
+            (&options::CONTAINERS_CAPABILITIES, &self.container_capabilities),
+            (&options::CONTAINERS_SIDECAR_PULL_SECRETS, &self.container_sidecar_pull_secrets),
+            (&options::CONTAINERS_POD_SPEC, &self.container_pod_spec),
         ])
     }
 }
@@ -130,7 +158,7 @@ pub struct ContainerArgs {
 pub struct EndContainerArgs {
     #[command(flatten)]
     pub target: ContainerArgs,
-    /// Send SIGKILL at once, instead of 5 s after SIGTERM
+    /// Send SIGKILL at once, instead of SIGTERM first
     #[arg(long)]
     pub force: bool,
 }
@@ -151,6 +179,24 @@ pub struct RunContainerArgs {
     /// Like --files, but the container cannot write there
     #[arg(long, value_name = "PATH[=FOLDER]")]
     pub read_only_files: Vec<String>,
+    /// Mount the project's storage, or one FOLDER of it, at PATH; may be repeated
+    #[arg(long, value_name = "PATH[=FOLDER]")]
+    pub project_files: Vec<String>,
+    /// Like --project-files, but the container cannot write there
+    #[arg(long, value_name = "PATH[=FOLDER]")]
+    pub read_only_project_files: Vec<String>,
+    /// Publish a port for the room's routes; may be repeated
+    #[arg(long, value_name = "[ROOM_PORT:]PORT", value_parser = ports)]
+    pub port: Vec<(u16, u16)>,
+    /// Maximum memory [default: the operator's setting]
+    #[arg(long, value_name = "MIB")]
+    pub memory_mib: Option<u32>,
+    /// Maximum processor time, in thousandths of a core [default: the operator's setting]
+    #[arg(long, value_name = "NUMBER")]
+    pub cpu_millis: Option<u32>,
+    /// Time from SIGTERM to SIGKILL [default: 5]
+    #[arg(long, value_name = "SECONDS")]
+    pub stop_seconds: Option<u32>,
     /// Working folder of the program
     #[arg(long, value_name = "PATH")]
     pub workdir: Option<String>,

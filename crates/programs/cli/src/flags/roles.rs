@@ -157,6 +157,9 @@ pub struct GatewayFlags {
     /// Host names that routes may have, each as NAME or NAME=PROJECT; `*.` covers one label, and !NAME excludes one
     #[arg(long, value_name = "NAMES")]
     pub route_domains: Option<String>,
+    /// The gateway's own URL for browsers. With it, visitors of private routes can use identity providers
+    #[arg(long, value_name = "URL")]
+    pub route_login_url: Option<String>,
     /// Place of the backups that operators manage in the console: a folder, or s3://BUCKET[/PREFIX]
     #[arg(long, value_name = "PLACE")]
     pub backup_repository: Option<String>,
@@ -257,6 +260,7 @@ impl GatewayFlags {
             (&options::GATEWAY_MESH_CLAIM_TTL, &self.mesh_claim_ttl),
             (&options::GATEWAY_OUTGOING_ALLOW, &self.outgoing_allow),
             (&options::GATEWAY_ROUTE_DOMAINS, &self.route_domains),
+            (&options::GATEWAY_ROUTE_LOGIN_URL, &self.route_login_url),
             (&options::GATEWAY_BACKUP_REPOSITORY, &self.backup_repository),
             (&options::GATEWAY_BACKUP_KEY_FILE, &self.backup_key_file),
             (&options::GATEWAY_MIRROR_MIB, &self.mirror_mib),

@@ -83,6 +83,9 @@ pub struct RouteSettings {
     /// Let scripts of other sites read the files
     #[arg(long, requires = "files")]
     pub cors: bool,
+    /// Let the scripts of one site read the files, such as `https://app.example.com`; may be repeated
+    #[arg(long, value_name = "ORIGIN", requires = "files", conflicts_with = "cors")]
+    pub cors_origin: Vec<String>,
     /// Label that replaces all earlier ones; may be repeated
     #[arg(long = "annotation", value_name = "KEY=VALUE", value_parser = parse_key_value_pair)]
     pub annotations: Vec<(String, String)>,

@@ -31,6 +31,8 @@ pub enum ServicesCommand {
     Get(ServiceArgs),
     /// Print the spec of one service, as JSON that `deploy` reads
     Spec(ServiceArgs),
+    /// Print the logs of a service's last containers, also of earlier runs
+    Logs(ServiceArgs),
     /// Start the room's run, and wait until a service is ready
     Wake(ServiceArgs),
     /// Start a service anew

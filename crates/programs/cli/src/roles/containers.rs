@@ -24,6 +24,7 @@ pub(super) fn open(environment: &Environment, config: &EdgesConfig, tables: Tabl
 
 /// Fills in the settings that follow from the address and the data folder of `conclave dev`.
 pub(super) fn complete_dev(mut config: DevConfig, url: &str, data: &Path) -> Result<DevConfig> {
+    config.edges.route_login_url = Some(url.to_owned());
     let Some(options) = &mut config.edges.containers else { return Ok(config) };
     if options.gateway_url.is_empty() {
         options.gateway_url = url.to_owned();

@@ -45,12 +45,18 @@ pub(super) fn mount(
     };
     mount("parc", &conclave_parc::PATHS, &|edge| conclave_parc::service(edge, parc.clone()));
 
+    mount("site-login", &conclave_routes::LOGIN_PATHS, &conclave_routes::login_service);
     let edge = Edge::new("routes", environment.clone(), limits);
     gateway.add_figures(vec![Arc::new(edge.clone())]);
     let domains = config.route_domains.clone();
     let sign_in = conclave_meshagent::admit_sender;
-    let options =
-        conclave_routes::Options { domains: domains.clone(), containers: Arc::new(containers.clone()), sign_in };
+    let options = conclave_routes::Options {
+        domains: domains.clone(),
+        containers: Arc::new(containers.clone()),
+        sign_in,
+        by_grant: conclave_meshagent::admit_by_grant,
+        login_url: config.route_login_url.clone(),
+    };
     let routes = conclave_routes::service(edge, options);
     gateway
         .mount_hosts(Box::new(move |request| domains.of_request(request.uri(), request.headers()).is_some()), routes);

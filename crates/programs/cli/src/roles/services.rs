@@ -22,7 +22,7 @@ pub(super) fn handler(
     conclave_containers::add_methods(&mut services, containers);
     conclave_archives::add_methods(&mut services);
     conclave_schedules::add_methods(&mut services);
-    conclave_services::add_methods(&mut services);
+    conclave_services::add_methods(&mut services, containers);
     conclave_webhooks::add_methods(&mut services);
     conclave_mail::add_methods(&mut services, &config.mail.options);
     conclave_routes::add_methods(&mut services, config.route_domains.clone());

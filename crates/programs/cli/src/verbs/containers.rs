@@ -6,7 +6,8 @@ mod streams;
 use anyhow::Result;
 use conclave_client::Client;
 use conclave_proto::v1::container_input::Log;
-use conclave_proto::v1::{self, container, container_mount};
+use conclave_proto::v1::container_mount::Source;
+use conclave_proto::v1::{self, container};
 use conclave_types::limits::MAX_PAGE_SIZE;
 use serde_json::{Value, json};
 
@@ -16,7 +17,8 @@ use super::service_records::{print_deleted, word};
 use super::{print, rooms};
 use crate::flags::{ClientFlags, ContainerArgs, ContainerCommand, Output, RunContainerArgs};
 
-const COLUMNS: [&str; 7] = ["id", "image", "state", "exit_code", "service", "creator", "create_time"];
+const COLUMNS: [&str; 9] =
+    ["id", "image", "state", "exit_code", "service", "creator", "create_time", "ports", "exit_reason"];
 
 pub async fn run(flags: &ClientFlags, command: ContainerCommand) -> Result<()> {
     let client = flags.connect().await?;
@@ -50,10 +52,23 @@ pub async fn run(flags: &ClientFlags, command: ContainerCommand) -> Result<()> {
 }
 
 async fn start(flags: &ClientFlags, client: &Client, arguments: RunContainerArgs) -> Result<()> {
-    let read_only = arguments.read_only_files.iter().map(|text| v1::ContainerMount { read_only: true, ..mount(text) });
+    let kinds = [
+        (&arguments.files, Source::RoomFolder as fn(String) -> Source, false),
+        (&arguments.read_only_files, Source::RoomFolder, true),
+        (&arguments.project_files, Source::ProjectFolder, false),
+        (&arguments.read_only_project_files, Source::ProjectFolder, true),
+    ];
+    let mounts = kinds.into_iter().flat_map(|(texts, source, read_only)| {
+        texts.iter().map(move |text| v1::ContainerMount { read_only, ..mount(text, source) })
+    });
+    let port = |&(room_port, port): &(u16, u16)| v1::ContainerPort { port: port.into(), room_port: room_port.into() };
     let request = v1::RunContainerRequest {
         parent: rooms::name(&arguments.room),
-        mounts: arguments.files.iter().map(|text| mount(text)).chain(read_only).collect(),
+        mounts: mounts.collect(),
+        ports: arguments.port.iter().map(port).collect(),
+        memory_mib: arguments.memory_mib.unwrap_or(0),
+        cpu_millis: arguments.cpu_millis.unwrap_or(0),
+        stop_seconds: arguments.stop_seconds.unwrap_or(0),
         id: arguments.id.unwrap_or_default(),
         image: arguments.image,
         command: arguments.command,
@@ -80,6 +95,9 @@ async fn wait(client: &Client, name: String) -> Result<i32> {
     loop {
         let found = client.call(v1::GetContainerRequest { name: name.clone(), wait: true }).await?.container;
         if let Some(ended) = found.filter(|found| found.state() == container::State::Exited) {
+            if !ended.exit_reason.is_empty() {
+                eprintln!("{}", ended.exit_reason.replace(char::is_control, " "));
+            }
             return Ok(ended.exit_code);
         }
     }
@@ -92,9 +110,9 @@ async fn list(client: &Client, output: Output, parent: String) -> Result<()> {
     access_output::list(output, &COLUMNS, page.containers.iter().map(record))
 }
 
-fn mount(text: &str) -> v1::ContainerMount {
+fn mount(text: &str, source: fn(String) -> Source) -> v1::ContainerMount {
     let (path, folder) = text.split_once('=').unwrap_or((text, ""));
-    let source = Some(container_mount::Source::RoomFolder(folder.into()));
+    let source = Some(source(folder.into()));
     v1::ContainerMount { path: path.into(), source, ..Default::default() }
 }
 
@@ -111,5 +129,7 @@ fn record(container: &v1::Container) -> Vec<Value> {
         optional(&container.service),
         json!(container.creator),
         time(container.create_time),
+        container.ports.iter().map(|pair| format!("{}:{}", pair.room_port, pair.port)).collect(),
+        optional(&container.exit_reason),
     ]
 }

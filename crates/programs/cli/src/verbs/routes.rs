@@ -72,9 +72,28 @@ async fn list(client: &Client, output: Output, parent: String) -> Result<()> {
 }
 
 fn rule(settings: RouteSettings) -> Option<RouteRule> {
-    let RouteSettings { port, queue, files, path, exact, strip_prefix, public, index, not_found, cors, .. } = settings;
+    let RouteSettings {
+        port,
+        queue,
+        files,
+        path,
+        exact,
+        strip_prefix,
+        public,
+        index,
+        not_found,
+        cors,
+        cors_origin,
+        ..
+    } = settings;
+    let allowed_headers = vec!["*".into(), "authorization".into()];
+    let cors_rules = Vec::from_iter((!cors_origin.is_empty()).then(|| v1::RouteCorsRule {
+        origins: cors_origin,
+        allowed_headers,
+        ..Default::default()
+    }));
     let [path, index, not_found] = [path, index, not_found].map(Option::unwrap_or_default);
-    let files = files.map(|folder| Target::Files(RouteFiles { folder, index, not_found, cors }));
+    let files = files.map(|folder| Target::Files(RouteFiles { folder, index, not_found, cors, cors_rules }));
     let target = port.map(|port| Target::Port(port.into())).or(queue.map(Target::Queue)).or(files)?;
     Some(RouteRule { path, exact, strip_prefix, public, target: Some(target) })
 }
@@ -128,8 +147,9 @@ fn rule_as_json(RouteRule { path, exact, strip_prefix, public, target }: RouteRu
     match target {
         Some(Target::Port(port)) => rule["port"] = json!(port),
         Some(Target::Queue(queue)) => rule["queue"] = json!(queue),
-        Some(Target::Files(RouteFiles { folder, index, not_found, cors })) => {
+        Some(Target::Files(RouteFiles { folder, index, not_found, cors, cors_rules })) => {
             rule["files"] = json!({"folder": folder, "index": index, "not_found": not_found, "cors": cors});
+            rule["files"]["cors_origins"] = cors_rules.into_iter().flat_map(|rule| rule.origins).collect();
         }
         None => {}
     }

@@ -1,5 +1,7 @@
 //! Implements `conclave services …`.
 
+mod logs;
+
 use anyhow::{Context, Result, bail};
 use conclave_client::Client;
 use conclave_network::Network;
@@ -33,7 +35,9 @@ pub async fn run(flags: &ClientFlags, command: ServicesCommand) -> Result<()> {
                 gateway_url,
                 ..Default::default()
             };
-            print_stored(output, client.call(request).await?.service)
+            let service = client.call(request).await?.service.unwrap_or_default();
+            check_update(&client, &service.name).await?;
+            print_stored(output, Some(service))
         }
         ServicesCommand::Render(source) => {
             let (parent, source) = read_source(source)?;
@@ -42,6 +46,7 @@ pub async fn run(flags: &ClientFlags, command: ServicesCommand) -> Result<()> {
         ServicesCommand::List { room } => list(&client, output, parent(room.as_ref())).await,
         ServicesCommand::Get(target) => print_state(output, get(&client, &target).await?),
         ServicesCommand::Spec(target) => print_spec(&get(&client, &target).await?.spec),
+        ServicesCommand::Logs(target) => logs::print(&client, output, &target).await,
         ServicesCommand::Wake(target) => {
             wake(&client, &target).await?;
             print_state(output, get(&client, &target).await?)
@@ -83,6 +88,28 @@ pub async fn run(flags: &ClientFlags, command: ServicesCommand) -> Result<()> {
 
 async fn get(client: &Client, target: &ServiceArgs) -> Result<Service> {
     Ok(client.call(v1::GetServiceRequest { name: name(target) }).await?.service.unwrap_or_default())
+}
+
+/// Waits briefly for a new version that replaces a running one, and fails if it cannot start.
+async fn check_update(client: &Client, name: &str) -> Result<()> {
+    let found = client.call(v1::GetServiceRequest { name: name.into() }).await?.service;
+    if found.and_then(|found| found.status).is_none_or(|status| status.previous_container_id.is_empty()) {
+        return Ok(());
+    }
+    let status = client
+        .call(v1::WakeServiceRequest { name: name.into(), cause: String::new() })
+        .await?
+        .status
+        .unwrap_or_default();
+    match status.state() {
+        State::Backoff => bail!(
+            "the new version has failed, and the old one still runs: {}",
+            status.error.replace(char::is_control, " ")
+        ),
+        State::Starting => eprintln!("the old version runs until the new one is ready"),
+        _ => {}
+    }
+    Ok(())
 }
 
 async fn list(client: &Client, output: Output, parent: String) -> Result<()> {
@@ -162,6 +189,7 @@ fn print_state(output: Output, service: Service) -> Result<()> {
         ("start_time", time(status.start_time)),
         ("restart_time", time(status.restart_time)),
         ("exit_code", json!(status.exit_code)),
+        ("previous_container", optional(&status.previous_container_id)),
     ];
     print_details(output, &COLUMNS, record, more)
 }

@@ -133,3 +133,80 @@ pub static CONTAINERS_SIDECAR_IMAGE: Spec = Spec {
     example: "registry.example.com/conclave:0.4.0",
     since: "0.3.0",
 };
+
+pub static CONTAINERS_SERVER_VERSION: Spec = Spec {
+    section: Section::Containers,
+    name: "server_version",
+    flag: "container-server-version",
+    kind: Kind::Text,
+    meaning: "Text that replaces {SERVER_VERSION} in the names of images.",
+    default: Some("0.31.4"),
+    example: "0.31.4",
+    since: "0.4.0",
+};
+
+pub static CONTAINERS_ALLOWED_IMAGES: Spec = Spec {
+    section: Section::Containers,
+    name: "allowed_images",
+    flag: "container-allowed-images",
+    kind: Kind::List,
+    meaning: "Images that projects may fetch, each as NAME, PREFIX/* or either with =PROJECT. Without it, all.",
+    default: None,
+    example: "docker.io/*",
+    since: "0.4.0",
+};
+
+pub static CONTAINERS_MAX_MEMORY_MIB: Spec = Spec {
+    section: Section::Containers,
+    name: "max_memory_mib",
+    flag: "container-max-memory-mib",
+    kind: Kind::Integer,
+    meaning: "Most memory in MiB that a container may ask for. Without it, memory_mib.",
+    default: None,
+    example: "4096",
+    since: "0.4.0",
+};
+
+pub static CONTAINERS_MAX_CPU_MILLIS: Spec = Spec {
+    section: Section::Containers,
+    name: "max_cpu_millis",
+    flag: "container-max-cpu-millis",
+    kind: Kind::Integer,
+    meaning: "Most thousandths of a core that a container may ask for. Without it, cpu_millis.",
+    default: None,
+    example: "4000",
+    since: "0.4.0",
+};
+
+pub static CONTAINERS_CAPABILITIES: Spec = Spec {
+    section: Section::Containers,
+    name: "capabilities",
+    flag: "container-capabilities",
+    kind: Kind::Text,
+    meaning: "With docker, the capabilities of containers: none, or usual for programs that change users.",
+    default: Some("none"),
+    example: "none",
+    since: "0.4.0",
+};
+
+pub static CONTAINERS_SIDECAR_PULL_SECRETS: Spec = Spec {
+    section: Section::Containers,
+    name: "sidecar_pull_secrets",
+    flag: "container-sidecar-pull-secrets",
+    kind: Kind::List,
+    meaning: "With kubernetes, the pull secrets of sidecar_image, in Conclave's own namespace.",
+    default: None,
+    example: "registry",
+    since: "0.4.0",
+};
+
+pub static CONTAINERS_POD_SPEC: Spec = Spec {
+    section: Section::Containers,
+    name: "pod_spec",
+    flag: "container-pod-spec",
+    kind: Kind::Text,
+    meaning: "With kubernetes, further fields of each pod as JSON, such as nodeSelector and tolerations.",
+    default: None,
+    example: "{}",
+    since: "0.4.0",
+};

@@ -112,3 +112,14 @@ pub static GATEWAY_ROUTE_DOMAINS: Spec = Spec {
     example: "*.apps.example.net",
     since: "0.3.0",
 };
+
+pub static GATEWAY_ROUTE_LOGIN_URL: Spec = Spec {
+    section: Section::Gateway,
+    name: "route_login_url",
+    flag: "route-login-url",
+    kind: Kind::Text,
+    meaning: "The gateway's own URL for browsers. With it, visitors of private routes can use identity providers.",
+    default: None,
+    example: "https://rooms.example.com",
+    since: "0.4.0",
+};

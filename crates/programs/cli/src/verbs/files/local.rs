@@ -7,6 +7,7 @@ mod draft;
 mod exclusion;
 mod stamp;
 mod tree;
+mod writers;
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

@@ -11,6 +11,7 @@ mod mounted;
 mod notices;
 mod pass;
 mod plan;
+mod reuse;
 mod state;
 mod steps;
 mod view;

@@ -1,10 +1,10 @@
-//! Runs passes inside a gateway or a worker, over a folder that a container has mounted.
+//! Runs passes inside a gateway, a worker or a sidecar, over a folder that a container has mounted.
 
 use std::time::Duration;
 
 use anyhow::Result;
-use conclave_client::ClientError;
-use conclave_containers::{SyncPass, SyncedFolder};
+use conclave_client::{Client, ClientError};
+use conclave_containers::{REUSED, SyncPass, SyncedFolder};
 use conclave_edge::refusal;
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::ErrorReason;
@@ -12,16 +12,16 @@ use conclave_proto::v1::ErrorReason;
 use super::{Folder, Remote, Syncer, check};
 use crate::flags::{FileChoice, Place, SyncFilesArgs};
 
-pub fn open_mounted(mounted: SyncedFolder) -> SyncPass {
+pub fn open_mounted(client: Client, mounted: SyncedFolder) -> SyncPass {
     let mut kept = None;
     let mut pass = move || -> Result<()> {
-        let syncer = kept.take().map_or_else(|| open(&mounted), Ok)?;
+        let syncer = kept.take().map_or_else(|| open(&client, &mounted), Ok)?;
         check(&tokio::runtime::Handle::current().block_on(Box::pin(kept.insert(syncer).pass()))?)
     };
     Box::new(move || pass().map_err(explain))
 }
 
-fn open(mounted: &SyncedFolder) -> Result<Syncer> {
+fn open(client: &Client, mounted: &SyncedFolder) -> Result<Syncer> {
     let arguments = SyncFilesArgs {
         room: mounted.room.parse()?,
         folder: mounted.files.clone(),
@@ -34,14 +34,22 @@ fn open(mounted: &SyncedFolder) -> Result<Syncer> {
         watch: true,
         interval: Duration::ZERO,
     };
-    Ok(Syncer {
-        remote: Remote { client: mounted.client.clone(), room: format!("rooms/{}", mounted.room) },
+    let covered = mounted.covered.iter().map(|path| format!("/{}", glob::Pattern::escape(path)).parse());
+    let covered: Vec<_> = covered.collect::<Result<_, String>>().map_err(anyhow::Error::msg)?;
+    let syncer = Syncer {
+        remote: Remote { client: client.clone(), room: format!("rooms/{}", mounted.room) },
         output: None,
         arguments,
-        folder: Folder::create(&mounted.files)?.shared(),
+        folder: Folder::create(&mounted.files)?.shared().excluding(&covered),
         state_folder: Folder::create(&mounted.state)?,
         view: None,
-    })
+    };
+    if mounted.state.join(REUSED).try_exists()? {
+        tokio::runtime::Handle::current().block_on(Box::pin(super::reuse::prune(&syncer)))?;
+        syncer.state_folder.remove(REUSED)?;
+        syncer.state_folder.sync_parent(REUSED);
+    }
+    Ok(syncer)
 }
 
 fn explain(error: anyhow::Error) -> ClientError {

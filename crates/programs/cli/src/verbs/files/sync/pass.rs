@@ -109,6 +109,13 @@ impl Pass<'_> {
             }
             match self.view.sides(&path).decide(|| folder.checksums(&path)) {
                 Ok(Some(Step::Upload(_) | Step::DeleteRemote)) if arguments.read_only => {}
+                Ok(Some(Step::Download)) if arguments.for_container && folder.has_writer(&path) => {
+                    steps.insert(path, Step::SetAside);
+                }
+                Ok(Some(Step::DeleteLocal)) if arguments.for_container && folder.has_writer(&path) => {
+                    let kind = self.view.sides(&path).local.and_then(|local| local.kind);
+                    steps.insert(path, Step::Upload(kind));
+                }
                 Ok(step) => steps.extend(step.map(|step| (path, step))),
                 Err(error) => drop(self.failures.insert(path, error)),
             }

@@ -1,5 +1,7 @@
 //! Runs single steps. Every write to the room has a condition, and every local write checks the file first.
 
+use std::io::Read;
+
 use anyhow::{Context, Result, ensure};
 use conclave_proto::v1::file_condition::Kind as Condition;
 use conclave_proto::v1::{DeleteFileRequest, File, FileCondition};
@@ -76,7 +78,7 @@ impl Syncer {
         replaces: Option<&File>,
         bar: &ProgressBar,
     ) -> Result<File> {
-        let source = self.folder.read(path)?;
+        let source = self.folder.read(path)?.take(local.size_bytes);
         let mut options = self.remote.upload_options(&self.in_room(path), Some(local.size_bytes));
         let condition = replaces.map_or(Condition::Absent(true), |file| Condition::Etag(file.etag.clone()));
         options.condition = Some(FileCondition { kind: Some(condition) });
@@ -86,7 +88,7 @@ impl Syncer {
         }
         options.metadata.extend(kind.map(Kind::label));
         let mut writer = self.remote.client.upload(options);
-        if let Err(error) = send(source, &mut writer, bar).await.and_then(|()| self.expect(path, Some(local))) {
+        if let Err(error) = send(source, &mut writer, bar).await.and_then(|()| self.expect_sent(path, local)) {
             writer.abort().await;
             return Err(error);
         }
@@ -124,6 +126,16 @@ impl Syncer {
     /// The mark of a folder holds no data, and comes and goes with the other steps in that folder.
     fn expect(&self, path: &str, expected: Option<Stamp>) -> Result<()> {
         (is_mark(path) || self.folder.stamp(path)? == expected).then_some(()).context(CHANGED)
+    }
+
+    /// A container's log may never rest, so a file that has grown is stored as far as it was read. Its record has the
+    /// older stamp, which makes the next pass upload it again.
+    fn expect_sent(&self, path: &str, sent: Stamp) -> Result<()> {
+        let has_grown = |now: Stamp| now.inode == sent.inode && now.size_bytes > sent.size_bytes;
+        if self.arguments.for_container && self.folder.stamp(path)?.is_some_and(has_grown) {
+            return Ok(());
+        }
+        self.expect(path, Some(sent))
     }
 
     fn in_room(&self, path: &str) -> String {
