@@ -151,6 +151,8 @@ backup:
 routes:
   # Host names or wildcards that routes may have, each as NAME or NAME=PROJECT; !NAME stays the gateway's own.
   domains: []
+  # The gateways' own URL for browsers. With it, visitors of private routes can sign in at identity providers.
+  loginUrl: ""
 
 # Mailboxes. For outgoing mail, set CONCLAVE_GATEWAY_MAIL_RELAY from a Secret, through `gateways.extraEnvFrom`.
 mail:
@@ -335,6 +337,12 @@ containers:
   enabled: false
   # A namespace that you made for these pods alone; it should enforce the Pod Security Standard `restricted`.
   existingNamespace: ""
+  # Fields of each of these pods. They can keep tenants off the hosts' nodes, or in a sandbox such as gVisor.
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+  runtimeClassName: ""
+  priorityClassName: ""
   # NetworkPolicy egress rules of these pods, besides DNS and the gateways.
   egress:
     - to:

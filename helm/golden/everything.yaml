@@ -586,6 +586,7 @@ spec:
         app.kubernetes.io/component: tables
         example.org/cost: shared
       annotations:
+        cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
         example.org/owner: platform
     spec:
       serviceAccountName: conclave-rooms

@@ -351,6 +351,8 @@ spec:
         app.kubernetes.io/name: conclave
         app.kubernetes.io/instance: conclave
         app.kubernetes.io/component: tables
+      annotations:
+        cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
     spec:
       serviceAccountName: default
       automountServiceAccountToken: false

@@ -34,6 +34,16 @@ the authority of the gateways' certificate. `helm upgrade --reuse-values` from a
 {{- $clients := (include "conclave.tls" . | fromJson).clients -}}
 {{- $plain := printf "http://%s.%s:%d" (include "conclave.gateway" .) .Release.Namespace (int .Values.gateways.service.grpcPort) -}}
 {{- $options := dict "backend" "kubernetes" "namespace" $containers.namespace "sidecar_image" (include "conclave.image" .) "gateway_url" ($clients.only | ternary $clients.url $plain) -}}
+{{- with .Values.image.pullSecrets -}}
+{{- $_ := set $options "sidecar_pull_secrets" . -}}
+{{- end -}}
+{{- $pod := dict -}}
+{{- range $field, $value := pick $containers "nodeSelector" "tolerations" "affinity" "runtimeClassName" "priorityClassName" -}}
+{{- if $value }}{{ $_ := set $pod $field $value }}{{ end -}}
+{{- end -}}
+{{- with $pod -}}
+{{- $_ := set $options "pod_spec" (toJson .) -}}
+{{- end -}}
 {{- if $containers.ca -}}
 {{- $_ := set $options "gateway_ca" "/etc/conclave-tls/clients/ca.crt" -}}
 {{- end -}}

@@ -72,7 +72,7 @@ labels:
   {{- with merge (dict) (.role.podLabels | default dict) ($values.commonLabels | default dict) }}
   {{- toYaml . | nindent 2 }}
   {{- end }}
-{{- with merge (dict) (.role.podAnnotations | default dict) ($values.commonAnnotations | default dict) }}
+{{- with merge (dict) (.role.podAnnotations | default dict) ($values.commonAnnotations | default dict) (.annotations | default dict) }}
 annotations:
   {{- toYaml . | nindent 2 }}
 {{- end }}

@@ -147,6 +147,10 @@ spec:
             - name: CONCLAVE_GATEWAY_ROUTE_DOMAINS
               value: {{ concat . $excluded | uniq | join "," | quote }}
             {{- end }}
+            {{- with (.Values.routes | default dict).loginUrl }}
+            - name: CONCLAVE_GATEWAY_ROUTE_LOGIN_URL
+              value: {{ . | quote }}
+            {{- end }}
             {{- with $mail.domains }}
             - name: CONCLAVE_GATEWAY_MAIL_DOMAINS
               value: {{ join "," . | quote }}

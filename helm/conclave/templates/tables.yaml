@@ -21,7 +21,8 @@ spec:
       app.kubernetes.io/component: tables
   template:
     metadata:
-      {{- include "conclave.podMetadata" (dict "root" . "component" "tables" "role" $tables) | nindent 6 }}
+      {{- $onlyCache := dict "cluster-autoscaler.kubernetes.io/safe-to-evict" "true" }}
+      {{- include "conclave.podMetadata" (dict "root" . "component" "tables" "role" $tables "annotations" $onlyCache) | nindent 6 }}
     spec:
       {{- include "conclave.pod" . | nindent 6 }}
       {{- with include "conclave.scheduling" $tables | trim }}

@@ -18,7 +18,8 @@ use crate::chart::manifest::{environment, named, role, write_secret};
 const NOT_USED: [&str; 1] = ["cluster.token"];
 
 /// Options that only the Docker back end reads.
-const DOCKER_ONLY: [&str; 3] = ["containers.socket", "containers.folder", "containers.processes"];
+const DOCKER_ONLY: [&str; 4] =
+    ["containers.capabilities", "containers.socket", "containers.folder", "containers.processes"];
 
 /// Options that come with their keys from a Secret, through `gateways.extraEnvFrom`.
 const FROM_SECRET: [&str; 4] = ["gateway.openai_", "gateway.anthropic_", "gateway.livekit_", "gateway.mail_relay"];
