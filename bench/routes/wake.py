@@ -1,6 +1,6 @@
 """Compares a request that wakes a service with the engine's own start of the same container.
 
-Run it as root: tests/containers/podman.sh python3 bench/routes/wake.py PATH_OF_CONCLAVE [ROUNDS]
+Run it as root: tests/containers/engine.sh python3 bench/routes/wake.py PATH_OF_CONCLAVE [ROUNDS]
 """
 
 import json
