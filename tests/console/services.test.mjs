@@ -1,4 +1,4 @@
-// The screen Services, with an external service. podman/logs.test.mjs has one in a container.
+// The screen Services, with an external service. engine/logs.test.mjs has one in a container.
 
 import { once } from "node:events";
 import { createServer } from "node:http";

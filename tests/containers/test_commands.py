@@ -1,4 +1,4 @@
-"""Uses `conclave room container` against `conclave dev --containers` and a second gateway. Run it in `podman.sh`."""
+"""Uses `conclave room container` against `conclave dev --containers` and a second gateway. Run it in `engine.sh`."""
 
 import json
 import os
@@ -6,17 +6,19 @@ import pty
 import shlex
 import signal
 import subprocess
-import tempfile
 import termios
 import time
 import unittest
 import urllib.request
 from pathlib import Path
 
+import engine
+
 BINARY = os.environ["CONCLAVE_BIN"]
+SERVER = engine.server_command(BINARY)
 IMAGE = "localhost/busybox:1"
 FIRST, SECOND, WITHOUT_ENGINE = (f"http://127.0.0.1:{port}" for port in (7080, 7081, 7082))
-FOLDER = Path(tempfile.mkdtemp(dir="/var/lib"))
+FOLDER = engine.folder()
 ENV = {name: os.environ[name] for name in ("PATH", "DOCKER_HOST", "FAULTS_DISTURBED_JOBS") if name in os.environ}
 LOG = (FOLDER / "log").open("a")
 STAY = "trap exit TERM; sleep 300 & wait"
@@ -26,7 +28,8 @@ servers = []
 
 def start(line, *more, **streams):
     pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
-    return subprocess.Popen([BINARY, *shlex.split(line), *more], env=ENV, text=True, **pipes | streams)
+    program = SERVER if line.startswith(("dev", "gateway")) else [BINARY]
+    return subprocess.Popen([*program, *shlex.split(line), *more], env=ENV, text=True, **pipes | streams)
 
 
 def attempt(line, *more, given=""):
@@ -72,8 +75,8 @@ def token(*scopes, more=""):
     return cli(f"token create --name bob {more}", *(f"--scope={scope}" for scope in scopes))
 
 
-def podman(line):
-    return subprocess.check_output(["podman", *line.split()], text=True).split()
+def shell(room, script, more="--files /data"):
+    return container(f"run {room} default {more} --wait -- sh -ec", script)
 
 
 def setUpModule():
@@ -88,7 +91,7 @@ def setUpModule():
         until(lambda url=url: attempt(f"runs list --address {url}")[2] == 0)
     cli("projects create other")
     ENV["OTHER"] = token("admin", more="--project other")
-    for room in ("lab", "short", "yard"):
+    for room in ("lab", "short", "yard", "work"):
         cli(f"rooms create {room}")
         until(lambda room=room: attempt(f"rooms create {room} --token {ENV['OTHER']}")[2] == 0)
 
@@ -106,7 +109,7 @@ def tearDownModule():
         server.communicate(timeout=60)
     log = (FOLDER / "log").read_text()
     assert "panicked" not in log and "conclave_containers" not in log, log
-    assert podman("ps --all --quiet") == [], log
+    assert not engine.containers(), log
 
 
 class Containers(unittest.TestCase):
@@ -206,7 +209,7 @@ class Containers(unittest.TestCase):
         (FOLDER / "registry.yml").write_text(json.dumps(settings))
         servers.append(subprocess.Popen(["docker-registry", "serve", FOLDER / "registry.yml"], stdout=LOG, stderr=LOG))
         tag, long, other = "127.0.0.1:5000/app:1", "n" * 120, f"--token {ENV['OTHER']}"
-        put("yard", "app/Dockerfile", f"\ufeffFROM {IMAGE}\r\nCOPY . /app\r\nUSER 1234\r\n")
+        put("yard", "app/Dockerfile", f"\ufeffFROM {IMAGE}\r\nCOPY --chmod=755 . /app\r\nUSER 1234\r\n")
         put("yard", f"app/{long}/word", "baked")
         container(f"image build yard {tag} app")
         self.assertIn(tag, container("image list lab"))
@@ -222,6 +225,74 @@ class Containers(unittest.TestCase):
         build, push = listed(f"image jobs yard --address {SECOND}")
         container(f"image cancel yard {build['id']}")
         self.assertEqual(listed("image jobs yard"), [push])
+
+
+class Folders(unittest.TestCase):
+    def test_private_files_and_folders_stay_in_step_and_a_growing_file_arrives(self):
+        script = "umask 77; mkdir /data/own; echo a >/data/own/a; while :; do echo more >>/data/log; usleep 999; done"
+        made = container("run work default --files /data=modes -- sh -c", script)
+        until(lambda: file("work", "modes/own/a") == "a\n" and "more" in file("work", "modes/log"))
+        put("work", "modes/own/a", "edited")
+        self.assertEqual(container(f"exec work {made} -- cat /data/own/a"), "edited")
+        container(f"delete work {made} --force")
+
+    def test_file_that_is_open_for_writing_is_not_replaced(self):
+        script = "exec >>/data/log; echo first; until [ -e /tmp/go ]; do sleep .1; done; echo second"
+        made = container("run work default --files /data=open -- sh -c", script)
+        until(lambda: file("work", "open/log"))
+        put("work", "open/log", "edited\n")
+        attempt(f"room container exec work {made} -- touch /tmp/go")
+        container(f"wait work {made}")
+        self.assertEqual(shell("work", "cat /data/*", "--files /data=open"), "edited\nfirst\nsecond")
+
+    def test_deleting_in_the_room_removes_neither_a_nested_mount_nor_an_open_file(self):
+        mounts = "--files /data=outer --read-only-files /data/a[1]=inner"
+        put("work", "inner/x", "inner ")
+        made = container(f"run work default {mounts} -- sh -c", f"exec >/data/log; echo open; {STAY}")
+        until(lambda: file("work", "outer/log"))
+        cli("room files delete work outer --recursive")
+        self.assertEqual(container(f"exec work {made} -- cat /data/a[1]/x /data/log"), "inner open")
+
+    def test_next_container_keeps_unchanged_files_and_brings_no_deleted_one_back(self):
+        put("work", "again/" + "n" * 300, "no file system takes this name")
+        mount = "--files /data=again"
+        inode = shell("work", "cd /data; mkdir empty; seq 1 | tee a b >c; ln -s a link; stat -c %i a", mount)
+        put("work", "again/b", "2")
+        cli("room files delete work again/c")
+        found = shell("work", "cd /data; stat -c %i a; ls; cat link b", mount)
+        self.assertEqual((found.split(), file("work", "again/c")), ([inode, "a", "b", "empty", "link", "1", "2"], ""))
+
+    def test_project_storage_needs_rights_over_the_project_or_its_consent(self):
+        shell("work", "echo shared >/all/a", "--project-files /all=team")
+        member = f"--token {token('admin', more='--room work')}"
+        reading = f"--read-only-project-files /all=team {member}"
+        refused("conclave.readers", f"run work default {reading}")
+        cli("rooms update conclave-project-storage --annotation conclave.readers=wo*")
+        self.assertEqual(shell("work", "cat /all/a", reading), "shared")
+        refused("conclave.writers", f"run work default --project-files /all {member}")
+        made = container(f"run work default {reading} -- sh -c", STAY)
+        cli("rooms update conclave-project-storage --annotation conclave.readers=yard")
+        put("conclave-project-storage", "team/later", "hidden")
+        self.assertEqual(container(f"exec work {made} -- ls /all"), "a")
+        self.assertEqual(shell("work", "ls /all", f"--project-files /all --token {ENV['OTHER']}"), "")
+
+
+class Resources(unittest.TestCase):
+    def test_long_output_is_complete(self):
+        self.assertEqual(len(shell("work", "seq 300000", "").split()), 300_000)
+        self.assertEqual(set(shell("work", "yes █ | head -20000 | tr -d '\n'", "")), {"█"})
+
+    def test_memory_of_one_container_is_limited_and_its_lack_is_named(self):
+        refused("max_memory_mib", "run work default --memory-mib 9000")
+        attempt("room container run work default --id big --memory-mib 32 --wait -- dd if=/dev/zero bs=99M count=1")
+        self.assertIn("memory", listed("get work big")["exit_reason"])
+
+    def test_firewall_is_named_by_the_doctor(self):
+        line = f"doctor gateway --listen 127.0.0.1:7090 --containers --container-folder {FOLDER}/doctor"
+        line += " --container-gateway-url http://127.0.0.1:7090"
+        self.assertIn("and reach the gateway", attempt(line)[0])
+        subprocess.check_call(shlex.split("iptables -I INPUT ! -i lo -p tcp --dport 7090 -j REJECT"))
+        self.assertIn("ufw allow", attempt(line)[0])
 
 
 if __name__ == "__main__":

@@ -3,6 +3,7 @@
 import asyncio
 import os
 
+import agent_scenarios  # noqa: F401
 import aiohttp
 import container_scenarios  # noqa: F401
 import database_commands  # noqa: F401

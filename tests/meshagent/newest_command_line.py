@@ -69,6 +69,34 @@ async def _(stage):
     within("does NOT exist", (await stage.cli("room storage exists @ room://docs")).out, "the removed folder")
 
 
+@scenario("service", "an account has keys, and secrets for the services that run as it", needs=["image"])
+async def _(stage):
+    name = stage.name("clerk")
+    account = (await stage.cli("service-account create -o json", name)).value
+    made = await stage.cli("service-account api-key create ci --service-account", name)
+    env = {"MESHAGENT_API_KEY": re.search(r"ma-\S+", made.out)[0]}
+    await stage.cli("secret create word --value hidden --subject", name, env=env)
+    check("word" not in (await stage.cli("secret list")).out, "the user has the account's secret")
+    container = {"image": stage.options.image, "command": "sh -c 'echo $A >/data/seen; sleep 300'", "template": "agent"}
+    container |= {"run_as": {"email": account["email"]}, "environment": [{"name": "A", "secret": {"id": "word"}}]}
+    spec = {"version": "v1", "kind": "Service", "metadata": {"name": "clerk"}, "container": container}
+    await stage.cli("service create @ -f", stage.file("service.yaml", spec))
+    await join(stage)
+    url = f"{stage.options.http.removesuffix('/meshagent')}/v1/rooms/{stage.room}/files/seen"
+
+    async def has_seen():
+        return await (await stage.web.get(url, headers=bearer(stage.options.api_key))).text() == "hidden\n"
+
+    async def is_refused():
+        return (await stage.web.get(url, headers=bearer(env["MESHAGENT_API_KEY"]))).status == 401
+
+    await stage.until(has_seen, "the service has written its secret")
+    await stage.rest("PUT", f"rooms/{stage.room}/services/clerk", spec | {"enabled": False})
+    within("'enabled': False", (await stage.cli("service get clerk @")).out, "the paused service")
+    await stage.cli("service-account delete", name)
+    await stage.until(is_refused, "the account's key has ended")
+
+
 if __name__ == "__main__":
     commands.load = load
     main()

@@ -55,7 +55,9 @@ def start_cluster():
     command = ["setpriv", "--pdeathsig", "TERM", BINARY, "dev", *FLAGS.split()]
     environment = {"PATH": os.environ["PATH"]}
     if "WITH_CONTAINERS" in os.environ:
-        command.append("--containers")
+        import engine
+
+        command = [*engine.server_command(BINARY), "dev", *FLAGS.split(), "--containers"]
         environment["DOCKER_HOST"] = os.environ["DOCKER_HOST"]
     dev = subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, text=True)
     atexit.register(dev.wait)
@@ -69,8 +71,9 @@ SERVICE = ThreadingHTTPServer(("127.0.0.1", 0), Service)
 threading.Thread(target=SERVICE.serve_forever, daemon=True).start()
 
 
-def conclave(line):
-    done = subprocess.run([BINARY, *line.split()], env=ENVIRONMENT, capture_output=True, text=True, check=False)
+def conclave(line, given=""):
+    command = [BINARY, *line.split()]
+    done = subprocess.run(command, env=ENVIRONMENT, input=given, capture_output=True, text=True, check=False)
     if done.returncode:
         raise Refused(done.stderr)
     return done.stdout.strip()
@@ -91,12 +94,13 @@ class Stage(unittest.TestCase):
         self.api("POST", "", {})
 
     def visit(self, path="/", body=None, token=None, method=None, **headers):
-        self.connection = http.client.HTTPConnection(ENVIRONMENT["CONCLAVE_ADDRESS"].split("//")[1], timeout=60)
-        self.addCleanup(self.connection.close)
+        connection = http.client.HTTPConnection(ENVIRONMENT["CONCLAVE_ADDRESS"].split("//")[1], timeout=60)
+        self.connection = connection
+        self.addCleanup(connection.close)
         headers = {"Host": self.domain} | {name.replace("_", "-"): value for name, value in headers.items()}
         headers |= {"Authorization": f"Bearer {token}"} if token else {}
-        self.connection.request(method or ("POST" if body else "GET"), path, body, headers)
-        return self.connection.getresponse()
+        connection.request(method or ("POST" if body else "GET"), path, body, headers)
+        return connection.getresponse()
 
     def api(self, method, path, body=None):
         body = json.dumps(body) if isinstance(body, dict) else body

@@ -136,12 +136,12 @@ class Targets(Stage):
             key = self.api("POST", "/keys", {"participant": "eve", "scopes": [scope]})["key"]
             self.assertEqual(self.visit(token=key).status, status, scope)
 
-    def test_annotations_of_endpoints_apply_and_an_unknown_validation_refuses(self):
+    def test_annotations_of_endpoints_apply(self):
         queue = {"path": "/in", "annotations": {"meshagent.request.queue": "inbox"}}
         login = {"path": "/admin", "annotations": {"meshagent.request.validation.method": "cookie"}}
         self.publish(public=True, endpoints=[queue, login])
         self.assertEqual((self.visit("/in", "text").status, self.take("inbox")), (202, [{"body": "text"}]))
-        self.assertEqual(self.visit("/admin/a").status, 501)
+        self.assertEqual(self.visit("/admin/a").status, 401)
         self.assertNotIn("x-conclave-participant", json.load(self.visit(X_Conclave_Participant="root")))
 
     def test_answer_is_streamed_and_a_broken_one_does_not_look_complete(self):

@@ -1,4 +1,4 @@
-"""Starts a host, a gateway and a worker beside Podman. The ports are free, because the test has its own network."""
+"""Starts a host, a gateway and a worker beside an engine. The ports are free, because the test has its own network."""
 
 import json
 import os
@@ -7,6 +7,9 @@ import time
 import urllib.error
 import urllib.request
 
+import engine
+
+SERVER = engine.server_command(os.environ["CONCLAVE_BIN"])
 ADDRESS = "http://127.0.0.1:7080"
 HOST = "127.0.0.1:7100"
 OPERATOR = ["--hosts", HOST, "--cluster-token", "the-token-of-the-services-test"]
@@ -21,10 +24,6 @@ def until(what, truth, pause=0.1):
         assert time.monotonic() < deadline, f"timed out waiting until {what}"
         time.sleep(pause)
     return result
-
-
-def engine_containers():
-    return json.loads(subprocess.check_output(["podman", "ps", "--all", "--format", "json"]))
 
 
 def lasting(script="true", **more):
@@ -63,7 +62,7 @@ class Cluster:
 
     def start(self, *words):
         with open(self.folder / "log", "ab") as log:
-            self.processes.append(subprocess.Popen([os.environ["CONCLAVE_BIN"], *words], env=self.settings, stdout=log, stderr=log))
+            self.processes.append(subprocess.Popen([*SERVER, *words], env=self.settings, stdout=log, stderr=log))
         return self.processes[-1]
 
     def replace_worker(self, **settings):

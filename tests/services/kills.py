@@ -2,7 +2,8 @@
 
 import os
 
-from cluster import engine_containers, lasting, until
+import engine
+from cluster import lasting, until
 
 ROUNDS = 6 if "CONCLAVE_FULL" in os.environ else 0
 
@@ -10,12 +11,9 @@ ROUNDS = 6 if "CONCLAVE_FULL" in os.environ else 0
 def kill_at_the_next_change(cluster, cause):
     """Kills the worker as soon as the engine shows that it has begun its work."""
 
-    def states():
-        return {container["Id"]: container["State"] for container in engine_containers()}
-
-    before = states()
+    before = engine.containers()
     cause()
-    until("the worker is at work", lambda: states() != before, 0.01)
+    until("the worker is at work", lambda: engine.containers() != before, 0.01)
     cluster.replace_worker()
 
 
@@ -25,7 +23,7 @@ def each_runs_once(cluster):
         if any(status["state"] != "STATE_RUNNING" for status in statuses):
             return False
         listed = sorted(container["id"] for container in cluster.containers("kills"))
-        return listed == sorted(status["containerId"] for status in statuses) and [c["State"] for c in engine_containers()] == ["running"] * 2
+        return listed == sorted(status["containerId"] for status in statuses) and list(engine.containers().values()) == [True] * 2
 
     until("each service runs once", settled, 0.3)
 
@@ -33,7 +31,7 @@ def each_runs_once(cluster):
 def killed_workers_leave_each_service_once_and_then_nothing(cluster):
     for run in cluster.active_runs("-"):
         cluster.post(f"-/runs/{run['id']}:end")
-    until("the engine is empty", lambda: not engine_containers(), 0.3)
+    until("the engine is empty", lambda: not engine.containers(), 0.3)
     cluster.post("kills")
     cluster.deploy("kills", "own", container=lasting(storage={"files": [{"path": "/a", "text": "a"}], "room": [{"path": "/data"}]}))
     cluster.deploy("-", "shared", container=lasting())
@@ -47,7 +45,7 @@ def killed_workers_leave_each_service_once_and_then_nothing(cluster):
         kill_at_the_next_change(cluster, lambda: cluster.post("kills/services/own:restart"))
         each_runs_once(cluster)
     kill_at_the_next_change(cluster, lambda: cluster.end_run("kills"))
-    until("no container is left", lambda: not engine_containers(), 0.3)
+    until("no container is left", lambda: not engine.containers(), 0.3)
     if ROUNDS:
         # Files without a container are found by a check that runs once a minute.
         until("no file is left", lambda: not [files for _, _, files in os.walk(cluster.folder / "containers") if files])

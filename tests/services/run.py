@@ -1,14 +1,14 @@
-"""Runs the scenarios of services: `tests/containers/podman.sh python3 run.py [WORD...]`, with CONCLAVE_BIN set."""
+"""Runs the scenarios of services: `tests/containers/engine.sh python3 run.py [WORD...]`, with CONCLAVE_BIN set."""
 
 import os
 import subprocess
 import sys
-import tempfile
 import time
 import traceback
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import engine
 from cluster import ADDRESS, MODEL_PORT, Cluster
 from kills import killed_workers_leave_each_service_once_and_then_nothing
 
@@ -21,7 +21,7 @@ def vendor_worker_is_deployed_woken_and_stopped(cluster):
     # The vendor's program needs many seconds to start, in which it shows no sign of work.
     cluster.replace_worker(CONCLAVE_WORKER_RUN_QUIET="60s", CONCLAVE_WORKER_LEASE="15s")
     packages = Path(os.environ["CONCLAVE_MESHAGENT"])
-    variables = {name: value for name, value in os.environ.items() if name == "PATH" or name.startswith("CONTAINERS_")}
+    variables = {name: value for name, value in os.environ.items() if name in ("PATH", "TEST_ENGINE", "DOCKER_HOST") or name.startswith("CONTAINERS_")}
     variables |= {"PYTHONPATH": HERE.parent / "acceptance/meshagent-cli", "PYTHONPYCACHEPREFIX": packages / "bytecode"}
     options = ["--url", f"{ADDRESS}/meshagent", "--api-key", cluster.key, "--model-port", MODEL_PORT, "--timeout", "500"]
     subprocess.run([packages / "cli/bin/python3", HERE / "vendor.py", *options], env=variables, cwd=cluster.folder, check=True)
@@ -41,8 +41,8 @@ def passes(scenario, cluster):
 
 
 def main():
-    with tempfile.TemporaryDirectory() as folder, ThreadPoolExecutor(len(ALL)) as threads:
-        cluster = Cluster(Path(folder))
+    with ThreadPoolExecutor(len(ALL)) as threads:
+        cluster = Cluster(engine.folder())
         try:
             cluster.open()
             results = list(threads.map(lambda scenario: passes(scenario, cluster), ALL))

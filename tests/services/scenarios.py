@@ -128,7 +128,36 @@ def services_are_checked_limited_and_listed_by_pages(cluster):
     until("the schedule is gone", lambda: not cluster.get("many/schedules").get("schedules"))
 
 
+def key_of_a_service_needs_an_api_key_and_ends_with_it_while_its_log_stays(cluster):
+    cluster.occupied("keyed")
+    keyed = lasting("echo $MESHAGENT_API_KEY", api_key={"role": "admin", "name": "own"})
+    admin = cluster.attempt("token create --name ada --room keyed --scope admin --scope keys --scope secrets", *OPERATOR).stdout.strip()
+    for container in (keyed, lasting(storage={"project": [{"path": "/all"}]}), lasting(run_as={"email": "default@a"})):
+        cluster.refused("an API key", "services deploy keyed -", stdin=json.dumps({"metadata": {"name": "x"}, "container": container}), token=admin)
+    cluster.deploy("keyed", "app", container=keyed)
+    made = cluster.wait_for("keyed", "app", "RUNNING")["containerId"]
+    key = cluster.printed("keyed", made).strip()
+    assert cluster.cli("rooms list", token=key)
+    cluster.refused("API key", f"room container exec keyed {made} -- env", token=admin)
+    cluster.cli("services delete keyed app")
+    until("the key has ended", lambda: cluster.attempt("rooms list", token=key).returncode, 0.3)
+    until("the container is gone", lambda: not cluster.containers("keyed"), 0.3)
+    assert [kept["log"] for kept in cluster.cli("services logs keyed app")] == [f"{key}\n"]
+
+
+def services_of_a_room_find_each_other_and_have_their_own_resources(cluster):
+    cluster.occupied("pair")
+    limit = "cd /sys/fs/cgroup; cat memory.max memory/memory.limit_in_bytes >/tmp/index.html; httpd -p 8000 -h /tmp"
+    cluster.deploy("pair", "store", container=lasting(limit), metadata={"name": "store", "annotations": {"conclave.memory_mib": "48"}})
+    cluster.wait_for("pair", "store", "RUNNING")
+    cluster.deploy("pair", "shop", container=lasting("until wget -qO- store:8000 2>/dev/null; do sleep .2; done"))
+    assert cluster.printed("pair", cluster.wait_for("pair", "shop", "RUNNING")["containerId"]) == f"{48 << 20}\n"
+    cluster.raw("DELETE", "pair")
+
+
 ALL = [
+    key_of_a_service_needs_an_api_key_and_ends_with_it_while_its_log_stays,
+    services_of_a_room_find_each_other_and_have_their_own_resources,
     schedule_wakes_a_worker_that_writes_a_file_and_is_gone_once_the_room_is_quiet,
     program_that_crashes_at_once_restarts_with_growing_pauses,
     missing_image_and_secret_are_named_and_the_room_still_goes_quiet,

@@ -25,7 +25,7 @@ def build_image():
     with subprocess.Popen(pack, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as archive:
         variables = ["PATH=/", "HOME=/tmp", f"PYTHONPYCACHEPREFIX={sys.pycache_prefix}", f"LD_LIBRARY_PATH={sys.base_prefix}/lib", "OTEL_SDK_DISABLED=true", "DO_NOT_TRACK=1"]
         changes = [f"--change=ENV {variable}" for variable in variables]
-        subprocess.run(["podman", "import", "--quiet", *changes, "-", "localhost/meshagent:1"], stdin=archive.stdout, env=ENGINE, check=True)
+        subprocess.run([ENGINE["TEST_ENGINE"], "import", *changes, "-", "localhost/meshagent:1"], stdin=archive.stdout, env=ENGINE, check=True)
 
 
 @scenario("deploy", "a deployed worker is woken by a schedule, writes a file, and is gone when the room is quiet")

@@ -24,5 +24,5 @@ fn the_console_shows_the_log_of_a_service_in_a_container() {
         return report_skipped(&test_name(), &missing);
     }
     let within = Duration::from_secs(300);
-    enclosed(&[Need::Podman], within, || async { console::run("run.mjs", &["podman/logs"], &binary()?).await });
+    enclosed(&[Need::Engine], within, || async { console::run("run.mjs", &["engine/logs"], &binary()?).await });
 }

@@ -1,4 +1,4 @@
-//! Runs `tests/containers/test_commands.py`, which uses `conclave room container` with Podman and two gateways.
+//! Runs `tests/containers/test_commands.py`, which uses `conclave room container` with an engine and two gateways.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ fn interrupted_and_repeated_jobs_remove_a_container_after_its_last_files() {
 
 /// Runs the tests whose names contain `words`.
 fn run(words: &str, disturbed_jobs: Option<&str>) {
-    enclosed(&[Need::Podman], Duration::from_secs(400), || async {
+    enclosed(&[Need::Engine], Duration::from_secs(400), || async {
         let script = checkout::root().join("tests/containers/test_commands.py");
         let mut python = Command::new("python3");
         python

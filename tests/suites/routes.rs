@@ -14,8 +14,13 @@ fn domains_lead_to_services_queues_and_files_and_bad_requests_are_refused() -> R
 }
 
 #[test]
+fn visitors_sign_in_and_senders_sign_their_requests() -> Result<()> {
+    run("test_visitors.py", &[])
+}
+
+#[test]
 fn request_wakes_a_container_and_reaches_its_port() {
-    enclosed(&[Need::Podman], Duration::from_secs(300), || async { run("container.py", &[("WITH_CONTAINERS", "1")]) });
+    enclosed(&[Need::Engine], Duration::from_secs(300), || async { run("container.py", &[("WITH_CONTAINERS", "1")]) });
 }
 
 fn run(script: &str, environment: &[(&str, &str)]) -> Result<()> {

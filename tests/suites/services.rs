@@ -1,4 +1,4 @@
-//! Runs the scenarios in `tests/services`, which start a cluster beside Podman.
+//! Runs the scenarios in `tests/services`, which start a cluster beside an engine.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use tokio::process::Command;
 
 #[test]
 fn services_start_and_stop_with_their_rooms_also_while_workers_are_killed() {
-    enclosed(&[Need::Podman], Duration::from_secs(small_or_full(400, 1_200)), || async {
+    enclosed(&[Need::Engine], Duration::from_secs(small_or_full(400, 1_200)), || async {
         let script = checkout::root().join("tests/services/run.py");
         let mut python = Command::new("python3");
         python.arg("-B").arg(script).env("CONCLAVE_BIN", binary()?);

@@ -36,8 +36,8 @@ pub enum Need {
     Clocks,
     /// Only the namespaces, which keep another maker's program from reaching any other machine.
     Isolation,
-    /// A Podman engine at `DOCKER_HOST`; see `tests/containers/podman.sh`.
-    Podman,
+    /// A container engine at `DOCKER_HOST`; see `tests/containers/engine.sh`.
+    Engine,
 }
 
 /// Runs `test` in new network, mount and PID namespaces. Panics if the test fails or times out.
@@ -45,8 +45,8 @@ pub fn enclosed<F>(needs: &[Need], within: Duration, test: impl FnOnce() -> F)
 where
     F: Future<Output = Result<()>>,
 {
-    // Podman's script prepares the namespaces itself.
-    let ran = if needs.is_empty() || (needs.contains(&Need::Podman) && std::env::var_os(INSIDE).is_some()) {
+    // The engine's script prepares the namespaces itself.
+    let ran = if needs.is_empty() || (needs.contains(&Need::Engine) && std::env::var_os(INSIDE).is_some()) {
         run(within, test)
     } else if std::env::var_os(INSIDE).is_some() {
         prepare_new_namespaces().and_then(|()| run(within, test))
@@ -86,8 +86,8 @@ fn rerun_test_in_namespaces(name: &str, needs: &[Need]) -> Result<()> {
     let executable = std::env::current_exe()?;
     let mut command = Command::new("unshare");
     command.args(UNSHARE);
-    if needs.contains(&Need::Podman) {
-        command.arg("bash").arg(crate::checkout::root().join("tests/containers/podman.sh"));
+    if needs.contains(&Need::Engine) {
+        command.arg("bash").arg(crate::checkout::root().join("tests/containers/engine.sh"));
     }
     command.arg(executable).args(["--exact", name, "--nocapture", "--test-threads", "1"]);
     command.env(INSIDE, name).stdin(Stdio::null()).stdout(Stdio::piped());
@@ -113,7 +113,7 @@ fn check(needs: &[Need]) -> Result<()> {
                     .context("no right to bridges or firewalls")?;
             }
             Need::Isolation => {}
-            Need::Podman => require_tools(&["podman", "runc", "busybox", "iptables"])?,
+            Need::Engine => require_tools(&["dockerd", "docker", "runc", "busybox", "iptables"])?,
             Need::Clocks => {
                 clock::library()?;
             }

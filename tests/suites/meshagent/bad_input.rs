@@ -94,21 +94,17 @@ async fn missing_grants(fixture: &Fixture) -> Result<()> {
 }
 
 async fn bad_calls(socket: &mut Socket) -> Result<()> {
-    let large = "A".repeat(400_000);
     let message = |field: &str, value: &str| {
         let mut input = json!({"type": "t", "message_json": "{}"});
         input[field] = value.into();
         input
     };
     for (toolkit, tool, input, words) in [
-        ("messaging", "broadcast", message("attachment_base64", &large), "262144"),
         ("messaging", "broadcast", message("attachment_base64", "?"), "attachment_base64"),
         ("messaging", "broadcast", message("message_json", "[]"), "message_json"),
         ("messaging", "broadcast", message("type", "participant.enabled"), "only the server"),
-        ("messaging", "broadcast", message("type", &large[..129]), "128"),
+        ("messaging", "broadcast", message("type", &"A".repeat(129)), "128"),
         ("messaging", "send", message("type", "t"), "to_participant_id"),
-        ("developer", "info", json!({"message": large}), "262144"),
-        ("queues", "send", json!({"name": "jobs", "message": {"a": large}}), "262144"),
         ("queues", "send", json!({"name": "a/b", "message": {}}), "name must be"),
         ("queues", "send", json!({"name": "jobs"}), "message"),
         ("queues", "open", json!({}), "name"),

@@ -16,7 +16,7 @@ use super::fixture::{Fixture, ROOM};
 use super::sdk;
 
 /// Number of scenarios: all 45 of the kit, and those that `command_line.py` adds.
-const SCENARIOS: usize = 56;
+const SCENARIOS: usize = 60;
 /// The port at which the kit plays the model providers. It is free, because the test has its own network.
 const MODEL_PORT: &str = "8099";
 const SMTP: &str = "127.0.0.1:2525";
@@ -25,7 +25,7 @@ const WITHIN: Duration = Duration::from_secs(400);
 #[test]
 fn kit_passes_and_the_newest_command_line_works() {
     match sdk::folder() {
-        Ok(_) => enclosed(&[Need::Podman], WITHIN, run_both),
+        Ok(_) => enclosed(&[Need::Engine], WITHIN, run_both),
         Err(lack) => report_skipped(&test_name(), &lack),
     }
 }
@@ -36,7 +36,7 @@ async fn run_both() -> Result<()> {
     let options = ["--image", "localhost/busybox:1", "--smtp", SMTP, "--model-port", MODEL_PORT];
     let (kit, newest) = tokio::join!(
         run(&fixture, "cli", "meshagent/command_line.py", &options, SCENARIOS),
-        run(&fixture, "newest-cli", "meshagent/newest_command_line.py", &[], 3),
+        run(&fixture, "newest-cli", "meshagent/newest_command_line.py", &options[..2], 4),
     );
     let mut failures = [fixture.cluster.ended()?, fixture.cluster.panics()].concat();
     failures.extend([kit, newest].into_iter().filter_map(Result::err).map(|error| format!("{error:#}")));

@@ -76,6 +76,7 @@ const NEEDS: &[Need] = &[
     wanted(Purpose::Faults, "Node", "nodejs npm", crate::packages::has_node),
     wanted(Purpose::Faults, "ShellCheck", "shellcheck", || is_program_installed("shellcheck")),
     wanted(Purpose::Faults, "a keychain", "gnome-keyring dbus-daemon dbus-bin", has_keychain),
+    wanted(Purpose::Faults, "Docker", DOCKER, || ["dockerd", "docker"].into_iter().all(is_program_installed)),
     wanted(Purpose::Faults, "Podman", PODMAN, has_podman),
     wanted(Purpose::Faults, "a registry of images", "docker-registry", || is_program_installed("docker-registry")),
     required(Purpose::RabbitMq, "RabbitMQ", "rabbitmq-server", || is_program_installed("rabbitmq-server")),
@@ -83,11 +84,14 @@ const NEEDS: &[Need] = &[
     required(Purpose::Redis, "Redis", "redis-server", || is_program_installed("redis-server")),
 ];
 
-/// The packages that `tests/containers/podman.sh` needs.
-const PODMAN: &str = "podman runc busybox-static containernetworking-plugins";
+/// The packages that `tests/containers/engine.sh` needs. Only Debian 13 has Docker's client apart.
+const DOCKER: &str = "docker.io '?exact-name(docker-cli)'";
+const PODMAN: &str = "podman runc busybox-static catatonit containernetworking-plugins dnsmasq-base \
+    golang-github-containernetworking-plugin-dnsname";
 
 /// Debian packages that would start background services on installation, with the names of those services.
-const SERVICES: [(&str, &str); 6] = [
+const SERVICES: [(&str, &str); 7] = [
+    (DOCKER, "docker.service docker.socket containerd.service"),
     (PODMAN, "podman.service podman.socket podman-auto-update.timer"),
     ("docker-registry", "docker-registry"),
     ("rabbitmq-server", "rabbitmq-server epmd.service epmd.socket"),
@@ -256,7 +260,7 @@ fn has_protoc() -> bool {
 }
 
 fn has_podman() -> bool {
-    ["podman", "runc", "busybox", "/usr/lib/cni/bridge"].into_iter().all(is_program_installed)
+    ["podman", "runc", "busybox", "catatonit", "/usr/lib/cni/dnsname"].into_iter().all(is_program_installed)
 }
 
 fn has_keychain() -> bool {

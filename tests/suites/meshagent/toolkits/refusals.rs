@@ -28,7 +28,10 @@ pub async fn check_grants(fixture: &Fixture) -> Result<()> {
     host.refused("conclave.participant", "stream", json!({}), 1002, "reserved").await?;
     host.refused("own", "work", json!({}), 1003, "").await?;
     host.refused("other", "missing", json!({}), 1003, "").await?;
-    assert_eq!(listed(&mut host, json!({"participant_name": "host"})).await?, ["Tea Pot/茶", "other", "own"]);
+    assert_eq!(
+        listed(&mut host, json!({"participant_name": "host"})).await?,
+        ["Tea Pot/茶", "other", "own", "storage"]
+    );
 
     let mut bare = fixture.join_with("bare", json!({})).await?;
     check_error(&register(&mut bare, "mine", false).await?, 1001, "agents")?;

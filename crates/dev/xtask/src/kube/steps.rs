@@ -149,7 +149,9 @@ fn load_image(trial: &Trial) -> Result<()> {
 }
 
 fn run_containers(trial: &Trial) -> Result<()> {
-    trial.cluster.run(&format!("tests/containers/kubernetes.sh localhost/conclave:{NEW_TAG}"))
+    let drain = super::cluster::quoted(&trial.print_documented_code_block("drain")?);
+    let run = |part| format!("DRAIN={drain} tests/containers/kubernetes/{part}.sh localhost/conclave:{NEW_TAG}");
+    ["limits", "services"].into_iter().try_for_each(|part| trial.cluster.run(&run(part)))
 }
 
 fn scale_up(trial: &Trial) -> Result<()> {

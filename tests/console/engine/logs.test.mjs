@@ -1,4 +1,4 @@
-// The log of a service in a container. Run it inside tests/containers/podman.sh.
+// The log of a service in a container. Run it inside tests/containers/engine.sh.
 
 import { MARKUP, assert, cluster, look, project, see, temporaryFolder, test } from "../rig.mjs";
 import { panel } from "../steps.mjs";
@@ -9,7 +9,7 @@ Object.assign(cluster.env, {
     CONCLAVE_CONTAINERS_FOLDER: temporaryFolder(),
     CONCLAVE_CONTAINERS_GATEWAY_URL: cluster.address,
 });
-assert.equal(cluster.env.DOCKER_HOST, "unix:///run/engine.sock", "this needs the engine of podman.sh");
+assert.equal(cluster.env.DOCKER_HOST, "unix:///run/engine.sock", "this needs the engine of engine.sh");
 for (const node of [cluster.gateway, cluster.worker]) {
     await node.kill();
     Object.assign(node.options.env, cluster.env);

@@ -1,51 +1,10 @@
 #!/bin/bash
-# The step `containers` of `cargo xtask kube`: `kubernetes.sh IMAGE`, where IMAGE is Conclave's own.
-# Expects the release `conclave` in the namespace `rooms`. Every address here belongs to that release or its containers.
-# shellcheck disable=SC2016 # Scripts in single quotes run in pods.
-set -Eeuo pipefail
-image=$1
-tenants=rooms-conclave-containers
-room=story-$RANDOM
-project=default
-trap 'echo "line $LINENO failed" >&2' ERR
+# Enables containers, and checks their life and their limits.
+# shellcheck disable=SC1091,SC2016,SC2086,SC2154 # The variables of common.sh are single words.
+. "$(dirname "$0")/common.sh"
 
-conclave() {
-    kubectl --namespace rooms exec --stdin deployment/conclave-gateway -- sh -c \
-        'CONCLAVE_TOKEN=$(conclave token create --name kube --project "$0" --scope admin --scope keys --scope secrets)
-        export CONCLAVE_TOKEN; exec conclave "$@"' "$project" "$@"
-}
-
-eventually() {
-    local deadline=$((SECONDS + 120))
-    until "$@" >/dev/null 2>&1; do
-        [ $SECONDS -lt $deadline ] || { "$@"; return; }
-        sleep 1
-    done
-}
-
-# `prints PATTERN COMMAND...` succeeds if the output matches, whatever the command's status.
-prints() {
-    local output
-    output=$("${@:2}" 2>&1 || true)
-    [[ $output =~ $1 ]] || { echo "${*:2}: expected $1, got: $output" >&2 && return 1; }
-}
-
-nothing_is_left() {
-    prints '^No resources' kubectl --namespace $tenants get pods,secrets
-}
-
-inside() {
-    conclave room container exec $room box -- bash -c "$1"
-}
-
-upgrade() {
-    helm upgrade conclave helm/conclave --namespace rooms --reset-then-reuse-values --set "$1" >/dev/null
-    for role in gateway worker; do kubectl --namespace rooms rollout status deployment/conclave-$role; done
-    eventually prints '^$' kubectl --namespace rooms get pods --output 'jsonpath={..deletionTimestamp}'
-}
-
-exec </dev/null
-upgrade containers.enabled=true,config.containers.memory_mib=256,config.worker.run_quiet=30s
+upgrade "containers.enabled=true,config.containers.memory_mib=256,config.worker.run_quiet=30s,routes.domains={site.test},\
+containers.tolerations[0].key=tenants,containers.tolerations[0].operator=Exists"
 conclave rooms create $room
 conclave services deploy $room - <<END
 version: v1
@@ -76,6 +35,7 @@ prints 'QUIET.*code 3' inside 'tr a-z A-Z; exit 3' <<<quiet
 prints /dev/pts conclave room container exec $room box -t -- tty
 prints 'CapBnd:.0{16}.*NoNewPrivs:.1' inside 'cat /proc/self/status'
 prints 'No such file' inside 'ls /var/run/secrets'
+prints '"key":"tenants"' kubectl --namespace $tenants get pods --output 'jsonpath={..tolerations}'
 prints 'Read-only' inside 'touch /var/tmp/new'
 prints 268435456 inside 'cd /sys/fs/cgroup; cat memory.max memory/memory.limit_in_bytes'
 prints '(^|[^ ])100000' inside 'cd /sys/fs/cgroup; cat cpu.max cpu/cpu.cfs_quota_us 2>/dev/null'
@@ -92,7 +52,6 @@ kubectl --namespace rooms exec deployment/conclave-gateway -- conclave projects 
 project=$room conclave rooms create other
 project=$room prints blocked conclave room container run other "$image" --wait -- bash -c "$(visit "$box" 80)"
 for right in "get secrets --namespace $tenants" "create pods --namespace rooms"; do
-    # shellcheck disable=SC2086
     prints '^no' kubectl auth can-i $right --as system:serviceaccount:rooms:conclave-containers
 done
 echo "checked: a container stays within its limits"
@@ -103,4 +62,3 @@ conclave room container stop $room box
 prints up conclave room container logs $room box
 eventually nothing_is_left
 echo "checked: refusals name their reason, and no pod or secret is left"
-upgrade containers.enabled=false

@@ -1,0 +1,71 @@
+#!/bin/bash
+# Runs a command beside a container engine of its own: `[TEST_ENGINE=podman] engine.sh COMMAND...`. Needs root.
+#
+# Both run in new network, mount and process namespaces, which have no route to the outside and end with the command.
+# The command finds the Docker API at $DOCKER_HOST, its client as $TEST_ENGINE, and the image localhost/busybox:1.
+# A registry on 127.0.0.1:5000 may use plain HTTP. The group 4242 may use Docker. Python finds `engine.py`.
+set -euo pipefail
+export PATH="$PATH:/usr/sbin:/sbin" TEST_ENGINE=${TEST_ENGINE:-docker} DOCKER_HOST=unix:///run/engine.sock
+if [ $$ != 1 ]; then
+    exec unshare --net --mount --pid --fork --kill-child --mount-proc bash "$0" "$@"
+fi
+state=/var/lib/engine
+PYTHONPATH=$(dirname "$(realpath "$0")")
+export PYTHONPATH
+
+start_docker() {
+    unset DOCKER_CONTEXT
+    export DOCKER_BUILDKIT=0
+    # Hides the machine's own settings.
+    [ ! -d /etc/docker ] || mount -t tmpfs none /etc/docker
+    dockerd --data-root $state/storage --group 4242 --host $DOCKER_HOST >$state/log 2>&1 &
+}
+
+start_podman() {
+    export CONTAINERS_CONF=$state/containers.conf CONTAINERS_STORAGE_CONF=$state/storage.conf
+    export CONTAINERS_REGISTRIES_CONF=$state/registries.conf
+    # The default runtime, crun, refuses a machine that mixes both versions of cgroups.
+    cat >$CONTAINERS_CONF <<END
+[containers]
+default_ulimits = []
+log_driver = "k8s-file"
+[engine]
+runtime = "runc"
+cgroup_manager = "cgroupfs"
+events_logger = "file"
+[network]
+network_backend = "cni"
+network_config_dir = "$state/networks"
+END
+    cat >$CONTAINERS_STORAGE_CONF <<END
+[storage]
+driver = "overlay"
+graphroot = "$state/storage"
+runroot = "/run/storage"
+END
+    cat >$CONTAINERS_REGISTRIES_CONF <<END
+[[registry]]
+location = "127.0.0.1:5000"
+insecure = true
+END
+    podman system service --time 0 $DOCKER_HOST >$state/log 2>&1 &
+}
+
+ip link set lo up
+# The engine's state stays in the namespace.
+for folder in /run /dev/shm /var/lib; do mount -t tmpfs none "$folder"; done
+mkdir -p $state/image/{bin,tmp} $state/networks
+"start_$TEST_ENGINE"
+until [ -S /run/engine.sock ]; do
+    kill -0 $! || { cat $state/log >&2 && exit 1; }
+    sleep 0.02
+done
+cp /bin/busybox $state/image/bin
+chroot $state/image /bin/busybox --install -s /bin
+tar -C $state/image -c . | "$TEST_ENGINE" import --change 'ENV PATH=/bin' - localhost/busybox:1 >/dev/null
+
+# Containers that end with the namespace would leave their cgroups behind.
+trap '{ "$TEST_ENGINE" ps -q | xargs "$TEST_ENGINE" kill || true; "$TEST_ENGINE" container prune -f || true; } >/dev/null 2>&1' EXIT
+trap 'exit 143' TERM INT
+"$@" <&0 &
+wait $!
