@@ -48,7 +48,7 @@ END
 location = "127.0.0.1:5000"
 insecure = true
 END
-    podman system service --time 0 $DOCKER_HOST >$state/log 2>&1 &
+    env --chdir=$state podman system service --time 0 $DOCKER_HOST >$state/log 2>&1 &
 }
 
 ip link set lo up

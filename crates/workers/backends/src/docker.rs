@@ -7,6 +7,7 @@ mod engine;
 mod exec;
 mod images;
 mod init;
+mod log;
 mod network;
 mod project_images;
 mod state;
@@ -19,9 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use bollard::container::LogOutput;
-use bollard::query_parameters::{LogsOptions, RemoveContainerOptions, StopContainerOptions};
-use futures::{StreamExt, TryStreamExt};
+use bollard::query_parameters::{RemoveContainerOptions, StopContainerOptions};
 use parking_lot::Mutex;
 
 use self::engine::{CALL_TIMEOUT, Engine, failure, patient};
@@ -34,9 +33,6 @@ use crate::{
 
 /// Pause before the engine is asked again about something that is about to change.
 const PAUSE: Duration = Duration::from_millis(50);
-
-/// The most lines of a log in one chunk.
-const LINES_PER_CHUNK: usize = 64;
 
 /// Returns the back end. It connects at its first call.
 pub fn docker(options: DockerOptions) -> Arc<dyn Backend> {
@@ -92,11 +88,11 @@ impl Backend for Docker {
 
     async fn logs(&self, id: &str, logs: Logs) -> Result<Chunks, BackendError> {
         self.inspect(id).await?;
-        let tail = logs.tail.map_or("all".into(), |lines| lines.to_string());
-        let options = LogsOptions { follow: logs.follow, stdout: true, stderr: true, tail, ..Default::default() };
-        let lines = patient(self.engine.client().await?).logs(&self.name(id)?, Some(options));
-        let batches = lines.map_ok(LogOutput::into_bytes).try_ready_chunks(LINES_PER_CHUNK);
-        Ok(batches.map_ok(|lines| lines.concat().into()).map_err(|error| failure(error.1)).boxed())
+        let (client, name) = (patient(self.engine.client().await?), self.name(id)?);
+        if logs.follow && logs.tail.is_none() && self.engine.is_podman().await? {
+            return Ok(log::follow_on_podman(client, name));
+        }
+        Ok(log::read(&client, &name, logs))
     }
 
     async fn exec(&self, id: &str, exec: Exec) -> Result<Process, BackendError> {

@@ -56,8 +56,12 @@ impl Docker {
         Ok(address)
     }
 
-    /// Also removes the idle networks of releases that set no label. The engine keeps a network that is in use.
+    /// Also removes the idle networks of releases that set no label. Docker keeps a network that is in use.
     pub(super) async fn prune_networks(&self) -> Result<(), BackendError> {
+        // Podman would remove such a network too, and has addresses for thousands.
+        if self.engine.is_podman().await? {
+            return Ok(());
+        }
         let client = self.engine.client().await?;
         for network in self.engine.get("/networks").await?.as_array().map_or(&[][..], Vec::as_slice) {
             let [name, id] = ["Name", "Id"].map(|field| network[field].as_str().unwrap_or_default());
