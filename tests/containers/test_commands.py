@@ -270,10 +270,11 @@ class Folders(unittest.TestCase):
         cli("rooms update conclave-project-storage --annotation conclave.readers=wo*")
         self.assertEqual(shell("work", "cat /all/a", reading), "shared")
         refused("conclave.writers", f"run work default --project-files /all {member}")
-        made = container(f"run work default {reading} -- sh -c", STAY)
+        made = container(f"run work default {reading} --files /own=guest -- sh -c", STAY)
         cli("rooms update conclave-project-storage --annotation conclave.readers=yard")
         put("conclave-project-storage", "team/later", "hidden")
-        self.assertEqual(container(f"exec work {made} -- ls /all"), "a")
+        container(f"exec work {made} -- sh -c", "ls /all >/own/seen")
+        self.assertEqual(file("work", "guest/seen"), "a\n")
         self.assertEqual(shell("work", "ls /all", f"--project-files /all --token {ENV['OTHER']}"), "")
 
 
@@ -285,7 +286,11 @@ class Resources(unittest.TestCase):
     def test_memory_of_one_container_is_limited_and_its_lack_is_named(self):
         refused("max_memory_mib", "run work default --memory-mib 9000")
         attempt("room container run work default --id big --memory-mib 32 --wait -- dd if=/dev/zero bs=99M count=1")
-        self.assertIn("memory", listed("get work big")["exit_reason"])
+        ended = listed("get work big")
+        self.assertEqual(ended["exit_code"], 137)
+        # Podman 4.3 does not report the cause.
+        if engine.CLIENT == "docker":
+            self.assertIn("memory", ended["exit_reason"])
 
     def test_firewall_is_named_by_the_doctor(self):
         line = f"doctor gateway --listen 127.0.0.1:7090 --containers --container-folder {FOLDER}/doctor"

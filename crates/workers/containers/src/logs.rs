@@ -9,12 +9,12 @@ use conclave_backends::{Container, Logs};
 use conclave_edge::{Edge, ServiceContext, Transaction};
 use conclave_proto::v1::{self, ServiceLog};
 use conclave_records::{Collection, Store, put, rooms};
-use conclave_types::limits::MAX_COMMIT_WRITES;
+use conclave_types::limits::{MAX_COMMIT_WRITES, MAX_PAGE_SIZE};
 use futures::TryStreamExt;
 
 use crate::Result;
 use crate::engine::Engine;
-use crate::error::{invalid, of_backend};
+use crate::error::{at_most, invalid, of_backend};
 use crate::name::{ID, ROOM_UID, SERVICE, label, room_of, to_message};
 use crate::service::LONGEST_WAIT;
 
@@ -68,6 +68,7 @@ pub async fn keep(engine: &Engine, container: &Container, loss: Option<String>) 
 }
 
 pub async fn list(ctx: ServiceContext, request: v1::ListServiceLogsRequest) -> Result<v1::ListServiceLogsResponse> {
+    at_most("page_size", MAX_PAGE_SIZE as usize, request.page_size as usize)?;
     let malformed = || invalid("parent", "must be rooms/{room}/services/{service}");
     let (room, service) = request.parent.split_once("/services/").ok_or_else(malformed)?;
     let prefix = format!("{}/{service}/", rooms::get(&ctx.actor(), &room_of(room)?).await?.uid);

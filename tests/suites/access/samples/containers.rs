@@ -13,7 +13,6 @@ pub(super) fn samples(room: &str) -> Vec<Sample> {
         sample(request!(ListContainersRequest { parent: room })),
         sample(request!(GetContainerRequest { name: container })),
         sample(request!(ReadContainerLogRequest { name: container })),
-        sample(request!(ListServiceLogsRequest { parent: format!("{room}/services/clerk") })),
         sample(request!(StopContainerRequest { name: container })),
         sample(request!(DeleteContainerRequest { name: container })),
         sample(request!(ListImagesRequest { parent: room })),
@@ -23,5 +22,6 @@ pub(super) fn samples(room: &str) -> Vec<Sample> {
         sample(request!(GetImageJobRequest { name: job })),
         sample(request!(DeleteImageJobRequest { name: job })),
     ];
-    samples.map(Sample::not_needing_existing_room).into()
+    let logs = sample(request!(ListServiceLogsRequest { parent: format!("{room}/services/clerk") }));
+    samples.map(Sample::not_needing_existing_room).into_iter().chain([logs]).collect()
 }

@@ -107,7 +107,17 @@ impl Passes {
 
 impl Folder {
     async fn open(engine: &Engine, origin: Origin, place: SyncedFolder) -> Result<Folder> {
-        let token = origin.access.token(&engine.edge).await?;
+        let token = match origin.access.token(&engine.edge).await {
+            // A storage that is no longer shared must not hold up the container's other folders.
+            Err(error) if error.code == tonic::Code::Unauthenticated && origin.access.guest.is_some() => {
+                let open = Box::new(move |_| -> SyncPass {
+                    let error = error.clone();
+                    Box::new(move || Err(error.clone()))
+                });
+                return Ok(Folder { origin, place, open, pass: None, is_allowed: false });
+            }
+            token => token?,
+        };
         let client = engine.edge.client(&token)?;
         let (helper, open_sync) = (engine.helper.clone(), engine.open_sync);
         let open = Box::new(move |folder| match &helper {
