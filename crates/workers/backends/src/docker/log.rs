@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bollard::container::LogOutput;
-use bollard::query_parameters::LogsOptions;
+use bollard::query_parameters::{InspectContainerOptions, LogsOptions, WaitContainerOptions};
 use futures::{StreamExt, TryStreamExt, future, stream};
 
 use super::engine::{Client, failure};
-use crate::{Chunks, Logs};
+use crate::{BackendError, Chunks, Logs};
 
 /// The most lines of a log in one chunk.
 const LINES_PER_CHUNK: usize = 64;
@@ -20,21 +20,34 @@ pub fn read(client: &Client, container: &str, logs: Logs) -> Chunks {
     batches.map_ok(|lines| lines.concat().into()).map_err(|error| failure(error.1)).boxed()
 }
 
-/// Podman stops following when the container ends, wherever it is in the log. So the rest is read afterwards.
+/// Podman's follower drops lines once the container has ended. So a chunk counts only if the container still runs, and
+/// the rest is read after its end.
 pub fn follow_on_podman(client: Client, container: String) -> Chunks {
     let followed = Arc::new(AtomicUsize::new(0));
-    let counter = followed.clone();
-    let start = read(&client, &container, Logs { follow: true, tail: None }).inspect_ok(move |chunk| {
-        counter.fetch_add(chunk.len(), Ordering::Relaxed);
+    let (counter, asked, name) = (followed.clone(), client.clone(), container.clone());
+    let start = read(&client, &container, Logs { follow: true, tail: None })
+        .take_while(move |_| Box::pin(is_running(asked.clone(), name.clone())))
+        .inspect_ok(move |chunk| {
+            counter.fetch_add(chunk.len(), Ordering::Relaxed);
+        });
+    let rest = stream::once(async move {
+        let _ = client.wait_container(&container, None::<WaitContainerOptions>).next().await;
+        without_start(read(&client, &container, Logs::default()), followed.load(Ordering::Relaxed))
     });
-    let rest = future::lazy(move |_| {
-        let mut known = followed.load(Ordering::Relaxed);
-        read(&client, &container, Logs::default()).map_ok(move |mut chunk| {
-            known -= chunk.split_to(known.min(chunk.len())).len();
-            chunk
+    start.chain(rest.flatten()).boxed()
+}
+
+async fn is_running(client: Client, container: String) -> bool {
+    let details = client.inspect_container(&container, None::<InspectContainerOptions>).await;
+    details.ok().and_then(|details| details.state?.running) == Some(true)
+}
+
+/// Ends without an error if the container was removed meanwhile.
+fn without_start(log: Chunks, mut bytes: usize) -> Chunks {
+    log.take_while(|chunk| future::ready(*chunk != Err(BackendError::NotFound)))
+        .try_filter_map(move |mut chunk| {
+            bytes -= chunk.split_to(bytes.min(chunk.len())).len();
+            future::ok((!chunk.is_empty()).then_some(chunk))
         })
-    });
-    let rest =
-        stream::once(rest).flatten().take_while(|chunk| future::ready(*chunk != Err(crate::BackendError::NotFound)));
-    start.chain(rest.try_filter(|chunk| future::ready(!chunk.is_empty()))).boxed()
+        .boxed()
 }
