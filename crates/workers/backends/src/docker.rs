@@ -89,8 +89,8 @@ impl Backend for Docker {
     async fn logs(&self, id: &str, logs: Logs) -> Result<Chunks, BackendError> {
         self.inspect(id).await?;
         let (client, name) = (patient(self.engine.client().await?), self.name(id)?);
-        if logs.follow && logs.tail.is_none() && self.engine.is_podman().await? {
-            return Ok(log::follow_on_podman(client, name));
+        if logs.follow && logs.tail.is_none() {
+            return Ok(log::follow_whole(client, name, self.engine.is_podman().await?));
         }
         Ok(log::read(&client, &name, logs))
     }

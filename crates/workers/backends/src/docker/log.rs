@@ -20,13 +20,16 @@ pub fn read(client: &Client, container: &str, logs: Logs) -> Chunks {
     batches.map_ok(|lines| lines.concat().into()).map_err(|error| failure(error.1)).boxed()
 }
 
-/// Podman's follower drops lines once the container has ended. So a chunk counts only if the container still runs, and
-/// the rest is read after its end.
-pub fn follow_on_podman(client: Client, container: String) -> Chunks {
+/// The engines' followers can miss the last lines, so the rest is read after the container's end. Podman's then also
+/// drops lines in the middle, so its chunks count only while the container runs.
+pub fn follow_whole(client: Client, container: String, is_podman: bool) -> Chunks {
     let followed = Arc::new(AtomicUsize::new(0));
     let (counter, asked, name) = (followed.clone(), client.clone(), container.clone());
     let start = read(&client, &container, Logs { follow: true, tail: None })
-        .take_while(move |_| Box::pin(is_running(asked.clone(), name.clone())))
+        .take_while(move |_| {
+            let runs = Box::pin(is_running(asked.clone(), name.clone()));
+            async move { !is_podman || runs.await }
+        })
         .inspect_ok(move |chunk| {
             counter.fetch_add(chunk.len(), Ordering::Relaxed);
         });
@@ -44,7 +47,8 @@ async fn is_running(client: Client, container: String) -> bool {
 
 /// Ends without an error if the container was removed meanwhile.
 fn without_start(log: Chunks, mut bytes: usize) -> Chunks {
-    log.take_while(|chunk| future::ready(*chunk != Err(BackendError::NotFound)))
+    let is_gone = |error: &BackendError| *error == BackendError::NotFound || error.to_string().contains("for removal");
+    log.take_while(move |chunk| future::ready(!chunk.as_ref().is_err_and(is_gone)))
         .try_filter_map(move |mut chunk| {
             bytes -= chunk.split_to(bytes.min(chunk.len())).len();
             future::ok((!chunk.is_empty()).then_some(chunk))
