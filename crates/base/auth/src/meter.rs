@@ -14,6 +14,10 @@ use crate::Claims;
 /// The name under which the meter makes its own calls. They appear in no metric of calls.
 pub const METER_PARTICIPANT: &str = "conclave-usage";
 
+/// Marks an edge's further calls for a request that is already counted, such as the parts of an upload. A gateway reads
+/// it only on connections from its own process.
+pub const CONTINUATION_HEADER: &str = "conclave-continuation";
+
 pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// The quotas, usage and audit of all projects, at one gateway.
@@ -47,6 +51,18 @@ pub enum Origin {
     Operator,
     /// An edge or a worker, with a credential of its own. The request that caused the call is already counted.
     Internal,
+    /// An edge with its client's credential; see [`CONTINUATION_HEADER`].
+    Continuation,
+}
+
+/// The limits on the model tokens of a project, a room or a participant.
+#[derive(Debug, Clone)]
+pub struct Budget {
+    /// As in `Quota.subject`.
+    pub subject: String,
+    /// The limit, and the error for reaching it.
+    pub per_day: Option<(u64, ApiError)>,
+    pub per_month: Option<(u64, ApiError)>,
 }
 
 /// The decision about one frame of a session.
@@ -63,6 +79,18 @@ pub trait Account: Send + Sync {
     /// Admits one request of another protocol, or the opening of a stream or session.
     fn request(&self, operation: &str) -> Result<(), ApiError>;
 
+    /// Books a place in the rate for a job, which cannot be refused. Returns the time until then.
+    fn book(&self) -> Duration;
+
+    /// Counts requests that a job has carried out.
+    fn performed(&self, requests: u64);
+
+    /// Returns a budget for each subject of the account, also for those without limits.
+    fn budgets(&self) -> Vec<Budget>;
+
+    /// Records a refusal by a quota that the caller itself applies.
+    fn refused(&self, operation: &str, error: &ApiError);
+
     /// Counts the account as a connection until it is dropped.
     fn connect(&self, operation: &str) -> Result<(), ApiError>;
 
@@ -76,6 +104,9 @@ pub trait Account: Send + Sync {
 
     /// Records a host's reply to a frame.
     fn answered(&self, frame: &[u8], reply: Body<'_>);
+
+    /// Counts the bytes of a request of another protocol.
+    fn received(&self, bytes: usize);
 
     /// Counts bytes on their way to the client.
     fn sent(&self, bytes: usize);
@@ -128,6 +159,20 @@ impl Account for Unmetered {
     }
 
     fn answered(&self, _: &[u8], _: Body<'_>) {}
+
+    fn book(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    fn performed(&self, _: u64) {}
+
+    fn budgets(&self) -> Vec<Budget> {
+        Vec::new()
+    }
+
+    fn refused(&self, _: &str, _: &ApiError) {}
+
+    fn received(&self, _: usize) {}
 
     fn sent(&self, _: usize) {}
 

@@ -84,10 +84,13 @@ impl Client {
         Client { gives_request_ids: true, ..self }
     }
 
-    /// Returns a client that sends `headers`, such as a trace context, with each call.
+    /// Returns a client that also sends `headers`, such as a trace context, with each call.
     #[must_use]
-    pub fn with_headers(self, headers: http::HeaderMap) -> Client {
-        Client { headers: (!headers.is_empty()).then(|| Box::new(headers)), ..self }
+    pub fn with_headers(mut self, headers: http::HeaderMap) -> Client {
+        if !headers.is_empty() {
+            self.headers.get_or_insert_default().extend(headers);
+        }
+        self
     }
 
     pub(crate) fn identify(&self, request_id: &mut String) {

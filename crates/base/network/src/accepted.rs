@@ -1,6 +1,7 @@
 //! Accepts incoming connections.
 
 use std::io::{self, IoSlice};
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
@@ -51,19 +52,28 @@ impl Stream for Incoming {
 
 /// An accepted connection.
 pub enum Accepted {
-    System(Coalescing<TcpStream>),
-    Tls(Coalescing<Box<dyn Connection>>, Caller),
+    System(Coalescing<TcpStream>, Option<IpAddr>),
+    Tls(Coalescing<Box<dyn Connection>>, Caller, IpAddr),
     Other(Box<dyn Connection>),
 }
 
 impl Accepted {
     pub fn plain_text(stream: TcpStream) -> Accepted {
-        Accepted::System(Coalescing::new(stream))
+        let from = stream.peer_addr().ok().map(|address| address.ip());
+        Accepted::System(Coalescing::new(stream), from)
     }
 
     /// Wraps a TLS stream. Small writes are combined before they are encrypted, so that they share one TLS record.
-    pub fn tls(stream: impl Connection, caller: Caller) -> Accepted {
-        Accepted::Tls(Coalescing::new(Box::new(stream)), caller)
+    pub fn tls(stream: impl Connection, caller: Caller, from: IpAddr) -> Accepted {
+        Accepted::Tls(Coalescing::new(Box::new(stream)), caller, from)
+    }
+
+    pub fn peer_address(&self) -> Option<IpAddr> {
+        match self {
+            Accepted::System(_, from) => *from,
+            Accepted::Tls(.., from) => Some(*from),
+            Accepted::Other(_) => None,
+        }
     }
 }
 
@@ -72,8 +82,8 @@ impl Connected for Accepted {
 
     fn connect_info(&self) -> Caller {
         match self {
-            Accepted::Tls(_, caller) => caller.clone(),
-            Accepted::System(_) | Accepted::Other(_) => Caller::Anonymous,
+            Accepted::Tls(_, caller, _) => caller.clone(),
+            Accepted::System(..) | Accepted::Other(_) => Caller::Anonymous,
         }
     }
 }
@@ -81,8 +91,8 @@ impl Connected for Accepted {
 impl AsyncRead for Accepted {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            Accepted::System(stream) => Pin::new(stream).poll_read(cx, buffer),
-            Accepted::Tls(stream, _) => Pin::new(stream).poll_read(cx, buffer),
+            Accepted::System(stream, _) => Pin::new(stream).poll_read(cx, buffer),
+            Accepted::Tls(stream, ..) => Pin::new(stream).poll_read(cx, buffer),
             Accepted::Other(stream) => Pin::new(stream).poll_read(cx, buffer),
         }
     }
@@ -91,8 +101,8 @@ impl AsyncRead for Accepted {
 impl AsyncWrite for Accepted {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         match self.get_mut() {
-            Accepted::System(stream) => Pin::new(stream).poll_write(cx, bytes),
-            Accepted::Tls(stream, _) => Pin::new(stream).poll_write(cx, bytes),
+            Accepted::System(stream, _) => Pin::new(stream).poll_write(cx, bytes),
+            Accepted::Tls(stream, ..) => Pin::new(stream).poll_write(cx, bytes),
             Accepted::Other(stream) => Pin::new(stream).poll_write(cx, bytes),
         }
     }
@@ -103,8 +113,8 @@ impl AsyncWrite for Accepted {
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
-            Accepted::System(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
-            Accepted::Tls(stream, _) => Pin::new(stream).poll_write_vectored(cx, slices),
+            Accepted::System(stream, _) => Pin::new(stream).poll_write_vectored(cx, slices),
+            Accepted::Tls(stream, ..) => Pin::new(stream).poll_write_vectored(cx, slices),
             Accepted::Other(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
         }
     }
@@ -113,24 +123,24 @@ impl AsyncWrite for Accepted {
     /// without first copying them into one buffer.
     fn is_write_vectored(&self) -> bool {
         match self {
-            Accepted::System(stream) => stream.is_write_vectored(),
-            Accepted::Tls(stream, _) => stream.is_write_vectored(),
+            Accepted::System(stream, _) => stream.is_write_vectored(),
+            Accepted::Tls(stream, ..) => stream.is_write_vectored(),
             Accepted::Other(stream) => stream.is_write_vectored(),
         }
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            Accepted::System(stream) => Pin::new(stream).poll_flush(cx),
-            Accepted::Tls(stream, _) => Pin::new(stream).poll_flush(cx),
+            Accepted::System(stream, _) => Pin::new(stream).poll_flush(cx),
+            Accepted::Tls(stream, ..) => Pin::new(stream).poll_flush(cx),
             Accepted::Other(stream) => Pin::new(stream).poll_flush(cx),
         }
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
-            Accepted::System(stream) => Pin::new(stream).poll_shutdown(cx),
-            Accepted::Tls(stream, _) => Pin::new(stream).poll_shutdown(cx),
+            Accepted::System(stream, _) => Pin::new(stream).poll_shutdown(cx),
+            Accepted::Tls(stream, ..) => Pin::new(stream).poll_shutdown(cx),
             Accepted::Other(stream) => Pin::new(stream).poll_shutdown(cx),
         }
     }

@@ -8,12 +8,14 @@ mod accepted;
 mod caller;
 mod coalescing;
 mod dial;
+mod peer;
 mod warning_limit;
 
 pub use accepted::{Accepted, Incoming, accept_tcp};
 pub use caller::{Caller, CallerCertificate};
 pub use coalescing::Coalescing;
 pub use dial::{Dial, Dialing, Network};
+pub use peer::Peer;
 pub use warning_limit::WarningRateLimiter;
 
 use tokio::io::{AsyncRead, AsyncWrite};

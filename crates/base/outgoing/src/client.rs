@@ -28,6 +28,10 @@ use crate::proxy::{ProxySettings, tunnel};
 
 /// Maximum number of requests in flight. Further requests wait within their own time limit.
 const MAX_REQUESTS: usize = 256;
+/// Time for connecting to one of several addresses. It allows for one lost packet.
+const CONNECT_TURN: Duration = Duration::from_millis(2_500);
+/// Time for connecting to the only address of its family.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 
 type AnyError = Box<dyn Error + Send + Sync>;
 
@@ -152,10 +156,12 @@ impl Outgoing {
         addresses: Vec<SocketAddr>,
         proxy: Option<&Intercept>,
     ) -> Result<ResponseFuture, OutgoingError> {
+        let connect_timeout = connect_timeout(&addresses);
         // Connect to the checked addresses. A second lookup could give others.
         let resolver = move |_: Name| std::future::ready(Ok::<_, Infallible>(addresses.clone().into_iter()));
         let mut tcp = HttpConnector::new_with_resolver(tower::service_fn(resolver));
         tcp.enforce_http(false);
+        tcp.set_connect_timeout(Some(connect_timeout));
         let mut client = Client::builder(TokioExecutor::new());
         client.pool_max_idle_per_host(0);
         if request.uri().scheme_str() == Some("http") {
@@ -174,6 +180,15 @@ impl Outgoing {
 impl std::fmt::Debug for Outgoing {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Outgoing").field("rule", &self.rule).finish_non_exhaustive()
+    }
+}
+
+/// The connector tries both families at once, and divides this time between the addresses of each.
+fn connect_timeout(addresses: &[SocketAddr]) -> Duration {
+    let ipv4 = addresses.iter().filter(|address| address.is_ipv4()).count();
+    match ipv4.max(addresses.len() - ipv4) {
+        0 | 1 => CONNECT_TIMEOUT,
+        most => CONNECT_TURN * most as u32,
     }
 }
 

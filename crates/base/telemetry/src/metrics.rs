@@ -67,7 +67,7 @@ const BY_OPERATION: &[Label] = &[
 pub const EDGE_OUTCOMES: [&str; 4] = ["ok", "refused", "failed", "cancelled"];
 
 /// The limits of a quota that a gateway applies.
-pub const QUOTA_LIMITS: [&str; 4] = ["requests_per_second", "connections", "rooms", "stored_bytes"];
+pub const QUOTA_LIMITS: [&str; 5] = ["requests_per_second", "connections", "rooms", "stored_bytes", "model_tokens"];
 const BY_LIMIT: &[Label] = &[Label { name: "limit", values: Values::OneOf(&QUOTA_LIMITS) }];
 
 /// Names of the gRPC status codes, indexed by number.

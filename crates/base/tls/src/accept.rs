@@ -148,7 +148,7 @@ impl Acceptor {
                     Some(certificate) => Caller::Certified(Arc::new(VerifiedCertificate(certificate.clone()))),
                     None => Caller::Anonymous,
                 };
-                Some(Accepted::tls(stream, caller))
+                Some(Accepted::tls(stream, caller, from.ip()))
             }
             Err((error, mut connection)) => {
                 self.report_refusal(from, &underlying_tls_error(&error)?.to_string());

@@ -161,7 +161,7 @@ async fn accepted_connection_exposes_the_names_in_the_callers_certificate() {
     let host = NodeTls::for_host(&ca.issue(LOOPBACK), NodeTlsMode::Require, &address).unwrap();
     let network = NodeTls::for_gateway_or_operator(&ca.issue("127.0.0.3"), NodeTlsMode::Require).unwrap().network();
     tokio::spawn(async move { call(&network, &address).await });
-    let Some(Ok(Accepted::Tls(_, Caller::Certified(certificate)))) = host.incoming(listener).next().await else {
+    let Some(Ok(Accepted::Tls(_, Caller::Certified(certificate), _))) = host.incoming(listener).next().await else {
         panic!("the caller has a certificate")
     };
     assert!(certificate.is_valid_for("127.0.0.3:7100"));

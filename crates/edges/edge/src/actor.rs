@@ -6,7 +6,7 @@ use conclave_auth::EdgeGrant;
 use conclave_client::{Client, ClientError};
 use conclave_proto::methods::Call;
 
-use crate::{Edge, Room};
+use crate::{Edge, Peer, Room};
 
 /// An edge together with the credential for its calls. Clones are cheap.
 #[derive(Clone)]
@@ -14,6 +14,8 @@ pub struct Actor {
     pub edge: Edge,
     pub project: Arc<str>,
     pub(crate) credential: Arc<str>,
+    /// Set if the actor belongs to one client. Others work for the peer of their task.
+    pub(crate) peer: Option<Peer>,
 }
 
 impl Edge {
@@ -32,14 +34,19 @@ impl Edge {
     }
 
     pub(crate) fn actor_with(&self, project: &str, grant: &EdgeGrant) -> Actor {
-        Actor { edge: self.clone(), project: project.into(), credential: self.0.environment.key.sign(grant).into() }
+        Actor {
+            edge: self.clone(),
+            project: project.into(),
+            credential: self.0.environment.key.sign(grant).into(),
+            peer: None,
+        }
     }
 }
 
 impl Actor {
     /// Returns a client for streams and sessions.
     pub fn client(&self) -> Result<Client, ClientError> {
-        self.edge.client(&self.credential)
+        self.peer().enter(|| self.edge.client(&self.credential))
     }
 
     /// Returns the actor as a verified caller, for a request to another edge in this process.
@@ -49,11 +56,15 @@ impl Actor {
 
     /// Makes one unary call; see [`Edge::call`].
     pub async fn call<R: Call>(&self, request: R) -> Result<R::Response, ClientError> {
-        self.edge.call_for(Some(self.project.clone()), &self.credential, request).await
+        self.peer().scope(self.edge.call_for(Some(self.project.clone()), &self.credential, request)).await
+    }
+
+    pub(crate) fn peer(&self) -> Peer {
+        self.peer.unwrap_or_else(Peer::current)
     }
 
     /// Returns a handle for a room of the project, which need not exist. `name` has no prefix `rooms/`.
     pub fn room(&self, name: &str) -> Room {
-        Room { actor: self.clone(), name: name.into() }
+        Room { actor: self.clone(), name: name.into(), history: None }
     }
 }

@@ -36,7 +36,7 @@ pub struct Caller {
     /// True if the caller may manage all projects.
     pub operator: bool,
     rooms: AccessibleRooms,
-    actor: Actor,
+    pub(crate) actor: Actor,
     /// The room that replaces the credential's rooms; see [`Caller::moved_to`].
     other_room: Option<String>,
 }
@@ -52,7 +52,12 @@ impl Edge {
         let rooms = AccessibleRooms::of_field(&last_path_segment(&caller.room)).map_err(crate::refusal)?;
         Ok(Caller {
             kind: caller.credential(),
-            actor: Actor { edge: self.clone(), project: project.as_str().into(), credential: credential.trim().into() },
+            actor: Actor {
+                edge: self.clone(),
+                project: project.as_str().into(),
+                credential: credential.trim().into(),
+                peer: Some(crate::Peer::current()),
+            },
             project,
             name: caller.participant,
             role: caller.role,
@@ -89,7 +94,7 @@ impl Caller {
             Some(room) => EdgeGrant::CallerInRoom { credential, scopes, room },
             None => EdgeGrant::Caller { credential, scopes },
         };
-        self.actor.edge.actor_with(&self.project, &grant)
+        Actor { peer: self.actor.peer, ..self.actor.edge.actor_with(&self.project, &grant) }
     }
 
     /// True if the credential covers this room.

@@ -8,17 +8,18 @@ use std::time::{Duration, SystemTime};
 
 use conclave_auth::EdgeKey;
 use conclave_client::{Client, ClientError};
-use conclave_network::Network;
+use conclave_network::{Network, Peer};
 use conclave_outgoing::Outgoing;
 use conclave_proto::methods::Call;
 use conclave_telemetry::trace;
 use conclave_types::Clock;
 use conclave_websocket::{Refused, Upgrade};
+use futures::FutureExt;
 use http::{HeaderMap, Request, Response};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::AbortOnDropHandle;
+use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 use tracing::Span;
 
 use crate::metrics::Instruments;
@@ -51,6 +52,8 @@ pub struct Environment {
     pub revocations: watch::Receiver<()>,
     /// Cancelled when the gateway begins to stop.
     pub closing: CancellationToken,
+    /// The work for which a stopping gateway waits.
+    pub finishing: TaskTracker,
     /// True if the gateway's port uses TLS.
     pub tls: bool,
     pub outgoing: Arc<Outgoing>,
@@ -116,6 +119,22 @@ impl Edge {
         &self.0.environment.closing
     }
 
+    /// Runs `work` in a task that outlives its client. A stopping gateway waits for it, but no longer than `limit`.
+    pub fn finish_before_stop<T: Send + 'static>(
+        &self,
+        limit: Duration,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> tokio::task::JoinHandle<Option<T>> {
+        let closing = self.closing().clone();
+        let work = Box::pin(Peer::current().scope(work));
+        self.0.environment.finishing.spawn(async move {
+            tokio::select! {
+                result = work => Some(result),
+                () = closing.cancelled().then(|()| tokio::time::sleep(limit)) => None,
+            }
+        })
+    }
+
     /// True if the gateway's port uses TLS.
     pub fn tls(&self) -> bool {
         self.0.environment.tls
@@ -167,7 +186,7 @@ impl Edge {
 
     /// Returns a client for streams and sessions.
     pub fn client(&self, credential: &str) -> Result<Client, ClientError> {
-        self.next_client().with_token(credential)
+        Ok(self.next_client().with_token(credential)?.with_headers(Peer::current().to_headers()))
     }
 
     /// Makes one unary call within the edge's budget of calls, and within 15 s. A write gets a request id.

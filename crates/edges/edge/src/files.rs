@@ -8,8 +8,10 @@ mod selection;
 
 use std::time::Duration;
 
-use conclave_client::ClientError;
+use conclave_auth::meter::CONTINUATION_HEADER;
+use conclave_client::{Client, ClientError};
 use conclave_proto::status::ApiError;
+use http::{HeaderName, HeaderValue};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 pub use headers::{Disposition, entity_tag};
@@ -22,6 +24,12 @@ const MAX_TRANSFERS: usize = 256;
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time after which a transfer ends if its client neither sends nor reads.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Returns a client for the calls after the first, so that a transfer counts as one request and no rate cuts it in half.
+fn continuing(client: &Client) -> Client {
+    let mark = (HeaderName::from_static(CONTINUATION_HEADER), HeaderValue::from_static("true"));
+    client.clone().with_headers([mark].into_iter().collect())
+}
 
 async fn admit() -> Result<SemaphorePermit<'static>, ClientError> {
     static TRANSFERS: Semaphore = Semaphore::const_new(MAX_TRANSFERS);

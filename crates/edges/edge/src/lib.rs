@@ -16,6 +16,7 @@ pub mod containers;
 mod edge;
 mod effects;
 pub mod files;
+pub mod history;
 pub mod jobs;
 mod metering;
 mod metrics;
@@ -32,7 +33,8 @@ pub mod work;
 
 pub use actor::Actor;
 pub use caller::{Caller, last_path_segment};
-pub use conclave_auth::meter::{Account, Unmetered};
+pub use conclave_auth::meter::{Account, Budget, Unmetered};
+pub use conclave_network::Peer;
 pub use conclave_outgoing as outgoing;
 pub use conclave_websocket as websocket;
 pub use edge::{Edge, Environment, Limits};

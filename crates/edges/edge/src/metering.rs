@@ -22,6 +22,6 @@ impl Edge {
         let room = if caller.covers(room) { room } else { "" };
         let credential = source.splitn(3, '/').nth(2).unwrap_or("operator").to_owned();
         let user = User { project, room, participant: name, credential, origin: Origin::Client, claims: None };
-        self.0.environment.meter.open(user)
+        caller.actor.peer().enter(|| self.0.environment.meter.open(user))
     }
 }

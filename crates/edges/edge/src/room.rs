@@ -21,6 +21,7 @@ const LISTING_ATTEMPTS: usize = 5;
 pub struct Room {
     pub actor: Actor,
     pub name: Arc<str>,
+    pub(crate) history: Option<&'static crate::history::History>,
 }
 
 /// A record's value, together with the revisions and times of the state entry that stores it.

@@ -158,7 +158,7 @@ fn require_declared_scope(scope: Scope) -> Result<(), ClientError> {
 fn authorize(call: &ServiceCall, service: &str) -> Result<(), ApiError> {
     check_scope(call, service)?;
     // An operator reads the usage and the audit of every project.
-    if matches!((call.rank, service), (Rank::Operator, "usage" | "cluster")) {
+    if matches!((call.rank, service), (Rank::Operator, "usage" | "models" | "cluster")) {
         return Ok(());
     }
     check_resource(&call.claims, peek_resource_name(&call.request)?.unwrap_or_default())

@@ -10,7 +10,7 @@ use conclave_client::ClientError;
 use conclave_proto::v1::{
     CreateRoomRequest, DescribeStateRequest, ErrorReason, ListEntriesRequest, StateLimits, UpdateStateLimitsRequest,
 };
-use conclave_types::limits::{MAX_ENTRIES_RANGE, STATE_BYTES_RANGE};
+use conclave_types::limits::{DEFAULT_MAX_ENTRIES, MAX_ENTRIES_RANGE, STATE_BYTES_RANGE};
 use conclave_types::system::{CLUSTER_PROJECT, ROOM_PREFIX};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
@@ -91,7 +91,7 @@ impl Room {
         Box::pin(async move {
             let max_entries = *MAX_ENTRIES_RANGE.end();
             match self.actor.call(DescribeStateRequest { parent: self.path(), ..Default::default() }).await {
-                Ok(state) if state.limits.as_ref().is_some_and(|limits| limits.max_entries == max_entries) => {
+                Ok(state) if state.limits.as_ref().is_some_and(|limits| limits.max_entries != DEFAULT_MAX_ENTRIES) => {
                     return Ok(());
                 }
                 Err(error) if error.reason != Some(ErrorReason::RoomNotFound) => return Err(error),
@@ -102,7 +102,8 @@ impl Room {
             {
                 return Err(error);
             }
-            let limits = Some(StateLimits { max_entries, max_bytes: *STATE_BYTES_RANGE.end(), ..Default::default() });
+            let max_bytes = self.history.and_then(|history| history.max_bytes).unwrap_or(*STATE_BYTES_RANGE.end());
+            let limits = Some(StateLimits { max_entries, max_bytes, ..Default::default() });
             self.actor
                 .call(UpdateStateLimitsRequest { parent: self.path(), limits, ..Default::default() })
                 .await

@@ -83,7 +83,7 @@ impl Transaction {
         let keys = self.writes.iter().map(key_of).collect();
         let conditions = self.conditions.into_iter().map(|kind| CommitCondition { kind: Some(kind) }).collect();
         let writes = self.writes.into_iter().map(|kind| CommitWrite { kind: Some(kind) }).collect();
-        match room.call(CommitRequest { parent: room.path(), conditions, writes, request_id: String::new() }).await {
+        match room.commit(CommitRequest { parent: room.path(), conditions, writes, request_id: String::new() }).await {
             Ok(response) => Ok(Some(Committed { response, keys })),
             Err(ClientError { reason: Some(ErrorReason::ConditionFailed | ErrorReason::RevisionTooOld), .. }) => {
                 Ok(None)

@@ -204,6 +204,7 @@ impl Identity {
     pub fn check_may_call(&self, method: &Method) -> Result<(), ApiError> {
         let allowed = match self.credential {
             Credential::OperatorToken if method.path.starts_with("/conclave.v1.UsageService/") => true,
+            Credential::OperatorToken if method.path.starts_with("/conclave.v1.ModelService/") => true,
             Credential::OperatorToken if method.path.starts_with("/conclave.v1.ClusterService/") => true,
             Credential::OperatorToken => method.kind == Kind::Project,
             Credential::RoomKey(RoomKeyId { is_invite: true, .. }) => {

@@ -229,7 +229,9 @@ async fn only_project_methods_are_handled_here_and_only_they_and_usage_accept_an
     let caller = scene.verify(&scene.operator()).await.unwrap();
     let ctx = Context { table: &scene.table, cluster_token: &scene.cluster_token, caller: &caller, now: scene.now };
     for method in METHODS {
-        let serves_operators = method.path.contains(".UsageService/") || method.path.contains(".ClusterService/");
+        let serves_operators = [".UsageService/", ".ModelService/", ".ClusterService/"]
+            .iter()
+            .any(|service| method.path.contains(service));
         let is_handled = plan(&ctx, method, &[]).err().is_none_or(|error| error.reason != ErrorReason::Unimplemented);
         assert_eq!(
             [is_handled, caller.check_may_call(method).is_ok()],

@@ -10,6 +10,7 @@ use conclave_types::Clock;
 use futures::future::{BoxFuture, join};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
 use tonic::service::Routes;
 use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
@@ -41,6 +42,7 @@ pub struct Gateway {
     api: HttpService,
     mounts: Mounts,
     in_process: InProcessListener,
+    finishing: TaskTracker,
 }
 
 impl Gateway {
@@ -64,6 +66,7 @@ impl Gateway {
             api,
             mounts: Mounts::default(),
             in_process: InProcessListener::new(),
+            finishing: TaskTracker::new(),
         }
     }
 
@@ -123,6 +126,11 @@ impl Gateway {
         self.api.clone()
     }
 
+    /// Returns a tracker of work for which a stopping gateway waits. Such work must limit its own time.
+    pub fn finishing(&self) -> TaskTracker {
+        self.finishing.clone()
+    }
+
     /// Returns the objects of the cluster's files, for the worker that deletes them. `None` without an object store.
     pub fn file_objects(&self) -> Option<crate::FileObjects> {
         self.authority.file_objects.clone()
@@ -150,7 +158,8 @@ impl Gateway {
     }
 
     async fn run(self, incoming: Incoming, cancel: CancellationToken) {
-        let Gateway { core, authority, table, leaders, api, mounts, in_process } = self;
+        let Gateway { core, authority, table, leaders, api, mounts, in_process, finishing } = self;
+        finishing.close();
         let (health, beside) = beside(&core.options).await;
         let entrance = Entrance::new(core.clone(), authority.clone(), api, mounts, beside);
         // Randomize each connection's maximum age, so that clients that connected at the same time do not all reconnect
@@ -160,7 +169,8 @@ impl Gateway {
             core.jitter.random_duration_in_ms_range(most - most / 10..most)
         };
         let clients = async {
-            server::serve(entrance.clone(), incoming, max_age, cancel.clone()).await;
+            server::serve(entrance.clone(), incoming, max_age, core.options.max_connection_idle, cancel.clone()).await;
+            finishing.wait().await;
             core.metering.meter().close().await;
         };
         let server = async {
@@ -180,6 +190,7 @@ impl Gateway {
             core.streams.close();
             core.sockets.close();
             core.closing.cancel();
+            finishing.wait().await;
             tokio::time::sleep(SHUTDOWN_GRACE_PERIOD).await;
         };
         let following = follow(&core, &authority, table, leaders);

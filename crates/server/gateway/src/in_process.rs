@@ -4,7 +4,7 @@
 use std::io;
 use std::sync::Arc;
 
-use conclave_network::{Connection, Dial, Dialing, HTTP2_FRAME_BYTES, Network};
+use conclave_network::{Connection, Dial, Dialing, HTTP2_FRAME_BYTES, Network, Peer};
 use http::Request;
 use hyper::server::conn::http2::Builder;
 use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -58,9 +58,10 @@ impl InProcessListener {
         // The channel never closes, because `self` holds a sender.
         while let Some(connection) = self.dialed.recv().await {
             while connections.try_join_next().is_some() {}
-            let service = entrance.clone().map_request(|mut request: Request<hyper::body::Incoming>| {
+            let entrance = Arc::new(entrance.clone());
+            let service = tower::service_fn(move |mut request: Request<hyper::body::Incoming>| {
                 request.extensions_mut().insert(FromThisProcess);
-                request.map(Body::new)
+                Peer::from_headers(request.headers()).scope(Entrance::clone(&entrance).oneshot(request.map(Body::new)))
             });
             let served = builder.serve_connection(TokioIo::new(connection), TowerToHyperService::new(service));
             connections.spawn(async move {

@@ -46,12 +46,14 @@ impl Metering {
         let credential = identity.credential.audit_name();
         let origin = match identity.credential {
             Credential::Edge => Origin::Internal,
+            _ if caller.is_continuation && credential != "operator" => Origin::Continuation,
             _ if identity.is_operator() => Origin::Operator,
             _ => Origin::Client,
         };
         let room = resource.strip_prefix("rooms/").and_then(|rest| rest.split('/').next()).unwrap_or_default();
         let (project, participant) = (caller.claims.project.as_str(), caller.claims.participant.as_str());
-        self.meter().open(User { project, room, participant, credential, origin, claims: Some(caller.claims.clone()) })
+        let user = User { project, room, participant, credential, origin, claims: Some(caller.claims.clone()) };
+        caller.peer.enter(|| self.meter().open(user))
     }
 
     /// Admits a stream or a session, which counts as a connection while the account lives.

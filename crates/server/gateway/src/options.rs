@@ -23,6 +23,9 @@ pub struct GatewayOptions {
     /// client connects. The gateway sends GOAWAY only to clients that use an official gRPC library, because other
     /// clients would report it as an error. Default 10 min.
     pub max_connection_age: Duration,
+    /// Time after which an unused HTTP/1 connection is closed. A load balancer must give it up first, or its next request
+    /// can fail; Google's waits 600 s. Default 620 s.
+    pub max_connection_idle: Duration,
     /// Idle time after which a server stream gets an empty batch. Proxies close idle streams: Envoy after 5 minutes,
     /// AWS's load balancer after 60 s, and not all of them count HTTP/2 pings. Default 45 s.
     pub max_stream_idle: Duration,
@@ -65,6 +68,7 @@ impl Default for GatewayOptions {
             max_sessions: 50_000,
             max_streams: 50_000,
             max_connection_age: Duration::from_secs(10 * 60),
+            max_connection_idle: Duration::from_secs(620),
             max_stream_idle: Duration::from_secs(45),
             retained_bytes: RETAINED_BYTES,
             first_token_within: Duration::from_secs(60),

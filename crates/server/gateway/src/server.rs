@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use conclave_network::{HTTP2_FRAME_BYTES, Incoming};
+use conclave_network::{HTTP2_FRAME_BYTES, Incoming, Peer};
 use futures::StreamExt;
 use http::header::USER_AGENT;
 use http::{HeaderMap, Request, Response};
@@ -42,12 +42,18 @@ const PING_TIMEOUT: Duration = Duration::from_secs(10);
 /// Serves until `cancel` fires, then stops accepting and waits for the open connections to end. `max_age` is called
 /// once per connection, and returns how long that connection may stay open; see
 /// [`GatewayOptions::max_connection_age`](crate::GatewayOptions::max_connection_age).
-pub async fn serve<S>(service: S, mut incoming: Incoming, max_age: impl Fn() -> Duration, cancel: CancellationToken)
-where
+pub async fn serve<S>(
+    service: S,
+    mut incoming: Incoming,
+    max_age: impl Fn() -> Duration,
+    max_idle: Duration,
+    cancel: CancellationToken,
+) where
     S: Service<Request<Body>, Response = Response<Body>, Error = Infallible> + Clone + Send + Sync + 'static,
     S::Future: Send,
 {
-    let builder = builder();
+    let builder = builder(max_idle);
+    let service = Arc::new(service);
     let connections = TaskTracker::new();
     let closing = CancellationToken::new();
     loop {
@@ -68,11 +74,13 @@ where
         };
         let handles_goaway = Arc::new(AtomicBool::new(false));
         let noted = handles_goaway.clone();
-        let service = service.clone().map_request(move |request: Request<hyper::body::Incoming>| {
+        let address = connection.peer_address();
+        let service = service.clone();
+        let service = tower::service_fn(move |request: Request<hyper::body::Incoming>| {
             if is_from_official_grpc_library(request.headers()) {
                 noted.store(true, Ordering::Relaxed);
             }
-            request.map(Body::new)
+            Peer::of_request(address, request.headers()).scope(S::clone(&service).oneshot(request.map(Body::new)))
         });
         let heard = Arc::new(AtomicUsize::new(0));
         let counted = heard.clone();
@@ -140,7 +148,7 @@ async fn silence(heard: &AtomicUsize) {
     }
 }
 
-fn builder() -> Builder<TokioExecutor> {
+fn builder(max_idle: Duration) -> Builder<TokioExecutor> {
     let mut builder = Builder::new(TokioExecutor::new());
     builder
         .http2()
@@ -151,7 +159,8 @@ fn builder() -> Builder<TokioExecutor> {
         .max_concurrent_streams(MAX_STREAMS)
         .keep_alive_interval(PING_INTERVAL)
         .keep_alive_timeout(PING_TIMEOUT);
-    builder.http1().timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT);
+    // This timer starts before the first byte of a request. `LenientQueries` limits the time from that byte on.
+    builder.http1().timer(TokioTimer::new()).header_read_timeout(max_idle);
     builder
 }
 
@@ -169,6 +178,7 @@ mod tests {
 
     /// Response delay of the test service. Longer than the header timeout.
     const ANSWERED_AFTER: Duration = Duration::from_secs(100);
+    const MAX_IDLE: Duration = Duration::from_secs(70);
     const MAX_AGE: Duration = Duration::from_secs(60);
 
     /// Serves one connection; calls are answered after [`ANSWERED_AFTER`].
@@ -180,7 +190,7 @@ mod tests {
             Ok(Response::new(Body::empty()))
         });
         let incoming = Incoming::Other(connections.boxed());
-        tokio::spawn(serve(service, incoming, || MAX_AGE, CancellationToken::new()))
+        tokio::spawn(serve(service, incoming, || MAX_AGE, MAX_IDLE, CancellationToken::new()))
     }
 
     /// Sends `said` on a new connection and returns how long the connection stays open.
@@ -228,8 +238,13 @@ mod tests {
             let body = body.collect().await.unwrap().to_bytes();
             Ok(Response::new(Body::new(format!("|{} {}|", head.uri, String::from_utf8_lossy(&body)))))
         });
-        let serving =
-            tokio::spawn(serve(echo, Incoming::Other(connections.boxed()), || MAX_AGE, CancellationToken::new()));
+        let serving = tokio::spawn(serve(
+            echo,
+            Incoming::Other(connections.boxed()),
+            || MAX_AGE,
+            MAX_IDLE,
+            CancellationToken::new(),
+        ));
         let requests = [
             "POST /a?x>1 HTTP/1.1\r\ncontent-length: 8\r\n\r\nGET /?<>",
             "POST /b?x<1 HTTP/1.1\r\ntransfer-encoding: chunked\r\n\r\n8\r\nGET /?<>\r\n0\r\n\r\n",
@@ -247,6 +262,7 @@ mod tests {
     async fn connection_without_a_complete_request_is_closed_after_the_timeout() {
         let rows = [
             ("", HEADER_TIMEOUT),
+            ("GET / HTTP/1.1\r\nhost: a\r\n\r\n", ANSWERED_AFTER + MAX_IDLE),
             ("PRI * HTTP/2.0\r\n", HEADER_TIMEOUT),
             ("GET / HTTP/1.1\r\nhost: a\r\n", HEADER_TIMEOUT),
             ("GET / HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n", ANSWERED_AFTER),

@@ -65,14 +65,14 @@ pub fn accept(
         Err(refused) => return refused.into_response(),
     };
     let (upgrade, serving) = (Upgrade::of(&mut request), core.clone());
-    core.sockets.spawn(async move {
+    core.sockets.spawn(conclave_network::Peer::current().scope(async move {
         let Some(socket) = upgrade.socket(MAX_PIECE_BYTES).await else { return };
         match serve(&serving, api, method, &socket).await {
             Ok(()) => socket.close(NORMAL, "").await,
             Err(Abort::Close(code, reason)) => socket.close(code, reason).await,
             Err(Abort::Gone) => {}
         }
-    });
+    }));
     answer
 }
 

@@ -49,7 +49,7 @@ pub fn accept(core: &Arc<Core>, authority: &Arc<Authority>, mut request: Request
         Err(refused) => return refused.into_response(),
     };
     let (serving, authority) = (core.clone(), authority.clone());
-    core.sockets.spawn(async move {
+    core.sockets.spawn(conclave_network::Peer::current().scope(async move {
         let Some(connection) = upgrade.connection().await else { return };
         let socket = socket::Socket::new(connection);
         authority.wait_for_token_verification_keys().await;
@@ -58,7 +58,7 @@ pub fn accept(core: &Arc<Core>, authority: &Arc<Authority>, mut request: Request
             Address::YWebsocket(asked) => y_websocket::serve(&ctx, asked, socket).await,
             Address::Hocuspocus { room } => hocuspocus::serve(Arc::new(ctx), &room, socket).await,
         }
-    });
+    }));
     answer
 }
 

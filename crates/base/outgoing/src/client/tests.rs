@@ -104,3 +104,17 @@ fn url_needs_an_http_scheme_a_valid_port_and_no_user_name() {
         assert_eq!(host_and_port(&Uri::from_static(url)), None, "{url}");
     }
 }
+
+#[tokio::test]
+async fn second_address_is_tried_if_the_first_is_silent() {
+    let working = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let second = working.local_addr().unwrap();
+    let first = SocketAddr::from(([127, 0, 0, 2], second.port()));
+    // Linux ignores the connections that exceed a listener's backlog.
+    let silent = tokio::net::TcpSocket::new_v4().unwrap();
+    silent.bind(first).unwrap();
+    let _full = (silent.listen(0).unwrap(), tokio::net::TcpStream::connect(first).await.unwrap());
+    let request = Request::get(format!("http://two.test:{}/", second.port())).body(Full::default()).unwrap();
+    tokio::spawn(Outgoing::unrestricted().start(request, vec![first, second], None).await.unwrap());
+    assert!(tokio::time::timeout(CONNECT_TIMEOUT, working.accept()).await.is_ok());
+}

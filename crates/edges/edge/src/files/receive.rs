@@ -11,7 +11,7 @@ use http_body_util::BodyExt;
 use tokio::time::timeout;
 
 use super::digest::Digests;
-use super::{IDLE_TIMEOUT, admit};
+use super::{IDLE_TIMEOUT, admit, continuing};
 use crate::web::read_body;
 use crate::{Body, refusal, unavailable};
 
@@ -33,7 +33,7 @@ pub async fn receive(
         let options = options(&name, headers).map_err(refusal)?;
         let digests = Digests::stated_in(headers).map_err(refusal)?;
         check_access(client, &name).await?;
-        Ok::<_, ClientError>((client.upload(options), digests, admit().await?))
+        Ok::<_, ClientError>((continuing(client).upload(options), digests, admit().await?))
     };
     let (writer, digests, permit) = match admission.await {
         Ok(admitted) => admitted,

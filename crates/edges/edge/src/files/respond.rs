@@ -11,7 +11,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::headers::{Disposition, describe, entity_tag};
 use super::selection::select;
-use super::{IDLE_TIMEOUT, admit};
+use super::{IDLE_TIMEOUT, admit, continuing};
 use crate::Body;
 
 /// Size of the pieces of a body. A client must read one within [`IDLE_TIMEOUT`].
@@ -49,7 +49,7 @@ pub async fn respond(
     }
     if length > 0 && method != Method::HEAD {
         let permit = admit().await?;
-        let reader = client.download_version(name, file.etag, range).await?;
+        let reader = continuing(client).download_version(name, file.etag, range).await?;
         *response.body_mut() = body(reader, length, permit);
     }
     Ok(response)

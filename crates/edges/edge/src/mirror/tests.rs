@@ -75,6 +75,7 @@ fn room() -> Room {
         signer: Arc::new(|_: &str, _: &str, _: &serde_json::Value| None),
         revocations: watch::channel(()).1,
         closing: Default::default(),
+        finishing: Default::default(),
         tls: false,
         meter: Arc::new(crate::Unmetered),
         clock: Arc::new(StoppedClock),

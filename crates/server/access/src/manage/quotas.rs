@@ -2,10 +2,11 @@
 
 use conclave_cluster::access::PROJECT_QUOTA;
 use conclave_proto::internal::v1::change_access::Change;
+use conclave_proto::methods::{Call, Method};
 use conclave_proto::status::ApiError;
 use conclave_proto::time::timestamp;
 use conclave_proto::v1;
-use conclave_types::{ParticipantName, ProjectId, RoomName};
+use conclave_types::{FeatureLevel, ParticipantName, ProjectId, RoomName};
 
 use super::{Context, Plan, parse_name_field};
 
@@ -14,6 +15,12 @@ pub(super) fn put(ctx: &Context<'_>, request: v1::PutQuotaRequest) -> Result<Pla
     let quota = v1::Quota { update_time: Some(timestamp(ctx.now)), ..request.quota.unwrap_or_default() };
     check_subject(ctx, "quota.subject", &quota.subject)?;
     check_limits(&quota)?;
+    // An older host would drop the budget from its copy of the cluster table.
+    let needed =
+        Method { name: "a budget of model tokens", feature_level: FeatureLevel(4), ..v1::PutQuotaRequest::METHOD };
+    if has_budget(&quota) && ctx.table.feature_level < needed.feature_level {
+        return Err(ApiError::not_yet_available(&needed, &[]));
+    }
     let (command, _) = ctx.change(&project, Change::PutQuota(quota.clone()))?;
     Ok(Plan::new(command, v1::PutQuotaResponse { quota: Some(quota) }))
 }
@@ -45,10 +52,15 @@ fn check_subject(ctx: &Context<'_>, field: &'static str, subject: &str) -> Resul
     }
 }
 
+fn has_budget(quota: &v1::Quota) -> bool {
+    quota.model_tokens_per_day.or(quota.model_tokens_per_month).is_some()
+}
+
 fn check_limits(quota: &v1::Quota) -> Result<(), ApiError> {
     let v1::Quota { subject, requests_per_second, connections, rooms, stored_bytes, containers, .. } = quota;
     let is_participant = subject.starts_with("participants/");
-    let is_empty = [requests_per_second, connections, rooms, stored_bytes, containers] == [&None; 5];
+    let is_empty =
+        [requests_per_second, connections, rooms, stored_bytes, containers] == [&None; 5] && !has_budget(quota);
     let rules = [
         (is_empty, "quota", "must have at least one limit; DeleteQuota removes a quota"),
         (*requests_per_second == Some(0), "quota.requests_per_second", "must be at least 1, or unset for no limit"),

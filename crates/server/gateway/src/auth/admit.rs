@@ -4,6 +4,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use conclave_auth::meter::CONTINUATION_HEADER;
 use conclave_auth::{TokenError, file_url};
 use conclave_proto::methods::{Call, Effect, Method};
 use conclave_proto::status::ApiError;
@@ -90,7 +91,9 @@ where
                 authority.authenticate(credential).await
             };
             match caller.await {
-                Ok(caller) => {
+                Ok(mut caller) => {
+                    caller.is_continuation = head.extensions.get::<FromThisProcess>().is_some()
+                        && head.headers.contains_key(CONTINUATION_HEADER);
                     head.extensions.insert(caller);
                     inner.call(Request::from_parts(head, body)).await
                 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use conclave_access::{Credential, Identity};
 use conclave_auth::{CLAIMS_HEADER, Claims, RootKey};
 use conclave_cluster::{ClusterToken, TableWatch};
+use conclave_network::Peer;
 use conclave_proto::status::ApiError;
 use conclave_types::{Clock, ProjectId};
 use futures::StreamExt;
@@ -35,6 +36,9 @@ pub(super) struct Revocations {
 #[derive(Clone)]
 pub struct Caller {
     pub claims: Arc<Claims>,
+    pub peer: Peer,
+    /// True if the call continues a request that is already counted.
+    pub is_continuation: bool,
     signer: ClaimsSigner,
 }
 
@@ -61,7 +65,7 @@ impl Caller {
     ) -> Caller {
         let claims = identity.claims.clone();
         let shared = Shared { secret, identity: Mutex::new(identity), renewed: Notify::new(), clock, revocations };
-        Caller { claims, signer: ClaimsSigner(Arc::new(shared)) }
+        Caller { claims, peer: Peer::current(), is_continuation: false, signer: ClaimsSigner(Arc::new(shared)) }
     }
 
     /// Returns a caller for tests, whose credential is never revoked.

@@ -2,6 +2,8 @@
 //!
 //! curl sends a query such as `?condition=messages.unread>0` as it is typed. hyper refuses these three characters
 //! before any service sees the request, and has no setting to allow them.
+//!
+//! hyper also cannot tell an idle connection from a slow header, so the time limit for a header applies here.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -11,7 +13,9 @@ use bytes::Bytes;
 use conclave_network::Accepted;
 use percent_encoding::percent_encode_byte;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::time::{Sleep, sleep};
 
+use super::HEADER_TIMEOUT;
 use super::request_lines::RequestLines;
 
 /// A client's connection whose queries are encoded as they are read. It never waits for more bytes than have arrived.
@@ -20,17 +24,27 @@ pub struct LenientQueries {
     lines: RequestLines,
     /// The rest of the last read, which grew when it was encoded.
     unread: Bytes,
+    /// Set while a request's head is incomplete.
+    head_deadline: Option<Pin<Box<Sleep>>>,
 }
 
 impl LenientQueries {
     pub fn new(connection: Accepted) -> Self {
-        LenientQueries { connection, lines: RequestLines::default(), unread: Bytes::new() }
+        LenientQueries { connection, lines: RequestLines::default(), unread: Bytes::new(), head_deadline: None }
     }
 }
 
 impl AsyncRead for LenientQueries {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         if self.unread.is_empty() {
+            if self.lines.is_in_head() {
+                let deadline = self.head_deadline.get_or_insert_with(|| Box::pin(sleep(HEADER_TIMEOUT)));
+                if deadline.as_mut().poll(cx).is_ready() {
+                    return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
+                }
+            } else {
+                self.head_deadline = None;
+            }
             let start = buffer.filled().len();
             ready!(Pin::new(&mut self.connection).poll_read(cx, buffer))?;
             let read = &buffer.filled()[start..];

@@ -73,6 +73,15 @@ impl RequestLines {
         found
     }
 
+    /// True from the first byte of a request to the end of its headers.
+    pub fn is_in_head(&self) -> bool {
+        match self.state {
+            State::Path => !self.line.is_empty(),
+            State::Query | State::Headers(_) => true,
+            _ => false,
+        }
+    }
+
     fn add_to_line(&mut self, byte: u8) {
         if self.line.len() < KEPT_BYTES {
             self.line.push(byte);

@@ -23,9 +23,9 @@ pub async fn summarize(shard: &Shard, claims: &Claims, record: &RoomRecord) -> R
     let (tables, group, room, now) = (shard.snapshot_tables(), shard.group_id(), record.uid, leading.time.stamp());
     let overview =
         shard.workers().request(move || read::room_overview(&tables, group, room, now)).await?.map_err(broken)?;
-    let RoomSize { state_bytes, queue_bytes, message_bytes, document_bytes, file_bytes } = overview.size;
+    let RoomSize { state_bytes, queue_bytes, message_bytes, document_bytes, file_bytes, secret_bytes } = overview.size;
     Ok(v1::RoomSummary {
-        stored_bytes: state_bytes + queue_bytes + message_bytes + document_bytes + file_bytes,
+        stored_bytes: state_bytes + queue_bytes + message_bytes + document_bytes + file_bytes + secret_bytes,
         queue_count: overview.queues.len() as u64,
         document_count: overview.documents,
         entry_count: overview.entries,

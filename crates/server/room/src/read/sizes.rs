@@ -1,13 +1,13 @@
-//! Adds up the size of a room's content from the totals in its headers. Reads no payload.
+//! Adds up the size of a room's content from the totals in its headers. Reads no payload but secrets.
 
 use conclave_types::{GroupId, ProjectId, RoomName, RoomNumber, RoomUid, Slot};
 
-use super::{document_versions, list_documents, list_queues, local_header};
+use super::{document_versions, list_documents, list_queues, local_header, secrets};
 use crate::codec::Record;
 use crate::keys::Keys;
 use crate::message::MessageLogSummary;
 use crate::state::load;
-use crate::{FilesHeader, StateHeader, TableError, TableReads};
+use crate::{EncryptedSecret, FilesHeader, StateHeader, TableError, TableReads};
 
 /// Number of queues or documents that are read at once.
 const STEP: usize = 256;
@@ -20,6 +20,7 @@ pub struct RoomSize {
     /// Depends on how far this replica has compacted the documents.
     pub document_bytes: u64,
     pub file_bytes: u64,
+    pub secret_bytes: u64,
 }
 
 /// Returns the project's room that follows `after`, which may be a system room. Skips other projects by seeking.
@@ -46,7 +47,7 @@ pub fn next_room_of_project(
     }
 }
 
-/// Measures a room. The cost grows with the number of its queues, documents and versions.
+/// Measures a room. The cost grows with the number of its queues, documents, versions and secrets.
 pub fn room_size(reads: &dyn TableReads, group: GroupId, room: RoomUid) -> Result<RoomSize, TableError> {
     let keys = Keys::new(group);
     let files = FilesHeader::load(reads, &keys, room)?;
@@ -56,7 +57,17 @@ pub fn room_size(reads: &dyn TableReads, group: GroupId, room: RoomUid) -> Resul
         message_bytes: load::<MessageLogSummary>(reads, &keys.message_log(room))?.map_or(0, |log| log.bytes),
         document_bytes: document_bytes(reads, group, room)?,
         file_bytes: files.embedded_bytes + files.object_bytes,
+        secret_bytes: secret_bytes(reads, group, room)?,
     })
+}
+
+fn secret_bytes(reads: &dyn TableReads, group: GroupId, room: RoomUid) -> Result<u64, TableError> {
+    let mut bytes = 0;
+    for (name, _) in secrets(reads, group, room)? {
+        let value = load::<EncryptedSecret>(reads, &Keys::new(group).secret_value_key(room, &name))?;
+        bytes += value.map_or(0, |value| value.0.len() as u64);
+    }
+    Ok(bytes)
 }
 
 fn queue_bytes(reads: &dyn TableReads, group: GroupId, room: RoomUid) -> Result<u64, TableError> {
