@@ -3,9 +3,11 @@
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, LazyLock, OnceLock};
+use std::time::Duration;
 
 use conclave_auth::Claims;
-use conclave_auth::meter::{Account, Admission, Origin, Pending, User};
+use conclave_auth::meter::{Account, Admission, Budget, Origin, Pending, User};
+use conclave_edge::Peer;
 use conclave_proto::envelope::{Body, ClientEnvelope, body};
 use conclave_proto::google::rpc;
 use conclave_proto::methods::{Method, Repeat, Scope};
@@ -20,11 +22,17 @@ use crate::ledger::{Ledger, NO_PROJECT};
 use crate::methods::{self, text};
 use crate::project::{Project, State};
 use crate::quotas::{Field, PROJECT, Subject, subjects};
-use crate::room_count;
+use crate::{room_count, shrinking};
 
 /// The methods of frames, by field number.
 static FRAMES: LazyLock<Vec<Option<&Method>>> =
     LazyLock::new(|| (0..256).map(Method::find_by_frame_field_number).collect());
+
+/// Pause between two looks at [`UserAccount::verdict`].
+const VERDICT_POLL: Duration = Duration::from_millis(2);
+
+/// The hash of a write to a full room, and whether it passes once that is known.
+type Verdict = (u64, Arc<OnceLock<bool>>);
 
 pub struct UserAccount {
     ledger: Ledger,
@@ -35,6 +43,8 @@ pub struct UserAccount {
     credential: String,
     origin: Origin,
     claims: Option<Arc<Claims>>,
+    peer: Peer,
+    verdict: parking_lot::Mutex<Option<Verdict>>,
     subjects: OnceLock<Vec<Subject>>,
     is_billed: AtomicBool,
     is_connected: AtomicBool,
@@ -69,6 +79,8 @@ impl UserAccount {
             is_connected: false.into(),
             has_reservation: false.into(),
             change: None.into(),
+            peer: Peer::current(),
+            verdict: None.into(),
             credential,
             origin,
             claims,
@@ -100,10 +112,17 @@ impl UserAccount {
         if !sizes.is_empty() {
             match space.check(&self.project, &sizes) {
                 Admission::Admitted => {}
-                other => return other,
+                Admission::Refused(error) => {
+                    match method.map_or(Some(false), |method| self.passes_full_quota(method, request)) {
+                        Some(true) => space.released = true,
+                        Some(false) => return Admission::Refused(error),
+                        None => return Admission::Delayed(VERDICT_POLL),
+                    }
+                }
+                delayed @ Admission::Delayed(_) => return delayed,
             }
         }
-        if count > 0 && !is_internal {
+        if count > 0 && self.counts_requests() {
             let rates = quotas.limits(self.subjects(), Field::Rate);
             if let Err((limit, wait)) = limiter.take(&rates, count, &self.ledger.shared.peers.read(), Instant::now()) {
                 return Admission::Refused(limit.reached().retry_after(wait));
@@ -113,12 +132,36 @@ impl UserAccount {
         Admission::Admitted
     }
 
+    /// Returns `None` while a task finds out.
+    fn passes_full_quota(&self, method: &Method, request: &[u8]) -> Option<bool> {
+        let is_candidate =
+            shrinking::may_pass(method) && self.room.parse::<RoomName>().is_ok_and(|room| !room.is_system());
+        let Some(claims) = self.claims.clone().filter(|_| is_candidate) else { return Some(false) };
+        let hash = xxhash_rust::xxh3::xxh3_64(request);
+        let mut verdict = self.verdict.lock();
+        verdict.take_if(|(of, _)| *of != hash);
+        let (_, passes) = verdict.get_or_insert_with(|| {
+            let passes = Arc::new(OnceLock::new());
+            let room = self.project.usage_room().sibling(&self.room);
+            let (result, method, request) = (passes.clone(), *method, request.to_vec());
+            tokio::spawn(
+                async move { result.set(Box::pin(shrinking::passes(&room, &claims, &method, &request)).await) },
+            );
+            (hash, passes)
+        });
+        passes.get().copied().inspect(|_| *verdict = None)
+    }
+
+    fn counts_requests(&self) -> bool {
+        !matches!(self.origin, Origin::Internal | Origin::Continuation)
+    }
+
     /// True if the host is certain to refuse a change. The caller can then neither reserve a room nor flood the audit.
     fn lacks_scope(&self, method: &Method) -> bool {
         self.claims.as_ref().is_some_and(|claims| match method.scope {
             Scope::RoomsWrite => self.room.is_empty() || !claims.may_write_rooms(),
             Scope::Keys => self.room.is_empty() || !claims.may_manage_room_keys(),
-            Scope::SecretsWrite => self.room.is_empty() || !claims.may_read_any_secret(),
+            Scope::SecretsRead | Scope::SecretsWrite => self.room.is_empty() || !claims.may_read_any_secret(),
             _ => false,
         })
     }
@@ -142,7 +185,7 @@ impl UserAccount {
     }
 
     fn count(&self, requests: u64, bytes: usize) {
-        if self.origin != Origin::Internal {
+        if self.counts_requests() {
             self.project.requests.fetch_add(requests, Relaxed);
         }
         if self.is_billed.load(Relaxed) {
@@ -151,7 +194,10 @@ impl UserAccount {
     }
 
     fn refuse(&self, operation: &str, resource: &str, error: ApiError) -> ApiError {
-        self.project.refused.fetch_add(1, Relaxed);
+        // A job tries again by itself, which is no further request.
+        if self.origin != Origin::Internal || self.participant != "conclave-worker" {
+            self.project.refused.fetch_add(1, Relaxed);
+        }
         self.ledger.shared.instruments.count_refusal(&error);
         let (reason, detail) = (reason_name(error.reason), error.message.clone());
         self.project.audit(AuditEvent { reason, detail, ..self.event(REFUSAL, operation, resource) });
@@ -165,7 +211,7 @@ impl UserAccount {
             resource: resource.into(),
             participant: self.participant.clone(),
             credential: self.credential.clone(),
-            ..Default::default()
+            ..audit::from_peer(self.peer)
         }
     }
 
@@ -192,6 +238,38 @@ impl Account for UserAccount {
         }
         self.count(1, 0);
         Ok(())
+    }
+
+    fn book(&self) -> Duration {
+        let State { quotas, limiter, .. } = &mut *self.project.state.lock();
+        limiter.book(&quotas.limits(self.subjects(), Field::Rate), &self.ledger.shared.peers.read(), Instant::now())
+    }
+
+    fn performed(&self, requests: u64) {
+        self.count(requests, 0);
+    }
+
+    fn budgets(&self) -> Vec<Budget> {
+        let quotas = &self.project.state.lock().quotas;
+        let budget = |subject: &Subject| {
+            let limit = |field| {
+                quotas.limits(std::slice::from_ref(subject), field).pop().map(|limit| (limit.value, limit.reached()))
+            };
+            Budget {
+                subject: subject.name.clone(),
+                per_day: limit(Field::DailyTokens),
+                per_month: limit(Field::MonthlyTokens),
+            }
+        };
+        self.subjects().iter().map(budget).collect()
+    }
+
+    fn refused(&self, operation: &str, error: &ApiError) {
+        self.refuse(operation, &self.room_resource(), error.clone());
+    }
+
+    fn received(&self, bytes: usize) {
+        self.count(0, bytes);
     }
 
     fn connect(&self, operation: &str) -> Result<(), ApiError> {
@@ -224,7 +302,10 @@ impl Account for UserAccount {
                 }
                 self.count(1, request.len());
             }
-            let is_audited = method.is_audited && !self.lacks_scope(method);
+            // Routes and services read the secrets that they were set up with, and no caller sees these.
+            let is_own_read =
+                method.scope == Scope::SecretsRead && self.origin == Origin::Internal && !self.is_billed.load(Relaxed);
+            let is_audited = method.is_audited && !is_own_read && !self.lacks_scope(method);
             if is_audited {
                 let detail = audit::detail_of_request(method, request).unwrap_or_default();
                 *self.change.lock() =

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use conclave_client::ClientError;
-use conclave_edge::{Room, Transaction};
+use conclave_edge::history::{History, Log};
+use conclave_edge::{Peer, Room, Transaction};
 use conclave_proto::methods::Method;
 use conclave_proto::v1::{self, AuditEvent, PutEntryRequest};
 use prost::Message;
@@ -14,8 +15,10 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::methods::{field, text};
+use crate::quotas::Field;
 
 pub const PREFIX: &str = "events/";
+pub static HISTORY: History = History { trim: |room| room.drop_oldest(&[Log::OldestFirst(PREFIX)]), max_bytes: None };
 pub const CHANGE: &str = "change";
 pub const REFUSAL: &str = "refusal";
 /// The method that takes a call for each page.
@@ -34,8 +37,8 @@ pub struct Audit {
     unstored: BTreeMap<String, AuditEvent>,
     window_start: Option<Instant>,
     refusals: Vec<AuditEvent>,
-    /// The exports of the window.
-    exports: Vec<AuditEvent>,
+    /// The audited reads of the window.
+    reads: Vec<AuditEvent>,
 }
 
 impl Audit {
@@ -45,11 +48,11 @@ impl Audit {
             *text = text[..text.floor_char_boundary(MAX_TEXT_BYTES)].to_owned();
         }
         if self.window_start.is_none_or(|start| now - start >= WINDOW) {
-            (self.window_start, self.refusals, self.exports) = (None, Vec::new(), Vec::new());
+            (self.window_start, self.refusals, self.reads) = (None, Vec::new(), Vec::new());
         }
         let event = match (event.kind.as_str(), event.method.as_str()) {
             (REFUSAL, _) => self.merge(event, now, time),
-            (_, EXPORT) => self.merge_export(event, now, time),
+            (_, EXPORT | "GetSecret") => self.merge_read(event, now, time),
             _ => stamped(event, time),
         };
         let has_space = self.unstored.len() < MAX_UNSTORED;
@@ -62,8 +65,15 @@ impl Audit {
     fn merge(&mut self, mut event: AuditEvent, now: Instant, time: SystemTime) -> AuditEvent {
         self.window_start.get_or_insert(now);
         let is_equal = |known: &AuditEvent| {
-            (&known.participant, &known.credential, &known.method, &known.detail)
-                == (&event.participant, &event.credential, &event.method, &event.detail)
+            (&known.participant, &known.credential, &known.method, &known.detail, &known.address, &known.forwarded_for)
+                == (
+                    &event.participant,
+                    &event.credential,
+                    &event.method,
+                    &event.detail,
+                    &event.address,
+                    &event.forwarded_for,
+                )
         };
         let index = self.refusals.iter().position(is_equal).unwrap_or(MAX_REFUSALS);
         if let Some(known) = self.refusals.get_mut(index) {
@@ -78,19 +88,19 @@ impl Audit {
         event
     }
 
-    /// Lets the pages of one export share an event. Unlike a refusal, no export ever goes unnamed.
-    fn merge_export(&mut self, event: AuditEvent, now: Instant, time: SystemTime) -> AuditEvent {
+    /// Lets equal reads, such as the pages of an export, share an event. Unlike a refusal, none ever goes unnamed.
+    fn merge_read(&mut self, event: AuditEvent, now: Instant, time: SystemTime) -> AuditEvent {
         self.window_start.get_or_insert(now);
         let is_equal = |known: &&mut AuditEvent| {
             AuditEvent { id: String::new(), time: None, count: 0, ..(*known).clone() } == event
         };
-        if let Some(known) = self.exports.iter_mut().find(is_equal) {
+        if let Some(known) = self.reads.iter_mut().find(is_equal) {
             known.count += 1;
             return known.clone();
         }
         let event = stamped(event, time);
-        self.exports.insert(0, event.clone());
-        self.exports.truncate(MAX_REFUSALS);
+        self.reads.insert(0, event.clone());
+        self.reads.truncate(MAX_REFUSALS);
         event
     }
 
@@ -111,6 +121,13 @@ impl Audit {
             }
         }
     }
+}
+
+/// Returns an event that has only its addresses.
+pub fn from_peer(peer: Peer) -> AuditEvent {
+    let [address, forwarded_for] =
+        [peer.address, peer.forwarded_for].map(|ip| ip.map(|ip| ip.to_string()).unwrap_or_default());
+    AuditEvent { address, forwarded_for, ..Default::default() }
 }
 
 fn stamped(event: AuditEvent, time: SystemTime) -> AuditEvent {
@@ -147,20 +164,37 @@ pub fn detail_of_request(method: &Method, request: &[u8]) -> Option<String> {
             let v1::CreateRoomKeyRequest { participant, scopes, .. } = Message::decode(request).ok()?;
             format!("for {participant}: {}", scopes.join(" "))
         }
+        "CreateWebhook" => server_of(text(field(request, 2), 1))?,
+        "UpdateWebhook" => webhook_changes(Message::decode(request).ok()?),
+        "UpdateIncomingWebhook" if !text(request, 4).is_empty() => "secret".into(),
         "PutQuota" => {
             let quota = v1::PutQuotaRequest::decode(request).ok()?.quota?;
-            let limits = [
-                ("requests_per_second", quota.requests_per_second),
-                ("connections", quota.connections),
-                ("rooms", quota.rooms),
-                ("stored_bytes", quota.stored_bytes),
-                ("containers", quota.containers),
-            ];
-            let limits = limits.iter().filter_map(|(name, limit)| limit.map(|limit| format!(" {name}={limit}")));
+            let limits = Field::ALL.iter().filter_map(|field| Some(format!(" {}={}", field.name(), field.of(&quota)?)));
             format!("{}:{}", quota.subject, limits.collect::<String>())
         }
         _ => return None,
     })
+}
+
+fn webhook_changes(request: v1::UpdateWebhookRequest) -> String {
+    let settings = request.settings.unwrap_or_default();
+    let mask = request.update_mask.unwrap_or_default().paths;
+    let changes =
+        |path: &str, is_set: bool| if mask.is_empty() { is_set } else { mask.iter().any(|named| named == path) };
+    let details = [
+        server_of(&settings.url).filter(|_| changes("url", true)),
+        changes("events", !settings.events.is_empty()).then(|| format!("events={}", settings.events.join(","))),
+        changes("paused", settings.paused).then(|| format!("paused={}", settings.paused)),
+        (!request.secret.is_empty()).then(|| "secret".into()),
+        request.authorization.map(|_| "authorization".into()),
+    ];
+    details.into_iter().flatten().collect::<Vec<_>>().join(" ")
+}
+
+/// Leaves out a URL's user, path and query, which can be secrets.
+fn server_of(url: &str) -> Option<String> {
+    let (scheme, rest) = url.split_once("://")?;
+    Some(format!("url={scheme}://{}", rest.split(['/', '?', '#']).next()?.rsplit('@').next()?))
 }
 
 /// Adds what only the response of a change tells, such as the name of a new key.

@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::account::{UserAccount, reason_name};
-use crate::audit::REFUSAL;
+use crate::audit::{self, REFUSAL};
 use crate::metrics::Instruments;
 use crate::peers::{Peers, Report};
 use crate::project::{Counts, Project};
@@ -178,7 +178,7 @@ impl Meter for Ledger {
                 method: Method::by_path(path).map_or("", |method| method.name).into(),
                 reason: reason_name(error.reason),
                 detail: error.message.clone(),
-                ..Default::default()
+                ..audit::from_peer(conclave_edge::Peer::current())
             };
             // The names of an earlier tenant are not for the project that has its name now.
             let is_of_this_life = owner("revoked").is_some_and(|revoked| revoked != "project");

@@ -11,6 +11,7 @@ mod quotas;
 mod limiter;
 mod peers;
 mod room_count;
+mod shrinking;
 mod sizes;
 mod space;
 

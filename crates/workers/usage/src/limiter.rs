@@ -12,10 +12,14 @@ use crate::quotas::{Field, Limit, Quotas, Subject};
 const IDLE: Duration = Duration::from_secs(10);
 /// Shortest wait for a token, so that a fast session is woken for many frames at once.
 const MIN_WAIT: Duration = Duration::from_millis(5);
+/// Longest wait of a job, so that a raised quota takes effect.
+const MAX_BOOKING: Duration = Duration::from_hours(1);
 
 #[derive(Default)]
 pub struct Limiter {
     buckets: HashMap<u64, Bucket>,
+    /// The time until which jobs have booked the rate of each subject, and that rate.
+    bookings: HashMap<u64, (Instant, u64)>,
     /// Counted even without a quota, so that a new quota sees the open connections.
     connections: HashMap<Subject, u64>,
 }
@@ -59,6 +63,19 @@ impl Limiter {
         Ok(())
     }
 
+    /// Books the next free place in every limit, and returns the time until the last of them.
+    pub fn book(&mut self, limits: &[Limit<'_>], peers: &Peers, now: Instant) -> Duration {
+        let waits = limits.iter().map(|limit| {
+            let step = Duration::try_from_secs_f64(1.0 / share(limit.value, peers.of(limit.subject))).unwrap_or(IDLE);
+            let earlier = self.bookings.get(&limit.subject.key).filter(|(_, rate)| *rate == limit.value);
+            let wait = earlier.map_or(Duration::ZERO, |(until, _)| until.duration_since(now)).min(MAX_BOOKING);
+            self.bookings.insert(limit.subject.key, (now + wait + step, limit.value));
+            // As in a bucket, the requests of one second pass at once.
+            if wait < Duration::from_secs(1) { Duration::ZERO } else { wait }
+        });
+        waits.max().unwrap_or_default()
+    }
+
     pub fn connect<'a>(&mut self, quotas: &Quotas, subjects: &'a [Subject], peers: &Peers) -> Result<(), Limit<'a>> {
         for limit in quotas.limits(subjects, Field::Connections) {
             let elsewhere: u64 = peers.of(limit.subject).iter().map(|load| load.connections).sum();
@@ -87,6 +104,10 @@ impl Limiter {
         for (key, bucket) in self.buckets.iter_mut().filter(|(_, bucket)| bucket.demand > 0) {
             let rate = std::mem::take(&mut bucket.demand) as f64 / period.as_secs_f64();
             report.entry(*key).or_default().rate = rate.ceil() as u64;
+        }
+        self.bookings.retain(|_, (until, _)| *until > Instant::now());
+        for (key, (_, rate)) in &self.bookings {
+            report.entry(*key).or_default().rate = *rate;
         }
         for (subject, count) in &self.connections {
             if quotas.get(&subject.name, Field::Connections).is_some() {

@@ -14,6 +14,7 @@ pub fn is_free(method: &Method) -> bool {
     matches!(method.kind, Kind::Project | Kind::Limits)
         || method.scope == Scope::Operator
         || method.path.starts_with("/conclave.v1.UsageService/")
+        || method.path.starts_with("/conclave.v1.ModelService/")
 }
 
 /// True for the calls that remove something, or finish work that was admitted earlier. No quota refuses them.
@@ -28,6 +29,7 @@ pub fn creates_room(method: &Method) -> bool {
 /// True if the call may add to the stored bytes. A malformed request adds nothing, because its handler refuses it.
 pub fn adds_data(method: &Method, request: &[u8]) -> bool {
     match method.name {
+        "UpdateSchedule" => request.len() > BOOKKEEPING_BYTES,
         _ if method.effect != Effect::Add => false,
         "PushUpdate" => inserts(field(request, 2)),
         "Commit" => writes(request).any(|write| match write {
@@ -80,12 +82,12 @@ fn fields(message: &[u8], number: u32) -> impl Iterator<Item = &[u8]> {
     all.filter(move |(found, _)| *found == number).filter_map(|(_, value)| value.bytes().ok())
 }
 
-fn writes(commit: &[u8]) -> impl Iterator<Item = Write> {
+pub fn writes(commit: &[u8]) -> impl Iterator<Item = Write> {
     CommitRequest::decode(commit).unwrap_or_default().writes.into_iter().filter_map(|write| write.kind)
 }
 
 /// True unless a Yjs update only deletes. An update starts with the number of clients that insert.
-fn inserts(update: &[u8]) -> bool {
+pub fn inserts(update: &[u8]) -> bool {
     update.first().is_some_and(|clients| *clients != 0)
 }
 

@@ -22,7 +22,7 @@ pub struct Instruments {
 impl Instruments {
     pub fn count_refusal(&self, error: &ApiError) {
         let field = error.metadata.get("field").map_or("", String::as_str);
-        if let Some(index) = QUOTA_LIMITS.iter().position(|limit| *limit == field) {
+        if let Some(index) = QUOTA_LIMITS.iter().position(|limit| field.starts_with(limit)) {
             self.refused[index].add(1);
         }
     }

@@ -111,10 +111,11 @@ impl Project {
     }
 
     pub fn audit_room(&self) -> Room {
-        match self.id.as_str() {
+        let room = match self.id.as_str() {
             "" => self.shared.edge.cluster_room("audit"),
             id => self.shared.edge.project_room(id, "audit"),
-        }
+        };
+        room.with_history(&audit::HISTORY)
     }
 
     pub fn audit(&self, event: AuditEvent) {

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{ErrorReason, Quota};
-use conclave_telemetry::metrics::QUOTA_LIMITS;
+
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 pub const PROJECT: &str = "project";
 
-/// A field of `Quota`, in the order of [`QUOTA_LIMITS`].
+/// A field of `Quota`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Field {
     Rate,
@@ -17,6 +17,8 @@ pub enum Field {
     Rooms,
     StoredBytes,
     Containers,
+    DailyTokens,
+    MonthlyTokens,
 }
 
 /// A project, a room or a participant.
@@ -49,13 +51,37 @@ pub fn subjects(project: &str, room: &str, participant: &str) -> Vec<Subject> {
 }
 
 impl Field {
-    fn of(self, quota: &Quota) -> Option<u64> {
+    pub const ALL: [Field; 7] = [
+        Field::Rate,
+        Field::Connections,
+        Field::Rooms,
+        Field::StoredBytes,
+        Field::Containers,
+        Field::DailyTokens,
+        Field::MonthlyTokens,
+    ];
+
+    pub fn of(self, quota: &Quota) -> Option<u64> {
         match self {
             Field::Rate => quota.requests_per_second,
             Field::Connections => quota.connections,
             Field::Rooms => quota.rooms,
             Field::StoredBytes => quota.stored_bytes,
             Field::Containers => quota.containers,
+            Field::DailyTokens => quota.model_tokens_per_day,
+            Field::MonthlyTokens => quota.model_tokens_per_month,
+        }
+    }
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Field::Rate => "requests_per_second",
+            Field::Connections => "connections",
+            Field::Rooms => "rooms",
+            Field::StoredBytes => "stored_bytes",
+            Field::Containers => "containers",
+            Field::DailyTokens => "model_tokens_per_day",
+            Field::MonthlyTokens => "model_tokens_per_month",
         }
     }
 }
@@ -89,8 +115,10 @@ impl Limit<'_> {
             Field::Rooms => (ErrorReason::QuotaExceeded, "delete a room"),
             Field::StoredBytes => (ErrorReason::QuotaExceeded, "delete data"),
             Field::Containers => (ErrorReason::QuotaExceeded, "stop a container"),
+            Field::DailyTokens => (ErrorReason::QuotaExceeded, "wait for the next day in UTC"),
+            Field::MonthlyTokens => (ErrorReason::QuotaExceeded, "wait for the next month"),
         };
-        let field = QUOTA_LIMITS.get(field as usize).unwrap_or(&"containers");
+        let field = field.name();
         let owner = if name == PROJECT { "the project" } else { name };
         // The limit comes first, because the reason for closing a WebSocket is cut at 123 bytes.
         let message = format!("the quota {field} = {value} of {owner} is reached: {remedy}, or raise the quota");

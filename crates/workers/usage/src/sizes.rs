@@ -16,6 +16,7 @@ pub struct Sizes {
     pub rooms: BTreeMap<String, RoomSize>,
     /// Includes the rooms that are being imported, and so does `stored_bytes`.
     pub room_count: u64,
+    /// Includes the records whose size a tenant chooses, but no other history.
     pub stored_bytes: u64,
 }
 
@@ -37,7 +38,13 @@ impl Sizes {
                     sizes.room_count += 1;
                     sizes.stored_bytes += room.stored_bytes;
                 }
-                Some(_) => {}
+                Some(_) => {
+                    sizes.stored_bytes += match purpose {
+                        Some("schedules" | "services") => room.stored_bytes,
+                        Some("meshagent") => room.secret_bytes,
+                        _ => 0,
+                    }
+                }
             }
         }
         for room in sizes.rooms.values_mut() {

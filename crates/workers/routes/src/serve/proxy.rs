@@ -46,6 +46,10 @@ pub fn request(visit: &Visit, base: &str, prefix: &str, body: Body) -> Result<Re
     let expected = crate::rules::below(&visit.path, prefix);
     let is_checked = crate::rules::normalize(path).is_some_and(|path| Some(path.trim_end_matches('/')) == expected);
     let query = visit.head.uri.query().map(|query| format!("?{query}")).unwrap_or_default();
+    let account = visit.account.clone();
+    let body = Body::new(http_body_util::BodyExt::inspect_frame(body, move |frame| {
+        account.received(frame.data_ref().map_or(0, bytes::Bytes::len))
+    }));
     let request = Request::builder().method(&visit.head.method).uri(format!("{base}{path}{query}")).body(body);
     let invalid = || Failure::new(StatusCode::BAD_REQUEST, "the path cannot be passed on");
     let mut request = request.ok().filter(|_| is_checked).ok_or_else(invalid)?;
@@ -96,7 +100,9 @@ pub fn respond(mut visit: Box<Visit>, mut answer: Response<Incoming>) -> Result<
 async fn tunnel(visit: Box<Visit>, client: OnUpgrade, service: OnUpgrade) {
     let copy = async {
         let Ok((client, service)) = tokio::try_join!(client, service) else { return };
-        let (mut from_client, mut to_client) = tokio::io::split(TokioIo::new(client));
+        let (from_client, mut to_client) = tokio::io::split(TokioIo::new(client));
+        let mut from_client =
+            tokio_util::io::InspectReader::new(from_client, |bytes| visit.account.received(bytes.len()));
         let (from_service, mut to_service) = tokio::io::split(TokioIo::new(service));
         let mut from_service =
             tokio_util::io::InspectReader::new(from_service, |bytes| visit.account.sent(bytes.len()));

@@ -55,6 +55,7 @@ pub(super) fn post<'a>(visit: &'a Visit, path: &'a str, body: Value) -> BoxFutur
     Box::pin(async move {
         let caller = Box::pin(visit.ctx.actor().caller()).await?;
         let request = http::Request::post(format!("/models/openai/v1/{path}")).header(CONTENT_TYPE, "application/json");
+        let request = request.header("conclave-room", visit.name.split('/').nth(1).unwrap_or_default());
         let request =
             request.extension(caller).body(Body::new(Full::new(Bytes::from(body.to_string())))).map_err(failed)?;
         let Ok(response) =
