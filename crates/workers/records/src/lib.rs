@@ -12,6 +12,7 @@ mod store;
 
 pub mod etag;
 pub mod fields;
+pub mod intake;
 pub mod links;
 pub mod mask;
 pub mod requests;

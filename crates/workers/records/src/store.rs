@@ -47,6 +47,12 @@ impl<T: Message + Default + Clone + PartialEq> Store<T> {
         Store { room: edge.project_room(project, collection.purpose), collection, record: PhantomData }
     }
 
+    /// See [`Room::with_history`].
+    #[must_use]
+    pub fn with_history(self, history: &'static conclave_edge::history::History) -> Store<T> {
+        Store { room: self.room.with_history(history), ..self }
+    }
+
     /// Reads a record. `name` may come from a client.
     pub async fn get(&self, name: &str) -> Result<Option<Versioned<T>>> {
         self.collection.parse(name)?;

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use conclave_client::ClientError;
-use conclave_proto::v1::{DescribeStateRequest, ErrorReason};
-use conclave_types::limits::MAX_ENTRIES_RANGE;
+use conclave_proto::v1::ErrorReason;
 use conclave_worker::{Attempt, Dispatch, Event, Job, JobKind, Next};
 
 use crate::plan::{self, Plan};
@@ -14,8 +13,7 @@ use crate::records::RUNS;
 pub const KIND: JobKind = JobKind { name: "run-activity", concurrency: 128, timeout: Duration::from_secs(60) };
 /// Number of events that fit one commit, beside the end of one run and the start of the next.
 const EVENTS_PER_JOB: usize = 100;
-/// Number of entries from which on a project records no events of participants. In a full store, no run could start.
-const CROWDED_ENTRIES: u64 = *MAX_ENTRIES_RANGE.end() / 2;
+
 const JOINED: &str = "participant.joined";
 const LEFT: &str = "participant.left";
 const DELETED: &str = "room.deleted";
@@ -45,11 +43,7 @@ pub async fn record(Attempt { edge, job, .. }: Attempt) -> Result<Next, ClientEr
         Err(error) if error.reason == Some(ErrorReason::RoomNotFound) => None,
         found => Some(found?),
     };
-    let entries = store.call(DescribeStateRequest { parent: store.path(), ..Default::default() }).await?.entry_count;
-    let decide = |plan: &mut Plan| {
-        plan.skips_events = entries >= CROWDED_ENTRIES;
-        apply(plan, &events, present_uid.as_deref());
-    };
+    let decide = |plan: &mut Plan| apply(plan, &events, present_uid.as_deref());
     plan::change(&store, &job.key, &decide).await?;
     Ok(Next::Done)
 }
@@ -121,14 +115,6 @@ mod tests {
         let before = plan.latest.clone();
         apply(&mut plan, &[event(JOINED, "old", 10), event(DELETED, "old", 20)], Some("new"));
         assert_eq!(plan.latest, before);
-    }
-
-    #[test]
-    fn crowded_store_gets_the_run_but_not_the_events_of_its_participants() {
-        let mut plan = Plan::default();
-        plan.skips_events = true;
-        apply(&mut plan, &[event(JOINED, "a", 10), event(LEFT, "a", 20)], Some("a"));
-        assert_eq!((plan.is_running("a"), plan.latest.activity_ms, plan.latest.events), (true, 20, 0));
     }
 
     #[test]

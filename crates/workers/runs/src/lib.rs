@@ -10,6 +10,7 @@ mod plan;
 mod service;
 
 mod activity;
+mod history;
 mod quiet;
 pub mod services;
 

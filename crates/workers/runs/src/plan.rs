@@ -25,12 +25,11 @@ pub struct Plan {
     room: String,
     pub latest: Latest,
     pub transaction: Transaction,
-    /// True if the events of participants are not recorded, to leave space for runs.
-    pub skips_events: bool,
 }
 
 /// Lets `decide` change the state of `room`, again after each conflict. Returns the resulting state.
 pub async fn change(store: &Room, room: &str, decide: &(dyn Fn(&mut Plan) + Sync)) -> Result<Latest, ClientError> {
+    let store = &store.clone().with_history(&crate::history::HISTORY);
     let key = records::latest_key(room);
     for _ in 0..MAX_PLANS {
         let stored = store.get::<Latest>(&key).await?;
@@ -104,7 +103,7 @@ impl Plan {
 
     /// Adds a participant's event to the active run. A repeated event overwrites itself.
     pub fn record(&mut self, event: &Event) {
-        let has_space = !self.skips_events && self.latest.events < MAX_EVENTS;
+        let has_space = self.latest.events < MAX_EVENTS;
         let Some(run) = self.latest.active.as_ref().filter(|_| has_space) else { return };
         let key = format!("{}1-{}", records::events_prefix(&run.id), event.id);
         let record = RunEvent { kind: event.kind.clone(), time_ms: event.time_ms, data: event.data.clone() };

@@ -18,12 +18,15 @@ mod runner;
 pub mod objects;
 
 mod acks;
+mod distant;
 mod disturb;
 mod leases;
 mod metrics;
 mod retry;
+mod turns;
 
 pub use conclave_edge::jobs::{Event, Job};
+pub use distant::review;
 pub use disturb::disturb;
 pub use queues::Dispatch;
 pub use worker::{Attempt, Handler, JobKind, Next, Worker};

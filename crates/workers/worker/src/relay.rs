@@ -17,7 +17,9 @@ use tokio::sync::Semaphore;
 use tokio::time::sleep;
 use tracing::Instrument;
 
+use crate::distant::Checks;
 use crate::retry::Retry;
+use crate::turns::Turns;
 use crate::worker::Listener;
 use crate::{Dispatch, Event, queues};
 
@@ -28,6 +30,8 @@ pub(crate) struct Relay {
     pub edge: Edge,
     pub lease: Duration,
     pub listeners: Vec<Listener>,
+    pub turns: Arc<Turns>,
+    pub checks: Arc<Checks>,
 }
 
 impl Relay {
@@ -85,7 +89,7 @@ impl Relay {
         for listener in &self.listeners {
             dispatches.extend(listener(self.edge.clone(), events.clone()).await?);
         }
-        queues::send(&self.edge, dispatches).await
+        queues::send(&self.edge, dispatches, &self.turns, &self.checks).await
     }
 }
 

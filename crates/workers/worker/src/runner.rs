@@ -18,10 +18,12 @@ use tracing::{Instrument, debug, warn};
 use uuid::Uuid;
 
 use crate::acks::{self, Ack};
+use crate::distant::IsWanted;
 use crate::leases::{self, Lease};
 use crate::metrics::Instruments;
 use crate::queues::{self, EARLY, JOB_ROOMS};
 use crate::retry::Retry;
+use crate::turns::Turns;
 use crate::worker::Handler;
 use crate::{Attempt, Job, JobKind, Next};
 
@@ -36,6 +38,8 @@ pub(crate) struct Runner {
     pub handler: Handler,
     pub lease: Duration,
     pub instruments: Arc<Instruments>,
+    pub turns: Arc<Turns>,
+    pub is_wanted: Option<IsWanted>,
 }
 
 /// The way in which an attempt ended.
@@ -135,7 +139,9 @@ impl Runner {
         });
         let settled = match ending {
             Ending::Success(Next::Done) => acks::acknowledge(&acks, id).await,
-            ending => settlement(&self.room, self.kind.name, id, ending).commit(&self.room).await.map(drop),
+            ending => {
+                settlement(&self.room, self.kind.name, id, ending, &self.turns).commit(&self.room).await.map(drop)
+            }
         };
         if let Err(error) = settled {
             self.log_failure(id, &error.to_string());
@@ -147,7 +153,9 @@ impl Runner {
             return Ending::Failure("this version cannot read the job".into());
         };
         if delivery.headers.contains_key(EARLY) {
-            return Ending::Success(Next::Job(job));
+            let check = self.is_wanted.map(|is_wanted| is_wanted(self.room.actor.edge.clone(), job.clone()));
+            let is_outdated = matches!(futures::future::OptionFuture::from(check).await, Some(Ok(false)));
+            return Ending::Success(if is_outdated { Next::Done } else { Next::Job(job) });
         }
         if number == 1 {
             let sent_ms = delivery.send_time.as_ref().and_then(timestamp_from_protobuf).map_or(0, |time| time.0);
@@ -185,18 +193,23 @@ impl Runner {
 }
 
 /// Returns the commit that ends an attempt. It has no effect if the lease was lost.
-fn settlement(room: &Room, kind: &str, id: DeliveryId, ending: Ending) -> Transaction {
+fn settlement(room: &Room, kind: &str, id: DeliveryId, ending: Ending, turns: &Turns) -> Transaction {
     let parent = queues::name(room, kind);
     let deliveries = vec![id];
     let mut transaction = Transaction::default();
-    transaction.writes.push(if matches!(ending, Ending::Success(_)) {
+    transaction.writes.push(if matches!(ending, Ending::Success(Next::Done | Next::Job(_))) {
         Write::AckDeliveries(AckDeliveriesRequest { parent, deliveries, ..Default::default() })
     } else {
-        let release = matches!(ending, Ending::Interruption);
-        Write::NackDeliveries(NackDeliveriesRequest { parent, deliveries, release, ..Default::default() })
+        let release = !matches!(ending, Ending::Failure(_));
+        let delay = if let Ending::Success(Next::Later(delay)) = ending {
+            Some(duration_of_ms(delay.as_millis() as u64))
+        } else {
+            None
+        };
+        Write::NackDeliveries(NackDeliveriesRequest { parent, deliveries, release, delay, ..Default::default() })
     });
     if let Ending::Success(Next::Job(job)) = ending {
-        let items = vec![queues::item(&job, room.actor.edge.now_ms())];
+        let items = vec![queues::item(&job, room.actor.edge.now_ms(), turns)];
         let send = SendItemsRequest { parent: queues::name(room, &job.kind), items, ..Default::default() };
         transaction.writes.push(Write::SendItems(send));
     }

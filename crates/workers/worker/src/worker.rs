@@ -10,10 +10,12 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::task::{JoinError, JoinSet};
 
+use crate::distant::{self, Checks, IsWanted, REVIEW};
 use crate::metrics::Instruments;
 use crate::queues::{self, JOB_ROOMS};
 use crate::relay::Relay;
 use crate::runner::Runner;
+use crate::turns::Turns;
 use crate::{Dispatch, Event, Job};
 
 pub type Handler = Arc<dyn Fn(Attempt) -> BoxFuture<'static, Result<Next, ClientError>> + Send + Sync>;
@@ -26,6 +28,7 @@ pub struct Worker {
     lease: Duration,
     handlers: Vec<(JobKind, Handler)>,
     listeners: Vec<Listener>,
+    checks: Checks,
     instruments: Arc<Instruments>,
 }
 
@@ -55,12 +58,29 @@ pub enum Next {
     Done,
     /// One commit ends the job and sends this one, so a chain of jobs neither breaks nor forks.
     Job(Job),
+    /// The same job returns after this time, with the next number.
+    Later(Duration),
+}
+
+impl Attempt {
+    /// Books the job's place in the rate of its room and project. Returns the handler's result if the job must wait.
+    pub fn wait_for_rate(&self, room: &str) -> Option<Next> {
+        let wait = (self.number == 1).then(|| self.edge.account(&self.job.project, room, "").book())?;
+        (!wait.is_zero()).then_some(Next::Later(wait))
+    }
 }
 
 impl Worker {
     /// Creates a worker whose work passes to other workers once it has been silent for `lease`.
     pub fn new(edge: Edge, lease: Duration) -> Worker {
-        Worker { edge, lease, handlers: Vec::new(), listeners: Vec::new(), instruments: Arc::default() }
+        Worker {
+            edge,
+            lease,
+            handlers: Vec::new(),
+            listeners: Vec::new(),
+            checks: Checks::new(),
+            instruments: Arc::default(),
+        }
     }
 
     pub fn edge(&self) -> &Edge {
@@ -77,6 +97,15 @@ impl Worker {
     {
         let handler: Handler = Arc::new(move |attempt| handler(attempt).boxed());
         self.handlers.push((kind, handler));
+    }
+
+    /// Lets a [review](crate::review) cancel the jobs of this kind that are not wanted. Of several wanted jobs with one
+    /// key, any single one must be enough.
+    pub fn cancel_unless(&mut self, kind: JobKind, is_wanted: IsWanted) {
+        self.checks.insert(kind.name, is_wanted);
+        let checks = Arc::new(self.checks.clone());
+        self.handlers.retain(|(kind, _)| kind.name != REVIEW.name);
+        self.handle(REVIEW, move |attempt| distant::cancel_outdated(attempt, checks.clone()));
     }
 
     /// Turns events into jobs. The listener sees each event at least once, in batches and in the order of its shard.
@@ -105,17 +134,26 @@ impl Worker {
     /// Works until [`Edge::closing`] fires, and then hands unfinished jobs back. Calls `ready` once all shards store
     /// notifications. Fails only if a task has panicked.
     pub async fn run(self, shards: u16, ready: impl FnOnce() + Send + 'static) -> Result<(), JoinError> {
-        let Worker { edge, lease, handlers, listeners, instruments } = self;
+        let Worker { edge, lease, handlers, listeners, checks, instruments } = self;
+        let turns = Arc::<Turns>::default();
         let mut tasks = JoinSet::new();
         for index in 0..JOB_ROOMS {
             let room = queues::room(&edge, index);
             let prepared = prepare(room.clone()).boxed().shared();
             for (kind, handler) in handlers.iter().cloned() {
-                let runner = Runner { room: room.clone(), kind, handler, lease, instruments: instruments.clone() };
+                let runner = Runner {
+                    room: room.clone(),
+                    kind,
+                    handler,
+                    lease,
+                    instruments: instruments.clone(),
+                    turns: turns.clone(),
+                    is_wanted: checks.get(kind.name).copied(),
+                };
                 tasks.spawn(prepared.clone().then(move |()| Arc::new(runner).run()));
             }
         }
-        tasks.spawn(Relay { edge, lease, listeners }.run(shards, Box::new(ready)));
+        tasks.spawn(Relay { edge, lease, listeners, turns, checks: checks.into() }.run(shards, Box::new(ready)));
         while let Some(ended) = tasks.join_next().await {
             ended?;
         }
