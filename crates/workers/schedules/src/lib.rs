@@ -4,12 +4,15 @@
 //! checks [`settings`]. A worker does each [`run`], and a [`watermark`] keeps it from sending an item twice.
 
 mod timetable;
+mod zones;
 
 mod records;
 
 mod service;
 mod settings;
 
+mod finished;
+mod pace;
 mod restore;
 mod run;
 mod watermark;

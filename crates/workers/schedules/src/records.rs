@@ -4,6 +4,7 @@
 //! rooms/{room}/schedules/{id}  Schedule
 //! ids/{id}/{room}              the schedule's name
 //! runs/{uid}/{order}           ScheduleRun; the newest sorts first
+//! sweep                        exists while a job for finished schedules is planned
 //! ```
 
 use conclave_edge::{Edge, Transaction};
@@ -55,6 +56,7 @@ pub async fn delete_if_unchanged(store: &Store<Schedule>, name: &str, uid: &str,
         etag::check(required, &etag_of(current))?;
         let mut transaction = Transaction::default();
         transaction.delete(&id_key);
+        crate::run::cancel_next_run(current, &mut transaction, &store.room.actor.project);
         for number in (1..=run_count(current)).rev().take(KEPT_RUNS as usize) {
             transaction.delete(&run_key(current, number));
         }

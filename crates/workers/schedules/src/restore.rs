@@ -23,7 +23,15 @@ pub async fn restore(transfer: &mut Transfer) -> Result<()> {
             None => {}
         }
         let uid = Uuid::new_v4().to_string();
-        let mut schedule = Schedule { name: name.clone(), uid, room_uid: to.room_uid.clone(), last_run: None, ..saved };
+        let mut schedule = Schedule {
+            name: name.clone(),
+            uid,
+            room_uid: to.room_uid.clone(),
+            last_run: None,
+            last_item: 0,
+            wait_reason: String::new(),
+            ..saved
+        };
         schedule.settings.get_or_insert_default().paused = true;
         let mut transaction = Transaction::default();
         put(&mut transaction, &records::id_key(SCHEDULES.parse(&name)?), &name, None);

@@ -3,28 +3,36 @@
 //! A job counts only while its time is the schedule's `next_run_time`. The commit that changes this time also sends the
 //! job for the new time, so a repeated or outdated job has no successor.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_client::ClientError;
-use conclave_edge::{Room, Transaction};
+use conclave_edge::{Edge, Room, Transaction};
 use conclave_proto::v1::schedule_run::State;
-use conclave_proto::v1::{ErrorReason, Schedule, ScheduleRun};
+use conclave_proto::v1::{ErrorReason, GetItemRequest, Schedule, ScheduleRun};
 use conclave_records::fields::{ms_of, time_of};
 use conclave_records::{Result, rooms};
 use conclave_worker::{Attempt, Job, JobKind, Next, Worker};
-use parking_lot::Mutex;
+
 use serde::{Deserialize, Serialize};
 
+use crate::finished;
+use crate::pace::Pace;
 use crate::records::{self, SCHEDULES};
 use crate::timetable::{Step, Timetable};
 use crate::watermark::Watermark;
 
 /// The cause of the room runs that schedules start.
 pub const CAUSE: &str = "schedule";
-const RUN: JobKind = JobKind { name: "schedule-run", concurrency: 2_048, timeout: Duration::from_secs(60) };
+/// More runs at once would only make each slower, also that of another project.
+const RUN: JobKind = JobKind { name: "schedule-run", concurrency: 256, timeout: Duration::from_secs(60) };
 const CLEAN: JobKind = JobKind { name: "schedule-cleanup", concurrency: 32, timeout: Duration::from_secs(60 * 60) };
+
+/// Time in which the schedules of one room share the call that wakes it.
+const WAKE_STEP_MS: u64 = 1_000;
+/// Pause of a run that waits for a quota, and the further pause for each other such run of its project.
+const QUOTA_PAUSE_MS: u64 = 3_000;
+const QUOTA_STEP_MS: u64 = 20;
 
 /// The payload of a run's job, whose key is the schedule's name.
 #[derive(Serialize, Deserialize)]
@@ -37,17 +45,26 @@ struct Input {
 struct Progress {
     step: Step,
     watermark: Watermark,
-    /// The reason why the room refused the items.
+    /// The reason why the room refused the items, or why a run on time was skipped.
     refusal: Option<String>,
 }
 
-/// A second, and the uids of the rooms that this worker has woken in it. Many schedules of one room share one call.
-type WokenRooms = Mutex<(u64, HashSet<String>)>;
+#[derive(Default)]
+struct Paces {
+    /// By the uid of a room.
+    wakes: Pace,
+    /// By project.
+    retries: Pace,
+    /// By project.
+    sweeps: Pace,
+}
 
 /// Lets the worker run schedules, and delete those of deleted rooms.
 pub fn add_jobs(worker: &mut Worker) {
-    let woken = Arc::<WokenRooms>::default();
-    worker.handle(RUN, move |attempt| run(attempt, woken.clone()));
+    let paces = Arc::<Paces>::default();
+    worker.handle(RUN, move |attempt| run(attempt, paces.clone()));
+    worker.cancel_unless(RUN, |edge, job| Box::pin(is_wanted(edge, job)));
+    worker.handle(finished::SWEEP, finished::sweep);
     rooms::send_job_on_deletion(worker, CLEAN.name);
     worker.handle(CLEAN, clean);
 }
@@ -62,39 +79,75 @@ pub fn set_next_run(
 ) {
     let next = next.filter(|_| schedule.settings.as_ref().is_some_and(|settings| !settings.paused));
     schedule.next_run_time = next.map(time_of);
+    schedule.wait_reason.clear();
     if let Some(next) = next {
         let input = Input { uid: schedule.uid.clone(), watermark: watermark.cloned() };
         transaction.send_job(Job::new(RUN.name, project, &schedule.name, &input).due_at(next));
     }
 }
 
-async fn run(Attempt { edge, job, .. }: Attempt, woken: Arc<WokenRooms>) -> Result<Next> {
+/// Has the job of the next run cancelled. Call it in the commit that deletes or changes this time, after any new job.
+pub fn cancel_next_run(before: &Schedule, transaction: &mut Transaction, project: &str) {
+    if before.next_run_time.is_some() {
+        transaction.send_job(conclave_worker::review(RUN, project, &before.name));
+    }
+}
+
+async fn is_wanted(edge: Edge, job: Job) -> Result<bool> {
+    let Input { uid, .. } = job.input()?;
+    let current = records::open(&edge, &job.project).get(&job.key).await?;
+    Ok(current.is_some_and(|current| current.value.uid == uid && is_next(&current.value, &job)))
+}
+
+async fn run(attempt: Attempt, paces: Arc<Paces>) -> Result<Next> {
+    let Attempt { edge, job, .. } = &attempt;
     let Input { uid, watermark } = job.input()?;
-    let store = records::open(&edge, &job.project);
+    let store = records::open(edge, &job.project);
     let Some(current) = store.get(&job.key).await? else { return Ok(Next::Done) };
-    if current.value.uid != uid || !is_next(&current.value, &job) {
+    if current.value.uid != uid || !is_next(&current.value, job) {
         return Ok(Next::Done);
     }
     let room = edge.own_actor(&job.project).room(SCHEDULES.parse(&job.key)?.room);
-    let Some(progress) = Box::pin(send(&room, &current.value, job.due_ms, watermark)).await? else {
-        return records::delete(&store, &job.key, &uid).await.map(|()| Next::Done);
+    if let Some(later) = attempt.wait_for_rate(&room.name) {
+        return Ok(later);
+    }
+    let progress = match Box::pin(send(&room, &current.value, job.due_ms, watermark)).await {
+        Ok(Some(progress)) => progress,
+        Ok(None) => return records::delete(&store, &job.key, &uid).await.map(|()| Next::Done),
+        Err(error) if error.reason == Some(ErrorReason::QuotaExceeded) => {
+            let show = |schedule: &mut Schedule, _: &mut Transaction| {
+                if is_next(schedule, job) {
+                    schedule.wait_reason.clone_from(&error.message);
+                }
+                Ok(())
+            };
+            store.change(&job.key, current, &show).await?;
+            let pause_ms = QUOTA_PAUSE_MS + paces.retries.queue(&job.project, edge.now_ms(), QUOTA_STEP_MS);
+            return Ok(Next::Later(Duration::from_millis(pause_ms)));
+        }
+        Err(error) => return Err(error),
     };
     if !progress.step.runs.is_empty() {
-        wake(&room, &current.value.room_uid, &woken).await?;
+        wake(&room, &current.value.room_uid, &paces.wakes).await?;
     }
     let change = |schedule: &mut Schedule, transaction: &mut Transaction| -> Result<()> {
         if schedule.uid == uid {
-            record(schedule, transaction, &job, &progress, edge.now_ms());
+            record(schedule, transaction, job, &progress, edge.now_ms());
         }
         Ok(())
     };
-    store.change(&job.key, current, &change).await?;
+    let changed = store.change(&job.key, current, &change).await?;
+    let interval_ms = finished::INTERVAL.as_millis() as u64;
+    if finished::since(&changed).is_some() && paces.sweeps.try_take(&job.project, edge.now_ms(), interval_ms) {
+        finished::plan_sweep(&store, edge.now_ms() + interval_ms).await?;
+    }
     Ok(Next::Done)
 }
 
 /// Sends the items that are due. Returns `None` if the room was deleted. The job's time limit bounds the retries.
 async fn send(room: &Room, schedule: &Schedule, due: u64, known: Option<Watermark>) -> Result<Option<Progress>> {
-    let timetable = Timetable::new(&schedule.settings.clone().unwrap_or_default())?;
+    let settings = schedule.settings.clone().unwrap_or_default();
+    let timetable = Timetable::new(&settings)?;
     let now = room.actor.edge.now_ms();
     // A skipped run has no commit that would notice an outdated watermark.
     let mut known = known.filter(|_| !timetable.is_missed(due, now));
@@ -103,7 +156,23 @@ async fn send(room: &Room, schedule: &Schedule, due: u64, known: Option<Watermar
             known = Watermark::read(room, schedule).await?;
         }
         let Some(mut watermark) = known.take() else { return Ok(None) };
-        let step = timetable.step(due, now, watermark.sent_through_ms);
+        let mut step = timetable.step(due, now, watermark.sent_through_ms);
+        let skip = |next, reason: &str| {
+            Some(Progress {
+                step: Step { runs: Vec::new(), next },
+                watermark: watermark.clone(),
+                refusal: Some(reason.into()),
+            })
+        };
+        if let Some(later) = timetable.postponed(due) {
+            return Ok(skip(Some(later), "new rules of the time zone have moved this run"));
+        }
+        if settings.skip_if_waiting {
+            if is_in_queue(room, &settings.queue, schedule.last_item).await? {
+                return Ok(skip(step.next, "the last item is still in the queue"));
+            }
+            step.runs.truncate(1);
+        }
         let refusal = match watermark.send(room, schedule, &step.runs).await {
             Ok(true) => None,
             Ok(false) | Err(ClientError { reason: Some(ErrorReason::RoomNotFound), .. }) => continue,
@@ -111,6 +180,20 @@ async fn send(room: &Room, schedule: &Schedule, due: u64, known: Option<Watermar
             Err(error) => return Err(error),
         };
         return Ok(Some(Progress { step, watermark, refusal }));
+    }
+}
+
+async fn is_in_queue(room: &Room, queue: &str, item: u64) -> Result<bool> {
+    use ErrorReason::{ItemNotFound, QueueNotFound, RoomNotFound};
+    if item == 0 {
+        return Ok(false);
+    }
+    match room
+        .call(GetItemRequest { parent: format!("{}/queues/{queue}", room.path()), item, ..Default::default() })
+        .await
+    {
+        Err(ClientError { reason: Some(ItemNotFound | QueueNotFound | RoomNotFound), .. }) => Ok(false),
+        found => found.map(|_| true),
     }
 }
 
@@ -127,7 +210,7 @@ fn record(schedule: &mut Schedule, transaction: &mut Transaction, job: &Job, pro
         records::add_run(schedule, transaction, run, now_ms);
     };
     if step.runs.is_empty() {
-        add(job.due_ms, State::Skipped, String::new());
+        add(job.due_ms, State::Skipped, refusal.clone().unwrap_or_default());
     }
     for &time in &step.runs {
         match refusal {
@@ -135,6 +218,7 @@ fn record(schedule: &mut Schedule, transaction: &mut Transaction, job: &Job, pro
             _ => add(time, State::Sent, String::new()),
         }
     }
+    schedule.last_item = watermark.last_item.unwrap_or(schedule.last_item);
     if is_next {
         let settings = schedule.settings.get_or_insert_default();
         settings.paused |= settings.once && watermark.sent_through_ms >= job.due_ms;
@@ -142,17 +226,11 @@ fn record(schedule: &mut Schedule, transaction: &mut Transaction, job: &Job, pro
     }
 }
 
-async fn wake(room: &Room, uid: &str, woken: &WokenRooms) -> Result<()> {
-    let is_first = {
-        let mut woken = woken.lock();
-        let second = room.actor.edge.now_seconds();
-        if woken.0 != second {
-            *woken = (second, HashSet::new());
-        }
-        woken.1.insert(uid.to_owned())
-    };
-    if is_first && let Err(error) = rooms::wake(&room.actor, &room.name, CAUSE).await {
-        woken.lock().1.remove(uid);
+async fn wake(room: &Room, uid: &str, woken: &Pace) -> Result<()> {
+    if woken.try_take(uid, room.actor.edge.now_ms(), WAKE_STEP_MS)
+        && let Err(error) = rooms::wake(&room.actor, &room.name, CAUSE).await
+    {
+        woken.release(uid);
         return Err(error);
     }
     Ok(())

@@ -2,17 +2,17 @@
 
 use conclave_edge::{ServiceContext, Services, Transaction};
 use conclave_proto::v1::schedule_run::State;
-use conclave_proto::v1::{self, Schedule, ScheduleRun};
+use conclave_proto::v1::{self, ErrorReason, Schedule, ScheduleRun, ScheduleSettings};
 use conclave_records::fields::{check_queue, check_size, invalid, ms_of, time_of};
-use conclave_records::{Result, etag, mask, put, rooms};
+use conclave_records::{MAX_PLANS, Result, contended, etag, mask, put, rooms};
 use conclave_types::limits::MAX_REQUEST_ID_BYTES;
 use uuid::Uuid;
 
 use crate::records::{self, SCHEDULES, etag_of, with_etag};
-use crate::run::{CAUSE, set_next_run};
-use crate::settings;
+use crate::run::{CAUSE, cancel_next_run, set_next_run};
 use crate::timetable::Timetable;
 use crate::watermark::Watermark;
+use crate::{finished, settings};
 
 const SERVICE: &str = "schedules";
 const MAX_NEXT_RUNS: usize = 100;
@@ -31,10 +31,42 @@ pub fn add_methods(services: &mut Services) {
 }
 
 async fn create(ctx: ServiceContext, request: v1::CreateScheduleRequest) -> Result<v1::CreateScheduleResponse> {
+    for _ in 0..MAX_PLANS {
+        let stored = if request.replace {
+            Box::pin(replace(&ctx, &request)).await
+        } else {
+            Box::pin(insert(&ctx, &request)).await
+        };
+        match stored.as_ref().err().and_then(|error| error.reason) {
+            Some(ErrorReason::RecordExists | ErrorReason::RecordNotFound) if request.replace => continue,
+            Some(ErrorReason::RecordLimit) => finished::plan_sweep(&records::open(&ctx.edge, ctx.project()), 0).await?,
+            _ => {}
+        }
+        return Ok(v1::CreateScheduleResponse { schedule: Some(with_etag(stored?)) });
+    }
+    Err(contended())
+}
+
+async fn replace(ctx: &ServiceContext, request: &v1::CreateScheduleRequest) -> Result<Schedule> {
+    let store = records::open(&ctx.edge, ctx.project());
+    let Some(current) = store.get(&request.name).await? else { return insert(ctx, request).await };
+    if rooms::find(&ctx.actor(), SCHEDULES.parse(&request.name)?.room, &current.value.room_uid).await?.is_none() {
+        records::delete(&store, &request.name, &current.value.uid).await?;
+        return insert(ctx, request).await;
+    }
+    let change = |schedule: &mut Schedule, transaction: &mut Transaction| {
+        let mut settings = request.settings.clone().unwrap_or_default();
+        settings.paused |= schedule.settings.as_ref().is_some_and(|old| old.paused);
+        apply(ctx, schedule, transaction, settings)
+    };
+    store.change(&request.name, current, &change).await
+}
+
+async fn insert(ctx: &ServiceContext, request: &v1::CreateScheduleRequest) -> Result<Schedule> {
     let name = SCHEDULES.parse(&request.name)?;
-    let settings = request.settings.unwrap_or_default();
+    let settings = request.settings.clone().unwrap_or_default();
     let now = ctx.edge.now_ms();
-    let first = settings::check(&ctx, &settings)?.first(now)?;
+    let first = settings::check(ctx, &settings)?.first(now)?;
     let room = rooms::get(&ctx.actor(), name.room).await?;
     let mut schedule = Schedule {
         name: request.name.clone(),
@@ -50,7 +82,7 @@ async fn create(ctx: ServiceContext, request: v1::CreateScheduleRequest) -> Resu
     let watermark = Watermark { room_etag: room.etag, ..Default::default() };
     set_next_run(&mut schedule, &mut transaction, ctx.project(), Some(first), Some(&watermark));
     records::open(&ctx.edge, ctx.project()).create(&request.name, &schedule, transaction).await?;
-    Ok(v1::CreateScheduleResponse { schedule: Some(with_etag(schedule)) })
+    Ok(schedule)
 }
 
 async fn get(ctx: ServiceContext, request: v1::GetScheduleRequest) -> Result<v1::GetScheduleResponse> {
@@ -89,24 +121,40 @@ async fn update(ctx: ServiceContext, request: v1::UpdateScheduleRequest) -> Resu
     let (new, paths) = mask::changes(request.settings, request.update_mask.as_ref(), settings::fields)?;
     let change = |schedule: &mut Schedule, transaction: &mut Transaction| -> Result<()> {
         etag::check(&request.etag, &etag_of(schedule))?;
-        let settings = schedule.settings.get_or_insert_default();
-        let old = settings.clone();
-        paths.iter().try_for_each(|path| settings::update(settings, &new, path))?;
-        let timetable = settings::check(&ctx, settings)?;
-        let is_resumed = old.paused && !settings.paused;
-        let is_retimed = settings.timing != old.timing || settings.time_zone != old.time_zone;
-        if is_resumed || is_retimed {
-            let restored = conclave_records::fields::ms_of(schedule.next_run_time).filter(|_| !is_retimed);
-            let next = restored.map_or_else(|| timetable.first(ctx.edge.now_ms()), Ok)?;
-            set_next_run(schedule, transaction, ctx.project(), Some(next), None);
-        } else if settings.paused && !old.paused {
-            schedule.next_run_time = None;
-        }
-        Ok(())
+        let mut settings = schedule.settings.clone().unwrap_or_default();
+        paths.iter().try_for_each(|path| settings::update(&mut settings, &new, path))?;
+        apply(&ctx, schedule, transaction, settings)
     };
     let store = records::open(&ctx.edge, ctx.project());
     let current = store.find(&request.name).await?;
     Ok(v1::UpdateScheduleResponse { schedule: Some(with_etag(store.change(&request.name, current, &change).await?)) })
+}
+
+/// Gives a schedule new settings, and the next run that follows from them.
+fn apply(
+    ctx: &ServiceContext,
+    schedule: &mut Schedule,
+    transaction: &mut Transaction,
+    settings: ScheduleSettings,
+) -> Result<()> {
+    let timetable = settings::check(ctx, &settings)?;
+    let before = schedule.clone();
+    let old = schedule.settings.replace(settings.clone()).unwrap_or_default();
+    if settings.queue != old.queue {
+        schedule.last_item = 0;
+    }
+    let is_retimed = settings.timing != old.timing || settings.time_zone != old.time_zone;
+    let next = if is_retimed || (old.paused && !settings.paused) {
+        let restored = ms_of(schedule.next_run_time).filter(|_| !is_retimed);
+        Some(restored.map_or_else(|| timetable.first(ctx.edge.now_ms()), Ok)?)
+    } else if settings.paused && !old.paused {
+        None
+    } else {
+        return Ok(());
+    };
+    set_next_run(schedule, transaction, ctx.project(), next, None);
+    cancel_next_run(&before, transaction, ctx.project());
+    Ok(())
 }
 
 async fn delete(ctx: ServiceContext, request: v1::DeleteScheduleRequest) -> Result<v1::DeleteScheduleResponse> {

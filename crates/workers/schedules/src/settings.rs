@@ -13,6 +13,9 @@ const MAX_CONTENT_TYPE_BYTES: usize = 128;
 
 pub fn check(ctx: &ServiceContext, settings: &ScheduleSettings) -> Result<Timetable> {
     check_queue(ctx, &settings.queue)?;
+    if settings.skip_if_waiting {
+        ctx.require_level(conclave_types::FeatureLevel(4), "skip_if_waiting")?;
+    }
     check_size("settings.body", MAX_BODY_BYTES, settings.body.len())?;
     check_size("settings.content_type", MAX_CONTENT_TYPE_BYTES, settings.content_type.len())?;
     check_labels("settings.headers", &settings.headers)?;
@@ -26,7 +29,7 @@ pub fn check(ctx: &ServiceContext, settings: &ScheduleSettings) -> Result<Timeta
 }
 
 /// Lists the fields that an update can change, and whether `new` sets them.
-pub fn fields(new: &ScheduleSettings) -> [(&'static str, bool); 13] {
+pub fn fields(new: &ScheduleSettings) -> [(&'static str, bool); 14] {
     [
         ("queue", !new.queue.is_empty()),
         ("cron", new.timing.is_some()),
@@ -38,6 +41,7 @@ pub fn fields(new: &ScheduleSettings) -> [(&'static str, bool); 13] {
         ("headers", !new.headers.is_empty()),
         ("paused", new.paused),
         ("once", new.once),
+        ("skip_if_waiting", new.skip_if_waiting),
         ("missed_runs", new.missed_runs != 0),
         ("grace", new.grace.is_some()),
         ("annotations", !new.annotations.is_empty()),
@@ -54,6 +58,7 @@ pub fn update(settings: &mut ScheduleSettings, new: &ScheduleSettings, path: &st
         "content_type" => settings.content_type.clone_from(&new.content_type),
         "headers" => settings.headers.clone_from(&new.headers),
         "paused" => settings.paused = new.paused,
+        "skip_if_waiting" => settings.skip_if_waiting = new.skip_if_waiting,
         "once" => settings.once = new.once,
         "missed_runs" => settings.missed_runs = new.missed_runs,
         "grace" => settings.grace = new.grace,

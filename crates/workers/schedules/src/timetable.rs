@@ -5,8 +5,6 @@ mod tests;
 
 use std::ops::RangeInclusive;
 
-use chrono::DateTime;
-use chrono_tz::Tz;
 use conclave_proto::time::ms_of_duration;
 use conclave_proto::v1::ScheduleSettings;
 use conclave_proto::v1::schedule_settings::{MissedRuns, Timing};
@@ -14,6 +12,8 @@ use conclave_records::Result;
 use conclave_records::fields::{check_size, invalid, ms_of};
 use croner::Cron;
 use croner::parser::{CronParser, FixedTimeRule};
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
 
 const MAX_CRON_BYTES: usize = 256;
 /// The fields of a cron expression, and the number of values of each.
@@ -34,7 +34,7 @@ pub struct Timetable {
 }
 
 enum Rule {
-    Cron(Box<Cron>, Tz),
+    Cron(Box<Cron>, TimeZone),
     Interval(u64),
     Time(u64),
 }
@@ -49,11 +49,8 @@ pub struct Step {
 
 impl Timetable {
     pub fn new(settings: &ScheduleSettings) -> Result<Timetable> {
-        let zone = match settings.time_zone.as_str() {
-            "" => Ok(Tz::UTC),
-            name => name.parse::<Tz>(),
-        };
-        let zone = zone.map_err(|_| invalid("settings.time_zone", "must be an IANA name, such as Europe/Berlin"))?;
+        let zone = crate::zones::find(&settings.time_zone)
+            .ok_or_else(|| invalid("settings.time_zone", "must be an IANA name, such as Europe/Berlin"))?;
         let rule = match &settings.timing {
             Some(Timing::Cron(text)) => Rule::Cron(Box::new(parse_cron(text)?), zone),
             Some(Timing::Interval(interval)) => Rule::Interval(bounded("settings.interval", ms_of_duration(interval))?),
@@ -81,6 +78,13 @@ impl Timetable {
         std::iter::successors(first, move |&run| if self.once { None } else { self.after(run, run) })
     }
 
+    /// Returns the later time to which new rules of its zone have moved the run at `due`. It would otherwise run twice.
+    pub fn postponed(&self, due: u64) -> Option<u64> {
+        const SHIFT_MS: u64 = 60 * 60 * 1_000;
+        let before = due.checked_sub(SHIFT_MS + 1_000).filter(|_| matches!(self.rule, Rule::Cron(..)))?;
+        self.after(before, before).filter(|run| (due + 1..=due + SHIFT_MS).contains(run))
+    }
+
     pub fn is_missed(&self, run: u64, now: u64) -> bool {
         self.missed_runs != MissedRuns::All && run + self.grace_ms < now
     }
@@ -105,8 +109,8 @@ impl Timetable {
     fn after(&self, origin: u64, time: u64) -> Option<u64> {
         match &self.rule {
             Rule::Cron(cron, zone) => {
-                let start = DateTime::from_timestamp((time / 1_000) as i64, 0)?.with_timezone(zone);
-                u64::try_from(cron.find_next_occurrence(&start, false).ok()?.timestamp_millis()).ok()
+                let start = Timestamp::from_second((time / 1_000) as i64).ok()?.to_zoned_datetime(zone.clone());
+                u64::try_from(cron.find_next_occurrence(&start, false).ok()?.timestamp().as_millisecond()).ok()
             }
             Rule::Interval(interval) => Some(origin + ((time - origin) / interval + 1) * interval),
             Rule::Time(only) => (*only > time).then_some(*only),

@@ -26,6 +26,9 @@ pub struct Watermark {
     pub room_etag: String,
     pub revision: u64,
     pub sent_through_ms: u64,
+    /// Number of the last item that this attempt has sent.
+    #[serde(skip)]
+    pub last_item: Option<u64>,
 }
 
 impl Watermark {
@@ -34,7 +37,7 @@ impl Watermark {
         let Some(found) = rooms::find(&room.actor, &room.name, &schedule.room_uid).await? else { return Ok(None) };
         let entry = Box::pin(room.entry(&key(schedule))).await?.unwrap_or_default();
         let sent_through_ms = serde_json::from_slice(&entry.value).unwrap_or(0);
-        Ok(Some(Watermark { room_etag: found.etag, revision: entry.revision, sent_through_ms }))
+        Ok(Some(Watermark { room_etag: found.etag, revision: entry.revision, sent_through_ms, last_item: None }))
     }
 
     /// Sends the items of the runs above the watermark. Returns false, and sends nothing, if `self` is out of date.
@@ -53,6 +56,11 @@ impl Watermark {
         let Some(committed) = Box::pin(transaction.commit(room)).await? else { return Ok(false) };
         self.revision = committed.last_change_under(PREFIX);
         self.sent_through_ms = last;
+        self.last_item =
+            committed.response.results.last().and_then(|sent| Some(sent.first_item? + runs.len() as u64 - 1));
+        let account = room.actor.edge.account(&room.actor.project, &room.name, "");
+        account.performed(runs.len() as u64);
+        account.received(runs.len() * settings.body.len());
         Ok(true)
     }
 }

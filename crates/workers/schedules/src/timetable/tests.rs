@@ -73,3 +73,15 @@ fn missed_runs_are_sent_merged_or_skipped_and_the_interval_keeps_its_phase() {
     assert_eq!(step(MissedRuns::Skip, 65, 0), (vec![5], 105));
     assert_eq!(step(MissedRuns::Skip, 4, 0), (vec![5], 105));
 }
+
+#[test]
+fn zones_have_the_rules_of_2026_and_a_run_by_older_rules_happens_once() {
+    let zone = ScheduleSettings { time_zone: "America/Vancouver".into(), ..settings(Timing::Cron("0 9 * * *".into())) };
+    let timetable = Timetable::new(&zone).unwrap();
+    let at = |hour: u32| ms_of(format!("2027-01-15T{hour}:00:00Z").parse().ok()).unwrap();
+    assert_eq!(timetable.first(at(10)), Ok(at(16)));
+    assert_eq!([15, 16, 17].map(|hour| timetable.postponed(at(hour))), [Some(at(16)), None, None]);
+    assert!(
+        ["UTC", "Etc/UTC", "US/Pacific", "Asia/Calcutta", "CET"].map(crate::zones::find).iter().all(Option::is_some)
+    );
+}
