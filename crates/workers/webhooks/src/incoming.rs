@@ -1,4 +1,5 @@
-//! Handlers of `IncomingWebhookService`. Gateways [`receive`] the requests, and [`verify`] them.
+//! Handlers of `IncomingWebhookService`. Gateways [`receive`] the requests, [`verify`] and [`enqueue`] them, and log
+//! them as [`arrivals`].
 //!
 //! The entries of a project's system room `incoming-webhooks` must survive upgrades:
 //!
@@ -7,11 +8,15 @@
 //! seen/{hash}                         empty, with a time to live; marks an event that is in its queue
 //! ```
 
+mod arrivals;
+mod enqueue;
+mod headers;
 pub mod receive;
 pub mod verify;
 
 use std::time::Duration;
 
+use conclave_edge::history::{History, Log};
 use conclave_edge::{Edge, ServiceContext, Services, Transaction};
 use conclave_proto::v1::incoming_webhook_settings::Sender;
 use conclave_proto::v1::{self, IncomingWebhook, IncomingWebhookSettings};
@@ -31,6 +36,7 @@ static INCOMING: Collection = Collection {
     noun: "incoming webhook",
     limit: MAX_SECRETS as u64,
 };
+static HISTORY: History = History { trim: |room| room.drop_oldest(&[Log::Hashed("seen/")]), max_bytes: None };
 const CLEAN: JobKind = JobKind { name: "incoming-webhook-cleanup", concurrency: 32, timeout: Duration::from_secs(600) };
 
 pub fn add_methods(services: &mut Services) {
@@ -39,6 +45,9 @@ pub fn add_methods(services: &mut Services) {
     services.add(SERVICE, list);
     services.add(SERVICE, update);
     services.add(SERVICE, delete);
+    services.add(SERVICE, arrivals::list);
+    services.add(SERVICE, arrivals::get);
+    services.add(SERVICE, arrivals::replay);
 }
 
 pub fn add_jobs(worker: &mut Worker) {
@@ -167,7 +176,10 @@ async fn remove(store: &Store<IncomingWebhook>, webhook: &IncomingWebhook, requi
         etag::check(required_etag, &etag_of(current))?;
         Ok((current.uid == webhook.uid).then(Transaction::default))
     };
-    secrets::delete_with(&store.room, &webhook.uid, required_etag, store.delete_checked(&webhook.name, &plan)).await
+    secrets::delete_with(&store.room, &webhook.uid, required_etag, store.delete_checked(&webhook.name, &plan)).await?;
+    // After a failure, the arrivals expire.
+    let _ = arrivals::Arrivals::of(&store.room.actor.edge, &store.room.actor.project, webhook).clear().await;
+    Ok(())
 }
 
 /// Checks the settings, and returns the form of their sender's secrets.
@@ -190,5 +202,5 @@ fn with_etag(webhook: IncomingWebhook) -> IncomingWebhook {
 }
 
 fn open(edge: &Edge, project: &str) -> Store<IncomingWebhook> {
-    Store::open(edge, project, &INCOMING)
+    Store::open(edge, project, &INCOMING).with_history(&HISTORY)
 }

@@ -7,10 +7,12 @@
 //! deliveries/{uid}/{delivery}   WebhookDelivery, with a time to live; the newest event sorts first
 //! ```
 
+mod credentials;
 pub mod deliver;
 mod events;
 mod meshagent;
 mod post;
+mod redeliver;
 mod room_call;
 pub mod service;
 
@@ -19,6 +21,7 @@ use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_edge::history::{History, Log};
 use conclave_edge::{Edge, Transaction};
 use conclave_proto::v1::Webhook;
 use conclave_records::restore::Transfer;
@@ -26,9 +29,12 @@ use conclave_records::{Collection, Result, Store, etag, rooms};
 use conclave_worker::{Attempt, Dispatch, Event, Job, JobKind, Next, Worker};
 
 use crate::secrets;
-use deliver::{DELIVER, FAILURE_RETENTION, Input, Options, RETRY};
+use deliver::{DELIVER, Input, Options, RETRY};
 
 static WEBHOOKS: Collection = Collection { segment: "webhooks", purpose: "webhooks", noun: "webhook", limit: 100 };
+static HISTORY: History = History { trim: |room| room.drop_oldest(&[Log::Grouped("deliveries/")]), max_bytes: None };
+/// Time for which a webhook outlasts its room.
+const AFTERLIFE: Duration = Duration::from_hours(7 * 24);
 const CLEAN: JobKind = JobKind { name: "webhook-cleanup", concurrency: 8, timeout: Duration::from_secs(60) };
 
 pub fn add_jobs(worker: &mut Worker, options: Options) {
@@ -45,14 +51,21 @@ pub async fn restore(transfer: &mut Transfer) -> Result<()> {
     for saved in source.select(&from.path(), |saved| (saved.room_uid == from.room_uid).then_some(saved)).await? {
         let name = transfer.rename(&saved.name);
         let uid = secrets::restored_uid(&saved.uid, &to);
-        let mut webhook =
-            Webhook { failing_since_time: None, name, uid, room_uid: to.room_uid.clone(), ..saved.clone() };
+        let mut webhook = Webhook {
+            failing_since_time: None,
+            previous_secret_expire_time: None,
+            name,
+            uid,
+            room_uid: to.room_uid.clone(),
+            ..saved.clone()
+        };
         webhook.settings.get_or_insert_default().paused = true;
         match target.get(&webhook.name).await?.map(|found| found.value) {
             Some(former) if former.room_uid != to.room_uid => remove(&target, &former.name, &former.uid, "").await?,
             Some(_) => continue,
             None => {}
         }
+        credentials::restore((&source.room, &saved), (&target.room, &webhook)).await?;
         let creation = target.create(&webhook.name, &webhook, Transaction::default());
         let created = secrets::restore_with((&source.room, &saved.uid), (&target.room, &webhook.uid), creation).await;
         transfer.note(WEBHOOKS.noun, &webhook.name, created)?;
@@ -61,7 +74,7 @@ pub async fn restore(transfer: &mut Transfer) -> Result<()> {
 }
 
 fn open(edge: &Edge, project: &str) -> Store<Webhook> {
-    Store::open(edge, project, &WEBHOOKS)
+    Store::open(edge, project, &WEBHOOKS).with_history(&HISTORY)
 }
 
 fn etag_of(webhook: &Webhook) -> String {
@@ -101,7 +114,7 @@ fn jobs(webhook: &Webhook, event: &Event) -> Vec<Job> {
     }
     if event.kind == rooms::DELETED && event.room_uid == webhook.room_uid {
         // The webhook stays until the room's last events have had their retries.
-        let due_ms = event.time_ms + FAILURE_RETENTION.as_millis() as u64;
+        let due_ms = event.time_ms + AFTERLIFE.as_millis() as u64;
         jobs.push(Job::new(CLEAN.name, &event.project, &webhook.name, &webhook.uid).due_at(due_ms));
     }
     jobs
@@ -120,5 +133,6 @@ async fn remove(store: &Store<Webhook>, name: &str, uid: &str, required_etag: &s
         etag::check(required_etag, &etag_of(current))?;
         Ok((current.uid == uid).then(Transaction::default))
     };
-    secrets::delete_with(&store.room, uid, required_etag, store.delete_checked(name, &plan)).await
+    secrets::delete_with(&store.room, uid, required_etag, store.delete_checked(name, &plan)).await?;
+    credentials::delete(&store.room, uid).await
 }

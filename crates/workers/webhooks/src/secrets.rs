@@ -91,7 +91,7 @@ pub async fn delete_with(room: &Room, uid: &str, etag: &str, record: impl Future
     }
 }
 
-async fn delete(room: &Room, uid: &str) -> Result<()> {
+pub async fn delete(room: &Room, uid: &str) -> Result<()> {
     Box::pin(room.call(DeleteSecretRequest { name: name(room, uid), ..Default::default() })).await.map(drop)
 }
 

@@ -1,9 +1,6 @@
 //! Serves the URLs of incoming webhooks. A request gets the status 200 only after its item is committed.
-//!
-//! The item's `message_id` drops the repeats that come within the queue's deduplication window. A mark in the system
-//! room, which is written after the item, drops the later ones.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,41 +9,67 @@ use axum::extract::{Request, State};
 use axum::routing::post;
 use bytes::Bytes;
 use conclave_client::ClientError;
-use conclave_edge::{Body, Edge, HttpService, Transaction, web};
-use conclave_proto::v1::{IncomingWebhook, NewItem, SendItemsRequest};
-use conclave_records::{Store, put, rooms};
+use conclave_edge::{Body, Edge, HttpService, Peer, refusal, web};
+use conclave_proto::v1::{IncomingWebhook, WebhookArrival};
+use conclave_records::Store;
+use conclave_records::fields::time_of;
 use conclave_types::ProjectId;
 use conclave_types::limits::MAX_ITEM_BYTES;
-use http::{HeaderMap, Response, StatusCode};
-use ring::digest::{SHA256, digest};
+use http::request::Parts;
+use http::{Response, StatusCode};
+use http_body_util::BodyExt;
+use parking_lot::Mutex;
 use serde_json::json;
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tonic::Code;
+use tracing::Instrument;
 
+use super::arrivals::{self, Arrivals};
+use super::enqueue::enqueue;
 use super::verify::{self, Verified};
-use super::{INCOMING, open};
-use crate::{secrets, standard};
+use super::{INCOMING, headers, open};
+use crate::secrets;
 
 /// The path under which a gateway mounts [`service`].
 pub const PATHS: [&str; 1] = ["/hooks"];
-/// Maximum number of requests in progress at one gateway. It bounds the memory for bodies that are not verified yet.
+/// Maximum number of requests in progress at one gateway. It bounds the memory for bodies that fit an item.
 const MAX_REQUESTS: usize = 2_048;
-/// Time for which an event's id is remembered. Stripe retries for three days.
-const MARK_LIFETIME: Duration = Duration::from_secs(4 * 24 * 60 * 60);
-/// The request headers that the item keeps. Others may hold credentials.
-const KEPT_HEADERS: [&str; 4] = ["x-github-event", "user-agent", "traceparent", "tracestate"];
-const MAX_HEADER_CHARACTERS: usize = 512;
+/// The most that GitHub sends.
+const MAX_BODY_BYTES: usize = 25 << 20;
+/// Memory for the rest of all larger bodies, in units of [`MAX_ITEM_BYTES`].
+const LARGE_BODY_UNITS: usize = 512;
+/// Number of unverified requests that a gateway logs for one webhook in a minute. Any stranger can send them.
+const MAX_UNVERIFIED: u32 = 10;
+const STOP_GRACE: Duration = Duration::from_secs(5);
+const BUSY: &str = "the gateway is busy: try again";
 
 struct Shared {
     edge: Edge,
     requests: Arc<Semaphore>,
+    large_bodies: Arc<Semaphore>,
+    /// A minute, and the unverified requests in it by the webhook's uid.
+    unverified: Mutex<(u64, HashMap<String, u32>)>,
+}
+
+/// A request to a webhook that exists.
+struct Visit {
+    shared: Arc<Shared>,
+    store: Store<IncomingWebhook>,
+    webhook: IncomingWebhook,
+    arrival: WebhookArrival,
+    /// Empty until the request is verified.
+    body: Bytes,
+    permits: Vec<OwnedSemaphorePermit>,
 }
 
 struct Failure(StatusCode, String);
 
+type Answer = Result<Response<Body>, Failure>;
+
 /// Returns the HTTP service for the URLs of all incoming webhooks.
 pub fn service(edge: Edge) -> HttpService {
-    let shared = Arc::new(Shared { edge, requests: Arc::new(Semaphore::new(MAX_REQUESTS)) });
+    let [requests, large_bodies] = [MAX_REQUESTS, LARGE_BODY_UNITS].map(|permits| Arc::new(Semaphore::new(permits)));
+    let shared = Arc::new(Shared { edge, requests, large_bodies, unverified: Mutex::default() });
     web::service(Router::new().route("/hooks/{project}/{room}/{webhook}", post(answer)).with_state(shared))
 }
 
@@ -56,34 +79,123 @@ async fn answer(State(shared): State<Arc<Shared>>, request: Request) -> Response
     operation.answer(Box::pin(async { receive(&shared, request).await.unwrap_or_else(refuse) })).await
 }
 
-async fn receive(shared: &Shared, request: Request) -> Result<Response<Body>, Failure> {
-    let permit =
-        shared.requests.clone().try_acquire_owned().map_err(|_| unavailable("the gateway is busy: try again"))?;
-    let (head, body) = request.into_parts();
-    let body = web::read_body(Body::new(body), MAX_ITEM_BYTES).await;
-    let body = body.map_err(|refusal| Failure(refusal.status(), refusal.to_string()))?;
-    let (project, name) = target(head.uri.path()).ok_or_else(|| INCOMING.not_found())?;
-    let store = open(&shared.edge, project);
-    let webhook = store.find(&name).await?.value;
-    let settings = webhook.settings.clone().unwrap_or_default();
-    let secret = secrets::get(&store.room, &webhook.uid).await?.ok_or_else(|| unavailable(secrets::MISSING))?;
-
-    let request = verify::Request { head: &head, body: &body, now_seconds: shared.edge.now_seconds() };
-    let id = match request.verify(settings.sender(), &secret) {
-        Err(remedy) => return Err(Failure(StatusCode::UNAUTHORIZED, remedy.into())),
-        Ok(Verified::Challenge(challenge)) => return Ok(web::json(StatusCode::OK, &json!({"challenge": challenge}))),
-        Ok(Verified::Event(_)) if settings.paused => return Err(unavailable("the webhook is paused")),
-        Ok(Verified::Event(id)) => id,
+async fn receive(shared: &Arc<Shared>, request: Request) -> Answer {
+    let (head, body) = request.map(Body::new).into_parts();
+    let visit = match Visit::open(shared.clone(), &head).await {
+        Ok(visit) => visit,
+        Err(failure) => return discard(body, failure).await,
     };
-    let item = item(&webhook, id, &head.headers, body);
+    let (reply, answer) = oneshot::channel();
     // A sender that hangs up must not stop the work between the item and its mark. Each call has a time limit.
-    let sending = tokio::spawn(async move {
-        let _permit = permit;
-        Box::pin(send_once(&store, &webhook, &settings.queue, item)).await
-    });
-    sending.await.map_err(|_| unavailable("the gateway is stopping: try again"))??;
-    // Slack would show a body to its user.
-    Ok(Response::new(Body::empty()))
+    shared.edge.finish_before_stop(STOP_GRACE, visit.serve(head, body, reply).in_current_span());
+    answer.await.map_err(|_| unavailable("the gateway is stopping: try again"))?
+}
+
+impl Visit {
+    async fn open(shared: Arc<Shared>, head: &Parts) -> Result<Visit, Failure> {
+        let permit = shared.requests.clone().try_acquire_owned().map_err(|_| unavailable(BUSY))?;
+        let (project, name) = target(head.uri.path()).ok_or_else(|| INCOMING.not_found())?;
+        let store = open(&shared.edge, project);
+        let webhook = store.find(&name).await?.value;
+        let content_type = head.headers.get("content-type").and_then(|value| value.to_str().ok());
+        let arrival = WebhookArrival {
+            name: arrivals::new_name(&shared.edge, &webhook),
+            receive_time: Some(time_of(shared.edge.now_ms())),
+            status: StatusCode::OK.as_u16().into(),
+            content_type: content_type.map(headers::shortened).unwrap_or_default(),
+            queue: webhook.settings.clone().unwrap_or_default().queue,
+            address: Peer::current().address.map(|address| address.to_string()).unwrap_or_default(),
+            ..Default::default()
+        };
+        Ok(Visit { shared, store, webhook, arrival, body: Bytes::new(), permits: vec![permit] })
+    }
+
+    /// Logs a refusal before the answer, because the log then has the only copy. An accepted sender need not wait.
+    async fn serve(mut self, head: Parts, body: Body, reply: oneshot::Sender<Answer>) {
+        let answer = Box::pin(self.accept(&head, body)).await;
+        if let Err(Failure(status, error)) = &answer {
+            self.arrival.status = status.as_u16().into();
+            self.arrival.error.clone_from(error);
+            self.log().await;
+        }
+        let is_accepted = answer.is_ok() && self.arrival.verified;
+        let _ = reply.send(answer);
+        if is_accepted {
+            self.log().await;
+        }
+    }
+
+    async fn accept(&mut self, head: &Parts, body: Body) -> Answer {
+        let body =
+            tokio::time::timeout(web::BODY_TIMEOUT, self.read(body)).await.map_err(|_| web::Refusal::TooSlow)??;
+        let edge = &self.shared.edge;
+        let settings = self.webhook.settings.clone().unwrap_or_default();
+        let secret =
+            secrets::get(&self.store.room, &self.webhook.uid).await?.ok_or_else(|| unavailable(secrets::MISSING))?;
+        let request = verify::Request { head, body: &body, now_seconds: edge.now_seconds() };
+        self.arrival.event_id = match request.verify(settings.sender(), &secret) {
+            Err(remedy) => return Err(Failure(StatusCode::UNAUTHORIZED, remedy.into())),
+            Ok(Verified::Challenge(challenge)) => {
+                return Ok(web::json(StatusCode::OK, &json!({"challenge": challenge})));
+            }
+            Ok(Verified::Event(id)) => id.unwrap_or_default(),
+        };
+        self.arrival.verified = true;
+        self.arrival.headers = headers::kept(head, &secret);
+        self.body = body.clone();
+        if settings.paused {
+            return Err(unavailable("the webhook is paused"));
+        }
+        let account = edge.account(&self.store.room.actor.project, INCOMING.parse(&self.webhook.name)?.room, "");
+        account.request("webhook").map_err(refusal)?;
+        account.received(body.len());
+        self.arrival.duplicate = !Box::pin(enqueue(&self.store, &self.webhook, &self.arrival, body)).await?;
+        // Slack would show a body to its user.
+        Ok(Response::new(Body::empty()))
+    }
+
+    /// Takes memory as the bytes arrive, so that a stranger cannot reserve it by announcing a size.
+    async fn read(&mut self, mut body: Body) -> Result<Bytes, Failure> {
+        let mut bytes = Vec::new();
+        while let Some(frame) = body.frame().await {
+            bytes.extend_from_slice(&frame.map_err(|_| web::Refusal::CutOff)?.into_data().unwrap_or_default());
+            self.arrival.size_bytes = bytes.len() as u64;
+            if bytes.len() > MAX_BODY_BYTES {
+                return discard(body, web::Refusal::TooLarge { limit: MAX_BODY_BYTES }.into()).await;
+            }
+            while self.permits.len() * MAX_ITEM_BYTES < bytes.len() {
+                let Ok(permit) = self.shared.large_bodies.clone().try_acquire_owned() else {
+                    return discard(body, unavailable(BUSY)).await;
+                };
+                self.permits.push(permit);
+            }
+        }
+        Ok(bytes.into())
+    }
+
+    async fn log(&self) {
+        if !self.arrival.verified && self.count_unverified() > MAX_UNVERIFIED {
+            return;
+        }
+        let log = Arrivals::of(&self.shared.edge, &self.store.room.actor.project, &self.webhook);
+        if let Err(error) = Box::pin(log.add(&self.arrival, &self.body)).await {
+            tracing::info!(%error, arrival = self.arrival.name, status = self.arrival.status, "an arrival was not logged");
+        }
+    }
+
+    fn count_unverified(&self) -> u32 {
+        let (minute, counts) = &mut *self.shared.unverified.lock();
+        if std::mem::replace(minute, self.shared.edge.now_seconds() / 60) != *minute {
+            counts.clear();
+        }
+        *counts.entry(self.webhook.uid.clone()).and_modify(|count| *count += 1).or_insert(1)
+    }
+}
+
+/// Reads on for a moment, or a sender that is still sending would miss the refusal.
+async fn discard<T>(body: Body, failure: Failure) -> Result<T, Failure> {
+    let _ = web::read_body(body, 0).await;
+    Err(failure)
 }
 
 /// Returns the project and the webhook's name.
@@ -92,44 +204,6 @@ fn target(path: &str) -> Option<(&str, String)> {
     let (room, id) = rest.split_once('/')?;
     let name = format!("rooms/{room}/{}/{id}", INCOMING.segment);
     (project.parse::<ProjectId>().is_ok() && INCOMING.parse(&name).is_ok()).then_some((project, name))
-}
-
-fn item(webhook: &IncomingWebhook, id: Option<String>, request: &HeaderMap, body: Bytes) -> NewItem {
-    let shortened = |text: &str| text.chars().take(MAX_HEADER_CHARACTERS).collect::<String>();
-    let header = |name: &str| request.get(name)?.to_str().ok().map(shortened);
-    let mut headers: BTreeMap<String, String> =
-        KEPT_HEADERS.into_iter().filter_map(|name| Some((name.to_owned(), header(name)?))).collect();
-    headers.insert("webhook".into(), conclave_edge::last_path_segment(&webhook.name));
-    headers.extend(id.as_deref().map(|id| (standard::ID.to_owned(), shortened(id))));
-    let hash = id.map(|id| hex::encode(digest(&SHA256, format!("{}/{id}", webhook.uid).as_bytes())));
-    let content_type = header("content-type").unwrap_or_default();
-    NewItem { body, content_type, headers, message_id: hash.unwrap_or_default(), ..Default::default() }
-}
-
-async fn send_once(
-    store: &Store<IncomingWebhook>,
-    webhook: &IncomingWebhook,
-    queue: &str,
-    item: NewItem,
-) -> Result<(), ClientError> {
-    let actor = store.room.actor.edge.own_actor(&store.room.actor.project);
-    let room = INCOMING.parse(&webhook.name)?.room;
-    actor.edge.account(&actor.project, room, "").request("webhook").map_err(conclave_edge::refusal)?;
-    rooms::find(&actor, room, &webhook.room_uid).await?.ok_or_else(|| INCOMING.not_found())?;
-    let mark = (!item.message_id.is_empty()).then(|| format!("seen/{}", item.message_id));
-    let mut marking = Transaction::default();
-    if let Some(mark) = &mark {
-        if store.read::<()>(mark).await?.is_some() {
-            return Ok(());
-        }
-        put(&mut marking, mark, &(), Some(MARK_LIFETIME));
-    }
-    rooms::wake(&actor, room, "webhook").await?;
-    let parent = format!("rooms/{room}/queues/{queue}");
-    actor.call(SendItemsRequest { parent, items: vec![item], ..Default::default() }).await?;
-    // The item is safe, and an error would only make the sender repeat it.
-    let _ = store.commit(marking).await;
-    Ok(())
 }
 
 fn unavailable(text: &str) -> Failure {
@@ -145,5 +219,11 @@ impl From<ClientError> for Failure {
             _ => StatusCode::SERVICE_UNAVAILABLE,
         };
         Failure(status, error.message)
+    }
+}
+
+impl From<web::Refusal> for Failure {
+    fn from(refusal: web::Refusal) -> Failure {
+        Failure(refusal.status(), refusal.to_string())
     }
 }

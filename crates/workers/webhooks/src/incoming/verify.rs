@@ -51,9 +51,11 @@ impl Request<'_> {
     }
 
     fn standard(&self, key: &hmac::Key) -> Result<Verified> {
-        let id = self.header(standard::ID)?;
-        let time = self.header(standard::TIMESTAMP)?;
-        let signatures = standard::signatures(self.header(standard::SIGNATURE)?);
+        // Svix, which sends for many services, has its own names for the same headers.
+        let header = |name: &str| self.header(name).or_else(|_| self.header(&name.replace("webhook", "svix")));
+        let id = header(standard::ID)?;
+        let time = header(standard::TIMESTAMP)?;
+        let signatures = standard::signatures(header(standard::SIGNATURE)?);
         check(key, &standard::signed_content(id, time, self.body), &signatures)?;
         self.check_time(time)?;
         Ok(Verified::Event(Some(id.into())))
@@ -74,6 +76,10 @@ impl Request<'_> {
     }
 
     fn slack(&self, key: &hmac::Key) -> Result<Verified> {
+        // Slack does not sign the request with which it checks the certificate.
+        if self.body.split(|byte| *byte == b'&').any(|field| field == b"ssl_check=1") && !self.body.starts_with(b"{") {
+            return Ok(Verified::Challenge(String::new()));
+        }
         let time = self.header("x-slack-request-timestamp")?;
         let content = [format!("v0:{time}:").as_bytes(), self.body].concat();
         check(key, &content, &hex_signatures(self.header("x-slack-signature")?, "v0="))?;

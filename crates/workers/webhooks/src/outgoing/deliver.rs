@@ -4,6 +4,7 @@
 //! then return to their lane. A receiver that hangs thus holds at most [`LANES`] jobs of all workers.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use conclave_edge::{Edge, Transaction};
@@ -16,19 +17,20 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::post::{Answer, Format, Post};
-use super::{deliveries_prefix, events, meshagent};
-use crate::secrets;
+use super::{credentials, deliveries_prefix, events, meshagent};
 
 pub const DELIVER: JobKind =
     JobKind { name: "webhook-delivery", concurrency: 2_048, timeout: Duration::from_secs(180) };
 pub const RETRY: JobKind = JobKind { name: "webhook-retry", concurrency: 128, timeout: Duration::from_secs(10) };
-pub const FAILURE_RETENTION: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+pub const FAILURE_RETENTION: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 const SUCCESS_RETENTION: Duration = Duration::from_secs(24 * 60 * 60);
 const LANES: u64 = 4;
 const KEPT_ATTEMPTS: usize = 20;
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(60 * 60);
 /// Time without a success after which a webhook is paused, so that its backlog does not grow for ever.
 const MAX_FAILING_MS: u64 = 3 * 24 * 60 * 60 * 1_000;
+/// Wait of a first attempt that shows a backlog, behind which no series of retries would end.
+const BACKLOG_MS: u64 = 24 * 60 * 60 * 1_000;
 /// The status with which a receiver asks for no more events.
 const GONE: u32 = 410;
 
@@ -76,7 +78,8 @@ pub fn in_lane(job: Job) -> Job {
     Job { kind: DELIVER.name.into(), ordered: true, due_ms: 0, ..job }
 }
 
-pub async fn attempt(Attempt { edge, job, .. }: Attempt, options: Arc<Options>) -> Result<Next> {
+pub async fn attempt(attempt: Attempt, options: Arc<Options>) -> Result<Next> {
+    let Attempt { edge, job, .. } = attempt.clone();
     let input: Input = job.input()?;
     let store = super::open(&edge, &job.project);
     let key = input.key();
@@ -87,15 +90,32 @@ pub async fn attempt(Attempt { edge, job, .. }: Attempt, options: Arc<Options>) 
     if delivery.revision != 0 && delivery.value.attempt_count != input.attempt_count {
         return Ok(Next::Done);
     }
+    let was_paused = webhook.value.settings.as_ref().is_some_and(|settings| settings.paused);
+    if !was_paused && let Some(later) = attempt.wait_for_rate(&input.event.room) {
+        return Ok(later);
+    }
     let answer = Box::pin(send(&edge, &store, &webhook.value, &input.event, options.timeout)).await?;
+    let pause = options.retries.get(input.retries).copied();
+    let is_given_up = pause.is_none() || (input.attempt_count == 0 && edge.now_ms() > input.event.time_ms + BACKLOG_MS);
+    let has_paused = AtomicBool::new(false);
     let note = |webhook: &mut Webhook, _: &mut Transaction| -> Result<()> {
-        if webhook.uid == input.uid {
-            note_health(webhook, &answer.attempt, edge.now_ms());
-        }
+        has_paused.store(
+            webhook.uid == input.uid && note_health(webhook, &answer.attempt, is_given_up, edge.now_ms()),
+            Relaxed,
+        );
         Ok(())
     };
-    let is_paused = store.change(&input.webhook, webhook, &note).await?.settings.unwrap_or_default().paused;
-    let pause = options.retries.get(input.retries).copied().filter(|_| !is_paused);
+    let webhook = store.change(&input.webhook, webhook, &note).await?;
+    if has_paused.into_inner() {
+        tracing::info!(
+            project = job.project,
+            webhook = webhook.name,
+            reason = webhook.pause_reason,
+            "webhook was paused"
+        );
+        edge.account(&job.project, "", "").changed_with_detail("PauseWebhook", &webhook.name, &webhook.pause_reason);
+    }
+    let pause = pause.filter(|_| !webhook.settings.unwrap_or_default().paused);
     match store.commit(record(&input, delivery, &answer, pause, edge.now_ms())).await {
         // A lack of space for the record must not repeat the request.
         Err(error) if error.reason == Some(ErrorReason::StateFull) && answer.attempt.error.is_empty() => Ok(Next::Done),
@@ -117,10 +137,10 @@ async fn send(
     if !events::is_within_scopes(webhook, event) {
         return Ok(Answer::unsent(edge, "the caller that last set the webhook's url may not read this event"));
     }
-    let secret = secrets::get(&store.room, &webhook.uid).await?;
-    if secret.is_none() {
-        return Ok(Answer::unsent(edge, secrets::MISSING));
-    }
+    let credentials = match Box::pin(credentials::read(&store.room, webhook)).await? {
+        Ok(credentials) => credentials,
+        Err(lack) => return Ok(Answer::unsent(edge, lack)),
+    };
     let (format, body) = match &settings.meshagent {
         None => (Format::Standard, events::body(event)),
         Some(format) => {
@@ -128,19 +148,36 @@ async fn send(
             (Format::MeshAgent, meshagent::body(format, event, meshagent::room_name(room.as_ref(), &event.room)))
         }
     };
-    Post { url: settings.url.clone(), id: events::delivery_id(event), body, format, secret }.send(edge, limit).await
+    let size_bytes = body.len();
+    let answer = Post { url: settings.url.clone(), id: events::delivery_id(event), body, format, credentials }
+        .send(edge, limit)
+        .await?;
+    let account = edge.account(&event.project, &event.room, "");
+    account.performed(1);
+    account.sent(size_bytes);
+    Ok(answer)
 }
 
-/// Notes whether a webhook is failing, and pauses it if its receiver is gone.
-fn note_health(webhook: &mut Webhook, attempt: &WebhookAttempt, now: u64) {
+/// Notes whether a webhook is failing, and pauses it if its receiver is gone. Returns true if it has done so.
+///
+/// The last failure may lie days back, so only a delivery that `is_given_up` shows that the failure lasts.
+fn note_health(webhook: &mut Webhook, attempt: &WebhookAttempt, is_given_up: bool, now: u64) -> bool {
     let settings = webhook.settings.get_or_insert_default();
     if attempt.error.is_empty() {
         webhook.failing_since_time = None;
-    } else if !settings.paused {
-        let since = ms_of(webhook.failing_since_time).unwrap_or(now);
-        webhook.failing_since_time = Some(time_of(since));
-        settings.paused = attempt.status == GONE || now > since + MAX_FAILING_MS;
     }
+    if attempt.error.is_empty() || settings.paused {
+        return false;
+    }
+    let since = ms_of(webhook.failing_since_time).unwrap_or(now);
+    webhook.failing_since_time = Some(time_of(since));
+    webhook.pause_reason = match attempt.status {
+        GONE => "the receiver has answered 410".into(),
+        _ if is_given_up && now > since + MAX_FAILING_MS => "all attempts have failed for three days".into(),
+        _ => return false,
+    };
+    settings.paused = true;
+    true
 }
 
 /// Returns the commit that records an attempt. After a failure it also sends the retry, if there is a `pause`.
@@ -189,12 +226,13 @@ mod tests {
             let mut webhook = Webhook::default();
             for &(status, now) in answers {
                 let error = if status == 200 { String::new() } else { "no".into() };
-                note_health(&mut webhook, &WebhookAttempt { status, error, ..Default::default() }, now);
+                note_health(&mut webhook, &WebhookAttempt { status, error, ..Default::default() }, status == 0, now);
             }
             webhook.settings.unwrap().paused
         };
         assert!(is_paused_after(&[(GONE, 0)]));
         assert!(is_paused_after(&[(500, 0), (0, MAX_FAILING_MS + 1)]));
+        assert!(!is_paused_after(&[(0, 0), (503, MAX_FAILING_MS + 1)]), "the second event has retries left");
         assert!(!is_paused_after(&[(500, 0), (200, 1), (0, MAX_FAILING_MS + 1)]));
     }
 }

@@ -38,7 +38,7 @@ pub fn check_patterns(settings: &WebhookSettings) -> Result<()> {
 }
 
 pub fn is_wanted(webhook: &Webhook, event: &Event) -> bool {
-    let Some(settings) = webhook.settings.as_ref().filter(|settings| !settings.paused) else { return false };
+    let Some(settings) = webhook.settings.as_ref() else { return false };
     let Some(name) = name_in_format(settings, &event.kind) else { return false };
     (webhook.room_uid.is_empty() || webhook.room_uid == event.room_uid)
         && ms_of(webhook.create_time) <= Some(event.time_ms + CLOCK_TOLERANCE_MS)
@@ -66,6 +66,11 @@ pub fn is_readable(rights: &Rights, event: &Event) -> bool {
 /// Returns the id of the event's deliveries. Later events have smaller ids.
 pub fn delivery_id(event: &Event) -> String {
     format!("msg_{:012x}{:020x}", LAST_MS.saturating_sub(event.time_ms), xxh3_128(event.id.as_bytes()) >> 48)
+}
+
+/// Returns a text above the ids of all deliveries since a time, and below those of earlier ones.
+pub fn delivery_bound(time_ms: u64) -> String {
+    format!("msg_{:012x}g", LAST_MS.saturating_sub(time_ms))
 }
 
 pub fn body(event: &Event) -> String {

@@ -8,11 +8,12 @@ use conclave_edge::outgoing::{Outgoing, OutgoingError};
 use conclave_proto::v1::WebhookAttempt;
 use conclave_records::Result;
 use conclave_records::fields::{check_size, invalid, time_of};
-use http::header::{CONTENT_TYPE, RETRY_AFTER};
+use http::header::{AUTHORIZATION, CONTENT_TYPE, RETRY_AFTER};
 use http::{Request, Uri};
 use http_body_util::BodyExt;
 use tokio::time::{Instant, timeout_at};
 
+use super::credentials::Credentials;
 use super::meshagent;
 use crate::secrets::Form;
 use crate::standard;
@@ -33,8 +34,7 @@ pub struct Post {
     pub id: String,
     pub body: String,
     pub format: Format,
-    /// `None` for a request without a signature.
-    pub secret: Option<String>,
+    pub credentials: Credentials,
 }
 
 /// The result of a request.
@@ -69,18 +69,21 @@ impl Post {
     }
 
     fn request(self, now_ms: u64) -> Option<Request<Bytes>> {
-        let Post { url, id, body, format, secret } = self;
+        let Post { url, id, body, format, credentials: Credentials { secrets, authorization } } = self;
         let timestamp = (now_ms / 1_000).to_string();
         let request = Request::post(url).header(CONTENT_TYPE, "application/json");
         let request = request.header(standard::ID, &id).header(standard::TIMESTAMP, &timestamp);
-        let request = match (secret, format) {
+        let request = authorization.into_iter().fold(request, |request, header| request.header(AUTHORIZATION, header));
+        let request = match (secrets.first(), format) {
             (None, _) => request,
-            (Some(secret), Format::Standard) => {
-                let signature = standard::sign(&standard::key_of(&secret)?, &id, &timestamp, body.as_bytes());
-                request.header(standard::SIGNATURE, signature)
+            (Some(_), Format::Standard) => {
+                let sign = |secret: &String| {
+                    Some(standard::sign(&standard::key_of(secret)?, &id, &timestamp, body.as_bytes()))
+                };
+                request.header(standard::SIGNATURE, secrets.iter().map(sign).collect::<Option<Vec<_>>>()?.join(" "))
             }
             (Some(secret), Format::MeshAgent) => {
-                request.header(meshagent::SIGNATURE, meshagent::sign(&secret, body.as_bytes())?)
+                request.header(meshagent::SIGNATURE, meshagent::sign(secret, body.as_bytes())?)
             }
         };
         request.body(body.into()).ok()
@@ -134,7 +137,9 @@ mod tests {
     use super::*;
 
     fn request(url: String, secret: Option<String>) -> Request<Bytes> {
-        let post = Post { url, id: "msg_1".into(), body: r#"{"a":"ü"}"#.into(), format: Format::Standard, secret };
+        let credentials = Credentials { secrets: Vec::from_iter(secret), authorization: None };
+        let post =
+            Post { url, id: "msg_1".into(), body: r#"{"a":"ü"}"#.into(), format: Format::Standard, credentials };
         #[expect(clippy::disallowed_methods, reason = "the reference library compares with the machine's clock")]
         let now = std::time::UNIX_EPOCH.elapsed().unwrap();
         post.request(now.as_millis() as u64).unwrap()

@@ -12,6 +12,7 @@ use serde_json::json;
 use tokio::sync::Semaphore;
 use uuid::Uuid;
 
+use super::credentials::Credentials;
 use super::post::{Format, MAX_URL_BYTES, Post, check_url};
 use super::service::json_object;
 use super::{events, meshagent};
@@ -62,6 +63,7 @@ async fn send(
         }
     };
     let secret = Some(request.secret).filter(|secret| !secret.is_empty());
-    let post = Post { url: request.url, id: format!("msg_{}", Uuid::new_v4().simple()), body, format, secret };
+    let credentials = Credentials { secrets: Vec::from_iter(secret), authorization: None };
+    let post = Post { url: request.url, id: format!("msg_{}", Uuid::new_v4().simple()), body, format, credentials };
     Ok(SendRoomCallResponse { attempt: Some(post.send(&ctx.edge, TIMEOUT).await?.attempt) })
 }

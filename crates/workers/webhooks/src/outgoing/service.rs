@@ -2,16 +2,15 @@
 
 use conclave_edge::{ServiceContext, Services, Transaction, last_path_segment, refusal};
 use conclave_proto::status::ApiError;
-use conclave_proto::v1::webhook_delivery::State;
+
 use conclave_proto::v1::{self, ErrorReason, Webhook, WebhookDelivery, WebhookSettings};
 use conclave_records::fields::{check_labels, check_size, invalid, time_of, unknown_path};
-use conclave_records::{ALL_ROOMS, Result, Versioned, etag, mask, put, rooms};
+use conclave_records::{ALL_ROOMS, Result, Versioned, etag, mask, rooms};
 use serde_json::{Map, Value};
 use uuid::Uuid;
 
-use super::deliver::{FAILURE_RETENTION, Input};
 use super::post::{MAX_URL_BYTES, check_url};
-use super::{WEBHOOKS, deliveries_prefix, etag_of, events, open, remove, room_call, with_etag};
+use super::{WEBHOOKS, credentials, deliveries_prefix, etag_of, events, open, redeliver, remove, room_call, with_etag};
 use crate::SERVICE;
 use crate::secrets::{self, Form};
 
@@ -26,7 +25,8 @@ pub fn add_methods(services: &mut Services) {
     services.add(SERVICE, delete);
     services.add(SERVICE, list_deliveries);
     services.add(SERVICE, get_delivery);
-    services.add(SERVICE, redeliver);
+    services.add(SERVICE, redeliver::one);
+    services.add(SERVICE, redeliver::since);
     room_call::add_method(services);
 }
 
@@ -51,6 +51,7 @@ async fn create(ctx: ServiceContext, request: v1::CreateWebhookRequest) -> Resul
         settings: Some(settings),
         creator: ctx.claims.participant.to_string(),
         scopes: scopes_of(&ctx),
+        sends_authorization: credentials::check_authorization(&ctx, &request.authorization)?,
         ..Default::default()
     };
     let store = open(&ctx.edge, ctx.project());
@@ -62,7 +63,8 @@ async fn create(ctx: ServiceContext, request: v1::CreateWebhookRequest) -> Resul
         remove(&store, &former.name, &former.uid, "").await?;
     }
     store.create(&webhook.name, &webhook, Transaction::default()).await?;
-    secrets::put(&store.room, &webhook.uid, &secret).await?;
+    credentials::store(&store.room, &webhook, &secret, webhook.sends_authorization.then_some(&request.authorization))
+        .await?;
     Ok(v1::CreateWebhookResponse { webhook: Some(with_etag(webhook)), secret })
 }
 
@@ -79,7 +81,7 @@ async fn list(ctx: ServiceContext, request: v1::ListWebhooksRequest) -> Result<v
 }
 
 async fn update(ctx: ServiceContext, request: v1::UpdateWebhookRequest) -> Result<v1::UpdateWebhookResponse> {
-    let (new, paths) = mask::changes(request.settings, request.update_mask.as_ref(), |new| {
+    let (new, paths) = mask::changes(request.settings.clone(), request.update_mask.as_ref(), |new| {
         [
             ("url", !new.url.is_empty()),
             ("events", !new.events.is_empty()),
@@ -112,11 +114,15 @@ async fn update(ctx: ServiceContext, request: v1::UpdateWebhookRequest) -> Resul
         }
         webhook.failing_since_time = None;
         secrets::check(&request.secret, secret_form(settings))?;
-        check(settings)
+        check(settings)?;
+        if !settings.paused {
+            webhook.pause_reason.clear();
+        }
+        credentials::plan_update(&ctx, webhook, &before.url, &request)
     };
     let store = open(&ctx.edge, ctx.project());
     let webhook = store.change(&request.name, find(&ctx, &request.name).await?, &change).await?;
-    secrets::put(&store.room, &webhook.uid, &request.secret).await?;
+    credentials::store(&store.room, &webhook, &request.secret, request.authorization.as_deref()).await?;
     Ok(v1::UpdateWebhookResponse { webhook: Some(with_etag(webhook)) })
 }
 
@@ -145,28 +151,8 @@ async fn get_delivery(
     Ok(v1::GetWebhookDeliveryResponse { delivery: Some(delivery.value) })
 }
 
-async fn redeliver(ctx: ServiceContext, request: v1::RedeliverWebhookRequest) -> Result<v1::RedeliverWebhookResponse> {
-    let store = open(&ctx.edge, ctx.project());
-    let (webhook, Versioned { value: mut delivery, revision }) = find_delivery(&ctx, &request.name).await?;
-    let event = events::from_message(delivery.event.clone().unwrap_or_default());
-    let input = Input::new(&webhook, event, delivery.attempt_count);
-    delivery.set_state(State::Pending);
-    delivery.next_attempt_time = Some(time_of(ctx.edge.now_ms()));
-    let mut transaction = Transaction::default();
-    transaction.require(&input.key(), revision);
-    put(&mut transaction, &input.key(), &delivery, Some(FAILURE_RETENTION));
-    transaction.send_job(input.job());
-    if !store.commit(transaction).await? {
-        return Err(refusal(ApiError::new(
-            ErrorReason::ConditionFailed,
-            "the delivery has just changed: read it again",
-        )));
-    }
-    Ok(v1::RedeliverWebhookResponse { delivery: Some(delivery) })
-}
-
 /// Reads a webhook, unless it is one of a deleted room that the caller may not see.
-async fn find(ctx: &ServiceContext, name: &str) -> Result<Versioned<Webhook>> {
+pub async fn find(ctx: &ServiceContext, name: &str) -> Result<Versioned<Webhook>> {
     let found = open(&ctx.edge, ctx.project()).find(name).await?;
     let is_visible = rooms::visible_lives(ctx, WEBHOOKS.parse(name)?.room).await?;
     if is_visible(&found.value.room_uid) { Ok(found) } else { Err(WEBHOOKS.not_found()) }
@@ -177,11 +163,11 @@ fn scopes_of(ctx: &ServiceContext) -> Vec<String> {
     if ctx.claims.rights.admin { Vec::new() } else { ctx.claims.rights.to_scopes() }
 }
 
-fn may_read(ctx: &ServiceContext, delivery: &WebhookDelivery) -> bool {
+pub fn may_read(ctx: &ServiceContext, delivery: &WebhookDelivery) -> bool {
     events::is_readable(&ctx.claims.rights, &events::from_message(delivery.event.clone().unwrap_or_default()))
 }
 
-async fn find_delivery(ctx: &ServiceContext, name: &str) -> Result<(Webhook, Versioned<WebhookDelivery>)> {
+pub async fn find_delivery(ctx: &ServiceContext, name: &str) -> Result<(Webhook, Versioned<WebhookDelivery>)> {
     let rule = "must be rooms/{room}/webhooks/{webhook}/deliveries/{delivery}";
     let (parent, id) = name.rsplit_once("/deliveries/").ok_or_else(|| invalid("name", rule))?;
     let webhook = find(ctx, parent).await?.value;
