@@ -5,6 +5,7 @@ use std::str::FromStr;
 use conclave_types::ProjectId;
 
 pub const MAILBOX_RULE: &str = "must be NAME@DOMAIN, with at most 254 ASCII letters, digits and ._+-";
+const NAME_SIGNS: &str = "!#$%&'*+-/=?^_`{|}~";
 const MAX_ADDRESS_BYTES: usize = 254;
 /// Names that speak for a whole domain. Certificate authorities send their proofs of ownership to some of them.
 const RESERVED_NAMES: [&str; 6] = ["abuse", "admin", "administrator", "hostmaster", "postmaster", "webmaster"];
@@ -60,14 +61,41 @@ impl FromStr for Domains {
     }
 }
 
-/// True for an address that can stand in an SMTP command or a header without quoting.
+/// True for an address that can stand in an SMTP command or a header as it is (RFC 5321 and 6531).
 pub fn is_valid(address: &str) -> bool {
-    let is_dotted = |text: &str, signs: &str| {
-        let is_allowed = |c: char| c.is_ascii_alphanumeric() || signs.contains(c);
-        text.split('.').all(|part| !part.is_empty() && part.chars().all(is_allowed))
+    let Some((name, domain)) = address.rsplit_once('@') else { return false };
+    address.len() <= MAX_ADDRESS_BYTES && (is_dotted(name, NAME_SIGNS) || is_quoted(name)) && is_dotted(domain, "-_")
+}
+
+/// Puts back the quotes that the parser of commands has removed.
+pub fn quoted(address: &str) -> String {
+    match address.rsplit_once('@') {
+        Some((name, domain)) if !is_dotted(name, NAME_SIGNS) => {
+            format!("\"{}\"@{domain}", name.replace('\\', r"\\").replace('"', "\\\""))
+        }
+        _ => address.to_owned(),
+    }
+}
+
+/// Returns up to three addresses that remain without tags: `a+b@` and `a@` for `a+b+c@`.
+pub fn untagged(address: &str) -> Vec<String> {
+    let (name, domain) = address.rsplit_once('@').unwrap_or_default();
+    let mut bases: Vec<_> =
+        name.match_indices('+').take(3).map(|(end, _)| format!("{}@{domain}", &name[..end])).collect();
+    bases.reverse();
+    bases
+}
+
+fn is_dotted(text: &str, signs: &str) -> bool {
+    let is_allowed = |c: char| {
+        c.is_ascii_alphanumeric() || signs.contains(c) || !(c.is_ascii() || c.is_control() || c.is_whitespace())
     };
-    let Some((name, domain)) = address.split_once('@') else { return false };
-    address.len() <= MAX_ADDRESS_BYTES && is_dotted(name, "!#$%&'*+-/=?^_`{|}~") && is_dotted(domain, "-_")
+    text.split('.').all(|part| !part.is_empty() && part.chars().all(is_allowed))
+}
+
+fn is_quoted(name: &str) -> bool {
+    let Some(text) = name.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) else { return false };
+    !text.replace(r"\\", "").replace("\\\"", "").contains(|c: char| c.is_control() || "\"\\<>".contains(c))
 }
 
 /// Returns the address in the form that a mailbox has, or `None` if no mailbox can have it.
@@ -83,7 +111,19 @@ mod tests {
     #[test]
     fn address_cannot_carry_a_line_end_or_a_second_address() {
         let long = format!("{}@a.test", "a".repeat(250));
-        for bad in ["", "a", "@a.test", "a@", "a@b@c.test", "a@a.test\r\nBcc: b", "<a@a.test>", "a@a.test.", &long] {
+        for bad in [
+            "",
+            "a",
+            "@a.test",
+            "a@",
+            "a@b@c.test",
+            "a@a.test\r\nBcc: b",
+            "<a@a.test>",
+            "a@a.test.",
+            "\"a\r\nb\"@a.test",
+            "\"a\" \"b\"@a.test",
+            &long,
+        ] {
             assert!(!is_valid(bad), "{bad:?}");
         }
         assert!(is_valid("SRS0=a/b@a.test") && of_mailbox("SRS0=a/b@a.test").is_none());

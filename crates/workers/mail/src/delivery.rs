@@ -9,16 +9,19 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use conclave_edge::Transaction;
+use conclave_edge::history::{History, Log};
 use mail_parser::DateTime;
 use sha2::{Digest, Sha256};
 
-use crate::envelope::Envelope;
+use crate::contents::Contents;
+use crate::envelope::{Envelope, Sender};
 use crate::headers::Headers;
 use crate::reply::{OK, Reply};
-use crate::{inbox, relay, sent};
+use crate::{inbox, relay, repair, sent};
 
 /// Time after which mail servers usually give up.
-const PARTIAL_TTL: Duration = Duration::from_secs(5 * 24 * 60 * 60);
+pub const PARTIAL_TTL: Duration = Duration::from_secs(5 * 24 * 60 * 60);
+static HISTORY: History = History { trim: |room| room.drop_oldest(&[Log::Hashed("partial/")]), max_bytes: None };
 const LOOP: Reply = Reply::new(554, "5.4.6 mail loop: too many Received headers, or Delivered-To names the recipient");
 
 /// A mail that has passed all checks.
@@ -33,21 +36,32 @@ pub struct Mail {
 /// Returns the mail's id once every recipient's room or the relay has it. `source` is the start of the header
 /// `Received`.
 pub async fn deliver(envelope: &Envelope, source: &str, content: Bytes) -> Result<String, Reply> {
-    deliver_as(envelope, source, content.clone(), &content).await
+    deliver_as(envelope, source, content.clone(), &content, PARTIAL_TTL).await
 }
 
-/// Like [`deliver`]. A repeated mail has the same `identity`.
-pub async fn deliver_as(envelope: &Envelope, source: &str, content: Bytes, identity: &[u8]) -> Result<String, Reply> {
+/// Like [`deliver`]. A repeated mail has the same `identity`, and comes within `patience`.
+pub async fn deliver_as(
+    envelope: &Envelope,
+    source: &str,
+    content: Bytes,
+    identity: &[u8],
+    patience: Duration,
+) -> Result<String, Reply> {
     let mail = check(envelope, source, content)?;
-    Box::pin(sent::count(envelope, &mail)).await?;
-    let store = envelope.edge.cluster_room("mail");
+
+    let store = envelope.edge.cluster_room("mail").with_history(&HISTORY);
     let hash = Sha256::new().chain_update(&envelope.from).chain_update("\n").chain_update(identity).finalize();
     let key = format!("partial/{}", hex::encode(hash));
     let mut served =
         Box::pin(store.get::<BTreeSet<String>>(&key)).await?.map(|stored| stored.value).unwrap_or_default();
     let is_repeated = !served.is_empty();
 
+    let open = envelope.recipients().into_iter().filter(|to| !served.contains(*to)).collect();
+    let allowance = Box::pin(sent::reserve(envelope, &mail, open)).await?;
     let results = Box::pin(hand_over(envelope, &mail, &served)).await;
+    if let Some(allowance) = allowance {
+        Box::pin(allowance.settle(&mail, &results)).await;
+    }
     Box::pin(sent::record(envelope, &mail, &results)).await;
     served.extend(results.iter().filter(|(_, reply)| *reply == OK).map(|(recipient, _)| recipient.clone()));
     // The lowest code is a temporary failure, if there is one.
@@ -58,7 +72,7 @@ pub async fn deliver_as(envelope: &Envelope, source: &str, content: Bytes, ident
     let answer = match failure {
         Some(reply) if served.is_empty() => Err(reply),
         Some(reply) => {
-            transaction.put_with_ttl(&key, &served, PARTIAL_TTL);
+            transaction.put_with_ttl(&key, &served, patience);
             Err(Reply::new(450, "4.2.0 only some recipients got the mail; send it again for the rest")
                 .with(&reply.text))
         }
@@ -73,10 +87,11 @@ pub async fn deliver_as(envelope: &Envelope, source: &str, content: Bytes, ident
     answer
 }
 
-fn check(envelope: &Envelope, source: &str, content: Bytes) -> Result<Mail, Reply> {
-    let headers = Headers::parse(&content)?;
+fn check(envelope: &Envelope, source: &str, mut content: Bytes) -> Result<Mail, Reply> {
+    let mut headers = Headers::parse(&content)?;
     if let Some(origin) = envelope.origin.as_ref().filter(|origin| !headers.is_only_from(&origin.address)) {
-        return Err(Reply::new(550, "5.7.1 From and Sender must name only the sending mailbox").with(&origin.address));
+        let reply = Reply::new(550, "5.7.1 From and Sender must name only the sending mailbox").with(&origin.address);
+        return Err(envelope.sender.denied(&envelope.edge, Some(origin), reply));
     }
     if let Some(recipient) = envelope.recipients().into_iter().find(|recipient| headers.shows_loop(recipient)) {
         return Err(LOOP.with(recipient));
@@ -84,6 +99,16 @@ fn check(envelope: &Envelope, source: &str, content: Bytes) -> Result<Mail, Repl
     let now_ms = envelope.edge.now_ms();
     let (id, date) = (sent::new_id(now_ms), DateTime::from_timestamp((now_ms / 1_000) as i64).to_rfc822());
     let received = format!("Received: {source}by {} id {id};\r\n\t{date}\r\n", envelope.options.domains.host_name());
+    // Any change to a stranger's mail could break its signature.
+    if !matches!(envelope.sender, Sender::Stranger) {
+        let mut added = if headers.has("date") { String::new() } else { format!("Date: {date}\r\n") };
+        if !headers.has("message-id") {
+            let domain = envelope.origin.as_ref().and_then(|origin| origin.address.rsplit('@').next());
+            headers.message_id = format!("{id}@{}", domain.unwrap_or(envelope.options.domains.host_name()));
+            added += &format!("Message-ID: <{}>\r\n", headers.message_id);
+        }
+        content = repair::submission(added, &content);
+    }
     Ok(Mail { id, headers, received, content })
 }
 
@@ -98,10 +123,16 @@ async fn hand_over(envelope: &Envelope, mail: &Mail, served: &BTreeSet<String>) 
             return results;
         }
     }
-    for mailbox in &envelope.local {
-        if !served.contains(&mailbox.address) {
-            let reply = Box::pin(inbox::store(envelope, mailbox, mail)).await.err().unwrap_or(OK);
-            results.push((mailbox.address.clone(), reply));
+    if envelope.local.is_empty() {
+        return results;
+    }
+    let content = mail.content.clone();
+    // A mail that the parser fails on still arrives as a file.
+    let contents = tokio::task::spawn_blocking(move || Contents::of(&content)).await.unwrap_or_default();
+    for (to, mailbox) in &envelope.local {
+        if !served.contains(to) {
+            let reply = Box::pin(inbox::store(envelope, to, mailbox, mail, &contents)).await.err().unwrap_or(OK);
+            results.push((to.clone(), reply));
         }
     }
     results

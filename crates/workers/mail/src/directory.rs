@@ -34,6 +34,8 @@ pub struct Mailbox {
     pub creator: String,
     #[serde(default)]
     pub paused: bool,
+    #[serde(default)]
+    pub save_attachments: bool,
 }
 
 pub type Directory = conclave_records::Directory<Mailbox>;
@@ -58,7 +60,20 @@ impl Mailbox {
     }
 
     pub fn into_message(self) -> v1::Mailbox {
-        let Mailbox { uid, address, room, room_uid, queue, public, annotations, create_ms, creator, paused, .. } = self;
+        let Mailbox {
+            uid,
+            address,
+            room,
+            room_uid,
+            queue,
+            public,
+            annotations,
+            create_ms,
+            creator,
+            paused,
+            save_attachments,
+            ..
+        } = self;
         let (name, create_time) = (format!("rooms/{room}/mailboxes/{address}"), Some(timestamp(Timestamp(create_ms))));
         let etag = String::new();
         let mailbox = v1::Mailbox {
@@ -73,6 +88,7 @@ impl Mailbox {
             etag,
             creator,
             paused,
+            save_attachments,
         };
         v1::Mailbox { etag: etag::of(&uid, Some(&mailbox)), ..mailbox }
     }

@@ -9,6 +9,7 @@
 use std::sync::Arc;
 
 use conclave_auth::Claims;
+use conclave_client::ClientError;
 use conclave_edge::{Caller, Edge};
 use conclave_types::{QueueName, RoomName};
 
@@ -18,6 +19,9 @@ use crate::{Options, address};
 
 /// The number that RFC 5321 requires of a server. One commit can hold a write for each.
 pub const MAX_RECIPIENTS: usize = 100;
+
+/// The name of a mail in quotas and in the audit.
+pub const OPERATION: &str = "mail";
 
 #[derive(Clone)]
 pub enum Sender {
@@ -37,7 +41,8 @@ pub struct Envelope {
     pub from: String,
     /// The mailbox of `from`, if the sender has proved that it may use it.
     pub origin: Option<Mailbox>,
-    pub local: Vec<Mailbox>,
+    /// Each address, which may have a tag, and its mailbox.
+    pub local: Vec<(String, Mailbox)>,
     pub remote: Vec<String>,
 }
 
@@ -58,6 +63,24 @@ impl Sender {
         is_allowed && self.name_in(&mailbox.project).is_some()
     }
 
+    /// Records a refusal in the audit of the sender's project, or for a stranger in that of the mailbox.
+    pub fn denied(&self, edge: &Edge, mailbox: Option<&Mailbox>, reply: Reply) -> Reply {
+        let account = match (self, mailbox) {
+            (Sender::Smtp(caller), _) => edge.account_of(caller, ""),
+            (Sender::Api(claims), _) => edge.account(claims.project.as_str(), "", claims.participant.as_str()),
+            (Sender::Stranger, Some(mailbox)) => edge.account(&mailbox.project, "", ""),
+            (Sender::Stranger, None) => return reply,
+        };
+        let own =
+            mailbox.filter(|mailbox| matches!(self, Sender::Stranger) || self.name_in(&mailbox.project).is_some());
+        account.denied(
+            OPERATION,
+            &own.map(|mailbox| mailbox.clone().into_message().name).unwrap_or_default(),
+            &reply.text,
+        );
+        reply
+    }
+
     /// Returns the sender's participant name, if its credential belongs to `project`.
     pub fn name_in(&self, project: &str) -> Option<&str> {
         match self {
@@ -71,24 +94,25 @@ impl Sender {
 impl Envelope {
     pub async fn open(edge: Edge, options: Arc<Options>, sender: Sender, from: &str) -> Result<Envelope, Reply> {
         if !from.is_empty() && !address::is_valid(from) {
-            return Err(Reply::new(553, "5.1.7 the sender must have the form NAME@DOMAIN, in ASCII"));
+            return Err(Reply::new(553, "5.1.7 the sender must have the form NAME@DOMAIN"));
         }
         // A stranger may name any sender, because forwarded mail comes back with the cluster's own addresses.
         let origin = if matches!(sender, Sender::Stranger) { None } else { find(&edge, &options, from).await? };
         // A caller of the API always names a mailbox, which may have lost its room or its domain.
         if !origin.as_ref().map_or(!matches!(sender, Sender::Api(_)), |mailbox| sender.may_use(mailbox)) {
-            return Err(Reply::new(550, "5.7.1 sending from a mailbox needs queues.send for its queue, in its room"));
+            let reply = Reply::new(550, "5.7.1 sending from a mailbox needs queues.send for its queue, in its room");
+            return Err(sender.denied(&edge, origin.as_ref(), reply));
         }
         Ok(Envelope { edge, options, sender, from: from.to_owned(), origin, local: Vec::new(), remote: Vec::new() })
     }
 
     pub fn recipients(&self) -> Vec<&str> {
-        self.remote.iter().chain(self.local.iter().map(|mailbox| &mailbox.address)).map(String::as_str).collect()
+        self.remote.iter().chain(self.local.iter().map(|(to, _)| to)).map(String::as_str).collect()
     }
 
     pub async fn add_recipient(&mut self, to: &str) -> Result<(), Reply> {
         if !address::is_valid(to) {
-            return Err(Reply::new(553, "5.1.3 a recipient must have the form NAME@DOMAIN, in ASCII"));
+            return Err(Reply::new(553, "5.1.3 a recipient must have the form NAME@DOMAIN"));
         }
         if self.recipients().iter().any(|known| known.eq_ignore_ascii_case(to)) {
             return Ok(());
@@ -96,13 +120,23 @@ impl Envelope {
         if self.recipients().len() >= MAX_RECIPIENTS {
             return Err(Reply::new(452, "4.5.3 a mail has at most 100 recipients; send another to the rest"));
         }
-        match find(&self.edge, &self.options, to).await? {
-            Some(mailbox) if mailbox.public || self.sender.may_use(&mailbox) => self.local.push(mailbox),
-            Some(_) => return Err(Reply::new(550, "5.7.1 the mailbox is private: sign in with a token of its room")),
+        let mut found = find(&self.edge, &self.options, to).await?.map(|mailbox| (mailbox.address.clone(), mailbox));
+        for base in address::untagged(to) {
+            if found.is_none() {
+                found = find(&self.edge, &self.options, &base).await?.map(|mailbox| (to.to_owned(), mailbox));
+            }
+        }
+        let denied =
+            |mailbox: Option<&Mailbox>, text| Err(self.sender.denied(&self.edge, mailbox, Reply::new(550, text)));
+        match found {
+            Some((to, mailbox)) if mailbox.public || self.sender.may_use(&mailbox) => self.local.push((to, mailbox)),
+            Some((_, mailbox)) => {
+                return denied(Some(&mailbox), "5.7.1 the mailbox is private: sign in with a token of its room");
+            }
             // The relay would send such a mail back here.
             None if self.options.domains.contain(to) => return Err(NO_MAILBOX),
             None if self.origin.is_none() => {
-                return Err(Reply::new(550, "5.7.1 no such mailbox; to relay, sign in and send from your own mailbox"));
+                return denied(None, "5.7.1 no such mailbox; to relay, sign in and send from your own mailbox");
             }
             None if self.options.relay.is_none() => {
                 return Err(Reply::new(550, "5.3.5 no such mailbox, and the operator has not set gateway.mail_relay"));
@@ -113,13 +147,18 @@ impl Envelope {
     }
 }
 
-/// Returns the mailbox of an address, unless it has lost its room or its domain.
 async fn find(edge: &Edge, options: &Options, address: &str) -> Result<Option<Mailbox>, Reply> {
+    match find_any(edge, options, address).await? {
+        Some(mailbox) if mailbox.paused => Err(Reply::new(450, "4.2.1 the mailbox is paused; try again later")),
+        found => Ok(found),
+    }
+}
+
+/// Returns the mailbox of an address, also a paused one, unless it has lost its room or its domain.
+pub async fn find_any(edge: &Edge, options: &Options, address: &str) -> Result<Option<Mailbox>, ClientError> {
     let Some(address) = address::of_mailbox(address) else { return Ok(None) };
     let Some(stored) = Directory::of(edge).get(&address).await? else { return Ok(None) };
     let works = options.domains.allow(&address, &stored.value.project) && stored.value.find_room(edge).await?.is_some();
-    if works && stored.value.paused {
-        return Err(Reply::new(450, "4.2.1 the mailbox is paused; try again later"));
-    }
+
     Ok(works.then_some(stored.value))
 }

@@ -1,4 +1,4 @@
-//! Checks and reads the headers of a mail. The body is never parsed.
+//! Checks and reads the headers of a mail.
 //!
 //! Mail programs repair broken headers in different ways, so a sender could hide a second `From` from one of them. Such
 //! headers are therefore refused before the MIME parser, which is lenient too, decodes them.
@@ -22,6 +22,8 @@ pub struct Headers {
     fields: Vec<(String, String)>,
     /// The first address in `From`.
     pub author: String,
+    /// The first address in `Reply-To`.
+    pub reply_to: String,
     pub subject: String,
     pub message_id: String,
 }
@@ -35,10 +37,12 @@ impl Headers {
             None => return Err(Reply::new(552, "5.3.4 the headers must end in CR LF CR LF within 128 KiB")),
         };
         let fields = split(&String::from_utf8_lossy(block).to_ascii_lowercase())?;
-        let message = MessageParser::default().parse_headers(block).ok_or(MALFORMED)?;
+        let text = as_text(block);
+        let message = MessageParser::default().parse_headers(text.as_bytes()).ok_or(MALFORMED)?;
         Ok(Headers {
             fields,
             author: one_line(message.from().and_then(|from| from.first()?.address())),
+            reply_to: one_line(message.reply_to().and_then(|to| to.first()?.address())),
             subject: one_line(message.subject()),
             message_id: one_line(message.message_id()),
         })
@@ -65,12 +69,24 @@ impl Headers {
     }
 
     pub fn is_answer(&self) -> bool {
-        !self.values("in-reply-to").is_empty()
+        self.has("in-reply-to")
+    }
+
+    pub fn has(&self, name: &str) -> bool {
+        !self.values(name).is_empty()
     }
 
     fn values(&self, wanted: &str) -> Vec<&str> {
         self.fields.iter().filter(|(name, _)| name == wanted).map(|(_, value)| value.trim()).collect()
     }
+}
+
+/// Reads bytes that are not UTF-8 as Latin-1, which old programs send without saying so.
+fn as_text(block: &[u8]) -> String {
+    block
+        .utf8_chunks()
+        .flat_map(|chunk| chunk.valid().chars().chain(chunk.invalid().iter().copied().map(char::from)))
+        .collect()
 }
 
 fn split(block: &str) -> Result<Vec<(String, String)>, Reply> {
@@ -94,7 +110,7 @@ fn split(block: &str) -> Result<Vec<(String, String)>, Reply> {
 }
 
 /// Removes the line ends that an encoded word can hold, because a consumer may copy the value into its answer.
-fn one_line(value: Option<&str>) -> String {
+pub fn one_line(value: Option<&str>) -> String {
     value.unwrap_or_default().chars().take(MAX_VALUE_CHARS).map(|c| if c.is_control() { ' ' } else { c }).collect()
 }
 

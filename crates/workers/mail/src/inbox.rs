@@ -1,88 +1,83 @@
-//! Stores a mail in a mailbox's room. One commit creates the file and sends the item that names it.
+//! Stores a mail in a mailbox's room, as a file and an item that describes it.
 
-use std::time::Duration;
-
-use conclave_client::{ClientError, UploadOptions};
-use conclave_edge::{Room, Transaction, to_json};
-use conclave_proto::v1::commit_condition::Kind as Condition;
-use conclave_proto::v1::commit_write::Kind as Write;
-use conclave_proto::v1::{DeleteUploadRequest, ErrorReason, NewItem, SendItemsRequest, StartRunRequest};
+use conclave_edge::{refusal, to_json};
+use conclave_proto::v1::{ErrorReason, NewItem};
+use conclave_records::intake::{Intake, NewFile};
 use conclave_types::mail::{MAIL_FILE_HEADER, MAIL_FOLDER};
 use serde_json::json;
 use uuid::Uuid;
 
+use crate::contents::Contents;
 use crate::delivery::Mail;
 use crate::directory::Mailbox;
-use crate::envelope::Envelope;
-use crate::reply::{NO_MAILBOX, NOT_STORED, Reply};
+use crate::envelope::{Envelope, OPERATION, Sender};
+use crate::reply::{NO_MAILBOX, Reply};
 
-/// Time after which a room removes the parts that a dead gateway has left.
-const UPLOAD_TTL: Duration = Duration::from_secs(5 * 60);
-/// Number of attempts at the commit while the room's settings change.
-const ATTEMPTS: usize = 3;
-
-pub async fn store(envelope: &Envelope, mailbox: &Mailbox, mail: &Mail) -> Result<(), Reply> {
-    let room = mailbox.actor(&envelope.edge).room(&mailbox.room);
-    envelope.edge.account(&mailbox.project, &mailbox.room, "").request("mail").map_err(conclave_edge::refusal)?;
-    let path = format!("{MAIL_FOLDER}{}.eml", Uuid::new_v4());
-    let trace = format!("Return-Path: <{}>\r\nDelivered-To: {}\r\n{}", envelope.from, mailbox.address, mail.received);
-    let size = (trace.len() + mail.content.len()) as u64;
-    let mut file = room.actor.client()?.upload(UploadOptions {
-        name: format!("{}/files/{path}", room.path()),
+pub async fn store(
+    envelope: &Envelope,
+    to: &str,
+    mailbox: &Mailbox,
+    mail: &Mail,
+    contents: &Contents,
+) -> Result<(), Reply> {
+    count(envelope, mailbox, mail)?;
+    let stem = format!("{MAIL_FOLDER}{}", Uuid::new_v4());
+    let path = format!("{stem}.eml");
+    let trace = format!("Return-Path: <{}>\r\nDelivered-To: {to}\r\n{}", envelope.from, mail.received);
+    let size = trace.len() + mail.content.len();
+    let mut files = vec![NewFile {
+        path: path.clone(),
         content_type: "message/rfc822".into(),
-        size: Some(size),
-        ttl: Some(UPLOAD_TTL),
-        ..Default::default()
-    });
-    Box::pin(file.write(trace.into())).await.map_err(failure)?;
-    Box::pin(file.write(mail.content.clone())).await.map_err(failure)?;
-    let mut writes = Vec::from_iter(Box::pin(file.into_write()).await.map_err(failure)?.kind);
-    writes.push(Write::SendItems(SendItemsRequest {
-        parent: format!("{}/queues/{}", room.path(), mailbox.queue),
-        items: vec![item(envelope, mailbox, mail, path, size)],
-        ..Default::default()
-    }));
-
-    let committed = Box::pin(commit(&room, mailbox, &writes)).await;
-    if let (Err(_), Some(Write::FinishUpload(finish))) = (&committed, writes.first()) {
-        let (name, upload) = (finish.name.clone(), finish.upload.clone());
-        // After a failure of this call, the upload expires.
-        let _ = Box::pin(room.call(DeleteUploadRequest { name, upload, ..Default::default() })).await;
+        content: vec![trace.into(), mail.content.clone()],
+    }];
+    let mut attachments = Vec::new();
+    for (number, attachment) in (1..).zip(&contents.attachments) {
+        let content_type = attachment.content_type.clone();
+        let path = mailbox.save_attachments.then(|| format!("{stem}-{number}.{}", attachment.extension()));
+        attachments.push(json!({"name": attachment.name, "content_type": content_type, "size": attachment.bytes.len(), "file": path}));
+        files.extend(path.map(|path| NewFile { path, content_type, content: vec![attachment.bytes.clone()] }));
     }
-    committed
-}
-
-async fn commit(room: &Room, mailbox: &Mailbox, writes: &[Write]) -> Result<(), Reply> {
-    for _ in 0..ATTEMPTS {
-        // The etag ties the commit to this room, and not to a later one with its name.
-        let etag = mailbox.find_room(&room.actor.edge).await?.ok_or(NO_MAILBOX)?.etag;
-        // The run starts first, so that no crash leaves a mail in a room whose services sleep.
-        let start = StartRunRequest { parent: room.path(), cause: "mail".into(), ..Default::default() };
-        Box::pin(room.call(start)).await.map_err(failure)?;
-        let transaction = Transaction { conditions: vec![Condition::Etag(etag)], writes: writes.to_vec() };
-        if Box::pin(transaction.commit(room)).await.map_err(failure)?.is_some() {
-            return Ok(());
-        }
-    }
-    Err(NOT_STORED)
-}
-
-fn item(envelope: &Envelope, mailbox: &Mailbox, mail: &Mail, path: String, size: u64) -> NewItem {
     let body = json!({
         "file": path,
         "size": size,
         "to": mailbox.address,
+        "recipient": to,
         "from": mail.headers.author,
+        "reply_to": mail.headers.reply_to,
         "return_path": envelope.from,
         "subject": mail.headers.subject,
         "message_id": mail.headers.message_id,
         "automatic": envelope.from.is_empty() || mail.headers.is_automatic(),
         "participant": envelope.sender.name_in(&mailbox.project),
+        "text": contents.text,
+        "attachments": attachments,
+        "truncated": !contents.is_complete,
     });
     let headers = [(MAIL_FILE_HEADER.to_owned(), path)].into();
-    NewItem { body: to_json(&body).into(), content_type: "application/json".into(), headers, ..Default::default() }
+    let item =
+        NewItem { body: to_json(&body).into(), content_type: "application/json".into(), headers, ..Default::default() };
+    let room = mailbox.actor(&envelope.edge).room(&mailbox.room);
+    let intake = Intake { room, room_uid: &mailbox.room_uid, queue: &mailbox.queue, cause: "mail", item, files };
+    match Box::pin(intake.store()).await {
+        Err(error) if error.reason == Some(ErrorReason::RoomNotFound) => Err(NO_MAILBOX),
+        stored => Ok(stored.map(drop)?),
+    }
 }
 
-fn failure(error: ClientError) -> Reply {
-    if error.reason == Some(ErrorReason::RoomNotFound) { NO_MAILBOX } else { error.into() }
+/// Counts the copy for the mailbox's project.
+fn count(envelope: &Envelope, mailbox: &Mailbox, mail: &Mail) -> Result<(), Reply> {
+    let account = match &envelope.sender {
+        Sender::Smtp(caller) if envelope.origin.is_none() && envelope.sender.may_use(mailbox) => {
+            envelope.edge.account_of(caller, &mailbox.room)
+        }
+        _ => envelope.edge.account(&mailbox.project, &mailbox.room, ""),
+    };
+    // The sending has passed this project's rate, which must not cut the mail in half.
+    if envelope.origin.as_ref().is_some_and(|origin| origin.project == mailbox.project) {
+        account.performed(1);
+    } else {
+        account.request(OPERATION).map_err(refusal)?;
+    }
+    account.received(mail.content.len());
+    Ok(())
 }

@@ -19,11 +19,13 @@ mod service;
 mod send;
 mod smtp;
 
+mod contents;
 mod delivery;
 mod envelope;
 mod headers;
 mod inbox;
 mod relay;
+mod repair;
 mod sent;
 
 pub use address::Domains;

@@ -1,21 +1,22 @@
 //! Hands mail to the operator's relay, which queues, signs and delivers it.
 
 use std::fmt;
-use std::str::FromStr;
+
 use std::sync::Arc;
 use std::time::Duration;
 
+use conclave_edge::Outcome;
 use conclave_network::WarningRateLimiter;
+use lettre::transport::smtp::extension::ClientId;
 use lettre::{Address, AsyncSmtpTransport, AsyncTransport, Tokio1Executor};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
+use crate::Domains;
 use crate::delivery::Mail;
 use crate::envelope::Envelope;
 use crate::reply::Reply;
 
-/// Maximum number of connections from one gateway to the relay.
-const MAX_CONNECTIONS: usize = 32;
 /// Time for one mail. It is below the minute for which common SMTP libraries wait for an answer.
 const TIMEOUT: Duration = Duration::from_secs(50);
 /// Codes that concern the operator's account at the relay, and not the mail.
@@ -39,7 +40,10 @@ pub async fn send(envelope: &Envelope, recipients: &[String], mail: &Mail) -> Re
     if let Err(error) = Box::pin(envelope.edge.require_effects()).await {
         return Err(UNAVAILABLE.with(&error.message));
     }
-    relay.send(&envelope.from, recipients, &[mail.received.as_bytes(), &mail.content[..]].concat()).await
+    let operation = envelope.edge.operation("relay", &Default::default());
+    let sent = relay.send(&envelope.from, recipients, &[mail.received.as_bytes(), &mail.content[..]].concat()).await;
+    operation.finish(sent.as_ref().map_or_else(Reply::outcome, |()| Outcome::Ok));
+    sent
 }
 
 impl Relay {
@@ -48,11 +52,17 @@ impl Relay {
         let envelope = lettre::address::Envelope::new(Some(parse(from)?), recipients).map_err(|_| UNAVAILABLE)?;
         let sending = async {
             let _connection = self.0.connections.acquire().await;
-            self.0.transport.send_raw(&envelope, content).await
+            let Err(error) = self.0.transport.send_raw(&envelope, content).await else { return Ok(()) };
+            // The error does not say which command has failed. If a dialogue without a mail fails too, the mail is not the cause.
+            if (error.is_permanent() || error.is_client()) && self.0.transport.test_connection().await.is_err() {
+                return Err((None, error.to_string()));
+            }
+            // The library's own refusal means that the relay lacks an extension for this mail.
+            Err((error.status().map(u16::from).or(error.is_client().then_some(554)), error.to_string()))
         };
         let (code, error) = match timeout(TIMEOUT, sending).await {
-            Ok(Ok(_)) => return Ok(()),
-            Ok(Err(error)) => (error.status().map(u16::from), error.to_string()),
+            Ok(Ok(())) => return Ok(()),
+            Ok(Err(failure)) => failure,
             Err(elapsed) => (None, elapsed.to_string()),
         };
         match code.filter(|code| !ACCOUNT_CODES.contains(code)) {
@@ -72,10 +82,9 @@ fn parse(address: &str) -> Result<Address, Reply> {
     address.parse().map_err(|_| Reply::new(553, "5.1.3 the address is not valid outside the cluster").with(address))
 }
 
-impl FromStr for Relay {
-    type Err = String;
-
-    fn from_str(url: &str) -> Result<Relay, String> {
+impl Relay {
+    /// The error is the rule that `url` breaks. A path in it names the gateway in its greeting.
+    pub fn new(url: &str, domains: &Domains, max_connections: u16) -> Result<Relay, String> {
         let url = url.trim();
         let rule = "smtps://[USER:PASSWORD@]HOST[:PORT], the same with smtp:// and ?tls=required for STARTTLS, or \
                     smtp://HOST[:PORT] for plain text without a password";
@@ -83,8 +92,11 @@ impl FromStr for Relay {
         if url.contains('@') && !is_encrypted {
             return Err(rule.to_owned());
         }
-        let transport = AsyncSmtpTransport::<Tokio1Executor>::from_url(url).map_err(|_| rule.to_owned())?.build();
-        let (connections, warnings) = (Semaphore::new(MAX_CONNECTIONS), WarningRateLimiter::default());
+        let builder = AsyncSmtpTransport::<Tokio1Executor>::from_url(url).map_err(|_| rule.to_owned())?;
+        let has_name = url.split('/').nth(3).is_some_and(|path| !path.is_empty() && !path.starts_with('?'));
+        let transport =
+            if has_name { builder } else { builder.hello_name(ClientId::Domain(domains.host_name().into())) }.build();
+        let (connections, warnings) = (Semaphore::new(max_connections.into()), WarningRateLimiter::default());
         Ok(Relay(Arc::new(Shared { url: url.to_owned(), transport, connections, warnings })))
     }
 }
@@ -112,14 +124,14 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn silent_relay_defers_the_mail() {
         let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let relay: Relay = format!("smtp://{}", silent.local_addr().unwrap()).parse().unwrap();
+        let relay = Relay::new(&format!("smtp://{}", silent.local_addr().unwrap()), &Domains::default(), 1).unwrap();
         assert_eq!(relay.send("a@a.test", &["b@b.test".into()], b"A: b\r\n").await, Err(UNAVAILABLE));
     }
 
     #[test]
     fn password_never_travels_in_plain_text() {
         for url in ["smtp://a:b@relay.test", "smtp://a:b@relay.test?tls=opportunistic", "https://relay.test", ""] {
-            assert!(url.parse::<Relay>().is_err(), "{url}");
+            assert!(Relay::new(url, &Domains::default(), 1).is_err(), "{url}");
         }
     }
 }

@@ -62,6 +62,9 @@ impl From<ClientError> for Reply {
     fn from(error: ClientError) -> Reply {
         tracing::debug!(%error, "a mail was not accepted");
         let reply = match error.code {
+            _ if error.reason == Some(ErrorReason::RateLimited) => {
+                Reply::new(450, "4.7.1 the quota requests_per_second is reached; try again later")
+            }
             Code::ResourceExhausted | Code::FailedPrecondition => {
                 Reply::new(452, "4.2.2 the mailbox is full or closed; try again later")
             }

@@ -1,6 +1,7 @@
 //! Handler of `SendMail`.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use conclave_auth::Queues;
@@ -18,6 +19,8 @@ use crate::reply::Reply;
 use crate::service::find;
 use crate::{Options, address, delivery};
 
+/// Time in which an equal request without an id counts as the repeat of a partial delivery, and not as a new mail.
+const UNNAMED_REPEAT_TTL: Duration = Duration::from_mins(30);
 const MAX_SUBJECT_BYTES: usize = 1_000;
 /// Leaves room for the header's name in a line of 998 bytes.
 const MAX_MESSAGE_ID_BYTES: usize = 900;
@@ -44,15 +47,17 @@ pub async fn send(
         envelope.add_recipient(recipient).await.map_err(|reply| reply.with(recipient).into_error())?;
     }
     // Each attempt composes another message, but must skip the recipients that the last one has served.
-    let identity = if request.request_id.is_empty() { content.clone() } else { request.encode_to_vec().into() };
-    let mail_id = Box::pin(delivery::deliver_as(&envelope, "", content, &identity)).await.map_err(Reply::into_error)?;
+    let identity = request.encode_to_vec();
+    let patience = if request.request_id.is_empty() { UNNAMED_REPEAT_TTL } else { delivery::PARTIAL_TTL };
+    let mail_id =
+        Box::pin(delivery::deliver_as(&envelope, "", content, &identity, patience)).await.map_err(Reply::into_error)?;
     Ok(SendMailResponse { mail_id })
 }
 
 fn compose(from: &str, request: &SendMailRequest) -> Result<Bytes, ClientError> {
     let SendMailRequest { recipients, subject, text, in_reply_to, raw, .. } = request;
     if !(1..=MAX_RECIPIENTS).contains(&recipients.len()) || !recipients.iter().all(|to| address::is_valid(to)) {
-        return Err(invalid("recipients", "must be 1 to 100 addresses of the form NAME@DOMAIN, in ASCII"));
+        return Err(invalid("recipients", "must be 1 to 100 addresses of the form NAME@DOMAIN"));
     }
     if !raw.is_empty() {
         if [subject, text, in_reply_to].iter().any(|field| !field.is_empty()) {

@@ -9,7 +9,8 @@
 use std::time::Duration;
 
 use conclave_client::ClientError;
-use conclave_edge::{ServiceContext, Transaction};
+use conclave_edge::history::{History, Log};
+use conclave_edge::{Edge, Room, ServiceContext, Transaction};
 use conclave_proto::time::{duration_of_ms, timestamp};
 use conclave_proto::v1::commit_write::Kind as Write;
 use conclave_proto::v1::{AddToEntryRequest, ListSentMailRequest, ListSentMailResponse, SentMail};
@@ -24,6 +25,7 @@ use crate::reply::{OK, Reply};
 use crate::service::find;
 
 const ROOM: &str = "mail";
+static HISTORY: History = History { trim: |room| room.drop_oldest(&[Log::Grouped("sent/")]), max_bytes: None };
 const HOUR_MS: u64 = 60 * 60 * 1_000;
 const RETENTION: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 const MAX_ID_BYTES: usize = 64;
@@ -49,30 +51,57 @@ pub fn new_id(now_ms: u64) -> String {
     format!("{:016x}{:016x}", u64::MAX - now_ms, Uuid::new_v4().as_u64_pair().1)
 }
 
-/// Counts the mail against the limits of the mailbox that sends it, if any.
-pub async fn count(envelope: &Envelope, mail: &Mail) -> Result<(), Reply> {
-    let Some(origin) = &envelope.origin else { return Ok(()) };
-    let name = format!("state/counts/{}/{}", envelope.edge.now_ms() / HOUR_MS, origin.address);
-    let recipients = envelope.recipients();
+/// The recipients that a mail in progress has taken of its mailbox's limit.
+pub struct Allowance {
+    room: Room,
+    counter: String,
+    reserved: i64,
+}
+
+/// Checks the limits of the mailbox that sends the mail, if any.
+pub async fn reserve(envelope: &Envelope, mail: &Mail, recipients: Vec<&str>) -> Result<Option<Allowance>, Reply> {
+    let Some(origin) = &envelope.origin else { return Ok(None) };
+    let counter = format!("state/counts/{}/{}", envelope.edge.now_ms() / HOUR_MS, origin.address);
+    let allowance =
+        Allowance { room: store(&envelope.edge, &origin.project), counter, reserved: recipients.len() as i64 };
     let mut transaction = Transaction::default();
-    transaction.writes.push(add(name.clone(), recipients.len() as i64));
-    if mail.headers.is_answer() {
-        for recipient in recipients {
-            let hash = hex::encode(Sha256::digest(recipient.to_ascii_lowercase()));
-            transaction.writes.push(add(format!("{name}/{hash}"), 1));
-        }
-    }
-    let committed = transaction.commit(&envelope.edge.project_room(&origin.project, ROOM)).await?.unwrap_or_default();
+    transaction.writes.push(add(allowance.counter.clone(), allowance.reserved));
+    // Answers are only read here. Those that wait for a silent relay must not look like a loop.
+    transaction.writes.extend(allowance.add_answers(mail, &recipients, 0));
+    let committed = transaction.commit(&allowance.room).await?.unwrap_or_default();
     let mut sums = committed.response.results.into_iter().map(|result| result.sum.unwrap_or(0));
     let limit = envelope.options.per_hour;
-    if sums.next().is_some_and(|total| total > i64::from(limit)) {
-        let reply = Reply::new(450, "4.7.1 the mailbox has sent too much; try again in the next hour");
-        return Err(reply.with(&format!("gateway.mail_per_hour is {limit}")));
+    let refusal = if sums.next().is_some_and(|total| total > i64::from(limit)) {
+        Reply::new(450, "4.7.1 the mailbox has sent too much; try again in the next hour")
+            .with(&format!("gateway.mail_per_hour is {limit}"))
+    } else if sums.any(|answers| answers >= MAX_ANSWERS) {
+        Reply::new(554, "5.4.6 mail loop: a mailbox may answer one recipient at most 60 times in an hour")
+    } else {
+        return Ok(Some(allowance));
+    };
+    allowance.settle(mail, &[]).await;
+    Err(refusal)
+}
+
+impl Allowance {
+    /// Leaves only the recipients that got the mail in the counts.
+    pub async fn settle(self, mail: &Mail, results: &[(String, Reply)]) {
+        let served: Vec<&str> = results.iter().filter(|(_, reply)| *reply == OK).map(|(to, _)| to.as_str()).collect();
+        let mut transaction = Transaction { conditions: Vec::new(), writes: self.add_answers(mail, &served, 1) };
+        let unused = self.reserved - served.len() as i64;
+        transaction.writes.extend((unused > 0).then(|| add(self.counter, -unused)));
+        if let Err(error) = transaction.commit(&self.room).await {
+            tracing::debug!(%error, "the counts of a mailbox stay wrong for this hour");
+        }
     }
-    if sums.any(|answers| answers > MAX_ANSWERS) {
-        return Err(Reply::new(554, "5.4.6 mail loop: a mailbox may answer one recipient at most 60 times in an hour"));
+
+    fn add_answers(&self, mail: &Mail, recipients: &[&str], delta: i64) -> Vec<Write> {
+        let hashes = recipients
+            .iter()
+            .filter(|_| mail.headers.is_answer())
+            .map(|to| hex::encode(Sha256::digest(to.to_ascii_lowercase())));
+        hashes.map(|hash| add(format!("{}/{hash}", self.counter), delta)).collect()
     }
-    Ok(())
 }
 
 /// Records the result for each recipient. A failure must not make the sender repeat the mail.
@@ -92,7 +121,7 @@ pub async fn record(envelope: &Envelope, mail: &Mail, results: &[(String, Reply)
         };
         transaction.put_with_ttl(&format!("sent/{}/{}-{index:02}", origin.uid, mail.id), &sent, RETENTION);
     }
-    if let Err(error) = transaction.commit(&envelope.edge.project_room(&origin.project, ROOM)).await {
+    if let Err(error) = transaction.commit(&store(&envelope.edge, &origin.project)).await {
         tracing::warn!(%error, mail = mail.id, "the result of a mail was not recorded");
     }
 }
@@ -116,6 +145,10 @@ impl Sent {
         let send_time = Some(timestamp(Timestamp(time_ms)));
         SentMail { id, mail_id, recipient, message_id, participant, relayed, code, reason, send_time }
     }
+}
+
+fn store(edge: &Edge, project: &str) -> Room {
+    edge.project_room(project, ROOM).with_history(&HISTORY)
 }
 
 fn add(name: String, delta: i64) -> Write {

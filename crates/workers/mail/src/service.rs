@@ -16,6 +16,7 @@ use conclave_types::limits::MAX_LABELS;
 use uuid::Uuid;
 
 use crate::directory::{Directory, Mailbox};
+use crate::envelope::{self, Sender};
 use crate::{Options, address, send, sent};
 
 /// The service's name in the scope `manage`.
@@ -55,12 +56,21 @@ async fn create(
         annotations: checked_annotations(&request.annotations)?,
         public: request.public,
         paused: false,
+        save_attachments: checked_saving(&ctx, request.save_attachments)?,
         project: ctx.project().to_owned(),
         creator: ctx.claims.participant.to_string(),
         room_uid: rooms::get(&ctx.actor(), &room).await?.uid,
         room,
         create_ms: ctx.edge.now_ms(),
     };
+    for base in address::untagged(&mailbox.address) {
+        // The new mailbox would take over some of that one's mail.
+        if let Some(owner) = envelope::find_any(&ctx.edge, &options, &base).await?
+            && !Sender::Api(ctx.claims.clone()).may_use(&owner)
+        {
+            return Err(invalid("address", "is a foreign mailbox's address with a tag: choose another"));
+        }
+    }
     Directory::of(&ctx.edge).create(&mailbox, &|old| options.domains.allow(&old.address, &old.project)).await?;
     Ok(v1::CreateMailboxResponse { mailbox: Some(mailbox.into_message()) })
 }
@@ -84,8 +94,9 @@ async fn update(ctx: ServiceContext, request: v1::UpdateMailboxRequest) -> Resul
         ("public", request.public.is_some()),
         ("annotations", !request.annotations.is_empty()),
         ("paused", request.paused.is_some()),
+        ("save_attachments", request.save_attachments.is_some()),
     ];
-    let [moves, sets_queue, sets_public, sets_annotations, sets_paused] =
+    let [moves, sets_queue, sets_public, sets_annotations, sets_paused, sets_saving] =
         mask::select(request.update_mask.as_ref(), fields)?;
     let current = find(&ctx, "name", &request.name).await?;
     let destination = if moves { Some(rooms::destination(&ctx, request.new_room()).await?) } else { None };
@@ -105,6 +116,9 @@ async fn update(ctx: ServiceContext, request: v1::UpdateMailboxRequest) -> Resul
         }
         if sets_paused {
             mailbox.paused = request.paused();
+        }
+        if sets_saving {
+            mailbox.save_attachments = checked_saving(&ctx, request.save_attachments())?;
         }
         // Each of these opens a queue to further senders.
         if moves || sets_queue || (sets_public && mailbox.public) || (sets_paused && !mailbox.paused) {
@@ -131,6 +145,13 @@ fn checked_address(ctx: &ServiceContext, options: &Options, text: &str) -> Resul
         return Err(invalid("address", "is reserved in a shared domain: choose another name, or use an operator key"));
     }
     Ok(address)
+}
+
+fn checked_saving(ctx: &ServiceContext, saves: bool) -> Result<bool> {
+    if saves {
+        ctx.require_level(conclave_types::FeatureLevel(4), "save_attachments")?;
+    }
+    Ok(saves)
 }
 
 fn checked_annotations(annotations: &BTreeMap<String, String>) -> Result<BTreeMap<String, String>> {

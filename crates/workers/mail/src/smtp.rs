@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_client::ClientError;
-use conclave_edge::{Caller, Edge};
+use conclave_edge::{Caller, Edge, Peer};
 use conclave_tls::ServerTls;
 use futures::future::BoxFuture;
 use tokio::net::{TcpListener, TcpStream};
@@ -69,7 +69,16 @@ impl Server {
             // Without the option, the replies to pipelined commands are only slower.
             let _ = socket.set_nodelay(true);
             let wire = Wire::new(Box::new(socket), memory.clone(), closing.clone());
-            sources.insert(sessions.spawn(session::serve(server.clone(), wire, peer)).id(), source);
+            sources.insert(
+                sessions
+                    .spawn(Peer { address: Some(peer), forwarded_for: None }.scope(session::serve(
+                        server.clone(),
+                        wire,
+                        peer,
+                    )))
+                    .id(),
+                source,
+            );
         }
         drop(listener);
         // The senders of the mail that takes longer get no answer, and send it again.

@@ -12,9 +12,9 @@ use tracing::Instrument;
 
 use super::wire::{End, Wire};
 use super::{Server, sign_in};
-use crate::delivery;
-use crate::envelope::{Envelope, MAX_RECIPIENTS, Sender};
+use crate::envelope::{Envelope, MAX_RECIPIENTS, OPERATION, Sender};
 use crate::reply::{NOT_STORED, OK, Reply, TOO_LARGE};
+use crate::{address, delivery, repair};
 
 /// Number of permanent refusals after which a connection ends. All recipients of one mail may be unknown.
 const MAX_REFUSALS: usize = MAX_RECIPIENTS + 20;
@@ -100,13 +100,13 @@ impl Session<'_> {
             Request::Ehlo { host } => {
                 let name = self.greet(&host).text;
                 let lines = format!("250-{name}\r\n250-SIZE {MAX_MAIL_BYTES}\r\n250-8BITMIME\r\n250-PIPELINING\r\n");
-                self.wire.write(&(lines + "250-ENHANCEDSTATUSCODES\r\n")).await?;
+                self.wire.write(&(lines + "250-SMTPUTF8\r\n250-ENHANCEDSTATUSCODES\r\n")).await?;
                 Reply::new(250, if self.offers_tls { "STARTTLS" } else { "AUTH PLAIN LOGIN" })
             }
             Request::Auth { mechanism, initial_response } => self.sign_in(mechanism, &initial_response).await?,
             Request::Mail { from } if from.size > MAX_MAIL_BYTES => TOO_LARGE,
-            Request::Mail { from } => self.open_envelope(&from.address).await.err().unwrap_or(OK),
-            Request::Rcpt { to } => self.add_recipient(to.address).await.err().unwrap_or(OK),
+            Request::Mail { from } => self.open_envelope(&address::quoted(&from.address)).await.err().unwrap_or(OK),
+            Request::Rcpt { to } => self.add_recipient(address::quoted(&to.address)).await.err().unwrap_or(OK),
             Request::Data => self.receive().await?,
             Request::Rset => {
                 self.envelope = None;
@@ -183,8 +183,17 @@ impl Session<'_> {
 
 /// Delivers a mail, unless its sender's credential has expired or was revoked since `AUTH`.
 async fn deliver(envelope: &Envelope, source: &str, content: Bytes) -> Result<String, Reply> {
+    let content = repair::line_ends(content);
+    if content.len() > MAX_MAIL_BYTES {
+        return Err(TOO_LARGE);
+    }
     if let Sender::Smtp(caller) = &envelope.sender {
         caller.check().await.map_err(sign_in::failure)?;
+        if let Some(origin) = &envelope.origin {
+            let account = envelope.edge.account_of(caller, &origin.room);
+            account.request(OPERATION).map_err(conclave_edge::refusal)?;
+            account.received(content.len());
+        }
     }
     delivery::deliver(envelope, source, content).await
 }

@@ -1,0 +1,107 @@
+//! Finds the text and the attachments of a mail. Does no I/O.
+
+use bytes::Bytes;
+use mail_parser::decoders::base64::base64_decode;
+use mail_parser::decoders::quoted_printable::quoted_printable_decode;
+use mail_parser::{Encoding, MessageParser, MessagePart, MimeHeaders, PartType};
+use memchr::memmem;
+
+use crate::headers::one_line;
+
+/// With the list of attachments, so much text fits an item even if JSON doubles its size.
+const MAX_TEXT_BYTES: usize = 64 << 10;
+/// One commit has a write for each.
+const MAX_ATTACHMENTS: usize = 100;
+const MAX_NAME_BYTES: usize = 255;
+const MAX_TYPE_BYTES: usize = 128;
+/// The parser's memory grows with the number of parts, and its stack with their depth.
+const MAX_TYPE_HEADERS: usize = 500;
+const MAX_BOUNDARIES: usize = 50_000;
+
+#[derive(Default)]
+pub struct Contents {
+    pub text: String,
+    pub attachments: Vec<Attachment>,
+    /// False if only the mail's file has all of both.
+    pub is_complete: bool,
+}
+
+pub struct Attachment {
+    pub name: String,
+    pub content_type: String,
+    pub bytes: Bytes,
+}
+
+impl Contents {
+    pub fn of(content: &[u8]) -> Contents {
+        let is_too_complex = memmem::find_iter(&content.to_ascii_lowercase(), b"content-type").count()
+            > MAX_TYPE_HEADERS
+            || memmem::find_iter(content, b"\n--").count() > MAX_BOUNDARIES;
+        let Some(message) = (!is_too_complex).then(|| MessageParser::default().parse(content)).flatten() else {
+            return Contents::default();
+        };
+        // Some programs continue the text after each attachment.
+        let text =
+            (0..message.text_body_count()).filter_map(|index| message.body_text(index)).collect::<Vec<_>>().join("\n");
+        let start = &text[..text.floor_char_boundary(MAX_TEXT_BYTES)];
+        Contents {
+            text: start.replace(|c: char| c.is_control() && !"\n\t".contains(c), ""),
+            attachments: message
+                .attachments()
+                .take(MAX_ATTACHMENTS)
+                .map(|part| Attachment::of(part, content))
+                .collect(),
+            is_complete: start.len() == text.len() && message.attachment_count() <= MAX_ATTACHMENTS,
+        }
+    }
+}
+
+impl Attachment {
+    fn of(part: &MessagePart<'_>, content: &[u8]) -> Attachment {
+        let mut name = one_line(part.attachment_name());
+        name.truncate(name.floor_char_boundary(MAX_NAME_BYTES));
+        let content_type = part.content_type().and_then(|kind| {
+            let charset = kind.attribute("charset").map(|charset| format!(";charset={charset}")).unwrap_or_default();
+            Some(format!("{}/{}{charset}", kind.ctype(), kind.subtype()?))
+        });
+        let is_plain = |kind: &String| {
+            kind.len() <= MAX_TYPE_BYTES
+                && kind.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/;=.+-_".contains(&byte))
+        };
+        // The parser converts text to UTF-8, which would change an attached file.
+        let encoded = content.get(part.offset_body as usize..part.offset_end as usize);
+        let bytes = encoded.filter(|_| !matches!(part.body, PartType::Binary(_) | PartType::InlineBinary(_))).and_then(
+            |encoded| match part.encoding {
+                Encoding::Base64 => base64_decode(encoded),
+                Encoding::QuotedPrintable => quoted_printable_decode(encoded),
+                Encoding::None => Some(encoded.to_vec()),
+            },
+        );
+        Attachment {
+            name,
+            content_type: content_type.filter(is_plain).unwrap_or_else(|| "application/octet-stream".into()),
+            bytes: bytes.unwrap_or_else(|| part.contents().to_vec()).into(),
+        }
+    }
+
+    /// Returns the end of the name, if it is safe in a path.
+    pub fn extension(&self) -> &str {
+        let is_safe =
+            |end: &&str| (1..=10).contains(&end.len()) && end.bytes().all(|byte| byte.is_ascii_alphanumeric());
+        self.name.rsplit_once('.').map(|(_, end)| end).filter(is_safe).unwrap_or("bin")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn deep_nesting_and_long_text_are_left_to_the_file() {
+        let nested =
+            |depth| Contents::of(("Content-Type: message/rfc822\r\n\r\n".repeat(depth) + "A: b\r\n\r\nc").as_bytes());
+        assert_eq!([MAX_TYPE_HEADERS, 200_000].map(|depth| nested(depth).is_complete), [true, false]);
+        let long = Contents::of(format!("A: b\r\n\r\n{}", "€".repeat(MAX_TEXT_BYTES)).as_bytes());
+        assert_eq!((long.text.len(), long.is_complete), (MAX_TEXT_BYTES - 1, false));
+    }
+}
