@@ -44,6 +44,10 @@ impl Api {
 }
 
 impl Endpoint {
+    pub fn is_realtime(&self) -> bool {
+        self.path == "realtime"
+    }
+
     pub fn find(method: &Method, path: &str) -> Result<Endpoint, Failure> {
         let found = [Api::OpenAi, Api::Anthropic].into_iter().find_map(|api| {
             let path = path.strip_prefix("/models/")?.strip_prefix(api.name())?.strip_prefix("/v1/")?;

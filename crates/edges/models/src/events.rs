@@ -7,6 +7,8 @@ use http_body_util::BodyExt;
 
 use crate::failure::Failure;
 use crate::limits::{MAX_MESSAGE_BYTES, SILENCE_TIMEOUT};
+use crate::meter::DONE;
+use crate::object::Object;
 
 /// Splits a body into whole events, so that an error can follow the last one even if the provider stops within a line.
 pub struct Events {
@@ -21,7 +23,7 @@ impl Events {
         Events { body, buffer: BytesMut::new(), searched_bytes: 0 }
     }
 
-    /// Returns the text of the next event with its empty line. An unfinished last event is dropped.
+    /// Returns the text of the next event with its empty line. A last event without one counts if its data is whole.
     pub async fn next(&mut self) -> Result<Option<String>, Failure> {
         loop {
             let is_end = |&end: &usize| matches!(self.buffer[..end], [.., b'\n', b'\n'] | [.., b'\n', b'\r', b'\n']);
@@ -33,7 +35,11 @@ impl Events {
             if self.buffer.len() > MAX_MESSAGE_BYTES {
                 return Err(Failure::answer_too_large(MAX_MESSAGE_BYTES));
             }
-            let Some(chunk) = next_chunk(&mut self.body).await? else { return Ok(None) };
+            let Some(chunk) = next_chunk(&mut self.body).await? else {
+                let rest = String::from_utf8_lossy(&self.buffer.split()).trim_end().to_owned();
+                let data = data_of(&rest);
+                return Ok((data == DONE || Object::parse(data.as_bytes()).is_some()).then(|| rest + "\n\n"));
+            };
             self.buffer.extend_from_slice(&chunk);
         }
     }

@@ -1,26 +1,41 @@
 //! One request or WebSocket of a client: its permissions, its lifetime, and its way to the provider.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::SystemTime;
 
 use bytes::Bytes;
-use conclave_edge::work::Work;
-use conclave_edge::{Body, Caller, web};
+
+use conclave_edge::{Account, Body, Caller, web};
+use conclave_proto::status::ApiError;
 use conclave_proto::v1::CredentialKind;
+use futures::FutureExt;
 use http::request::Parts;
 use http::{Request, Response, StatusCode};
-use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::Shared;
-use crate::endpoint::{Api, Endpoint, Kind};
+use crate::endpoint::{Api, Endpoint};
+use crate::estimate::Forecast;
 use crate::events::within_silence_limit;
 use crate::failure::Failure;
 use crate::limits::{MAX_LIFETIME, MAX_MODEL_BYTES};
-use crate::meter::Meter;
+use crate::names::Names;
 use crate::object::Object;
 use crate::provider::Provider;
+use crate::{Shared, owners};
+
+/// The name of a model call in quotas and in the audit.
+pub const OPERATION: &str = "models";
+/// The header with which a credential for several rooms says which of them a call is for.
+const ROOM_HEADER: &str = "conclave-room";
+
+/// A request to run a model that the caller may make.
+pub struct Prompt {
+    pub model: String,
+    pub forecast: Forecast,
+    pub ids: BTreeSet<String>,
+}
 
 pub struct Exchange {
     pub shared: Arc<Shared>,
@@ -28,13 +43,14 @@ pub struct Exchange {
     pub provider: Provider,
     /// The request to the provider, without its method and body.
     pub template: Request<Bytes>,
-    caller: Caller,
+    pub caller: Caller,
+    /// Empty if the call is for no room.
+    pub room: String,
+    pub account: Arc<dyn Account>,
     /// The names of the models that the caller may use. A final `*` makes a name a prefix.
     patterns: Vec<String>,
     deadline: Instant,
     _permit: OwnedSemaphorePermit,
-    /// A WebSocket works only while it has an answer in progress.
-    work: Arc<Mutex<Option<Work>>>,
 }
 
 impl Exchange {
@@ -45,9 +61,12 @@ impl Exchange {
             Some(caller) => caller.clone(),
             None => shared.edge.authenticate(credential(head).unwrap_or_default()).await?,
         };
-        let patterns = patterns(caller.kind, &caller.scopes)?;
-        let usage = shared.edge.account_of(&caller, caller.room.as_deref().unwrap_or_default());
-        usage.request("models").map_err(|error| Failure::new(StatusCode::TOO_MANY_REQUESTS, error.message))?;
+        let allowed =
+            patterns(caller.kind, &caller.scopes).and_then(|patterns| Ok((patterns, room_of(&caller, head)?)));
+        let (patterns, room) = allowed
+            .inspect_err(|failure| shared.edge.account_of(&caller, "").denied(OPERATION, "", &failure.message))?;
+        let account = shared.edge.account_of(&caller, &room);
+        account.request(OPERATION).map_err(over_quota)?;
         let provider = match endpoint.api {
             Api::OpenAi => shared.options.openai.clone(),
             Api::Anthropic => shared.options.anthropic.clone(),
@@ -62,11 +81,7 @@ impl Exchange {
         let valid_for = expiry.map_or(MAX_LIFETIME, |time| time.duration_since(shared.edge.now()).unwrap_or_default());
         let deadline = Instant::now() + valid_for.min(MAX_LIFETIME);
         let permit = shared.edge.acquire_wait_permit()?;
-        let work = if matches!(endpoint.kind, Kind::Socket) {
-            None
-        } else {
-            shared.working_rooms.begin(&shared.edge, &caller)
-        };
+
         Ok(Exchange {
             shared,
             endpoint,
@@ -76,7 +91,8 @@ impl Exchange {
             patterns,
             deadline,
             _permit: permit,
-            work: Arc::new(Mutex::new(work)),
+            room,
+            account,
         })
     }
 
@@ -91,11 +107,11 @@ impl Exchange {
             return Ok(());
         }
         let remedy = format!("it needs the scope models={name}, or that name in its grant llm.models");
-        Err(Failure::new(StatusCode::FORBIDDEN, format!("the credential does not allow this model: {remedy}")))
+        Err(self.deny(format!("the credential does not allow this model: {remedy}")))
     }
 
-    /// Checks a request to run a model, counts it as work, and returns the model's name.
-    pub fn check_request(&self, request: &Object<'_>) -> Result<String, Failure> {
+    /// Checks a request to run a model.
+    pub async fn check_request(&self, request: &Object<'_>) -> Result<Prompt, Failure> {
         if request.is_set("background") {
             return Err(Failure::invalid(
                 "background is not supported, because its tokens cannot be counted: use stream",
@@ -103,20 +119,34 @@ impl Exchange {
         }
         let model = request.text("model").unwrap_or_default();
         self.require_model(&model)?;
-        *self.work.lock() = self.shared.working_rooms.begin(&self.shared.edge, &self.caller);
-        Ok(model)
+        Ok(Prompt {
+            model,
+            forecast: Forecast::of(&self.endpoint.path, request),
+            ids: self.check_names(request).await?,
+        })
     }
 
-    /// Returns a meter that adds to the usage of the caller's project.
-    pub fn meter(&self, model: String) -> Meter {
-        let ledger = self.shared.ledger.clone();
-        let project = self.caller.project.clone();
-        let api = self.endpoint.api;
-        let work = self.work.clone();
-        Meter::new(model, move |model, counts| {
-            work.lock().take();
-            ledger.add(&project, api, model, counts);
-        })
+    /// Checks every model and stored object that a message names, and returns the objects' ids.
+    pub async fn check_names(&self, message: &Object<'_>) -> Result<BTreeSet<String>, Failure> {
+        let Names { models, ids } = Names::of(message)?;
+        models.iter().try_for_each(|model| self.require_model(model))?;
+        match owners::find_foreign(&self.shared.edge, &self.caller.project, ids.clone()).boxed().await? {
+            Some(id) => Err(self.deny(format!("the id {id:.128} is not from this project: send the content instead"))),
+            None => Ok(ids),
+        }
+    }
+
+    /// Returns an account that counts as a connection until it is dropped.
+    pub fn connect(&self) -> Result<Arc<dyn Account>, Failure> {
+        let account = self.shared.edge.account_of(&self.caller, &self.room);
+        account.connect(OPERATION).map_err(over_quota)?;
+        Ok(account)
+    }
+
+    fn deny(&self, message: String) -> Failure {
+        let resource = if self.room.is_empty() { String::new() } else { format!("rooms/{}", self.room) };
+        self.account.denied(OPERATION, &resource, &message);
+        Failure::new(StatusCode::FORBIDDEN, message)
     }
 
     /// Sends a request to the provider. Fails for the responses that only the operator can act on.
@@ -147,9 +177,7 @@ impl Exchange {
     /// Waits until the exchange must end, and returns the reason.
     pub async fn ended(&self) -> Failure {
         tokio::select! {
-            () = self.shared.edge.closing().cancelled() => {
-                Failure::new(StatusCode::SERVICE_UNAVAILABLE, "the gateway stops: send the request again")
-            }
+            () = self.shared.edge.closing().cancelled().then(|()| sleep(self.shared.options.drain)) => Failure::stopping(),
             () = sleep_until(self.deadline) => {
                 let limit = MAX_LIFETIME.as_secs();
                 let text = format!("the credential has expired, or {limit} s have passed: connect again");
@@ -173,6 +201,19 @@ impl Exchange {
 /// True if the text can be part of a usage record's key.
 pub fn is_model_name(text: &str) -> bool {
     text.len() <= MAX_MODEL_BYTES && !text.contains(char::is_control)
+}
+
+fn over_quota(error: ApiError) -> Failure {
+    Failure::new(StatusCode::TOO_MANY_REQUESTS, error.message)
+}
+
+fn room_of(caller: &Caller, head: &Parts) -> Result<String, Failure> {
+    let Some(named) = head.headers.get(ROOM_HEADER) else { return Ok(caller.room.clone().unwrap_or_default()) };
+    let room =
+        named.to_str().ok().filter(|room| room.parse::<conclave_types::RoomName>().is_ok() && caller.covers(room));
+    room.map(str::to_owned).ok_or_else(|| {
+        Failure::new(StatusCode::FORBIDDEN, format!("the header {ROOM_HEADER} must name a room of the credential"))
+    })
 }
 
 fn credential(head: &Parts) -> Option<&str> {

@@ -31,6 +31,16 @@ impl Failure {
         Failure::new(StatusCode::BAD_GATEWAY, format!("the model provider {predicate}"))
     }
 
+    /// Quotes a provider's answer where its status and body cannot be passed on.
+    pub fn answered(status: StatusCode, text: &str) -> Failure {
+        let failure = Failure::of_provider(&format!("answered {status}: {text}"));
+        if status.is_client_error() { Failure { status, ..failure } } else { failure }
+    }
+
+    pub fn stopping() -> Failure {
+        Failure::new(StatusCode::SERVICE_UNAVAILABLE, "the gateway stops: send the request again")
+    }
+
     pub fn broke_off() -> Failure {
         Failure::of_provider("broke off: send the request again")
     }

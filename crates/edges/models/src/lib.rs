@@ -3,19 +3,28 @@
 //!
 //! A request passes through these modules:
 //!
-//! 1. [`endpoint`] decides whether the path is served, and [`exchange`] checks the caller.
+//! 1. [`endpoint`] decides whether the path is served, and [`exchange`] checks the caller, the [`names`] in its request
+//!    and their [`owners`].
 //! 2. [`request`] relays HTTP, and [`socket`] relays a WebSocket. Both reach the server through [`provider`].
-//! 3. [`meter`] reads the token counts in the answer, and [`usage`] stores them.
+//! 3. A [`call`] holds a part of the [`budget`]. Its [`meter`] reads the answer, and the [`ledger`] stores the counts.
 
+mod budget;
+mod call;
+mod counts;
 mod endpoint;
+mod estimate;
 mod events;
 mod exchange;
 mod failure;
+mod ledger;
 mod limits;
 mod meter;
+mod names;
 mod object;
+mod owners;
 mod provider;
 mod request;
+mod response;
 mod socket;
 mod usage;
 
@@ -43,6 +52,8 @@ pub const PATHS: [&str; 1] = ["/models"];
 pub struct Options {
     pub openai: Option<Provider>,
     pub anthropic: Option<Provider>,
+    /// Time for which a stopping gateway lets answers go on.
+    pub drain: std::time::Duration,
 }
 
 /// The state that all requests at one gateway share.
@@ -52,8 +63,8 @@ struct Shared {
     /// Has no address rule, because the operator chooses the addresses.
     outgoing: Outgoing,
     /// One permit for each byte of the request bodies in memory.
-    body_space: Semaphore,
-    ledger: usage::Ledger,
+    body_space: Arc<Semaphore>,
+    ledger: ledger::Ledger,
     working_rooms: WorkingRooms,
 }
 
@@ -62,8 +73,8 @@ struct Shared {
 /// Another edge that has checked a credential by its own rules can pass the request to this service, with the
 /// [`Caller`](conclave_edge::Caller) among the request's extensions.
 pub fn service(edge: Edge, options: Options) -> HttpService {
-    let ledger = usage::Ledger::new(edge.clone());
-    let body_space = Semaphore::new(limits::MAX_BODIES_BYTES);
+    let ledger = ledger::Ledger::new(edge.clone(), options.drain + limits::LAST_WRITES);
+    let body_space = Arc::new(Semaphore::new(limits::MAX_BODIES_BYTES));
     let shared = Shared {
         edge,
         options,

@@ -16,3 +16,11 @@ pub const MAX_MODEL_BYTES: usize = 256;
 pub const SILENCE_TIMEOUT: Duration = Duration::from_secs(600);
 /// Maximum duration of a request or a WebSocket.
 pub const MAX_LIFETIME: Duration = Duration::from_secs(2 * 60 * 60);
+/// Time for which a stream is read on after its client has left. The counts often follow the last words.
+pub const READ_ON: Duration = Duration::from_secs(3);
+/// Silence after which a stream gets a comment. Load balancers end a response after 60 s without a byte.
+pub const KEEP_ALIVE: Duration = Duration::from_secs(20);
+/// Time in which a client must take the last error event.
+pub const ERROR_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time that a stopping gateway has after the drain, to store the last counts.
+pub const LAST_WRITES: Duration = Duration::from_secs(5);

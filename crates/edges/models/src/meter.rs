@@ -1,7 +1,11 @@
-//! Reads the token counts that a provider reports, and notices where an answer ends. Does no I/O.
+//! Follows one answer: what it has used, and where it ends. Does no I/O.
 
+use std::collections::BTreeMap;
+
+use crate::counts::{self, Counts};
+use crate::estimate::{self, Forecast};
+use crate::exchange::is_model_name;
 use crate::object::Object;
-use crate::usage::Counts;
 
 /// The types of the events that end an answer.
 const LAST_EVENTS: [&str; 10] = [
@@ -18,111 +22,131 @@ const LAST_EVENTS: [&str; 10] = [
 ];
 /// The data of the last event of a chat completion.
 pub const DONE: &str = "[DONE]";
+/// The tiers of service whose tokens have another price.
+const TIERS: [&str; 3] = ["priority", "flex", "fast"];
 
-/// Takes a model's name and the counts of an answer.
-type Recorder = Box<dyn Fn(&str, Counts) + Send + Sync>;
-
-/// Records each answer once: at its end, or as incomplete when the meter is dropped.
 pub struct Meter {
-    /// The model that the client has last asked for; empty if it has named none.
-    pub model: String,
-    record: Recorder,
-    /// The counts so far, while an answer is in progress.
-    answer: Option<Counts>,
+    /// The model that the client has asked for; empty if it has named none.
+    model: String,
+    pub forecast: Forecast,
+    /// The reports of one answer are totals, and each may leave fields out.
+    reported: Counts,
+    /// The sums of the steps that the provider has listed, by model. They replace the reported tokens.
+    steps: BTreeMap<String, Counts>,
+    /// The estimate of the output since the last report.
+    unreported_tokens: u64,
+    has_report: bool,
+    tier: Option<String>,
+    /// Whether each choice of a chat completion has its `finish_reason`.
+    choices: BTreeMap<u8, bool>,
+    pub has_ended: bool,
 }
 
 impl Meter {
-    pub fn new(model: String, record: impl Fn(&str, Counts) + Send + Sync + 'static) -> Meter {
-        Meter { model, record: Box::new(record), answer: None }
+    pub fn new(model: String, forecast: Forecast) -> Meter {
+        let mut reported = Counts::default();
+        reported.raise("speech_characters", forecast.speech_characters);
+        Meter {
+            model,
+            forecast,
+            reported,
+            steps: BTreeMap::new(),
+            unreported_tokens: 0,
+            has_report: false,
+            tier: None,
+            choices: BTreeMap::new(),
+            has_ended: false,
+        }
     }
 
-    /// Notes that the provider has accepted a request.
-    pub fn begin(&mut self) {
-        self.answer.get_or_insert_default();
-    }
-
-    pub fn is_answering(&self) -> bool {
-        self.answer.is_some()
-    }
-
-    /// Reads the data of an event, or a whole JSON answer.
-    pub fn observe(&mut self, data: &str) {
-        let event = Object::parse(data.as_bytes()).unwrap_or_default();
+    /// Reads an event, or a whole JSON answer.
+    pub fn observe(&mut self, event: &Object<'_>) {
         let kind = event.text("type").unwrap_or_default();
-        if kind == "response.created" {
-            self.begin();
+        // The other events of the Responses API repeat what the deltas have said.
+        if !kind.contains('.') || (kind.ends_with(".delta") && !kind.ends_with("audio.delta")) {
+            self.unreported_tokens += estimate::output_tokens(event);
         }
-        let nested = || event.object("response").or_else(|| event.object("message"))?.object("usage");
-        if let Some(usage) = event.object("usage").or_else(nested) {
-            raise(self.answer.get_or_insert_default(), &usage);
+        for choice in event.objects("choices") {
+            let has_reason = choice.text("finish_reason").is_some_and(|reason| !reason.is_empty());
+            *self.choices.entry(choice.get("index").unwrap_or(0)).or_default() |= has_reason;
         }
-        if data == DONE || LAST_EVENTS.contains(&kind.as_str()) || (kind == "completion" && event.is_set("stop_reason"))
-        {
-            self.finish();
+        let nested = event.object("response").or_else(|| event.object("message"));
+        for answer in [Some(event), nested.as_ref()].into_iter().flatten() {
+            self.read_report(answer);
+            self.read_products(answer);
+        }
+        self.has_ended |= LAST_EVENTS.contains(&kind.as_str()) || (kind == "completion" && event.is_set("stop_reason"));
+    }
+
+    /// True if a chat completion has all its words. Some servers send no [`DONE`] after them.
+    pub fn has_finished_choices(&self) -> bool {
+        !self.choices.is_empty() && self.choices.values().all(|is_finished| *is_finished)
+    }
+
+    /// Returns the counts by model.
+    pub fn totals(&self) -> BTreeMap<String, Counts> {
+        let mut totals = self.steps.clone();
+        let own = totals.entry(self.model.clone()).or_default();
+        if self.steps.is_empty() {
+            *own = self.reported.clone();
+        }
+        own.raise("web_searches", self.reported.units.get("web_searches").copied().unwrap_or(0));
+        own.requests = 1;
+        own.incomplete = (!self.has_ended).into();
+        let is_exact = self.has_report && (self.has_ended || self.unreported_tokens == 0);
+        if self.forecast.is_text && !is_exact {
+            own.estimated = 1;
+            own.output_tokens = own.output_tokens.saturating_add(self.unreported_tokens);
+            own.input_tokens = if self.has_report { own.input_tokens } else { self.forecast.input_tokens };
+        }
+        if let Some(tier) = &self.tier {
+            own.raise(&format!("{tier}_input_tokens"), own.input_tokens);
+            own.raise(&format!("{tier}_output_tokens"), own.output_tokens);
+        }
+        totals
+    }
+
+    fn read_report(&mut self, answer: &Object<'_>) {
+        let Some(usage) = answer.object("usage") else { return };
+        let counts = Counts::of(&usage);
+        self.reported.merge(&counts, u64::max);
+        // Some servers fill each event's report with zeros.
+        if counts.tokens() > 0 {
+            self.has_report = true;
+            self.unreported_tokens = 0;
+        }
+        let tiers = [usage.text("speed"), usage.text("service_tier"), answer.text("service_tier")];
+        self.tier = tiers.into_iter().flatten().find(|tier| TIERS.contains(&tier.as_str())).or(self.tier.take());
+        let mut steps = BTreeMap::<String, Counts>::new();
+        for step in usage.objects("iterations") {
+            let model = step.text("model").filter(|model| is_model_name(model) && !is_snapshot_of(model, &self.model));
+            steps
+                .entry(model.unwrap_or_else(|| self.model.clone()))
+                .or_default()
+                .merge(&Counts::of(&step), u64::saturating_add);
+        }
+        if !steps.is_empty() {
+            self.steps = steps;
         }
     }
 
-    /// Records the answer in progress as complete.
-    pub fn finish(&mut self) {
-        if let Some(counts) = self.answer.take() {
-            (self.record)(&self.model, Counts { requests: 1, ..counts });
+    /// Counts what has a price but is missing from the report.
+    fn read_products(&mut self, answer: &Object<'_>) {
+        let kinds: Vec<String> = answer.objects("output").filter_map(|item| item.text("type")).collect();
+        for (unit, kind) in [("web_searches", "web_search_call"), ("images", "image_generation_call")] {
+            self.reported.raise(unit, kinds.iter().filter(|found| *found == kind).count() as u64);
+        }
+        if !self.forecast.is_text {
+            self.reported.raise("images", answer.objects("data").count().max(answer.is_set("b64_json").into()) as u64);
+            self.reported.raise("audio_seconds", counts::seconds(answer, "duration"));
         }
     }
 }
 
-impl Drop for Meter {
-    fn drop(&mut self) {
-        if let Some(counts) = &mut self.answer {
-            counts.incomplete = 1;
-        }
-        self.finish();
-    }
-}
-
-/// Raises the counts to those of a report. The reports of one answer are totals, and each may leave fields out.
-fn raise(counts: &mut Counts, usage: &Object<'_>) {
-    let number = |name: &str| usage.get::<u64>(name).unwrap_or(0);
-    // Anthropic's `input_tokens` leaves out what was read from the cache or written to it, and OpenAI's includes it.
-    let cache_read = number("cache_read_input_tokens");
-    let input = number("input_tokens").saturating_add(cache_read).saturating_add(number("cache_creation_input_tokens"));
-    let details = ["input_tokens_details", "input_token_details", "prompt_tokens_details"];
-    let cached = details.into_iter().find_map(|name| usage.object(name)?.get::<u64>("cached_tokens"));
-    counts.input_tokens = counts.input_tokens.max(input).max(number("prompt_tokens"));
-    counts.cached_input_tokens = counts.cached_input_tokens.max(cached.unwrap_or(cache_read));
-    counts.output_tokens = counts.output_tokens.max(number("output_tokens")).max(number("completion_tokens"));
+/// True if `model` is `alias` with a date.
+fn is_snapshot_of(model: &str, alias: &str) -> bool {
+    model.strip_prefix(alias).is_some_and(|date| date.len() == "-YYYYMMDD".len() && date.starts_with("-20"))
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const MESSAGE_START: &str = r#"{"type": "message_start", "message": {"usage":
-        {"input_tokens": 3, "cache_read_input_tokens": 4, "cache_creation_input_tokens": 2, "output_tokens": 1}}}"#;
-
-    /// Returns incomplete answers, input, cached and output tokens of each record.
-    fn recorded(events: &[&str]) -> Vec<[u64; 4]> {
-        let (tx, rx) = std::sync::mpsc::channel();
-        let mut meter = Meter::new(String::new(), move |_, counts| tx.send(counts).unwrap());
-        meter.begin();
-        events.iter().for_each(|event| meter.observe(event));
-        drop(meter);
-        rx.iter().map(|sum| [sum.incomplete, sum.input_tokens, sum.cached_input_tokens, sum.output_tokens]).collect()
-    }
-
-    #[test]
-    fn each_api_is_counted_once_with_its_cached_tokens() {
-        let delta = r#"{"type": "message_delta", "usage": {"output_tokens": 5}}"#;
-        assert_eq!(recorded(&[MESSAGE_START, delta, r#"{"type": "message_stop"}"#]), [[0, 9, 4, 5]]);
-        let chat = r#"{"usage": {"prompt_tokens": 9, "completion_tokens": 5,
-            "prompt_tokens_details": {"cached_tokens": 4}}}"#;
-        assert_eq!(recorded(&[r#"{"usage": null}"#, chat, DONE]), [[0, 9, 4, 5]]);
-        let response = r#"{"type": "response.completed", "response": {"usage":
-            {"input_tokens": 9, "output_tokens": 5, "input_tokens_details": {"cached_tokens": 4}}}}"#;
-        assert_eq!(recorded(&[response, response, DONE]), [[0, 9, 4, 5]; 2]);
-    }
-
-    #[test]
-    fn answer_that_ends_early_counts_as_incomplete_with_the_tokens_so_far() {
-        assert_eq!(recorded(&[MESSAGE_START, "not JSON", r#"{"usage": {"output_tokens": -1}}"#]), [[1, 9, 4, 1]]);
-    }
-}
+mod tests;

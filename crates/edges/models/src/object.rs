@@ -51,6 +51,16 @@ impl<'a> Object<'a> {
         self.0.get(name).copied().and_then(Object::parse)
     }
 
+    /// Returns a count, or 0 if the field is none.
+    pub fn number(&self, name: &str) -> u64 {
+        self.get(name).unwrap_or(0)
+    }
+
+    /// Returns the objects in a field's array.
+    pub fn objects(&self, name: &str) -> impl Iterator<Item = Object<'a>> + use<'a> {
+        elements(self.0.get(name).copied().unwrap_or_default()).filter_map(Object::parse)
+    }
+
     pub fn to_vec(&self) -> Vec<u8> {
         let mut text = vec![b'{'];
         for (name, value) in &self.0 {
@@ -61,6 +71,16 @@ impl<'a> Object<'a> {
         text.push(b'}');
         text
     }
+}
+
+/// Returns the elements of a valid JSON array, and none for any other value.
+pub fn elements(text: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let mut rest = text.strip_prefix(b"[").unwrap_or_default();
+    std::iter::from_fn(move || {
+        let element = take_value(&mut rest)?;
+        rest = rest.strip_prefix(b",").unwrap_or_default();
+        Some(element)
+    })
 }
 
 /// Removes one JSON value and the whitespace around it from the start of `text`.

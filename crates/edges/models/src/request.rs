@@ -1,92 +1,72 @@
-//! Relays one HTTP request. A client never takes a part of an answer for the whole:
-//!
-//! | answer | if the provider breaks off |
-//! | --- | --- |
-//! | JSON | the status 502 |
-//! | events | an `error` event after the last whole event |
-//! | other, such as audio | the response is aborted |
+//! Relays one HTTP request, in a task that outlives the client so that the answer's tokens are counted.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use conclave_edge::{Body, web};
-use futures::{FutureExt, Stream, StreamExt, TryStreamExt, stream};
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, Method, Response, StatusCode};
-use http_body::{Body as _, Frame};
-use http_body_util::{Full, StreamBody};
+use http_body::Body as _;
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::time::sleep;
+use tracing::Instrument;
 
+use crate::call::Call;
 use crate::endpoint::Kind;
+use crate::estimate::Forecast;
 use crate::events::{Events, data_of, next_chunk, read_text};
-use crate::exchange::{Exchange, is_model_name};
+use crate::exchange::{Exchange, Prompt, is_model_name};
 use crate::failure::Failure;
-use crate::limits::{MAX_ANSWER_BYTES, MAX_ERROR_BYTES, MAX_MESSAGE_BYTES};
-use crate::meter::Meter;
+use crate::limits::{ERROR_TIMEOUT, LAST_WRITES, MAX_ANSWER_BYTES, MAX_ERROR_BYTES, MAX_MESSAGE_BYTES, READ_ON};
+use crate::meter::DONE;
 use crate::object::Object;
-use crate::provider::response_headers;
+use crate::response::{Piece, Pieces};
 
 /// A checked request.
-#[derive(Default)]
-struct Prompt {
+struct Outbound {
+    method: Method,
     body: Bytes,
-    model: String,
-    /// True if the proxy has asked for an event with the usage, which the client does not expect.
-    hides_usage: bool,
+    /// The body with a request for the usage, whose event the client does not expect.
+    asking_for_usage: Option<Bytes>,
+    _space: Option<OwnedSemaphorePermit>,
 }
 
-/// An answer that is passed on while it arrives.
-struct Answer {
+/// The provider's end of an answer.
+struct Relay {
     exchange: Arc<Exchange>,
-    meter: Meter,
-    source: Source,
-}
-
-enum Source {
-    Events { events: Events, hides_usage: bool },
-    Chunks(Body),
+    call: Call,
+    client: mpsc::Sender<Piece>,
+    is_streamed: bool,
 }
 
 pub async fn relay(exchange: &Arc<Exchange>, method: Method, body: Body) -> Result<Response<Body>, Failure> {
     let size_bytes = body.size_hint().upper().unwrap_or(u64::MAX).min(MAX_MESSAGE_BYTES as u64);
-    let mut space = exchange.shared.body_space.acquire_many(size_bytes as u32).await.ok();
+    let mut space = exchange.shared.body_space.clone().acquire_many_owned(size_bytes as u32).await.ok();
     let body = web::read_body(body, MAX_MESSAGE_BYTES).await;
     let body = body.map_err(|refusal| Failure::new(refusal.status(), refusal.to_string()))?;
     // A body of unknown length has reserved the maximum.
     let used_space = space.as_mut().and_then(|space| space.split(body.len()));
     drop(space);
-    let Prompt { body, model, hides_usage } = check(exchange, body)?;
-    let mut request = exchange.template.clone().map(|_| body);
-    *request.method_mut() = method;
-    let (head, body) = exchange.send(request).await?.into_parts();
-    drop(used_space);
+    exchange.account.received(body.len());
 
-    let mut meter = exchange.meter(model);
-    if head.status.is_success() && exchange.endpoint.kind == Kind::Generation {
-        meter.begin();
-    }
-    let mut response = if !head.status.is_success() {
-        text_response(exchange, read_text(body, MAX_ERROR_BYTES).await?)
-    } else if has_type(&head.headers, "application/json") {
-        let text = read_text(body, MAX_ANSWER_BYTES).await?;
-        meter.observe(&text);
-        meter.finish();
-        text_response(exchange, text)
-    } else if has_type(&head.headers, "text/event-stream") {
-        let source = Source::Events { events: Events::new(body), hides_usage };
-        let events = Answer { exchange: exchange.clone(), meter, source }.into_stream();
-        web::event_stream(events.map(|event| event.unwrap_or_else(error_event)))
-    } else {
-        let chunks = Answer { exchange: exchange.clone(), meter, source: Source::Chunks(body) }.into_stream();
-        Response::new(Body::new(StreamBody::new(chunks.map_ok(Frame::data))))
-    };
-    *response.status_mut() = head.status;
-    response.headers_mut().extend(response_headers(&head.headers));
-    Ok(response)
+    let (prompt, request) = check(exchange, &body).await?;
+    let is_streamed = request.is_set("stream");
+    let asking_for_usage =
+        Some(request).filter(|_| exchange.endpoint.path == "chat/completions").and_then(ask_for_usage);
+    let body = if exchange.endpoint.kind == Kind::Catalog { Bytes::new() } else { body };
+    let (client, receiver) = mpsc::channel(1);
+    let pieces = Pieces { receiver, _connection: is_streamed.then(|| exchange.connect()).transpose()? };
+    let relay = Relay { exchange: exchange.clone(), call: Call::new(exchange, prompt), client, is_streamed };
+    let serving = relay.serve(Outbound { method, body, asking_for_usage, _space: used_space });
+    exchange.shared.edge.finish_before_stop(exchange.shared.options.drain + LAST_WRITES, serving.in_current_span());
+    if is_streamed { pieces.into_streamed_response().await } else { pieces.into_response().await }
 }
 
-fn check(exchange: &Exchange, body: Bytes) -> Result<Prompt, Failure> {
+/// Also returns the fields of a JSON body.
+async fn check<'a>(exchange: &Exchange, body: &'a [u8]) -> Result<(Prompt, Object<'a>), Failure> {
+    let opaque = |model| (Prompt { model, forecast: Forecast::MEDIA, ids: Default::default() }, Object::default());
     if exchange.endpoint.kind == Kind::Catalog {
-        return Ok(Prompt::default());
+        return Ok(opaque(String::new()));
     }
     if has_type(exchange.template.headers(), "multipart/form-data") {
         if !["audio/", "images/"].iter().any(|start| exchange.endpoint.path.starts_with(start)) {
@@ -94,13 +74,128 @@ fn check(exchange: &Exchange, body: Bytes) -> Result<Prompt, Failure> {
         }
         // A provider may read another model from a form than the proxy does.
         exchange.require_model("")?;
-        return Ok(Prompt { model: model_of_form(&body).unwrap_or_default(), body, hides_usage: false });
+        return Ok(opaque(model_of_form(body).unwrap_or_default()));
     }
     let invalid = || Failure::invalid("the body must be one JSON object in which each name occurs once");
-    let request = Object::parse(&body).ok_or_else(invalid)?;
-    let model = exchange.check_request(&request)?;
-    let changed = Some(request).filter(|_| exchange.endpoint.path == "chat/completions").and_then(ask_for_usage);
-    Ok(Prompt { hides_usage: changed.is_some(), body: changed.unwrap_or_else(|| body.clone()), model })
+    let request = Object::parse(body).ok_or_else(invalid)?;
+    Ok((exchange.check_request(&request).await?, request))
+}
+
+impl Relay {
+    async fn serve(mut self, outbound: Outbound) {
+        let exchange = self.exchange.clone();
+        let client = self.client.clone();
+        let answering = async {
+            let last = Box::pin(self.run(outbound)).await.unwrap_or_else(Piece::Failed);
+            self.call.close().await;
+            self.pass(last).await;
+            Ok(())
+        };
+        if let Err(failure) = exchange.while_allowed(answering).await {
+            let _ = client.send_timeout(Piece::Failed(failure), ERROR_TIMEOUT).await;
+        }
+    }
+
+    /// Returns the answer's last piece.
+    async fn run(&mut self, outbound: Outbound) -> Result<Piece, Failure> {
+        if self.exchange.endpoint.kind == Kind::Generation {
+            self.call.reserve().await?;
+        }
+        let client = self.client.clone();
+        let abandoned = async {
+            client.closed().await;
+            sleep(READ_ON).await;
+        };
+        // Hanging up stops a stream. A provider finishes and bills any other answer.
+        let is_streamed = self.is_streamed;
+        tokio::select! {
+            last = self.ask(outbound) => last,
+            () = abandoned, if is_streamed => Ok(Piece::End),
+        }
+    }
+
+    async fn ask(&mut self, mut outbound: Outbound) -> Result<Piece, Failure> {
+        let (head, mut body) = loop {
+            let (head, body) = self.send(&outbound).await?.into_parts();
+            if head.status.is_success() {
+                break (head, body);
+            }
+            let text = read_text(body, MAX_ERROR_BYTES).await?;
+            let refuses_addition = matches!(head.status.as_u16(), 400 | 422)
+                && ["stream_options", "include_usage"].iter().any(|name| text.contains(name));
+            if !refuses_addition || outbound.asking_for_usage.take().is_none() {
+                return Ok(Piece::Whole(head, self.exchange.provider.hide_key(text)));
+            }
+        };
+        let hides_usage = outbound.asking_for_usage.is_some();
+        drop(outbound);
+        let last = if has_type(&head.headers, "application/json") {
+            let text = read_text(body, MAX_ANSWER_BYTES).await?;
+            self.call.observe(&Object::parse(text.as_bytes()).unwrap_or_default());
+            Piece::Whole(head, self.exchange.provider.hide_key(text))
+        } else if has_type(&head.headers, "text/event-stream") {
+            self.pass(Piece::EventsHead(head)).await;
+            self.pass_events(Events::new(body), |data| hides_usage && has_only_usage(data)).await?;
+            Piece::End
+        } else {
+            self.pass(Piece::BytesHead(head)).await;
+            while let Some(chunk) = next_chunk(&mut body).await? {
+                self.pass(Piece::Data(chunk)).await;
+            }
+            Piece::End
+        };
+        self.call.meter.has_ended = true;
+        Ok(last)
+    }
+
+    async fn send(&mut self, outbound: &Outbound) -> Result<Response<Body>, Failure> {
+        let body = outbound.asking_for_usage.as_ref().unwrap_or(&outbound.body);
+        let mut request = self.exchange.template.clone().map(|_| body.clone());
+        *request.method_mut() = outbound.method.clone();
+        self.call.is_billed = self.exchange.endpoint.kind == Kind::Generation;
+        let answer = self.exchange.send(request).await;
+        self.call.is_billed &= may_have_run(&answer);
+        answer
+    }
+
+    async fn pass_events(&mut self, mut events: Events, is_hidden: impl Fn(&str) -> bool) -> Result<(), Failure> {
+        loop {
+            let event = match events.next().await {
+                Ok(Some(event)) => event,
+                Ok(None) if self.call.meter.has_finished_choices() => return Ok(()),
+                _ if self.call.meter.has_ended => return Ok(()),
+                end => return Err(end.err().unwrap_or_else(Failure::broke_off)),
+            };
+            let data = data_of(&event);
+            self.call.observe(&Object::parse(data.as_bytes()).unwrap_or_default());
+            self.call.meter.has_ended |= data == DONE;
+            // A client may make its next call as soon as it has this event.
+            if self.call.meter.has_ended {
+                self.call.close().await;
+            }
+            if !is_hidden(&data) {
+                self.pass(Piece::Data(self.exchange.provider.hide_key(event).into())).await;
+            }
+        }
+    }
+
+    /// Does nothing once the client has left.
+    async fn pass(&self, piece: Piece) {
+        let Ok(slot) = self.client.reserve().await else { return };
+        match &piece {
+            Piece::Whole(_, text) => self.exchange.account.sent(text.len()),
+            Piece::Data(bytes) => self.exchange.account.sent(bytes.len()),
+            _ => {}
+        }
+        slot.send(piece);
+    }
+}
+
+/// False if the provider has refused a request, or was not reached.
+pub fn may_have_run(answer: &Result<Response<Body>, Failure>) -> bool {
+    answer
+        .as_ref()
+        .map_or_else(|failure| failure.status == StatusCode::GATEWAY_TIMEOUT, |answer| answer.status().is_success())
 }
 
 /// Returns the request with `stream_options.include_usage`, if its answer would otherwise report no tokens.
@@ -126,53 +221,6 @@ fn model_of_form(form: &[u8]) -> Option<String> {
 
 fn has_type(headers: &HeaderMap, media_type: &str) -> bool {
     headers.get(CONTENT_TYPE).is_some_and(|value| value.as_bytes().starts_with(media_type.as_bytes()))
-}
-
-fn text_response(exchange: &Exchange, text: String) -> Response<Body> {
-    Response::new(Body::new(Full::new(Bytes::from(exchange.provider.hide_key(text)))))
-}
-
-fn error_event(failure: Failure) -> Bytes {
-    web::event(None, Some("error"), &failure.json().to_string())
-}
-
-impl Answer {
-    /// Returns a stream that ends after its first error.
-    fn into_stream(self) -> impl Stream<Item = Result<Bytes, Failure>> + Send + 'static {
-        let exchange = self.exchange.clone();
-        let ended = async move { exchange.ended().await }.boxed();
-        stream::try_unfold((self, ended), |(mut answer, mut ended)| async move {
-            let next = tokio::select! {
-                failure = &mut ended => Err(failure),
-                next = answer.next() => next,
-            };
-            next.map(|bytes| bytes.map(|bytes| (bytes, (answer, ended))))
-        })
-    }
-
-    async fn next(&mut self) -> Result<Option<Bytes>, Failure> {
-        match &mut self.source {
-            Source::Chunks(body) => {
-                let chunk = next_chunk(body).await?;
-                if chunk.is_none() {
-                    self.meter.finish();
-                }
-                Ok(chunk)
-            }
-            Source::Events { events, hides_usage } => loop {
-                let event = match events.next().await {
-                    Ok(Some(event)) => event,
-                    _ if !self.meter.is_answering() => return Ok(None),
-                    end => return Err(end.err().unwrap_or_else(Failure::broke_off)),
-                };
-                let data = data_of(&event);
-                self.meter.observe(&data);
-                if !(*hides_usage && has_only_usage(&data)) {
-                    return Ok(Some(self.exchange.provider.hide_key(event).into()));
-                }
-            },
-        }
-    }
 }
 
 /// True for the event of a chat completion that has the usage and no choices.

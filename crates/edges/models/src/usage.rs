@@ -1,179 +1,60 @@
-//! Stores and lists the usage of each project.
-//!
-//! The project's system room `models` has one record `usage/DAY/PROVIDER/MODEL` for each day and model. A gateway adds
-//! to it at most once a second, so a gateway that is killed loses the counts of about its last second.
-
-use std::collections::{BTreeMap, HashMap};
-use std::sync::Arc;
-use std::time::Duration;
+//! Serves `ModelService`, from the records of the [`ledger`].
 
 use conclave_client::ClientError;
-use conclave_edge::{Edge, Room, ServiceContext, Services, revision_of, to_json};
+use conclave_edge::{ServiceContext, Services, refusal};
 use conclave_proto::status::ApiError;
-use conclave_proto::v1::{
-    EntryCondition, ErrorReason, ListModelUsageRequest, ListModelUsageResponse, ModelUsage, PutEntryRequest,
-    entry_condition,
-};
-use parking_lot::Mutex;
-use prost_types::Timestamp;
-use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, sleep, timeout};
-use tonic::Status;
-use uuid::Uuid;
+use conclave_proto::v1::{ListModelUsageRequest, ListModelUsageResponse, ModelUsage};
 
-use crate::endpoint::Api;
-
-const PURPOSE: &str = "models";
-const PREFIX: &str = "usage/";
-const DAY_FORM: &str = "0000-00-00";
-const KEPT_FOR: Duration = Duration::from_secs(366 * 24 * 60 * 60);
-/// Pause between a gateway's writes for one project.
-const PAUSE: Duration = Duration::from_secs(1);
-/// Time for which a write is repeated. Hosts recognize a repeated request for twice as long.
-const RETRY_FOR: Duration = Duration::from_secs(300);
-/// Number of a project's unwritten records beyond which further models count as unknown.
-const MAX_UNWRITTEN: usize = 256;
-
-/// The value of a record; `ModelUsage` describes the fields.
-#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Counts {
-    pub requests: u64,
-    pub incomplete: u64,
-    pub input_tokens: u64,
-    pub cached_input_tokens: u64,
-    pub output_tokens: u64,
-}
-
-/// Counts by the key of their record.
-type Batch = BTreeMap<String, Counts>;
-
-/// Collects counts and writes them. Clones share the counts.
-#[derive(Clone)]
-pub struct Ledger {
-    edge: Edge,
-    /// A project is listed exactly while a task writes for it.
-    unwritten: Arc<Mutex<HashMap<String, Batch>>>,
-}
-
-impl Counts {
-    fn plus(self, other: Counts) -> Counts {
-        Counts {
-            requests: self.requests.saturating_add(other.requests),
-            incomplete: self.incomplete.saturating_add(other.incomplete),
-            input_tokens: self.input_tokens.saturating_add(other.input_tokens),
-            cached_input_tokens: self.cached_input_tokens.saturating_add(other.cached_input_tokens),
-            output_tokens: self.output_tokens.saturating_add(other.output_tokens),
-        }
-    }
-}
-
-impl Ledger {
-    pub fn new(edge: Edge) -> Ledger {
-        Ledger { edge, unwritten: Arc::default() }
-    }
-
-    pub fn add(&self, project: &str, api: Api, model: &str, counts: Counts) {
-        let day: String = Timestamp::from(self.edge.now()).to_string().chars().take(DAY_FORM.len()).collect();
-        let mut unwritten = self.unwritten.lock();
-        let has_writer = unwritten.contains_key(project);
-        let batch = unwritten.entry(project.to_owned()).or_default();
-        let model = if model.is_empty() || batch.len() >= MAX_UNWRITTEN { "unknown" } else { model };
-        let sum = batch.entry(format!("{PREFIX}{day}/{}/{model}", api.name())).or_default();
-        *sum = sum.plus(counts);
-        // A process that exits drops its last meters outside the runtime.
-        if !has_writer && let Ok(runtime) = tokio::runtime::Handle::try_current() {
-            runtime.spawn(self.clone().write_until_idle(project.to_owned()));
-        }
-    }
-
-    async fn write_until_idle(self, project: String) {
-        let room = self.edge.project_room(&project, PURPOSE);
-        while let Some(batch) = self.take(&project) {
-            for (key, counts) in batch {
-                if let Err(error) = Box::pin(add_to_record(&room, &key, counts)).await {
-                    tracing::warn!(project, key, ?counts, %error, "model usage was not stored");
-                }
-            }
-            // A gateway that stops writes without a pause.
-            let _ = timeout(PAUSE, self.edge.closing().cancelled()).await;
-        }
-    }
-
-    fn take(&self, project: &str) -> Option<Batch> {
-        let mut unwritten = self.unwritten.lock();
-        let batch = unwritten.remove(project).filter(|batch| !batch.is_empty())?;
-        unwritten.insert(project.to_owned(), Batch::new());
-        Some(batch)
-    }
-}
-
-/// Adds the counts at most once: a write is planned anew only when it is known to have had no effect.
-async fn add_to_record(room: &Room, key: &str, counts: Counts) -> Result<(), ClientError> {
-    let deadline = Instant::now() + RETRY_FOR;
-    let mut planned: Option<PutEntryRequest> = None;
-    loop {
-        let attempt = async {
-            let write = match planned.clone() {
-                Some(write) => write,
-                None => plan(room, key, counts).await?,
-            };
-            planned = Some(write.clone());
-            room.call(write).await
-        };
-        let Err(error) = attempt.await else { return Ok(()) };
-        match error.reason {
-            _ if Instant::now() >= deadline => return Err(error),
-            Some(ErrorReason::ConditionFailed) => planned = None,
-            _ => sleep(PAUSE).await,
-        }
-    }
-}
-
-async fn plan(room: &Room, key: &str, counts: Counts) -> Result<PutEntryRequest, ClientError> {
-    let stored = room.get::<Counts>(key).await?;
-    let unchanged = entry_condition::Kind::Revision(revision_of(stored.as_ref()));
-    Ok(PutEntryRequest {
-        name: format!("{}/state/{key}", room.path()),
-        value: to_json(&stored.map_or(counts, |stored| stored.value.plus(counts))).into(),
-        ttl: KEPT_FOR.try_into().ok(),
-        condition: Some(EntryCondition { kind: Some(unchanged) }),
-        request_id: Uuid::new_v4().to_string(),
-        ..Default::default()
-    })
-}
+use crate::counts::Counts;
+use crate::ledger::{self, BY_PARTICIPANT, BY_ROOM, OF_PROJECT};
 
 /// Serves `ModelService`.
 pub fn add_methods(services: &mut Services) {
-    services.add(PURPOSE, list);
+    services.add(ledger::PURPOSE, list);
 }
 
 async fn list(ctx: ServiceContext, request: ListModelUsageRequest) -> Result<ListModelUsageResponse, ClientError> {
-    let ListModelUsageRequest { period, page_size, page_token, .. } = request;
-    if !is_period(&period) {
-        let invalid = ApiError::field_invalid("period", "must be YYYY, YYYY-MM, YYYY-MM-DD or empty");
-        return Err(Status::from(invalid).into());
+    let ListModelUsageRequest { parent, period, page_size, page_token, group_by } = request;
+    let invalid = |field, rule| refusal(ApiError::field_invalid(field, rule));
+    // `Services` lets only an operator name another project than its own.
+    let project = if parent.is_empty() { Some(ctx.project()) } else { parent.strip_prefix("projects/") };
+    let project = project.filter(|id| id.parse::<conclave_types::ProjectId>().is_ok());
+    let project = project.ok_or_else(|| invalid("parent", "must be projects/{project} or empty"))?;
+    if !matches!(
+        period.replace(|letter: char| letter.is_ascii_digit(), "0").as_str(),
+        "" | "0000" | "0000-00" | "0000-00-00"
+    ) {
+        return Err(invalid("period", "must be YYYY, YYYY-MM, YYYY-MM-DD or empty"));
     }
-    let prefix = format!("{PREFIX}{period}");
-    let (records, next_page_token) = ctx.room(PURPOSE).page::<Counts>(&prefix, page_size, page_token).await?;
-    let usages = records.into_iter().filter_map(|(key, stored)| {
-        let (rest_of_day, model) = key.split_once('/')?;
-        Some(ModelUsage {
-            day: format!("{period}{rest_of_day}"),
-            model: model.to_owned(),
-            request_count: stored.value.requests,
-            incomplete_count: stored.value.incomplete,
-            input_tokens: stored.value.input_tokens,
-            cached_input_tokens: stored.value.cached_input_tokens,
-            output_tokens: stored.value.output_tokens,
-        })
-    });
+    let group = match group_by.as_str() {
+        "" => OF_PROJECT,
+        "room" => BY_ROOM,
+        "participant" => BY_PARTICIPANT,
+        _ => return Err(invalid("group_by", "must be room, participant or empty")),
+    };
+    let (records, next_page_token) =
+        ledger::room(&ctx.edge, project).page::<Counts>(&format!("{group}{period}"), page_size, page_token).await?;
+    let usages =
+        records.into_iter().filter_map(|(rest, stored)| to_message(group, &format!("{period}{rest}"), stored.value));
     Ok(ListModelUsageResponse { usages: usages.collect(), next_page_token })
 }
 
-fn is_period(text: &str) -> bool {
-    matches!(
-        text.replace(|character: char| character.is_ascii_digit(), "0").as_str(),
-        "" | "0000" | "0000-00" | DAY_FORM
-    )
+fn to_message(group: &str, key: &str, counts: Counts) -> Option<ModelUsage> {
+    let (day, rest) = key.split_once('/')?;
+    let (name, model) = if group == OF_PROJECT { ("", rest) } else { rest.split_once('/')? };
+    let [room, participant] =
+        [BY_ROOM, BY_PARTICIPANT].map(|own| if own == group { name.to_owned() } else { String::new() });
+    Some(ModelUsage {
+        day: day.to_owned(),
+        model: model.to_owned(),
+        room,
+        participant,
+        request_count: counts.requests,
+        incomplete_count: counts.incomplete,
+        estimated_count: counts.estimated,
+        input_tokens: counts.input_tokens,
+        cached_input_tokens: counts.cached_input_tokens,
+        output_tokens: counts.output_tokens,
+        units: counts.units,
+    })
 }

@@ -1,0 +1,69 @@
+//! Keeps a project from naming the responses, items, containers and files that the provider has stored for another.
+//!
+//! The cluster's system rooms `model-ids-N` have an expiring entry `ids/HASH/OWNER` for each id that an answer has
+//! introduced. An id without an entry passes: a client may have made it up, or the operator has stored its object.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use conclave_client::ClientError;
+use conclave_edge::history::{History, Log};
+use conclave_edge::{Edge, Room, Transaction};
+use conclave_proto::v1::{GetRoomRequest, ListEntriesRequest};
+use futures::{StreamExt, TryStreamExt, stream};
+use xxhash_rust::xxh3::xxh3_128;
+
+use crate::ledger;
+
+static HISTORY: History = History { trim: |room| room.drop_oldest(&[Log::Hashed("ids/")]), max_bytes: None };
+/// It decides where stored entries lie, so it must never change.
+const ROOMS: u128 = 8;
+/// OpenAI keeps a response for 30 days, and Anthropic a container.
+const KEPT_FOR: Duration = Duration::from_hours(366 * 24);
+const CONCURRENT_READS: usize = 32;
+
+/// Returns an id that only other projects have.
+pub async fn find_foreign(edge: &Edge, project: &str, ids: BTreeSet<String>) -> Result<Option<String>, ClientError> {
+    if ids.is_empty() {
+        return Ok(None);
+    }
+    let owner = &owner(edge, project).await?;
+    let foreign = move |id: String| async move {
+        let (room, prefix) = place(edge, &id);
+        let own = format!("{prefix}{owner}");
+        let first =
+            room.call(ListEntriesRequest { parent: room.path(), prefix, page_size: 1, ..Default::default() }).await?;
+        // Simple servers give the same id to several projects.
+        let is_foreign = first.entries.iter().any(|entry| entry.key != own) && room.entry(&own).await?.is_none();
+        Ok::<_, ClientError>(is_foreign.then_some(id))
+    };
+    let found: Vec<_> = stream::iter(ids).map(foreign).buffer_unordered(CONCURRENT_READS).try_collect().await?;
+    Ok(found.into_iter().flatten().next())
+}
+
+pub async fn record(edge: Edge, project: String, ids: Vec<String>) {
+    let store = async {
+        let owner = ledger::persist(|| owner(&edge, &project)).await?;
+        for id in &ids {
+            let (room, prefix) = place(&edge, id);
+            let mut transaction = Transaction::default();
+            transaction.put_with_ttl(&format!("{prefix}{owner}"), &(), KEPT_FOR);
+            ledger::commit_once(&room, transaction).await?;
+        }
+        Ok::<(), ClientError>(())
+    };
+    if let Err(error) = Box::pin(store).await {
+        tracing::warn!(project, %error, "the owner of a model's answer was not stored");
+    }
+}
+
+/// Returns a text that no other project has, not even a later one of the same name.
+async fn owner(edge: &Edge, project: &str) -> Result<String, ClientError> {
+    let room = ledger::room(edge, project);
+    Ok(room.call(GetRoomRequest { name: room.path(), ..Default::default() }).await?.room.unwrap_or_default().uid)
+}
+
+fn place(edge: &Edge, id: &str) -> (Room, String) {
+    let hash = xxh3_128(id.trim().to_ascii_lowercase().as_bytes());
+    (edge.cluster_room(&format!("model-ids-{}", hash % ROOMS)).with_history(&HISTORY), format!("ids/{hash:032x}/"))
+}
