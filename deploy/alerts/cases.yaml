@@ -437,3 +437,16 @@ tests:
           exp_annotations: {
             summary: "Events are waiting, and no worker takes them.",
             runbook: "docs/alerts.md#conclaveoutboxstalled"}}]}
+
+  - name: the relay refuses single mails, and later the login
+    interval: 1m
+    input_series:
+      - {series: 'conclave_edge_operation_duration_seconds_count{job="conclave", operation="relay", outcome="refused"}', values: 1+1x15}
+      - {series: 'conclave_edge_operation_duration_seconds_count{job="conclave", operation="relay", outcome="failed"}', values: 1x9 2+1x5}
+    alert_rule_test:
+      - {alertname: ConclaveMailRelayFailing, eval_time: 9m, exp_alerts: []}
+      - {alertname: ConclaveMailRelayFailing, eval_time: 13m, exp_alerts: [{
+          exp_labels: {severity: warning, job: conclave},
+          exp_annotations: {
+            summary: "A gateway cannot hand mail to the relay.",
+            runbook: "docs/alerts.md#conclavemailrelayfailing"}}]}

@@ -252,3 +252,12 @@ groups:
         annotations:
           summary: Events are waiting, and no worker takes them.
           runbook: docs/alerts.md#conclaveoutboxstalled
+
+      - alert: ConclaveMailRelayFailing
+        expr: |-
+          sum by (job) (increase(conclave_edge_operation_duration_seconds_count{job=~"conclave.*", operation="relay", outcome="failed"}[5m])) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A gateway cannot hand mail to the relay.
+          runbook: docs/alerts.md#conclavemailrelayfailing

@@ -42,6 +42,9 @@ config:
     mirror_mib: 128
     meshagent_tool_timeout: 5m
     mail_per_hour: 500
+    mail_relay_connections: 3
+    model_drain: 2m
+    idle_timeout: 20m
     parc_project: studio
     parc_anyone_creates: true
     parc_anyone_reads: true

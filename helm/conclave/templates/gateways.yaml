@@ -89,8 +89,8 @@ spec:
       {{- with include "conclave.scheduling" $gateways | trim }}
       {{- . | nindent 6 }}
       {{- end }}
-      {{- /* After the wait it sends its clients away, and gives calls in work 5 s. */}}
-      terminationGracePeriodSeconds: {{ add $gateways.drainSeconds 20 }}
+      {{- /* After the wait it sends its clients away, and exits once its calls have ended: those of models within 10 min. */}}
+      terminationGracePeriodSeconds: {{ add $gateways.drainSeconds 620 }}
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1

@@ -181,6 +181,7 @@ pub struct GatewayConfig {
     pub metrics: bool,
     /// Cluster name expected in the `aud` claim of tokens; `None` if `aud` is ignored.
     pub token_audience: Option<String>,
+    pub idle_timeout: std::time::Duration,
     /// Home of the content of large files; `None` if all content is embedded.
     pub object_store: Option<StoreUrl>,
     pub edges: EdgesConfig,
@@ -279,6 +280,8 @@ pub fn load_gateway(flags: &GatewayFlags, environment: &[(String, String)]) -> R
         page: layers.required(&options::GATEWAY_PAGE, parse::boolean)?,
         metrics: layers.required(&options::GATEWAY_METRICS, parse::boolean)?,
         token_audience: layers.optional(&options::GATEWAY_TOKEN_AUDIENCE, parse::audience)?,
+        idle_timeout: layers
+            .required(&options::GATEWAY_IDLE_TIMEOUT, |text| parse::duration(text, 30_000..=24 * 3_600_000))?,
         object_store: layers.optional(&options::CLUSTER_OBJECT_STORE, str::parse)?,
         edges,
         log: layers.required(&options::GATEWAY_LOG, parse::log_filter)?,

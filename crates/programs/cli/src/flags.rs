@@ -207,12 +207,18 @@ pub enum Command {
     },
     #[command(flatten)]
     Usage(Box<UsageCommand>),
-    /// List a project's requests and tokens at the model proxy, by day and model (needs an API key)
+    /// List a project's requests and tokens at the model proxy, by day and model
     ModelUsage {
         #[command(flatten)]
         flags: ProjectFlags,
         /// Year, month or day in UTC: YYYY, YYYY-MM or YYYY-MM-DD
         period: Option<String>,
+        /// Print a row for each room or participant
+        #[arg(long, value_parser = ["room", "participant"])]
+        by: Option<String>,
+        /// List the rows of every project (needs an operator)
+        #[arg(long, conflicts_with = "project")]
+        all_projects: bool,
     },
     /// List a project's revoked participants and tokens
     #[command(after_help = project::CREDENTIAL_HELP)]

@@ -91,7 +91,9 @@ async fn run(command: Command) -> Result<()> {
             verbs::revocations::revoke_or_restore_participant(&flags, command).await
         }
         Command::Usage(command) => Box::pin(verbs::usage::run(*command)).await,
-        Command::ModelUsage { flags, period } => verbs::model_usage::list(&flags, period.unwrap_or_default()).await,
+        Command::ModelUsage { flags, period, by, all_projects } => {
+            verbs::model_usage::list(&flags, verbs::model_usage::Selection { period, by, all_projects }).await
+        }
         Command::Revocations { flags } => verbs::revocations::list(&flags).await,
         Command::Providers { flags, command } => verbs::providers::run(&flags, command).await,
         Command::Mesh(_) => unreachable!("`main` runs this command outside of the runtime"),

@@ -25,7 +25,13 @@ impl MailConfig {
             None => None,
         };
         let domains = layers.optional(&options::GATEWAY_MAIL_DOMAINS, str::parse::<Domains>)?.unwrap_or_default();
-        let relay = layers.optional(&options::GATEWAY_MAIL_RELAY, str::parse::<Relay>)?;
+        let connections = layers.required(&options::GATEWAY_MAIL_RELAY_CONNECTIONS, |text| {
+            text.parse()
+                .ok()
+                .filter(|count| (1..=1_000).contains(count))
+                .ok_or_else(|| "a number from 1 to 1000".to_owned())
+        })?;
+        let relay = layers.optional(&options::GATEWAY_MAIL_RELAY, |url| Relay::new(url, &domains, connections))?;
         if relay.is_some() && domains.is_empty() {
             return Err(ConfigError::Conflict {
                 problem: "with gateway.mail_relay, any project could send from any address".to_owned(),

@@ -4,7 +4,7 @@ use conclave_meshagent::LiveKit;
 use conclave_models::{Provider, ProviderKey, ProviderUrl};
 
 use super::options::{self, Spec};
-use super::parse::Rule;
+use super::parse::{self, Rule};
 use super::{ConfigError, Layers};
 use crate::flags::ModelFlags;
 
@@ -32,7 +32,8 @@ impl ModelsConfig {
         let models = |text: &str| text.split(',').map(model).collect::<Result<Vec<_>, _>>();
         let memory_models = layers.optional(&options::GATEWAY_OPENAI_MEMORY_MODELS, models)?.unwrap_or_default();
         let embedding_model = layers.optional(&options::GATEWAY_OPENAI_EMBEDDING_MODEL, model)?;
-        let proxy = conclave_models::Options { openai, anthropic };
+        let drain = layers.required(&options::GATEWAY_MODEL_DRAIN, |text| parse::duration(text, 0..=10 * 60_000))?;
+        let proxy = conclave_models::Options { openai, anthropic, drain };
         Ok(ModelsConfig { proxy, memory_models, embedding_model, livekit: livekit(layers)? })
     }
 
@@ -85,7 +86,7 @@ mod tests {
 
     #[test]
     fn proxy_is_off_until_an_option_of_conclave_names_a_provider() {
-        assert_eq!(load("OPENAI_API_KEY", "personal"), Ok(ModelsConfig::default()));
+        assert_eq!(load("OPENAI_API_KEY", "personal").unwrap().proxy.openai, None);
         let proxy = load("CONCLAVE_GATEWAY_OPENAI_KEY", "operator").unwrap().proxy;
         assert!(proxy.openai.is_some() && proxy.anthropic.is_none());
     }

@@ -25,6 +25,9 @@ pub struct MailFlags {
     /// Maximum number of recipients that one mailbox writes to in an hour; 0 forbids sending [default: 1000]
     #[arg(long, value_name = "NUMBER")]
     pub mail_per_hour: Option<String>,
+    /// Maximum number of connections from one gateway to the relay: 1 to 1000 [default: 32]
+    #[arg(long, value_name = "NUMBER")]
+    pub mail_relay_connections: Option<String>,
 }
 
 impl MailFlags {
@@ -37,6 +40,7 @@ impl MailFlags {
             (&options::GATEWAY_MAIL_DOMAINS, &self.mail_domains),
             (&options::GATEWAY_MAIL_RELAY, &self.mail_relay),
             (&options::GATEWAY_MAIL_PER_HOUR, &self.mail_per_hour),
+            (&options::GATEWAY_MAIL_RELAY_CONNECTIONS, &self.mail_relay_connections),
         ];
         pairs.into_iter().filter_map(|(spec, text)| Some((spec, text.clone()?))).collect()
     }

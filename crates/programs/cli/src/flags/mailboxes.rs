@@ -19,6 +19,9 @@ pub enum MailboxesCommand {
         /// Take mail from any sender, not only from the room's participants
         #[arg(long)]
         public: bool,
+        /// Also store each attachment as a file of its own
+        #[arg(long)]
+        save_attachments: bool,
         /// Label of the mailbox; may be repeated
         #[arg(long = "annotation", value_name = "KEY=VALUE", value_parser = parse_key_value_pair)]
         annotations: Vec<(String, String)>,
@@ -43,6 +46,9 @@ pub enum MailboxesCommand {
         /// Take mail from any sender; `--public=false` ends this
         #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         public: Option<bool>,
+        /// Also store each attachment as a file of its own; `--save-attachments=false` ends this
+        #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+        save_attachments: Option<bool>,
         /// Label that replaces all earlier ones; may be repeated
         #[arg(long = "annotation", value_name = "KEY=VALUE", value_parser = parse_key_value_pair)]
         annotations: Vec<(String, String)>,

@@ -19,6 +19,9 @@ pub struct ModelFlags {
     /// Key that the model proxy sends to the server with Anthropic's API; prefer CONCLAVE_GATEWAY_ANTHROPIC_KEY
     #[arg(long, value_name = "KEY")]
     pub anthropic_key: Option<String>,
+    /// Time for which a stopping gateway lets the answers of models go on: 0s to 10m [default: 45s]
+    #[arg(long, value_name = "DURATION")]
+    pub model_drain: Option<String>,
     /// Chat models with which memories extract facts, separated by commas; the first is the default
     #[arg(long, value_name = "MODELS")]
     pub openai_memory_models: Option<String>,
@@ -44,6 +47,7 @@ impl ModelFlags {
             (&options::GATEWAY_OPENAI_KEY, &self.openai_key),
             (&options::GATEWAY_ANTHROPIC_URL, &self.anthropic_url),
             (&options::GATEWAY_ANTHROPIC_KEY, &self.anthropic_key),
+            (&options::GATEWAY_MODEL_DRAIN, &self.model_drain),
             (&options::GATEWAY_OPENAI_MEMORY_MODELS, &self.openai_memory_models),
             (&options::GATEWAY_OPENAI_EMBEDDING_MODEL, &self.openai_embedding_model),
             (&options::GATEWAY_LIVEKIT_URL, &self.livekit_url),

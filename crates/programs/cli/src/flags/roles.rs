@@ -144,6 +144,9 @@ pub struct GatewayFlags {
     /// names but not this name
     #[arg(long, value_name = "NAME")]
     pub token_audience: Option<String>,
+    /// Time after which an unused HTTP/1 connection is closed; above the load balancer's: 30s to 24h [default: 620s]
+    #[arg(long, value_name = "DURATION")]
+    pub idle_timeout: Option<String>,
     /// S3-compatible store for the content of large files; the AWS_* variables configure it
     #[arg(long, value_name = "s3://BUCKET[/PREFIX]")]
     pub object_store: Option<String>,
@@ -256,6 +259,7 @@ impl GatewayFlags {
             (&options::GATEWAY_PAGE, &self.page),
             (&options::GATEWAY_METRICS, &self.metrics),
             (&options::GATEWAY_TOKEN_AUDIENCE, &self.token_audience),
+            (&options::GATEWAY_IDLE_TIMEOUT, &self.idle_timeout),
             (&options::CLUSTER_OBJECT_STORE, &self.object_store),
             (&options::GATEWAY_MESH_CLAIM_TTL, &self.mesh_claim_ttl),
             (&options::GATEWAY_OUTGOING_ALLOW, &self.outgoing_allow),

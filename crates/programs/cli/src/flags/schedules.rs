@@ -15,6 +15,8 @@ use super::moment::moment;
 pub enum SchedulesCommand {
     /// Create a schedule; needs --queue, and one of --cron, --every and --at
     Create(Box<ScheduleChange>),
+    /// Create a schedule, or replace all its settings; an unchanged timing keeps its next run
+    Put(Box<ScheduleChange>),
     /// List schedules
     List {
         /// Name of the room; without it, all rooms
@@ -81,6 +83,9 @@ pub struct ScheduleChange {
     /// Delay after which a run counts as missed [default: 1m]
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub grace: Option<Duration>,
+    /// Skip a run while the last item is still in the queue; `--skip-if-waiting=false` ends this
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub skip_if_waiting: Option<bool>,
 }
 
 #[derive(Debug, Clone, Copy, ValueEnum)]

@@ -86,6 +86,12 @@ pub struct QuotaLimits {
     /// Number of containers, or `none`
     #[arg(long, value_name = "N", value_parser = count)]
     pub containers: Option<Limit>,
+    /// Input and output tokens of models on one day in UTC, or `none`
+    #[arg(long, value_name = "N", value_parser = count)]
+    pub model_tokens_per_day: Option<Limit>,
+    /// Input and output tokens of models in one month of the calendar, or `none`
+    #[arg(long, value_name = "N", value_parser = count)]
+    pub model_tokens_per_month: Option<Limit>,
 }
 
 /// A new limit; `None` removes it.

@@ -18,8 +18,17 @@ pub enum WebhooksCommand {
     /// Print one webhook
     Get(WebhookArgs),
     /// Change the settings that are given
-    Update(WebhookChange),
-    /// Stop sending events; those of the meantime are not kept
+    Update {
+        #[command(flatten)]
+        change: WebhookChange,
+        /// Time for which requests are also signed with the previous secret, such as 24h
+        #[arg(long, value_name = "DURATION", value_parser = super::duration::parse, requires = "secret_file")]
+        secret_overlap: Option<std::time::Duration>,
+        /// Stop sending the header Authorization
+        #[arg(long, conflicts_with = "authorization_file")]
+        no_authorization: bool,
+    },
+    /// Stop sending events; `recover` sends those of the meantime
     Pause(WebhookArgs),
     /// Send events again
     Resume(WebhookArgs),
@@ -37,6 +46,17 @@ pub enum WebhooksCommand {
     Attempts(WebhookDeliveryArgs),
     /// Send the event of a delivery again
     Redeliver(WebhookDeliveryArgs),
+    /// Send the events of all failed deliveries again, including those of a pause
+    Recover {
+        #[command(flatten)]
+        target: WebhookArgs,
+        /// Time of the oldest event, such as 2030-01-31T09:00:00Z
+        #[arg(long, value_name = "TIME", value_parser = super::moment::moment)]
+        since: Option<prost_types::Timestamp>,
+        /// Also repeat successful deliveries, which are kept for a day
+        #[arg(long)]
+        include_succeeded: bool,
+    },
     /// Ask a web service to join a room
     Call(RoomCallArgs),
     /// Manage URLs that send to a queue
@@ -84,6 +104,26 @@ pub enum IncomingCommand {
     Resume(IncomingArgs),
     /// Delete an incoming webhook
     Delete(IncomingArgs),
+    /// List the accepted and refused requests, newest first
+    Arrivals {
+        #[command(flatten)]
+        target: IncomingArgs,
+        /// Maximum number of requests
+        #[arg(long, default_value_t = 100)]
+        limit: usize,
+    },
+    /// Print the body of a request
+    Body(ArrivalArgs),
+    /// Send a request to the queue again
+    Replay(ArrivalArgs),
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct ArrivalArgs {
+    #[command(flatten)]
+    pub target: IncomingArgs,
+    /// Id of the request, as `arrivals` prints it
+    pub arrival: String,
 }
 
 #[derive(Debug, Clone, Args)]
@@ -108,6 +148,9 @@ pub struct WebhookChange {
     /// File with the secret; - is standard input [default for a new webhook: a random secret]
     #[arg(long, value_name = "FILE")]
     pub secret_file: Option<PathBuf>,
+    /// File with the value of the header Authorization, such as `Bearer TOKEN`
+    #[arg(long, value_name = "FILE")]
+    pub authorization_file: Option<PathBuf>,
 }
 
 #[derive(Debug, Clone, Args)]

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use anyhow::{Context, Result};
 use conclave_auth::EdgeKey;
 use conclave_cluster::{ClusterToken, MetaClient, TableClient};
-use conclave_edge::Environment;
 use conclave_edge::outgoing::Outgoing;
+use conclave_edge::{Edge, Environment, Limits};
 use conclave_gateway::{Gateway, GatewayOptions, ServiceHandler};
 use conclave_network::Incoming;
 use conclave_objects::{Objects, StoreUrl};
@@ -69,6 +69,7 @@ impl Assembly {
             signer: edges::token_signer(table.table(), token),
             revocations: revocations.subscribe(),
             closing,
+            finishing: gateway.finishing(),
             tls: false,
             meter: Arc::new(conclave_edge::Unmetered),
             outgoing: Arc::new(Outgoing::new(edges_config.outgoing.clone())),
@@ -93,8 +94,10 @@ impl Assembly {
     /// Serves `clients` and the clients in this process, until `stop` is cancelled.
     pub async fn serve(self, clients: Incoming, stop: CancellationToken) {
         let Assembly { containers, ledger, table, gateway, environment, operations, revocations, edges_config } = self;
+        let edge = Edge::new("services", environment.clone(), Limits::default());
+        gateway.add_figures(vec![Arc::new(edge.clone())]);
         let services: Arc<ServiceHandler> =
-            services::handler(&ledger, &environment, &containers, operations.as_ref(), &edges_config);
+            services::handler(edge, &ledger, &environment, &containers, operations.as_ref(), &edges_config);
         gateway.mount_services(&services);
         let tethers = services::tethers(&environment);
         gateway.mount_tethers(&tethers);

@@ -51,6 +51,7 @@ pub(super) fn options(config: &GatewayConfig, network: Network) -> Result<Gatewa
     Ok(GatewayOptions {
         reflection: config.reflection,
         metrics: config.metrics,
+        max_connection_idle: config.idle_timeout,
         token_audience: config.token_audience.clone(),
         objects: open_objects(config.object_store.as_ref())?,
         network,

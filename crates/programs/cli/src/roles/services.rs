@@ -11,13 +11,14 @@ use crate::config::{EdgesConfig, JobsConfig};
 
 /// Returns the handler of all methods with `KIND_SERVICE`.
 pub(super) fn handler(
+    edge: Edge,
     ledger: &conclave_usage::Ledger,
     environment: &Environment,
     containers: &Containers,
     operations: Option<&Arc<conclave_operations::Operations>>,
     config: &EdgesConfig,
 ) -> Arc<ServiceHandler> {
-    let mut services = Services::new(Edge::new("services", environment.clone(), Limits::default()));
+    let mut services = Services::new(edge);
     conclave_runs::add_methods(&mut services);
     conclave_containers::add_methods(&mut services, containers);
     conclave_archives::add_methods(&mut services);

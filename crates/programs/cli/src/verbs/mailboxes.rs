@@ -10,7 +10,8 @@ use super::access_output::{self, optional, time};
 use super::{payload, rooms};
 use crate::flags::{ClientFlags, MailboxArgs, MailboxesCommand, Output, SendMailArgs};
 
-const COLUMNS: [&str; 7] = ["address", "room", "queue", "public", "annotations", "create_time", "paused"];
+const COLUMNS: [&str; 8] =
+    ["address", "room", "queue", "public", "annotations", "create_time", "paused", "save_attachments"];
 const SENT_COLUMNS: [&str; 6] = ["mail_id", "send_time", "participant", "recipient", "code", "reason"];
 
 pub async fn run(flags: &ClientFlags, command: MailboxesCommand) -> Result<()> {
@@ -30,21 +31,30 @@ pub async fn run(flags: &ClientFlags, command: MailboxesCommand) -> Result<()> {
             client.call(v1::UpdateMailboxRequest { name: name(target), paused, ..Default::default() }).await?.mailbox
         }
         MailboxesCommand::Get(target) => client.call(v1::GetMailboxRequest { name: name(&target) }).await?.mailbox,
-        MailboxesCommand::Create { target, queue, public, annotations } => {
+        MailboxesCommand::Create { target, queue, public, save_attachments, annotations } => {
             let (parent, address) = (rooms::name(&target.room), target.mailbox);
             let annotations = annotations.into_iter().collect();
             client
-                .call(v1::CreateMailboxRequest { parent, address, queue, public, annotations, ..Default::default() })
+                .call(v1::CreateMailboxRequest {
+                    parent,
+                    address,
+                    queue,
+                    public,
+                    save_attachments,
+                    annotations,
+                    ..Default::default()
+                })
                 .await?
                 .mailbox
         }
-        MailboxesCommand::Update { target, move_to: new_room, queue, public, annotations } => {
+        MailboxesCommand::Update { target, move_to: new_room, queue, public, save_attachments, annotations } => {
             let (name, annotations) = (name(&target), annotations.into_iter().collect());
             let request = v1::UpdateMailboxRequest {
                 name,
                 new_room,
                 queue,
                 public,
+                save_attachments,
                 annotations,
                 update_mask: None,
                 ..Default::default()
@@ -105,7 +115,16 @@ fn name(target: &MailboxArgs) -> String {
 }
 
 fn record(
-    v1::Mailbox { address, room, queue, public, annotations, create_time, paused, .. }: v1::Mailbox,
+    v1::Mailbox { address, room, queue, public, save_attachments, annotations, create_time, paused, .. }: v1::Mailbox,
 ) -> Vec<Value> {
-    vec![json!(address), json!(room), json!(queue), json!(public), json!(annotations), time(create_time), json!(paused)]
+    vec![
+        json!(address),
+        json!(room),
+        json!(queue),
+        json!(public),
+        json!(annotations),
+        time(create_time),
+        json!(paused),
+        json!(save_attachments),
+    ]
 }

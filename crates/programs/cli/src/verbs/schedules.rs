@@ -15,7 +15,7 @@ use super::service_records::{mask, parent, print_deleted, print_details, row, wo
 use crate::flags::schedules::{Missed, ScheduleArgs, ScheduleChange, SchedulesCommand};
 use crate::flags::{ClientFlags, Output, written_duration};
 
-const COLUMNS: [&str; 7] = ["room", "id", "queue", "timing", "paused", "next_run_time", "last_run"];
+const COLUMNS: [&str; 8] = ["room", "id", "queue", "timing", "paused", "next_run_time", "last_run", "wait_reason"];
 const RUN_COLUMNS: [&str; 6] = ["number", "schedule_time", "end_time", "state", "manual", "error"];
 const SHOWN_NEXT_RUNS: u32 = 5;
 
@@ -23,10 +23,11 @@ pub async fn run(flags: &ClientFlags, command: SchedulesCommand) -> Result<()> {
     let client = flags.connect().await?;
     let output = flags.output;
     let paused = matches!(command, SchedulesCommand::Pause(_));
+    let replace = matches!(command, SchedulesCommand::Put(_));
     let schedule = match command {
-        SchedulesCommand::Create(change) => {
+        SchedulesCommand::Create(change) | SchedulesCommand::Put(change) => {
             let v1::UpdateScheduleRequest { name, settings, .. } = update_of(*change)?;
-            client.call(v1::CreateScheduleRequest { name, settings, ..Default::default() }).await?.schedule
+            client.call(v1::CreateScheduleRequest { name, settings, replace, ..Default::default() }).await?.schedule
         }
         SchedulesCommand::Update(change) => client.call(update_of(*change)?).await?.schedule,
         SchedulesCommand::Pause(target) | SchedulesCommand::Resume(target) => {
@@ -70,6 +71,7 @@ async fn get(client: &Client, output: Output, target: &ScheduleArgs) -> Result<(
         // An unspecified treatment means `One`, which is the next value.
         ("missed", word(settings.missed_runs().max(MissedRuns::One).as_str_name())),
         ("grace", json!(settings.grace.as_ref().and_then(ms_of_duration).map(written_duration))),
+        ("skip_if_waiting", json!(settings.skip_if_waiting)),
         ("headers", json!(settings.headers)),
         ("text", json!(String::from_utf8_lossy(&settings.body))),
     ];
@@ -94,6 +96,7 @@ fn update_of(change: ScheduleChange) -> Result<v1::UpdateScheduleRequest> {
         ("headers", !change.headers.is_empty()),
         ("missed_runs", change.missed.is_some()),
         ("grace", change.grace.is_some()),
+        ("skip_if_waiting", change.skip_if_waiting.is_some()),
     ]);
     ensure!(update_mask.is_some(), "no setting is given: use flags such as --queue and --cron");
     let missed_runs = match change.missed {
@@ -110,6 +113,7 @@ fn update_of(change: ScheduleChange) -> Result<v1::UpdateScheduleRequest> {
         content_type: content_type.into(),
         headers: change.headers.into_iter().collect(),
         missed_runs: missed_runs.into(),
+        skip_if_waiting: change.skip_if_waiting.unwrap_or_default(),
         grace: change.grace.map(prost_types::Duration::try_from).transpose()?,
         ..Default::default()
     };
@@ -133,7 +137,17 @@ fn record(schedule: Schedule) -> Vec<Value> {
         Timing::Time(time) => format!("at {time}"),
     });
     let last_run = schedule.last_run.map(|run| word(run.state().as_str_name())).unwrap_or_default();
-    row(&schedule.name, vec![json!(queue), json!(timing), json!(paused), time(schedule.next_run_time), last_run])
+    row(
+        &schedule.name,
+        vec![
+            json!(queue),
+            json!(timing),
+            json!(paused),
+            time(schedule.next_run_time),
+            last_run,
+            optional(&schedule.wait_reason),
+        ],
+    )
 }
 
 fn run_record(run: &ScheduleRun) -> Vec<Value> {

@@ -52,18 +52,31 @@ async fn quota(client: &Client, parent: String, command: QuotaCommand, output: O
                 rooms: limits.rooms.map_or(old.rooms, |limit| limit.0),
                 stored_bytes: limits.stored_bytes.map_or(old.stored_bytes, |limit| limit.0),
                 containers: limits.containers.map_or(old.containers, |limit| limit.0),
+                model_tokens_per_day: limits.model_tokens_per_day.map_or(old.model_tokens_per_day, |limit| limit.0),
+                model_tokens_per_month: limits
+                    .model_tokens_per_month
+                    .map_or(old.model_tokens_per_month, |limit| limit.0),
                 ..new
             })
         }
     };
     if let Some(quota) = changed {
-        if limits(&quota) == [None; 5] {
+        if limits(&quota) == [None; 7] {
             client.call(v1::DeleteQuotaRequest { parent, subject: quota.subject }).await?;
         } else {
             client.call(v1::PutQuotaRequest { parent, quota: Some(quota) }).await?;
         }
     }
-    let columns = ["subject", "requests_per_second", "connections", "rooms", "stored_bytes", "containers"];
+    let columns = [
+        "subject",
+        "requests_per_second",
+        "connections",
+        "rooms",
+        "stored_bytes",
+        "containers",
+        "model_tokens_per_day",
+        "model_tokens_per_month",
+    ];
     let quotas = client.call(list).await?.quotas;
     access_output::list(output, &columns, quotas.iter().map(|quota| record(&[&quota.subject], limits(quota))))
 }
@@ -73,8 +86,16 @@ fn unlimited(QuotaSubject { room, participant }: QuotaSubject) -> Quota {
     Quota { subject: named.unwrap_or_else(|| "project".into()), ..Default::default() }
 }
 
-fn limits(quota: &Quota) -> [Option<u64>; 5] {
-    [quota.requests_per_second, quota.connections, quota.rooms, quota.stored_bytes, quota.containers]
+fn limits(quota: &Quota) -> [Option<u64>; 7] {
+    [
+        quota.requests_per_second,
+        quota.connections,
+        quota.rooms,
+        quota.stored_bytes,
+        quota.containers,
+        quota.model_tokens_per_day,
+        quota.model_tokens_per_month,
+    ]
 }
 
 async fn list_days(client: &Client, projects: Vec<String>, period: String, output: Output) -> Result<()> {
@@ -123,12 +144,13 @@ async fn list_rooms(client: &Client, parent: String, output: Output) -> Result<(
     rooms.sort_by_key(|room| Reverse(room.stored_bytes));
     let records = rooms.iter().map(|room| {
         let parts = [room.stored_bytes, room.state_bytes, room.queue_bytes, room.message_bytes];
-        let numbers = parts.into_iter().chain([room.document_bytes, room.file_bytes, room.table_bytes]);
+        let numbers =
+            parts.into_iter().chain([room.document_bytes, room.file_bytes, room.table_bytes, room.secret_bytes]);
         record(&[room.name.trim_start_matches("rooms/")], numbers)
     });
     access_output::list(
         output,
-        &["room", "stored_bytes", "state", "queues", "messages", "documents", "files", "tables"],
+        &["room", "stored_bytes", "state", "queues", "messages", "documents", "files", "tables", "secrets"],
         records,
     )
 }
@@ -154,9 +176,24 @@ async fn list_events(client: &Client, project: String, filter: AuditFilter, outp
     let records = events.iter().take(filter.limit).map(|event| {
         let v1::AuditEvent { time, kind, method, resource, participant, credential, reason, detail, count, .. } = event;
         let time = time.unwrap_or_default().to_string();
-        record(&[&time, kind, method, resource, participant, credential, reason], [json!(count), json!(detail)])
+        record(
+            &[&time, kind, method, resource, participant, credential, reason],
+            [json!(count), json!(detail), json!(event.address), json!(event.forwarded_for)],
+        )
     });
-    let columns = ["time", "kind", "method", "resource", "participant", "credential", "reason", "count", "detail"];
+    let columns = [
+        "time",
+        "kind",
+        "method",
+        "resource",
+        "participant",
+        "credential",
+        "reason",
+        "count",
+        "detail",
+        "address",
+        "forwarded_for",
+    ];
     access_output::list(output, &columns, records)
 }
 

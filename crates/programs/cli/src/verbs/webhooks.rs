@@ -18,7 +18,7 @@ use super::service_records::{mask, parent, print_deleted, print_details, row, wo
 use crate::flags::webhooks::{RoomCallArgs, WebhookArgs, WebhookChange, WebhookDeliveryArgs, WebhooksCommand};
 use crate::flags::{ClientFlags, Output};
 
-const COLUMNS: [&str; 6] = ["room", "id", "url", "events", "paused", "failing_since_time"];
+const COLUMNS: [&str; 7] = ["room", "id", "url", "events", "paused", "failing_since_time", "pause_reason"];
 const DELIVERY_COLUMNS: [&str; 7] = ["id", "time", "room", "type", "state", "attempts", "next_attempt_time"];
 const ATTEMPT_COLUMNS: [&str; 4] = ["start_time", "duration_ms", "status", "error"];
 
@@ -28,14 +28,30 @@ pub async fn run(flags: &ClientFlags, command: WebhooksCommand) -> Result<()> {
     let paused = matches!(command, WebhooksCommand::Pause(_));
     let webhook = match command {
         WebhooksCommand::Create(change) => {
-            let v1::UpdateWebhookRequest { name, settings, secret, .. } = update_of(change)?;
-            let created =
-                client.call(v1::CreateWebhookRequest { name, settings, secret, ..Default::default() }).await?;
+            let v1::UpdateWebhookRequest { name, settings, secret, authorization, .. } = update_of(change)?;
+            let authorization = authorization.unwrap_or_default();
+            let created = client
+                .call(v1::CreateWebhookRequest { name, settings, secret, authorization, ..Default::default() })
+                .await?;
             let secret = vec![("secret", json!(created.secret))];
             return print_details(output, &COLUMNS, record(created.webhook.unwrap_or_default()), secret);
         }
         WebhooksCommand::Get(target) => client.call(v1::GetWebhookRequest { name: name(&target) }).await?.webhook,
-        WebhooksCommand::Update(change) => client.call(update_of(change)?).await?.webhook,
+        WebhooksCommand::Update { change, secret_overlap, no_authorization } => {
+            let mut update = update_of(change)?;
+            update.secret_overlap = secret_overlap.map(TryInto::try_into).transpose()?;
+            update.authorization = update.authorization.or(no_authorization.then(String::new));
+            client.call(update).await?.webhook
+        }
+        WebhooksCommand::Recover { target, since, include_succeeded } => {
+            let request = v1::RecoverWebhookRequest {
+                name: name(&target),
+                start_time: since,
+                include_succeeded,
+                ..Default::default()
+            };
+            return recover(&client, output, request).await;
+        }
         WebhooksCommand::Pause(target) | WebhooksCommand::Resume(target) => {
             let settings = Some(WebhookSettings { paused, ..Default::default() });
             let update_mask = mask(&[("paused", true)]);
@@ -98,6 +114,19 @@ async fn deliveries(client: &Client, output: Output, target: &WebhookArgs, limit
     access_output::list(output, &DELIVERY_COLUMNS, records)
 }
 
+async fn recover(client: &Client, output: Output, mut request: v1::RecoverWebhookRequest) -> Result<()> {
+    let mut count = 0;
+    loop {
+        let page = client.call(request.clone()).await?;
+        count += page.redelivered_count;
+        if page.next_page_token.is_empty() {
+            return access_output::one(output, &["redelivered"], vec![json!(count)]);
+        }
+        eprintln!("{count} deliveries so far");
+        request.page_token = page.next_page_token;
+    }
+}
+
 async fn call(client: &Client, flags: &ClientFlags, arguments: RoomCallArgs) -> Result<()> {
     let request = v1::SendRoomCallRequest {
         parent: parent(Some(&arguments.room)),
@@ -114,7 +143,9 @@ async fn call(client: &Client, flags: &ClientFlags, arguments: RoomCallArgs) -> 
     access_output::one(flags.output, &ATTEMPT_COLUMNS, attempt_record(&attempt))
 }
 
-fn update_of(WebhookChange { target, url, events, secret_file }: WebhookChange) -> Result<v1::UpdateWebhookRequest> {
+fn update_of(
+    WebhookChange { target, url, events, secret_file, authorization_file }: WebhookChange,
+) -> Result<v1::UpdateWebhookRequest> {
     let update_mask = mask(&[("url", url.is_some()), ("events", !events.is_empty())]);
     let settings = WebhookSettings { url: url.unwrap_or_default(), events, ..Default::default() };
     let settings = update_mask.is_some().then_some(settings);
@@ -123,6 +154,7 @@ fn update_of(WebhookChange { target, url, events, secret_file }: WebhookChange) 
         settings,
         update_mask,
         secret: read_secret(secret_file)?,
+        authorization: Some(read_secret(authorization_file)?).filter(|header| !header.is_empty()),
         ..Default::default()
     })
 }
@@ -146,7 +178,16 @@ fn delivery_name(arguments: &WebhookDeliveryArgs) -> String {
 
 fn record(webhook: Webhook) -> Vec<Value> {
     let WebhookSettings { url, events, paused, .. } = webhook.settings.unwrap_or_default();
-    row(&webhook.name, vec![json!(url), json!(events), json!(paused), time(webhook.failing_since_time)])
+    row(
+        &webhook.name,
+        vec![
+            json!(url),
+            json!(events),
+            json!(paused),
+            time(webhook.failing_since_time),
+            optional(&webhook.pause_reason),
+        ],
+    )
 }
 
 fn delivery_record(delivery: WebhookDelivery) -> Vec<Value> {

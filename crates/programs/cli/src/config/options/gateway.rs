@@ -114,3 +114,14 @@ pub static GATEWAY_LOG_FORMAT: Spec = Spec {
     example: "text",
     since: "0.1.0",
 };
+
+pub static GATEWAY_IDLE_TIMEOUT: Spec = Spec {
+    section: Section::Gateway,
+    name: "idle_timeout",
+    flag: "idle-timeout",
+    kind: Kind::Text,
+    meaning: "Time after which an unused HTTP/1 connection is closed; above the load balancer's: 30s to 24h.",
+    default: Some("620s"),
+    example: "620s",
+    since: "0.4.0",
+};

@@ -67,3 +67,14 @@ pub static GATEWAY_MAIL_PER_HOUR: Spec = Spec {
     example: "1000",
     since: "0.3.0",
 };
+
+pub static GATEWAY_MAIL_RELAY_CONNECTIONS: Spec = Spec {
+    section: Section::Gateway,
+    name: "mail_relay_connections",
+    flag: "mail-relay-connections",
+    kind: Kind::Integer,
+    meaning: "Maximum number of connections from one gateway to the relay: 1 to 1000.",
+    default: Some("32"),
+    example: "32",
+    since: "0.4.0",
+};

@@ -103,3 +103,14 @@ pub static GATEWAY_LIVEKIT_SECRET: Spec = Spec {
 
 /// The options whose values no message shows.
 pub static PROVIDER_SECRETS: [&Spec; 3] = [&GATEWAY_OPENAI_KEY, &GATEWAY_ANTHROPIC_KEY, &GATEWAY_LIVEKIT_SECRET];
+
+pub static GATEWAY_MODEL_DRAIN: Spec = Spec {
+    section: Section::Gateway,
+    name: "model_drain",
+    flag: "model-drain",
+    kind: Kind::Text,
+    meaning: "Time for which a stopping gateway lets the answers of models go on: 0s to 10m.",
+    default: Some("45s"),
+    example: "45s",
+    since: "0.4.0",
+};

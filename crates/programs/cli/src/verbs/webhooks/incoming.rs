@@ -8,11 +8,14 @@ use serde_json::{Value, json};
 
 use super::read_secret;
 use crate::flags::ClientFlags;
-use crate::flags::webhooks::{IncomingArgs, IncomingCommand, WebhookSender};
-use crate::verbs::access_output;
+use crate::flags::webhooks::{ArrivalArgs, IncomingArgs, IncomingCommand, WebhookSender};
+use crate::verbs::access_output::{self, optional, time};
+use crate::verbs::print;
 use crate::verbs::service_records::{mask, parent, print_deleted, print_details, row, word};
 
 const COLUMNS: [&str; 6] = ["room", "id", "queue", "sender", "paused", "url"];
+const ARRIVAL_COLUMNS: [&str; 8] =
+    ["id", "time", "status", "event_id", "size_bytes", "duplicate", "replay_time", "error"];
 
 pub async fn run(client: &Client, flags: &ClientFlags, command: IncomingCommand) -> Result<()> {
     let paused = matches!(command, IncomingCommand::Pause(_));
@@ -29,6 +32,18 @@ pub async fn run(client: &Client, flags: &ClientFlags, command: IncomingCommand)
             return print_details(flags.output, &COLUMNS, row, more);
         }
         IncomingCommand::List { room } => return list(client, flags, parent(room.as_ref())).await,
+        IncomingCommand::Arrivals { target, limit } => return arrivals(client, flags, name(&target), limit).await,
+        IncomingCommand::Body(target) => return print_body(client, arrival_name(&target)).await,
+        IncomingCommand::Replay(target) => {
+            let replayed = client
+                .call(v1::ReplayWebhookArrivalRequest { name: arrival_name(&target), ..Default::default() })
+                .await?;
+            return access_output::one(
+                flags.output,
+                &ARRIVAL_COLUMNS,
+                arrival_record(replayed.arrival.unwrap_or_default()),
+            );
+        }
         IncomingCommand::Get(target) => {
             client.call(v1::GetIncomingWebhookRequest { name: name(&target) }).await?.incoming_webhook
         }
@@ -66,6 +81,54 @@ async fn list(client: &Client, flags: &ClientFlags, parent: String) -> Result<()
         .list_all(request, |page| page.incoming_webhooks.into_iter().map(|webhook| record(flags, webhook)).collect())
         .await?;
     access_output::list(flags.output, &COLUMNS, records)
+}
+
+async fn arrivals(client: &Client, flags: &ClientFlags, parent: String, limit: usize) -> Result<()> {
+    let mut request = v1::ListWebhookArrivalsRequest { parent, ..Default::default() };
+    let mut arrivals = Vec::new();
+    while arrivals.len() <= limit {
+        let page = client.call(request.clone()).await?;
+        arrivals.extend(page.arrivals);
+        request.page_token = page.next_page_token;
+        if request.page_token.is_empty() {
+            break;
+        }
+    }
+    if arrivals.len() > limit {
+        eprintln!("There are more than {limit} requests: raise --limit to see them.");
+    }
+    access_output::list(flags.output, &ARRIVAL_COLUMNS, arrivals.into_iter().take(limit).map(arrival_record))
+}
+
+async fn print_body(client: &Client, name: String) -> Result<()> {
+    let mut offset = 0;
+    loop {
+        let found = client.call(v1::GetWebhookArrivalRequest { name: name.clone(), offset }).await?;
+        let arrival = found.arrival.unwrap_or_default();
+        anyhow::ensure!(arrival.verified, "the body of a request without a valid proof is not kept");
+        print::bytes(&found.body)?;
+        offset += found.body.len() as u64;
+        if offset >= arrival.size_bytes {
+            return Ok(());
+        }
+    }
+}
+
+fn arrival_name(arguments: &ArrivalArgs) -> String {
+    format!("{}/arrivals/{}", name(&arguments.target), arguments.arrival)
+}
+
+fn arrival_record(arrival: v1::WebhookArrival) -> Vec<Value> {
+    vec![
+        json!(access_output::id(&arrival.name)),
+        time(arrival.receive_time),
+        json!(arrival.status),
+        optional(&arrival.event_id),
+        json!(arrival.size_bytes),
+        json!(arrival.duplicate),
+        time(arrival.replay_time),
+        optional(&arrival.error),
+    ]
 }
 
 fn kind(sender: WebhookSender) -> Sender {
