@@ -106,7 +106,7 @@ class Incoming(Stage):
         for command, code in [(b"DATA", 503), (b"NONSENSE", 500), (b"MAIL FROM:<a\rb@far.test>", 501)]:
             client.send(command + b"\r\n")
             self.assertEqual(client.getreply()[0], code)
-        for headers, code in [("A: a\nB: b", 550), (f"Delivered-To: {self.inbox}", 554), ("Received: by a", 554)]:
+        for headers, code in [("A: a\rB: b", 550), (f"Delivered-To: {self.inbox}", 554), ("Received: by a", 554)]:
             self.assertEqual(post(client, self.inbox, content=letter(headers=f"{headers}\r\n" * 51)), code)
         self.assertEqual(post(client, self.inbox, sender="", content=letter()), 250)
         self.assertEqual([item["automatic"] for item in self.take()], [True])

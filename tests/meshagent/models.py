@@ -118,7 +118,7 @@ async def _(stage):
     for site in proxy.provider.runner.sites:
         await site.stop()
     await proxy.answers(502, "gateway.openai_url", model="cut")
-    await proxy.counted("openai/cut", 4, 4, 0, 0)
+    await proxy.counted("openai/cut", 4, 4, 14, 0)
     await proxy.counted("anthropic/cut", 1, 1, 3, 0)
 
 

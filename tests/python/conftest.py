@@ -11,10 +11,10 @@ def cluster(tmp_path):
 
 
 @pytest.fixture(scope="module")
-def platform(tmp_path_factory):
+def platform(request, tmp_path_factory):
     """A running cluster that the tests of one file share."""
     cluster = Cluster(tmp_path_factory.mktemp("platform"))
-    yield Platform(cluster)
+    yield Platform(cluster, has_relay=hasattr(request.module, "NEEDS_RELAY"))
     cluster.close()
 
 

@@ -23,7 +23,23 @@ macro_rules! files {
     };
 }
 
-files!(agents, cluster_token, damaged_backups, edges, grants, lives, object_stores, restores, roles, sync, tables);
+files!(
+    agents,
+    billing,
+    cluster_token,
+    damaged_backups,
+    edges,
+    grants,
+    letters,
+    lives,
+    models,
+    object_stores,
+    restores,
+    roles,
+    sync,
+    tables,
+    webhooks
+);
 
 #[test]
 fn every_file_is_listed() -> Result<()> {

@@ -1,28 +1,35 @@
 """A cluster with every role, and projects in it that call the HTTP API."""
 
+import base64
 import json
+import smtplib
 import uuid
 from typing import Any
 
 from .cluster import Cluster
 from .node import free_address
 from .outside import Outside
+from .relay import Relay
 from .sockets import Socket
 from .waiting import until
 
 
 class Platform:
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: Cluster, *, has_relay: bool = False) -> None:
         self.outside = Outside()
+        self.relay = Relay()
         self.smtp = free_address()
         settings = {"OUTGOING_ALLOW": "127.0.0.1", "ROUTE_DOMAINS": "*.localhost"}
         for provider in ("OPENAI", "ANTHROPIC"):
             settings |= {f"{provider}_URL": self.outside.url, f"{provider}_KEY": "dummy"}
         cluster.sh.variables |= {f"CONCLAVE_GATEWAY_{name}": value for name, value in settings.items()}
+        if has_relay:
+            cluster.sh.variables["CONCLAVE_GATEWAY_MAIL_DOMAINS"] = "rooms.test"
+            cluster.sh.variables["CONCLAVE_GATEWAY_MAIL_RELAY"] = self.relay.url
         cluster.start()
         self.gateway = cluster.add_gateway(f"--smtp-listen {self.smtp}")
         cluster.sh.variables["CONCLAVE_ADDRESS"] = f"http://{self.gateway.address}"
-        cluster.add_worker()
+        self.worker = cluster.add_worker()
         cluster.add_table_server()
         self.cluster = cluster
         self.sh = cluster.sh
@@ -55,6 +62,36 @@ class Tenant:
 
     def token(self, *scopes: str, name: str = "ada", room: str = "lab") -> str:
         return str(self(f"POST {self.path}/tokens", {"participant": name, "room": room, "scopes": scopes})["token"])
+
+    def run(self, command: str) -> Any:
+        return self.platform.sh.json(f"conclave {command}", CONCLAVE_TOKEN=self.key)
+
+    def operate(self, command: str) -> Any:
+        """Runs a command of the operator for this project."""
+        return self.platform.sh.json(f"conclave {command} --project {self.name}")
+
+    def limit(self, flags: str) -> None:
+        """Sets a quota, and waits until every running gateway has it."""
+        self.operate(f"quota set {flags}")
+        key = self(f"POST {self.path}/apiKeys", {})["key"]
+        running = [gateway for gateway in self.platform.cluster.gateways if gateway.process.poll() is None]
+        until("the quota", lambda: all(gateway.fetch(f"/v1/{self.path}/usage", key)[0] == 200 for gateway in running))
+
+    def take(self, queue: str = "jobs") -> list[Any]:
+        """Empties a queue, and returns its items with their bodies as bytes."""
+        items = self(f"POST rooms/lab/queues/{queue}:receive", {"take": True, "maxItems": 128})["deliveries"]
+        return [item | {"body": base64.b64decode(item["body"])} for item in items]
+
+    def mailbox(self, name: str = "help", **settings: object) -> str:
+        address = f"{name}.{self.name}@rooms.test"
+        self("POST rooms/lab/mailboxes", {"address": address, "queue": "jobs", "public": True, **settings})
+        return address
+
+    def mail(self, sender: str, to: list[str], content: bytes, password: str = "") -> None:
+        with smtplib.SMTP(self.platform.smtp, local_hostname="client.test") as client:
+            if password:
+                client.login("user", password)
+            client.sendmail(sender, to, content, ["SMTPUTF8"])
 
     def meshagent_token(self, **api: object) -> str:
         grants = {"name": "agent", "room_name": "lab", "api": api}

@@ -148,7 +148,8 @@ impl Credentials {
         // With an invite as its credential, a client may only ask who the caller is, or redeem the invite.
         // RedeemInvite is refused in this test, because the sample request names a room other than the invite's room.
         let describes_caller = method.kind == Kind::Project && method.scope == Scope::None;
-        let serves_operators = method.kind == Kind::Project || method.path.contains(".UsageService/");
+        let reports_usage = method.path.contains(".UsageService/") || method.path.contains(".ModelService/");
+        let serves_operators = method.kind == Kind::Project || reports_usage;
         let operator_reason = (!serves_operators && method.scope != Scope::Operator).then_some(ScopeMissing);
         // No credential of a user has the scope `system`.
         let valid = Cell::new(valid, (sample.scope == Scope::System).then_some(ScopeMissing));

@@ -71,7 +71,7 @@ pub async fn prepare(fixture: &Fixture, client: &Client, method: &Method, room: 
         "RouteService" => Box::pin(routes::samples(client, room)).await?,
         "ScheduleService" => hooks::schedules(client, room).await?,
         "WebhookService" => hooks::webhooks(fixture, client, method.name, room).await?,
-        "IncomingWebhookService" => hooks::incoming_webhooks(client, room).await?,
+        "IncomingWebhookService" => hooks::incoming_webhooks(fixture, client, room).await?,
         "DatabaseService" | "SpoolService" => databases::samples(client, room).await?,
         "TableService" => Box::pin(tables::samples(client, method.name, room)).await?,
         "RunService" => runs(client, room).await?,
@@ -263,7 +263,7 @@ async fn secrets(client: &Client, room: &str) -> Result<Vec<Sample>> {
     let put = request!(PutSecretRequest { name: name, value: "sesame" });
     client.put_secret(put.clone()).await?;
     Ok(vec![
-        sample(put),
+        sample(PutSecretRequest { name: format!("{name}2"), ..put }),
         sample(request!(GetSecretRequest { name: name })),
         sample(request!(DeleteSecretRequest { name: name })),
         sample(request!(ListSecretsRequest { parent: room })).needing(Scope::SecretsRead),

@@ -30,7 +30,7 @@ pub(super) async fn check(stage: &Stage) -> Result<()> {
     }
     assert_eq!(post(&web, &Webhook::from_bytes(vec![7; 24])?, "other secret", "3").await?, 401);
     assert_eq!(post(&web, &signer, "not JSON", "{").await?, 400);
-    assert_eq!(post(&web, &signer, "large", &"1".repeat(300_000)).await?, 413);
+    assert_eq!(post(&web, &signer, "large", &"1".repeat((25 << 20) + 1)).await?, 413);
     stage.run("webhooks incoming pause door bell").await?;
     assert_eq!(post(&web, &signer, "paused", "4").await?, 503);
     let items = stage.take("door", "q").await?;

@@ -5,6 +5,8 @@ use std::fs;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use conclave_client::Client;
+use conclave_proto::v1::{CreateMailboxRequest, SendMailRequest};
 use conclave_tests::claims::within;
 use conclave_tests::cluster::Cluster;
 use conclave_tests::worker::Worker;
@@ -130,7 +132,9 @@ async fn real_faults_trigger_alerts_and_every_metric_in_the_alert_rules_has_data
     within(async {
         let rules = rules::read()?;
         let cluster = Cluster::start_with(3, SHARDS, &ENVIRONMENT).await?;
-        let second_gateway = cluster.start_extra_gateway_with_flags(&["--metrics".to_owned()])?;
+        let relay = format!("--mail-relay=smtp://{}", conclave_tests::cluster::free_address()?);
+        let second_gateway =
+            cluster.start_extra_gateway_with_flags(&["--metrics".into(), "--mail-domains=rooms.test".into(), relay])?;
         let worker = Worker::start_and_wait(&cluster, &[]).await?;
         let mut targets = cluster.host_addresses().to_vec();
         targets.push(worker.probe_address.clone());
@@ -154,6 +158,12 @@ async fn real_faults_trigger_alerts_and_every_metric_in_the_alert_rules_has_data
         drop(worker);
         monitored.cluster.client_with_room("worker", "unreported").await?;
         monitored.wait_until_firing("ConclaveOutboxStalled").await?;
+
+        let mail = tokio::spawn(send_mail_continuously(
+            Client::connect(&second_gateway.address, &monitored.cluster.token("worker").await?).await?,
+        ));
+        monitored.wait_until_firing("ConclaveMailRelayFailing").await?;
+        mail.abort();
 
         drop(second_gateway);
         let connections = monitored.use_up_file_descriptors().await?;
@@ -180,4 +190,20 @@ async fn real_faults_trigger_alerts_and_every_metric_in_the_alert_rules_has_data
         Ok(())
     })
     .await
+}
+
+async fn send_mail_continuously(client: Client) -> Result<()> {
+    let mailbox = CreateMailboxRequest {
+        parent: "rooms/lab".into(),
+        address: "a@rooms.test".into(),
+        queue: "mail".into(),
+        ..Default::default()
+    };
+    let name = client.call(mailbox).await?.mailbox.context("no mailbox")?.name;
+    let mail = SendMailRequest { name, recipients: vec!["b@far.test".into()], ..Default::default() };
+    let mut ticks = tokio::time::interval(Duration::from_millis(200));
+    loop {
+        ticks.tick().await;
+        ensure!(client.call(mail.clone()).await.is_err(), "a relay has taken the mail");
+    }
 }

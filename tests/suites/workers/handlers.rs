@@ -100,6 +100,7 @@ pub fn start_gateway(table: &TableClient, tasks: &mut JoinSet<()>) -> Edge {
         signer: Arc::new(|_: &str, _: &str, _: &serde_json::Value| None),
         revocations: watch::channel(()).1,
         closing: Default::default(),
+        finishing: Default::default(),
         tls: false,
         meter: Arc::new(conclave_edge::Unmetered),
         clock,

@@ -2,6 +2,7 @@
 
 mod api;
 
+mod crowds;
 mod gateways;
 mod jobs;
 mod marks;
@@ -13,3 +14,4 @@ mod tethers;
 mod usage;
 mod watchers;
 mod webhooks;
+mod year;

@@ -52,15 +52,25 @@ pub async fn webhooks(fixture: &Fixture, client: &Client, method: &str, room: &s
         sample(request!(UpdateWebhookRequest { name: name })).naming_record(),
         sample(request!(DeleteWebhookRequest { name: name })).naming_record(),
         sample(deliveries).naming_record(),
+        sample(request!(RecoverWebhookRequest { name: name })).naming_record(),
         sample(request!(SendRoomCallRequest { parent: room, url: url, token: "a" })),
     ])
 }
 
-pub async fn incoming_webhooks(client: &Client, room: &str) -> Result<Vec<Sample>> {
+pub async fn incoming_webhooks(fixture: &Fixture, client: &Client, room: &str) -> Result<Vec<Sample>> {
     let name = &format!("{room}/incomingWebhooks/a");
-    let settings = request!(IncomingWebhookSettings { queue: "q", sender: incoming_webhook_settings::Sender::Github });
-    client.call(request!(CreateIncomingWebhookRequest { name: name, settings: settings.clone() })).await?;
+    let settings = request!(IncomingWebhookSettings { queue: "q", sender: incoming_webhook_settings::Sender::Bearer });
+    let created =
+        client.call(request!(CreateIncomingWebhookRequest { name: name, settings: settings.clone() })).await?;
+    let web = conclave_tests::web::Web::new(&fixture.cluster.address(), &created.secret);
+    web.send(web.request("POST", &created.incoming_webhook.unwrap_or_default().path), "{}".into()).await?;
+    let arrivals = request!(ListWebhookArrivalsRequest { parent: name });
+    let first = || async { client.call(arrivals.clone()).await?.arrivals.pop().context("none yet") };
+    let arrival = &eventually("an arrival", first).await?.name;
     Ok(vec![
+        sample(arrivals).naming_record(),
+        sample(request!(GetWebhookArrivalRequest { name: arrival })).naming_record(),
+        sample(request!(ReplayWebhookArrivalRequest { name: arrival })).naming_record(),
         sample(request!(CreateIncomingWebhookRequest { name: format!("{name}2"), settings: settings })),
         sample(request!(ListIncomingWebhooksRequest { parent: room })).not_needing_existing_room(),
         sample(request!(GetIncomingWebhookRequest { name: name })).naming_record(),

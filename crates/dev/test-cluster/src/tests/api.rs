@@ -28,6 +28,35 @@ impl TestCluster {
         self.must(&format!("GET {path}"), Value::Null).await
     }
 
+    /// Returns the first page of a list, which is empty if its parent does not exist.
+    pub(super) async fn list(&self, path: &str) -> Result<Vec<Value>> {
+        let (_, page) =
+            self.ask(&self.owner_token(PROJECT)?, &format!("GET {path}?pageSize=1000"), Value::Null).await?;
+        Ok(page[conclave_edge::last_path_segment(path)].as_array().cloned().unwrap_or_default())
+    }
+
+    /// Waits until a list has exactly `count` elements.
+    pub(super) async fn wait_for(&self, count: usize, path: &str) -> Result<Vec<Value>> {
+        crate::until(path, async || {
+            let list = self.list(path).await?;
+            ensure!(list.len() == count, "{} instead of {count}", list.len());
+            Ok(list)
+        })
+        .await
+    }
+
+    pub(super) async fn schedule(&self, id: &str, mut settings: Value) -> Result<Value> {
+        settings["queue"] = json!("jobs");
+        Ok(self.must(&format!("POST rooms/lab/schedules/{id}"), json!({"settings": settings, "replace": true})).await?
+            ["schedule"]
+            .take())
+    }
+
+    /// Returns the time after `delay`, as JSON has it.
+    pub(super) fn after(&self, delay: std::time::Duration) -> String {
+        conclave_proto::time::timestamp(self.now().plus_ms(delay.as_millis() as u64)).to_string()
+    }
+
     pub(super) async fn status(&self, credential: &str, path: &str) -> Result<u16> {
         Ok(self.ask(credential, &format!("GET {path}"), Value::Null).await?.0)
     }

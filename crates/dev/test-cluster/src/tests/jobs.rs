@@ -48,6 +48,8 @@ async fn story(cluster: &TestCluster) -> Result<()> {
     let spec = json!({"metadata": {"name": "a"}, "external": {"url": silent.url}}).to_string();
     for (path, body) in [
         ("/schedules/a", json!({"settings": {"queue": "ticks", "interval": "3600s", "once": true}})),
+        ("/schedules/b", json!({"settings": {"queue": "other", "cron": "@yearly"}})),
+        ("/schedules/c", json!({"settings": {"queue": "other", "time": "2040-01-01T00:30:00Z"}})),
         ("/webhooks/a", json!({"settings": {"url": silent.url, "events": ["file.written"]}})),
         ("/incomingWebhooks/a", json!({"settings": {"queue": "hooks", "sender": "SENDER_BEARER"}})),
         ("/mailboxes", json!({"address": "a@example.test", "queue": "mail"})),

@@ -109,7 +109,7 @@ pub const EDGES: [(&str, &[&str]); 54] = [
         &["conclave-auth", "conclave-client", "conclave-document", "conclave-edge", "conclave-proto", "conclave-types"],
     ),
     ("conclave-parc", &["conclave-client", "conclave-edge", "conclave-proto", "conclave-types"]),
-    ("conclave-models", &["conclave-client", "conclave-edge", "conclave-proto"]),
+    ("conclave-models", &["conclave-client", "conclave-edge", "conclave-proto", "conclave-types"]),
     (
         "conclave-worker",
         &["conclave-client", "conclave-edge", "conclave-proto", "conclave-telemetry", "conclave-types"],
