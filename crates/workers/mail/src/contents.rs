@@ -1,10 +1,13 @@
 //! Finds the text and the attachments of a mail. Does no I/O.
 
+mod html;
+
 use bytes::Bytes;
 use mail_parser::decoders::base64::base64_decode;
 use mail_parser::decoders::quoted_printable::quoted_printable_decode;
 use mail_parser::{Encoding, MessageParser, MessagePart, MimeHeaders, PartType};
 use memchr::memmem;
+use regex_lite::Regex;
 
 use crate::headers::one_line;
 
@@ -40,9 +43,8 @@ impl Contents {
         let Some(message) = (!is_too_complex).then(|| MessageParser::default().parse(content)).flatten() else {
             return Contents::default();
         };
-        // Some programs continue the text after each attachment.
-        let text =
-            (0..message.text_body_count()).filter_map(|index| message.body_text(index)).collect::<Vec<_>>().join("\n");
+        let text = Some(text_of(message.text_bodies())).filter(|text| !text.trim().is_empty());
+        let text = text.unwrap_or_else(|| text_of(message.html_bodies()));
         let start = &text[..text.floor_char_boundary(MAX_TEXT_BYTES)];
         Contents {
             text: start.replace(|c: char| c.is_control() && !"\n\t".contains(c), ""),
@@ -59,6 +61,9 @@ impl Contents {
 impl Attachment {
     fn of(part: &MessagePart<'_>, content: &[u8]) -> Attachment {
         let mut name = one_line(part.attachment_name());
+        if name.contains(char::REPLACEMENT_CHARACTER) {
+            name = rejoined_name(part, content).unwrap_or(name);
+        }
         name.truncate(name.floor_char_boundary(MAX_NAME_BYTES));
         let content_type = part.content_type().and_then(|kind| {
             let charset = kind.attribute("charset").map(|charset| format!(";charset={charset}")).unwrap_or_default();
@@ -92,9 +97,44 @@ impl Attachment {
     }
 }
 
+/// Joins the parts of a body. Some programs continue the text after each attachment.
+fn text_of<'a>(parts: impl Iterator<Item = &'a MessagePart<'a>>) -> String {
+    let texts = parts.filter_map(|part| match &part.body {
+        PartType::Text(text) => Some(text.to_string()),
+        PartType::Html(markup) => Some(html::text_of(markup)),
+        _ => None,
+    });
+    texts.collect::<Vec<_>>().join("\n")
+}
+
+/// Reads a name whose sections (RFC 2231) split a character. The parser decodes each section by itself.
+fn rejoined_name(part: &MessagePart<'_>, content: &[u8]) -> Option<String> {
+    let headers = String::from_utf8_lossy(content.get(part.offset_header as usize..part.offset_body as usize)?);
+    let joined = Regex::new(r"(?i);\s*(file)?name\*[1-9]\d*\*=").ok()?.replace_all(&headers, "");
+    Some(one_line(MessageParser::default().parse_headers(joined.as_bytes())?.attachment_name()))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn html_keeps_its_cells_apart_and_stands_in_for_an_empty_text() {
+        let html = "<style type='text/css'>b {}</style><div>Hi</div>\
+            <table><tr><td>2</td><td>50 EUR</td></tr></table><a href='https://a.test/?b&amp;c'>pay</a>";
+        let mail = format!(
+            "Content-Type: multipart/alternative; boundary=b\r\n\r\n--b\r\nContent-Type: text/plain\r\n\r\n\r\n\
+             --b\r\nContent-Type: text/html\r\n\r\n{html}\r\n--b--\r\n"
+        );
+        assert_eq!(Contents::of(mail.as_bytes()).text, "Hi\n2 50 EUR\npay (https://a.test/?b&c)");
+    }
+
+    #[test]
+    fn name_that_is_split_inside_a_character_is_whole() {
+        let mail = "Content-Type: application/pdf\r\n\
+                    Content-Disposition: attachment; filename*0*=utf-8''R%C3;\r\n filename*1*=%BCck.pdf\r\n\r\na";
+        assert_eq!(Contents::of(mail.as_bytes()).attachments[0].name, "Rück.pdf");
+    }
 
     #[test]
     fn deep_nesting_and_long_text_are_left_to_the_file() {
