@@ -1,6 +1,7 @@
 """No event is lost in a pause or a refusal, in either direction, and real senders are accepted."""
 
 import base64
+import gzip
 import hmac
 import json
 import time
@@ -116,3 +117,12 @@ def test_item_keeps_the_type_of_its_event_and_no_credential(tenant):
     headers = {"x_event_key": "repo:push", "x_api_key": "a", "cookie": "a", "x_uri": post, "webhook_file": "salaries"}
     assert tenant.status("", post, {}, **headers) == 200
     assert tenant.take()[0]["headers"] == {"webhook": "in", "webhook-query": "kind=a+b", "x-event-key": "repo:push"}
+
+
+def test_compressed_json_with_a_byte_order_mark_arrives_plain(tenant):
+    url, packed = incoming(tenant, "BEARER"), gzip.compress('{"a": 1}'.encode("utf-8-sig"))
+    headers = {"content_type": "application/json", "content_encoding": "gzip"}
+    bodies = [packed, packed[:-9], gzip.compress(bytes(26 << 20))]
+    assert [tenant.status(SECRETS[0], url, body, **headers) for body in bodies] == [200, 400, 413]
+    [item] = tenant("POST rooms/lab/queues/jobs:receive", {"maxItems": 3})["deliveries"]
+    assert base64.b64decode(item["body"]) == b'{"a": 1}'

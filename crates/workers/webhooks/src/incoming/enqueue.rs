@@ -59,6 +59,9 @@ fn item(webhook: &IncomingWebhook, arrival: &WebhookArrival, body: Bytes) -> (Ne
     let WebhookArrival { mut headers, content_type, event_id, .. } = arrival.clone();
     headers.insert("webhook".into(), last_path_segment(&webhook.name));
     headers.extend((!event_id.is_empty()).then(|| (standard::ID.to_owned(), headers::shortened(&event_id))));
+    // A queue takes no JSON with a byte order mark, which .NET writes.
+    let json = body.strip_prefix("\u{feff}".as_bytes()).filter(|_| content_type.contains("json"));
+    let body = json.map_or_else(|| body.clone(), |json| body.slice_ref(json));
     if body.len() <= MAX_ITEM_BYTES {
         // Some senders test a URL with an empty body and their usual type.
         let content_type = if body.is_empty() { String::new() } else { content_type };

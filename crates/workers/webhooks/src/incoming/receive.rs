@@ -1,6 +1,7 @@
 //! Serves the URLs of incoming webhooks. A request gets the status 200 only after its item is committed.
 
 use std::collections::HashMap;
+use std::io::Read;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,6 +16,7 @@ use conclave_records::Store;
 use conclave_records::fields::time_of;
 use conclave_types::ProjectId;
 use conclave_types::limits::MAX_ITEM_BYTES;
+use flate2::read::MultiGzDecoder;
 use http::request::Parts;
 use http::{Response, StatusCode};
 use http_body_util::BodyExt;
@@ -41,6 +43,7 @@ const LARGE_BODY_UNITS: usize = 512;
 /// Number of unverified requests that a gateway logs for one webhook in a minute. Any stranger can send them.
 const MAX_UNVERIFIED: u32 = 10;
 const STOP_GRACE: Duration = Duration::from_secs(5);
+const CONTENT_ENCODING: &str = "content-encoding";
 const BUSY: &str = "the gateway is busy: try again";
 
 struct Shared {
@@ -128,7 +131,7 @@ impl Visit {
     async fn accept(&mut self, head: &Parts, body: Body) -> Answer {
         let body =
             tokio::time::timeout(web::BODY_TIMEOUT, self.read(body)).await.map_err(|_| web::Refusal::TooSlow)??;
-        let edge = &self.shared.edge;
+        let edge = self.shared.edge.clone();
         let settings = self.webhook.settings.clone().unwrap_or_default();
         let secret =
             secrets::get(&self.store.room, &self.webhook.uid).await?.ok_or_else(|| unavailable(secrets::MISSING))?;
@@ -142,6 +145,7 @@ impl Visit {
         };
         self.arrival.verified = true;
         self.arrival.headers = headers::kept(head, &secret);
+        let body = self.decode(head, body).await?;
         self.body = body.clone();
         if settings.paused {
             return Err(unavailable("the webhook is paused"));
@@ -160,17 +164,41 @@ impl Visit {
         while let Some(frame) = body.frame().await {
             bytes.extend_from_slice(&frame.map_err(|_| web::Refusal::CutOff)?.into_data().unwrap_or_default());
             self.arrival.size_bytes = bytes.len() as u64;
-            if bytes.len() > MAX_BODY_BYTES {
-                return discard(body, web::Refusal::TooLarge { limit: MAX_BODY_BYTES }.into()).await;
-            }
-            while self.permits.len() * MAX_ITEM_BYTES < bytes.len() {
-                let Ok(permit) = self.shared.large_bodies.clone().try_acquire_owned() else {
-                    return discard(body, unavailable(BUSY)).await;
-                };
-                self.permits.push(permit);
+            if let Err(failure) = self.reserve(bytes.len()) {
+                return discard(body, failure).await;
             }
         }
         Ok(bytes.into())
+    }
+
+    /// Unpacks gzip. Another encoding stays, and is named in the item's headers.
+    async fn decode(&mut self, head: &Parts, body: Bytes) -> Result<Bytes, Failure> {
+        let encoding = head.headers.get(CONTENT_ENCODING).and_then(|value| value.to_str().ok()).unwrap_or_default();
+        if !encoding.eq_ignore_ascii_case("gzip") || body.is_empty() {
+            self.arrival
+                .headers
+                .extend((!encoding.is_empty()).then(|| (CONTENT_ENCODING.into(), headers::shortened(encoding))));
+            return Ok(body);
+        }
+        let damaged = |error| Failure(StatusCode::BAD_REQUEST, format!("the body is not valid gzip: {error}"));
+        let mut decoder = MultiGzDecoder::new(&body[..]);
+        let mut bytes = Vec::new();
+        while decoder.by_ref().take(MAX_ITEM_BYTES as u64).read_to_end(&mut bytes).map_err(damaged)? > 0 {
+            self.reserve(bytes.len())?;
+            tokio::task::yield_now().await;
+        }
+        self.arrival.size_bytes = bytes.len() as u64;
+        Ok(bytes.into())
+    }
+
+    fn reserve(&mut self, body_bytes: usize) -> Result<(), Failure> {
+        if body_bytes > MAX_BODY_BYTES {
+            return Err(web::Refusal::TooLarge { limit: MAX_BODY_BYTES }.into());
+        }
+        while self.permits.len() * MAX_ITEM_BYTES < body_bytes {
+            self.permits.push(self.shared.large_bodies.clone().try_acquire_owned().map_err(|_| unavailable(BUSY))?);
+        }
+        Ok(())
     }
 
     async fn log(&self) {
