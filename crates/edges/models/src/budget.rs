@@ -75,5 +75,6 @@ impl Reservation {
 fn check(exchange: &Exchange, limit: Option<&(u64, ApiError)>, spent: i64) -> Result<(), Failure> {
     let Some((_, error)) = limit.filter(|(limit, _)| spent.max(0) as u64 >= *limit) else { return Ok(()) };
     exchange.account.refused(OPERATION, error);
-    Err(Failure::new(StatusCode::TOO_MANY_REQUESTS, error.message.clone()))
+    let message = format!("{}; calls in progress count with their limit on output until they end", error.message);
+    Err(Failure::new(StatusCode::TOO_MANY_REQUESTS, message))
 }

@@ -3,13 +3,13 @@
 use std::str::FromStr;
 
 use bytes::Bytes;
-use http::header::AUTHORIZATION;
+use http::header::{ACCEPT_ENCODING, AUTHORIZATION};
 use http::{HeaderMap, HeaderValue, Method, Request, Uri};
 
 use crate::endpoint::{Api, Endpoint};
 use crate::failure::Failure;
 
-/// The client's headers that reach a provider. `accept-encoding` is missing, because the proxy reads the answer.
+/// The client's headers that reach a provider.
 const REQUEST_HEADERS: [&str; 5] = ["accept", "content-type", "openai-beta", "anthropic-beta", "anthropic-version"];
 /// The provider's headers that reach a client. The others describe the operator's account.
 const RESPONSE_HEADERS: [&str; 6] =
@@ -58,6 +58,8 @@ impl Provider {
         let request = Request::builder().method(Method::GET).uri(url).body(Bytes::new());
         let mut request = request.map_err(|_| Failure::invalid("the URL is too long: shorten its query"))?;
         *request.headers_mut() = only(&REQUEST_HEADERS, headers);
+        // The proxy reads the answer. Without this header, a server may choose any encoding.
+        request.headers_mut().insert(ACCEPT_ENCODING, HeaderValue::from_static("identity"));
         if let Some(Ok(mut key)) = self.key.as_ref().map(|key| HeaderValue::try_from(format!("{scheme}{}", key.0))) {
             key.set_sensitive(true);
             request.headers_mut().insert(key_header, key);
@@ -132,7 +134,8 @@ mod tests {
         let uri = Uri::from_static("/models/anthropic/v1/messages?beta=true");
         let request = provider.request(&Endpoint::find(&Method::POST, uri.path()).unwrap(), &uri, &headers).unwrap();
         assert_eq!(request.uri(), "http://models.test/base/v1/messages?beta=true");
-        assert_eq!(request.headers().len(), 2);
+        assert_eq!(request.headers().len(), 3);
+        assert_eq!(request.headers()["accept-encoding"], "identity");
         assert_eq!(request.headers()["x-api-key"], "operator-key");
         assert!(!format!("{provider:?} {request:?}").contains("operator-key"));
     }

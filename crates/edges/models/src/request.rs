@@ -117,6 +117,14 @@ impl Relay {
     async fn ask(&mut self, mut outbound: Outbound) -> Result<Piece, Failure> {
         let (head, mut body) = loop {
             let (head, body) = self.send(&outbound).await?.into_parts();
+            if head
+                .headers
+                .get("content-encoding")
+                .is_some_and(|encoding| ["gzip", "br", "zstd", "deflate"].iter().any(|name| encoding == name))
+            {
+                let message = "the provider compresses its answers despite `Accept-Encoding: identity`: turn that off";
+                return Err(Failure::new(StatusCode::BAD_GATEWAY, message));
+            }
             if head.status.is_success() {
                 break (head, body);
             }
