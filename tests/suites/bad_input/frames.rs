@@ -118,7 +118,7 @@ fn openings(place: &Fixture) -> Vec<Case> {
     let of_other_room = || refused(Code::PermissionDenied, Reason::ScopeMissing).with("needs", "a grant for this room");
     vec![
         ends("no frame at all", vec![], no_hello()),
-        ends("a ping before Hello", vec![frame(0, Body::Ping(Ping {}))], no_hello()),
+        ends("a ping before Hello", vec![frame(0, Body::Ping(Ping::default()))], no_hello()),
         ends("a send before Hello", vec![frame(1, Body::SendItems(send(QUEUE, 1)))], no_hello()),
         ends("a bare acknowledgement before Hello", vec![bare(0, 7)], no_hello()),
         ends("Hello twice", vec![hello(ROOM), hello(ROOM)], no_hello()),
@@ -152,14 +152,14 @@ fn orders(place: &Fixture) -> Vec<Case> {
         ends("a sequence twice", vec![read(1), read(1)], sequence(1, 1)),
         ends("a sequence that goes down", vec![read(5), read(3)], sequence(3, 5)),
         ends("a send without a sequence", vec![frame(0, Body::SendItems(send(QUEUE, 1)))], invalid("sequence")),
-        answers(place, "a ping with a sequence", frame(1, Body::Ping(Ping {})), invalid("sequence")),
+        answers(place, "a ping with a sequence", frame(1, Body::Ping(Ping::default())), invalid("sequence")),
     ]
 }
 
 fn malformed(place: &Fixture) -> Vec<Case> {
     let malformed = || refused(Code::InvalidArgument, Reason::Malformed);
     let ends = |name, bytes: Vec<u8>| ends(place, name, vec![bytes.into()], malformed());
-    let ping = ClientFrame { body: Some(Body::Ping(Ping {})), ..Default::default() }.encode_to_vec();
+    let ping = ClientFrame { body: Some(Body::Ping(Ping::default())), ..Default::default() }.encode_to_vec();
     vec![
         ends("a frame of random bytes", vec![0xff; 40]),
         ends("a frame whose length is past its end", vec![0x08, 0x01, 0xaa, 0x01, 0x7f]),

@@ -202,7 +202,7 @@ mod tests {
                     ..Default::default()
                 })
             ),
-            Just(client_frame::Body::Ping(v1::Ping {})),
+            Just(client_frame::Body::Ping(v1::Ping::default())),
             ("[a-zä]{0,80}", prop::collection::vec(any::<u8>(), 0..300)).prop_map(|(parent, body)| {
                 let item = v1::NewItem { body: body.into(), ..Default::default() };
                 client_frame::Body::SendItems(v1::SendItemsRequest { parent, items: vec![item], ..Default::default() })
@@ -379,7 +379,7 @@ mod tests {
         let unsubscribe = client_frame_with_body(client_frame::Body::Unsubscribe(v1::Unsubscribe {})).encode_to_vec();
         let attach = client_frame_with_body(client_frame::Body::AttachParticipant(Default::default())).encode_to_vec();
         let detach = client_frame_with_body(client_frame::Body::DetachParticipant(Default::default())).encode_to_vec();
-        let ping = client_frame_with_body(client_frame::Body::Ping(v1::Ping {})).encode_to_vec();
+        let ping = client_frame_with_body(client_frame::Body::Ping(v1::Ping::default())).encode_to_vec();
         let kinds = [&subscribe, &unsubscribe, &attach, &detach, &ping].map(|frame| {
             let seen = ClientEnvelope::peek(frame).expect("a frame");
             let kinds = [seen.subscribe(), seen.attach_participant(), seen.detach_participant()].map(|is| is.is_some());
@@ -408,7 +408,7 @@ mod tests {
 
     #[test]
     fn a_frame_with_two_bodies_is_refused() {
-        let ping = v1::ClientFrame { body: Some(client_frame::Body::Ping(v1::Ping {})), ..Default::default() };
+        let ping = v1::ClientFrame { body: Some(client_frame::Body::Ping(v1::Ping::default())), ..Default::default() };
         let twice = [ping.encode_to_vec(), ping.encode_to_vec()].concat();
         assert!(ClientEnvelope::peek(&twice).is_err());
     }

@@ -146,7 +146,7 @@ pub fn guarded_api(core: &Arc<Core>, authority: &Arc<Authority>) -> HttpService 
     }))
 }
 
-async fn handle(core: Arc<Core>, authority: &Authority, request: Request<Body>) -> Reply {
+async fn handle(core: Arc<Core>, authority: &Arc<Authority>, request: Request<Body>) -> Reply {
     let (mut parts, body) = request.into_parts();
     let Some(method) = Method::by_path(parts.uri.path()) else {
         return wire::refused(&ApiError::unimplemented("the method").into()).into();
@@ -167,7 +167,7 @@ async fn handle(core: Arc<Core>, authority: &Authority, request: Request<Body>) 
     let body = inflate(&parts.headers, body, messages);
     wire::join_tracestate(&mut parts.headers);
     match method.kind {
-        Kind::Session => return session::connect(&core, caller, &parts.headers, body).into(),
+        Kind::Session => return session::connect(&core, Some(authority.clone()), caller, &parts.headers, body).into(),
         Kind::Stream => return stream::open(&core, caller, method, &parts.headers, body),
         Kind::Call | Kind::CallStream | Kind::ServiceWatch => {
             return crate::calls::open(&core, caller, method, parts.headers, body);

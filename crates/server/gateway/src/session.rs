@@ -27,6 +27,7 @@ mod active_requests;
 mod attach;
 mod ledger;
 mod relay;
+mod renewal;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,12 +41,12 @@ use conclave_telemetry::instruments::GatewayInstruments;
 use conclave_types::limits::MAX_FRAME_BYTES;
 use http::HeaderMap;
 use prost::Message;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tonic::body::Body;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
 
-use crate::auth::Caller;
+use crate::auth::{Authority, Caller};
 use crate::core::Core;
 use crate::frames::{Deframer, Run, framed};
 use crate::levels::Levels;
@@ -71,7 +72,15 @@ pub const RECONNECT_DELAY_MS: std::ops::Range<u64> = 0..500;
 ///
 /// The gateway sends the response headers immediately, because some clients wait for the headers before they send
 /// Hello. For server streams, in contrast, the gateway delays the headers until a host has accepted the call.
-pub fn connect(core: &Arc<Core>, caller: Caller, headers: &HeaderMap, body: Body) -> http::Response<Body> {
+///
+/// With an `authority`, the client may renew its token in the stream.
+pub fn connect(
+    core: &Arc<Core>,
+    authority: Option<Arc<Authority>>,
+    caller: Caller,
+    headers: &HeaderMap,
+    body: Body,
+) -> http::Response<Body> {
     if core.sessions.len() >= core.options.max_sessions {
         return wire::refused(&ApiError::overloaded(Duration::from_secs(1)).into());
     }
@@ -83,9 +92,10 @@ pub fn connect(core: &Arc<Core>, caller: Caller, headers: &HeaderMap, body: Body
         rest: Run::default(),
         meter: SessionMeter::default(),
         open: true,
+        new_token: watch::Sender::default(),
         to_client,
     };
-    core.sessions.spawn(serve(core.clone(), caller, onward, client));
+    core.sessions.spawn(serve(core.clone(), authority, caller, onward, client));
     wire::response(response_body)
 }
 
@@ -99,6 +109,7 @@ struct Client {
     meter: SessionMeter,
     /// True until the client closes its side of the stream.
     open: bool,
+    new_token: watch::Sender<String>,
     to_client: mpsc::Sender<Part>,
 }
 
@@ -180,14 +191,16 @@ impl Session {
     }
 }
 
-async fn serve(core: Arc<Core>, caller: Caller, onward: Onward, mut client: Client) {
+async fn serve(core: Arc<Core>, authority: Option<Arc<Authority>>, caller: Caller, onward: Onward, mut client: Client) {
     let mut session = None;
     let gone = client.to_client.clone();
+    let tokens = client.new_token.subscribe();
     let end = tokio::select! {
         biased;
         () = gone.closed() => End::ClientGone,
         () = core.closing.cancelled() => End::Closing,
         error = caller.wait_for_end_of_access() => End::Status(error.into()),
+        never = renewal::run(authority.as_deref(), &caller, tokens) => match never {},
         end = drive(&core, &caller, &onward, &mut client, &mut session) => end,
     };
     let token = session.and_then(|session| session.resume_token);

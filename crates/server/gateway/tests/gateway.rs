@@ -254,7 +254,7 @@ async fn invalid_first_frame_ends_the_session_with_the_matching_reason() {
         let hello = Hello { room: room.to_owned(), ..Default::default() };
         ClientFrame { body: Some(client_frame::Body::Hello(hello)), ..Default::default() }
     };
-    let ping = ClientFrame { body: Some(client_frame::Body::Ping(Ping {})), ..Default::default() };
+    let ping = ClientFrame { body: Some(client_frame::Body::Ping(Ping::default())), ..Default::default() };
     let rows = [
         (ping, ErrorReason::HelloExpected),
         (frame(1), ErrorReason::HelloExpected),

@@ -107,7 +107,7 @@ mod tests {
 
     #[test]
     fn sequence_fields_followed_by_a_pre_encoded_body_decode_as_one_client_frame() {
-        let body = Some(client_frame::Body::Ping(Ping {}));
+        let body = Some(client_frame::Body::Ping(Ping::default()));
         let encoded = ClientFrame { body: body.clone(), ..Default::default() }.encode_to_vec();
         let mut bytes = Vec::new();
         write(&Outgoing { sequence: 300, acknowledged: 7, body: encoded.into() }, &mut bytes);

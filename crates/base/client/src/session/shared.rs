@@ -335,7 +335,7 @@ impl Shared {
         let mut state = self.state.lock();
         let acknowledged = state.window.acknowledged();
         state.window.take_unsent_ack();
-        state.ping.get_or_insert_with(|| bare(acknowledged, encoded(Request::Ping(Ping {}))));
+        state.ping.get_or_insert_with(|| bare(acknowledged, encoded(Request::Ping(Ping::default()))));
         state.update_calls(Endpoint::flush);
         wake(state);
     }

@@ -116,6 +116,7 @@ async fn nack(
         delay: delay.and_then(|delay| delay.try_into().ok()),
         reject,
         release: false,
+        default_delay: None,
         reason: "as the dice fell".to_owned(),
         request_id: attached.map_or_else(|| request_id(actor, "nack", OPTIONS_QUEUE, &deliveries), |_| String::new()),
     };

@@ -29,7 +29,7 @@ use crate::retry_loop::Failed;
 use crate::routing::Router;
 use crate::session::attach::{Attached, Lost};
 use crate::session::ledger::FrameClass;
-use crate::session::{Client, End, Session};
+use crate::session::{Client, End, Session, renewal};
 use crate::wire::{self, Part, Read};
 
 /// Resent frames are written in parts of about this many bytes.
@@ -185,6 +185,9 @@ impl<'a> Relay<'a> {
             let expects_reply = envelope.sequence > 0
                 && self.session.ledger.keep(envelope.sequence, class, run.retain(message.clone()));
             if class == FrameClass::Transient {
+                if let Some(token) = renewal::token_in(&envelope) {
+                    self.client.new_token.send_replace(token);
+                }
                 let frame = run.payload(message.clone());
                 if let Some(ended) = self.session.active_requests.sent(&envelope, expects_reply, frame) {
                     self.session.ledger.append(ended, &run.retain(message));

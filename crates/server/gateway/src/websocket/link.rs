@@ -36,7 +36,7 @@ pub struct Link {
 impl Link {
     pub fn open(core: &Arc<Core>, caller: &Caller, headers: &HeaderMap) -> Result<Link, Status> {
         let (to_session, request_body) = wire::written();
-        let (head, body) = session::connect(core, caller.clone(), headers, request_body).into_parts();
+        let (head, body) = session::connect(core, None, caller.clone(), headers, request_body).into_parts();
         if let Some(status) = wire::status_of(&head.headers) {
             return Err(status);
         }

@@ -155,7 +155,10 @@ impl Handler for v1::AckDeliveriesRequest {
 impl Handler for v1::NackDeliveriesRequest {
     type Target = QueueName;
 
-    async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
+    async fn admit(mut self, ctx: &Context, queue: QueueName) -> Admission<Self> {
+        if let Some(wanted_ms) = admission::default_delay_ms(&self)? {
+            self.delay = reads::delay_in_place_of_backoff(&ctx.shard, ctx.room, &queue, wanted_ms)?;
+        }
         write(admission::nack_deliveries(ctx.room, queue, self)?, |_, outcome| match outcome {
             Outcome::Settled { results, revision } => Ok(v1::NackDeliveriesResponse {
                 results: results::delivery_results_to_api(results),

@@ -130,6 +130,12 @@ pub fn nack_deliveries(
     }))
 }
 
+/// Returns a nack's `default_delay`, unless another field overrides it.
+pub fn default_delay_ms(request: &v1::NackDeliveriesRequest) -> Result<Option<u64>, Fault> {
+    let delay = request.default_delay.filter(|_| request.delay.is_none() && !request.reject && !request.release);
+    delay.map(|delay| bounded("default_delay", delay, 0..=MAX_ITEM_TIME_MS, "0 to 366 days")).transpose()
+}
+
 pub fn extend_leases(room: RoomUid, queue: QueueName, request: v1::ExtendLeasesRequest) -> Result<Operation, Fault> {
     let deliveries = deliveries(&request.deliveries)?;
     Ok(Operation::ExtendLeases(ExtendLeases { room, queue, deliveries, lease_ms: lease(request.lease)? }))

@@ -186,6 +186,18 @@ pub fn current_queue_state(
     Ok(view.map(|view| queue(room_name, &view)))
 }
 
+/// Returns the delay for a nack that has a `default_delay`, or `None` if the queue has a backoff of its own.
+pub fn delay_in_place_of_backoff(
+    shard: &Shard,
+    room: RoomUid,
+    name: &QueueName,
+    wanted_ms: u64,
+) -> Result<Option<prost_types::Duration>, Fault> {
+    let view = read::queue(&shard.snapshot_tables(), shard.group_id(), room, name).map_err(broken)?;
+    let settings = view.map(|view| view.settings).filter(|settings| settings.backoff_ms == 0);
+    Ok(settings.map(|settings| duration_of_ms(wanted_ms.min(settings.max_backoff_ms))))
+}
+
 fn queue(room: &RoomName, view: &QueueView) -> v1::Queue {
     v1::Queue {
         name: format!("rooms/{room}/queues/{}", view.name),

@@ -279,7 +279,7 @@ impl Stream {
     pub async fn settle(&mut self, sequence: u64, queue: &str) {
         self.ask(sequence, get_queue(queue));
         assert!(matches!(self.reply(sequence).await, Body::GetQueue(_)));
-        self.ask(0, Asked::Ping(v1::Ping {}));
+        self.ask(0, Asked::Ping(v1::Ping::default()));
         assert!(matches!(self.reply(0).await, Body::Pong(_)));
     }
 

@@ -55,7 +55,7 @@ impl Stream {
     }
 
     async fn pong(&mut self) {
-        self.ask(0, Asked::Ping(v1::Ping {}));
+        self.ask(0, Asked::Ping(v1::Ping::default()));
         assert!(matches!(self.reply(0).await, Body::Pong(_)));
     }
 }
