@@ -9,6 +9,7 @@
 mod known_fields;
 mod later_sections;
 mod queues;
+mod strict;
 
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -17,6 +18,7 @@ use crate::claims::{GrantedPath, MessagingRights, PathRights, QueueRights, Right
 pub(crate) use known_fields::check_fields;
 use later_sections::ScopeSectionsAddedLater;
 use queues::QueuesSection;
+pub(crate) use strict::with_denials;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct ApiGrantJson {

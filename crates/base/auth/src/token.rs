@@ -7,8 +7,11 @@
 //! - `room_prefix`: limits it to the rooms whose names start so. Without either, it covers every room of the project.
 //! - `role`: sets the participant's role. The default is `user`.
 //! - `api`: lists the permissions. Without it, the token has no permissions.
+//! - `scopes`: lists the permissions by their names, in place of `api`.
 //!
 //! Other grants are ignored beside a `room` grant. Without one they are refused, because they may be meant as a limit.
+
+mod check;
 
 use std::fmt;
 use std::sync::Arc;
@@ -22,17 +25,15 @@ use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-use crate::api_key::project_uuid;
 use crate::claims::{AccessibleRooms, Claims, NEVER, Rights, Role};
-use crate::free_names::label_of;
-use crate::scope::{ApiGrantJson, check_fields};
+
+use crate::scope::ApiGrantJson;
+pub use check::expand_scopes;
 
 /// Maximum token size. A client sends its token with every call, so the token must fit in an HTTP header.
 pub const MAX_TOKEN_BYTES: usize = 8 << 10;
 
 const MS_PER_SECOND: u64 = 1_000;
-/// Leeway for the `nbf` (not before) claim, because the issuer's clock may be ahead.
-const NOT_BEFORE_LEEWAY_MS: u64 = 60_000;
 
 /// A key that signs tokens of one project.
 #[derive(Clone, PartialEq, Eq)]
@@ -67,6 +68,8 @@ pub enum KeyKind {
     /// An API key. Its tokens may name the project by its UUID. No section of a token's `api` grant may be a JSON
     /// array.
     ApiKey,
+    /// An API key that was created at feature level 4. In its tokens, a section that names one right grants no other.
+    StrictApiKey,
     /// An API key for the libraries of the product MeshAgent. Tokens signed with it follow the same rules as for
     /// `ApiKey`, but may omit `exp`. The `admin` section that those libraries write grants nothing.
     MeshAgent,
@@ -150,7 +153,7 @@ pub struct NewTokenContents {
 pub enum TokenError {
     #[error("no token")]
     Missing,
-    /// The token is malformed, is not signed by a known key, or has invalid claims.
+    /// The token is malformed, or is not signed by a known key.
     #[error("the token is not one of this cluster")]
     Invalid,
     /// The signature is valid, but the token has expired.
@@ -162,6 +165,9 @@ pub enum TokenError {
     /// The signature is valid, but the token has an unknown grant and no `room` grant.
     #[error("the token has the unknown grant {0:?}: name it room, role or api, remove it, or add a room grant")]
     UnknownGrant(String),
+    /// The signature is valid, but a claim or a grant is not.
+    #[error("the token's `{claim}` {rule}")]
+    BadClaim { claim: String, rule: String },
 }
 
 impl From<TokenError> for ApiError {
@@ -170,7 +176,7 @@ impl From<TokenError> for ApiError {
             TokenError::Missing => ApiError::token_missing(),
             TokenError::Invalid => ApiError::token_invalid(),
             TokenError::Expired => ApiError::token_expired(),
-            TokenError::UnknownField { .. } | TokenError::UnknownGrant(_) => {
+            TokenError::UnknownField { .. } | TokenError::UnknownGrant(_) | TokenError::BadClaim { .. } => {
                 ApiError::new(ErrorReason::TokenInvalid, error.to_string())
             }
         }
@@ -217,14 +223,14 @@ pub fn verify(token: &str, keys: &impl KeyLookup, now: Timestamp) -> Result<Clai
     }
     let key = keys.key(&key_id(token)?).ok_or(TokenError::Invalid)?;
     let secret = DecodingKey::from_secret(&key.secret);
-    let token = jsonwebtoken::decode::<TokenClaims>(token, &secret, &validation(keys.audience()))
-        .map_err(|_| TokenError::Invalid)?;
+    let token =
+        jsonwebtoken::decode::<Value>(token, &secret, &validation(keys.audience())).map_err(|_| TokenError::Invalid)?;
     let kind = keys.kind(&key.kid);
     // A token with unknown critical header extensions must be rejected (RFC 7515, 4.1.11).
-    if token.header.crit.is_some() || !token.claims.claims_suit_key_and_project(kind, &key.project) {
+    if token.header.crit.is_some() {
         return Err(TokenError::Invalid);
     }
-    token.claims.checked(kind, key.project, now)
+    TokenClaims::parse(token.claims)?.checked(kind, key.project, now)
 }
 
 /// Configures the JWT library to check only signature, algorithm and audience. The library's checks of `exp` and `nbf`
@@ -271,8 +277,7 @@ struct TokenClaims {
     sub: String,
     #[serde(skip_serializing_if = "Option::is_none", default)]
     kid: Option<String>,
-    /// Written into new tokens, but ignored when a token is parsed. Tokens from other libraries are therefore accepted
-    /// with any `version`.
+    /// Tokens from other libraries are accepted with any `version`, also one that is no text.
     #[serde(skip_deserializing)]
     version: String,
     /// The time of creation in milliseconds, which tells apart tokens that are created in the same second. Without it,
@@ -310,99 +315,6 @@ struct Grant {
     name: String,
     #[serde(default)]
     scope: Value,
-}
-
-impl TokenClaims {
-    fn claims_suit_key_and_project(&self, kind: KeyKind, project: &ProjectId) -> bool {
-        let names_project =
-            self.sub == project.as_str() || (kind != KeyKind::BuiltIn && self.sub == project_uuid(project).to_string());
-        let mut sections =
-            self.grants.iter().filter(|grant| grant.name == "api").filter_map(|api| api.scope.as_object());
-        let has_list_as_section = sections.any(|sections| sections.values().any(Value::is_array));
-        names_project
-            && (self.exp.is_some() || kind == KeyKind::MeshAgent)
-            && (!has_list_as_section || kind == KeyKind::BuiltIn)
-    }
-
-    fn checked(self, kind: KeyKind, project: ProjectId, now: Timestamp) -> Result<Claims, TokenError> {
-        let expires = self.exp.map_or(NEVER, |NumericDate(expires)| expires);
-        if now >= expires {
-            return Err(TokenError::Expired);
-        }
-        if self.nbf.is_some_and(|NumericDate(from)| now.plus_ms(NOT_BEFORE_LEEWAY_MS) < from) {
-            return Err(TokenError::Invalid);
-        }
-        let unknown =
-            self.grants.iter().find(|grant| !matches!(grant.name.as_str(), "room" | "room_prefix" | "role" | "api"));
-        if let (Some(grant), None) = (unknown, self.only("room")?) {
-            return Err(TokenError::UnknownGrant(shortened(&grant.name)));
-        }
-        Ok(Claims {
-            project,
-            participant: self.name.parse().map_err(|_| TokenError::Invalid)?,
-            role: role(self.only("role")?)?,
-            rooms: self.rooms(kind)?,
-            rights: rights(self.only("api")?, kind)?,
-            expires,
-        })
-    }
-
-    /// Reads the `room` grant. In a token of MeshAgent's form, it holds a [free name](crate::free_names).
-    fn rooms(&self, kind: KeyKind) -> Result<AccessibleRooms, TokenError> {
-        let is_meshagent_token = kind != KeyKind::BuiltIn
-            && uuid::Uuid::try_parse(&self.sub).is_ok()
-            && self.only("api")?.is_none_or(|api| api.scope["rooms"].is_null());
-        match self.only("room")? {
-            Some(grant) if is_meshagent_token => {
-                let room = grant.scope.as_str().and_then(|name| label_of(name).ok()?.parse().ok());
-                room.map(AccessibleRooms::One).ok_or(TokenError::Invalid)
-            }
-            Some(grant) => single_room(grant),
-            None => self.only("room_prefix")?.map_or(Ok(AccessibleRooms::All), rooms_with_prefix),
-        }
-    }
-
-    /// Returns the token's grant (an entry of its claim `grants`) that has this name, if any. A token with two grants
-    /// of the same name is invalid.
-    fn only(&self, name: &str) -> Result<Option<&Grant>, TokenError> {
-        let mut named = self.grants.iter().filter(|grant| grant.name == name);
-        match (named.next(), named.next()) {
-            (_, Some(_)) => Err(TokenError::Invalid),
-            (grant, None) => Ok(grant),
-        }
-    }
-}
-
-fn single_room(grant: &Grant) -> Result<AccessibleRooms, TokenError> {
-    let room = grant.scope.as_str().and_then(|room| room.parse().ok());
-    room.map(AccessibleRooms::One).ok_or(TokenError::Invalid)
-}
-
-fn rooms_with_prefix(grant: &Grant) -> Result<AccessibleRooms, TokenError> {
-    let prefix = grant.scope.as_str().filter(|prefix| !prefix.is_empty());
-    prefix.and_then(|prefix| format!("{prefix}*").parse().ok()).ok_or(TokenError::Invalid)
-}
-
-fn role(grant: Option<&Grant>) -> Result<Role, TokenError> {
-    let Some(grant) = grant else { return Ok(Role::default()) };
-    let role = grant.scope.as_str().and_then(|role| role.parse().ok());
-    role.ok_or(TokenError::Invalid)
-}
-
-fn rights(grant: Option<&Grant>, kind: KeyKind) -> Result<Rights, TokenError> {
-    let Some(grant) = grant else { return Ok(Rights::default()) };
-    check_fields(&grant.scope)?;
-    let scope = ApiGrantJson::deserialize(&grant.scope).map_err(|_| TokenError::Invalid)?;
-    let mut rights = scope.rights().ok_or(TokenError::Invalid)?;
-    // In MeshAgent, `admin` is one section beside the others, and does not include them.
-    rights.admin &= kind != KeyKind::MeshAgent || is_in_conclave_format(&grant.scope);
-    Ok(rights)
-}
-
-/// True if an `api` grant has the complete `rooms` section that [`mint`] writes in every version. MeshAgent has no such
-/// section.
-fn is_in_conclave_format(api: &Value) -> bool {
-    ["read", "write", "list"].into_iter().all(|field| api["rooms"][field].is_boolean())
 }
 
 /// Returns the start of a name, for an error message that must fit in an HTTP header.

@@ -116,7 +116,9 @@ impl Caller {
     /// Returns all claims of a participant token, also those that Conclave ignores. `None` for other credentials.
     pub fn token_claims(&self) -> Option<Value> {
         let payload = self.actor.credential.split('.').nth(1).filter(|_| self.kind == CredentialKind::Token)?;
-        serde_json::from_slice(&URL_SAFE_NO_PAD.decode(payload).ok()?).ok()
+        let mut claims = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(payload).ok()?).ok()?;
+        conclave_auth::token::expand_scopes(&mut claims).ok()?;
+        Some(claims)
     }
 
     /// Returns [`Caller::token_claims`] for a new token that ends when the caller or its token is revoked.

@@ -49,10 +49,12 @@ impl KeyLookup for SigningKeys<'_> {
     }
 
     fn kind(&self, kid: &str) -> KeyKind {
-        match self.table.access.key(kid).map(|(_, key)| key.format()) {
+        let key = self.table.access.key(kid).map(|(_, key)| key);
+        match key.map(ApiKeyRecord::format) {
             Some(ApiKeyFormat::Meshagent) => KeyKind::MeshAgent,
             // This key also signs the tokens of services, which have MeshAgent's form.
             None if is_operator_signing_key(kid) => KeyKind::MeshAgent,
+            Some(ApiKeyFormat::Conclave) if key.is_some_and(|key| key.strict_sections) => KeyKind::StrictApiKey,
             Some(ApiKeyFormat::Conclave | ApiKeyFormat::Unspecified) => KeyKind::ApiKey,
             Some(ApiKeyFormat::BuiltIn) | None => KeyKind::BuiltIn,
         }

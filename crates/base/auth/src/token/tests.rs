@@ -53,6 +53,13 @@ fn spec() -> NewTokenContents {
     }
 }
 
+fn bad_claim(token: &str) -> String {
+    match verify(token, &keys(), NOW) {
+        Err(TokenError::BadClaim { claim, .. }) => claim,
+        other => panic!("{other:?}"),
+    }
+}
+
 /// Signs any claims with any header, as a forger or another library would.
 fn sign(header: &Header, claims: &Value, secret: &[u8]) -> String {
     jsonwebtoken::encode(header, claims, &EncodingKey::from_secret(secret)).expect("it signs")
@@ -169,12 +176,12 @@ fn token_expires_at_its_exp_claim() {
 fn exp_claim_is_required_and_nbf_claim_is_enforced() {
     let mut endless = claims_without_grants();
     endless.as_object_mut().expect("an object").remove("exp");
-    assert_eq!(verify(&hs256(&endless), &keys(), NOW), Err(TokenError::Invalid));
-    assert_eq!(verify(&hs256(&changed("exp", json!("soon"))), &keys(), NOW), Err(TokenError::Invalid));
+    assert_eq!(bad_claim(&hs256(&endless)), "exp");
+    assert_eq!(bad_claim(&hs256(&changed("exp", json!("soon")))), "exp");
     let mut early = changed("exp", json!(NOW.0 / 1_000 + 600));
     early["nbf"] = json!(NOW.0 / 1_000 + 61);
     let early = hs256(&early);
-    assert_eq!(verify(&early, &keys(), NOW), Err(TokenError::Invalid));
+    assert_eq!(bad_claim(&early), "nbf");
     assert!(verify(&early, &keys(), NOW.plus_ms(1_000)).is_ok(), "a minute of leeway");
     // An `exp` beyond the representable range must not overflow.
     assert!(verify(&hs256(&changed("exp", json!(u64::MAX))), &keys(), NOW).is_ok());
@@ -262,7 +269,7 @@ fn token_signed_with_another_projects_key_is_rejected() {
     let other = Header { kid: Some("other".into()), ..Header::new(Algorithm::HS256) };
     let mut claims = claims_without_grants();
     claims.as_object_mut().expect("an object").remove("kid");
-    assert_eq!(verify(&sign(&other, &claims, &[2; 32]), &keys(), NOW), Err(TokenError::Invalid));
+    assert_eq!(bad_claim(&sign(&other, &claims, &[2; 32])), "sub");
     // A token whose header and claims name different keys is rejected, even though it is correctly signed with the
     // header's key.
     let header = Header { kid: Some("first".into()), ..Header::new(Algorithm::HS256) };
@@ -305,14 +312,14 @@ fn duplicate_or_malformed_grants_are_rejected() {
         json!([{"name": "api", "scope": "all"}]),
         json!("all"),
     ] {
-        assert_eq!(
-            verify(&hs256(&changed("grants", grants.clone())), &keys(), NOW),
-            Err(TokenError::Invalid),
+        assert!(
+            bad_claim(&hs256(&changed("grants", grants.clone())))
+                .starts_with(grants[0]["name"].as_str().unwrap_or("grants")),
             "{grants}"
         );
     }
     for name in ["", "a/b", "a\nb"] {
-        assert_eq!(verify(&hs256(&changed("name", json!(name))), &keys(), NOW), Err(TokenError::Invalid));
+        assert_eq!(bad_claim(&hs256(&changed("name", json!(name)))), "name");
     }
 }
 

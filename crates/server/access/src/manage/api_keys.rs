@@ -40,7 +40,17 @@ pub(super) fn create(ctx: &Context<'_>, request: v1::CreateApiKeyRequest) -> Res
         return Err(ApiError::field_invalid("format", "must be API_KEY_FORMAT_CONCLAVE or API_KEY_FORMAT_MESHAGENT"));
     }
     let lifetime_ms = parse_bounded_duration_ms("ttl", ttl, 1, MAX_LIFETIME_DAYS)?;
-    let settings = ApiKeyRecord { display_name, format, operator, scopes, room, request_digest, ..Default::default() };
+    let strict_sections = ctx.table.feature_level >= FeatureLevel(4);
+    let settings = ApiKeyRecord {
+        display_name,
+        strict_sections,
+        format,
+        operator,
+        scopes,
+        room,
+        request_digest,
+        ..Default::default()
+    };
     let (record, key) = new_key(ctx, &project, settings, lifetime_ms)?;
     let api_key = Some(describe(ctx, &project, &record));
     let (command, _) = ctx.change(&project, Change::CreateKey(record))?;
