@@ -18,11 +18,13 @@ pub fn add(paths: &mut Value, routes: &Routes, schemas: &mut Schemas) {
         "responses": responses(route, schemas),
     });
 
+    // Generators return nothing for `*/*`, although a download has the file's own type.
+    let binary = json!({"application/octet-stream": {"schema": {"type": "string", "format": "binary"}}});
     let mut get = common.clone();
     get["operationId"] = "DownloadFile".into();
     get["description"] = "Returns the content of a file. Honours Range, If-Range, If-Match and If-None-Match.".into();
-    get["responses"]["200"] = json!({"description": "The content.", "content": {"*/*": {}}});
-    get["responses"]["206"] = json!({"description": "The requested range.", "content": {"*/*": {}}});
+    get["responses"]["200"] = json!({"description": "The content.", "content": binary});
+    get["responses"]["206"] = json!({"description": "The requested range.", "content": binary});
     get["responses"]["304"] = json!({"description": "The file has a tag in If-None-Match."});
     get["responses"]["412"] = json!({"description": "The file has no tag in If-Match."});
     get["responses"]["416"] = json!({"description": "The range lies outside the file."});
@@ -33,8 +35,7 @@ pub fn add(paths: &mut Value, routes: &Routes, schemas: &mut Schemas) {
     put["operationId"] = "UploadFile".into();
     put["description"] =
         "Creates or replaces a file of any size. Honours If-Match, `If-None-Match: *` and Content-Digest.".into();
-    put["requestBody"] =
-        json!({"content": {"application/octet-stream": {"schema": {"type": "string", "format": "binary"}}}});
+    put["requestBody"] = json!({"content": binary});
     put["responses"]["200"] =
         json!({"description": "The file was written.", "content": {"application/json": {"schema": written}}});
     put["responses"]["412"] = json!({"$ref": "#/components/responses/Problem"});
