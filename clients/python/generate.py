@@ -33,6 +33,7 @@ def generate() -> None:
         shutil.rmtree(package / folder, ignore_errors=True)
         (package / folder).mkdir()
     files = run_protoc()
+    allow_older_runtimes(package / "v1")
     for name, lines in [
         ("v1/__init__.py", exports(files)),
         ("_generated/__init__.py", iter(())),
@@ -50,6 +51,20 @@ def run_protoc() -> Sequence[FileDescriptorProto]:
         outputs = [f"--python_out={SOURCES}", f"--pyi_out={SOURCES}", f"--descriptor_set_out={descriptor}"]
         subprocess.run([*command, *outputs, *sorted(PROTOS.glob("conclave/v1/*.proto"))], check=True)
         return FileDescriptorSet.FromString(descriptor.read_bytes()).file
+
+
+def allow_older_runtimes(folder: Path) -> None:
+    """Removes protoc's demand for a runtime as new as itself. An older protoc has no wheels for a new Python.
+
+    The modules only hand a descriptor to the runtime, in the same way since protobuf 3.20.
+    """
+    for module in folder.glob("*_pb2.py"):
+        code, count = re.subn(
+            r"_runtime_version\.ValidateProtobufRuntimeVersion\([^)]*\)", "", module.read_text("utf-8")
+        )
+        if count != 1:
+            raise RuntimeError(f"{module.name} has an unknown form")
+        module.write_text(code, "utf-8")
 
 
 def exports(files: Sequence[FileDescriptorProto]) -> Iterator[str]:

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import os
 import sys
 import threading
 import time
@@ -76,11 +77,20 @@ async def watch(room, _token_file):
         print(json.dumps(config), flush=True)
 
 
+def short_tokens():
+    key = os.environ["CONCLAVE_TOKEN"]
+    return (
+        (lambda: conclave.sign_token("player", ["admin"], rooms="*", ttl=5, api_key=key))
+        if key.startswith("ck_")
+        else key
+    )
+
+
 async def main(part, name, argument):
     if part == "watch":
         print("ready", flush=True)
         await asyncio.to_thread(sys.stdin.readline)
-    async with conclave.connect(token=Path(argument).read_text if part == "watch" else None) as client:
+    async with conclave.connect(token=Path(argument).read_text if part == "watch" else short_tokens()) as client:
         await {"send": send, "work": work, "lock": lock, "watch": watch}[part](await client.room(name), argument)
 
 

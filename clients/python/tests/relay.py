@@ -40,9 +40,12 @@ class Relay:
 async def relayed(room, **options):
     """Yields another client's handle of the room, and the relay through which that client is connected."""
     relay = Relay()
+    path = urlsplit(os.environ["CONCLAVE_ADDRESS"]).path
     async with await asyncio.start_server(relay.serve, "127.0.0.1", 0) as server:
         try:
-            async with conclave.connect(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}", **options) as client:
+            async with conclave.connect(
+                f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}{path}", **options
+            ) as client:
                 yield await client.room(room.name), relay
         finally:
             relay.cut()

@@ -1,3 +1,5 @@
+import threading
+
 import pytest
 
 from conclave import errors
@@ -34,3 +36,13 @@ def test_long_list_yields_all_elements_before_its_error(blocking_room):
 async def test_blocking_call_on_the_clients_own_loop_fails_instead_of_hanging(blocking_room):
     with pytest.raises(RuntimeError, match="asynchronous"):
         blocking_room.state.get("a")
+
+
+def test_callbacks_and_iterables_see_the_callers_thread(blocking_room):
+    local = threading.local()
+    local.text = "mine"
+    assert blocking_room.state.update("a", lambda _: local.text) == "mine"
+    blocking_room.files.write("a", (local.text.encode() for _ in range(2)))
+    with pytest.raises(ZeroDivisionError):
+        blocking_room.files.write("a", (bytes(1 // count) for count in (1, 0)))
+    assert blocking_room.files.read("a") == b"minemine"

@@ -1,13 +1,16 @@
 import asyncio
 import os
+import random
 from typing import Annotated, TypedDict
 
+import ormsgpack
+import pytest
 from langgraph.channels import DeltaChannel
 from langgraph.checkpoint.conformance import checkpointer_test, validate
-from langgraph.graph import START, StateGraph
+from langgraph.graph import START, MessagesState, StateGraph
 from langgraph.types import Command, interrupt
 
-from conclave.langgraph import ConclaveSaver
+from conclave.langgraph import ConclaveSaver, _sharing
 
 
 def one_step(state, node, saver):
@@ -49,3 +52,35 @@ def test_pruning_keeps_the_history_that_a_delta_channel_needs(blocking_room):
         graph.invoke({"log": []}, config)
     saver.prune(["1"])
     assert graph.get_state(config).values == {"log": [0, 1]}
+
+
+@pytest.mark.parametrize("keep_last", [None, 4])
+def test_conversation_is_not_stored_again_at_each_step(blocking_room, keep_last):
+    saver = ConclaveSaver(blocking_room, keep_last=keep_last)
+    answers = [os.urandom(10_000).hex() for _ in range(16)]
+    graph = one_step(MessagesState, lambda state: {"messages": [answers[len(state["messages"]) // 2]]}, saver)
+    for _ in answers:
+        graph.invoke({"messages": ["go on"]}, {"configurable": {"thread_id": "1"}})
+    assert sum(len(entry.value) for entry in blocking_room.state.list("", bytes)) < 5 * len("".join(answers))
+    saver.copy_thread("1", "2")
+    saver.delete_thread("1")
+    config = {"configurable": {"thread_id": "2"}}
+    history = [state.values["messages"][1::2] for state in graph.get_state_history(config)]
+    assert len(history) == (7 if keep_last else 48)
+    assert all([message.content for message in messages] == answers[: len(messages)] for messages in history)
+    saver.prune(["2"])
+    assert [message.content for message in graph.get_state(config).values["messages"][1::2]] == answers
+
+
+def test_long_and_edited_conversation_needs_few_reads_and_little_space():
+    dice, messages, stored, pieces, total = random.Random(1), [], {}, [], 0
+    for step in range(1300):
+        messages.append(dice.randbytes(dice.choice([100, 2000])))
+        if step % 100 == 99:
+            del messages[dice.randrange(len(messages))]
+        version, value = f"{step:033}", ("msgpack", ormsgpack.packb(messages))
+        record = _sharing.share(version, value, pieces, stored)
+        stored[version], pieces = record[1], _sharing.pieces_of(version, record)
+        total += len(ormsgpack.packb(record))
+        assert _sharing.join(record, stored) == value and len(_sharing.sources(record)) < 40
+    assert total < 8 * len(value[1])

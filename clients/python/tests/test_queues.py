@@ -1,5 +1,6 @@
 import asyncio
 import threading
+import time
 from dataclasses import dataclass
 
 import pytest
@@ -141,3 +142,23 @@ def test_trace_reaches_a_blocking_handler_and_its_items(blocking_room):
     blocking_room.queue("jobs").work(forward, stop=stop)
     [item] = blocking_room.queue("next").items()
     assert (item.content.body, item.content.headers["traceparent"]) == (b"7", f"00-{7:032}-{9:016}-00")
+
+
+@pytest.mark.parametrize("settings", [{}, {"backoff": {"seconds": 600}}])
+async def test_failed_job_waits_by_default_or_as_its_queue_says(room, settings):
+    async def await_cancelled_task(job, tx):
+        cancelled = asyncio.Future()
+        cancelled.cancel()
+        await cancelled
+
+    queue = room.queue("jobs")
+    await queue.configure(v1.QueueSettings(**settings))
+    await queue.send(1)
+    start = time.monotonic()
+    await queue.work(await_cancelled_task, limit=1)
+    if settings:
+        [item] = [item async for item in queue.items(v1.ItemState.ITEM_STATE_DELAYED)]
+        assert item.ready_time.seconds - item.send_time.seconds >= 599
+    else:
+        await queue.work(count, limit=1)
+        assert time.monotonic() - start > 0.7

@@ -97,3 +97,23 @@ def test_blocking_holder_of_a_lost_lock_cannot_write(blocking_room):
         blocking_room.state.delete("locks/report")
         blocking_room.state.put("report", "late", fence=lock)
     assert blocking_room.state.get("report") is None
+
+
+async def test_cancelled_acquisition_frees_its_lock(room):
+    async with relayed(room) as (remote, relay):
+        relay.drops_replies = True
+        acquiring = asyncio.create_task(remote.lock("chat", ttl=3600).__aenter__())
+        await first(room.state.watch())
+        acquiring.cancel()
+        relay.cut()
+        async with room.lock("chat", wait=30) as lock:
+            assert lock.is_held
+
+
+async def test_watch_is_in_key_order_and_updates_in_the_order_of_their_calls(room):
+    await room.state.put("b", 1)
+    watch = room.state.watch()
+    await anext(watch)
+    await asyncio.gather(*(room.state.update("a", lambda old, n=n: [*old, n], default=[]) for n in range(8)))
+    assert list(await anext(watch)) == ["a", "b"]
+    assert await room.state.get("a") == list(range(8))

@@ -6,25 +6,26 @@ A method's `rules` option, its name and its request id decide whether it may be 
 import asyncio
 import copy
 import functools
-import inspect
 import logging
 import math
 import os
 import random
 import time
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterator
-from contextlib import aclosing, contextmanager
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
+from contextlib import aclosing
 from typing import Any, TypeVar
+from weakref import WeakKeyDictionary
 
-import grpc
 from google.protobuf.message import Message
 
-from conclave import _status, _tracing, errors, v1
-from conclave._channel import Options, open_channel
+from conclave import _status, _tasks, _tracing, errors, v1
+from conclave._credential import Credential, Token
+from conclave._transport.base import Metadata, Options, Stream, Target, Transport
+from conclave._transport.links import Links
 from conclave.v1 import options_pb2
 
 R = TypeVar("R", bound=Message)
-Token = str | Callable[[], str | Awaitable[str]]
+Closer = Callable[[], Awaitable[None]]
 log = logging.getLogger("conclave")
 
 #: A gateway looks for a new leader for up to ten seconds.
@@ -45,30 +46,27 @@ _IN_DOUBT = (errors.Unreachable, errors.OutcomeUnknown, errors.Internal)
 
 
 class Connection:
-    """A channel with a token."""
+    """An address with a token."""
 
     def __init__(self, address: str, token: Token, options: Options) -> None:
         self.retry_for = options.get("retry_for", 30.0)
         if not 0 <= self.retry_for <= MAX_RETRY_SECONDS:
             raise ValueError(f"retry_for must be 0 to {MAX_RETRY_SECONDS:g} seconds")
         self.address = address
-        self.channel = open_channel(address, options)
-        #: False until the first answer. Until then, a bad address or token is a mistake, and is not retried.
-        self.is_proven = False
-        self.is_closed = False
-        self.can_renew = callable(token)
-        #: The objects to close before the channel.
-        self.closers: set[Callable[[], Awaitable[None]]] = set()
-        self._source = token
-        self._token: str | None = None
-        self._fetching = asyncio.Lock()
+        self.links = Links(Target(address, options))
+        self.credential = Credential(token, self.retry_for)
+        self._closers: WeakKeyDictionary[asyncio.AbstractEventLoop, set[Closer]] = WeakKeyDictionary()
+
+    @property
+    def closers(self) -> set[Closer]:
+        """The objects of this event loop to close before the transport."""
+        return self._closers.setdefault(asyncio.get_running_loop(), set())
 
     async def close(self) -> None:
         try:
             results = await asyncio.gather(*(close() for close in list(self.closers)), return_exceptions=True)
         finally:
-            self.is_closed = True
-            await self.channel.close(None)
+            await self.links.close()
         for result in results:
             if result is not None:
                 raise result
@@ -90,16 +88,17 @@ class Connection:
         is_in_doubt = False
         while True:
             try:
-                metadata = await attempts.metadata()
-                with self.translated_errors():
-                    answer: bytes = await self.channel.unary_unary(path)(data, metadata=metadata, timeout=timeout)
-                self.is_proven = True
+                is_sent = False
+                transport, metadata = await attempts.prepare()
+                is_sent = True
+                answer = await transport.call(path, data, metadata, timeout)
+                self.credential.is_proven = True
                 return response.FromString(answer)
             except errors.ConclaveError as error:
-                is_in_doubt |= not is_read and isinstance(error, _IN_DOUBT)
+                is_in_doubt |= is_sent and not is_read and isinstance(error, _IN_DOUBT)
                 is_token = error.reason.startswith("TOKEN_")
                 may_repeat = is_read or (is_remembered and time.monotonic() < forgotten_at)
-                is_safe = is_token if is_tool else may_repeat or not is_in_doubt
+                is_safe = is_token or not is_sent if is_tool else may_repeat or not is_in_doubt
                 if is_safe and await attempts.wait(error):
                     continue
                 # These errors say nothing about an earlier attempt.
@@ -116,11 +115,10 @@ class Connection:
         attempts = Attempts(self, math.inf)
         while True:
             try:
-                metadata = await attempts.metadata()
-                call: Any = self.channel.unary_stream(path)(request.SerializeToString(), metadata=metadata)
-                async with aclosing(self._read(call)) as elements:
+                call = await attempts.open(path, request.SerializeToString())
+                async with aclosing(_read(call)) as elements:
                     async for data in elements:
-                        attempts.restart()
+                        attempts.succeed()
                         element: Any = response.FromString(data)
                         if hasattr(request, "after_revision"):
                             request.after_revision = max(request.after_revision, element.revision)
@@ -136,50 +134,24 @@ class Connection:
 
     async def exchange(self, method: str, frames: AsyncIterator[Message], response: type[R]) -> AsyncGenerator[R, None]:
         """Runs one stream in both directions, without retries."""
-        metadata = await Attempts(self, 0).metadata()
-        encoded: Any = (frame.SerializeToString() async for frame in frames)
-        call: Any = self.channel.stream_stream(_describe(method)[0])(encoded, metadata=metadata)
-        async with aclosing(self._read(call)) as elements:
-            async for data in elements:
-                yield response.FromString(data)
+        call = await Attempts(self, 0).open(_describe(method)[0], None)
 
-    async def token(self) -> str:
-        async with self._fetching:
-            if self._token is None:
-                fetched = await asyncio.to_thread(self._source) if callable(self._source) else self._source
-                token = (await fetched if inspect.isawaitable(fetched) else fetched).strip()
-                if not token or not token.isascii() or not token.isprintable():
-                    error = errors.TokenInvalid("the token is not ASCII") if token else errors.TokenMissing("no token")
-                    error.remedy = _status.TOKEN_REMEDY
-                    raise error
-                self._token = token
-            return self._token
+        async def write() -> None:
+            try:
+                async for frame in frames:
+                    await call.write(frame.SerializeToString())
+            finally:
+                await call.done_writing()
 
-    def discard_token(self, token: str) -> None:
-        """Makes the next call fetch a token, unless another call has replaced this one already."""
-        if self._token == token:
-            self._token = None
-
-    @contextmanager
-    def translated_errors(self) -> Iterator[None]:
+        writing = asyncio.create_task(write())
         try:
-            yield
-        except grpc.aio.AioRpcError as error:
-            raise _status.from_rpc(error, self.address) from None
-        except asyncio.CancelledError:
-            # gRPC reports a closed channel like a cancellation of the calling task.
-            task = asyncio.current_task()
-            if self.is_closed and task and not task.cancelling():
-                raise errors.Closed("the client was closed during the call") from None
-            raise
-
-    async def _read(self, call: Any) -> AsyncGenerator[bytes, None]:
-        try:
-            with self.translated_errors():
-                while isinstance(data := await call.read(), bytes):
-                    yield data
+            async with aclosing(_read(call)) as elements:
+                async for data in elements:
+                    yield response.FromString(data)
+            if writing.done():
+                writing.result()
         finally:
-            call.cancel()
+            await _tasks.cancel(writing)
 
 
 class Attempts:
@@ -188,20 +160,30 @@ class Attempts:
     def __init__(self, connection: Connection, limit: float) -> None:
         self._connection = connection
         self._limit = limit
-        self._token = ""
-        self.restart()
+        #: The token of the latest attempt.
+        self.token = ""
+        self._restart()
 
-    def restart(self) -> None:
+    def succeed(self) -> None:
+        self._connection.credential.is_proven = True
+        self._restart()
+
+    def _restart(self) -> None:
         self._pause = FIRST_PAUSE_SECONDS
         self._first_failure = math.inf
         self._has_warned = False
 
-    async def metadata(self) -> tuple[tuple[str, str], ...]:
-        """Returns the headers of the next attempt."""
-        self._token = await self._connection.token()
-        if self._connection.is_closed:
+    async def prepare(self) -> tuple[Transport, Metadata]:
+        """Returns the transport and the headers of the next attempt."""
+        if self._connection.links.is_closed:
             raise errors.Closed("the client is closed")
-        return (("authorization", f"Bearer {self._token}"), *_tracing.headers().items())
+        self.token = await self._connection.credential.get()
+        metadata = (("authorization", f"Bearer {self.token}"), *_tracing.headers().items())
+        return await self._connection.links.get(metadata), metadata
+
+    async def open(self, path: str, request: bytes | None) -> Stream:
+        transport, metadata = await self.prepare()
+        return await transport.open(path, request, metadata)
 
     async def wait(self, error: errors.ConclaveError) -> bool:
         """Waits until the next attempt is due. Returns false if there is none."""
@@ -209,7 +191,7 @@ class Attempts:
         elapsed = time.monotonic() - self._first_failure
         pause = max(error.retry_after, self._pause * random.uniform(0.5, 1.5))
         if error.reason.startswith("TOKEN_"):
-            self._connection.discard_token(self._token)
+            self._connection.credential.discard(self.token, error)
         if elapsed + pause > self._limit_for(error):
             return False
         if elapsed > ANSWER_SECONDS and not self._has_warned:
@@ -220,16 +202,27 @@ class Attempts:
         return True
 
     def _limit_for(self, error: errors.ConclaveError) -> float:
-        connection = self._connection
+        credential = self._connection.credential
+        may_renew = credential.can_renew and credential.is_proven
         match error:
-            case errors.TokenExpired() | errors.TokenRevoked() if connection.can_renew and connection.is_proven:
-                return max(connection.retry_for, MAX_PAUSE_SECONDS)
+            case errors.TokenExpired() | errors.TokenInvalid() if may_renew:
+                return max(self._limit, MAX_PAUSE_SECONDS)
+            case errors.TokenRevoked() if may_renew:
+                return max(self._connection.retry_for, MAX_PAUSE_SECONDS)
             case errors.NotYetAvailable():
                 return min(self._limit, NEW_CLUSTER_SECONDS)
-            case errors.Unreachable() if not connection.is_proven:
+            case errors.Unreachable() | errors.TokenUnavailable() if not credential.is_proven:
                 return 0
             case _:
                 return self._limit if error.is_transient else 0
+
+
+async def _read(call: Stream) -> AsyncGenerator[bytes, None]:
+    try:
+        while (data := await call.read()) is not None:
+            yield data
+    finally:
+        call.cancel()
 
 
 def _is_query(request: Message) -> bool:

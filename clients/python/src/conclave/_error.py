@@ -10,6 +10,7 @@ class ConclaveError(Exception):
     retry_after = 0.0
     #: True if the same request may succeed in a moment.
     is_transient = False
+    _resume_token = b""
 
     def __init__(self, message: str, /, **metadata: str) -> None:
         super().__init__(message)

@@ -1,12 +1,15 @@
-"""Renews the leases of the deliveries that a worker holds."""
+"""Renews the leases of the deliveries that a worker holds. That happens off the worker's loop, which may be blocked."""
 
 import asyncio
 import math
+import threading
 import time
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
+from concurrent.futures import Future
+from contextlib import suppress
 from dataclasses import dataclass
 
-from conclave import v1
+from conclave import _loops, errors, v1
 from conclave._connection import log
 from conclave._generated.raw import Raw
 from conclave._values import duration
@@ -15,6 +18,8 @@ MAX_BATCH_ITEMS = 128
 MIN_LEASE_SECONDS = 1.0
 RENEWALS_PER_LEASE = 4
 CHECK_SECONDS = 0.1
+#: Time without an answer after which the worker's loop counts as blocked.
+BLOCKED_SECONDS = 0.2
 
 
 @dataclass(slots=True, eq=False)
@@ -31,16 +36,30 @@ class Lease:
 
 
 class Leases:
-    """The held deliveries of one queue. Calls `on_lost` for each lease that ends before it is removed."""
+    """The held deliveries of one queue. Calls `on_lost` for each lease that ends before it is removed.
 
-    def __init__(self, raw: Raw, queue: str, seconds: float | None, on_lost: Callable[[Lease], None]) -> None:
+    `list_held` asks the room for all deliveries of the worker, including those that it has not read yet.
+    """
+
+    def __init__(
+        self,
+        raw: Raw,
+        queue: str,
+        seconds: float | None,
+        on_lost: Callable[[Lease], None],
+        list_held: Callable[[], Awaitable[list[v1.DeliveryId]]],
+    ) -> None:
         self.by_item: dict[int, Lease] = {}
         self._raw = raw
         self._queue = queue
         # Reading the queue's own setting would need another scope, but its deliveries show it.
         self._seconds = seconds or MIN_LEASE_SECONDS
         self._on_lost = on_lost
-        self._has_any = asyncio.Event()
+        self._list_held = list_held
+        self._loop = asyncio.get_running_loop()
+        self._loop_seen = 0.0
+        self._keeping: Future[None] | None = None
+        self._switching = threading.Lock()
 
     def add(self, delivery: v1.Delivery) -> Lease | None:
         """Returns `None` for a delivery that a resumed stream repeats."""
@@ -48,31 +67,59 @@ class Leases:
         if earlier := self.by_item.get(item):
             if earlier.delivery.id.attempt >= delivery.id.attempt:
                 return None
-            self._lose(earlier)
+            self.lose(earlier)
         remaining = delivery.lease_remaining
         seconds = remaining.seconds + remaining.nanos / 1e9
         self._seconds = max(self._seconds, round(seconds))
-        lease = self.by_item[item] = Lease(delivery)
+        lease = Lease(delivery)
         lease.prolong(seconds)
-        self._has_any.set()
+        with self._switching:
+            self.by_item[item] = lease
+            if self._keeping is None:
+                self._loop_seen = time.monotonic()
+                self._keeping = _loops.start_renewals(self._keep())
         return lease
 
     def remove(self, lease: Lease) -> bool:
         item = lease.delivery.id.item
         return self.by_item.get(item) is lease and self.by_item.pop(item) is lease
 
-    async def keep(self) -> None:
+    def lose(self, lease: Lease) -> None:
+        if self.remove(lease):
+            self._on_lost(lease)
+
+    def close(self) -> None:
+        if keeping := self._keeping:
+            keeping.cancel()
+
+    async def _keep(self) -> None:
+        next_search = 0.0
         async with asyncio.TaskGroup() as renewals:
-            while await self._has_any.wait():
+            while not self._loop.is_closed():
                 await asyncio.sleep(CHECK_SECONDS)
+                with self._switching:
+                    if not (leases := self.by_item.copy().values()):
+                        self._keeping = None
+                        return
                 now = time.monotonic()
-                for lease in [lease for lease in self.by_item.values() if lease.end_time < now]:
-                    self._lose(lease)
-                due = [lease for lease in self.by_item.values() if lease.renew_time < now]
+                for lease in leases:
+                    if lease.end_time < now:
+                        self._report_loss(lease)
+                due = [lease for lease in leases if lease.renew_time < now]
                 for start in range(0, len(due), MAX_BATCH_ITEMS):
                     renewals.create_task(self._renew(due[start : start + MAX_BATCH_ITEMS]))
-                if not self.by_item:
-                    self._has_any.clear()
+                if due and now > max(self._loop_seen + BLOCKED_SECONDS, next_search):
+                    if not next_search:
+                        log.warning("the event loop of %s is blocked, which delays its other tasks", self._queue)
+                    next_search = now + self._seconds / RENEWALS_PER_LEASE
+                    renewals.create_task(self._renew_unread())
+                self._loop.call_soon_threadsafe(setattr, self, "_loop_seen", now + CHECK_SECONDS)
+
+    async def _renew_unread(self) -> None:
+        with suppress(errors.ConclaveError):
+            unread = [Lease(v1.Delivery(id=id)) for id in await self._list_held() if id.item not in self.by_item]
+            for start in range(0, len(unread), MAX_BATCH_ITEMS):
+                await self._renew(unread[start : start + MAX_BATCH_ITEMS])
 
     async def _renew(self, leases: list[Lease]) -> None:
         seconds = self._seconds
@@ -82,7 +129,7 @@ class Leases:
         request = v1.ExtendLeasesRequest(parent=self._queue, deliveries=ids, lease=duration(seconds))
         try:
             response = await self._raw.extend_leases(request)
-        except Exception as error:  # noqa: BLE001 - the program's token function can raise anything
+        except errors.ConclaveError as error:
             log.warning("cannot renew leases of %s: %s", self._queue, error)
             for lease in leases:
                 lease.renew_time = time.monotonic() + MIN_LEASE_SECONDS
@@ -91,8 +138,8 @@ class Leases:
             if result == v1.AckDeliveriesResponse.RESULT_ACKED:
                 lease.prolong(seconds)
             else:
-                self._lose(lease)
+                self._report_loss(lease)
 
-    def _lose(self, lease: Lease) -> None:
-        if self.remove(lease):
-            self._on_lost(lease)
+    def _report_loss(self, lease: Lease) -> None:
+        lease.renew_time = lease.end_time = math.inf
+        self._loop.call_soon_threadsafe(self.lose, lease)

@@ -11,13 +11,11 @@ from collections import deque
 from collections.abc import AsyncGenerator
 from contextlib import suppress
 from contextvars import Context
-from typing import Any
-
-import grpc
 
 from conclave import _status, _tasks, errors, v1
 from conclave._calls.endpoint import Endpoint
 from conclave._connection import ANSWER_SECONDS, Attempts, Connection, log
+from conclave._transport.base import Stream
 
 PING_SECONDS = 15.0
 PINGS_PER_LEASE = 3
@@ -48,6 +46,7 @@ class Session:
         self._ping_seconds = PING_SECONDS
         self._listeners: dict[int, asyncio.Queue[v1.EventBatch | Exception]] = {}
         self._subscriptions = itertools.count(1)
+        self.loop = asyncio.get_running_loop()
         self._running = asyncio.create_task(self._run(), name=f"conclave session of {room}", context=Context())
         connection.closers.add(self.close)
 
@@ -114,8 +113,7 @@ class Session:
             while not self.error:
                 self._unsent.clear()
                 try:
-                    with self._connection.translated_errors():
-                        await self._run_stream(attempts)
+                    await self._run_stream(attempts)
                 except errors.ConclaveError as error:
                     if self.error or not await attempts.wait(error):
                         raise
@@ -123,22 +121,26 @@ class Session:
             if self._attachment and not self.error:
                 log.warning("the participant has left %s: %s", self.room, error)
             self._end(error)
+        except asyncio.CancelledError:
+            self._end(errors.Closed("the session's event loop has ended"))
+            raise
 
     async def _run_stream(self, attempts: Attempts) -> None:
-        metadata = await attempts.metadata()
         welcomed = asyncio.Event()
-        call: Any = self._connection.channel.stream_stream("/conclave.v1.SessionService/Connect")(metadata=metadata)
-        writing = asyncio.create_task(self._write(call, welcomed))
+        call = await attempts.open("/conclave.v1.SessionService/Connect", None)
+        tasks = [asyncio.create_task(self._write(call, welcomed))]
+        if self._connection.credential.can_renew:
+            tasks.append(asyncio.create_task(self._renew(attempts.token, welcomed)))
         ended = _status.lost("the session's stream has ended")
         try:
             while True:
                 async with asyncio.timeout(SILENCE_SECONDS if welcomed.is_set() else ANSWER_SECONDS):
                     data = await call.read()
-                if not isinstance(data, bytes):
+                if data is None:
                     raise ended
                 frame = v1.ServerFrame.FromString(data)
                 if not welcomed.is_set():
-                    attempts.restart()
+                    attempts.succeed()
                     self._restore()
                     welcomed.set()
                 if frame.HasField("go_away"):
@@ -146,17 +148,25 @@ class Session:
                 self._receive(frame)
         except TimeoutError:
             raise _status.lost("the session's stream is silent") from None
-        except grpc.aio.AioRpcError as error:
-            if token := _status.trailer(error, "conclave-resume-token-bin"):
-                self._welcome.resume_token = token
-            if ended.retry_after:
+        except errors.ConclaveError as error:
+            self._welcome.resume_token = error._resume_token or self._welcome.resume_token
+            if ended.retry_after and error is not ended:
                 raise ended from error
             raise
         finally:
             call.cancel()
-            await _tasks.cancel(writing)
+            await _tasks.cancel(*tasks)
 
-    async def _write(self, call: Any, welcomed: asyncio.Event) -> None:
+    async def _renew(self, token: str, welcomed: asyncio.Event) -> None:
+        await welcomed.wait()
+        try:
+            while True:
+                token = await self._connection.credential.successor(token)
+                self._send(v1.ClientFrame(ping=v1.Ping(token=token)))
+        except errors.SignedOut as error:
+            self._end(error)
+
+    async def _write(self, call: Stream, welcomed: asyncio.Event) -> None:
         """Writes the frames of one stream. If it fails, the reader gets the stream's status."""
         hello = v1.Hello(room=self.room, resume_token=self._welcome.resume_token, sent_sequence=self._sent_sequence)
         await call.write(v1.ClientFrame(hello=hello).SerializeToString())

@@ -1,15 +1,16 @@
 """Turns gRPC statuses into exceptions."""
 
-import grpc
+from collections.abc import Mapping
+
+from google.rpc import code_pb2
 from google.rpc.error_details_pb2 import ErrorInfo, RetryInfo
 from google.rpc.status_pb2 import Status
 
 from conclave import errors, v1
 
 _CLASSES = {kind.reason: kind for kind in errors.ConclaveError.__subclasses__()}
-_TRANSIENT_CODES = {
-    grpc.StatusCode[name].value[0] for name in ["UNAVAILABLE", "DEADLINE_EXCEEDED", "CANCELLED", "INTERNAL", "UNKNOWN"]
-}
+UNKNOWN: int = code_pb2.UNKNOWN
+_TRANSIENT_CODES = {code_pb2.UNAVAILABLE, code_pb2.DEADLINE_EXCEEDED, code_pb2.CANCELLED, code_pb2.INTERNAL, UNKNOWN}
 _TRANSIENT_REASONS = {"OVERLOADED", "RATE_LIMITED", "NOT_APPLIED", "STALE_EPOCH"}
 TOKEN_REMEDY = "Set `token` or CONCLAVE_TOKEN to a new token from `conclave token create`."
 
@@ -29,17 +30,12 @@ def from_status(status: Status) -> errors.ConclaveError:
     return error
 
 
-def from_rpc(error: grpc.aio.AioRpcError, address: str) -> errors.ConclaveError:
-    if details := trailer(error, "grpc-status-details-bin"):
-        return from_status(Status.FromString(details))
-    return from_status(
-        Status(code=error.code().value[0], message=f"no gateway answers at {address}: {error.details()}")
-    )
-
-
-def trailer(error: grpc.aio.AioRpcError, name: str) -> bytes:
-    value = (error.trailing_metadata() or grpc.aio.Metadata()).get(name)
-    return value if isinstance(value, bytes) else b""
+def from_trailers(code: int, message: str, trailers: Mapping[str, bytes], address: str) -> errors.ConclaveError:
+    if not (details := trailers.get("grpc-status-details-bin")):
+        return from_status(Status(code=code, message=f"no gateway answers at {address}: {message}"))
+    error = from_status(Status.FromString(details))
+    error._resume_token = trailers.get("conclave-resume-token-bin", b"")
+    return error
 
 
 def lost(message: str) -> errors.ConclaveError:

@@ -6,10 +6,12 @@ from contextlib import suppress
 from typing import Any, Self, Unpack
 
 from conclave import errors, v1
-from conclave._channel import Options
-from conclave._connection import Connection, Token
+from conclave._connection import Connection
+from conclave._credential import Token
 from conclave._generated.raw import Raw
+from conclave._names import ID_ANNOTATION, name_prefix
 from conclave._pages import pages
+from conclave._transport.base import Options
 from conclave.room import Room
 
 DEFAULT_ADDRESS = "http://127.0.0.1:7080"
@@ -18,8 +20,8 @@ DEFAULT_ADDRESS = "http://127.0.0.1:7080"
 def connect(address: str | None = None, token: Token | None = None, **options: Unpack[Options]) -> "Client":
     """Returns a client, to be used with `async with` or `await`. Both check the address and the token.
 
-    The defaults are CONCLAVE_ADDRESS and CONCLAVE_TOKEN. If `token` is a function, the client calls it again whenever
-    the token has expired.
+    The defaults are CONCLAVE_ADDRESS and CONCLAVE_TOKEN. If `token` is a function, the client calls it again before
+    the token expires.
     """
     if unknown := options.keys() - Options.__optional_keys__:
         raise TypeError(f"connect() has no argument {min(unknown)!r}")
@@ -28,7 +30,7 @@ def connect(address: str | None = None, token: Token | None = None, **options: U
 
 
 class Client:
-    """A connection for any number of rooms and tasks of one event loop."""
+    """A connection for any number of rooms and tasks. It connects in each event loop and process that uses it."""
 
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
@@ -36,19 +38,21 @@ class Client:
         self.raw = Raw(connection)
 
     async def room(self, name: str, *, create: bool = False) -> Room:
-        """Returns a room. Raises `RoomNotFound` if it is missing, unless `create` is set."""
+        """Returns a room by its name or any id. Raises `RoomNotFound` if it is missing, unless `create` is set."""
         room = Room(self._connection, name)
         try:
             await room.uid()
         except errors.RoomNotFound:
             if not create:
                 raise
+            annotations = {ID_ANNOTATION: room.id} if room.id != room.name else {}
             with suppress(errors.RoomExists):
-                await self.raw.create_room(v1.CreateRoomRequest(name=room.path))
+                await self.raw.create_room(v1.CreateRoomRequest(name=room.path, annotations=annotations))
         return room
 
     async def rooms(self, prefix: str = "") -> AsyncGenerator[v1.Room, None]:
-        """Lists the rooms whose names start with `prefix`."""
+        """Lists the rooms whose names start with `prefix`, or those of a group such as `Org:42/`."""
+        prefix = name_prefix(prefix) if prefix.endswith("/") else prefix
         async for page in pages(self.raw.list_rooms, v1.ListRoomsRequest(name_prefix=prefix)):
             for room in page.rooms:
                 yield room

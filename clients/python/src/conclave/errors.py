@@ -10,6 +10,19 @@ class Unreachable(ConclaveError):
     remedy = "Check `address` or CONCLAVE_ADDRESS, and that the gateway runs; for https://, also CONCLAVE_TLS_CA."
 
 
+class TokenUnavailable(ConclaveError):
+    """The function `token` has failed, or has not returned in time. The library calls it again."""
+
+    is_transient = True
+
+
+class SignedOut(ConclaveError):
+    """Raised by the function `token` to say that there is no further token. Ends the workers and watches."""
+
+    def __init__(self, message: str = "the user has signed out") -> None:
+        super().__init__(message)
+
+
 class Closed(ConclaveError):
     """The client, room or document was closed."""
 

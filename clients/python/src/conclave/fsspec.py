@@ -13,8 +13,8 @@ from fsspec.spec import AbstractBufferedFile, AbstractFileSystem
 from fsspec.utils import other_paths
 
 from conclave import blocking, errors, v1
-from conclave._channel import Options
-from conclave._connection import Token
+from conclave._credential import Token
+from conclave._transport.base import Options
 from conclave.files import WriteOptions
 
 MAX_CACHED_ROOMS = 256

@@ -2,10 +2,11 @@
 
 import asyncio
 import time
+from concurrent.futures import Future
 from contextlib import aclosing, suppress
 from typing import TYPE_CHECKING, Any, Self
 
-from conclave import _tasks, errors, v1
+from conclave import _loops, _tasks, errors, v1
 from conclave._connection import log
 
 if TYPE_CHECKING:
@@ -13,6 +14,8 @@ if TYPE_CHECKING:
 
 DEFAULT_TTL_SECONDS = 30.0
 RENEWALS_PER_TTL = 3
+#: Time for which a cancelled caller waits for the release, because its event loop may end next.
+UNDO_SECONDS = 1.0
 
 
 class Lock:
@@ -28,14 +31,14 @@ class Lock:
         self._wait = wait
         # Counted from before the write, so this holder gives up before the room frees the lock.
         self._deadline = 0.0
-        self._renewing: asyncio.Task[None] | None = None
+        self._renewing: Future[None] | None = None
         self._holder: asyncio.Task[Any] | None = None
-        self._is_used = False
+        self._is_used = self._is_released = False
         self._has_interrupted = False
 
     @property
     def is_held(self) -> bool:
-        return time.monotonic() < self._deadline
+        return not self._is_released and time.monotonic() < self._deadline
 
     async def __aenter__(self) -> Self:
         await self._acquire()
@@ -58,9 +61,23 @@ class Lock:
         while not await self._try_to_acquire():
             async with asyncio.timeout_at(give_up):
                 await self._wait_until_free()
-        self._renewing = asyncio.create_task(self._keep(), name=f"conclave lock {self.name}")
+        self._renewing = _loops.start_renewals(self._keep(asyncio.get_running_loop()))
 
     async def _try_to_acquire(self) -> bool:
+        # The write may land even if the caller is cancelled.
+        attempt = asyncio.create_task(self._write_entry())
+        try:
+            return await asyncio.shield(attempt)
+        except asyncio.CancelledError:
+            await asyncio.wait([_tasks.clean_up(self._undo(attempt))], timeout=UNDO_SECONDS)
+            raise
+
+    async def _undo(self, attempt: asyncio.Task[bool]) -> None:
+        with suppress(errors.ConclaveError):
+            if await attempt:
+                await self._delete_entry()
+
+    async def _write_entry(self) -> bool:
         try:
             start = time.monotonic()
             self.token = await self._room.state.put(self._key, None, ttl=self._ttl, if_revision=0)
@@ -84,24 +101,31 @@ class Lock:
         await self._room.state.put(self._key, None, ttl=self._ttl, fence=self)
         self._deadline = start + self._ttl
 
-    async def _keep(self) -> None:
+    async def _keep(self, home: asyncio.AbstractEventLoop) -> None:
         try:
-            while True:
+            while not home.is_closed():
                 async with asyncio.timeout(self._deadline - time.monotonic()):
                     await asyncio.sleep(self._ttl / RENEWALS_PER_TTL)
-                    with suppress(errors.OutcomeUnknown, errors.NoLeader, errors.Overloaded):
+                    with suppress(errors.OutcomeUnknown, errors.NoLeader, errors.Overloaded, errors.TokenUnavailable):
                         await self._renew()
         except Exception as error:  # noqa: BLE001 - whatever stops the renewals, the holder must stop too
             log.info("cannot renew the lock %r: %r", self.name, error)
             self._deadline = 0
-            self._has_interrupted = self._holder is not None and self._holder.cancel()
+            home.call_soon_threadsafe(self._interrupt)
+
+    def _interrupt(self) -> None:
+        self._has_interrupted = self._holder is not None and self._holder.cancel()
 
     async def _release(self) -> bool:
         """Frees the lock, and returns whether it was held until now."""
         was_held = self.is_held
         if self._renewing:
-            await _tasks.cancel(self._renewing)
-        self._deadline = 0
+            self._renewing.cancel()
+        self._is_released = True
+        return await asyncio.shield(_tasks.clean_up(self._delete_entry())) and was_held
+
+    async def _delete_entry(self) -> bool:
+        """Returns false if the room says that the lock was lost."""
         try:
             async with asyncio.timeout(self._ttl):
                 await self._room.state.delete(self._key, fence=self)
@@ -109,4 +133,4 @@ class Lock:
             return False
         except (errors.ConclaveError, TimeoutError) as error:
             log.warning("the lock %r stays until it expires: %r", self.name, error)
-        return was_held
+        return True

@@ -71,7 +71,7 @@ class Presence:
                         people[self._name(change.participant.name)] = change.participant
                     else:
                         people.pop(self._name(change.participant.name), None)
-                    yield dict(people)
+                    yield dict(sorted(people.items()))
 
     def _name(self, path: str) -> str:
         return path.removeprefix(f"{self._room.path}/participants/")

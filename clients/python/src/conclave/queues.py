@@ -6,7 +6,7 @@ from collections.abc import AsyncGenerator, Iterable
 from itertools import count, islice
 from typing import TYPE_CHECKING, Generic, Unpack
 
-from conclave import _writes, errors, v1
+from conclave import _sigterm, _writes, errors, v1
 from conclave._batches import Batches
 from conclave._generated.raw import Raw
 from conclave._leases import MAX_BATCH_ITEMS
@@ -27,20 +27,19 @@ class Queue(Generic[T]):
         self.path = f"{room.path}/queues/{name}"
         self._room = room
         self._type = type
-        send = functools.partial(_send, room.raw, self.path)
-        self._sends = room._sends.setdefault(name, Batches(send, MAX_BATCH_ITEMS, max_requests=1))
 
     async def send(self, value: T, **options: Unpack[_writes.SendOptions]) -> int | None:
         """Sends an item and returns its number, or `None` for a duplicate. Concurrent sends share requests."""
         item = _writes.item(value, options)
-        return await self._sends.add(item, 1, item.ByteSize())
+        return await self._sends().add(item, 1, item.ByteSize())
 
     async def send_many(self, values: Iterable[T], **options: Unpack[_writes.SendOptions]) -> list[int | None]:
         """Sends items in order. After an error, some of them may have been sent."""
         numbers: list[int | None] = []
+        sends = self._sends()
         items = (_writes.item(value, options) for value in values)
         while batch := list(islice(items, MAX_BATCH_ITEMS)):
-            numbers += await asyncio.gather(*(self._sends.add(item, 1, item.ByteSize()) for item in batch))
+            numbers += await asyncio.gather(*(sends.add(item, 1, item.ByteSize()) for item in batch))
         return numbers
 
     async def work(
@@ -52,7 +51,8 @@ class Queue(Generic[T]):
         A lost lease cancels the handler. Stopping finishes the running jobs and releases the others; a cancellation
         during that time cancels the handlers.
         """
-        await Worker(self, handler, **options).run(stop or asyncio.Event())
+        with _sigterm.handled():
+            await Worker(self, handler, **options).run(stop or asyncio.Event())
 
     async def configure(self, settings: v1.QueueSettings) -> v1.Queue:
         """Creates the queue with these settings, or changes those that are set."""
@@ -88,6 +88,13 @@ class Queue(Generic[T]):
     async def delete(self) -> None:
         """Deletes the queue, which must be empty."""
         await self._room.raw.delete_queue(v1.DeleteQueueRequest(name=self.path))
+
+    def _sends(self) -> Batches[v1.NewItem, int | None]:
+        key = (asyncio.get_running_loop(), self.name)
+        if (sends := self._room._sends.get(key)) is None:
+            send = functools.partial(_send, self._room.raw, self.path)
+            sends = self._room._sends[key] = Batches(send, MAX_BATCH_ITEMS, max_requests=1)
+        return sends
 
 
 async def _send(raw: Raw, queue: str, items: list[v1.NewItem]) -> list[int | None]:

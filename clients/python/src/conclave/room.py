@@ -6,10 +6,11 @@ from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING
 from weakref import WeakValueDictionary
 
-from conclave import errors, v1
+from conclave import _loops, errors, v1
 from conclave._batches import Batches
 from conclave._connection import Connection
 from conclave._generated.raw import Raw
+from conclave._names import room_name
 from conclave._pages import pages
 from conclave._session import Session
 from conclave._values import T
@@ -34,7 +35,9 @@ class Room:
     """A handle from `Client.room`. It keeps a stream open only for presence, tools and ephemeral messages."""
 
     def __init__(self, connection: Connection, name: str) -> None:
-        self.name = name.removeprefix("rooms/")
+        self.name = room_name(name)
+        #: The application's id, from which `name` derives.
+        self.id = self.name if name == f"rooms/{self.name}" else name
         #: `rooms/NAME`, for requests of `raw`.
         self.path = f"rooms/{self.name}"
         self.raw = Raw(connection)
@@ -48,7 +51,7 @@ class Room:
         self._connection = connection
         self._loop = asyncio.get_running_loop()
         self._open_session: Session | None = None
-        self._sends: WeakValueDictionary[str, Batches[v1.NewItem, int | None]] = WeakValueDictionary()
+        self._sends: WeakValueDictionary[object, Batches[v1.NewItem, int | None]] = WeakValueDictionary()
 
     def queue(self, name: str, type: type[T] | None = None) -> Queue[T]:
         """Returns a queue, which is created on first use. Workers check its items against `type`."""
@@ -134,10 +137,15 @@ class Room:
 
     async def close(self) -> None:
         """Ends this handle's presence, tools and listeners."""
-        if self._open_session:
+        if self._open_session and self._open_session.loop is asyncio.get_running_loop():
             await self._open_session.close()
 
     def _session(self) -> Session:
-        if self._open_session is None or self._open_session.error:
-            self._open_session = Session(self._connection, self.path)
+        session = self._open_session
+        if session and not session.error:
+            if session.loop is asyncio.get_running_loop():
+                return session
+            if _loops.is_alive(session.loop):
+                raise RuntimeError("another event loop has this handle's presence and tools; call client.room() again")
+        self._open_session = Session(self._connection, self.path)
         return self._open_session

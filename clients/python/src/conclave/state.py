@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from itertools import groupby
 from typing import TYPE_CHECKING, Any, Generic
+from weakref import WeakValueDictionary
 
 from conclave import errors, v1
 from conclave._pages import MAX_PAGE_SIZE, pages
@@ -42,6 +43,7 @@ class State:
 
     def __init__(self, room: "Room") -> None:
         self._room = room
+        self._turns: WeakValueDictionary[object, asyncio.Lock] = WeakValueDictionary()
 
     async def get(self, key: str, type: type[T] | None = None) -> T | None:
         """Returns a value, or `None` if the entry is absent."""
@@ -101,18 +103,20 @@ class State:
         fence: Fence | None = None,
     ) -> T:
         """Writes and returns `change(value)`, and starts again after a conflict. An absent value is `default`."""
-        deadline = time.monotonic() + self._room._connection.retry_for
-        while True:
-            entry = await self._read(v1.GetEntryRequest(name=self._name(key), for_update=True))
-            changed = change(_value(entry, type) if entry else copy.deepcopy(default))
-            value: T = await changed if inspect.isawaitable(changed) else changed
-            try:
-                await self.put(key, value, ttl=ttl, if_revision=entry.revision if entry else 0, fence=fence)
-                return value
-            except errors.ConditionFailed:
-                if time.monotonic() > deadline:
-                    raise
-            await asyncio.sleep(random.uniform(0, MAX_CONFLICT_PAUSE_SECONDS))
+        # The lock is fair, so the updates of one key keep the order of their calls.
+        async with self._turns.setdefault((asyncio.get_running_loop(), key), asyncio.Lock()):
+            deadline = time.monotonic() + self._room._connection.retry_for
+            while True:
+                entry = await self._read(v1.GetEntryRequest(name=self._name(key), for_update=True))
+                changed = change(_value(entry, type) if entry else copy.deepcopy(default))
+                value: T = await changed if inspect.isawaitable(changed) else changed
+                try:
+                    await self.put(key, value, ttl=ttl, if_revision=entry.revision if entry else 0, fence=fence)
+                    return value
+                except errors.ConditionFailed:
+                    if time.monotonic() > deadline:
+                        raise
+                await asyncio.sleep(random.uniform(0, MAX_CONFLICT_PAUSE_SECONDS))
 
     async def list(
         self,
@@ -139,11 +143,12 @@ class State:
                     return
 
     async def watch(self, prefix: str = "", type: type[T] | None = None) -> AsyncGenerator[dict[str, T], None]:
-        """Yields the values under a prefix by their full keys: now, and after each commit that changes them.
+        """Yields the values under a prefix in the order of their full keys: now, and after each change.
 
         A watcher that has missed more changes than the room keeps continues with the present values.
         """
         values: dict[str, T] = {}
+        has_new_key = False
         request = v1.WatchEntriesRequest(parent=self._room.path, prefix=prefix)
         async with aclosing(self._room.raw.watch_entries(request)) as stream:
             snapshot: dict[str, T] = {}
@@ -157,10 +162,13 @@ class State:
                             snapshot.update((entry.key, _value(entry, type)) for entry in part.entries)
                             values = values if part.more else snapshot
                         elif event.entry_change.HasField("entry"):
+                            has_new_key |= event.entry_change.key not in values
                             values[event.entry_change.key] = _value(event.entry_change.entry, type)
                         else:
                             values.pop(event.entry_change.key, None)
                     if not event.entry_snapshot.more:
+                        values = {key: values[key] for key in sorted(values)} if has_new_key else values
+                        has_new_key = False
                         yield dict(values)
 
     def _name(self, key: str) -> str:

@@ -9,12 +9,14 @@ import contextvars
 import inspect
 import math
 import os
+import random
 from collections.abc import Awaitable, Callable, Mapping
+from concurrent.futures import Future
 from contextlib import aclosing, suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Generic, TypedDict
 
-from conclave import _tasks, _tracing, errors, v1
+from conclave import _loops, _sigterm, _tasks, _tracing, errors, v1
 from conclave._batches import Batches, is_refusal
 from conclave._connection import ANSWER_SECONDS, log
 from conclave._leases import MAX_BATCH_ITEMS, Lease, Leases
@@ -30,6 +32,12 @@ MAX_REASON_BYTES = 256
 #: A commit has 128 writes, and one of them is the ack.
 MAX_JOB_WRITES = 127
 MAX_COMMITS_IN_FLIGHT = 4
+#: The pause after a first failure. It doubles up to the queue's `max_backoff`, which is at most 12 hours.
+FIRST_RETRY_SECONDS = 1.0
+MAX_DOUBLINGS = 16
+#: With the handover, this fits the ten seconds after which Docker kills a process.
+DRAIN_SECONDS = 8.0
+HANDOVER_SECONDS = 1.5
 
 
 @dataclass(slots=True)
@@ -69,6 +77,8 @@ class WorkOptions(TypedDict, total=False):
     limit: int
     #: A unique name. A worker that restarts under its name gets its jobs back before their leases end.
     consumer: str
+    #: Seconds that running jobs get after SIGTERM, before they go to another worker; default 8.
+    drain: float
 
 
 class Worker(Generic[T]):
@@ -82,6 +92,7 @@ class Worker(Generic[T]):
         lease: float | None = None,
         limit: float = math.inf,
         consumer: str = "",
+        drain: float = DRAIN_SECONDS,
     ) -> None:
         if concurrency < 1 or limit < 1 or prefetch < 0 or concurrency + prefetch > MAX_WINDOW:
             raise ValueError(
@@ -102,7 +113,7 @@ class Worker(Generic[T]):
             window=int(min(concurrency + prefetch, limit)),
             lease=duration(lease),
         )
-        self._leases = Leases(self._raw, queue.path, lease, self._abandon)
+        self._leases = Leases(self._raw, queue.path, lease, self._abandon, self._list_held)
         self._commits = Batches(self._commit, MAX_JOB_WRITES, MAX_COMMITS_IN_FLIGHT)
         self._waiting: dict[Lease, None] = {}
         self._started: dict[Lease, asyncio.Task[None]] = {}
@@ -111,13 +122,43 @@ class Worker(Generic[T]):
         self._is_exhausted = asyncio.Event()
         self._context = contextvars.copy_context()
         self._key_prefix = ""
+        self._drain_seconds = drain
+        self._loop = asyncio.get_running_loop()
+        self._other_loop = _loops.for_renewals()
+        self._ended: Future[None] = Future()
 
     async def run(self, stop: asyncio.Event) -> None:
         self._stop = stop
+        _sigterm.drains.add(self._start_drain)
+        try:
+            if not _sigterm.is_terminating:
+                await self._work()
+        finally:
+            _sigterm.drains.discard(self._start_drain)
+            self._ended.set_result(None)
+        if _sigterm.is_terminating:
+            # The program must not go on as if its work were done.
+            await asyncio.Event().wait()
+
+    def _start_drain(self) -> Future[None]:
+        return asyncio.run_coroutine_threadsafe(self._drain(), self._other_loop)
+
+    async def _drain(self) -> None:
+        self._loop.call_soon_threadsafe(self._is_exhausted.set)
+        ended = asyncio.wrap_future(self._ended)
+        await asyncio.wait([ended], timeout=self._drain_seconds)
+        leases = self._leases.by_item.copy().values()
+        async with asyncio.timeout(HANDOVER_SECONDS):
+            # If the loop is blocked, its stream is still open, and would get the items back without the delay.
+            await self._release([lease.delivery.id for lease in leases], HANDOVER_SECONDS)
+            for lease in leases:
+                self._loop.call_soon_threadsafe(self._leases.lose, lease)
+            await asyncio.wait([ended], timeout=HANDOVER_SECONDS / 3)
+
+    async def _work(self) -> None:
         self._key_prefix = f"{await self._queue._room.uid()}/{self._queue.name}/"
-        renewing = asyncio.create_task(self._leases.keep())
         consuming = asyncio.create_task(self._consume())
-        ends = [consuming, asyncio.create_task(stop.wait()), asyncio.create_task(self._is_exhausted.wait())]
+        ends = [consuming, asyncio.create_task(self._stop.wait()), asyncio.create_task(self._is_exhausted.wait())]
         try:
             await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
             if consuming.done():
@@ -138,7 +179,8 @@ class Worker(Generic[T]):
             finally:
                 for job in self._handling.values():
                     job.is_cancelled = True
-                await _tasks.cancel(renewing, *self._started.values())
+                self._leases.close()
+                await _tasks.cancel(*self._started.values())
 
     async def _consume(self) -> None:
         async with aclosing(self._raw.consume_items(self._request)) as stream:
@@ -149,6 +191,8 @@ class Worker(Generic[T]):
                 self._start_jobs()
 
     def _start_jobs(self) -> None:
+        if _sigterm.is_terminating:
+            return
         while self._waiting and self._free_slots and self._jobs_left and not self._stop.is_set():
             lease = next(iter(self._waiting))
             del self._waiting[lease]
@@ -187,6 +231,10 @@ class Worker(Generic[T]):
             if inspect.isawaitable(result := self._handler(job, tx)):
                 await result
             return tx
+        except asyncio.CancelledError as error:
+            if self._started[lease].cancelling():
+                raise
+            return RuntimeError("the handler has awaited a cancelled task").with_traceback(error.__traceback__)
         except Exception as error:  # noqa: BLE001 - the error becomes the reason of the nack
             return error
         finally:
@@ -220,12 +268,14 @@ class Worker(Generic[T]):
         reason = shorten(str(error) or type(error).__name__, MAX_REASON_BYTES)
         trace = None if isinstance(error, (errors.Reject, errors.Retry)) else error
         log.warning("item %d of %s has failed: %r", delivery.item, self._queue.path, reason, exc_info=trace)
+        spread = random.uniform(0.75, 1.25)
         request = v1.NackDeliveriesRequest(
             parent=self._queue.path,
             deliveries=[delivery],
             reason=reason,
             reject=isinstance(error, errors.Reject),
             delay=duration(error.delay) if isinstance(error, errors.Retry) else None,
+            default_delay=duration(FIRST_RETRY_SECONDS * 2 ** min(delivery.attempt - 1, MAX_DOUBLINGS) * spread),
         )
         await self._raw.nack_deliveries(request)
 
@@ -236,15 +286,21 @@ class Worker(Generic[T]):
         with suppress(errors.ConclaveError, TimeoutError):
             async with asyncio.timeout(ANSWER_SECONDS):
                 while True:
-                    for start in range(0, len(ids), MAX_BATCH_ITEMS):
-                        batch = ids[start : start + MAX_BATCH_ITEMS]
-                        request = v1.NackDeliveriesRequest(parent=self._queue.path, deliveries=batch, release=True)
-                        await self._raw.nack_deliveries(request)
+                    await self._release(ids)
                     # The room goes on leasing items to the stream until it learns that the stream has ended.
-                    ids = [
-                        v1.DeliveryId(item=item.item, attempt=item.attempts)
-                        async for item in self._queue.items(v1.ItemState.ITEM_STATE_LEASED)
-                        if item.consumer == self._request.consumer and (item.item, item.attempts) not in started
-                    ]
+                    ids = [id for id in await self._list_held() if (id.item, id.attempt) not in started]
                     if not ids:
                         return
+
+    async def _release(self, ids: list[v1.DeliveryId], delay: float | None = None) -> None:
+        for start in range(0, len(ids), MAX_BATCH_ITEMS):
+            request = v1.NackDeliveriesRequest(parent=self._queue.path, release=True, delay=duration(delay))
+            request.deliveries.extend(ids[start : start + MAX_BATCH_ITEMS])
+            await self._raw.nack_deliveries(request)
+
+    async def _list_held(self) -> list[v1.DeliveryId]:
+        return [
+            v1.DeliveryId(item=item.item, attempt=item.attempts)
+            async for item in self._queue.items(v1.ItemState.ITEM_STATE_LEASED)
+            if item.consumer == self._request.consumer
+        ]

@@ -1,22 +1,23 @@
-"""Opens the gRPC channel to a gateway."""
+"""gRPC over HTTP/2, with grpcio."""
 
-import os
-from pathlib import Path
-from typing import TypedDict
-from urllib.parse import urlsplit
+import asyncio
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any
 
 import grpc
 
-from conclave.errors import FieldInvalid, Unreachable
+from conclave import _status, errors
+from conclave._transport.base import CONNECT_SECONDS, MAX_RESPONSE_BYTES, Metadata, Stream, Target
 
-#: The largest response is a tool's item of 16 MiB.
-MAX_RESPONSE_BYTES = 17 << 20
+#: Proxies allow 100 or 128 calls on a connection. The rest of the first connection is for unary calls.
+MAX_STREAMS_PER_CHANNEL = 64
 _SETTINGS = [
     ("grpc.max_receive_message_length", MAX_RESPONSE_BYTES),
     ("grpc.initial_reconnect_backoff_ms", 100),
     ("grpc.max_reconnect_backoff_ms", 1_000),
     # Despite its name, this is the time limit of one attempt to connect.
-    ("grpc.min_reconnect_backoff_ms", 5_000),
+    ("grpc.min_reconnect_backoff_ms", CONNECT_SECONDS * 1_000),
     # The connections of a failed machine stay open. Only pings detect that.
     ("grpc.keepalive_time_ms", 10_000),
     ("grpc.keepalive_timeout_ms", 5_000),
@@ -27,35 +28,93 @@ _SETTINGS = [
 ]
 
 
-class Options(TypedDict, total=False):
-    """Further arguments of `connect`."""
+class Native:
+    def __init__(self, target: Target) -> None:
+        self._target = target
+        self._first = _open_channel(grpc.aio, target)
+        self._streams: dict[Any, set[_Stream]] = {self._first: set()}
 
-    #: Seconds for which a call is retried; default 30.
-    retry_for: float
-    #: PEM files; default CONCLAVE_TLS_CA, CONCLAVE_TLS_CERT and CONCLAVE_TLS_KEY.
-    tls_ca: str | Path
-    tls_cert: str | Path
-    tls_key: str | Path
+    async def call(self, path: str, request: bytes, metadata: Metadata, timeout: float | None) -> bytes:
+        with _translated_errors(self._target):
+            method = self._first.unary_unary(self._target.prefix + path)
+            return bytes(await method(request, metadata=metadata, timeout=timeout))
+
+    async def open(self, path: str, request: bytes | None, metadata: Metadata) -> Stream:
+        free = (channel for channel, streams in self._streams.items() if len(streams) < MAX_STREAMS_PER_CHANNEL)
+        channel = next(free, None) or _open_channel(grpc.aio, self._target)
+        method = (channel.stream_stream if request is None else channel.unary_stream)(self._target.prefix + path)
+        return _Stream(method(request, metadata=metadata), self._target, self._streams.setdefault(channel, set()))
+
+    async def close(self) -> None:
+        for channel in list(self._streams):
+            await channel.close(None)
 
 
-def open_channel(address: str, options: Options) -> grpc.aio.Channel:
+class NativeCalls:
+    """Unary calls for the loop of renewals. With `grpc.aio`, that loop would wake for each event of the program's."""
+
+    def __init__(self, target: Target) -> None:
+        self._target = target
+        self._channel = _open_channel(grpc, target)
+
+    async def call(self, path: str, request: bytes, metadata: Metadata, timeout: float | None) -> bytes:
+        loop, done = asyncio.get_running_loop(), asyncio.Event()
+        call = self._channel.unary_unary(self._target.prefix + path).future(request, metadata=metadata, timeout=timeout)
+        call.add_done_callback(lambda _: loop.call_soon_threadsafe(done.set))
+        try:
+            await done.wait()
+            with _translated_errors(self._target):
+                return bytes(call.result())
+        finally:
+            call.cancel()
+
+    async def open(self, path: str, request: bytes | None, metadata: Metadata) -> Stream:
+        raise AssertionError("renewals need no stream")
+
+    async def close(self) -> None:
+        self._channel.close()
+
+
+class _Stream:
+    def __init__(self, call: Any, target: Target, of_channel: set["_Stream"]) -> None:
+        self._call = call
+        self._target = target
+        self._of_channel = of_channel
+        of_channel.add(self)
+
+    async def write(self, message: bytes) -> None:
+        await self._call.write(message)
+
+    async def done_writing(self) -> None:
+        await self._call.done_writing()
+
+    async def read(self) -> bytes | None:
+        with _translated_errors(self._target):
+            message = await self._call.read()
+        return message if isinstance(message, bytes) else None
+
+    def cancel(self) -> None:
+        self._call.cancel()
+        self._of_channel.discard(self)
+
+
+def _open_channel(api: Any, target: Target) -> Any:
+    settings = [*_SETTINGS, ("grpc.enable_http_proxy", int(target.is_remote))]
+    if target.is_secure:
+        return api.secure_channel(target.authority, grpc.ssl_channel_credentials(*target.pems), settings)
+    return api.insecure_channel(target.authority, settings)
+
+
+@contextmanager
+def _translated_errors(target: Target) -> Iterator[None]:
     try:
-        url = urlsplit(address)
-        if url.scheme not in ("http", "https") or not url.hostname or url.path.strip("/"):
-            raise ValueError("expected http://HOST:PORT or https://HOST:PORT")
-        target = url.netloc if url.port is not None else f"{url.netloc}:{80 if url.scheme == 'http' else 443}"
-    except ValueError as error:
-        raise Unreachable(f"{address!r} is not an address: {error}") from None
-    is_remote = url.hostname not in ("localhost", "127.0.0.1", "::1")
-    settings = [*_SETTINGS, ("grpc.enable_http_proxy", int(is_remote))]
-    if url.scheme == "http":
-        return grpc.aio.insecure_channel(target, settings)
-    ca, key, cert = (_read_pem(options, name) for name in ["tls_ca", "tls_key", "tls_cert"])
-    if (key is None) != (cert is None):
-        raise FieldInvalid("tls_cert and tls_key must be set together", field="tls_key", rule="both or neither")
-    return grpc.aio.secure_channel(target, grpc.ssl_channel_credentials(ca, key, cert), settings)
-
-
-def _read_pem(options: Options, name: str) -> bytes | None:
-    path = options.get(name) or os.environ.get(f"CONCLAVE_{name.upper()}")
-    return Path(str(path)).read_bytes() if path else None
+        yield
+    except grpc.RpcError as error:
+        failed: Any = error
+        trailers = dict(list(failed.trailing_metadata() or ()))
+        raise _status.from_trailers(failed.code().value[0], failed.details(), trailers, target.address) from None
+    except asyncio.CancelledError:
+        # gRPC reports a closed channel like a cancellation of the calling task.
+        if (task := asyncio.current_task()) and not task.cancelling():
+            raise errors.Closed("the client was closed during the call") from None
+        raise

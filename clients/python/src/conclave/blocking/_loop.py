@@ -2,20 +2,20 @@
 
 import asyncio
 import functools
-import os
 import threading
-from collections.abc import AsyncIterator, Callable, Coroutine, Generator
-from concurrent.futures import Future
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Generator
+from contextlib import contextmanager
 from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
+
+from conclave import _loops, _tasks
 
 A = TypeVar("A")
 R = TypeVar("R")
 P = ParamSpec("P")
+InCaller = Callable[[Callable[[], Any]], Awaitable[Any]]
 
 #: Number of elements of a list that pass between the threads at once.
 LIST_BATCH = 100
-
-_STARTING = threading.Lock()
 
 
 class Blocking(Generic[A]):
@@ -90,42 +90,69 @@ def on_loop(function: Callable[[], R]) -> R:
     return run(call())
 
 
-def run(coroutine: Coroutine[Any, Any, R], loop: asyncio.AbstractEventLoop | None = None) -> R:
-    """Returns a coroutine's result. Ctrl-C cancels the coroutine, and waits for it to clean up."""
-    loop = loop or _background_loop()
-    if asyncio._get_running_loop() is loop:
-        coroutine.close()
-        raise RuntimeError("a blocking call would stop the event loop that it waits for; use the asynchronous method")
-    started: Future[asyncio.Task[R]] = Future()
-    finished: Future[asyncio.Task[R]] = Future()
+def run_calling_back(start: Callable[[InCaller], Coroutine[Any, Any, R]]) -> R:
+    """Runs a coroutine that hands functions to this thread, where they see the caller's database transaction."""
+    requests: asyncio.Queue[Callable[[], Any] | None] = asyncio.Queue()
+    results: asyncio.Queue[Any] = asyncio.Queue()
 
-    def start() -> None:
-        started.set_result(loop.create_task(coroutine))
-        started.result().add_done_callback(finished.set_result)
+    async def in_caller(function: Callable[[], Any]) -> Any:
+        requests.put_nowait(function)
+        return await results.get()
 
-    loop.call_soon_threadsafe(start)
-    try:
-        task = finished.result()
-    except BaseException:
-        loop.call_soon_threadsafe(started.result().cancel)
+    async def work() -> R:
         try:
-            finished.result()
+            return await start(in_caller)
         finally:
-            loop.call_soon_threadsafe(started.result().cancel)
+            requests.put_nowait(None)
+
+    task = on_loop(lambda: asyncio.create_task(work()))
+    try:
+        while function := run(requests.get()):
+            task.get_loop().call_soon_threadsafe(results.put_nowait, function())
+    except BaseException:
+        run(_tasks.cancel(task))
         raise
     return task.result()
 
 
-def _background_loop() -> asyncio.AbstractEventLoop:
-    with _STARTING:
-        loop, process = _start_loop()
-    if process != os.getpid():
-        raise RuntimeError("the client does not survive a fork; connect only afterwards, or start processes by `spawn`")
-    return loop
+def run(coroutine: Coroutine[Any, Any, R], loop: asyncio.AbstractEventLoop | None = None) -> R:
+    """Returns a coroutine's result. Ctrl-C cancels the coroutine, and waits for it to clean up."""
+    loop = loop or _loops.BLOCKING.loop()
+    if asyncio._get_running_loop() is loop:
+        coroutine.close()
+        raise RuntimeError("a blocking call would stop the event loop that it waits for; use the asynchronous method")
+    tasks: list[asyncio.Task[R]] = []
+
+    def cancel() -> None:
+        loop.call_soon_threadsafe(lambda: tasks[0].cancel())
+
+    with _signal() as (notify, wait):
+
+        def start() -> None:
+            tasks.append(loop.create_task(coroutine))
+            tasks[0].add_done_callback(lambda _: notify())
+
+        loop.call_soon_threadsafe(start)
+        try:
+            wait()
+        except BaseException:
+            cancel()
+            try:
+                wait()
+            finally:
+                cancel()
+            raise
+    return tasks[0].result()
 
 
-@functools.cache
-def _start_loop() -> tuple[asyncio.AbstractEventLoop, int]:
-    loop = asyncio.new_event_loop()
-    threading.Thread(target=loop.run_forever, name="conclave", daemon=True).start()
-    return loop, os.getpid()
+@contextmanager
+def _signal() -> Generator[tuple[Callable[[], object], Callable[[], object]], None, None]:
+    """Yields a function for another thread to call, and one that waits for that."""
+    event = threading.Event()
+    if not (green := _loops.gevent()):
+        yield event.set, event.wait
+        return
+    # Only this watcher wakes the greenlets of another thread.
+    with green.get_hub().loop.async_() as watcher:
+        watcher.start(green.spawn, event.set)
+        yield watcher.send, event.wait

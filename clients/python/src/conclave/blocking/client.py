@@ -5,9 +5,9 @@ from contextlib import contextmanager
 from typing import Self, Unpack
 
 import conclave
-from conclave._channel import Options
-from conclave._connection import Token
+from conclave._credential import Token
 from conclave._generated.blocking_raw import Raw
+from conclave._transport.base import Options
 from conclave._values import T
 from conclave.blocking import parts
 from conclave.blocking._loop import Blocking, listing, on_loop, run, waiting
@@ -59,6 +59,7 @@ class Room(Blocking[conclave.Room]):
 
     def __init__(self, inner: conclave.Room) -> None:
         super().__init__(inner)
+        self.id = inner.id
         self.name = inner.name
         self.path = inner.path
         self.raw = Raw(inner.raw)

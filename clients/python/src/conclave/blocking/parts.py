@@ -1,11 +1,21 @@
 """The blocking forms of a room's parts."""
 
-from collections.abc import Callable, Generator
+from collections.abc import AsyncIterable, AsyncIterator, Callable, Generator, Iterable
 from typing import TYPE_CHECKING, Any, Self, Unpack
 
-from conclave import _tasks, documents, errors, files, lock, messages, presence, state, tools, upload
+from conclave import documents, errors, files, lock, messages, presence, state, tools, upload, v1
 from conclave._values import T
-from conclave.blocking._loop import Blocking, iterating, listing, on_loop, run, step, waiting
+from conclave.blocking._loop import (
+    Blocking,
+    InCaller,
+    iterating,
+    listing,
+    on_loop,
+    run,
+    run_calling_back,
+    step,
+    waiting,
+)
 from conclave.transaction import Fence
 
 if TYPE_CHECKING:
@@ -36,10 +46,13 @@ class State(Blocking[state.State]):
         ttl: float | None = None,
         fence: Fence | None = None,
     ) -> T:
-        async def change_in_thread(value: T) -> T:
-            return await _tasks.in_thread(None, lambda: change(value))
+        async def update(in_caller: InCaller) -> T:
+            async def change_there(value: T) -> Any:
+                return await in_caller(lambda: change(value))
 
-        return run(self._inner.update(key, change_in_thread, type, default=default, ttl=ttl, fence=fence))
+            return await self._inner.update(key, change_there, type, default=default, ttl=ttl, fence=fence)
+
+        return run_calling_back(update)
 
 
 class Lock(Blocking[lock.Lock]):
@@ -134,7 +147,6 @@ class Upload(Blocking[upload.Upload]):
 class Files(Blocking[files.Files]):
     """See `conclave.files.Files`."""
 
-    write = waiting(files.Files.write)
     read = waiting(files.Files.read)
     stat = waiting(files.Files.stat)
     move = waiting(files.Files.move)
@@ -144,6 +156,23 @@ class Files(Blocking[files.Files]):
     list = listing(files.Files.list)
     folder = listing(files.Files.folder)
     watch = iterating(files.Files.watch)
+
+    def write(
+        self,
+        path: str,
+        content: bytes | str | Iterable[bytes] | AsyncIterable[bytes],
+        **options: Unpack[files.WriteOptions],
+    ) -> v1.File:
+        is_whole = isinstance(content, (str, bytes, bytearray, memoryview)) or hasattr(content, "read")
+        if is_whole or not isinstance(content, Iterable):
+            return run(self._inner.write(path, content, **options))
+        boxes: Generator[tuple[Any], None, None] = ((chunk,) for chunk in content)
+
+        async def chunks(in_caller: InCaller) -> AsyncIterator[bytes]:
+            while box := await in_caller(lambda: next(boxes, None)):
+                yield box[0]
+
+        return run_calling_back(lambda in_caller: self._inner.write(path, chunks(in_caller), **options))
 
     def upload(self, path: str, **options: Unpack[files.WriteOptions]) -> Upload:
         return Upload(self._inner.upload(path, **options))

@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from itertools import islice
 from typing import Unpack
 
-from conclave import _tasks, queues
+from conclave import _sigterm, _tasks, queues
 from conclave._leases import MAX_BATCH_ITEMS
 from conclave._values import T
 from conclave._writes import SendOptions
@@ -82,6 +82,7 @@ class Queue(Blocking[queues.Queue[T]]):
                 watching.cancel()
 
         try:
-            run(work())
+            with _sigterm.handled():
+                run(work())
         finally:
             threads.shutdown(wait=False)

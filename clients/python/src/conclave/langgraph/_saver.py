@@ -15,21 +15,35 @@ from langgraph.checkpoint.base import (
 )
 from langgraph.checkpoint.serde.base import SerializerProtocol
 
-from conclave import Room, blocking
+from conclave import Room, _loops, blocking
 from conclave.blocking._loop import run, step
 from conclave.langgraph._records import Records
 from conclave.langgraph._threads import Threads
 
 R = TypeVar("R")
 
+MAX_COUNTED_THREADS = 10_000
+
 
 class ConclaveSaver(BaseCheckpointSaver[str]):
-    """Keeps checkpoints in a room's state under `prefix`. Takes a room of either API."""
+    """Keeps checkpoints in a room's state under `prefix`. Takes a room of either API.
+
+    With `keep_last`, it prunes each thread to so many checkpoints, whenever it has written as many again.
+    """
 
     def __init__(
-        self, room: Room | blocking.Room, *, prefix: str = "langgraph/", serde: SerializerProtocol | None = None
+        self,
+        room: Room | blocking.Room,
+        *,
+        prefix: str = "langgraph/",
+        serde: SerializerProtocol | None = None,
+        keep_last: int | None = None,
     ) -> None:
         super().__init__(serde=serde)
+        if keep_last is not None and keep_last < 1:
+            raise ValueError("keep_last must be at least 1")
+        self._keep_last = keep_last
+        self._put_counts: dict[str, int] = {}
         self._room = room if isinstance(room, Room) else room._inner
         self._records = Records(self._room, prefix)
 
@@ -59,7 +73,7 @@ class ConclaveSaver(BaseCheckpointSaver[str]):
         metadata: CheckpointMetadata,
         new_versions: ChannelVersions,
     ) -> RunnableConfig:
-        return self._block(self._threads.put(config, checkpoint, metadata, new_versions))
+        return self._block(self._put(config, checkpoint, metadata, new_versions))
 
     def put_writes(
         self, config: RunnableConfig, writes: Sequence[tuple[str, Any]], task_id: str, task_path: str = ""
@@ -100,7 +114,7 @@ class ConclaveSaver(BaseCheckpointSaver[str]):
         metadata: CheckpointMetadata,
         new_versions: ChannelVersions,
     ) -> RunnableConfig:
-        return await self._await(self._threads.put(config, checkpoint, metadata, new_versions))
+        return await self._await(self._put(config, checkpoint, metadata, new_versions))
 
     async def aput_writes(
         self, config: RunnableConfig, writes: Sequence[tuple[str, Any]], task_id: str, task_path: str = ""
@@ -119,15 +133,28 @@ class ConclaveSaver(BaseCheckpointSaver[str]):
     async def aprune(self, thread_ids: Sequence[str], *, strategy: str = "keep_latest") -> None:
         await self._await(self._threads.prune(thread_ids, strategy))
 
+    async def _put(
+        self, config: RunnableConfig, checkpoint: Checkpoint, metadata: CheckpointMetadata, changed: ChannelVersions
+    ) -> RunnableConfig:
+        stored = await self._threads.put(config, checkpoint, metadata, changed)
+        if self._keep_last and not stored["configurable"]["checkpoint_ns"]:
+            thread = stored["configurable"]["thread_id"]
+            if len(self._put_counts) > MAX_COUNTED_THREADS:
+                self._put_counts.clear()
+            count = self._put_counts[thread] = self._put_counts.get(thread, -1) + 1
+            if count % self._keep_last == 0:
+                await self._threads.keep_latest(thread, self._keep_last)
+        return stored
+
     @property
     def _threads(self) -> Threads:
         # LangGraph copies a saver and replaces the copy's serializer.
         return Threads(self._records, self.serde)
 
     def _block(self, coroutine: Coroutine[Any, Any, R]) -> R:
-        return run(coroutine, self._room._loop)
+        return run(coroutine, self._room._loop if _loops.is_alive(self._room._loop) else None)
 
     async def _await(self, coroutine: Coroutine[Any, Any, R]) -> R:
-        if asyncio.get_running_loop() is self._room._loop:
+        if asyncio.get_running_loop() is self._room._loop or not _loops.is_alive(self._room._loop):
             return await coroutine
         return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(coroutine, self._room._loop))

@@ -1,12 +1,12 @@
 """The checkpoints of LangGraph's threads, as records.
 
 checkpoints/THREAD/NAMESPACE/ID/          a checkpoint without its values; written last and deleted first
-values/THREAD/NAMESPACE/CHANNEL/VERSION/  a value, shared by the checkpoints in which it has not changed
+values/THREAD/NAMESPACE/CHANNEL/VERSION/  a value, shared by the checkpoints in which it has not changed; see `_sharing`
 writes/THREAD/NAMESPACE/ID/TASK/          all writes of a task, so that a crash cannot leave only some
 """
 
 import asyncio
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import AsyncGenerator, Mapping, Sequence
 from typing import Any, TypedDict
 
@@ -22,7 +22,10 @@ from langgraph.checkpoint.base import (
 )
 from langgraph.checkpoint.serde.base import SerializerProtocol
 
+from conclave import errors
+from conclave.langgraph._channels import Channels
 from conclave.langgraph._records import Records, each, key_of
+from conclave.langgraph._sharing import MIN_VALUE_BYTES
 
 _KINDS = ["checkpoints", "writes", "values"]
 
@@ -44,6 +47,7 @@ class Head(TypedDict):
 class Threads:
     def __init__(self, records: Records, serde: SerializerProtocol) -> None:
         self._records = records
+        self._channels = Channels(records)
         self._serde = serde
 
     async def get(self, config: RunnableConfig) -> CheckpointTuple | None:
@@ -52,7 +56,7 @@ class Threads:
         else:
             newest = [head async for _, head in self._records.scan(key_of("checkpoints", *_place(config)), limit=1)]
             head = newest[0] if newest else None
-        return await self._complete(head) if head else None
+        return (await self._complete(head) or await self.get(config)) if head else None
 
     async def search(
         self, config: RunnableConfig | None, wanted: Mapping[str, Any], before: RunnableConfig | None, limit: int | None
@@ -67,9 +71,11 @@ class Threads:
             if namespace not in (None, head["namespace"]) or (id and head["id"] != id) or (end and head["id"] >= end):
                 continue
             metadata = self._load(head["metadata"])
-            if all(metadata.get(name) == value for name, value in wanted.items()):
+            if all(metadata.get(name) == value for name, value in wanted.items()) and (
+                found := await self._complete(head)
+            ):
                 count += 1
-                yield await self._complete(head)
+                yield found
 
     async def put(
         self, config: RunnableConfig, checkpoint: Checkpoint, metadata: CheckpointMetadata, changed: ChannelVersions
@@ -86,11 +92,16 @@ class Threads:
             checkpoint=self._serde.dumps_typed({**checkpoint, "channel_values": {}}),
             metadata=self._serde.dumps_typed(get_checkpoint_metadata(config, metadata)),
         )
-        records: dict[str, object] = {
-            key_of("values", thread, namespace, channel, version): self._serde.dumps_typed(values[channel])
-            for channel, version in changed.items()
-            if channel in values
-        }
+        records: dict[str, object] = {}
+        parent: Head | None = None
+        for channel in changed.keys() & values.keys():
+            key = key_of("values", thread, namespace, channel, changed[channel])
+            records[key] = value = self._serde.dumps_typed(values[channel])
+            if len(value[1]) >= MIN_VALUE_BYTES:
+                # Only the parent's bytes are shared, because pruning keeps those of a thread's latest checkpoint.
+                parent = parent or await self._records.get(key_of("checkpoints", thread, namespace, head["parent"]))
+                earlier = _value_keys(parent).get(channel) if parent else None
+                records[key] = await self._channels.record_for(key, value, earlier)
         await self._records.put({**records, _key("checkpoints", head): head})
         return _config(head, head["id"])
 
@@ -134,25 +145,39 @@ class Threads:
     async def prune(self, threads: Sequence[str], strategy: str) -> None:
         if strategy not in ("keep_latest", "delete"):
             raise ValueError(f"strategy must be 'keep_latest' or 'delete', not {strategy!r}")
-        await each(self.delete if strategy == "delete" else self._keep_latest, threads)
+        await each(self.delete if strategy == "delete" else self.keep_latest, threads)
 
-    async def _keep_latest(self, thread: str) -> None:
+    async def keep_latest(self, thread: str, count: int = 1) -> None:
         heads = await self._heads(thread)
-        unneeded = {(head["namespace"], head["id"]): head for head in heads}
-        for namespace, latest in {head["namespace"]: head for head in reversed(heads)}.items():
+        by_place = {(head["namespace"], head["id"]): head for head in heads}
+        unneeded = dict(by_place)
+        counts: Counter[str] = Counter()
+        for head in heads:
+            counts[namespace := head["namespace"]] += 1
+            if counts[namespace] > count:
+                continue
             # A delta channel is rebuilt from the writes of the ancestors, back to one that has its value.
-            deltas = set(self._load(latest["metadata"]).get("counters_since_delta_snapshot") or ())
-            id: str | None = latest["id"]
-            while id and (kept := unneeded.pop((namespace, id), None)):
+            deltas = set(self._load(head["metadata"]).get("counters_since_delta_snapshot") or ())
+            id: str | None = head["id"]
+            while id and (kept := by_place.get((namespace, id))):
+                unneeded.pop((namespace, id), None)
                 deltas -= set(kept["filled"])
                 id = kept["parent"] if deltas else None
-        await self._delete_checkpoints(thread, list(unneeded.values()))
+        if unneeded:
+            await self._delete_checkpoints(thread, list(unneeded.values()))
 
     async def _delete_checkpoints(self, thread: str, heads: list[Head]) -> None:
         for kind in ["checkpoints", "writes"]:
             await each(self._records.delete, [_key(kind, head) for head in heads])
-        needed = {key for head in await self._heads(thread) for key in _value_keys(head).values()}
-        await each(self._records.delete, {key for head in heads for key in _value_keys(head).values()} - needed)
+        freed = await self._needed_values(heads)
+        kept = await self._heads(thread)
+        needed = await self._needed_values(kept)
+        # If another pruning has overtaken this one, `needed` may lack the sources of newer checkpoints.
+        if all(await each(self._records.get, [_key("checkpoints", head) for head in kept])):
+            await each(self._records.delete, freed - needed)
+
+    async def _needed_values(self, heads: list[Head]) -> set[str]:
+        return await self._channels.with_sources({key for head in heads for key in _value_keys(head).values()})
 
     async def _heads(self, *place: str) -> list[Head]:
         heads = [head async for _, head in self._records.scan(key_of("checkpoints", *place))]
@@ -169,12 +194,22 @@ class Threads:
             async for _, head in self._records.scan(prefix, prefix + key_of(start) if start else ""):
                 yield head
 
-    async def _complete(self, head: Head) -> CheckpointTuple:
+    async def _complete(self, head: Head) -> CheckpointTuple | None:
+        """Returns `None` if the checkpoint was pruned during the reads, which may then have missed parts."""
+        try:
+            found = await self._read_parts(head)
+        except errors.ContentDamaged:
+            if await self._records.get(_key("checkpoints", head)):
+                raise
+            return None
+        return found if await self._records.get(_key("checkpoints", head)) else None
+
+    async def _read_parts(self, head: Head) -> CheckpointTuple:
         async def read_writes() -> list[Any]:
             return [row async for _, rows in self._records.scan(_key("writes", head)) for row in rows]
 
         keys = _value_keys(head)
-        values, rows = await asyncio.gather(each(self._records.get, keys.values()), read_writes())
+        values, rows = await asyncio.gather(each(self._channels.get, keys.values()), read_writes())
         checkpoint = self._load(head["checkpoint"])
         checkpoint["channel_values"] = {name: self._load(value) for name, value in zip(keys, values) if value}
         return CheckpointTuple(

@@ -1,0 +1,45 @@
+"""Derives the names of rooms from an application's ids. This is a data format, which docs/applications.md defines."""
+
+import hashlib
+import re
+
+from conclave.errors import FieldInvalid
+
+ID_ANNOTATION = "id"
+MAX_ID_BYTES = 512
+_NAME = re.compile(r"(?:rooms/)?([a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?)")
+_START = re.compile(r"[a-z0-9][a-z0-9-]*|")
+_MARK = "0z0"
+
+
+def room_name(id: str) -> str:
+    """Returns the name of the room for any id, such as `Org:42/Chat_7`. A valid name stands for itself."""
+    if not isinstance(id, str) or re.search("[\ud800-\udfff]", id) or not 0 < len(id.encode()) <= MAX_ID_BYTES:
+        raise FieldInvalid(f"a room's id must be a text of 1 to {MAX_ID_BYTES} bytes", field="name")
+    if valid := _NAME.fullmatch(id):
+        return valid[1]
+    group, slash, _ = id.partition("/")
+    return _hashed(group, 12, 24) + _hash(id)[:24] if slash else _hashed(id, 28, 32)
+
+
+def name_prefix(prefix: str) -> str:
+    if _START.fullmatch(prefix):
+        return prefix
+    if not re.fullmatch("[^/]*/", prefix):
+        rule = "must be the start of a name, such as `chat-`, or of ids up to their first slash, such as `Org:42/`"
+        raise FieldInvalid(f"the prefix {prefix!r} {rule}", field="prefix", rule=rule)
+    return _hashed(prefix[:-1], 12, 24)
+
+
+def is_alias(id: str) -> bool:
+    """True if the text leads to the room of another id."""
+    return bool(_NAME.fullmatch(id) and re.search(f"^rooms/|{_MARK}[0-9a-f]{{32,}}$", id))
+
+
+def _hashed(text: str, kept: int, digits: int) -> str:
+    # Only a literal start is kept, so that a token for `ada-*` does not cover `Ada.Smith`.
+    return f"{_START.findall(text)[0][:kept]}{_MARK}{_hash(text)[:digits]}"
+
+
+def _hash(text: str) -> str:
+    return hashlib.sha256(text.encode()).hexdigest()
