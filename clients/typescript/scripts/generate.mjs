@@ -46,6 +46,7 @@ write("errors.ts", [
             .replaceAll("*/", "*\\/")
             .trimEnd()} */`,
         `export class ${classOf(reason)} extends ConclaveError {`,
+        `  static override readonly kind: string = "conclave.${classOf(reason)}";`,
         `  override readonly name = "${classOf(reason)}";`,
         `  override readonly reason = "${reason}";`,
         `  override readonly code = "${code}";`,

@@ -1,25 +1,34 @@
 // The client: one gateway address and one credential.
 
-import { Connection, type TokenSource } from "./connection.js";
+import { Connection } from "./connection.js";
+import type { TokenSource } from "./credential.js";
 import { ignoring } from "./errors.js";
 import type * as api from "./generated/api.js";
 import { FieldInvalid, RoomExists, RoomNotFound } from "./generated/errors.js";
+import { namePrefix, roomName } from "./names.js";
+import type { OnShutdown } from "./queue/worker.js";
 import { type Raw, pages, rawMethods } from "./raw.js";
 import { Room } from "./room.js";
 import { Session } from "./session.js";
 import { Teams } from "./teams.js";
 import type { Transport } from "./transport.js";
 import { requireInteger } from "./values.js";
+import type { Abortable } from "./waiting.js";
 
 const DEFAULT_ADDRESS = "http://127.0.0.1:7080";
 /** The cluster recognises a repeated write for ten minutes. */
 const MAX_RETRY_MS = 5 * 60_000;
+
+/** Older rooms rest if they are idle, so a server that opens one for each request does not fill its proxy. */
+const AWAKE_ROOMS = 32;
 
 export interface ConnectOptions {
     /** URL of a gateway, which may have a proxy's path. Default: `CONCLAVE_ADDRESS`, or the page's origin. */
     address?: string;
     /** Default: `CONCLAVE_TOKEN`. */
     token?: TokenSource;
+    /** Returns a token for the room with this id. Each open room then has its own token, in place of `token`. */
+    roomToken?: (room: string) => string | Promise<string>;
     /** Time for which a request is retried: up to five minutes; default one. Watches and workers retry for ever. */
     retryForMs?: number;
     /** PEM texts, for Node. Default: the files in `CONCLAVE_TLS_CA`, `CONCLAVE_TLS_CERT` and `CONCLAVE_TLS_KEY`. */
@@ -32,49 +41,90 @@ export class Client {
     /** Teams of AI agents. */
     readonly teams: Teams;
     #connection: Connection;
-    #rooms = new Set<Room>();
+    /** The rooms that have a stream, oldest first. */
+    #rooms = new Map<Session, Room>();
+    #openedCount = 0;
+    #transport: Transport;
+    #roomToken: ConnectOptions["roomToken"];
+    #onShutdown?: OnShutdown;
 
     /** @internal */
-    constructor(options: ConnectOptions, transport: (address: URL) => Transport) {
+    constructor(options: ConnectOptions, transport: (address: URL) => Transport, onShutdown?: OnShutdown) {
         const address = parseAddress(options.address || DEFAULT_ADDRESS);
         const retryForMs = requireInteger("retryForMs", options.retryForMs ?? 60_000, 0, MAX_RETRY_MS);
-        this.#connection = new Connection(address, transport(address), options.token ?? "", retryForMs);
+        this.#transport = transport(address);
+        this.#roomToken = options.roomToken;
+        this.#onShutdown = onShutdown;
+        this.#connection = new Connection(address, this.#transport, options.token ?? "", retryForMs);
         this.raw = rawMethods(this.#connection);
         this.teams = new Teams(this.#connection);
     }
 
-    /** Opens a session with a room. With `create`, a missing room is created. */
-    async room(name: string, { create = false } = {}): Promise<Room> {
-        const session = new Session(this.#connection, `rooms/${name}`);
-        try {
-            await session.changed.until(() => session.status === "connected");
-        } catch (error) {
+    /** Opens a session with a room, by its name or any id. With `create`, a missing room is created. */
+    async room(id: string, { create = false, signal }: { create?: boolean } & Abortable = {}): Promise<Room> {
+        const name = roomName(id);
+        const connection = this.#connectionFor(id);
+        const raw = connection === this.#connection ? this.raw : rawMethods(connection);
+        const session = await openSession(connection, name, signal).catch(async (error: unknown) => {
             if (!(create && error instanceof RoomNotFound)) throw error;
-            await this.raw.createRoom({ name: session.room }).catch(ignoring(RoomExists));
-            return this.room(name);
-        }
-        const room = new Room(name, session, this.raw);
-        this.#rooms.add(room);
-        session.observers.add({ ended: () => this.#rooms.delete(room) });
+            const annotations = [name, `rooms/${name}`].includes(String(id)) ? undefined : { id };
+            await raw.createRoom({ name: `rooms/${name}`, annotations }, { signal }).catch(ignoring(RoomExists));
+            return openSession(connection, name, signal);
+        });
+        const room = new Room(id, session, raw, this.#onShutdown);
+        this.#connection.hasAnswered = true;
+        const forget = () => this.#rooms.delete(session);
+        const track = () => {
+            this.#rooms.set(session, room);
+            // A room's own connection does not end with the client's.
+            if (this.#connection.closing.aborted) connection.close();
+        };
+        session.observers.add({ ended: forget, rested: forget, woken: track });
+        track();
+        if (++this.#openedCount % AWAKE_ROOMS === 0)
+            for (const older of [...this.#rooms.keys()].slice(0, -AWAKE_ROOMS)) older.rest();
         return room;
     }
 
-    /** Lists the project's rooms. */
+    /** Lists the project's rooms. `namePrefix` may also be a group of ids, such as `Org:42/`. */
     async *rooms(
         filter: { namePrefix?: string; nameContains?: string; annotations?: string[] } = {},
     ): AsyncGenerator<api.Room, void> {
+        if (filter.namePrefix?.endsWith("/")) filter = { ...filter, namePrefix: namePrefix(filter.namePrefix) };
         for await (const page of pages(this.raw.listRooms, filter)) yield* page.rooms;
     }
 
     /** Closes all rooms, and then the connection. */
     async close(): Promise<void> {
-        await Promise.all(Array.from(this.#rooms, (room) => room.close()));
+        await Promise.all(Array.from(this.#rooms.values(), (room) => room.close()));
         this.#connection.close();
+        this.#transport.close();
+    }
+
+    #connectionFor(id: string): Connection {
+        const { address, closing, hasAnswered, retryForMs } = this.#connection;
+        const roomToken = this.#roomToken;
+        if (!roomToken || closing.aborted) return this.#connection;
+        return Object.assign(new Connection(address, this.#transport, () => roomToken(id), retryForMs), {
+            hasAnswered,
+        });
+    }
+}
+
+async function openSession(connection: Connection, name: string, signal?: AbortSignal): Promise<Session> {
+    const session = new Session(connection, `rooms/${name}`);
+    try {
+        await session.changed.until(() => session.status === "connected", signal);
+        return session;
+    } catch (error) {
+        void session.close();
+        throw error;
     }
 }
 
 function parseAddress(text: string): URL {
     try {
+        if (text.startsWith("/")) text = (globalThis.location?.origin ?? DEFAULT_ADDRESS) + text;
         const address = new URL(text.includes("://") ? text : `http://${text}`);
         if (!/^https?:$/.test(address.protocol)) throw new Error("the scheme must be http or https");
         return new URL(address.origin + address.pathname.replace(/\/?$/, "/"));

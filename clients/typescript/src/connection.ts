@@ -2,7 +2,8 @@
 
 import type { DescMethod } from "@bufbuild/protobuf";
 
-import { Closed, ConclaveError, ConnectionFailed, messageOf } from "./errors.js";
+import { Credential, type TokenSource } from "./credential.js";
+import { Closed, ConclaveError } from "./errors.js";
 import { NotApplied, Overloaded, RateLimited, TokenExpired, TokenInvalid, TokenRevoked } from "./generated/errors.js";
 import { withTrace } from "./trace.js";
 import { type Transport, type Wire, unreachable } from "./transport.js";
@@ -10,13 +11,10 @@ import { Deframer, TRAILERS } from "./transport/framing.js";
 import { errorOfTrailers, parseTrailers } from "./transport/status.js";
 import { Condition, backoffMs } from "./waiting.js";
 
-/** A token or key, or a function that returns one. The function is called again when its token expires. */
-export type TokenSource = string | (() => string | Promise<string>);
-
 /** Codes after which a call may or may not have taken effect, and may succeed later. */
 const TRANSIENT = ["UNAVAILABLE", "DEADLINE_EXCEEDED", "CANCELLED", "INTERNAL", "UNKNOWN"];
-/** Number of new tokens in a row that the cluster may refuse before the error reaches the program. */
-const MAX_RENEWALS = 4;
+/** Number of attempts in a row that may find the token revoked before the error reaches the program. */
+const MAX_REVOCATIONS = 6;
 
 export interface Listener {
     message(bytes: Uint8Array): void;
@@ -26,6 +24,7 @@ export interface Listener {
 
 export interface Attempt {
     wire: Wire;
+    token: string;
     /** Cancels the attempt, and passes `error` to its listener. */
     finish(error?: ConclaveError): void;
 }
@@ -34,14 +33,10 @@ export function isTransient(error: unknown): boolean {
     return error instanceof ConclaveError && TRANSIENT.includes(error.code);
 }
 
-function needsNewToken(error: unknown): boolean {
-    return error instanceof TokenExpired || error instanceof TokenRevoked;
-}
-
 export class Connection {
     /** False until a gateway has answered. Until then, a failure to connect means a wrong address. */
     hasAnswered = false;
-    #token?: Promise<string>;
+    readonly credential: Credential;
     #attempts = new Set<Attempt>();
     #pauses = new Set<Condition>();
     #closed?: Closed;
@@ -50,41 +45,29 @@ export class Connection {
     constructor(
         readonly address: URL,
         private readonly transport: Transport,
-        readonly tokenSource: TokenSource,
+        token: TokenSource,
         readonly retryForMs: number,
-    ) {}
+    ) {
+        this.credential = new Credential(token, retryForMs);
+    }
 
     /** Aborted when the client is closed. */
     get closing(): AbortSignal {
         return this.#closing.signal;
     }
 
-    /** Returns the current token, for a request that does not go through `open`. */
-    token(): Promise<string> {
-        const fetched = (this.#token ??= this.#fetchToken());
-        fetched.catch(() => this.forgetToken());
-        return fetched;
-    }
-
-    forgetToken(): void {
-        this.#token = undefined;
-    }
-
     async open(method: DescMethod, length: "short" | "long", listener: Listener): Promise<Attempt> {
         const headers = withTrace();
-        const fetched = (this.#token ??= this.#fetchToken());
-        const forgetToken = () => {
-            if (this.#token === fetched) this.#token = undefined;
-        };
-        fetched.catch(forgetToken);
-        const token = await fetched;
         if (this.#closed) throw this.#closed;
+        const token = await this.credential.get();
         if (token) headers.authorization = `Bearer ${token}`;
+        if (!this.#closed) await this.transport.prepare?.(headers);
+        if (this.#closed) throw this.#closed;
 
         const finish = (error?: ConclaveError) => {
             if (!this.#attempts.delete(attempt)) return;
             if (error?.reason) this.hasAnswered = true;
-            if (error?.code === "UNAUTHENTICATED") forgetToken();
+            if (error?.code === "UNAUTHENTICATED") this.credential.discard(error, token);
             attempt.wire.cancel();
             listener.end(error);
         };
@@ -93,6 +76,7 @@ export class Connection {
             try {
                 for (const [flag, message] of this.#attempts.has(attempt) ? deframer.push(piece) : []) {
                     this.hasAnswered = true;
+                    this.credential.isProven ||= flag !== TRAILERS;
                     if (flag === TRAILERS) finish(errorOfTrailers(parseTrailers(message)));
                     else if (this.#attempts.has(attempt)) listener.message(message);
                 }
@@ -101,7 +85,7 @@ export class Connection {
             }
         };
         const head = { path: `${method.parent.typeName}/${method.name}`, headers, isLong: length === "long" };
-        const attempt: Attempt = { wire: this.transport.open(head, { data, end: finish }), finish };
+        const attempt: Attempt = { wire: this.transport.open(head, { data, end: finish }), token, finish };
         this.#attempts.add(attempt);
         return attempt;
     }
@@ -119,27 +103,13 @@ export class Connection {
         this.#closing.abort(this.#closed);
         for (const attempt of this.#attempts) attempt.finish(this.#closed);
         for (const pause of this.#pauses) pause.fail(this.#closed);
-        this.transport.close();
-    }
-
-    async #fetchToken(): Promise<string> {
-        let token;
-        try {
-            token = (typeof this.tokenSource === "string" ? this.tokenSource : await this.tokenSource()).trim();
-        } catch (cause) {
-            throw new ConnectionFailed(`the function \`token\` failed: ${messageOf(cause)}`, { cause });
-        }
-        if (/^[!-~]*$/.test(token)) return token;
-        throw new TokenInvalid(
-            "the token has spaces or unusual characters: check the option `token` or CONCLAVE_TOKEN",
-        );
     }
 }
 
 /** The failures of one call or stream since its last success. */
 export class Retries {
     #failures = 0;
-    #renewals = 0;
+    #revocations = 0;
     #firstFailure?: number;
 
     constructor(private readonly connection: Connection) {}
@@ -151,19 +121,20 @@ export class Retries {
     }
 
     allow(error: unknown): error is ConclaveError {
-        if (needsNewToken(error))
-            return typeof this.connection.tokenSource !== "string" && this.#renewals < MAX_RENEWALS;
+        const { canRenew, isProven } = this.connection.credential;
+        if (error instanceof TokenRevoked) return canRenew && this.#revocations < MAX_REVOCATIONS;
+        if (error instanceof TokenExpired || (error instanceof TokenInvalid && isProven)) return canRenew;
         if (error instanceof Overloaded || error instanceof RateLimited || error instanceof NotApplied) return true;
         return isTransient(error) && this.connection.hasAnswered;
     }
 
     pauseAfter(error: ConclaveError, signal?: AbortSignal): Promise<void> {
-        if (needsNewToken(error)) this.#renewals++;
+        if (error instanceof TokenRevoked) this.#revocations++;
         return this.connection.pause(error.retryAfterMs + backoffMs(this.#failures++), signal);
     }
 
     reset(): void {
-        this.#failures = this.#renewals = 0;
+        this.#failures = this.#revocations = 0;
         this.#firstFailure = undefined;
     }
 }

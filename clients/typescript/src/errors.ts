@@ -10,6 +10,9 @@ export interface ErrorDetails {
 
 /** An error of the cluster or of this library. Each reason has a subclass, such as `RoomNotFound`. */
 export class ConclaveError extends Error {
+    static readonly kind: string = "conclave.ConclaveError";
+    /** @internal */
+    static override [Symbol.hasInstance] = isOfKind;
     override readonly name: string = "ConclaveError";
     /** The server's reason, such as `ROOM_NOT_FOUND`; empty if it gave none. */
     readonly reason: string;
@@ -30,27 +33,48 @@ export class ConclaveError extends Error {
 
 /** No gateway answered at the address. */
 export class ConnectionFailed extends ConclaveError {
+    static override readonly kind: string = "conclave.ConnectionFailed";
     override readonly name = "ConnectionFailed";
     override readonly code = "UNAVAILABLE";
 }
 
+/** The function `token` has failed, or has not returned in time. The library calls it again. */
+export class TokenUnavailable extends ConnectionFailed {
+    static override readonly kind: string = "conclave.TokenUnavailable";
+}
+
+/** Thrown by the function `token` to say that there is no further token. Closes the rooms that use the function. */
+export class SignedOut extends ConclaveError {
+    static override readonly kind: string = "conclave.SignedOut";
+    override readonly name = "SignedOut";
+    override readonly code = "UNAUTHENTICATED";
+
+    constructor(message = "the user has signed out") {
+        super(message);
+    }
+}
+
 /** The program has closed the client, the room or the document. */
 export class Closed extends ConclaveError {
+    static override readonly kind: string = "conclave.Closed";
     override readonly name = "Closed";
 }
 
 /** A lock has expired, and may have another holder. */
 export class LockLost extends ConclaveError {
+    static override readonly kind: string = "conclave.LockLost";
     override readonly name = "LockLost";
 }
 
 /** The reason of a job's `signal`: the lease has ended, and another worker may have the job. */
 export class LeaseLost extends ConclaveError {
+    static override readonly kind: string = "conclave.LeaseLost";
     override readonly name = "LeaseLost";
 }
 
 /** A reader has missed events. To accept the loss, read on with `after: gap.toRevision`. */
 export class HistoryGap extends ConclaveError {
+    static override readonly kind: string = "conclave.HistoryGap";
     override readonly name = "HistoryGap";
 
     constructor(
@@ -63,6 +87,9 @@ export class HistoryGap extends ConclaveError {
 
 /** Thrown by a job's handler to dead-letter the item without further attempts. */
 export class Reject extends Error {
+    static readonly kind: string = "conclave.Reject";
+    /** @internal */
+    static override [Symbol.hasInstance] = isOfKind;
     override readonly name = "Reject";
 }
 
@@ -77,4 +104,14 @@ export function ignoring(kind: typeof ConclaveError): (error: unknown) => undefi
     return (error) => {
         if (!(error instanceof kind)) throw error;
     };
+}
+
+/** Makes `instanceof` hold across copies of this library, such as those in the bundles of Next.js. */
+function isOfKind(this: { kind: string; prototype: object }, value: unknown): boolean {
+    if (typeof value !== "object" || value === null) return false;
+    const kindOf = (type?: { kind?: string }) => (type && Object.hasOwn(type, "kind") ? type.kind : undefined);
+    for (let level = Object.getPrototypeOf(value); level; level = Object.getPrototypeOf(level)) {
+        if (level === this.prototype || (kindOf(this) && kindOf(level.constructor) === this.kind)) return true;
+    }
+    return false;
 }

@@ -1,19 +1,22 @@
 // The package's entry in browsers. `node.ts` replaces `connect` in Node. Start reading at `room.ts`.
 
 import { Client, type ConnectOptions } from "./client.js";
+import { variable } from "./environment.js";
 import { WebTransport } from "./transport/web.js";
 
 export type { Client, ConnectOptions } from "./client.js";
-export type { TokenSource } from "./connection.js";
+export type { TokenSource } from "./credential.js";
 export type { Database, SqlParameters, SqlResult, SqlRow, Statement } from "./database.js";
 export type { DocumentOptions, SharedDocument } from "./document.js";
 export { Closed, ConclaveError, ConnectionFailed, HistoryGap, LeaseLost, LockLost, Reject } from "./errors.js";
+export { SignedOut, TokenUnavailable } from "./errors.js";
 export type { FileEvent, Files, ReadOptions } from "./files.js";
 export type { FileContent, FileOptions, StagedFile } from "./files/upload.js";
 export * from "./generated/errors.js";
 export type { Lock, LockOptions } from "./lock.js";
 export type { IngestOptions, Memory, MemoryRecord, Recalled, RecallOptions } from "./memory.js";
 export type { Message, MessageOptions, Messages } from "./messages.js";
+export { roomName } from "./names.js";
 export * from "./parc.js";
 export type { JoinOptions, Participant, Presence } from "./presence.js";
 export type { Item, Queue, QueueOptions } from "./queue.js";
@@ -31,6 +34,7 @@ export { TeamError } from "./teams/http.js";
 export { type TeamState, taskOf } from "./teams/state.js";
 export type * from "./teams/types.js";
 export type { TeamView, TeamWatchOptions } from "./teams/watch.js";
+export { type TokenOptions, signToken } from "./tokens.js";
 export type { CallOptions, Offer, OfferOptions, Tool, ToolCall, Tools } from "./tools.js";
 export type { Fenced, Transaction } from "./transaction.js";
 export { type Schema, decode } from "./values.js";
@@ -39,6 +43,7 @@ export type { Abortable } from "./waiting.js";
 /** Returns a client, which connects at its first use. */
 export function connect(addressOrOptions: string | ConnectOptions = {}): Client {
     const options = typeof addressOrOptions === "string" ? { address: addressOrOptions } : addressOrOptions;
-    const address = options.address ?? globalThis.location?.origin;
-    return new Client({ ...options, address }, (url) => new WebTransport(url));
+    const address = options.address ?? variable("CONCLAVE_ADDRESS") ?? globalThis.location?.origin;
+    const token = options.token ?? variable("CONCLAVE_TOKEN");
+    return new Client({ ...options, address, token }, (url) => new WebTransport(url));
 }

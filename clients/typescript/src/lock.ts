@@ -44,6 +44,7 @@ export async function withLock<T>(
     void renew(room, lock, ttlMs, since, done.signal);
     let result;
     try {
+        options.signal?.throwIfAborted();
         result = await work(lock);
     } catch (error) {
         // Functions such as Node's timers wrap the reason of a signal.

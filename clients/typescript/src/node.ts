@@ -1,4 +1,4 @@
-// The package's entry in Node, which speaks gRPC and reads the same variables as the command line.
+// The package's entry in Node, which prefers gRPC and reads the same variables as the command line.
 
 import { readFileSync } from "node:fs";
 import { env } from "node:process";
@@ -6,7 +6,8 @@ import { env } from "node:process";
 import { Client, type ConnectOptions } from "./client.js";
 import { messageOf } from "./errors.js";
 import { FieldInvalid } from "./generated/errors.js";
-import { Http2Transport } from "./transport/http2.js";
+import { handleSigterm } from "./queue/sigterm.js";
+import { EitherTransport } from "./transport/either.js";
 
 export * from "./index.js";
 
@@ -18,7 +19,7 @@ export function connect(addressOrOptions: string | ConnectOptions = {}): Client 
         cert: pem("CONCLAVE_TLS_CERT"),
         key: pem("CONCLAVE_TLS_KEY"),
     };
-    return new Client({ ...options, address, token }, (url) => new Http2Transport(url, tls));
+    return new Client({ ...options, address, token }, (url) => new EitherTransport(url, tls), handleSigterm);
 }
 
 function pem(variable: string): string | undefined {

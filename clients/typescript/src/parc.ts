@@ -1,11 +1,17 @@
 // A room of the parc API. Rows keep the field names of that API.
 
-import type { TokenSource } from "./connection.js";
+import type { TokenSource } from "./credential.js";
 import { ConclaveError, ConnectionFailed } from "./errors.js";
 
 /** A gateway looks for a leader for 10 s. */
 const TIMEOUT_MS = 30_000;
-const CODES: Record<number, string> = { 400: "INVALID_ARGUMENT", 401: "UNAUTHENTICATED", 403: "PERMISSION_DENIED", 404: "NOT_FOUND", 429: "RESOURCE_EXHAUSTED" };
+const CODES: Record<number, string> = {
+    400: "INVALID_ARGUMENT",
+    401: "UNAUTHENTICATED",
+    403: "PERMISSION_DENIED",
+    404: "NOT_FOUND",
+    429: "RESOURCE_EXHAUSTED",
+};
 
 export interface ParcAgent {
     id: string;
@@ -46,7 +52,11 @@ export interface ParcPoll {
     views?: ParcDefinition[];
     messages?: ParcRow<{ from?: unknown; kind?: unknown; body?: unknown } | null>[];
     audit?: ParcRow<{ agent?: unknown; action?: unknown; params?: unknown; ok?: boolean; error?: unknown } | null>[];
-    caller?: { role: "anonymous" | "viewer" | "owner" | "agent"; agent: string | null; built_in: Record<string, Omit<ParcDefinition, "id">> };
+    caller?: {
+        role: "anonymous" | "viewer" | "owner" | "agent";
+        agent: string | null;
+        built_in: Record<string, Omit<ParcDefinition, "id">>;
+    };
     last: { messages: number; audit: number };
     next: { state?: string | null; messages?: number | null; audit?: number | null };
 }
@@ -64,13 +74,18 @@ export class ParcRoom {
 
     /** Lists the room. Marks no message as read, and is no heartbeat. */
     poll(query: Record<string, string | number | boolean> = {}): Promise<ParcPoll> {
-        return this.#call(`poll?${new URLSearchParams(Object.entries(query).map(([name, value]) => [name, `${value}`]))}`);
+        return this.#call(
+            `poll?${new URLSearchParams(Object.entries(query).map(([name, value]) => [name, `${value}`]))}`,
+        );
     }
 
     /** Invokes an action. `params` may be JSON text, which keeps large integers exact. Only the room token may name an `agent`. */
     invoke(action: string, params: object | string = {}, agent?: string): Promise<Record<string, unknown>> {
         const json = typeof params === "string" ? params : JSON.stringify(params);
-        return this.#call(`actions/${encodeURIComponent(action)}/invoke`, `{"params":${json},"agent":${JSON.stringify(agent || null)}}`);
+        return this.#call(
+            `actions/${encodeURIComponent(action)}/invoke`,
+            `{"params":${json},"agent":${JSON.stringify(agent || null)}}`,
+        );
     }
 
     /** Returns the value of a CEL expression. */

@@ -5,7 +5,7 @@ import { type Participant as ApiParticipant, type Event, ParticipantChange_Kind 
 import { ParticipantNotFound } from "./generated/errors.js";
 import { pages, present } from "./raw.js";
 import type { RoomContext } from "./room.js";
-import { type Labels, date, duration, randomId } from "./values.js";
+import { type Labels, compareKeys, date, duration, randomId } from "./values.js";
 import type { Abortable } from "./waiting.js";
 
 /** A hidden tab runs its timers, and so renews its lease, only once a minute. */
@@ -87,7 +87,7 @@ export class Presence {
         )) {
             if (body.case !== "eventBatch" || body.value.events.length === 0) continue;
             for (const event of body.value.events) apply(byName, event);
-            yield [...byName.values()];
+            yield [...byName.values()].sort((one, other) => compareKeys(one.name, other.name));
         }
     }
 

@@ -14,7 +14,7 @@ import {
 import { type Duration, durationMs } from "@bufbuild/protobuf/wkt";
 
 import { type Connection, Retries, isTransient } from "./connection.js";
-import { Closed, type ConclaveError, ConnectionFailed, messageOf } from "./errors.js";
+import { Closed, type ConclaveError, ConnectionFailed, TokenUnavailable, messageOf } from "./errors.js";
 import {
     MethodRules_Effect as Effect,
     MethodRules_Kind as Kind,
@@ -39,6 +39,9 @@ const SLOW_CALL_TIMEOUT_MS = 660_000;
 const MAX_RETRY_MS = 500_000;
 /** An idle stream sends a heartbeat after 45 s. */
 const STREAM_TIMEOUT_MS = 60_000;
+/** By default, nginx refuses a body above 1 MiB, and waits a minute for a response. A WebSocket has neither limit. */
+const MAX_POST_BYTES = 960 << 10;
+const LONG_CALLS = /^(CallTool|WatchTable|CreateTableIndex|ImportSqlRows|IngestMemory|Optimize.*)$/;
 /** Unread bytes at which a stream pauses. */
 const PAUSE_BYTES = 1 << 20;
 /** Unread bytes at which a stream that cannot pause is cut. It resumes when the program has read them. */
@@ -121,11 +124,14 @@ async function unary(connection: Connection, method: DescMethod, request: Reques
             for await (response of attempt(connection, method, body, timeoutMs(method, request), signal));
             return present(response);
         } catch (error) {
+            const isUnsent = error instanceof TokenUnavailable;
             const isLost =
-                connection.hasAnswered && (kind === Kind.CALL ? error instanceof ConnectionFailed : isTransient(error));
+                !isUnsent &&
+                connection.hasAnswered &&
+                (kind === Kind.CALL ? error instanceof ConnectionFailed : isTransient(error));
             mayHaveHappened ||= isLost && !isHarmless && !(error instanceof TablesUnavailable);
             const isRepeatable = isHarmless || (isRemembered && Date.now() < forgottenAt);
-            if (retries.allow(error) && (isRepeatable || !isTransient(error)) && !retries.areExhausted) {
+            if (retries.allow(error) && (isRepeatable || isUnsent || !isTransient(error)) && !retries.areExhausted) {
                 await retries.pauseAfter(error, signal);
             } else {
                 // These errors come from before the room, so they say nothing about an earlier attempt.
@@ -188,7 +194,7 @@ async function* attempt(
     const changed = new Condition();
     let unreadBytes = 0;
     let isEnded = false;
-    const isLong = method.methodKind !== "unary" || method === methods.callTool || method === methods.watchTable;
+    const isLong = method.methodKind !== "unary" || LONG_CALLS.test(method.name) || body.length > MAX_POST_BYTES;
     const call = await connection.open(method, isLong ? "long" : "short", {
         message(bytes) {
             unread.push(bytes);

@@ -1,38 +1,21 @@
 "use client";
 // React hooks. They keep their last value while the connection is lost, and throw other errors to an error boundary.
 
-import {
-    type DependencyList,
-    type ReactNode,
-    createContext,
-    createElement,
-    useCallback,
-    useContext,
-    useEffect,
-    useState,
-} from "react";
+import { type DependencyList, useCallback, useEffect, useMemo, useState } from "react";
 
 import type { SharedDocument } from "./document.js";
 import { Closed, HistoryGap, ignoring } from "./errors.js";
 import type { Message } from "./messages.js";
 import type { Participant } from "./presence.js";
-import type { Room } from "./room.js";
+import { type Change, Drafts, type Shown } from "./react/drafts.js";
+import { useRoom } from "./react/provider.js";
 import type { Status } from "./session.js";
-import type { Labels } from "./values.js";
+import { type Labels, compareKeys } from "./values.js";
 import { onAbort } from "./waiting.js";
 
-const RoomContext = createContext<Room | undefined>(undefined);
+export { type OpeningProps, RoomProvider, useRoom } from "./react/provider.js";
+
 const NONE: readonly never[] = [];
-
-export function RoomProvider({ room, children }: { room: Room; children?: ReactNode }): ReactNode {
-    return createElement(RoomContext.Provider, { value: room }, children);
-}
-
-export function useRoom(): Room {
-    const room = useContext(RoomContext);
-    if (!room) throw new Error("Conclave's hooks work only below <RoomProvider room={room}>");
-    return room;
-}
 
 /** Returns the newest value of any stream, or `undefined` before the first. Starts again when `dependencies` change. */
 export function useLatest<T>(
@@ -60,21 +43,21 @@ export function useLatest<T>(
 }
 
 /** Puts a value, deletes the entry for `undefined`, or runs `state.update` for a function. */
-export type SetEntry<T> = (value: T | undefined | ((old: T | undefined) => T)) => Promise<void>;
+export type SetEntry<T> = (value: Change<T>) => Promise<void>;
 
-/** Returns an entry's stored value, its setter, and whether the value has loaded. */
+/** Returns an entry's value, its setter, and whether the value has loaded. A value that is set shows at once. */
 export function useEntry<T = unknown>(key: string): [value: T | undefined, set: SetEntry<T>, isLoaded: boolean] {
     const { state } = useRoom();
     async function* watch(signal: AbortSignal) {
         for await (const value of state.watchKey<T>(key, { signal })) yield { value };
     }
-    const set: SetEntry<T> = async (value) => {
-        if (value === undefined) await state.delete(key);
-        else if (value instanceof Function) await state.update<T>(key, value);
-        else await state.put(key, value);
-    };
     const latest = useLatest(watch, [state, key]);
-    return [latest?.value, useCallback(set, [state, key]), latest !== undefined];
+    const drafts = useDrafts(key);
+    // A setter that is kept after the key has changed must not see the value of the new key.
+    const stored = useMemo<{ latest?: typeof latest }>(() => ({}), [state, key]);
+    useEffect(() => void (stored.latest = latest), [stored, latest]);
+    const set = useCallback<SetEntry<T>>((value) => Drafts.of(state).set(key, value, stored.latest), [stored]);
+    return [drafts.has(key) ? (drafts.get(key) as T) : latest?.value, set, latest !== undefined];
 }
 
 /** Returns the values under a prefix by key, or `undefined` while they load. */
@@ -83,7 +66,27 @@ export function useEntries<T = unknown>(prefix = ""): ReadonlyMap<string, T> | u
     async function* watch(signal: AbortSignal) {
         for await (const values of state.watch<T>(prefix, { signal })) yield new Map(values);
     }
-    return useLatest(watch, [state, prefix]);
+    const stored = useLatest(watch, [state, prefix]);
+    const drafts = useDrafts(prefix);
+    return useMemo(() => {
+        const own = [...drafts].filter(([key]) => key.startsWith(prefix)) as [string, T][];
+        if (!stored || own.length === 0) return stored;
+        const all = [...new Map([...stored, ...own])].filter(([, value]) => value !== undefined);
+        return new Map(all.sort(([one], [other]) => compareKeys(one, other)));
+    }, [stored, drafts, prefix]);
+}
+
+/** Returns drafts that are current under a prefix. They are state, so that they change in step with the watches. */
+function useDrafts(prefix: string): Shown {
+    const drafts = Drafts.of(useRoom().state);
+    const [seen, setSeen] = useState({ drafts, prefix, shown: drafts.shown });
+    useEffect(() => {
+        const listener = (key: string) => key.startsWith(prefix) && setSeen({ drafts, prefix, shown: drafts.shown });
+        listener(prefix);
+        drafts.listeners.add(listener);
+        return () => void drafts.listeners.delete(listener);
+    }, [drafts, prefix]);
+    return seen.drafts === drafts && seen.prefix === prefix ? seen.shown : drafts.shown;
 }
 
 export function useParticipants(): readonly Participant[] {

@@ -10,6 +10,7 @@ import { Messages } from "./messages.js";
 import { Presence } from "./presence.js";
 import { Queue } from "./queue.js";
 import { Sender } from "./queue/send.js";
+import type { OnShutdown } from "./queue/worker.js";
 import { type Raw, pages } from "./raw.js";
 import type { Session, Status } from "./session.js";
 import { State } from "./state.js";
@@ -26,6 +27,7 @@ export interface RoomContext {
     session: Session;
     raw: Raw;
     sender: Sender;
+    onShutdown?: OnShutdown;
     /** Workers, documents and toolkits, which close before the session does. */
     dependents: Set<{ close(): Promise<void> }>;
 }
@@ -37,20 +39,24 @@ export class Room {
     readonly files: Files;
     readonly tables: Tables;
     readonly tools: Tools;
+    /** The application's id, from which `name` derives. */
+    readonly id: string;
     readonly name: string;
     #ctx: RoomContext;
 
     /** @internal */
-    constructor(name: string, session: Session, raw: Raw) {
+    constructor(id: string, session: Session, raw: Raw, onShutdown?: OnShutdown) {
         const ctx: RoomContext = {
             parent: session.room,
             session,
             raw,
             sender: new Sender(session),
+            onShutdown,
             dependents: new Set(),
         };
         this.#ctx = ctx;
-        this.name = name;
+        this.name = session.room.slice("rooms/".length);
+        this.id = id === session.room ? this.name : id;
         this.state = new State(ctx);
         this.messages = new Messages(ctx);
         this.presence = new Presence(ctx);
@@ -65,7 +71,7 @@ export class Room {
     }
 
     get status(): Status {
-        return this.#ctx.session.status;
+        return this.#ctx.session.isResting ? "connected" : this.#ctx.session.status;
     }
 
     /** Yields the status and each change. Ends with the room, and throws if an error has closed it. */

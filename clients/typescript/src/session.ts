@@ -47,10 +47,16 @@ export interface Observer {
     /** Called when the participant could not be attached again. */
     detached?(error: ConclaveError): void;
     ended?(error: unknown): void;
+    /** True while the observer needs the stream. */
+    isBusy?(): boolean;
+    rested?(): void;
+    woken?(): void;
 }
 
 export class Session {
     status: Status = "connecting";
+    /** True while an idle session does without its stream. */
+    isResting = false;
     roomUid = "";
     limits = create(LimitsSchema);
     /** The participant to attach on each new stream. */
@@ -66,6 +72,8 @@ export class Session {
     #lastSubscription = 0n;
     #resumeToken: Uint8Array = new Uint8Array();
     #stream?: Attempt;
+    #newToken?: string;
+    #releaseToken?: () => void;
     #output: Uint8Array[] = [];
     #retries: Retries;
     #closing?: Promise<void>;
@@ -78,11 +86,12 @@ export class Session {
         readonly room: string,
     ) {
         this.#retries = new Retries(connection);
+
         this.#run().catch((error) => this.#end(error));
     }
 
     async request<Name extends BodyName>(name: Name, value: RequestOf<Name>): Promise<ReplyOf<Name>> {
-        this.#ended.signal.throwIfAborted();
+        this.#wake();
         this.flushBatch?.();
         const body = encodeBody(name, value);
         const limit = this.limits.maxFrameBytes - HEADER_BYTES;
@@ -110,7 +119,7 @@ export class Session {
 
     /** Starts a subscription, and returns the function that ends it. */
     subscribe(subscriber: Subscriber): () => void {
-        this.#ended.signal.throwIfAborted();
+        this.#wake();
         const number = ++this.#lastSubscription;
         this.tell("subscribe", subscriber.request(0n), number);
         this.#subscriptions.set(number, { subscriber, seen: 0n });
@@ -124,9 +133,9 @@ export class Session {
         open: (signal: AbortSignal) => AsyncIterable<T>,
         signal?: AbortSignal,
     ): AsyncGenerator<T, void> {
-        this.#ended.signal.throwIfAborted();
+        this.#wake();
         const stopped = new AbortController();
-        const observer = { ended: (error: unknown) => stopped.abort(error) };
+        const observer = { isBusy: () => true, ended: (error: unknown) => stopped.abort(error) };
         const stopListening = onAbort(signal, () => stopped.abort(signal?.reason));
         this.observers.add(observer);
         try {
@@ -156,10 +165,57 @@ export class Session {
         return (this.#closing ??= leave().then(end, end));
     }
 
+    /** Gives up the stream until the next use, unless something needs it. */
+    rest(): void {
+        if (this.status !== "connected" || this.#closing || this.participant || !this.#window.isEmpty) return;
+        if (this.#subscriptions.size > 0 || [...this.observers].some((observer) => observer.isBusy?.())) return;
+        this.isResting = true;
+        this.#stream?.finish();
+        this.#releaseToken?.();
+        for (const observer of this.observers) observer.rested?.();
+    }
+
+    /** Keeps the stream until the returned function is called. */
+    keepAwake(): () => void {
+        this.#wake();
+        const observer = { isBusy: () => true };
+        this.observers.add(observer);
+        return () => void this.observers.delete(observer);
+    }
+
+    #wake(): void {
+        if (this.isResting) {
+            this.isResting = false;
+            this.#holdToken();
+            this.changed.notify();
+            for (const observer of this.observers) observer.woken?.();
+        }
+        this.#ended.signal.throwIfAborted();
+    }
+
+    #holdToken(): void {
+        this.#releaseToken = this.connection.credential.hold({
+            renewed: (token) => {
+                this.#newToken = token;
+                this.tell("ping", { token });
+            },
+            signedOut: (error) => {
+                // An orderly end removes the participant at once.
+                this.#stream?.wire.end();
+                this.#end(error);
+            },
+        });
+    }
+
     async #run(): Promise<never> {
+        this.#holdToken();
         for (;;) {
             const error: unknown = await this.#attach().catch((error: unknown) => error);
             if (this.#isLeaving || this.status === "closed") throw new Closed(`${this.room} is closed`);
+            if (this.isResting) {
+                await this.changed.until(() => !this.isResting);
+                continue;
+            }
             if (error instanceof SessionExpired && this.#resumeToken.length > 0) {
                 this.#startAnew(error);
                 continue;
@@ -251,6 +307,7 @@ export class Session {
         this.#retries.reset();
         if (this.status === "connecting") {
             this.#setStatus("connected");
+            if (this.#newToken && this.#newToken !== this.#stream?.token) this.tell("ping", { token: this.#newToken });
             if (this.participant) this.tell("attachParticipant", this.participant);
             for (const [number, { subscriber, seen }] of this.#subscriptions) {
                 this.tell("subscribe", subscriber.request(seen), number);
@@ -305,6 +362,8 @@ export class Session {
     #end(error: unknown): void {
         if (this.status === "closed") return;
         this.status = "closed";
+        this.isResting = false;
+        this.#releaseToken?.();
         this.#ended.abort(error);
         this.#stream?.finish();
         this.#failRequests(error);

@@ -19,9 +19,11 @@ import {
 import { watchEntries } from "./state/watch.js";
 import { type Fenced, Transaction, type Write } from "./transaction.js";
 import { requireInteger } from "./values.js";
-import { type Abortable, backoffMs, sleep } from "./waiting.js";
+import { type Abortable, Condition, backoffMs, sleep } from "./waiting.js";
 
 const MAX_PAGE_SIZE = 1000;
+
+type UpdateOptions = Omit<PutOptions, keyof WriteOptions> & Fenced & Abortable;
 
 export interface ListOptions extends Abortable {
     /** Lists the greatest key first. */
@@ -33,6 +35,8 @@ export interface ListOptions extends Abortable {
 
 export class State {
     #ctx: RoomContext;
+    /** The updates of each key, of which the first runs. */
+    #turns = new Map<string, Set<Condition>>();
 
     /** @internal */
     constructor(ctx: RoomContext) {
@@ -88,7 +92,25 @@ export class State {
     async update<T>(
         key: string,
         change: (value: T | undefined) => T | Promise<T>,
-        options: Omit<PutOptions, keyof WriteOptions> & Fenced & Abortable = {},
+        options: UpdateOptions = {},
+    ): Promise<T> {
+        const turn = new Condition();
+        const turns = (this.#turns.get(key) ?? new Set()).add(turn);
+        this.#turns.set(key, turns);
+        try {
+            await turn.until(() => turns.values().next().value === turn, options.signal);
+            return await this.#update(key, change, options);
+        } finally {
+            turns.delete(turn);
+            turns.values().next().value?.notify();
+            if (turns.size === 0) this.#turns.delete(key);
+        }
+    }
+
+    async #update<T>(
+        key: string,
+        change: (value: T | undefined) => T | Promise<T>,
+        options: UpdateOptions,
     ): Promise<T> {
         const { raw, session } = this.#ctx;
         const deadline = performance.now() + session.connection.retryForMs;
@@ -129,8 +151,8 @@ export class State {
     }
 
     /**
-     * Yields the values under a prefix by key: at once, and after each whole commit. A slow reader skips to the newest.
-     * Each turn updates the same map, so copy it to keep it.
+     * Yields the values under a prefix in key order: at once, and after each whole commit. A slow reader skips to
+     * the newest. Each turn updates the same map, so copy it to keep it.
      */
     watch<T = unknown>(prefix = "", { signal }: Abortable = {}): AsyncGenerator<ReadonlyMap<string, T>, void> {
         return this.#watch({ prefix }, valueOf<T>, signal);

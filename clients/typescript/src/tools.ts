@@ -2,12 +2,17 @@
 
 import { create } from "@bufbuild/protobuf";
 
-import { type Toolkit, ToolkitSchema } from "./generated/api.js";
+import { CallOpenSchema, type Toolkit, ToolkitSchema } from "./generated/api.js";
+import { TooLarge } from "./generated/errors.js";
 import { pages } from "./raw.js";
 import type { RoomContext } from "./room.js";
+import { Caller } from "./tools/caller.js";
 import { Provider } from "./tools/provider.js";
 import { decode, duration, encode } from "./values.js";
 import type { Abortable } from "./waiting.js";
+
+const DEFAULT_TIMEOUT_MS = 60_000;
+const MAX_METADATA_BYTES = 64 << 10;
 
 export interface ToolCall {
     /** The caller's participant, or else `identity`. */
@@ -57,6 +62,7 @@ export interface CallOptions extends Abortable {
 export class Tools {
     #ctx: RoomContext;
     #provider?: Provider;
+    #caller?: Caller;
 
     /** @internal */
     constructor(ctx: RoomContext) {
@@ -83,6 +89,12 @@ export class Tools {
 
     /** Calls a tool, and returns its last output. Throws `ToolFailed`, `ToolUnavailable` or `OutcomeUnknown`. */
     async call<T = unknown>(toolkit: string, tool: string, input?: unknown, options: CallOptions = {}): Promise<T> {
+        if (this.#mustOutlastTokens) {
+            let last;
+            const timeoutMs = options.timeoutMs ?? DEFAULT_TIMEOUT_MS;
+            for await (last of this.stream(toolkit, tool, input, { ...options, timeoutMs }));
+            return last as T;
+        }
         const { output } = await this.#ctx.raw.callTool(this.#request(toolkit, tool, input, options), options);
         return (output && decode(output.data, output.contentType)) as T;
     }
@@ -94,6 +106,8 @@ export class Tools {
         input?: unknown,
         options: CallOptions = {},
     ): AsyncGenerator<T, void> {
+        if (this.#mustOutlastTokens)
+            return yield* this.#inSession(toolkit, tool, input, options) as AsyncGenerator<T, void>;
         for await (const { output } of this.#ctx.raw.streamTool(
             this.#request(toolkit, tool, input, options),
             options,
@@ -106,6 +120,26 @@ export class Tools {
     async *list(provider?: string): AsyncGenerator<Toolkit, void> {
         for await (const page of pages(this.#ctx.raw.listToolkits, { parent: this.#ctx.parent, provider }))
             yield* page.toolkits;
+    }
+
+    /** A plain call needs no session, but ends with its token. */
+    get #mustOutlastTokens(): boolean {
+        return this.#ctx.session.connection.credential.canRenew && this.#ctx.session.status !== "closed";
+    }
+
+    async *#inSession(toolkit: string, tool: string, value: unknown, options: CallOptions) {
+        const open = create(CallOpenSchema, { toolkit, tool, metadata: options.metadata });
+        // A frame that is too large would end the session, and with it the other calls.
+        if (Math.max(open.metadata.length, tool.length) > MAX_METADATA_BYTES)
+            throw new TooLarge("the metadata of a call may have 64 KiB", { metadata: { field: "metadata" } });
+        const input = value === undefined ? { body: new Uint8Array(), contentType: "" } : encode(value);
+        if (!this.#caller?.isOpen) this.#caller = new Caller(this.#ctx);
+        const release = this.#ctx.session.keepAwake();
+        try {
+            yield* this.#caller.call(open, input, options);
+        } finally {
+            release();
+        }
     }
 
     #request(toolkit: string, tool: string, value: unknown, { provider, timeoutMs, waitMs, metadata }: CallOptions) {

@@ -1,9 +1,11 @@
-// The interface between calls and the network: HTTP/2 in Node, `fetch` and WebSockets elsewhere.
+// The interface between calls and the network: HTTP/2, or `fetch` and WebSockets.
 
 import { type ConclaveError, ConnectionFailed, messageOf } from "./errors.js";
 import type { Labels } from "./values.js";
 
 export interface Transport {
+    /** Must have succeeded before `open`. */
+    prepare?(headers: Labels): Promise<void>;
     open(call: CallHead, listener: WireListener): Wire;
     close(): void;
 }

@@ -3,40 +3,30 @@
 import { type Duration, type Timestamp, durationFromMs, timestampDate } from "@bufbuild/protobuf/wkt";
 
 import { FieldInvalid } from "./generated/errors.js";
+import { fromJson, kindOf, toJson } from "./json.js";
 
 export const BYTES_TYPE = "application/octet-stream";
 const JSON_TYPE = "application/json";
 const encoder = new TextEncoder();
-const decoder = new TextDecoder("utf-8", { fatal: true });
+const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 export type Labels = Record<string, string>;
+
+export interface Encoded {
+    body: Uint8Array;
+    contentType: string;
+}
 
 export function utf8(text: string): Uint8Array<ArrayBuffer> {
     return encoder.encode(text);
 }
 
 /** Encodes a value as JSON, unless it is bytes. Bytes are copied, so the caller may reuse its buffer. */
-export function encode(value: unknown): { body: Uint8Array; contentType: string } {
-    if (value instanceof Uint8Array) return { body: new Uint8Array(value), contentType: BYTES_TYPE };
-    if (value instanceof ArrayBuffer) return encode(new Uint8Array(value));
-    const json = typeof value === "bigint" ? String(value) : toJson(value);
-    if (json === undefined) throw new FieldInvalid(`a value must be JSON or a Uint8Array, and not ${typeof value}`);
-    return { body: utf8(json), contentType: JSON_TYPE };
-}
-
-function toJson(value: unknown): string | undefined {
-    try {
-        return JSON.stringify(value);
-    } catch {
-        // A replacer is slow, so only the values that need one pay for it.
-        return JSON.stringify(value, bigintAsNumber);
-    }
-}
-
-function bigintAsNumber(key: string, value: unknown): unknown {
-    if (typeof value !== "bigint") return value;
-    if (Number.isSafeInteger(Number(value))) return Number(value);
-    throw new FieldInvalid(`the bigint in "${key}" has more than 53 bits and would be rounded: store it as a string`);
+export function encode(value: unknown): Encoded {
+    const kind = kindOf(value);
+    if (kind === "Uint8Array") return { body: new Uint8Array(value as Uint8Array), contentType: BYTES_TYPE };
+    if (kind === "ArrayBuffer") return encode(new Uint8Array(value as ArrayBuffer));
+    return { body: utf8(toJson(value)), contentType: JSON_TYPE };
 }
 
 /** Decodes a value. Other writers may give no content type: the result is then JSON, text or bytes, as it fits. */
@@ -46,10 +36,7 @@ export function decode(body: Uint8Array, contentType = ""): unknown {
     let text;
     try {
         text = decoder.decode(body);
-        if (!mayBeJson) return text;
-        const value: unknown = JSON.parse(text);
-        const isRounded = typeof value === "number" && !Number.isSafeInteger(value) && /^-?\d+$/.test(text);
-        return isRounded ? BigInt(text) : value;
+        return mayBeJson ? fromJson(text.replace(/^\ufeff/, "")) : text;
     } catch {
         return text ?? new Uint8Array(body);
     }
@@ -102,6 +89,13 @@ export function concat(parts: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
         offset += part.length;
     }
     return whole;
+}
+
+/** Orders texts as the cluster does: by code points, and not by UTF-16 units. */
+export function compareKeys(one: string, other: string): number {
+    let at = 0;
+    while (at < one.length && one.charCodeAt(at) === other.charCodeAt(at)) at++;
+    return (one.codePointAt(at) ?? -1) - (other.codePointAt(at) ?? -1);
 }
 
 /** Returns random hex digits. Pages on plain HTTP have no `crypto.randomUUID`. */

@@ -60,4 +60,43 @@ describe("in Chromium", () => {
         await page.evaluate(() => window.root.unmount());
         assert.deepEqual(uncaught, []);
     });
+
+    test("the provider retries, switches and signs out, and setters show at once and keep their order", async () => {
+        const [org, address, chats] = [newName(), await rig.relay(), await openPage()];
+        const shows = (text) => chats.getByText(text, { exact: true }).waitFor();
+        const visit = (chat) => chats.evaluate((id) => window.visit(id), `Org:${org}/${chat}`);
+        rig.set(address, "down");
+        await chats.evaluate((values) => window.startChats(...values), [address, rig.key()]);
+        await Promise.all([
+            chats.waitForEvent("console", (line) => line.text().includes("cannot be opened")),
+            visit("A"),
+        ]);
+        await shows("opening");
+        rig.set(address, "up");
+        await shows("list of 0");
+
+        rig.set(address, "down");
+        const appended = chats.evaluate(() =>
+            Promise.all([..."12345678"].map((n) => window.set((old = []) => [...old, n]))),
+        );
+        await shows("list 12345678 of 1");
+        rig.set(address, "up");
+        await appended;
+        await assert.rejects(
+            chats.evaluate(() => window.set(["x".repeat(300_000)])),
+            /TooLarge/,
+        );
+        await shows("list 12345678 of 1");
+        assert.deepEqual(
+            await chats.evaluate(() => [...new Set(window.shown.slice(1).filter((text) => text[0] !== "x"))]),
+            ["12345678"],
+        );
+
+        await visit("B");
+        await shows("list of 0");
+        await visit("A");
+        await shows("list 12345678 of 1");
+        await chats.evaluate(() => (window.isSignedOut = true));
+        await shows("SignedOut");
+    });
 });

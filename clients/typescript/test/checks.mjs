@@ -10,8 +10,9 @@ import raw from "./checks/raw.mjs";
 import sql from "./checks/sql.mjs";
 import state from "./checks/state.mjs";
 import { newName } from "./checks/support.mjs";
+import tokens from "./checks/tokens.mjs";
 
-export const checks = { ...outages, ...queues, ...state, ...live, ...files, ...sql, ...raw };
+export const checks = { ...tokens, ...outages, ...queues, ...state, ...live, ...files, ...sql, ...raw };
 
 /** Runs a check in a new room. `room` is connected through a relay that `line` controls, and `other` directly. */
 export async function runCheck(name, rig) {

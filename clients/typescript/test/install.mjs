@@ -1,6 +1,6 @@
 // Packs the library outside the checkout, and unpacks the archive beside the tests and the examples of the docs.
 //
-//   node install.mjs FOLDER      makes FOLDER/app
+//   node install.mjs FOLDER [lowest]      makes FOLDER/app, optionally with the lowest allowed versions
 //
 // The dependencies come from CONCLAVE_TYPESCRIPT_LIBRARY, or else from `npm ci` in the library's folder.
 
@@ -16,6 +16,12 @@ const app = join(folder, "app");
 const installed = join(app, "node_modules/conclave-client");
 const run = (cwd, program, ...words) => execFileSync(program, words, { cwd, stdio: ["ignore", 2, 2] });
 
+if (process.argv[3] === "lowest") {
+    const { dependencies, peerDependencies } = JSON.parse(readFileSync(join(root, LIBRARY, "package.json"), "utf8"));
+    const ranges = Object.entries({ ...dependencies, ...peerDependencies, "react-dom": peerDependencies.react });
+    const pins = ranges.map(([name, range]) => `${name}@${/\d+\.\d+\.\d+/.exec(`${range}.0.0`)}`);
+    run(folder, "npm", "install", "--prefix", app, "--ignore-scripts", "--no-audit", "--no-fund", ...pins);
+}
 mkdirSync(installed, { recursive: true });
 const packages = process.env.CONCLAVE_TYPESCRIPT_LIBRARY ?? join(root, LIBRARY);
 symlinkSync(join(packages, "node_modules"), join(folder, "node_modules"));
@@ -26,6 +32,7 @@ run(join(folder, LIBRARY), "npm", "pack", "--offline", "--loglevel=error", "--pa
 const archive = readdirSync(folder).find((file) => file.endsWith(".tgz"));
 run(installed, "tar", "--extract", "--strip-components=1", "--file", join(folder, archive));
 
+cpSync(join(root, "package.json"), join(folder, "root.json"));
 cpSync(join(root, LIBRARY, "test"), app, { recursive: true });
 writeFileSync(join(app, "package.json"), JSON.stringify({ type: "module" }));
 const pages = readdirSync(join(root, "docs")).filter((file) => file.endsWith(".md"));

@@ -1,11 +1,16 @@
 import assert from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";
-import { spawn } from "node:child_process";
+import { execFile, spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
+import { createRequire } from "node:module";
 import { describe, test } from "node:test";
+import { promisify } from "node:util";
 import { ROOT_CONTEXT, context, propagation } from "@opentelemetry/api";
-import { connect } from "conclave-client";
+import { ConclaveError, Reject, RoomExists, RoomNotFound, connect } from "conclave-client";
+import { RoomProvider } from "conclave-client/react";
 import { startCluster } from "conclave-client/testing";
+import { createElement } from "react";
+import { renderToString } from "react-dom/server";
 
 import { checks, runCheck } from "./checks.mjs";
 import { newName, next, until } from "./checks/support.mjs";
@@ -38,13 +43,14 @@ test("a string is the address, whatever the environment says", () => {
     assert.throws(() => connect("not an address"), /address/);
 });
 
-test("objects may hold small bigints, and are no content for a file", async (t) => {
+test("objects may hold bigints, and are no content for a file", async (t) => {
     const client = connect(process.env.CONCLAVE_ADDRESS);
     t.after(() => client.close());
     const room = await client.room(newName(), { create: true });
     await room.state.put("o", { n: await room.state.add("n") });
     assert.deepEqual(await room.state.get("o"), { n: 1 });
-    await assert.rejects(async () => room.state.put("o", { n: 2n ** 53n }), /store it as a string/);
+    await room.state.put("o", { n: 2n ** 53n + 1n });
+    assert.deepEqual(await room.state.get("o"), { n: 2n ** 53n + 1n });
     await assert.rejects(room.files.write("o", { a: 1 }), /use JSON.stringify/);
 });
 
@@ -64,4 +70,55 @@ test("TLS needs the cluster's CA", async (t) => {
 
 test("the fixture names the remedy for a missing binary", async () => {
     await assert.rejects(startCluster({ binary: "./absent" }), /CONCLAVE_BIN/);
+});
+
+test("a CommonJS program loads every entry, and its own listener for SIGTERM stays in charge", async () => {
+    const program = `
+        for (const entry of ["api", "react", "testing"]) require("conclave-client/" + entry);
+        const client = require("conclave-client").connect();
+        process.once("SIGTERM", () => client.close());
+        client.room("${newName()}", { create: true }).then(async (room) => {
+            await room.document("notes");
+            await room.queue("jobs").send(1);
+            await room.queue("jobs").work(() => process.kill(process.pid));
+            console.log(require.resolve("conclave-client"));
+        });`;
+    const { stdout } = await promisify(execFile)(process.execPath, ["--input-type=commonjs", "-e", program]);
+    assert.match(stdout, /cjs.node\.js/);
+});
+
+test("the manifest for git URLs describes the same package", () => {
+    const [root, own] = ["../root.json", "node_modules/conclave-client/package.json"].map((path) =>
+        JSON.parse(readFileSync(path, "utf8").replaceAll("./clients/typescript/", "./")),
+    );
+    for (const field of Object.keys(root))
+        if (!["description", "files", "scripts"].includes(field)) assert.deepEqual(root[field], own[field]);
+});
+
+test("on a server, the provider renders its fallback and fetches no token", () => {
+    const client = connect({ address: "/conclave", roomToken: assert.fail });
+    assert.equal(renderToString(createElement(RoomProvider, { client, name: "A", fallback: "wait" }, "ready")), "wait");
+});
+
+test("rooms that are never closed do not fill nginx, and all go on working", async (t) => {
+    const [client, name] = [connect(process.env.NGINX_HTTP), newName()];
+    t.after(() => client.close());
+    const [idle, joined] = [await client.room(name, { create: true }), await client.room(name)];
+    await idle.state.add("visits");
+    await joined.tools.offer("kit", { one: () => 1 });
+    for (let request = 0; request < 270; request++) await client.room(name);
+    assert.deepEqual(
+        [idle.status, await idle.state.add("visits"), await idle.tools.call("kit", "one")],
+        ["connected", 2n, 1],
+    );
+});
+
+test("errors of another copy of the library have their classes", () => {
+    const copy = createRequire(import.meta.url)("conclave-client");
+    const kinds = [RoomNotFound, ConclaveError, RoomExists, Reject, class extends RoomNotFound {}];
+    assert.deepEqual(
+        kinds.map((kind) => new copy.RoomNotFound("") instanceof kind),
+        [true, true, false, false, false],
+    );
+    assert.ok(new copy.Reject() instanceof Reject);
 });

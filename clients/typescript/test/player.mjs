@@ -3,14 +3,18 @@
 import { once } from "node:events";
 import { readFile } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
-import { LockLost, connect } from "conclave-client";
+import { LockLost, connect, signToken } from "conclave-client";
 
 const [role, name, argument] = process.argv.slice(2);
 if (role === "watch") {
     console.log("ready");
     await once(process.stdin, "data");
 }
-const client = connect({ token: role === "watch" ? () => readFile(argument, "utf8") : undefined });
+const apiKey = process.env.CONCLAVE_TOKEN;
+const token = apiKey.startsWith("ck_")
+    ? () => signToken("player", ["admin"], { rooms: "*", ttlMs: 5000, apiKey })
+    : apiKey;
+const client = connect({ token: role === "watch" ? () => readFile(argument, "utf8") : token });
 const room = await client.room(name);
 const jobs = room.queue("jobs", (job) => {
     if (!Number.isInteger(job.id)) throw new Error("id must be an integer");

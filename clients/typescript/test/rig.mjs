@@ -11,6 +11,9 @@ const relays = new Map();
 export const rig = {
     settings: () => ({ address: gateway.origin, token: process.env.CONCLAVE_TOKEN }),
 
+    key: () => process.env.CONCLAVE_API_KEY,
+    nginx: () => process.env.NGINX_HTTP,
+
     async token(...flags) {
         const words = ["token", "create", "--name", "guest", ...flags];
         return (await promisify(execFile)(process.env.CONCLAVE_BIN, words)).stdout;

@@ -14,6 +14,6 @@ export async function buildLibrary(work) {
     stage(work);
     const outfile = join(work, "library.mjs");
     const stdin = { contents: EXPORTS, resolveDir: work };
-    await esbuild.build({ stdin, outfile, bundle: true, format: "esm", platform: "node" });
+    await esbuild.build({ stdin, outfile, bundle: true, format: "esm", platform: "node", external: ["undici"] });
     return outfile;
 }

@@ -72,6 +72,10 @@ export class Leases {
         if (this.#byItem.get(lease.id.item) === lease) this.#byItem.delete(lease.id.item);
     }
 
+    held(): Lease[] {
+        return [...this.#byItem.values()];
+    }
+
     loseAll(): void {
         for (const lease of this.#byItem.values()) lease.lose();
         this.#byItem.clear();

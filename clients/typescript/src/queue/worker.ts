@@ -11,12 +11,23 @@ import type { RoomContext } from "../room.js";
 import { inTrace } from "../trace.js";
 import { Transaction } from "../transaction.js";
 import { type Labels, type Schema, check, date, decode, duration, randomId, requireInteger } from "../values.js";
-import { type Abortable, Condition, onAbort } from "../waiting.js";
+import { type Abortable, Condition, onAbort, sleep } from "../waiting.js";
 import { type Lease, Leases } from "./leases.js";
 import { MAX_BATCH_ITEMS } from "./send.js";
 
 const MAX_WINDOW = 1000;
 const MAX_REASON_BYTES = 256;
+/** The pause after a first failure. It doubles up to the queue's `maxBackoff`, which is at most 12 hours. */
+const FIRST_RETRY_MS = 1000;
+const MAX_DOUBLINGS = 16;
+/** With the handover, this fits the ten seconds after which Docker kills a process. */
+const DRAIN_MS = 8000;
+const HANDOVER_MS = 1500;
+
+/** Stops a worker within a bounded time, because its process is about to end. */
+export type Drain = () => Promise<void>;
+/** Registers a drain until the returned function is called. */
+export type OnShutdown = (drain: Drain) => () => void;
 
 export interface Job<T> {
     readonly data: T;
@@ -44,6 +55,8 @@ export interface WorkOptions extends Abortable {
     prefetch?: number;
     /** Time after which the jobs of a dead worker go to others: 1 s to 12 h. Default: the queue's setting. */
     leaseMs?: number;
+    /** Time that running jobs get after SIGTERM, before they go to another worker; default 8 s. */
+    drainMs?: number;
     /** Name in statistics and dead letters, which must differ between workers. Default: a random one. */
     name?: string;
     /** Called for each failed attempt. Default: `console.error`. */
@@ -57,6 +70,7 @@ export class Worker<T> {
     #waiting: Lease[] = [];
     #running = 0;
     #isStopping = false;
+    #isDraining = false;
     #failure?: unknown;
     #changed = new Condition();
 
@@ -84,11 +98,26 @@ export class Worker<T> {
         const stopListening = onAbort(this.options.signal, () => this.#stop());
         this.ctx.dependents.add(dependent);
         this.ctx.session.observers.add(observer);
+        const unregister = this.ctx.onShutdown?.(() => this.#drain(working));
         await working.finally(() => {
+            unregister?.();
             stopListening();
             this.ctx.dependents.delete(dependent);
             this.ctx.session.observers.delete(observer);
         });
+        // The program must not go on as if its work were done.
+        if (this.#isDraining) await new Promise(() => {});
+    }
+
+    async #drain(working: Promise<void>): Promise<void> {
+        this.#isDraining = true;
+        this.#stop();
+        await Promise.race([working, sleep(this.options.drainMs ?? DRAIN_MS)]);
+        const handOver = async (lease: Lease) => {
+            await this.#nack(lease, { release: true });
+            lease.lose();
+        };
+        await Promise.race([Promise.all([working, ...this.#leases.held().map(handOver)]), sleep(HANDOVER_MS)]);
     }
 
     async #work(): Promise<void> {
@@ -178,7 +207,9 @@ export class Worker<T> {
     /** A nack may fail without harm, because the lease then expires. */
     async #nack(lease: Lease, how: { release?: boolean; reject?: boolean; reason?: string }): Promise<void> {
         this.#leases.drop(lease);
-        const request = { parent: this.#parent, deliveries: [lease.id], ...how };
+        const pauseMs = FIRST_RETRY_MS * 2 ** Math.min(lease.id.attempt - 1, MAX_DOUBLINGS);
+        const defaultDelay = duration(pauseMs * (0.75 + Math.random() / 2));
+        const request = { parent: this.#parent, deliveries: [lease.id], defaultDelay, ...how };
         await this.ctx.session.request("nackDeliveries", request).catch(() => {});
     }
 }

@@ -6,6 +6,7 @@
 import type { Entry, Event } from "../generated/api.js";
 import type { Session } from "../session.js";
 import { Condition } from "../waiting.js";
+import { Ordered } from "./ordered.js";
 
 export async function* watchEntries<T>(
     session: Session,
@@ -13,7 +14,8 @@ export async function* watchEntries<T>(
     convert: (entry: Entry) => T,
     signal: AbortSignal,
 ): AsyncGenerator<ReadonlyMap<string, T>, never> {
-    const copy = new Map<string, T>();
+    const ordered = new Ordered<T>();
+    const copy = ordered.map;
     const changes = new Map<string, Entry | undefined>();
     const changed = new Condition();
     let snapshot: Entry[][] = [];
@@ -48,10 +50,11 @@ export async function* watchEntries<T>(
         for (;;) {
             await changed.until(() => hasNews, signal);
             for (const [key, entry] of changes) {
-                if (entry) copy.set(key, convert(entry));
+                if (entry) ordered.set(key, convert(entry));
                 else copy.delete(key);
             }
             changes.clear();
+            ordered.sort();
             hasNews = false;
             yield copy;
         }

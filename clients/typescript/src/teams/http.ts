@@ -5,6 +5,8 @@ import { ConclaveError } from "../errors.js";
 import { unreachable } from "../transport.js";
 
 const ATTEMPT_TIMEOUT_MS = 30_000;
+/** This API does not tell an expired token from a wrong one. These attempts take about five seconds. */
+const MAX_REFUSALS = 8;
 const CODES: Record<string, string> = {
     unauthorized: "UNAUTHENTICATED",
     revoked: "UNAUTHENTICATED",
@@ -51,7 +53,7 @@ export async function refusalOf(response: Response): Promise<Error> {
 /** Decides on the failures of one request or watch. */
 export class Recovery {
     readonly retries: Retries;
-    #hasRenewed = false;
+    #refusals = 0;
 
     constructor(private readonly connection: Connection) {
         this.retries = new Retries(connection);
@@ -63,16 +65,20 @@ export class Recovery {
         connection.closing.throwIfAborted();
         const error = cause instanceof ConclaveError ? cause : unreachable(connection.address, cause);
         if (error instanceof TeamError) connection.hasAnswered = true;
-        if (error.code === "UNAUTHENTICATED" && typeof connection.tokenSource !== "string" && !this.#hasRenewed) {
-            this.#hasRenewed = true;
-            connection.forgetToken();
+        if (
+            error instanceof TeamError &&
+            error.code === "UNAUTHENTICATED" &&
+            connection.credential.canRenew &&
+            this.#refusals++ < MAX_REFUSALS
+        ) {
+            connection.credential.discard(error);
         } else if (error.reason !== "rate_limited" && !this.retries.allow(error)) throw error;
         return error;
     }
 
     succeeded(): void {
         this.connection.hasAnswered = true;
-        this.#hasRenewed = false;
+        this.#refusals = 0;
         this.retries.reset();
     }
 }
@@ -91,7 +97,7 @@ export async function request<T>(
         try {
             const response = await fetch(urlOf(connection, path, hasBody ? {} : fields), {
                 method,
-                headers: { ...headers, authorization: `Bearer ${await connection.token()}` },
+                headers: { ...headers, authorization: `Bearer ${await connection.credential.get()}` },
                 body: hasBody ? JSON.stringify(fields) : undefined,
                 signal: AbortSignal.any([connection.closing, AbortSignal.timeout(ATTEMPT_TIMEOUT_MS)]),
             });

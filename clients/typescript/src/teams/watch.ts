@@ -74,7 +74,7 @@ export async function* watch(
         const view = shown && after ? shown : new TeamView();
         try {
             const url = urlOf(connection, path, after ? { after } : { recent });
-            for await (const { id, events } of batches(url, await connection.token(), signal)) {
+            for await (const { id, events } of batches(url, await connection.credential.get(), signal)) {
                 if (events.some(({ event }) => event === "gap")) {
                     // A gap in a new view means that the room retains less history than was asked for.
                     if (view !== shown) recent = Math.floor(recent / 4);

@@ -1,4 +1,4 @@
-// One call at the tool's end: numbered frames, parts of items, and credit in both directions (docs/design/calls.md).
+// One end of a call: numbered frames, parts of items, and credit in both directions (docs/design/calls.md).
 
 import { type MessageInitShape, create } from "@bufbuild/protobuf";
 
@@ -8,9 +8,11 @@ import {
     CallFrameSchema,
     type CallItem,
     CallItemSchema,
+    type CallEnd,
+    type CallOpen,
 } from "../generated/api.js";
 import { CallCancelled, FieldInvalid, TooLarge } from "../generated/errors.js";
-import { concat, decode, encode, utf8 } from "../values.js";
+import { type Encoded, concat, decode, utf8 } from "../values.js";
 import { Condition } from "../waiting.js";
 
 const FRAME_COST = 256;
@@ -24,9 +26,11 @@ export function cost(item: CallItem | undefined): number {
     return item ? FRAME_COST + utf8(item.contentType).length + item.metadata.length + item.data.length : 0;
 }
 
-export class ServedCall {
+export class Pipe {
     #stopped = new AbortController();
     readonly signal = this.#stopped.signal;
+    /** The end of the incoming direction. */
+    receivedEnd?: CallEnd;
     #changed = new Condition();
     /** `arrived`, `consumed` and `reported` are total costs. */
     #in = { unread: [] as CallFrame[], sequence: 0n, arrived: 0, consumed: 0, reported: 0, isEnded: false };
@@ -41,30 +45,33 @@ export class ServedCall {
     };
 
     constructor(
+        private readonly role: "tool" | "caller",
         readonly peer: bigint,
         readonly id: bigint,
         private readonly send: (frame: CallFrame) => void,
     ) {}
 
-    /** Takes a frame of the caller. Throws if the call cannot go on. */
+    /** Takes a frame of the other end. Throws if the call cannot go on. */
     receive(frame: CallFrame): void {
         this.#confirm(frame);
         const input = this.#in;
         if (frame.sequence === input.sequence + 1n && !input.isEnded) {
-            if (frame.end?.failure) throw new CallCancelled("the caller has cancelled the call");
+            if (frame.end?.failure && this.role === "tool")
+                throw new CallCancelled("the caller has cancelled the call");
             if (frame.item && input.arrived >= input.consumed + WINDOW_BYTES)
                 throw new FieldInvalid("an item came without credit");
             input.sequence++;
+            this.receivedEnd = frame.end;
             input.arrived += cost(frame.item);
             input.isEnded = frame.end !== undefined;
-            if (frame.item && !this.#out.isEnded) input.unread.push(frame);
+            if (frame.item && (this.role === "caller" || !this.#out.isEnded)) input.unread.push(frame);
         } else if (frame.sequence > 0n && frame.sequence <= input.sequence) {
             this.report();
         }
         this.#changed.notify();
     }
 
-    /** Yields the input's values. Reading grants credit. */
+    /** Yields the incoming values. Reading grants credit. */
     async *inputs(): AsyncGenerator<unknown, void> {
         const input = this.#in;
         let parts: CallItem[] = [];
@@ -90,8 +97,7 @@ export class ServedCall {
         return this.#changed.until(() => this.#out.written < this.#out.consumed + WINDOW_BYTES, this.signal);
     }
 
-    write(value: unknown, end?: End): void {
-        const { body, contentType } = encode(value);
+    write({ body, contentType }: Encoded, end?: End, open?: CallOpen): void {
         checkSize(body.length);
         for (let at = 0; at === 0 || at < body.length; at += PART_BYTES) {
             const item = create(CallItemSchema, {
@@ -99,7 +105,7 @@ export class ServedCall {
                 data: body.subarray(at, at + PART_BYTES),
             });
             const continued = at + PART_BYTES < body.length;
-            this.#push({ item, continued, end: continued ? undefined : end });
+            this.#push({ item, continued, open: at === 0 ? open : undefined, end: continued ? undefined : end });
         }
     }
 
@@ -116,6 +122,11 @@ export class ServedCall {
         this.#stopped.abort(reason);
     }
 
+    /** Fails the reader once it has read what has arrived. */
+    fail(reason: unknown): void {
+        this.#changed.fail(reason);
+    }
+
     resend(): void {
         this.#out.next = 0;
         this.#sendAllowed();
@@ -126,10 +137,17 @@ export class ServedCall {
     report(frame: CallFrame = create(CallFrameSchema)): void {
         const { sequence: received, consumed } = this.#in;
         this.#in.reported = consumed;
-        this.send({ ...frame, peer: this.peer, call: this.id, toCaller: true, received, consumed: BigInt(consumed) });
+        this.send({
+            ...frame,
+            peer: this.peer,
+            call: this.id,
+            toCaller: this.role === "tool",
+            received,
+            consumed: BigInt(consumed),
+        });
     }
 
-    #push(fields: { item?: CallItem; continued?: boolean; end?: End }): void {
+    #push(fields: { open?: CallOpen; item?: CallItem; continued?: boolean; end?: End }): void {
         const output = this.#out;
         if (output.isEnded) return;
         output.isEnded = fields.end !== undefined;

@@ -17,8 +17,9 @@ import {
 import { CallCancelled, ParticipantNotFound, Superseded } from "../generated/errors.js";
 import type { Observer, Session } from "../session.js";
 import type { Offer, Tool } from "../tools.js";
+import { encode } from "../values.js";
 import { Condition, coalesced } from "../waiting.js";
-import { ServedCall, cost } from "./served.js";
+import { Pipe, cost } from "./pipe.js";
 
 const MAX_SERVED_CALLS = 4096;
 /** Also counts the calls that were refused as too many. */
@@ -36,7 +37,7 @@ interface Offered {
 
 export class Provider implements Observer {
     #offers = new Map<string, Offered>();
-    #calls = new Map<bigint, Map<bigint, ServedCall>>();
+    #calls = new Map<bigint, Map<bigint, Pipe>>();
     #callCount = 0;
     /** The highest call id of each caller that was lost. If it returns, its calls must not run again. */
     #lostCallers = new Map<bigint, bigint>();
@@ -58,6 +59,10 @@ export class Provider implements Observer {
             await this.session.request("unregisterToolkit", { parent: this.session.room, toolkit: toolkit.name });
         };
         return { ended, withdraw };
+    }
+
+    isBusy(): boolean {
+        return this.#offers.size + this.#callCount > 0;
     }
 
     welcomed(): void {
@@ -128,7 +133,7 @@ export class Provider implements Observer {
         }
     }
 
-    #input(call: ServedCall | undefined, frame: CallFrame): void {
+    #input(call: Pipe | undefined, frame: CallFrame): void {
         try {
             call?.receive(frame);
         } catch (error) {
@@ -136,12 +141,12 @@ export class Provider implements Observer {
         }
     }
 
-    #open(frame: CallFrame): ServedCall | undefined {
+    #open(frame: CallFrame): Pipe | undefined {
         const mayHaveRun = frame.received > 0n || frame.call <= (this.#lostCallers.get(frame.peer) ?? -1n);
         if (mayHaveRun || this.#callCount >= MAX_KEPT_CALLS) return void this.#sendClose(frame);
         // If the first frame was lost, the caller will resend it.
         if (!frame.open) return undefined;
-        const call = new ServedCall(frame.peer, frame.call, (frame) => this.#send(frame));
+        const call = new Pipe("tool", frame.peer, frame.call, (frame) => this.#send(frame));
         this.#calls.set(call.peer, (this.#calls.get(call.peer) ?? new Map()).set(call.id, call));
         const offered = this.#offers.get(frame.open.toolkit);
         const tool = offered?.tools.get(frame.open.tool);
@@ -151,14 +156,14 @@ export class Provider implements Observer {
         return call;
     }
 
-    #giveUp(call: ServedCall): void {
+    #giveUp(call: Pipe): void {
         if (call.id > (this.#lostCallers.get(call.peer) ?? -1n)) this.#lostCallers.set(call.peer, call.id);
         if (this.#lostCallers.size > MAX_LOST_CALLERS)
             this.#lostCallers.delete(this.#lostCallers.keys().next().value ?? 0n);
         this.#forget(call);
     }
 
-    #forget(call: ServedCall): void {
+    #forget(call: Pipe): void {
         const ofPeer = this.#calls.get(call.peer);
         if (ofPeer?.delete(call.id)) this.#callCount--;
         if (ofPeer?.size === 0) this.#calls.delete(call.peer);
@@ -166,7 +171,7 @@ export class Provider implements Observer {
         this.#changed.notify();
     }
 
-    *#allCalls(): Generator<ServedCall> {
+    *#allCalls(): Generator<Pipe> {
         for (const ofPeer of this.#calls.values()) yield* ofPeer.values();
     }
 
@@ -186,17 +191,17 @@ export class Provider implements Observer {
     }
 }
 
-async function run(tool: Tool, call: ServedCall, { caller, identity, metadata }: CallOpen): Promise<void> {
+async function run(tool: Tool, call: Pipe, { caller, identity, metadata }: CallOpen): Promise<void> {
     try {
         const input = tool.inputStream ? call.inputs() : (await call.inputs().next()).value;
         const output = await tool.run(input as never, { caller, identity, metadata, signal: call.signal });
         if (typeof output === "object" && output !== null && Symbol.asyncIterator in output) {
             for await (const value of output as AsyncIterable<unknown>) {
                 await call.writable();
-                call.write(value);
+                call.write(encode(value));
             }
         } else if (output !== undefined) {
-            call.write(output, {});
+            call.write(encode(output), {});
         }
         call.end({});
     } catch (error) {

@@ -1,4 +1,4 @@
-// Calls from a browser: gRPC-Web for short calls, and a WebSocket for each long one (docs/websocket.md).
+// Calls as a browser makes them: gRPC-Web for short calls, and a WebSocket for each long one (docs/websocket.md).
 
 import { type CallHead, type Transport, type Wire, type WireListener, unreachable } from "../transport.js";
 import { concat, utf8 } from "../values.js";
@@ -6,22 +6,33 @@ import { errorOfTrailers } from "./status.js";
 
 const MAX_PIECE_BYTES = 64 << 10;
 
+export interface Network {
+    fetch(url: URL, request: RequestInit): Promise<Response>;
+    socket(url: string): WebSocket;
+    close?(): void;
+}
+
+const BUILT_IN: Network = { fetch: (url, request) => fetch(url, request), socket: (url) => new WebSocket(url) };
+
 export class WebTransport implements Transport {
-    constructor(private readonly address: URL) {}
+    constructor(
+        private readonly address: URL,
+        private readonly network = BUILT_IN,
+    ) {}
 
     open(call: CallHead, listener: WireListener): Wire {
         return call.isLong ? this.#socket(call, listener) : this.#fetch(call, listener);
     }
 
     close(): void {
-        // The browser owns the connections.
+        this.network.close?.();
     }
 
     #fetch({ path, headers }: CallHead, listener: WireListener): Wire {
         const pieces: Uint8Array[] = [];
         const cancelled = new AbortController();
         const exchange = async () => {
-            const response = await fetch(new URL(path, this.address), {
+            const response = await this.network.fetch(new URL(path, this.address), {
                 method: "POST",
                 headers: { ...headers, "content-type": "application/grpc-web+proto" },
                 body: concat(pieces),
@@ -42,15 +53,15 @@ export class WebTransport implements Transport {
     }
 
     #socket({ path, headers }: CallHead, listener: WireListener): Wire {
-        const socket = new WebSocket(new URL(`socket/${path}`, this.address).href.replace(/^http/, "ws"));
+        const socket = this.network.socket(new URL(`socket/${path}`, this.address).href.replace(/^http/, "ws"));
         const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`);
         const early = [utf8(lines.join(""))];
         let isEnded = false;
         const send = (piece: Uint8Array<ArrayBuffer>) => {
             if (isEnded) return;
             isEnded = piece.length === 0;
-            if (socket.readyState === WebSocket.CONNECTING) early.push(piece);
-            else if (socket.readyState === WebSocket.OPEN) socket.send(piece);
+            if (socket.readyState === socket.CONNECTING) early.push(piece);
+            else if (socket.readyState === socket.OPEN) socket.send(piece);
         };
         const end = () => send(new Uint8Array());
         // A session that ends cleanly removes its participant at once.
@@ -58,6 +69,9 @@ export class WebTransport implements Transport {
         socket.binaryType = "arraybuffer";
         socket.onopen = () => early.splice(0).forEach((piece) => socket.send(piece));
         socket.onmessage = ({ data }: MessageEvent<ArrayBuffer>) => listener.data(new Uint8Array(data));
+        // Node reports a failed handshake only so.
+        socket.onerror = () =>
+            socket.onclose?.({ reason: "the WebSocket failed; a proxy must pass those below /socket/" } as CloseEvent);
         socket.onclose = ({ code, reason }) => {
             globalThis.removeEventListener?.("pagehide", end);
             listener.end(unreachable(this.address, reason || `the WebSocket closed with code ${code}`));

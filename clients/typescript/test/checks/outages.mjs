@@ -15,13 +15,15 @@ export default {
         await raw.updateStateLimits({ parent, limits: { maxChanges: 1n } });
         await other.state.put("config/old", 1);
         let hasSeenOld = false;
+        let short;
         const token = async () => {
-            if (!hasSeenOld) return rig("token", "--expires", "3s");
+            if (!hasSeenOld || room.status === "connected") return (short ??= rig("token", "--expires", "3s"));
             await other.state.delete("config/old");
             for (const key of ["config/new", "other", "other"]) await other.state.put(key, 2);
             return rig("token");
         };
-        const watch = (await open({ token })).state.watch("config/");
+        const room = await open({ token });
+        const watch = room.state.watch("config/");
         equal(await next(watch), [["config/old", 1]]);
         hasSeenOld = true;
         equal(await next(watch), [["config/new", 2]]);

@@ -3,6 +3,14 @@ import { Closed, FieldInvalid, Reject, TooLarge } from "conclave-client";
 import { all, equal, fails, range, until } from "./support.mjs";
 
 export default {
+    async "a failed job waits before its next attempt"({ room }) {
+        const times = [];
+        await room.queue("jobs").send(1);
+        void room.queue("jobs").work(() => Promise.reject(times.push(performance.now())), { onError() {} });
+        await until(() => times.length > 1);
+        equal(times[1] - times[0] > 700, true);
+    },
+
     async "batched sends keep their order, and a bad item fails alone"({ room }) {
         const queue = room.queue("jobs");
         const sent = range(150).map((id) => queue.send(id));

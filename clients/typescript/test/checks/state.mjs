@@ -23,6 +23,17 @@ export default {
         equal([await room.state.delete("key"), await room.state.delete("key")], [true, false]);
     },
 
+    async "a watch is in key order, and updates in the order of their calls"({ room }) {
+        const watch = room.state.watch();
+        for (const key of ["b", "😀", "a", "\uff41", "ab"]) {
+            await room.state.put(key, []);
+            while (!(await next(watch)).has(key));
+        }
+        await Promise.all(range(8).map((n) => room.state.update("a", (old) => [...old, n])));
+        equal(await room.state.get("a"), range(8));
+        equal([...(await next(watch)).keys()], await all(room.state.list(), "key"));
+    },
+
     async "concurrent updates all count"({ room, other }) {
         await Promise.all(range(10).map((index) => (index % 2 ? room : other).state.update("count", (n = 0) => n + 1)));
         equal(await room.state.get("count"), 10);

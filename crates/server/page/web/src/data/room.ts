@@ -72,7 +72,11 @@ export function useOpenRoom(room: string): OpenRoom {
             persist(() => follow(`rooms/${room}`, signal), signal).catch(noteRefusal);
             // A person who may not join, or who finds the room full, can still look.
             opened.presence.join({ role: "user", attributes: { client: "console" } }).catch(noteRefusal);
-            for await (const status of opened.watchStatus({ signal })) setConnected(status === "connected");
+            for await (const status of opened.watchStatus({ signal })) {
+                setConnected(status === "connected");
+                // The library waits for a new token for ever, but only a new sign-in may bring one.
+                if (status !== "connected") raw.getCaller({}).catch(noteRefusal);
+            }
         };
         setError(undefined);
         persist(attend, signal).catch(setError);

@@ -1,0 +1,14 @@
+// Writes dist/cjs, a copy of dist for programs that use `require`, such as Jest.
+
+import { cpSync, readdirSync, writeFileSync } from "node:fs";
+import { build } from "esbuild";
+
+const files = readdirSync("dist", { recursive: true });
+await build({
+    entryPoints: files.filter((file) => file.endsWith(".js")).map((file) => `dist/${file}`),
+    outdir: "dist/cjs",
+    format: "cjs",
+    supported: { "dynamic-import": false },
+});
+for (const file of files.filter((file) => file.endsWith(".d.ts"))) cpSync(`dist/${file}`, `dist/cjs/${file}`);
+writeFileSync("dist/cjs/package.json", JSON.stringify({ type: "commonjs", sideEffects: false }));
