@@ -2,6 +2,7 @@
 //!
 //! [`scenarios`] checks both libraries alike, through a small program in each language, the [`Player`].
 
+mod nginx;
 mod program;
 mod python;
 mod scenarios;
@@ -21,6 +22,7 @@ use futures::future::try_join;
 use tokio::process::Command;
 use tokio::sync::Mutex;
 
+use nginx::Nginx;
 use program::Program;
 
 /// A program that uses a library as its arguments say:
@@ -31,11 +33,16 @@ use program::Program;
 /// | `work ROOM LEASE_MS` | Until its input ends, runs 64 jobs at once: waits `hold_ms`, adds 1 to `effects/ID`, and sends the id to `done`. |
 /// | `lock ROOM VALUE` | Takes the lock `report` for 2 s, prints `held`, reads a line, makes a fenced put of `report`, and prints `written` or `lost`. |
 /// | `watch ROOM TOKEN_FILE` | Prints `ready`, reads a line, connects, and prints each mapping of `config/` as a line of JSON. |
+///
+/// If its token is an API key, it signs tokens that last five seconds.
+#[derive(Clone)]
 struct Player {
     /// Prefix of the player's rooms.
     name: &'static str,
     folder: PathBuf,
     command: Vec<String>,
+    /// True to play behind nginx, with the API key.
+    is_proxied: bool,
 }
 
 /// A cluster at the latest feature level.
@@ -44,6 +51,8 @@ struct Stage {
     client: Client,
     address: String,
     token: String,
+    key: String,
+    nginx: Nginx,
 }
 
 /// The library's own checks have a cluster to themselves, so they can run while the scenarios kill servers.
@@ -75,7 +84,9 @@ impl Stage {
         let request = ListMessagesRequest { parent: "rooms/stage".to_owned(), ..Default::default() };
         eventually("feature level 3", || async { Ok(client.list_messages(request.clone()).await?) }).await?;
         let (address, token) = (cluster.address(), cluster.token("player").await?);
-        Ok(Stage { cluster: Mutex::new(cluster), client, address, token })
+        let key = cluster.run_as_operator(&["keys", "create", "--address", &address]).await?.trim().to_owned();
+        let nginx = Nginx::start(&address).await?;
+        Ok(Stage { cluster: Mutex::new(cluster), client, address, token, key, nginx })
     }
 
     /// Runs a program to its successful end, and returns its output.
@@ -93,12 +104,20 @@ impl Stage {
 
     fn player_command(&self, player: &Player, arguments: &[&str]) -> Result<Command> {
         let words: Vec<&str> = player.command.iter().map(String::as_str).chain(arguments.iter().copied()).collect();
-        self.command(&player.folder, &words)
+        let mut command = self.command(&player.folder, &words)?;
+        if player.is_proxied {
+            command.env("CONCLAVE_ADDRESS", &self.nginx.http).env("CONCLAVE_TOKEN", &self.key);
+        }
+        Ok(command)
     }
 
     fn command(&self, folder: &Path, words: &[&str]) -> Result<Command> {
         let mut command = example_command(words, folder, &self.address, &self.token);
         command.env("CONCLAVE_BIN", std::path::absolute(binary()?)?);
+        command
+            .env("CONCLAVE_API_KEY", &self.key)
+            .env("NGINX_HTTP", &self.nginx.http)
+            .env("NGINX_GRPC", &self.nginx.grpc);
         Ok(command)
     }
 

@@ -1,5 +1,6 @@
 //! Talks to a program by lines.
 
+use std::os::unix::process::ExitStatusExt;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -41,6 +42,16 @@ impl Program {
     pub fn signal(&self, signal: Signal) -> Result<()> {
         let pid = self.child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
         Ok(kill_process(pid.context("the program has ended")?, signal)?)
+    }
+
+    /// Sends SIGTERM, and waits until that signal has ended the program.
+    pub async fn terminate(mut self) -> Result<()> {
+        // Waiting would close the input.
+        let _input = self.child.stdin.take();
+        self.signal(Signal::TERM)?;
+        let status = timeout(LINE_WITHIN, self.child.wait()).await??;
+        ensure!(status.signal() == Some(Signal::TERM.as_raw()), "the program ended with {status}");
+        Ok(())
     }
 
     /// Closes the program's input, waits for its successful end, and returns the rest of its output.

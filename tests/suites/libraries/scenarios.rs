@@ -21,20 +21,35 @@ use super::{Player, Stage};
 /// Enough to start an interpreter on a busy machine, and less than the libraries retry.
 const AT_ONCE: Duration = Duration::from_secs(25);
 
+/// Runs all scenarios: directly, and then behind nginx with tokens that last five seconds.
+pub(super) async fn all(stage: &Stage, direct: &Player) -> Result<()> {
+    let proxied = Player { name: "proxied", is_proxied: true, ..direct.clone() };
+    for player in [direct, &proxied] {
+        Box::pin(on_a_healthy_cluster(stage, player)).await.context(player.name)?;
+    }
+    for player in [direct, &proxied] {
+        Box::pin(jobs_survive_kills(stage, player)).await.context(player.name)?;
+    }
+    Ok(())
+}
+
 /// Runs the scenarios that kill no server. They mostly wait, so they run at the same time.
-pub(super) async fn on_a_healthy_cluster(stage: &Stage, player: &Player) -> Result<()> {
+async fn on_a_healthy_cluster(stage: &Stage, player: &Player) -> Result<()> {
     let short_ones = async {
         wrong_address_or_token_fails_at_once(stage, player).await.context("wrong address or token")?;
         misfit_is_dead_lettered(stage, player).await.context("an item that does not fit")?;
         paused_lock_holder_cannot_write(stage, player).await.context("a paused lock holder")
     };
     let long_job = async { job_outlasts_ten_leases(stage, player).await.context("a long job") };
+    let sigterm = async { sigterm_finishes_or_hands_over_each_job(stage, player).await.context("SIGTERM") };
     let watch = async { watch_passes_a_gap_and_an_expiry(stage, player).await.context("a watch") };
-    try_join_all([short_ones.boxed_local(), long_job.boxed_local(), watch.boxed_local()]).await.map(drop)
+    try_join_all([short_ones.boxed_local(), long_job.boxed_local(), watch.boxed_local(), sigterm.boxed_local()])
+        .await
+        .map(drop)
 }
 
 /// Checks that each job has one effect while the room's leader, the gateway and two workers are killed.
-pub(super) async fn jobs_survive_kills(stage: &Stage, player: &Player) -> Result<()> {
+async fn jobs_survive_kills(stage: &Stage, player: &Player) -> Result<()> {
     let jobs: u64 = small_or_full(1_000, 10_000);
     let room = stage.room(player, "kills").await?;
     let mut cluster = stage.cluster.lock().await;
@@ -66,6 +81,20 @@ pub(super) async fn job_outlasts_ten_leases(stage: &Stage, player: &Player) -> R
     worker.finish().await?;
     ensure!((all.delivered, all.failed) == (1, 0), "the job lost its lease: {all:?}");
     check_effects(stage, &room, 1).await
+}
+
+pub(super) async fn sigterm_finishes_or_hands_over_each_job(stage: &Stage, player: &Player) -> Result<()> {
+    let room = stage.room(player, "sigterm").await?;
+    for (id, hold_ms) in [3_000, 600_000, 0].into_iter().enumerate() {
+        send(stage, &room, json!({"id": id, "hold_ms": hold_ms})).await?;
+    }
+    let worker = stage.play(player, &["work", &room, "600000"])?;
+    wait_for_acks(stage, &room, 1).await?;
+    worker.terminate().await?;
+    let request = GetQueueRequest { name: format!("rooms/{room}/queues/jobs"), ..Default::default() };
+    let left = stage.client.get_queue(request).await?.queue.unwrap_or_default();
+    ensure!((left.size, left.leased_count, totals(stage, &room, "jobs").await?.failed) == (1, 0, 0), "{left:?}");
+    check_effects(stage, &room, 2).await
 }
 
 async fn misfit_is_dead_lettered(stage: &Stage, player: &Player) -> Result<()> {

@@ -68,6 +68,7 @@ const NEEDS: &[Need] = &[
     wanted(Purpose::Faults, "faketime", "faketime", || is_program_installed("faketime")),
     wanted(Purpose::Faults, "protoc with its protos", "protobuf-compiler libprotobuf-dev", has_protoc),
     wanted(Purpose::Faults, "curl", "curl", || is_program_installed("curl")),
+    wanted(Purpose::Faults, "nginx", "nginx", || is_program_installed("nginx")),
     wanted(Purpose::Faults, "jq", "jq", || is_program_installed("jq")),
     wanted(Purpose::Faults, "openssl", "openssl", || is_program_installed("openssl")),
     wanted(Purpose::Faults, "Prometheus", "prometheus", || is_program_installed("promtool")),
@@ -90,7 +91,8 @@ const PODMAN: &str = "podman runc busybox-static catatonit containernetworking-p
     golang-github-containernetworking-plugin-dnsname";
 
 /// Debian packages that would start background services on installation, with the names of those services.
-const SERVICES: [(&str, &str); 7] = [
+const SERVICES: [(&str, &str); 8] = [
+    ("nginx", "nginx"),
     (DOCKER, "docker.service docker.socket containerd.service"),
     (PODMAN, "podman.service podman.socket podman-auto-update.timer"),
     ("docker-registry", "docker-registry"),

@@ -26,7 +26,7 @@ impl Target for Frames {
             client_frame::Body::Hello(hello),
             client_frame::Body::Subscribe(subscribe),
             client_frame::Body::PushUpdate(push),
-            client_frame::Body::Ping(v1::Ping {}),
+            client_frame::Body::Ping(v1::Ping::default()),
             client_frame::Body::AttachParticipant(Default::default()),
         ];
         let client = |body| v1::ClientFrame { sequence: 300, acknowledged: 4, subscription: 3, body: Some(body) };

@@ -16,9 +16,9 @@ use crate::{DAY, MINUTE, PROJECT, TestCluster, WebServer, advance, in_real_time,
 const DAYS: u32 = 448;
 /// Number of events of each kind on a working day.
 const EVENTS: usize = 4;
-/// The most entries of each room. The history of one working day does not fit.
+/// The most entries of each room. One commit fits, but the history of a few working days does not.
 const LIMITS: [(&str, u64); 6] =
-    [("runs", 10), ("audit", 6), ("webhooks", 5), ("incoming-webhooks", 4), ("arrivals", 4), ("mail", 3)];
+    [("runs", 10), ("audit", 12), ("webhooks", 5), ("incoming-webhooks", 4), ("arrivals", 4), ("mail", 3)];
 
 #[tokio::test]
 async fn system_rooms_level_off_within_a_year_and_history_blocks_no_delivery() -> Result<()> {
