@@ -3,6 +3,7 @@
 //! For a provider without WebSockets, each `response.create` becomes an HTTP request, and each event a message.
 
 mod calls;
+mod session_models;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -187,8 +188,10 @@ impl Relay {
             match provider.read_payload().await {
                 Ok(Payload::Text(event)) => {
                     let mut calls = self.calls.lock().await;
-                    calls.observe(&Object::parse(event.as_bytes()).unwrap_or_default()).await?;
+                    let admitted = calls.observe(&Object::parse(event.as_bytes()).unwrap_or_default()).await;
+                    // The event is paid for, also if it closes the socket.
                     self.pass_event(event).await;
+                    admitted?;
                 }
                 Ok(binary) => self.client.write_payload(binary).await.map_err(|_| End::ClientLeft)?,
                 Err(ReadError::TooLarge { limit, .. }) => return Err(Failure::answer_too_large(limit).into()),

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use super::session_models::SessionModels;
 use crate::call::Call;
-use crate::estimate::Forecast;
-use crate::exchange::{Exchange, Prompt, is_model_name};
+
+use crate::exchange::Exchange;
 use crate::failure::Failure;
 use crate::object::Object;
 
@@ -13,8 +14,7 @@ const MAX_CALLS: usize = 64;
 /// The calls in progress, oldest first.
 pub struct Calls {
     exchange: Arc<Exchange>,
-    /// The model of the calls that the provider begins by itself.
-    model: String,
+    models: SessionModels,
     open: Vec<Open>,
 }
 
@@ -28,7 +28,7 @@ struct Open {
 
 impl Calls {
     pub fn new(exchange: Arc<Exchange>, model: String) -> Calls {
-        Calls { exchange, model, open: Vec::new() }
+        Calls { exchange, models: SessionModels { voice: model, transcription: None }, open: Vec::new() }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -48,6 +48,7 @@ impl Calls {
     /// Fails if the provider begins a response for which no budget is left.
     pub async fn observe(&mut self, event: &Object<'_>) -> Result<(), Failure> {
         let kind = event.text("type").unwrap_or_default();
+        self.models.observe(event);
         let lane = event.text("stream_id");
         let id = event.text("response_id").or_else(|| event.object("response")?.text("id"));
         let is_in_lane = |open: &Open| lane.is_none() || open.lane == lane;
@@ -70,13 +71,7 @@ impl Calls {
             Some(index) => index,
             // The Realtime API answers and transcribes speech without a request.
             None if kind == "response.created" || has_usage => {
-                let forecast = Forecast { is_text: true, ..Forecast::MEDIA };
-                let named = event
-                    .object("response")
-                    .and_then(|response| response.text("model"))
-                    .filter(|model| is_model_name(model));
-                let model = named.unwrap_or_else(|| self.model.clone());
-                let mut call = Call::new(&self.exchange, Prompt { model, forecast, ids: Default::default() });
+                let mut call = Call::new(&self.exchange, self.models.prompt_of(event));
                 admission = call.reserve().await;
                 self.add(call, event)?;
                 self.open.len() - 1
