@@ -121,3 +121,17 @@ def test_refusals_and_the_rate_apply_over_smtp(tenant):
     tenant.limit("--requests-per-second 1")
     with pytest.raises(smtplib.SMTPDataError, match="450.*requests_per_second"):
         [tenant.mail(box, [STRANGER], letter, tenant.key) for _ in range(50)]
+
+
+def test_relay_that_limits_recipients_gets_the_mail_in_groups(tenant, relay, monkeypatch):
+    monkeypatch.setattr(relay, "max_recipients", 2)
+    recipients = [f"{number}@far.test" for number in range(5)]
+    tenant(f"POST rooms/lab/mailboxes/{tenant.mailbox()}:send", {"recipients": recipients})
+    assert [line[9:-1] for commands, _ in relay.mails for line in commands if "RCPT" in line] == recipients
+
+
+def test_loop_of_one_recipient_does_not_bounce_the_mail_of_another(platform, tenant):
+    looping = Tenant(platform).mailbox()
+    letter = f"Delivered-To: {looping}\r\nAuto-Submitted: No (human)\r\n\r\n".encode()
+    tenant.mail("ada@far.test", [looping, tenant.mailbox()], letter)
+    assert [mail["automatic"] for mail in mails(tenant)] == [False]

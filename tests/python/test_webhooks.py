@@ -121,8 +121,7 @@ def test_item_keeps_the_type_of_its_event_and_no_credential(tenant):
 
 def test_compressed_json_with_a_byte_order_mark_arrives_plain(tenant):
     url, packed = incoming(tenant, "BEARER"), gzip.compress('{"a": 1}'.encode("utf-8-sig"))
-    headers = {"content_type": "application/json", "content_encoding": "gzip"}
     bodies = [packed, packed[:-9], gzip.compress(bytes(26 << 20))]
-    assert [tenant.status(SECRETS[0], url, body, **headers) for body in bodies] == [200, 400, 413]
+    assert [tenant.status(SECRETS[0], url, body, content_encoding="gzip") for body in bodies] == [200, 400, 413]
     [item] = tenant("POST rooms/lab/queues/jobs:receive", {"maxItems": 3})["deliveries"]
     assert base64.b64decode(item["body"]) == b'{"a": 1}'

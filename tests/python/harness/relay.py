@@ -6,6 +6,7 @@ import threading
 
 class Relay(socketserver.ThreadingTCPServer):
     daemon_threads = True
+    max_recipients = 100
 
     def __init__(self) -> None:
         super().__init__(("127.0.0.1", 0), _Dialogue)
@@ -25,6 +26,9 @@ class _Dialogue(socketserver.StreamRequestHandler):
         self.wfile.write(b"220 relay\r\n")
         while (command := self.rfile.readline().decode().strip()) not in ("", "QUIT"):
             commands.append(command)
+            if sum(earlier.startswith("RCPT") for earlier in commands) > self.server.max_recipients:
+                self.wfile.write(b"452 too many recipients\r\n")
+                continue
             self.wfile.write(self.server.replies.get(command[:4], "250 ok").encode() + b"\r\n")
             if command == "DATA":
                 self.server.mails.append(

@@ -93,8 +93,9 @@ fn check(envelope: &Envelope, source: &str, mut content: Bytes) -> Result<Mail, 
         let reply = Reply::new(550, "5.7.1 From and Sender must name only the sending mailbox").with(&origin.address);
         return Err(envelope.sender.denied(&envelope.edge, Some(origin), reply));
     }
-    if let Some(recipient) = envelope.recipients().into_iter().find(|recipient| headers.shows_loop(recipient)) {
-        return Err(LOOP.with(recipient));
+    // One answer holds for all recipients, so a loop of one must not bounce the mail of the others.
+    if envelope.recipients().into_iter().all(|recipient| headers.shows_loop(recipient)) {
+        return Err(LOOP);
     }
     let now_ms = envelope.edge.now_ms();
     let (id, date) = (sent::new_id(now_ms), DateTime::from_timestamp((now_ms / 1_000) as i64).to_rfc822());
@@ -116,9 +117,19 @@ fn check(envelope: &Envelope, source: &str, mut content: Bytes) -> Result<Mail, 
 async fn hand_over(envelope: &Envelope, mail: &Mail, served: &BTreeSet<String>) -> Vec<(String, Reply)> {
     let mut results = Vec::new();
     let remote: Vec<String> = envelope.remote.iter().filter(|to| !served.contains(*to)).cloned().collect();
-    if !remote.is_empty() {
-        let reply = Box::pin(relay::send(envelope, &remote, mail)).await.err().unwrap_or(OK);
-        results.extend(remote.into_iter().map(|recipient| (recipient, reply.clone())));
+    let mut rest = remote.as_slice();
+    let mut batch_size = rest.len();
+    while let Some(batch) = rest.chunks(batch_size.max(1)).next() {
+        let mut reply = Box::pin(relay::send(envelope, batch, mail)).await.err().unwrap_or(OK);
+        if reply.code == relay::TOO_MANY_RECIPIENTS {
+            if batch.len() > 1 {
+                batch_size = batch.len() / 2;
+                continue;
+            }
+            reply.code = 450;
+        }
+        rest = &rest[batch.len()..];
+        results.extend(batch.iter().map(|recipient| (recipient.clone(), reply.clone())));
         if reply != OK {
             return results;
         }

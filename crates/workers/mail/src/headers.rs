@@ -65,7 +65,9 @@ impl Headers {
 
     /// True if a program has declared itself the mail's author (RFC 3834).
     pub fn is_automatic(&self) -> bool {
-        self.values("auto-submitted").iter().any(|value| *value != "no")
+        let is_no =
+            |value: &&str| value.split([' ', '(', ';']).next().is_some_and(|word| word.eq_ignore_ascii_case("no"));
+        ["auto-submitted", "x-autoreply", "x-autorespond"].iter().any(|name| !self.values(name).iter().all(is_no))
     }
 
     pub fn is_answer(&self) -> bool {

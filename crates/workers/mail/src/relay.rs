@@ -21,6 +21,8 @@ use crate::reply::Reply;
 const TIMEOUT: Duration = Duration::from_secs(50);
 /// Codes that concern the operator's account at the relay, and not the mail.
 const ACCOUNT_CODES: std::ops::Range<u16> = 530..540;
+/// The code after which the recipients go in several mails (RFC 5321, 4.5.3.1.10).
+pub const TOO_MANY_RECIPIENTS: u16 = 452;
 const UNAVAILABLE: Reply = Reply::new(451, "4.4.1 the relay is not available; try again later");
 
 /// A mail server, given by a URL that may hold a password.
@@ -67,7 +69,11 @@ impl Relay {
         };
         match code.filter(|code| !ACCOUNT_CODES.contains(code)) {
             Some(500..) => Err(Reply::new(554, "5.0.0 the relay refused the mail").with(&error)),
-            Some(_) => Err(Reply::new(450, "4.0.0 the relay asks to try again later").with(&error)),
+            Some(code) => Err(Reply::new(
+                if code == TOO_MANY_RECIPIENTS { code } else { 450 },
+                "4.0.0 the relay asks to try again later",
+            )
+            .with(&error)),
             None => {
                 if self.0.warnings.allows_warning() {
                     tracing::warn!(error, "cannot hand mail to the relay: check gateway.mail_relay");
