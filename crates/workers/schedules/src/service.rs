@@ -91,7 +91,8 @@ async fn get(ctx: ServiceContext, request: v1::GetScheduleRequest) -> Result<v1:
     let schedule = records::open(&ctx.edge, ctx.project()).find(&request.name).await?.value;
     let timetable = Timetable::new(&schedule.settings.clone().unwrap_or_default())?;
     let planned = |time| ScheduleRun { schedule_time: Some(time_of(time)), ..Default::default() };
-    let next_runs = timetable.runs_from(ms_of(schedule.next_run_time)).take(count).map(planned).collect();
+    let first = ms_of(schedule.next_run_time).map(|due| timetable.postponed(due).unwrap_or(due));
+    let next_runs = timetable.runs_from(first).take(count).map(planned).collect();
     Ok(v1::GetScheduleResponse { schedule: Some(with_etag(schedule)), next_runs })
 }
 

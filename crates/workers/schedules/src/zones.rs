@@ -9,7 +9,11 @@ use jiff::tz::{TimeZone, TimeZoneDatabase};
 static OPERATORS_RULES: LazyLock<Option<TimeZoneDatabase>> = LazyLock::new(|| {
     let folder = std::env::var_os("TZDIR").filter(|folder| !folder.is_empty())?;
     let report = |error: &_| tracing::error!(%error, "TZDIR has no time zones, so the rules in the binary apply");
-    TimeZoneDatabase::from_dir(folder).inspect_err(report).ok()
+    let rules = TimeZoneDatabase::from_dir(folder).inspect_err(report).ok()?;
+    if let Some(zone) = rules.available().find(|zone| rules.get(zone.as_str()).is_err()) {
+        tracing::error!(%zone, "TZDIR has a damaged file, so the rules in the binary apply to its zone");
+    }
+    Some(rules)
 });
 
 /// Requires the name's exact case, as the workers of earlier releases do.
