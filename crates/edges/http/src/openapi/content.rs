@@ -18,13 +18,15 @@ pub fn add(paths: &mut Value, routes: &Routes, schemas: &mut Schemas) {
         "responses": responses(route, schemas),
     });
 
-    // Generators return nothing for `*/*`, although a download has the file's own type.
     let binary = json!({"application/octet-stream": {"schema": {"type": "string", "format": "binary"}}});
+    // A download has its file's own type, but generators return nothing for `*/*` alone.
+    let mut any = binary.clone();
+    any["*/*"] = json!({});
     let mut get = common.clone();
     get["operationId"] = "DownloadFile".into();
     get["description"] = "Returns the content of a file. Honours Range, If-Range, If-Match and If-None-Match.".into();
-    get["responses"]["200"] = json!({"description": "The content.", "content": binary});
-    get["responses"]["206"] = json!({"description": "The requested range.", "content": binary});
+    get["responses"]["200"] = json!({"description": "The content.", "content": any});
+    get["responses"]["206"] = json!({"description": "The requested range.", "content": any});
     get["responses"]["304"] = json!({"description": "The file has a tag in If-None-Match."});
     get["responses"]["412"] = json!({"description": "The file has no tag in If-Match."});
     get["responses"]["416"] = json!({"description": "The range lies outside the file."});
