@@ -258,7 +258,11 @@ impl Editor {
         self.refused.iter_mut().for_each(|refused| refused.ping(is_upgraded));
         self.ask_editor_to_resend_rejected_updates(out);
         let acknowledged = self.pushes.acknowledge();
-        out.to_room.push(ClientFrame { acknowledged, body: Some(Request::Ping(Ping {})), ..Default::default() });
+        out.to_room.push(ClientFrame {
+            acknowledged,
+            body: Some(Request::Ping(Ping::default())),
+            ..Default::default()
+        });
         if self.options.dialect == Dialect::YWebsocket {
             // An empty awareness update serves as the keep-alive.
             out.to_editor.push(self.options.dialect.awareness(&[0]));

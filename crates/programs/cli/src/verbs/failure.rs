@@ -22,6 +22,10 @@ pub fn explain(error: &anyhow::Error) -> String {
         } else if let Some(remedy) = remedy(reason) {
             let _ = write!(text, "\nremedy: {remedy}");
         }
+    } else if is_broken_connection(error) {
+        text.push_str(
+            "\nremedy: check --address; a proxy before the gateway must pass gRPC, as nginx does with `grpc_pass`",
+        );
     }
     text
 }
@@ -40,6 +44,11 @@ pub fn exit_status(error: &anyhow::Error) -> u8 {
         Some(ErrorReason::EntryNotFound | ErrorReason::SecretNotFound | ErrorReason::FileNotFound) => 4,
         _ => 1,
     }
+}
+
+/// True for the errors that a proxy causes if it speaks only HTTP/1.
+fn is_broken_connection(error: &anyhow::Error) -> bool {
+    error.downcast_ref::<ClientError>().is_some_and(ClientError::is_transient)
 }
 
 fn reason_of(error: &anyhow::Error) -> Option<ErrorReason> {
