@@ -379,7 +379,7 @@ spec:
       tolerations:
         - key: example.org/edge
           operator: Exists
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: 630
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
@@ -427,12 +427,16 @@ spec:
               value: "/etc/conclave-backup/key"
             - name: CONCLAVE_GATEWAY_BACKUP_REPOSITORY
               value: "s3://rooms/backups"
+            - name: CONCLAVE_GATEWAY_IDLE_TIMEOUT
+              value: "20m"
             - name: CONCLAVE_GATEWAY_LOG
               value: "debug"
             - name: CONCLAVE_GATEWAY_LOG_FORMAT
               value: "json"
             - name: CONCLAVE_GATEWAY_MAIL_PER_HOUR
               value: "500"
+            - name: CONCLAVE_GATEWAY_MAIL_RELAY_CONNECTIONS
+              value: "3"
             - name: CONCLAVE_GATEWAY_MESH_CLAIM_TTL
               value: "45m"
             - name: CONCLAVE_GATEWAY_MESHAGENT_TOOL_TIMEOUT
@@ -441,6 +445,8 @@ spec:
               value: "true"
             - name: CONCLAVE_GATEWAY_MIRROR_MIB
               value: "128"
+            - name: CONCLAVE_GATEWAY_MODEL_DRAIN
+              value: "2m"
             - name: CONCLAVE_GATEWAY_OUTGOING_ALLOW
               value: "10.20.0.0/16,10.30.0.1"
             - name: CONCLAVE_GATEWAY_PAGE
@@ -1710,6 +1716,15 @@ spec:
       expr: count by (job) (conclave_outbox_pending{job="rooms/conclave-rooms"} > 0
         and resets(conclave_outbox_pending{job="rooms/conclave-rooms"}[5m]) == 0)
       for: 10m
+      labels:
+        severity: warning
+    - alert: ConclaveMailRelayFailing
+      annotations:
+        runbook: docs/alerts.md#conclavemailrelayfailing
+        summary: A gateway cannot hand mail to the relay.
+      expr: sum by (job) (increase(conclave_edge_operation_duration_seconds_count{job="rooms/conclave-rooms",
+        operation="relay", outcome="failed"}[5m])) > 0
+      for: 1m
       labels:
         severity: warning
     - alert: ConclaveBackupOld

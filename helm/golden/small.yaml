@@ -111,7 +111,7 @@ spec:
         runAsNonRoot: true
         seccompProfile:
           type: RuntimeDefault
-      terminationGracePeriodSeconds: 20
+      terminationGracePeriodSeconds: 620
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1

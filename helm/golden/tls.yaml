@@ -200,7 +200,7 @@ spec:
         runAsUser: 65532
         seccompProfile:
           type: RuntimeDefault
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: 630
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1

@@ -15,14 +15,15 @@ use crate::chart::kit::{CASES, GENERATED, golden, kit, output, values};
 use crate::chart::manifest::{environment, named, role, write_secret};
 
 /// Options of the binary that the chart never sets. Instead of `cluster.token`, the chart passes the token as a file.
-const NOT_USED: [&str; 1] = ["cluster.token"];
+/// The URL of the relay has a password, and comes from a Secret.
+const NOT_USED: [&str; 2] = ["cluster.token", "gateway.mail_relay"];
 
 /// Options that only the Docker back end reads.
 const DOCKER_ONLY: [&str; 4] =
     ["containers.capabilities", "containers.socket", "containers.folder", "containers.processes"];
 
 /// Options that come with their keys from a Secret, through `gateways.extraEnvFrom`.
-const FROM_SECRET: [&str; 4] = ["gateway.openai_", "gateway.anthropic_", "gateway.livekit_", "gateway.mail_relay"];
+const FROM_SECRET: [&str; 3] = ["gateway.openai_", "gateway.anthropic_", "gateway.livekit_"];
 
 /// Returns all options of the binary, such as `host.listen`, from the sample configuration. Another test checks that
 /// the sample is complete.
