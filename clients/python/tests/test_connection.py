@@ -5,6 +5,7 @@ import socket
 import subprocess
 from itertools import takewhile
 
+import anyio
 import pytest
 from relay import first, relayed
 
@@ -109,3 +110,12 @@ async def test_closing_the_client_ends_its_watches(room):
         waiting = asyncio.ensure_future(anext(watch))
     with pytest.raises(errors.Closed):
         await waiting
+
+
+async def test_participant_leaves_when_anyio_cancels_its_client(room):
+    with anyio.CancelScope() as scope:
+        async with conclave.connect() as client:
+            await (await client.room(room.name)).presence.join(lease=300)
+            scope.cancel()
+            await asyncio.Event().wait()
+    assert await first(room.presence.watch(), lambda people: not people) == {}

@@ -1,6 +1,7 @@
 import asyncio
 import os
 import random
+from contextvars import Context
 from typing import Annotated, TypedDict
 
 import ormsgpack
@@ -10,6 +11,7 @@ from langgraph.checkpoint.conformance import checkpointer_test, validate
 from langgraph.graph import START, MessagesState, StateGraph
 from langgraph.types import Command, interrupt
 
+from conclave import HistoryGap
 from conclave.langgraph import ConclaveSaver, _sharing
 
 
@@ -84,3 +86,28 @@ def test_long_and_edited_conversation_needs_few_reads_and_little_space():
         total += len(ormsgpack.packb(record))
         assert _sharing.join(record, stored) == value and len(_sharing.sources(record)) < 40
     assert total < 8 * len(value[1])
+
+
+def test_run_whose_checkpoints_another_has_pruned_keeps_its_values(blocking_room):
+    config = {"configurable": {"thread_id": "1"}}
+
+    def overtake(state):
+        for _ in range(3 if state["messages"][-1].content == "slow" else 0):
+            Context().run(graph.invoke, {"messages": ["fast"]}, config)
+
+    builder = StateGraph(MessagesState).add_sequence([overtake, ("rest", lambda state: None)])
+    graph = builder.add_edge(START, "overtake").compile(checkpointer=ConclaveSaver(blocking_room, keep_last=1))
+    graph.invoke({"messages": ["first"]}, config)
+    pruned = graph.get_state(config).config
+    graph.invoke({"messages": ["slow"]}, config, durability="sync")
+    with pytest.raises(HistoryGap, match="keep_last"):
+        graph.invoke({"messages": ["edit"]}, pruned)
+    assert [message.content for message in graph.get_state(config).values["messages"]] == ["first", "slow"]
+
+
+def test_finished_calls_of_subgraphs_are_pruned(blocking_room):
+    inner = one_step(MessagesState, lambda state: None, None)
+    graph = one_step(MessagesState, inner, ConclaveSaver(blocking_room, keep_last=1))
+    for _ in range(3):
+        graph.invoke({"messages": ["hello"]}, {"configurable": {"thread_id": "1"}})
+    assert len(list(blocking_room.state.list("langgraph/checkpoints/"))) == 1

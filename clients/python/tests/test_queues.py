@@ -162,3 +162,16 @@ async def test_failed_job_waits_by_default_or_as_its_queue_says(room, settings):
     else:
         await queue.work(count, limit=1)
         assert time.monotonic() - start > 0.7
+
+
+async def test_stopped_worker_hands_over_a_job_that_outlasts_its_drain(room):
+    queue, stop = room.queue("jobs"), asyncio.Event()
+
+    async def hang(job, tx):
+        stop.set()
+        await asyncio.Event().wait()
+
+    await queue.send(1)
+    await queue.work(hang, stop=stop, drain=0)
+    left = await queue.describe()
+    assert (left.ready_count, left.totals.failed) == (1, 0)

@@ -63,6 +63,10 @@ class Connection:
         return self._closers.setdefault(asyncio.get_running_loop(), set())
 
     async def close(self) -> None:
+        # anyio cancels every further wait of a cancelled task, which would leave the participants in their rooms.
+        await asyncio.shield(_tasks.clean_up(self._close()))
+
+    async def _close(self) -> None:
         try:
             results = await asyncio.gather(*(close() for close in list(self.closers)), return_exceptions=True)
         finally:

@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING
 from weakref import WeakValueDictionary
 
-from conclave import _loops, errors, v1
+from conclave import _loops, _tasks, errors, v1
 from conclave._batches import Batches
 from conclave._connection import Connection
 from conclave._generated.raw import Raw
@@ -138,7 +138,7 @@ class Room:
     async def close(self) -> None:
         """Ends this handle's presence, tools and listeners."""
         if self._open_session and self._open_session.loop is asyncio.get_running_loop():
-            await self._open_session.close()
+            await asyncio.shield(_tasks.clean_up(self._open_session.close()))
 
     def _session(self) -> Session:
         session = self._open_session

@@ -78,6 +78,7 @@ class WorkOptions(TypedDict, total=False):
     #: A unique name. A worker that restarts under its name gets its jobs back before their leases end.
     consumer: str
     #: Seconds that running jobs get after SIGTERM, before they go to another worker; default 8.
+    #: If it is given, it also applies after `stop` and a cancellation.
     drain: float
 
 
@@ -92,7 +93,7 @@ class Worker(Generic[T]):
         lease: float | None = None,
         limit: float = math.inf,
         consumer: str = "",
-        drain: float = DRAIN_SECONDS,
+        drain: float | None = None,
     ) -> None:
         if concurrency < 1 or limit < 1 or prefetch < 0 or concurrency + prefetch > MAX_WINDOW:
             raise ValueError(
@@ -146,7 +147,7 @@ class Worker(Generic[T]):
     async def _drain(self) -> None:
         self._loop.call_soon_threadsafe(self._is_exhausted.set)
         ended = asyncio.wrap_future(self._ended)
-        await asyncio.wait([ended], timeout=self._drain_seconds)
+        await asyncio.wait([ended], timeout=DRAIN_SECONDS if self._drain_seconds is None else self._drain_seconds)
         leases = self._leases.by_item.copy().values()
         async with asyncio.timeout(HANDOVER_SECONDS):
             # If the loop is blocked, its stream is still open, and would get the items back without the delay.
@@ -172,15 +173,19 @@ class Worker(Generic[T]):
                 if may_release:
                     await self._release_waiting()
                 if self._started:
-                    await asyncio.wait(self._started.values())
+                    await asyncio.wait(self._started.values(), timeout=self._drain_seconds)
+                    await self._cancel_jobs()
                 if may_release:
                     # A lease that was being written when the stream ended is visible only now.
                     await self._release_waiting()
             finally:
-                for job in self._handling.values():
-                    job.is_cancelled = True
                 self._leases.close()
-                await _tasks.cancel(*self._started.values())
+                await self._cancel_jobs()
+
+    async def _cancel_jobs(self) -> None:
+        for job in self._handling.values():
+            job.is_cancelled = True
+        await _tasks.cancel(*self._started.values())
 
     async def _consume(self) -> None:
         async with aclosing(self._raw.consume_items(self._request)) as stream:

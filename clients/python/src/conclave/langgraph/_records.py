@@ -47,6 +47,10 @@ class Records:
     async def get(self, key: str) -> Any:
         return await self._load(key, await self._room.state.get(self._prefix + key))
 
+    async def get_with_revision(self, key: str) -> tuple[Any, int]:
+        entry = await self._room.state.entry(self._prefix + key)
+        return (await self._load(key, entry.value), entry.revision) if entry else (None, 0)
+
     async def scan(
         self, prefix: str, start: str = "", limit: int | None = None
     ) -> AsyncGenerator[tuple[str, Any], None]:
@@ -56,10 +60,12 @@ class Records:
             key = entry.key.removeprefix(self._prefix)
             yield key, await self._load(key, entry.value)
 
-    async def put(self, records: Mapping[str, object]) -> None:
-        """Writes records in order, in as few commits as they fit."""
+    async def put(self, records: Mapping[str, object], unchanged: tuple[str, int] | None = None) -> None:
+        """Writes records in order, in as few commits as they fit, while the key in `unchanged` has its revision."""
         tx, size = Transaction(), 0
         for key, record in records.items():
+            if unchanged and not tx.conditions:
+                tx.state.require(self._prefix + unchanged[0], unchanged[1])
             tx.state.put(self._prefix + key, await self._store(key, record))
             size += tx.writes[-1].ByteSize()
             if size > CHUNK_BYTES or len(tx.writes) == MAX_COMMIT_WRITES:

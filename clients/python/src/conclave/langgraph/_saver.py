@@ -15,7 +15,7 @@ from langgraph.checkpoint.base import (
 )
 from langgraph.checkpoint.serde.base import SerializerProtocol
 
-from conclave import Room, _loops, blocking
+from conclave import Room, _loops, blocking, errors
 from conclave.blocking._loop import run, step
 from conclave.langgraph._records import Records
 from conclave.langgraph._threads import Threads
@@ -52,7 +52,7 @@ class ConclaveSaver(BaseCheckpointSaver[str]):
         return f"{int(str(current or 0).partition('.')[0]) + 1:016}.{os.urandom(8).hex()}"
 
     def get_tuple(self, config: RunnableConfig) -> CheckpointTuple | None:
-        return self._block(self._threads.get(config))
+        return self._block(self._get(config))
 
     def list(
         self,
@@ -93,7 +93,7 @@ class ConclaveSaver(BaseCheckpointSaver[str]):
         self._block(self._threads.prune(thread_ids, strategy))
 
     async def aget_tuple(self, config: RunnableConfig) -> CheckpointTuple | None:
-        return await self._await(self._threads.get(config))
+        return await self._await(self._get(config))
 
     async def alist(
         self,
@@ -132,6 +132,14 @@ class ConclaveSaver(BaseCheckpointSaver[str]):
 
     async def aprune(self, thread_ids: Sequence[str], *, strategy: str = "keep_latest") -> None:
         await self._await(self._threads.prune(thread_ids, strategy))
+
+    async def _get(self, config: RunnableConfig) -> CheckpointTuple | None:
+        found = await self._threads.get(config)
+        # LangGraph would start the thread anew. Its own search for ancestors passes a bare config, and expects `None`.
+        is_run = len(config) > 1 and not config["configurable"].get("checkpoint_ns")
+        if not found and self._keep_last and is_run and await self._threads.has_dropped(config):
+            raise errors.HistoryGap(f"the checkpoint was pruned; to go back so far, raise keep_last={self._keep_last}")
+        return found
 
     async def _put(
         self, config: RunnableConfig, checkpoint: Checkpoint, metadata: CheckpointMetadata, changed: ChannelVersions

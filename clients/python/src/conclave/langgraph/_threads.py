@@ -8,6 +8,7 @@ writes/THREAD/NAMESPACE/ID/TASK/          all writes of a task, so that a crash 
 import asyncio
 from collections import Counter, defaultdict
 from collections.abc import AsyncGenerator, Mapping, Sequence
+from contextlib import suppress
 from typing import Any, TypedDict
 
 from langchain_core.runnables import RunnableConfig
@@ -28,6 +29,8 @@ from conclave.langgraph._records import Records, each, key_of
 from conclave.langgraph._sharing import MIN_VALUE_BYTES
 
 _KINDS = ["checkpoints", "writes", "values"]
+#: Joins a version and a checkpoint's id in the key of a value that was stored again.
+COPY_MARK = "~"
 
 
 class Head(TypedDict):
@@ -92,18 +95,44 @@ class Threads:
             checkpoint=self._serde.dumps_typed({**checkpoint, "channel_values": {}}),
             metadata=self._serde.dumps_typed(get_checkpoint_metadata(config, metadata)),
         )
-        records: dict[str, object] = {}
-        parent: Head | None = None
-        for channel in changed.keys() & values.keys():
-            key = key_of("values", thread, namespace, channel, changed[channel])
-            records[key] = value = self._serde.dumps_typed(values[channel])
-            if len(value[1]) >= MIN_VALUE_BYTES:
-                # Only the parent's bytes are shared, because pruning keeps those of a thread's latest checkpoint.
-                parent = parent or await self._records.get(key_of("checkpoints", thread, namespace, head["parent"]))
-                earlier = _value_keys(parent).get(channel) if parent else None
-                records[key] = await self._channels.record_for(key, value, earlier)
+        with suppress(errors.ConditionFailed, errors.ContentDamaged):
+            if await self._put_after_parent(head, values, changed):
+                return _config(head, head["id"])
+        if _delta_channels(metadata) - values.keys() and await self.has_dropped(config):
+            raise errors.HistoryGap("this run's earlier checkpoints were pruned, and a delta channel needs them")
+        # The parent was pruned, and its values may follow it at any moment. So all values get keys of their own.
+        head["versions"] = {name: f"{version}{COPY_MARK}{head['id']}" for name, version in head["versions"].items()}
+        keys = _value_keys(head)
+        records = {keys[channel]: self._serde.dumps_typed(values[channel]) for channel in keys.keys() & values.keys()}
         await self._records.put({**records, _key("checkpoints", head): head})
         return _config(head, head["id"])
+
+    async def has_dropped(self, config: RunnableConfig) -> bool:
+        """True if the thread has gone on after the missing checkpoint that `config` names."""
+        id = get_checkpoint_id(config)
+        newest = [head async for _, head in self._records.scan(key_of("checkpoints", *_place(config)), limit=1)]
+        return bool(id and newest and newest[0]["id"] > id)
+
+    async def _put_after_parent(self, head: Head, values: dict[str, Any], changed: ChannelVersions) -> bool:
+        """Shares values with the parent, but only while that exists, because pruning then keeps them."""
+        parent_key = key_of("checkpoints", head["thread"], head["namespace"], head["parent"])
+        parent, revision = await self._records.get_with_revision(parent_key) if head["parent"] else (None, 0)
+        if head["parent"] and not parent:
+            return False
+        versions = dict(head["versions"])
+        for channel, version in (parent["versions"] if parent else {}).items():
+            if channel not in changed and str(version).startswith(f"{versions.get(channel)}{COPY_MARK}"):
+                versions[channel] = version
+        records: dict[str, object] = {}
+        for channel in changed.keys() & values.keys():
+            key = key_of("values", head["thread"], head["namespace"], channel, changed[channel])
+            records[key] = value = self._serde.dumps_typed(values[channel])
+            if len(value[1]) >= MIN_VALUE_BYTES:
+                earlier = _value_keys(parent).get(channel) if parent else None
+                records[key] = await self._channels.record_for(key, value, earlier)
+        records[_key("checkpoints", head)] = {**head, "versions": versions}
+        await self._records.put(records, (parent_key, revision) if parent else None)
+        return True
 
     async def put_writes(self, config: RunnableConfig, writes: Sequence[tuple[str, Any]], task: str, path: str) -> None:
         rows = [
@@ -147,17 +176,19 @@ class Threads:
             raise ValueError(f"strategy must be 'keep_latest' or 'delete', not {strategy!r}")
         await each(self.delete if strategy == "delete" else self.keep_latest, threads)
 
-    async def keep_latest(self, thread: str, count: int = 1) -> None:
+    async def keep_latest(self, thread: str, count: int | None = None) -> None:
+        """Keeps one checkpoint of each namespace. With a `count`, keeps so many, and only their calls of subgraphs."""
         heads = await self._heads(thread)
+        oldest = min([head["id"] for head in heads if not head["namespace"]][: count or 0], default="")
         by_place = {(head["namespace"], head["id"]): head for head in heads}
         unneeded = dict(by_place)
         counts: Counter[str] = Counter()
         for head in heads:
             counts[namespace := head["namespace"]] += 1
-            if counts[namespace] > count:
+            if counts[namespace] > (count or 1) or (":" in namespace and head["id"] < oldest):
                 continue
             # A delta channel is rebuilt from the writes of the ancestors, back to one that has its value.
-            deltas = set(self._load(head["metadata"]).get("counters_since_delta_snapshot") or ())
+            deltas = _delta_channels(self._load(head["metadata"]))
             id: str | None = head["id"]
             while id and (kept := by_place.get((namespace, id))):
                 unneeded.pop((namespace, id), None)
@@ -222,6 +253,10 @@ class Threads:
 
     def _load(self, typed: tuple[str, bytes]) -> Any:
         return self._serde.loads_typed((typed[0], typed[1]))
+
+
+def _delta_channels(metadata: Mapping[str, Any]) -> set[str]:
+    return set(metadata.get("counters_since_delta_snapshot") or ())
 
 
 def _place(config: RunnableConfig) -> tuple[str, str]:
