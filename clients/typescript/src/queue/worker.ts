@@ -55,7 +55,7 @@ export interface WorkOptions extends Abortable {
     prefetch?: number;
     /** Time after which the jobs of a dead worker go to others: 1 s to 12 h. Default: the queue's setting. */
     leaseMs?: number;
-    /** Time that running jobs get after SIGTERM, before they go to another worker; default 8 s. */
+    /** Time that running jobs get after SIGTERM, by default 8 s. If it is given, it applies to every stop. */
     drainMs?: number;
     /** Name in statistics and dead letters, which must differ between workers. Default: a random one. */
     name?: string;
@@ -113,11 +113,15 @@ export class Worker<T> {
         this.#isDraining = true;
         this.#stop();
         await Promise.race([working, sleep(this.options.drainMs ?? DRAIN_MS)]);
-        const handOver = async (lease: Lease) => {
+        await Promise.race([Promise.all([working, this.#handOver()]), sleep(HANDOVER_MS)]);
+    }
+
+    async #handOver(): Promise<void> {
+        const release = async (lease: Lease) => {
             await this.#nack(lease, { release: true });
             lease.lose();
         };
-        await Promise.race([Promise.all([working, ...this.#leases.held().map(handOver)]), sleep(HANDOVER_MS)]);
+        await Promise.all(this.#leases.held().map(release));
     }
 
     async #work(): Promise<void> {
@@ -135,7 +139,9 @@ export class Worker<T> {
         await this.#changed.until(() => this.#isStopping);
         unsubscribe();
         await Promise.all(this.#waiting.splice(0).map((lease) => this.#nack(lease, { release: true })));
-        await this.#changed.until(() => this.#running === 0);
+        const isIdle = () => this.#running === 0;
+        if (this.options.drainMs === undefined) await this.#changed.until(isIdle);
+        else await this.#changed.atMost(this.options.drainMs, isIdle).then(() => this.#handOver());
         if (this.#failure) ignoring(Closed)(this.#failure);
         else if (session.status === "connected") await this.#releaseUndelivered(consumer).catch(() => {});
     }

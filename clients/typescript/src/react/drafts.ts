@@ -7,11 +7,15 @@ import { sleep } from "../waiting.js";
 export type Change<T> = T | undefined | ((old: T | undefined) => T);
 export type Shown = ReadonlyMap<string, unknown>;
 
+type Update = (old: unknown) => unknown;
+
 interface Writes {
     /** Settles when all writes of the key have ended. */
     all: Promise<unknown>;
     /** The latest update. It reads first, so a later put would overtake it. */
     update?: Promise<unknown>;
+    /** The updates after the latest put. */
+    batch?: Batch;
 }
 
 const byState = new WeakMap<State, Drafts>();
@@ -36,9 +40,11 @@ export class Drafts {
         const earlier = this.#writes.get(key);
         let update = earlier?.update;
         let write: Promise<unknown>;
+        let batch;
         if (change instanceof Function) {
             if (old) this.#predict(key, () => change(asStored(old.value)));
-            write = Promise.resolve(earlier?.all).then(() => this.state.update<T>(key, change));
+            batch = earlier?.batch?.isOpen ? earlier.batch : new Batch(this.state, key, earlier?.all);
+            write = batch.add(change as Update);
             update = write.catch(() => {});
         } else {
             const value = asStored(change);
@@ -47,7 +53,7 @@ export class Drafts {
                 value === undefined ? this.state.delete(key) : this.state.put(key, value);
             write = update ? update.then(send) : send();
         }
-        const writes = { all: Promise.allSettled([earlier?.all, write]).then(() => {}), update };
+        const writes = { all: Promise.allSettled([earlier?.all, write]).then(() => {}), update, batch };
         this.#writes.set(key, writes);
         void this.#retire(key, writes, write);
         await write;
@@ -80,6 +86,40 @@ export class Drafts {
     #show(key: string, shown: Shown): void {
         this.shown = shown;
         for (const listener of this.listeners) listener(key);
+    }
+}
+
+/** The updates that wait for the same earlier write. They share one read and one write. */
+class Batch {
+    isOpen = true;
+    #steps: { update: Update; failure?: { error: unknown } }[] = [];
+    #written: Promise<unknown>;
+
+    constructor(state: State, key: string, earlier?: Promise<unknown>) {
+        this.#written = Promise.resolve(earlier)
+            .then(() => state.update(key, (old) => this.#apply(old)))
+            .finally(() => (this.isOpen = false));
+    }
+
+    async add(update: Update): Promise<void> {
+        const index = this.#steps.push({ update }) - 1;
+        await this.#written;
+        const failure = this.#steps[index]?.failure;
+        if (failure) throw failure.error;
+    }
+
+    async #apply(value: unknown): Promise<unknown> {
+        this.isOpen = false;
+        for (const step of this.#steps) {
+            try {
+                value = asStored(await step.update(asStored(value)));
+                step.failure = undefined;
+            } catch (error) {
+                step.failure = { error };
+            }
+        }
+        if (this.#steps.every((step) => step.failure)) throw this.#steps[0]?.failure?.error;
+        return value;
     }
 }
 
