@@ -8,12 +8,14 @@ const EXPORTS = `
     export * as library from "./clients/typescript/src/node.ts";
     export * as api from "./clients/typescript/src/generated/api.ts";
     export * as Y from "yjs";`;
+/** undici is CommonJS, and requires Node's own modules. */
+const REQUIRE = `import { createRequire } from "node:module"; const require = createRequire(import.meta.url);`;
 
 /** Builds in the empty folder `work`, and returns the path of the module. */
 export async function buildLibrary(work) {
     stage(work);
     const outfile = join(work, "library.mjs");
     const stdin = { contents: EXPORTS, resolveDir: work };
-    await esbuild.build({ stdin, outfile, bundle: true, format: "esm", platform: "node", external: ["undici"] });
+    await esbuild.build({ stdin, outfile, bundle: true, format: "esm", platform: "node", banner: { js: REQUIRE } });
     return outfile;
 }

@@ -9,9 +9,10 @@ import { prefix } from "./framing.js";
 import { Http2Transport } from "./http2.js";
 import { WebTransport } from "./web.js";
 
-/** Harmless and free. */
-const PROBE = "conclave.v1.SessionService/GetLimits";
-const PROBE_TIMEOUT_MS = 10_000;
+/** Free, and answered for an operator even while most hosts are down. */
+const PROBE = "conclave.v1.ProjectService/GetCaller";
+/** Longer than a gateway waits for its hosts. */
+const PROBE_TIMEOUT_MS = 15_000;
 /** Each short call takes a connection. */
 const MAX_POSTS = 32;
 

@@ -6,10 +6,12 @@ from collections.abc import AsyncGenerator
 from typing import Literal
 
 from conclave import _loops, _status, errors
-from conclave._transport.base import CONNECT_SECONDS, Metadata, Target, Transport
+from conclave._transport.base import Metadata, Target, Transport
 
-#: Harmless and free.
-PROBE = "/conclave.v1.SessionService/GetLimits"
+#: Free, and answered for an operator even while most hosts are down.
+PROBE = "/conclave.v1.ProjectService/GetCaller"
+#: Longer than a gateway waits for its hosts.
+PROBE_SECONDS = 15
 
 _Kind = Literal["native", "web"]
 _has_inherited_grpc = False
@@ -40,7 +42,7 @@ class Links:
         kinds: list[_Kind] = ["web"] if failures["native"] else ["native", "web"]
         for kind in kinds:
             try:
-                await (await self._of_kind(kind)).call(PROBE, b"", metadata, 2 * CONNECT_SECONDS)
+                await (await self._of_kind(kind)).call(PROBE, b"", metadata, PROBE_SECONDS)
                 return kind
             except errors.Unreachable as error:
                 failures[kind] = error.message
