@@ -1,6 +1,7 @@
 """gRPC over HTTP/2, with grpcio."""
 
 import asyncio
+import logging
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
@@ -46,7 +47,10 @@ class Native:
         return _Stream(method(request, metadata=metadata), self._target, self._streams.setdefault(channel, set()))
 
     async def close(self) -> None:
-        for channel in list(self._streams):
+        for channel, streams in list(self._streams.items()):
+            # Older versions of grpcio leave a closed channel's streams waiting.
+            for stream in list(streams):
+                stream.cancel()
             await channel.close(None)
 
 
@@ -118,3 +122,12 @@ def _translated_errors(target: Target) -> Iterator[None]:
         if (task := asyncio.current_task()) and not task.cancelling():
             raise errors.Closed("the client was closed during the call") from None
         raise
+
+
+def _is_real_failure(record: logging.LogRecord) -> bool:
+    """Older versions of grpcio wake all event loops for each event, and log an error in those that come too late."""
+    error = record.exc_info[1] if record.exc_info else None
+    return not (isinstance(error, BlockingIOError) and "PollerCompletionQueue._handle_events" in record.getMessage())
+
+
+logging.getLogger("asyncio").addFilter(_is_real_failure)
