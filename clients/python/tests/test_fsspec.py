@@ -40,6 +40,11 @@ class TestFileSystem(
         for path in [fs_path, f"{fs_path}/a", f"{fs_path}/a.txt", f"{fs_path}/absent", "absent/a"]:
             assert fs.find(path, withdirs=True) == fsspec.AbstractFileSystem.find(fs, path, withdirs=True)
 
+    def test_listings_keep_the_id_by_which_a_room_was_named(self, fs, fs_path, blocking_client):
+        blocking_client.room(id := fs_path.upper(), create=True)
+        fs.pipe(f"{id}/a/b.txt", b"")
+        assert fs.glob(f"{id}/*/*.txt") == [f"{id}/a/b.txt"]
+
     def test_open_file_keeps_its_version(self, fs, fs_target):
         fs.pipe(fs_target, b"old")
         with fs.open(fs_target) as file:

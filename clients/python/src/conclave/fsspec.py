@@ -328,9 +328,9 @@ def _folder(name: str) -> dict[str, Any]:
 
 def _details(room: blocking.Room, file: v1.File | str) -> dict[str, Any]:
     if isinstance(file, str):
-        return _folder(f"{room.name}/{file}".rstrip("/"))
+        return _folder(f"{room.id}/{file}".rstrip("/"))
     return {
-        "name": f"{room.name}/{file.path}",
+        "name": f"{room.id}/{file.path}",
         "type": "file",
         "size": file.size_bytes,
         "etag": file.etag,
