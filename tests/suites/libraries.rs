@@ -12,12 +12,11 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use conclave_client::Client;
-use conclave_proto::v1::{CreateRoomRequest, ListMessagesRequest};
+use conclave_proto::v1::CreateRoomRequest;
 use conclave_tests::checkout;
 use conclave_tests::cluster::{Cluster, STABLE_LEADERS, binary};
 use conclave_tests::examples::example_command;
 use conclave_tests::table_server::TableServer;
-use conclave_workload::patience::eventually;
 use futures::future::try_join;
 use tokio::process::Command;
 use tokio::sync::Mutex;
@@ -81,8 +80,7 @@ impl Stage {
     async fn start(hosts: usize) -> Result<Stage> {
         let cluster = Cluster::start_with(hosts, 1, &[STABLE_LEADERS]).await?;
         let client = cluster.client_with_room("checker", "stage").await?;
-        let request = ListMessagesRequest { parent: "rooms/stage".to_owned(), ..Default::default() };
-        eventually("feature level 3", || async { Ok(client.list_messages(request.clone()).await?) }).await?;
+        cluster.wait_for_latest_feature_level().await?;
         let (address, token) = (cluster.address(), cluster.token("player").await?);
         let key = cluster.run_as_operator(&["keys", "create", "--address", &address]).await?.trim().to_owned();
         let nginx = Nginx::start(&address).await?;

@@ -171,7 +171,8 @@ async def test_stopped_worker_hands_over_a_job_that_outlasts_its_drain(room):
         stop.set()
         await asyncio.Event().wait()
 
+    await queue.configure(v1.QueueSettings(max_attempts=1))
     await queue.send(1)
     await queue.work(hang, stop=stop, drain=0)
     left = await queue.describe()
-    assert (left.ready_count, left.totals.failed) == (1, 0)
+    assert (left.ready_count, left.totals.dead) == (1, 0)

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use conclave_proto::v1::{
-    DeleteEntryRequest, Entry, ErrorReason, GetQueueRequest, GetRoomRequest, ListEntriesRequest, ListItemsRequest,
-    NewItem, PutEntryRequest, QueueTotals, SendItemsRequest, StateLimits, UpdateStateLimitsRequest,
+    CreateQueueRequest, DeleteEntryRequest, Entry, ErrorReason, GetQueueRequest, GetRoomRequest, ListEntriesRequest,
+    ListItemsRequest, NewItem, PutEntryRequest, QueueSettings, QueueTotals, SendItemsRequest, StateLimits,
+    UpdateStateLimitsRequest,
 };
 use conclave_tests::cluster::free_address;
 use conclave_tests::scale::small_or_full;
@@ -85,15 +86,19 @@ pub(super) async fn job_outlasts_ten_leases(stage: &Stage, player: &Player) -> R
 
 pub(super) async fn sigterm_finishes_or_hands_over_each_job(stage: &Stage, player: &Player) -> Result<()> {
     let room = stage.room(player, "sigterm").await?;
+    let name = format!("rooms/{room}/queues/jobs");
+    // If the handover counted as an attempt, the job would become a dead letter.
+    let settings = Some(QueueSettings { max_attempts: Some(1), ..Default::default() });
+    stage.client.create_queue(CreateQueueRequest { name: name.clone(), settings, ..Default::default() }).await?;
     for (id, hold_ms) in [3_000, 600_000, 0].into_iter().enumerate() {
         send(stage, &room, json!({"id": id, "hold_ms": hold_ms})).await?;
     }
     let worker = stage.play(player, &["work", &room, "600000"])?;
     wait_for_acks(stage, &room, 1).await?;
     worker.terminate().await?;
-    let request = GetQueueRequest { name: format!("rooms/{room}/queues/jobs"), ..Default::default() };
+    let request = GetQueueRequest { name, ..Default::default() };
     let left = stage.client.get_queue(request).await?.queue.unwrap_or_default();
-    ensure!((left.size, left.leased_count, totals(stage, &room, "jobs").await?.failed) == (1, 0, 0), "{left:?}");
+    ensure!((left.size, left.leased_count) == (1, 0), "{left:?}");
     check_effects(stage, &room, 2).await
 }
 

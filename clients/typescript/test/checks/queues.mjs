@@ -5,10 +5,11 @@ import { all, equal, fails, range, until } from "./support.mjs";
 export default {
     async "a stopped worker hands over a job that outlasts its drain"({ room, raw, parent }) {
         const stop = new AbortController();
+        await room.queue("jobs").configure({ maxAttempts: 1 });
         await room.queue("jobs").send(1);
         await room.queue("jobs").work(() => new Promise(() => stop.abort()), { signal: stop.signal, drainMs: 0 });
         const { queue } = await raw.getQueue({ name: `${parent}/queues/jobs` });
-        equal([queue.readyCount, queue.totals.failed], [1n, 0n]);
+        equal([queue.readyCount, queue.totals.dead], [1n, 0n]);
     },
 
     async "a failed job waits before its next attempt"({ room }) {
