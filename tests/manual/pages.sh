@@ -248,6 +248,9 @@ page_recovery() {
     export CONCLAVE_GATEWAY_HOSTS=127.0.0.1:7100
     serve conclave host --data backup --listen 127.0.0.1:7100 --initial-hosts 127.0.0.1:7100 --shards 1
     CONCLAVE_TOKEN=$(eventually conclave token create --name ada)
+    # A host signs tokens before it has created its shard.
+    serve conclave gateway --listen 127.0.0.1:7280
+    eventually conclave rooms create kept --address http://127.0.0.1:7280
     stop
     cp -a backup survivor
     printf '[host]\ndata = "survivor"\nlisten = "127.0.0.1:7100"\n' > host.toml

@@ -62,7 +62,8 @@ serve() {
 stop() {
     local server
     for server in "${servers[@]}"; do
-        kill -KILL -- "-$server"
+        # A server may have ended with an earlier one, as the keyring does with its bus.
+        kill -KILL -- "-$server" || true
         wait "$server" || true
     done
     servers=()
