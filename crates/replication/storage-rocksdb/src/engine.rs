@@ -319,6 +319,17 @@ impl Engine for RocksEngine {
         &self.damage
     }
 
+    /// RocksDB does not know which range a blob belongs to, so each range gets the share that it has of the SST files.
+    fn estimate_bytes(&self, family: Family, ranges: &[KeyRange]) -> Vec<u64> {
+        let family = self.family(family);
+        let mut asked: Vec<_> = ranges.iter().map(|range| rocksdb::Range::new(&range.from, &range.to)).collect();
+        asked.push(rocksdb::Range::new(&[u8::MIN], &[u8::MAX; 3]));
+        let mut sizes = self.db.get_approximate_sizes_cf(family, &asked);
+        let all_tables = sizes.pop().unwrap_or_default().max(1);
+        let scale = self.store_size(family).unwrap_or_default().total_bytes() as f64 / all_tables as f64;
+        sizes.into_iter().map(|bytes| (bytes as f64 * scale) as u64).collect()
+    }
+
     fn stats(&self) -> EngineStats {
         let file_bytes = |family: &ColumnFamily| self.store_size(family).unwrap_or_default().total_bytes();
         let families = Family::ALL.map(|family| {

@@ -1,10 +1,10 @@
-//! Replaces a key range atomically by building SST files outside the database and ingesting them.
+//! Replaces key ranges atomically by building SST files outside the database and ingesting them.
 //!
-//! Each file covers one part of the range and holds a range tombstone for exactly that part. The parts do not overlap
+//! Each file covers one part of a range and holds a range tombstone for exactly that part. The parts do not overlap
 //! and together cover the range. A range tombstone hides older keys, but not the keys in its own file. RocksDB ingests
 //! all files with one manifest record, so readers and crash recovery see either the old range or the new one.
 //!
-//! If the range's new contents are small, they are written as one write batch instead of being ingested. That is faster
+//! If the new contents are small, they are written as one write batch instead of being ingested. That is faster
 //! and creates no file.
 //!
 //! Before an ingestion, the engine flushes all earlier writes, for two reasons:
@@ -73,63 +73,98 @@ fn failed(action: &str, path: &Path, error: &io::Error) -> EngineError {
 pub struct RocksStaging {
     engine: Arc<RocksEngine>,
     family: Family,
+    /// Checks the keys of the last range.
     order: StagedKeyValidator,
     gathered: StagedData,
 }
 
+/// The new contents of each range.
 enum StagedData {
-    /// A write batch that deletes the whole range and then puts the key-value pairs added so far.
-    Batch(WriteBatch),
-    Files(Files),
+    /// Each batch deletes its whole range, and then puts the key-value pairs added so far.
+    Batches { ranges: Vec<(KeyRange, WriteBatch)>, bytes: usize },
+    /// Only the last range has an open file.
+    Files(Vec<Files>),
 }
 
 impl RocksStaging {
     pub fn new(engine: Arc<RocksEngine>, family: Family, range: KeyRange) -> Self {
-        let mut batch = WriteBatch::new();
-        batch.delete_range(family, range.clone());
-        RocksStaging { engine, family, order: StagedKeyValidator::new(range), gathered: StagedData::Batch(batch) }
+        let gathered = StagedData::Batches { ranges: vec![emptying(family, range.clone())], bytes: 0 };
+        RocksStaging { engine, family, order: StagedKeyValidator::new(range), gathered }
     }
+
+    fn continue_in_files(&mut self, batches: Vec<(KeyRange, WriteBatch)>) -> Result<(), EngineError> {
+        self.gathered = StagedData::Files(Vec::new());
+        for (range, batch) in batches {
+            self.begin_range(range)?;
+            for (key, value) in batch.operations().filter_map(|operation| operation.as_put()) {
+                self.put(key, value)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn emptying(family: Family, range: KeyRange) -> (KeyRange, WriteBatch) {
+    let mut batch = WriteBatch::new();
+    batch.delete_range(family, range.clone());
+    (range, batch)
 }
 
 impl Staging for RocksStaging {
     fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), EngineError> {
         self.order.take(key)?;
         match &mut self.gathered {
-            StagedData::Batch(batch) => {
-                batch.put(self.family, key, value);
-                if batch.bytes() > self.engine.options.staged_write_bytes {
-                    let mut files = Files::begin(&self.engine, self.family, &self.order.range().from)?;
-                    for (key, value) in batch.operations().filter_map(|operation| operation.as_put()) {
-                        files.put(&self.engine, key, value)?;
-                    }
-                    self.gathered = StagedData::Files(files);
+            StagedData::Batches { ranges, bytes } => {
+                ranges.last_mut().expect("a staging begins with a range").1.put(self.family, key, value);
+                *bytes += key.len() + value.len();
+                if *bytes > self.engine.options.staged_write_bytes {
+                    let batches = std::mem::take(ranges);
+                    self.continue_in_files(batches)?;
                 }
                 Ok(())
             }
-            StagedData::Files(files) => files.put(&self.engine, key, value),
+            StagedData::Files(ranges) => {
+                let lost = || EngineError::Io("an earlier write to the staging folder has failed".into());
+                ranges.last_mut().ok_or_else(lost)?.put(&self.engine, key, value)
+            }
         }
     }
 
-    fn install(self: Box<Self>) -> Result<(), EngineError> {
-        let RocksStaging { engine, family, order, gathered } = *self;
+    fn begin_range(&mut self, range: KeyRange) -> Result<(), EngineError> {
+        self.order = StagedKeyValidator::new(range.clone());
+        match &mut self.gathered {
+            StagedData::Batches { ranges, .. } => ranges.push(emptying(self.family, range)),
+            StagedData::Files(ranges) => {
+                ranges.last_mut().map_or(Ok(()), |files| files.finish(&self.engine))?;
+                ranges.push(Files::begin(&self.engine, self.family, range)?);
+            }
+        }
+        Ok(())
+    }
+
+    fn install_except(self: Box<Self>, skipped: &[KeyRange]) -> Result<(), EngineError> {
+        let RocksStaging { engine, family, gathered, .. } = *self;
         match gathered {
-            StagedData::Batch(batch) => {
-                engine.write(batch)?;
+            StagedData::Batches { ranges, .. } => {
+                let mut whole = WriteBatch::new();
+                let kept = ranges.into_iter().filter(|(range, _)| !skipped.contains(range));
+                kept.for_each(|(_, batch)| whole.append(batch));
+                engine.write(whole)?;
                 engine.sync()
             }
-            StagedData::Files(mut files) => {
-                files.close(&engine, &order.range().to)?;
-                files.assert_files_cover_range_without_overlap(order.range());
-                engine.ingest(family, &files)
+            StagedData::Files(mut ranges) => {
+                ranges.last_mut().map_or(Ok(()), |files| files.finish(&engine))?;
+                ranges.retain(|files| !skipped.contains(&files.range));
+                engine.ingest(family, &ranges)
             }
         }
     }
 }
 
 impl RocksEngine {
-    fn ingest(&self, family: Family, files: &Files) -> Result<(), EngineError> {
+    fn ingest(&self, family: Family, ranges: &[Files]) -> Result<(), EngineError> {
         let _one_at_a_time = self.staging.installing.lock();
-        let paths: Vec<&Path> = files.closed.iter().map(|closed| &*closed.path).collect();
+        let paths: Vec<&Path> = ranges.iter().flat_map(|files| &files.closed).map(|closed| &*closed.path).collect();
         let mut options = IngestExternalFileOptions::default();
         options.set_move_files(true);
         let mut ingested = Ok(());
@@ -168,6 +203,7 @@ self_cell!(
 struct Files {
     folder: PathBuf,
     family: Family,
+    range: KeyRange,
     closed: Vec<FinishedSstFile>,
     closed_bytes: u64,
     open: Option<UnfinishedSstFile>,
@@ -186,10 +222,10 @@ struct FinishedSstFile {
 }
 
 impl Files {
-    fn begin(engine: &RocksEngine, family: Family, from: &[u8]) -> Result<Files, EngineError> {
+    fn begin(engine: &RocksEngine, family: Family, range: KeyRange) -> Result<Files, EngineError> {
         let folder = engine.staging.create_numbered_subfolder()?;
-        let mut files = Files { folder, family, closed: Vec::new(), closed_bytes: 0, open: None };
-        files.open(engine, from)?;
+        let mut files = Files { folder, family, range: range.clone(), closed: Vec::new(), closed_bytes: 0, open: None };
+        files.open(engine, &range.from)?;
         Ok(files)
     }
 
@@ -230,6 +266,13 @@ impl Files {
         self.closed_bytes += finished.map_err(|error: rocksdb::Error| engine.failed(&error))?;
         let part = KeyRange { from: open.from, to: to.to_vec() };
         self.closed.push(FinishedSstFile { part, path: open.path });
+        Ok(())
+    }
+
+    fn finish(&mut self, engine: &RocksEngine) -> Result<(), EngineError> {
+        let range = self.range.clone();
+        self.close(engine, &range.to)?;
+        self.assert_files_cover_range_without_overlap(&range);
         Ok(())
     }
 

@@ -143,24 +143,37 @@ pub trait Engine: EngineView + 'static {
     /// that it detects. A caller must report any corruption that it finds in a value that it has read.
     fn damage(&self) -> &Damage;
 
+    /// Estimates the disk space of each range, without reading its data.
+    fn estimate_bytes(&self, _family: Family, ranges: &[KeyRange]) -> Vec<u64> {
+        vec![0; ranges.len()]
+    }
+
     /// Returns the engine's statistics, counted since the engine was opened.
     fn stats(&self) -> EngineStats;
 }
 
-/// Collects the new contents of a key range. Readers see the new contents only after `install`. A drop or a crash
+/// Collects the new contents of key ranges. Readers see the new contents only after `install`. A drop or a crash
 /// before `install` discards them.
 pub trait Staging: Send {
     /// Adds a key-value pair. Keys must be added in ascending order and lie within the range being replaced. A key that
     /// breaks either rule is rejected, and the pairs added earlier are kept.
     fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), EngineError>;
 
-    /// Atomically replaces the key range with the staged key-value pairs. When the call returns, those pairs and all
-    /// earlier writes are durable. Readers and crash recovery see either the whole old range or the whole new range.
-    /// Snapshots taken earlier keep seeing the old range.
+    /// Adds a range that does not touch the earlier ones. The following pairs belong to it.
+    fn begin_range(&mut self, range: KeyRange) -> Result<(), EngineError>;
+
+    /// Atomically replaces the key ranges with the staged key-value pairs. When the call returns, those pairs and all
+    /// earlier writes are durable. Readers and crash recovery see either all old ranges or all new ranges. Snapshots
+    /// taken earlier keep seeing the old ranges.
     ///
-    /// There must be no concurrent writes to the range. After an error it is unknown which writes are on disk, as after
-    /// a failed `sync`.
-    fn install(self: Box<Self>) -> Result<(), EngineError>;
+    /// There must be no concurrent writes to the ranges. After an error it is unknown which writes are on disk, as
+    /// after a failed `sync`.
+    fn install(self: Box<Self>) -> Result<(), EngineError> {
+        self.install_except(&[])
+    }
+
+    /// Like [`Staging::install`], but leaves the `skipped` ranges as they are. At least one range must remain.
+    fn install_except(self: Box<Self>, skipped: &[KeyRange]) -> Result<(), EngineError>;
 }
 
 /// Statistics of an engine, counted since the engine was opened.

@@ -130,16 +130,10 @@ impl Engine for MemoryEngine {
     }
 
     fn stage(self: Arc<Self>, family: Family, range: KeyRange) -> Result<Box<dyn Staging>, EngineError> {
-        let mut batch = WriteBatch::new();
-        batch.delete_range(family, range.clone());
         let crashes = self.store.lock().crashes;
-        Ok(Box::new(StagedRangeReplacement {
-            engine: self,
-            crashes,
-            family,
-            order: StagedKeyValidator::new(range),
-            batch,
-        }))
+        let mut staging = StagedRangeReplacement { engine: self, crashes, family, ranges: Vec::new() };
+        staging.begin_range(range)?;
+        Ok(Box::new(staging))
     }
 
     fn snapshot(self: Arc<Self>) -> Arc<dyn EngineView> {
@@ -165,28 +159,38 @@ impl Engine for MemoryEngine {
     }
 }
 
-/// Collects the new contents of a key range in one batch. `install` writes and syncs that batch.
+/// Collects the new contents of key ranges. `install` writes and syncs them as one batch.
 struct StagedRangeReplacement {
     engine: Arc<MemoryEngine>,
     /// The store's number of simulated crashes when this value was created. `install` fails if the store has crashed
     /// since.
     crashes: u64,
     family: Family,
-    order: StagedKeyValidator,
-    batch: WriteBatch,
+    ranges: Vec<(StagedKeyValidator, WriteBatch)>,
 }
 
 impl Staging for StagedRangeReplacement {
     fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), EngineError> {
-        self.order.take(key)?;
-        self.batch.put(self.family, key, value);
+        let (order, batch) = self.ranges.last_mut().expect("a staging begins with a range");
+        order.take(key)?;
+        batch.put(self.family, key, value);
         Ok(())
     }
 
-    fn install(self: Box<Self>) -> Result<(), EngineError> {
+    fn begin_range(&mut self, range: KeyRange) -> Result<(), EngineError> {
+        let mut batch = WriteBatch::new();
+        batch.delete_range(self.family, range.clone());
+        self.ranges.push((StagedKeyValidator::new(range), batch));
+        Ok(())
+    }
+
+    fn install_except(self: Box<Self>, skipped: &[KeyRange]) -> Result<(), EngineError> {
+        let mut whole = WriteBatch::new();
+        let kept = self.ranges.into_iter().filter(|(order, _)| !skipped.contains(order.range()));
+        kept.for_each(|(_, batch)| whole.append(batch));
         let mut store = self.engine.store.lock();
         store.check_no_crash_since(self.crashes)?;
-        store.write(&self.batch);
+        store.write(&whole);
         store.sync();
         Ok(())
     }
