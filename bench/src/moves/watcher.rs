@@ -77,7 +77,11 @@ impl MoveWatcher {
 async fn record(mut tables: TableWatch, moves: Arc<Mutex<Vec<ObservedReplicaMove>>>) {
     while tables.changed().await.is_ok() {
         let Some(table) = tables.borrow_and_update().clone() else { continue };
-        let running = table.moves.running.iter().filter_map(|(group, running)| Some((group.shard()?, running.began)));
+        let running = table
+            .moves
+            .running
+            .iter()
+            .flat_map(|(group, running)| table.shards_of(*group).into_iter().map(|shard| (shard, running.began)));
         update(&mut moves.lock(), running.collect(), Instant::now());
     }
 }

@@ -57,7 +57,7 @@ static SLOW: LazyLock<Option<Slow>> = LazyLock::new(|| {
 
 static PLANTED: LazyLock<Option<Bug>> = LazyLock::new(|| {
     let name = std::env::var(PLANTED_BUG).unwrap_or_default();
-    let bug = Bug::ALL.into_iter().find(|bug| bug.name() == name);
+    let bug = Bug::OF_REPLICATION.into_iter().chain(Bug::OF_REASSIGNMENT).find(|bug| bug.name() == name);
     if bug.is_none() && !name.is_empty() {
         refuse(PLANTED_BUG, &name);
     }

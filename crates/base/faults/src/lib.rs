@@ -65,6 +65,26 @@ pub enum Bug {
     DropLastEntry,
     /// A snapshot is accepted without verifying its checksums.
     SkipSnapshotChecksum,
+    /// A release counts as confirmed once a majority of the stores has confirmed it.
+    ConfirmByMajority,
+    /// A store confirms a release that it has not synced.
+    ConfirmWithoutSync,
+    /// A group takes its shards back if their target does not answer.
+    ReactivateOnTimeout,
+    /// A target decides a reassignment again when it is asked again.
+    DecideTwice,
+    /// A target adopts shards although its members have changed.
+    AdoptWithOtherMembers,
+    /// A replica accepts a snapshot from the time before it became a member.
+    SnapshotBeforeMember,
+    /// A snapshot overwrites a shard that has passed to another group since.
+    OverwriteNewerShard,
+    /// A snapshot deletes the shards that it lacks.
+    DeleteAbsentShards,
+    /// A leader serves a read of a shard that its group has released.
+    ReadWithoutOwnership,
+    /// Erasing a single group also erases the shard that it has passed on.
+    EraseByOldPrefix,
 }
 
 impl Point {
@@ -102,7 +122,7 @@ impl Point {
 }
 
 impl Bug {
-    pub const ALL: [Bug; 7] = [
+    pub const OF_REPLICATION: [Bug; 7] = [
         Bug::SkipSync,
         Bug::AcknowledgeBeforeQuorum,
         Bug::IgnoreFence,
@@ -110,6 +130,18 @@ impl Bug {
         Bug::RestoreLeadership,
         Bug::DropLastEntry,
         Bug::SkipSnapshotChecksum,
+    ];
+    pub const OF_REASSIGNMENT: [Bug; 10] = [
+        Bug::ConfirmByMajority,
+        Bug::ConfirmWithoutSync,
+        Bug::ReactivateOnTimeout,
+        Bug::DecideTwice,
+        Bug::AdoptWithOtherMembers,
+        Bug::SnapshotBeforeMember,
+        Bug::OverwriteNewerShard,
+        Bug::DeleteAbsentShards,
+        Bug::ReadWithoutOwnership,
+        Bug::EraseByOldPrefix,
     ];
 
     pub fn name(self) -> &'static str {
@@ -121,6 +153,16 @@ impl Bug {
             Bug::RestoreLeadership => "restore-leadership",
             Bug::DropLastEntry => "drop-last-entry",
             Bug::SkipSnapshotChecksum => "skip-snapshot-checksum",
+            Bug::ConfirmByMajority => "confirm-by-majority",
+            Bug::ConfirmWithoutSync => "confirm-without-sync",
+            Bug::ReactivateOnTimeout => "reactivate-on-timeout",
+            Bug::DecideTwice => "decide-twice",
+            Bug::AdoptWithOtherMembers => "adopt-with-other-members",
+            Bug::SnapshotBeforeMember => "snapshot-before-member",
+            Bug::OverwriteNewerShard => "overwrite-newer-shard",
+            Bug::DeleteAbsentShards => "delete-absent-shards",
+            Bug::ReadWithoutOwnership => "read-without-ownership",
+            Bug::EraseByOldPrefix => "erase-by-old-prefix",
         }
     }
 }

@@ -122,6 +122,13 @@ section! { CLUSTER "The cluster, as a host knows it":
          cluster.";
     MOVES_ENDED "conclave.moves.ended" PersistentCounter, Count("move"), &[],
         "Moves that have ended since the cluster was created. Each host reports the number of the whole cluster.";
+    GROUPS "conclave.groups" Gauge, Count("group"), &[],
+        "Raft groups that carry the shards. Each host reports the number of the whole cluster.";
+    GROUPS_LED "conclave.groups.led" Gauge, Count("group"), &[],
+        "Groups that this host leads, without the metadata group.";
+    REASSIGNMENTS_RUNNING "conclave.reassignments.running" Gauge, Count("reassignment"), &[],
+        "Reassignments of shards between groups that have begun and not ended. Each host reports the number of the \
+         whole cluster.";
     BACKUP_TIME "conclave.backup.last_success" Gauge, Seconds, &[],
         "Time of the snapshot of the last good backup, since 1970; 0 if all attempts failed. Absent before the first \
          attempt, and on hosts without a replica of this record.";

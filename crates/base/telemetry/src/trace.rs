@@ -253,13 +253,13 @@ impl Entries {
         self.count.store(entries.len(), Ordering::Relaxed);
     }
 
-    /// Starts the `apply` span of each traced write in the committed log entry with this payload.
+    /// Starts the `apply` span of each traced write in the committed log entry of which `payload` is a part.
     pub fn applying(&self, payload: &Bytes) {
         if self.count.load(Ordering::Relaxed) == 0 {
             return;
         }
         let mut entries = self.entries.lock();
-        let is_it = |(known, _): &(Bytes, _)| (known.as_ptr(), known.len()) == (payload.as_ptr(), payload.len());
+        let is_it = |(known, _): &(Bytes, _)| known.as_ptr_range().contains(&payload.as_ptr());
         let Some(at) = entries.iter().position(is_it) else { return };
         let (_, writes) = entries.swap_remove(at);
         self.count.store(entries.len(), Ordering::Relaxed);

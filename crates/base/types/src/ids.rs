@@ -3,6 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
+use crate::limits::MAX_SHARDS;
+
 /// One of the 16,384 fixed hash buckets that rooms fall into.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Slot(pub u16);
@@ -12,24 +14,68 @@ pub struct Slot(pub u16);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ShardId(pub u16);
 
-/// Identifies a Raft group. Group 0 is the metadata group, and group k + 1 replicates shard k.
+/// Identifies a Raft group.
+///
+/// - Group 0 is the metadata group.
+/// - Group k + 1 is a *single group*: it begins with shard k, and never carries another shard.
+/// - From [`GroupId::FIRST_SHARED`] on, a group carries any set of shards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct GroupId(pub u16);
 
 impl GroupId {
     /// The metadata group, which stores the placement of shards.
     pub const META: GroupId = GroupId(0);
+    pub const FIRST_SHARED: GroupId = GroupId(MAX_SHARDS + 1);
 
-    /// The shard this group replicates; none for the metadata group.
-    pub fn shard(self) -> Option<ShardId> {
-        self.0.checked_sub(1).map(ShardId)
+    pub fn is_shared(self) -> bool {
+        self >= GroupId::FIRST_SHARED
+    }
+
+    /// The shard with which a single group begins; none for other groups.
+    pub fn single_shard(self) -> Option<ShardId> {
+        self.0.checked_sub(1).filter(|_| !self.is_shared()).map(ShardId)
+    }
+
+    /// The number that operators see. A single group goes by the number of its shard.
+    pub fn public_number(self) -> u16 {
+        self.single_shard().map_or(self.0, |shard| shard.0)
+    }
+}
+
+/// Names the group in a sentence.
+impl fmt::Display for GroupId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.single_shard() {
+            Some(shard) => write!(f, "shard {}", shard.0),
+            None if self.is_shared() => write!(f, "group {}", self.0),
+            None => f.write_str("the metadata group"),
+        }
     }
 }
 
 impl ShardId {
-    /// The Raft group that replicates this shard.
-    pub fn group(self) -> GroupId {
+    /// The single group of this shard, which need not exist.
+    pub fn single_group(self) -> GroupId {
         GroupId(self.0 + 1)
+    }
+
+    /// The first bytes of all stored keys of this shard, in whichever group it is.
+    pub fn key_prefix(self) -> [u8; 2] {
+        self.single_group().0.to_be_bytes()
+    }
+}
+
+/// Number of a reassignment, which passes shards from one group to another. The numbers rise from 1. A shard's
+/// generation is the number of its last reassignment, or 0.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Generation(pub u32);
+
+impl Generation {
+    pub const FIRST: Generation = Generation(0);
+
+    /// Returns the term that gateways see of a shard. It rises even if the shard's next group has a lower Raft term.
+    pub fn shard_term(self, raft_term: u64) -> u64 {
+        u64::from(self.0) << 32 | raft_term
     }
 }
 
@@ -201,9 +247,15 @@ mod tests {
     }
 
     #[test]
-    fn shards_and_groups_map_one_to_one() {
-        assert_eq!(ShardId(0).group(), GroupId(1));
-        assert_eq!(GroupId::META.shard(), None);
-        assert_eq!(ShardId(4_095).group().shard(), Some(ShardId(4_095)));
+    fn only_single_groups_stand_for_a_shard() {
+        assert_eq!((ShardId(0).single_group(), ShardId(0).key_prefix()), (GroupId(1), [0, 1]));
+        let names = [0, 1, 4_096, 4_097].map(|id| GroupId(id).to_string());
+        assert_eq!(names, ["the metadata group", "shard 0", "shard 4095", "group 4097"]);
+    }
+
+    #[test]
+    fn term_of_a_shard_rises_with_its_generation() {
+        assert_eq!(Generation::FIRST.shard_term(7), 7);
+        assert!(Generation(2).shard_term(1) > Generation(1).shard_term(1_000_000));
     }
 }

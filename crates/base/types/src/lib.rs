@@ -21,8 +21,8 @@ pub use clock::Clock;
 pub use document::{AddedClocks, Clocks, DocumentNumber, Fit, RequiredClock, UpdateClocks, YjsClient};
 pub use file::ContentId;
 pub use ids::{
-    AttachmentNumber, ClusterUuid, DeliveryId, Epoch, GroupId, NodeUuid, ReplicaId, RoomKeyNumber, RoomNumber, RoomUid,
-    SessionId, ShardId, Slot,
+    AttachmentNumber, ClusterUuid, DeliveryId, Epoch, Generation, GroupId, NodeUuid, ReplicaId, RoomKeyNumber,
+    RoomNumber, RoomUid, SessionId, ShardId, Slot,
 };
 pub use level::FeatureLevel;
 pub use names::{

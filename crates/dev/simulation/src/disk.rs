@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_raft::{LogSyncer, LogWriter, Step};
-use conclave_storage::{Engine, MemoryEngine};
+use conclave_storage::{Engine, EngineError, Family, KeyRange, MemoryEngine, WriteBatch};
 use conclave_testkit::faulty_engine::{DiskFaults, FaultyEngine};
 use conclave_workload::dice::Dice;
 use parking_lot::Mutex;
@@ -39,6 +39,21 @@ impl Disk {
     /// Returns the disk's contents, for invariant checks from outside the host.
     pub fn engine(&self) -> Arc<dyn Engine> {
         self.engine.lock().clone()
+    }
+
+    /// Copies the data, including the unsynced writes.
+    pub fn copy_contents(&self) -> Result<Arc<MemoryEngine>, EngineError> {
+        let (original, store) = (self.engine(), Arc::new(MemoryEngine::new()));
+        let mut batch = WriteBatch::new();
+        for family in Family::ALL {
+            for pair in original.scan(family, KeyRange { from: Vec::new(), to: vec![u8::MAX] }) {
+                let (key, value) = pair?;
+                batch.put(family, key, value);
+            }
+        }
+        store.write(batch)?;
+        store.sync()?;
+        Ok(store)
     }
 
     /// Replaces all data on the disk. No host process may be running.

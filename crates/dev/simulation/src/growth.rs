@@ -7,7 +7,7 @@
 //! crashes hosts at chosen steps of a replica move.
 
 pub mod interruption;
-mod operator;
+pub mod operator;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

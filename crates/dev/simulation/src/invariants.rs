@@ -6,18 +6,20 @@
 pub mod applied;
 mod committed;
 mod order;
+pub mod owners;
 pub mod placement;
 mod progress;
 mod reopened;
 
 use std::sync::Arc;
 
-use conclave_raft::{GroupStatus, state_range};
+use conclave_raft::{GroupStatus, group_range, log_range};
 use conclave_storage::{Engine, EngineError, Family};
 use conclave_types::GroupId;
 
 use crate::machine::Machine;
 use committed::Committed;
+use owners::Owners;
 use progress::Progress;
 use reopened::Reopened;
 
@@ -35,6 +37,7 @@ pub struct Invariants {
     progress: Progress,
     committed: Committed,
     reopened: Reopened,
+    owners: Owners,
 }
 
 impl Invariants {
@@ -44,7 +47,10 @@ impl Invariants {
         // A host that has given up a copied disk is about to be stopped.
         for machine in machines.iter().filter(|machine| machine.refusal_of_image().is_none()) {
             found.extend(machine.disk.damage().map(|reason| format!("{} gave up its store: {reason}", machine.name)));
-            for replica in machine.replicas() {
+            let (replicas, process) = (machine.replicas(), (machine.name.as_str(), machine.incarnation()));
+            let owners = self.owners.check(process, &*machine.disk.engine(), replicas.iter().map(|one| one.group));
+            found.extend(owners.unwrap_or_else(|error| vec![format!("{}: {error}", machine.name)]));
+            for replica in replicas {
                 let observation =
                     Observation { machine: &machine.name, incarnation: machine.incarnation(), replica: &replica };
                 found.extend(order::check(&observation));
@@ -81,10 +87,9 @@ impl Invariants {
     }
 }
 
-/// True if the column family `family`, which must be the log or the state family, holds a key of `group`. In both
-/// families every key starts with the group id, so the same key range works for both.
+/// True if the column family `family`, which must be the log or the state family, holds a key of `group`.
 fn has_keys_of_group(engine: &dyn Engine, family: Family, group: GroupId) -> bool {
-    engine.scan(family, state_range(group)).next().is_some()
+    engine.scan(family, if family == Family::Log { log_range(group) } else { group_range(group) }).next().is_some()
 }
 
 #[cfg(test)]

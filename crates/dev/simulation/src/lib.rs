@@ -5,6 +5,7 @@
 //! a network ([`wire`]), runs a workload ([`client`]), injects faults ([`nemesis`]), and checks the results. A sweep
 //! ([`sweep`]) runs many seeds, each in a separate process, because libraries keep per-process random state.
 //! The growth scenario ([`growth`]) also adds and removes hosts during the run.
+//! With [`regrouping`], shards keep changing their groups. [`protocol`] tests reassignments alone, and much faster.
 //! Another scenario clones a host and resets a disk to an earlier state.
 //!
 //! This crate must not link RocksDB, whose threads do not follow simulated time. `cargo xtask sim` builds this crate
@@ -22,6 +23,8 @@ mod nemesis;
 pub mod options;
 pub mod outcome;
 pub mod plan;
+mod protocol;
+mod regrouping;
 pub mod run;
 pub mod sweep;
 pub mod timeline;

@@ -43,7 +43,7 @@ pub struct Settings {
     /// Addresses of the hosts that create the cluster.
     pub founders: Vec<String>,
     pub token: ClusterToken,
-    pub shards: u16,
+    pub founding: FoundingOptions,
     pub raft: RaftOptions,
     pub balance: BalanceOptions,
     pub network: Network,
@@ -209,7 +209,7 @@ impl Machine {
             cluster: ClusterOptions {
                 advertise,
                 zone: String::new(),
-                founding: FoundingOptions { shard_count: settings.shards, ..FoundingOptions::default() },
+                founding: settings.founding.clone(),
                 join,
                 network: settings.network.clone(),
                 balance: settings.balance.clone(),
@@ -288,6 +288,15 @@ impl Machine {
 pub fn newest_table(machines: &[Arc<Machine>]) -> Option<Arc<ClusterTable>> {
     let tables = machines.iter().filter_map(|machine| machine.with_host(|host| host.table().borrow().clone())?);
     tables.max_by_key(|table| table.revision)
+}
+
+/// Returns the host that leads `group` in the highest term, and the status of its replica.
+pub fn leader_of(machines: &[Arc<Machine>], group: GroupId) -> Option<(usize, GroupStatus)> {
+    let hosts = machines.iter().enumerate();
+    hosts
+        .filter_map(|(host, machine)| Some((host, machine.replica_status(group)?)))
+        .filter(|(_, status)| matches!(status.leadership, Leadership::Leader { .. }))
+        .max_by_key(|(_, status)| status.term)
 }
 
 /// Returns the addresses of the hosts that are in service.

@@ -9,15 +9,16 @@ use crate::plan::Plan;
 
 pub const USAGE: &str = "\
 conclave-simulation --seed N [--seconds 60] [--expiries N] [--grow] [--copies] [--slow] [--hosts N] [--history FILE]
-                    [--timeline FILE] [--log FILTER] [--no-files]
+                    [--timeline FILE] [--log FILTER] [--no-files] [--regroup] [--protocol]
 conclave-sweep [--mutations] [--seeds FROM..TO] [--minutes N] [--seconds 60] [--expiries N] [--grow] [--hosts N]
-               [--copies] [--slow] [--jobs N] [--twice] [--ledger FILE] [--no-files]
+               [--copies] [--slow] [--jobs N] [--twice] [--ledger FILE] [--no-files] [--regroup] [--protocol]
 
 The first plays one seed and prints what came of it as one line of JSON; the second plays many, each in a process of its
 own, and sums up. With --expiries a seed takes as long as it takes to let so many leases end under kills of leaders; one
 seed, unless --seeds says more. With --grow the cluster grows from three to five hosts and then replaces the
 first three. With --copies a short run clones one host and resets one disk to an earlier state. With --no-files the
-workload leaves out files. With --slow the network has a lasting delay instead of random faults.
+workload leaves out files. With --slow the network has a lasting delay instead of random faults. With --regroup shards
+keep changing their groups. With --protocol only Raft groups run, and each reassignment meets a chosen mishap.
 ";
 
 /// Options of the command line.
@@ -34,6 +35,10 @@ pub struct Options {
     pub copies: bool,
     /// Run the scenario with a lasting delay. It ignores `seconds`.
     pub slow: bool,
+    /// Add constant reassignment to the run.
+    pub regroup: bool,
+    /// Run the scenario with only Raft groups and reassignments.
+    pub protocol: bool,
     /// True if the workload includes files.
     pub has_files: bool,
     pub hosts: Option<usize>,
@@ -59,6 +64,8 @@ impl Options {
             grow: false,
             copies: false,
             slow: false,
+            regroup: false,
+            protocol: false,
             has_files: true,
             hosts: None,
             minutes: None,
@@ -88,6 +95,8 @@ impl Options {
                 "--grow" => options.grow = true,
                 "--copies" => options.copies = true,
                 "--slow" => options.slow = true,
+                "--regroup" => options.regroup = true,
+                "--protocol" => options.protocol = true,
                 "--no-files" => options.has_files = false,
                 "--hosts" => options.hosts = Some(value()?.parse()?),
                 "--minutes" => options.minutes = Some(value()?.parse()?),
@@ -119,6 +128,10 @@ impl Options {
                 || (options.hosts.is_none() && options.expiries.is_none() && !options.grow && !options.copies),
             "--slow has its own hosts and workload: leave out --hosts, --expiries, --grow and --copies"
         );
+        anyhow::ensure!(
+            !options.regroup || !(options.copies || options.slow),
+            "--regroup: leave out --copies and --slow"
+        );
         Ok(options)
     }
 }
@@ -131,9 +144,37 @@ impl Options {
             None if self.grow => Plan::for_growth(seed, Duration::from_secs(self.seconds)),
             None if self.copies => Plan::for_copies(seed),
             None if self.slow => Plan::for_slowness(seed),
+            None if self.regroup => {
+                Plan::new(seed, Duration::from_secs(self.seconds), self.hosts.or(Some([3, 3, 4][seed as usize % 3])))
+            }
             None => Plan::new(seed, Duration::from_secs(self.seconds), self.hosts),
         };
-        Plan { has_files: self.has_files, ..plan }
+        let plan = if self.regroup { plan.with_regrouping() } else { plan };
+        Plan { has_files: self.has_files, is_protocol_only: self.protocol, ..plan }
+    }
+
+    /// Returns the arguments that play `seed` with these options.
+    pub fn arguments(&self, seed: u64) -> Vec<String> {
+        let hosts = self.hosts.map(|hosts| hosts as u64);
+        let numbers = [
+            ("--seed", Some(seed)),
+            ("--seconds", Some(self.seconds)),
+            ("--expiries", self.expiries),
+            ("--hosts", hosts),
+        ];
+        let switches = [
+            ("--no-files", !self.has_files),
+            ("--slow", self.slow),
+            ("--copies", self.copies),
+            ("--grow", self.grow),
+            ("--regroup", self.regroup),
+            ("--protocol", self.protocol),
+        ];
+        let numbers = numbers.into_iter().filter_map(|(flag, number)| Some([flag.to_owned(), number?.to_string()]));
+        numbers
+            .flatten()
+            .chain(switches.into_iter().filter(|(_, is_on)| *is_on).map(|(flag, _)| flag.to_owned()))
+            .collect()
     }
 }
 

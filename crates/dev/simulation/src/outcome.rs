@@ -85,10 +85,9 @@ pub struct Outcome {
     /// lost leases.
     #[serde(default)]
     pub state_events: BTreeMap<String, u64>,
-    /// Counts of the events in a run that adds and removes hosts, such as replica moves that ended. Empty in other
-    /// runs.
+    /// Counts of the events in a run that changes hosts or groups, such as replica moves that ended.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub growth_events: BTreeMap<String, u64>,
+    pub scenario_events: BTreeMap<String, u64>,
     /// Digest of everything that was sent between nodes.
     pub digest: u64,
     pub writes: u64,
@@ -113,7 +112,7 @@ impl Outcome {
             faults: BTreeMap::new(),
             operations: BTreeMap::new(),
             state_events: BTreeMap::new(),
-            growth_events: BTreeMap::new(),
+            scenario_events: BTreeMap::new(),
             digest: 0,
             writes: 0,
             bytes: 0,

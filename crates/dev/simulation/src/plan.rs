@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use conclave_cluster::BalanceOptions;
+use conclave_cluster::{BalanceOptions, FoundingOptions};
 use conclave_raft::RaftOptions;
 use conclave_workload::dice::Dice;
 use serde::Serialize;
@@ -96,6 +96,10 @@ pub struct Plan {
     pub departures: Vec<Departure>,
     /// True if the run clones a host and resets a disk. It then injects faults twice, each time for `harm`.
     pub copies: bool,
+    /// True if shards keep changing their groups. With an odd seed, the cluster begins with single groups.
+    pub regroups: bool,
+    /// True if the run has only Raft groups, without rooms, gateways and controller.
+    pub is_protocol_only: bool,
     /// If set, the run has this delay instead of random faults.
     pub slowness: Option<Slowness>,
     /// Duration of the phase in which faults are injected. The phase starts at the workload's first write. A run that
@@ -142,6 +146,8 @@ impl Plan {
             departures: Vec::new(),
             copies: false,
             slowness: None,
+            regroups: false,
+            is_protocol_only: false,
             harm: lasts.saturating_sub(HEAL),
             heal: HEAL,
             raft: raft(&mut dice),
@@ -232,6 +238,16 @@ impl Plan {
             raft: RaftOptions::default(),
             ..Plan::for_copies(seed)
         }
+    }
+
+    /// Adds constant reassignment. That needs more shards than hosts, and moments in which all hosts are healthy.
+    pub fn with_regrouping(self) -> Plan {
+        Plan { regroups: true, shards: 8, quiet: self.quiet + Duration::from_secs(3), ..self }
+    }
+
+    pub fn founding(&self) -> FoundingOptions {
+        let groups_per_host = (!self.regroups || self.seed.is_multiple_of(2)).then_some(1);
+        FoundingOptions { shard_count: self.shards, groups_per_host, ..FoundingOptions::default() }
     }
 
     /// True if the run is the growth scenario, in which hosts are added and the original hosts are replaced.

@@ -31,8 +31,9 @@ use crate::machine::{Machine, Settings, addresses_in_service};
 use crate::nemesis::Nemesis;
 use crate::outcome::{Expired, Finding, Outcome, Violated};
 use crate::plan::Plan;
+use crate::regrouping::Regrouping;
 use crate::trace::Trace;
-use crate::{client, edge, wire};
+use crate::{client, edge, protocol, wire};
 
 /// Time limit for a new cluster to serve the workload's first writes.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
@@ -75,6 +76,7 @@ struct World {
     invariants: Invariants,
     /// The scenario that adds and removes hosts. Set only once that scenario is complete.
     growth: Option<Growth>,
+    regrouping: Option<Regrouping>,
     /// For each copy of a disk that was started: its kind, and how it was refused.
     refused_copies: Vec<String>,
     stage: Arc<WorkloadSharedState>,
@@ -87,6 +89,9 @@ struct World {
 
 /// Runs the simulation that `plan` configures, and returns the result.
 pub fn run(plan: &Plan, now: Arc<Now>) -> Outcome {
+    if plan.is_protocol_only {
+        return protocol::run(plan, &now);
+    }
     let mut outcome = Outcome::new(plan);
     match World::build(plan, now) {
         Err(error) => outcome.finding = Finding::Harness(format!("{error:#}")),
@@ -118,7 +123,7 @@ impl World {
         let settings = Arc::new(Settings {
             founders: hosts[..plan.founders()].iter().map(|host| wire::address(host)).collect(),
             token: CLUSTER_TOKEN.parse()?,
-            shards: plan.shards,
+            founding: plan.founding(),
             raft: plan.raft.clone(),
             balance: plan.balance.clone(),
             network: wire::network(trace.clone(), refusing.clone()),
@@ -170,6 +175,7 @@ impl World {
             nemesis,
             invariants: Invariants::default(),
             growth: None,
+            regrouping: None,
             refused_copies: Vec::new(),
             stage,
             trace,
@@ -185,6 +191,7 @@ impl World {
         let Some(faults) = self.until(STARTUP_TIMEOUT, |world| world.stage.faults.lock().clone())? else {
             return Ok(Finding::Violations(vec!["the cluster was not born, and nothing was wrong".into()]));
         };
+        self.regrouping = plan.regroups.then(|| Regrouping::start(&mut self.sim, plan, self.machines.clone()));
         if plan.grows() {
             self.grow(plan, &faults)?;
         } else if plan.copies {
@@ -200,6 +207,7 @@ impl World {
         while self.sim.elapsed() < calm_ends {
             self.tick()?;
         }
+        self.regrouping.iter().for_each(Regrouping::stop);
         self.stage.stop.send_replace(true);
         let Some(read) = self.until(READ_WITHIN, |world| world.stage.history.lock().take())? else {
             return Ok(Finding::Violations(vec![format!("not everything could be read back within {READ_WITHIN:?}")]));
@@ -218,6 +226,9 @@ impl World {
         while self.sim.elapsed() < harm_ends && !self.stage.has_enough_faults.load(Ordering::Relaxed) {
             let now = self.sim.elapsed();
             self.nemesis.act(&mut self.sim, now, faults);
+            if let Some(regrouping) = &mut self.regrouping {
+                regrouping.interrupt(&mut self.sim, &mut self.nemesis, faults);
+            }
             self.tick()?;
         }
         Ok(())
@@ -286,7 +297,8 @@ impl World {
         outcome.faults = self.nemesis.counts.iter().map(|(kind, count)| (kind.name().to_owned(), *count)).collect();
         outcome.faults.extend(self.refused_copies.drain(..).map(|refused| (refused, 1)));
         outcome.expired = self.expired;
-        outcome.growth_events = self.growth.as_ref().map(Growth::events).unwrap_or_default();
+        outcome.scenario_events = self.growth.as_ref().map(Growth::events).unwrap_or_default();
+        outcome.scenario_events.extend(self.regrouping.iter().flat_map(Regrouping::events));
         if let Some(history) = self.history.take() {
             outcome.record_history(history);
         }

@@ -107,15 +107,7 @@ fn explain(options: &Options, outcome: &Outcome) -> Result<()> {
     for what in found.iter().take(10) {
         println!("  {kind}: {what}");
     }
-    let hosts = options.hosts.map(|hosts| format!(" --hosts {hosts}")).unwrap_or_default();
-    let expiries = options.expiries.map(|expiries| format!(" --expiries {expiries}")).unwrap_or_default();
-    let grow = if options.grow { " --grow" } else { "" };
-    let slow = if options.slow { " --slow" } else { "" };
-    let copies = if options.copies { " --copies" } else { "" };
-    println!(
-        "  replay: cargo xtask sim --seed {} --seconds {}{expiries}{grow}{copies}{slow}{hosts}",
-        outcome.seed, options.seconds
-    );
+    println!("  replay: cargo xtask sim {}", options.arguments(outcome.seed).join(" "));
     let timeline = child::timeline(options, outcome.seed)?;
     println!("  timeline: {}", timeline.display());
     Ok(())

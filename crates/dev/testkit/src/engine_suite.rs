@@ -17,6 +17,7 @@ pub use staging::{
     a_replaced_range_survives_reopening, an_abandoned_range_replacement_changes_nothing,
     installing_staged_keys_replaces_only_their_range, range_replacement_rejects_keys_out_of_order_or_out_of_range,
     readers_see_the_whole_old_range_or_the_whole_new_one, replacing_a_range_with_no_keys_clears_it,
+    several_ranges_are_replaced_in_any_order_except_the_skipped_ones,
 };
 
 /// Generates a `#[test]` for each function of [`engine_suite`](mod@crate::engine_suite).
@@ -47,6 +48,7 @@ macro_rules! engine_suite {
             concurrent_writes_are_all_stored,
             statistics_count_what_was_written,
             installing_staged_keys_replaces_only_their_range,
+            several_ranges_are_replaced_in_any_order_except_the_skipped_ones,
             replacing_a_range_with_no_keys_clears_it,
             a_replaced_range_survives_reopening,
             an_abandoned_range_replacement_changes_nothing,

@@ -144,6 +144,10 @@ impl Engine for FaultyEngine {
         self.engine.damage()
     }
 
+    fn estimate_bytes(&self, family: Family, ranges: &[KeyRange]) -> Vec<u64> {
+        self.engine.estimate_bytes(family, ranges)
+    }
+
     fn stats(&self) -> EngineStats {
         self.engine.stats()
     }

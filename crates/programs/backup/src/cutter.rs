@@ -63,7 +63,7 @@ impl Cutter {
     }
 
     pub fn push(&mut self, record: BackupRecord) -> Result<()> {
-        let room = room_of(self.shard.group(), &record.key);
+        let room = room_of(self.shard, &record.key);
         if room != self.room {
             let chance = |ended: RoomUid| xxh3_64(ended.to_string().as_bytes()) % SHARED_PART_BYTES;
             if room.is_none() || self.room.is_none_or(|ended| chance(ended) < self.room_bytes) {
@@ -79,7 +79,7 @@ impl Cutter {
         // Keep the bulk of a large room apart from its header and from small rooms, which change more often.
         let becomes_large = (self.room_bytes..self.room_bytes + bytes).contains(&SHARED_PART_BYTES);
         // A damaged part that holds only the content of files costs only those files.
-        let is_content = |record: &BackupRecord| content_of(self.shard.group(), &record.key).is_some();
+        let is_content = |record: &BackupRecord| content_of(self.shard, &record.key).is_some();
         let begins_content =
             self.room_bytes >= SHARED_PART_BYTES && is_content(&record) && !self.part.last().is_some_and(is_content);
         if becomes_large || begins_content {
@@ -110,7 +110,7 @@ impl Cutter {
     }
 
     fn describe(&mut self, room: RoomUid, record: &BackupRecord) -> Result<()> {
-        match (meaning(self.shard.group(), room, &record.key, record.value.clone())?, self.header) {
+        match (meaning(self.shard, room, &record.key, record.value.clone())?, self.header) {
             (Meaning::RoomHeader { state, revision, has_documents }, _) => {
                 self.header = Some((state, revision.0, has_documents))
             }

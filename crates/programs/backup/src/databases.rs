@@ -4,7 +4,7 @@ use bytes::Bytes;
 use conclave_proto::internal::v1::DatabaseHead;
 use conclave_room::backup::{entry, entry_key};
 use conclave_types::system::ROOM_PREFIX;
-use conclave_types::{GroupId, RoomUid};
+use conclave_types::{RoomUid, ShardId};
 use prost::Message;
 
 /// Returns the uid of the room whose databases the room with this name stores.
@@ -13,9 +13,9 @@ pub fn owner(room: &str) -> Option<&str> {
 }
 
 /// Returns the key of the record that describes the file's database.
-pub fn head_key(group: GroupId, room: RoomUid, path: &str) -> Option<Vec<u8>> {
+pub fn head_key(shard: ShardId, room: RoomUid, path: &str) -> Option<Vec<u8>> {
     let (id, _) = path.strip_prefix("log/")?.split_once('/')?;
-    Some(entry_key(group, room, &format!("heads/{id}").parse().ok()?))
+    Some(entry_key(shard, room, &format!("heads/{id}").parse().ok()?))
 }
 
 /// Returns the name in such a record, such as `databases/shop`.

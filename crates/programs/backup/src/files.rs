@@ -49,7 +49,7 @@ impl SavedFiles {
     }
 
     pub async fn copy(&mut self, content: &FileContent, target: &mut dyn Write) -> Result<()> {
-        let keys = part_range(self.index.group(self.room), self.room, content.id);
+        let keys = part_range(self.index.shard(self.room), self.room, content.id);
         let mut copied = (0, 0);
         for holder in self.index.parts(&keys).iter().filter(|_| content.size_bytes > 0) {
             for record in self.index.records(holder, &keys).await? {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use conclave_proto::internal::v1::{BackupRecord, BackupRecords};
 use conclave_room::File;
 use conclave_room::backup::files;
-use conclave_types::{FilePath, GroupId, RoomUid};
+use conclave_types::{FilePath, RoomUid, ShardId};
 use futures::TryStreamExt;
 use prost::Message;
 
@@ -48,8 +48,8 @@ impl Index {
         })
     }
 
-    pub fn group(&self, room: RoomUid) -> GroupId {
-        conclave_placement::shard_of(room.slot, self.shards).group()
+    pub fn shard(&self, room: RoomUid) -> ShardId {
+        conclave_placement::shard_of(room.slot, self.shards)
     }
 
     /// Returns the parts that may have records in `keys`, in order.
@@ -70,19 +70,19 @@ impl Index {
 
     /// Returns the name of the database to which a file of a table server's room belongs.
     pub async fn database(&mut self, room: RoomUid, path: &str) -> Result<Option<String>> {
-        let Some(key) = databases::head_key(self.group(room), room, path) else { return Ok(None) };
+        let Some(key) = databases::head_key(self.shard(room), room, path) else { return Ok(None) };
         let keys = key.clone()..[key, vec![0]].concat();
         let Some(part) = self.parts(&keys).pop() else { return Ok(None) };
         Ok(self.records(&part, &keys).await?.pop().and_then(|record| databases::name(record.value)))
     }
 
     pub async fn files(&mut self, room: RoomUid, prefix: &str) -> Result<Vec<(FilePath, File)>> {
-        let group = self.group(room);
-        let keys = files::file_range(group, room, prefix);
+        let shard = self.shard(room);
+        let keys = files::file_range(shard, room, prefix);
         let mut found = Vec::new();
         for part in self.parts(&keys) {
             for record in self.records(&part, &keys).await? {
-                found.push(files::file(group, &record.key, record.value)?);
+                found.push(files::file(shard, &record.key, record.value)?);
             }
         }
         Ok(found)

@@ -13,7 +13,7 @@ use std::ops::RangeInclusive;
 use anyhow::{Context, Result};
 use conclave_room::backup::files::content_of;
 use conclave_room::backup::{own_ranges, room_of};
-use conclave_types::{ContentId, GroupId, RoomUid, ShardId};
+use conclave_types::{ContentId, RoomUid, ShardId};
 use serde::Serialize;
 
 use crate::index::Index;
@@ -36,7 +36,7 @@ pub struct Loss {
 #[derive(Default)]
 pub(crate) struct Losses {
     pub named: Vec<Loss>,
-    pub shards: BTreeSet<GroupId>,
+    pub shards: BTreeSet<ShardId>,
     pub rooms: BTreeSet<RoomUid>,
     /// The content whose records are incomplete.
     pub content: BTreeMap<RoomUid, Vec<RangeInclusive<ContentId>>>,
@@ -60,7 +60,7 @@ impl Losses {
         for entry in lost {
             match entry {
                 Entry::Records { shard, first, last, .. } => {
-                    losses.add_records(&index, ShardId(*shard).group(), [&hex::decode(first)?, &hex::decode(last)?])
+                    losses.add_records(&index, ShardId(*shard), [&hex::decode(first)?, &hex::decode(last)?])
                 }
                 Entry::Object { key, .. } | Entry::MissingObject { key } => {
                     let (room, content) = owner_of(key)?;
@@ -69,7 +69,7 @@ impl Losses {
                 Entry::Room(_) => {}
             }
         }
-        losses.rooms.extend(index.rooms.keys().filter(|room| losses.shards.contains(&index.group(**room))));
+        losses.rooms.extend(index.rooms.keys().filter(|room| losses.shards.contains(&index.shard(**room))));
         for (uid, room) in index.rooms.clone().into_iter().filter(|(uid, _)| is_wanted(*uid)) {
             losses.name(&mut index, uid, &room).await?;
         }
@@ -78,20 +78,20 @@ impl Losses {
         Ok(losses)
     }
 
-    fn add_records(&mut self, index: &Index, group: GroupId, keys: [&[u8]; 2]) {
-        let [Some(first), Some(last)] = keys.map(|key| room_of(group, key)) else {
-            self.shards.insert(group);
+    fn add_records(&mut self, index: &Index, shard: ShardId, keys: [&[u8]; 2]) {
+        let [Some(first), Some(last)] = keys.map(|key| room_of(shard, key)) else {
+            self.shards.insert(shard);
             return;
         };
-        if let [Some(from), Some(to)] = keys.map(|key| content_of(group, key))
+        if let [Some(from), Some(to)] = keys.map(|key| content_of(shard, key))
             && first == last
         {
             self.content.entry(first).or_default().push(from..=to);
             return;
         }
-        let [_, documents] = own_ranges(group, first);
+        let [_, documents] = own_ranges(shard, first);
         let has_only_documents = keys[0] >= documents.start.as_slice();
-        let rooms = index.rooms.range(first..=last).filter(|(uid, _)| index.group(**uid) == group);
+        let rooms = index.rooms.range(first..=last).filter(|(uid, _)| index.shard(**uid) == shard);
         self.rooms.extend(
             rooms.filter(|(_, room)| !has_only_documents || room.has_documents != Some(false)).map(|(uid, _)| uid),
         );

@@ -23,9 +23,9 @@ use crate::{DEFAULT_PATIENCE, PARTS_AT_ONCE, databases};
 pub fn size_bytes(engine: &dyn Engine, table: &ClusterTable) -> Result<u64> {
     let tables = Tables(engine);
     let mut bytes = 0;
-    for group in table.shards().map(|(shard, _)| shard.group()) {
-        for room in rooms(&tables, group)? {
-            if let Some(view) = read::FilesView::open(&tables, group, room)? {
+    for shard in table.shards().map(|(shard, _)| shard) {
+        for room in rooms(&tables, shard)? {
+            if let Some(view) = read::FilesView::open(&tables, shard, room)? {
                 bytes += view.header()?.object_bytes;
             }
         }
@@ -43,8 +43,8 @@ pub async fn copy(
     let tables = Tables(engine);
     let progress = Progress::new("copied", size_bytes(engine, table)?);
     let mut losses = Vec::new();
-    for group in table.shards().map(|(shard, _)| shard.group()) {
-        for room in rooms(&tables, group)? {
+    for shard in table.shards().map(|(shard, _)| shard) {
+        for room in rooms(&tables, shard)? {
             let lost = RefCell::new(BTreeSet::new());
             let copy = async |needed: NeededObject| {
                 if !copy_one(&objects, sources, &table.cluster.to_string(), &needed).await? {
@@ -53,7 +53,7 @@ pub async fn copy(
                 progress.add(needed.size_bytes as usize);
                 anyhow::Ok(())
             };
-            stream::iter(needed_objects(&tables, group, room)?)
+            stream::iter(needed_objects(&tables, shard, room)?)
                 .map(Ok)
                 .try_for_each_concurrent(PARTS_AT_ONCE, &copy)
                 .await?;
@@ -67,11 +67,11 @@ pub async fn copy(
 }
 
 fn loss(tables: &Tables<'_>, table: &ClusterTable, room: RoomUid, path: String) -> Result<Option<Loss>> {
-    let group_of = |room: RoomUid| conclave_placement::shard_of(room.slot, table.shard_count()).group();
-    let find = |room| read::room(tables, group_of(room), room);
+    let shard_of = |room: RoomUid| conclave_placement::shard_of(room.slot, table.shard_count());
+    let find = |room| read::room(tables, shard_of(room), room);
     let Some(found) = find(room)? else { return Ok(None) };
     let owner = databases::owner(found.name.as_str()).and_then(|uid| uid.parse().ok()).map(find).transpose()?.flatten();
-    let head = databases::head_key(group_of(room), room, &path).filter(|_| owner.is_some());
+    let head = databases::head_key(shard_of(room), room, &path).filter(|_| owner.is_some());
     let database = head.map(|key| tables.get(&key)).transpose()?.flatten().and_then(databases::name);
     Ok(Some(Loss {
         project: found.project.to_string(),

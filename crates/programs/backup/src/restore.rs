@@ -136,17 +136,17 @@ impl Restore {
 }
 
 fn remove_remains(tables: &Tables<'_>, shards: u16, losses: &Losses) -> Result<()> {
-    let group_of = |room: &RoomUid| conclave_placement::shard_of(room.slot, shards).group();
-    let rooms = losses.rooms.iter().flat_map(|room| own_ranges(group_of(room), *room));
+    let shard_of = |room: &RoomUid| conclave_placement::shard_of(room.slot, shards);
+    let rooms = losses.rooms.iter().flat_map(|room| own_ranges(shard_of(room), *room));
     rooms.chain(losses.shards.iter().copied().map(shard_range)).try_for_each(|keys| tables.delete(keys))?;
     for (room, ranges) in &losses.content {
         for lost in ranges {
-            tables.write(salvage::forget_content(tables, group_of(room), *room, lost)?)?;
+            tables.write(salvage::forget_content(tables, shard_of(room), *room, lost)?)?;
         }
     }
-    for group in losses.rooms.iter().chain(losses.content.keys()).map(group_of).collect::<BTreeSet<_>>() {
-        tables.write(salvage::forget_rooms(tables, group, &losses.rooms)?)?;
-        tables.write(salvage::recount(tables, group)?)?;
+    for shard in losses.rooms.iter().chain(losses.content.keys()).map(shard_of).collect::<BTreeSet<_>>() {
+        tables.write(salvage::forget_rooms(tables, shard, &losses.rooms)?)?;
+        tables.write(salvage::recount(tables, shard)?)?;
     }
     Ok(())
 }

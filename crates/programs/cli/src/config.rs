@@ -90,6 +90,8 @@ pub struct ClusterConfig {
     pub token: ClusterToken,
     /// Number of shards of a new cluster; an existing cluster keeps its number.
     pub shards: u16,
+    /// `None` gives each shard of a new cluster its own group.
+    pub groups_per_host: Option<u16>,
     /// First project of a new cluster.
     pub project: ProjectId,
     pub timings: RaftTimings,
@@ -231,6 +233,7 @@ pub fn load_host(flags: &HostFlags, environment: &[(String, String)]) -> Result<
         cluster: ClusterConfig {
             token: given_token.preferred().clone(),
             shards: layers.required(&options::CLUSTER_SHARDS, parse::shards)?,
+            groups_per_host: layers.required(&options::CLUSTER_GROUPS_PER_HOST, parse::groups_per_host)?,
             project: layers.required(&options::CLUSTER_PROJECT, parse::project)?,
             timings: timings(&layers)?,
             version_interval: layers

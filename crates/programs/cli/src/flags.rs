@@ -30,6 +30,7 @@ mod participants;
 mod project;
 mod queue;
 mod recover;
+pub mod regroup;
 mod roles;
 mod room;
 mod room_keys;
@@ -256,6 +257,11 @@ pub enum Command {
     Node {
         #[command(subcommand)]
         command: NodeCommand,
+    },
+    /// Start or pause the merging and splitting of Raft groups, or isolate a shard (needs the cluster token)
+    Regroup {
+        #[command(subcommand)]
+        command: regroup::RegroupCommand,
     },
     /// Make a new cluster from the data folder of one stopped host, and report what may be lost
     Recover(Box<RecoverArgs>),

@@ -101,6 +101,7 @@ async fn run(command: Command) -> Result<()> {
         Command::Leader(leader) => verbs::operator::print_leader(leader).await,
         Command::Status(status) => verbs::status::print_status(status).await,
         Command::Node { command } => verbs::node::run(command).await,
+        Command::Regroup { command } => Box::pin(verbs::regroup::run(command)).await,
         Command::ClusterToken { command } => Box::pin(verbs::cluster_token::run(command)).await,
         Command::Recover(arguments) => Box::pin(verbs::recover::run(&arguments)).await,
         Command::Backup { command } => Box::pin(roles::run_backup(command)).await,

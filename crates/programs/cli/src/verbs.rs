@@ -10,6 +10,7 @@ pub mod parc;
 pub mod projects;
 pub mod providers;
 pub mod recover;
+pub mod regroup;
 pub mod revocations;
 pub mod routes;
 pub mod runs;

@@ -31,8 +31,8 @@ pub struct Tracker {
 struct Duties {
     replicas: u32,
     leads: u32,
-    /// The serving groups that have no healthy majority without the host.
-    needed_by: Vec<GroupId>,
+    /// The number of shards of each serving group that has no healthy majority without the host.
+    needed_by: Vec<u32>,
     is_in_down_group: bool,
     is_in_election: bool,
     receives: bool,
@@ -49,16 +49,19 @@ impl Tracker {
             id: table.cluster.to_string(),
             time: time(survey.time_ms),
             replication: table.replication as u32,
+            regroups: table.grouping.regroups,
+            regrouping_advice: balance::regrouping_advice(&health).unwrap_or_default(),
             ..Default::default()
         };
-        for group in table.groups() {
+        self.leaderless_since_ms.retain(|group, _| *group == GroupId::META || table.placement(*group).is_some());
+        let mut groups = BTreeMap::new();
+        // No room depends on an empty group.
+        for group in table.groups().filter(|group| *group == GroupId::META || !table.shards_of(*group).is_empty()) {
             let state = self.state_of(&health, group, survey.time_ms);
-            let shard = describe_group(&health, group, state, &indexes, &mut duties);
-            match group.shard() {
-                Some(_) => status.shards.push(shard),
-                None => status.metadata_group = Some(shard),
-            }
+            groups.insert(group, describe_group(&health, group, state, &indexes, &mut duties));
         }
+        status.shards = table.grouping.group_of.iter().map(|group| groups[group].clone()).collect();
+        status.metadata_group = groups.remove(&GroupId::META);
         self.add_moves(&mut status, table, survey, &indexes);
         for host in status.moves.iter().filter_map(|moving| moving.to_host) {
             duties[host as usize].receives = true;
@@ -102,8 +105,12 @@ impl Tracker {
         let progress = balance::progress(table, &survey.reports);
         let index = |node: Option<NodeUuid>| indexes.get(&node?).copied();
         let mut add = |group: GroupId, from, to, step, entries_behind| {
-            let shard = group.shard().map(|shard| shard.0.into());
-            status.moves.push(ClusterMove { shard, from_host: index(from), to_host: index(to), step, entries_behind });
+            let (shard, group) = (table.shards_of(group).first().map(|shard| shard.0.into()), number_of(group));
+            // Without a shard, an empty group would pass for the metadata group.
+            if shard.is_some() || group.is_none() {
+                let (from_host, to_host) = (index(from), index(to));
+                status.moves.push(ClusterMove { shard, group, from_host, to_host, step, entries_behind });
+            }
         };
         for running in &progress.running {
             add(running.group, running.from, running.to, running.step.to_string(), running.entries_behind);
@@ -157,7 +164,7 @@ impl Tracker {
 
 impl Duties {
     fn judge_stop(&self, state: cluster_host::State) -> (Stop, String) {
-        let shards = self.needed_by.iter().filter_map(|group| group.shard()).count();
+        let shards = self.needed_by.iter().sum::<u32>() as usize;
         let (stop, reason) = match state {
             _ if shards > 0 => return (Stop::Unsafe, format!("{} would stop", count(shards, "shard"))),
             _ if !self.needed_by.is_empty() => (Stop::Unsafe, "the metadata group would stop"),
@@ -183,6 +190,7 @@ fn describe_group(
 ) -> ClusterShard {
     let leader = health.leader(group).filter(|_| matches!(state, State::Healthy | State::Degraded));
     let healthy = health.healthy_voters(group);
+    let shards = health.table.shards_of(group).len() as u32;
     let incoming = health.table.moves.running.get(&group).and_then(|running| running.to);
     let describe = |replica: Replica| {
         let host = *indexes.get(&replica.node)?;
@@ -196,17 +204,21 @@ fn describe_group(
         let duties = &mut duties[host as usize];
         let others = healthy.iter().filter(|other| other.node != replica.node).count();
         if role != Role::Missing && leader.is_some_and(|(_, leader)| 2 * others <= leader.voters.len()) {
-            duties.needed_by.push(group);
+            duties.needed_by.push(shards);
         }
-        duties.replicas += 1;
-        duties.leads += u32::from(role == Role::Leader && group != GroupId::META);
+        duties.replicas += shards.max(1);
+        duties.leads += if role == Role::Leader { shards } else { 0 };
         duties.is_in_down_group |= state == State::Down;
         duties.is_in_election |= state == State::Electing;
         duties.receives |= role == Role::Rebuilding;
         Some(ClusterReplica { host, role: role.into() })
     };
     let replicas = health.table.replicas_that_must_run(group).filter_map(describe).collect();
-    ClusterShard { state: state.into(), replicas, writes_per_second: 0.0 }
+    ClusterShard { state: state.into(), replicas, writes_per_second: 0.0, group: number_of(group) }
+}
+
+fn number_of(group: GroupId) -> Option<u32> {
+    (group != GroupId::META).then(|| group.public_number().into())
 }
 
 fn display_name<'a>(table: &ClusterTable, address: &'a str) -> &'a str {

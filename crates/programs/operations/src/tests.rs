@@ -1,7 +1,7 @@
 //! Checks verdicts, "safe to stop?" and events for a cluster of three hosts and one shard.
 
 use conclave_cluster::table::TableRevision;
-use conclave_cluster::{ClusterTable, Node, NodeState, Replica, Secret, Shard, ShardState};
+use conclave_cluster::{ClusterTable, GroupState, Node, NodeState, Placement, Replica, Secret};
 use conclave_proto::internal::v1::{ExchangeLoadResponse, GetHostStatusResponse, ShardStatus};
 use conclave_proto::v1::cluster_host::Stop::{self, Safe, Unsafe, Wait};
 use conclave_proto::v1::{ClusterSeverity as Severity, HostDisk};
@@ -32,12 +32,12 @@ fn table() -> ClusterTable {
         next_replica: ReplicaId(20),
         nodes: HOSTS.map(node).into(),
         meta_replicas: replicas(0),
-        shards: vec![Shard {
+        grouping: conclave_cluster::Grouping::single(vec![Placement {
             epoch: Epoch(1),
-            state: ShardState::Active,
+            state: GroupState::Active,
             replicas: replicas(10),
             preferred_leader: ReplicaId(11),
-        }],
+        }]),
         projects: Default::default(),
         token_keys: Default::default(),
         access: Default::default(),

@@ -1,25 +1,26 @@
 //! Applies a command to the cluster table. The result depends only on the table and the command, so every replica of
 //! the metadata group computes the same table.
 
+pub(crate) mod groups;
 pub(crate) mod moves;
 mod new_store;
 mod node_state;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 
-use conclave_types::{ClusterUuid, Epoch, FeatureLevel, GroupId, NodeUuid, ProjectId, ReplicaId, ShardId};
+use conclave_types::{ClusterUuid, FeatureLevel, GroupId, NodeUuid, ProjectId, ShardId};
 
 use crate::access::{self, Access, AccessRefusal};
-use crate::command::{Bootstrap, MetaCommand, PlannedShard};
-use crate::identity::store::FIRST_STORE;
+use crate::command::{Bootstrap, MetaCommand};
 use crate::table::{
-    ClusterTable, FIRST_ALLOCATED_REPLICA, KeyId, Moves, Node, NodeState, Replica, Shard, ShardState, TableError,
-    TableRevision, TokenKey, check_address,
+    ClusterTable, FIRST_ALLOCATED_REPLICA, KeyId, Moves, Node, NodeState, TableError, TableRevision, TokenKey,
+    check_address,
 };
 
 /// The feature level from which replicas can move between hosts.
 pub const MOVES_FEATURE_LEVEL: FeatureLevel = FeatureLevel(2);
+/// The feature level from which a group can carry several shards.
+pub const GROUPS_FEATURE_LEVEL: FeatureLevel = FeatureLevel(4);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[expect(clippy::large_enum_variant, reason = "the table changes rarely, and callers unpack the result at once")]
@@ -58,9 +59,11 @@ pub enum MetaRefusal {
         "node {node} lost its store {lost}, which held the only replica of {group}: nobody can give it back; restore \
          that store (the node's log says where it lies), or found a new cluster"
     )]
-    OnlyReplica { node: NodeUuid, lost: u32, group: LostGroup },
-    #[error("shard {} does not exist", .0.0)]
-    UnknownShard(ShardId),
+    OnlyReplica { node: NodeUuid, lost: u32, group: GroupId },
+    #[error("{0} does not exist")]
+    UnknownGroup(GroupId),
+    #[error("shard {} does not exist: the shards of this cluster are 0 to {}", shard.0, count - 1)]
+    UnknownShard { shard: ShardId, count: u16 },
     #[error("token key {0} exists already with another secret or project")]
     KeyTaken(KeyId),
     #[error("the cluster's table has changed since its nodes were asked which feature level they understand")]
@@ -69,28 +72,6 @@ pub enum MetaRefusal {
     Access(#[from] AccessRefusal),
     #[error(transparent)]
     Invalid(#[from] TableError),
-}
-
-/// A Raft group that has no majority without the replica on a lost store.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LostGroup {
-    Metadata,
-    Shard(ShardId),
-}
-
-impl From<GroupId> for LostGroup {
-    fn from(group: GroupId) -> Self {
-        group.shard().map_or(LostGroup::Metadata, LostGroup::Shard)
-    }
-}
-
-impl fmt::Display for LostGroup {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            LostGroup::Metadata => f.write_str("the metadata group"),
-            LostGroup::Shard(shard) => write!(f, "shard {}", shard.0),
-        }
-    }
 }
 
 /// Returns the table that results from applying `command`.
@@ -110,7 +91,10 @@ pub fn apply(table: Option<&ClusterTable>, command: &MetaCommand) -> Result<Appl
         MetaCommand::RegisterNode { node, address, zone, store } => {
             register_node(&mut next, *node, address, zone, *store)?;
         }
-        MetaCommand::ActivateShard { shard } => activate_shard(&mut next, *shard)?,
+        MetaCommand::ActivateGroup { group } => groups::activate(&mut next, *group)?,
+        MetaCommand::ChangeGroups(change) => groups::change(&mut next, change)?,
+        MetaCommand::SetRegrouping { regroups } => groups::supported(&mut next)?.regroups = *regroups,
+        MetaCommand::IsolateShard { shard, isolation } => groups::isolate(&mut next, *shard, *isolation)?,
         MetaCommand::CreateProject { project } => {
             next.projects.insert(project.clone());
         }
@@ -134,7 +118,7 @@ pub fn apply(table: Option<&ClusterTable>, command: &MetaCommand) -> Result<Appl
 
 fn found(bootstrap: &Bootstrap) -> Result<ClusterTable, MetaRefusal> {
     let mut next_replica = FIRST_ALLOCATED_REPLICA;
-    let shards = bootstrap.shards.iter().map(|planned| shard(planned, &mut next_replica)).collect::<Result<_, _>>()?;
+    let grouping = groups::found(bootstrap, &mut next_replica)?;
     let nodes: BTreeMap<NodeUuid, Node> = bootstrap.nodes.iter().map(|node| (node.node, node.clone())).collect();
     if nodes.len() != bootstrap.nodes.len() {
         return Err(TableError::new("nodes", "holds one twice").into());
@@ -145,13 +129,12 @@ fn found(bootstrap: &Bootstrap) -> Result<ClusterTable, MetaRefusal> {
         revision: TableRevision(1),
         replication: bootstrap.replication,
         secret: bootstrap.secret.clone(),
-        // Start at the lowest feature level (the set of features that the cluster may use). The initial hosts have not
-        // yet reported which level they support.
-        feature_level: FeatureLevel::FIRST,
+        // Only founders that all support shared groups found a cluster that regroups.
+        feature_level: if grouping.regroups { GROUPS_FEATURE_LEVEL } else { FeatureLevel::FIRST },
         next_replica,
         nodes,
         meta_replicas: bootstrap.meta_replicas.clone(),
-        shards,
+        grouping,
         projects: BTreeSet::from([project]),
         token_keys: BTreeMap::from([(bootstrap.token_key.kid.clone(), bootstrap.token_key.clone())]),
         token_history: Default::default(),
@@ -160,23 +143,6 @@ fn found(bootstrap: &Bootstrap) -> Result<ClusterTable, MetaRefusal> {
     };
     table.check()?;
     Ok(table)
-}
-
-fn shard(planned: &PlannedShard, next_replica: &mut ReplicaId) -> Result<Shard, TableError> {
-    let replicas: Vec<Replica> = planned
-        .nodes
-        .iter()
-        .map(|node| {
-            let replica = *next_replica;
-            next_replica.0 += 1;
-            Replica { replica, node: *node, store: FIRST_STORE }
-        })
-        .collect();
-    let preferred = replicas
-        .get(planned.preferred_leader)
-        .ok_or_else(|| TableError::new("shards.preferred_leader", "must be one of the shard's replicas"))?;
-    let preferred_leader = preferred.replica;
-    Ok(Shard { epoch: Epoch(1), state: ShardState::Creating, replicas, preferred_leader })
 }
 
 fn register_node(
@@ -204,13 +170,6 @@ fn register_node(
         (lost, given) if given > lost => new_store::replace_lost_replicas(table, node, lost, given),
         _ => Ok(()),
     }
-}
-
-fn activate_shard(table: &mut ClusterTable, shard: ShardId) -> Result<(), MetaRefusal> {
-    let row = table.shards.get_mut(usize::from(shard.0)).ok_or(MetaRefusal::UnknownShard(shard))?;
-    row.state = ShardState::Active;
-    new_store::replace_lost_shard_replicas(row, &table.nodes, &mut table.next_replica);
-    Ok(())
 }
 
 fn create_token_key(table: &mut ClusterTable, key: &TokenKey) -> Result<(), MetaRefusal> {
@@ -245,7 +204,11 @@ pub(crate) fn require_replica_move_support(table: &ClusterTable) -> Result<(), T
 
 #[cfg(test)]
 pub(crate) mod tests {
+    use conclave_types::ReplicaId;
+
     use super::*;
+    use crate::command::PlannedGroup;
+    use crate::table::GroupState;
     use crate::table::Secret;
     use crate::table::tests::sample;
 
@@ -258,7 +221,8 @@ pub(crate) mod tests {
             secret: table.secret,
             nodes: table.nodes.into_values().collect(),
             meta_replicas: table.meta_replicas,
-            shards: vec![PlannedShard { nodes, preferred_leader: 1 }; 4],
+            grouped_shards: None,
+            groups: vec![PlannedGroup { nodes, preferred_leader: 1 }; 4],
             project: "demo".parse().unwrap(),
             token_key: table.token_keys.into_values().next().unwrap(),
         }
@@ -280,7 +244,7 @@ pub(crate) mod tests {
                 zone: "b".into(),
                 store: 1,
             },
-            MetaCommand::ActivateShard { shard: ShardId(3) },
+            MetaCommand::ActivateGroup { group: ShardId(3).single_group() },
             MetaCommand::CreateProject { project: "other".parse().unwrap() },
             MetaCommand::CreateTokenKey { key },
             MetaCommand::RaiseFeatureLevel { level: FeatureLevel(2), asked: TableRevision(5) },
@@ -292,7 +256,7 @@ pub(crate) mod tests {
                 end: Vec::new(),
                 reverse: Vec::new(),
                 begin: vec![crate::command::PendingReplicaMove {
-                    group: ShardId(3).group(),
+                    group: ShardId(3).single_group(),
                     from: Some(NodeUuid([1; 16])),
                     to: Some(NodeUuid([4; 16])),
                 }],
@@ -322,7 +286,7 @@ pub(crate) mod tests {
         }
         let table = table.unwrap();
         assert_eq!(table.nodes.len(), 4);
-        assert_eq!(table.shards[3].state, ShardState::Active);
+        assert_eq!(table.grouping[3].state, GroupState::Active);
         assert_eq!(table.token_keys.len(), 2);
         assert_eq!(table.feature_level, FeatureLevel(2));
         let lower = MetaCommand::RaiseFeatureLevel { level: FeatureLevel::FIRST, asked: table.revision };
@@ -342,13 +306,18 @@ pub(crate) mod tests {
     #[test]
     fn bootstrap_assigns_unique_replica_ids_starting_at_1000() {
         let table = founded();
-        let mut ids: Vec<u64> =
-            table.shards.iter().flat_map(|shard| &shard.replicas).map(|replica| replica.replica.0).collect();
+        let mut ids: Vec<u64> = table
+            .grouping
+            .placements
+            .values()
+            .flat_map(|shard| &shard.replicas)
+            .map(|replica| replica.replica.0)
+            .collect();
         assert_eq!(ids, (1_000..1_012).collect::<Vec<_>>());
         ids.dedup();
         assert_eq!(ids.len(), 12);
         assert_eq!(table.next_replica, ReplicaId(1_012));
-        assert_eq!(table.shards[1].preferred_leader, ReplicaId(1_004));
+        assert_eq!(table.grouping[1].preferred_leader, ReplicaId(1_004));
     }
 
     #[test]
@@ -376,8 +345,8 @@ pub(crate) mod tests {
                 other => panic!("{other:?}"),
             }
         };
-        assert_eq!(refused(|bad| bad.shards[0].preferred_leader = 3), "shards.preferred_leader");
-        assert_eq!(refused(|bad| bad.shards.truncate(3)), "shard_count");
+        assert_eq!(refused(|bad| bad.groups[0].preferred_leader = 3), "shards.preferred_leader");
+        assert_eq!(refused(|bad| bad.groups.truncate(3)), "shard_count");
         assert_eq!(refused(|bad| bad.nodes.push(bad.nodes[0].clone())), "nodes");
         assert_eq!(refused(|bad| bad.nodes.truncate(2)), "replication");
         assert_eq!(refused(|bad| bad.token_key.project = "other".parse().unwrap()), "token_key.project");
@@ -407,7 +376,7 @@ pub(crate) mod tests {
         let kid = key.kid.clone();
         let refused = apply(Some(&table), &MetaCommand::CreateTokenKey { key });
         assert_eq!(refused, Err(MetaRefusal::KeyTaken(kid)));
-        let refused = apply(Some(&table), &MetaCommand::ActivateShard { shard: ShardId(4) });
-        assert_eq!(refused, Err(MetaRefusal::UnknownShard(ShardId(4))));
+        let refused = apply(Some(&table), &MetaCommand::ActivateGroup { group: ShardId(4).single_group() });
+        assert_eq!(refused, Err(MetaRefusal::UnknownGroup(ShardId(4).single_group())));
     }
 }

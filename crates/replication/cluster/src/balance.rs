@@ -1,4 +1,4 @@
-//! The controller, which moves replicas and leaders between hosts to balance them across the cluster.
+//! The controller, which moves replicas and leaders between hosts, and shards between groups.
 //!
 //! The controller runs on the leader of the metadata group. It repeats three steps: ask all hosts for their status,
 //! decide what to move, and commit the decisions as one command. The controller only changes the cluster table; each
@@ -10,8 +10,10 @@ mod avoided;
 mod decide;
 mod health;
 mod leaders;
+mod load;
 mod plan;
 mod progress;
+mod regroup;
 #[cfg(test)]
 mod tests;
 
@@ -24,7 +26,7 @@ use conclave_types::{GroupId, NodeUuid};
 use futures::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::apply::{LostGroup, MOVES_FEATURE_LEVEL};
+use crate::apply::MOVES_FEATURE_LEVEL;
 use crate::client::MetaClient;
 pub use crate::command::PendingReplicaMove;
 use crate::command::{ChangePlacement, MetaCommand};
@@ -33,8 +35,10 @@ use crate::table::ClusterTable;
 use avoided::AvoidedMoveTargets;
 use decide::{Rules, Waits, decide};
 pub use health::Health;
-use leaders::LoadMeter;
+use load::LoadMeter;
 pub use progress::{MoveProgress, MoveStep, Progress, progress};
+use regroup::Regrouper;
+pub use regroup::{is_regrouping, regrouping_advice};
 
 /// Pause between two rounds of balancing decisions, while replicas or leaders are moving.
 const BUSY_INTERVAL: Duration = Duration::from_millis(200);
@@ -76,12 +80,12 @@ pub async fn ask_hosts(client: &MetaClient, table: &ClusterTable) -> Reports {
     join_all(asked).await.into_iter().flatten().collect()
 }
 
-/// Returns a group that has no healthy majority without `node`. Checks the metadata group and the node's own shards.
+/// Returns a group that has no healthy majority without `node`. Checks the metadata group and the node's own groups.
 pub(crate) fn group_lacking_majority_without_node(
     table: &ClusterTable,
     reports: &Reports,
     node: NodeUuid,
-) -> Option<LostGroup> {
+) -> Option<GroupId> {
     let health = Health::new(table, reports);
     let is_concerned = |group: GroupId| {
         group == GroupId::META || table.replicas_that_must_run(group).any(|replica| replica.node == node)
@@ -90,7 +94,7 @@ pub(crate) fn group_lacking_majority_without_node(
         let others = health.healthy_voters(group).into_iter().filter(|replica| replica.node != node).count();
         health.leader(group).is_some_and(|(_, leader)| 2 * others > leader.voters.len())
     };
-    table.groups().find(|group| is_concerned(*group) && !has_majority(*group)).map(LostGroup::from)
+    table.groups().find(|group| is_concerned(*group) && !has_majority(*group))
 }
 
 pub(crate) struct Controller {
@@ -108,6 +112,7 @@ struct Memory {
     avoided: AvoidedMoveTargets,
     ready: Since,
     load: LoadMeter,
+    regrouper: Regrouper,
 }
 
 /// Records, for each node, the time since which a condition has been continuously true.
@@ -181,6 +186,16 @@ impl Controller {
         let failing = memory.failing.observe(health.nodes_not_running_incoming_replica(), now);
         health.avoided = memory.avoided.observe(&failing, &away, now);
 
+        // Groups are halved before their replicas move, so that less is copied.
+        if let Some(command) = memory.regrouper.decide(&health, &memory.load, now) {
+            match endpoint.commit(&command).await {
+                Ok(_) => {
+                    tracing::info!(?command, "changed the groups");
+                    return true;
+                }
+                Err(reason) => tracing::info!(%reason, "the decisions about groups were not recorded"),
+            }
+        }
         let change = decide(&health, &Waits { away, failing }, &self.rules);
         if change != ChangePlacement::keeping(table) {
             log_placement_change(table, &change);
@@ -189,7 +204,7 @@ impl Controller {
             }
             return true;
         }
-        if !table.moves.running.is_empty() {
+        if !table.moves.running.is_empty() || !table.grouping.running.is_empty() {
             return true;
         }
         let Some(after) = self.balance_leaders_after else { return false };

@@ -7,10 +7,12 @@ mod wire;
 
 use std::collections::BTreeSet;
 
+use conclave_placement::regroup::PlannedReassignment;
+use conclave_raft::Decision;
 use conclave_types::{ClusterUuid, FeatureLevel, GroupId, NodeUuid, ProjectId, ShardId, Timestamp};
 
 use crate::access::ChangeAccess;
-use crate::table::{ClusterTable, Node, NodeState, Replica, Secret, TableRevision, TokenKey};
+use crate::table::{ClusterTable, Isolation, Node, NodeState, Replica, Secret, TableRevision, TokenKey};
 use crate::token_history::TokenChange;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,10 +27,10 @@ pub enum MetaCommand {
         zone: String,
         store: u32,
     },
-    /// Records that the shard's Raft group has committed its first entry. If a host lost its store while the shard was
-    /// being created, the replacement of its replica was postponed. This command gives each such replica a new id.
-    ActivateShard {
-        shard: ShardId,
+    /// Records that the group has committed its first entry. If a host lost its store while the group was being
+    /// created, the replacement of its replica was postponed. This command gives each such replica a new id.
+    ActivateGroup {
+        group: GroupId,
     },
     CreateProject {
         project: ProjectId,
@@ -51,6 +53,16 @@ pub enum MetaCommand {
         state: NodeState,
     },
     ChangePlacement(Box<ChangePlacement>),
+    ChangeGroups(Box<ChangeGroups>),
+    /// Lets the controller begin reassignments, or pauses that.
+    SetRegrouping {
+        regroups: bool,
+    },
+    /// Asks for a shard to get a group of its own, or with `None`, lets it rejoin others.
+    IsolateShard {
+        shard: ShardId,
+        isolation: Option<Isolation>,
+    },
     ChangeToken(Box<TokenChange>),
     /// Revokes the credentials that derive from the cluster tokens before generation `first_valid`.
     RevokeGenerations {
@@ -91,6 +103,18 @@ impl ChangePlacement {
     }
 }
 
+/// One round of decisions about groups.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ChangeGroups {
+    /// Revision of the table from which the decisions were made. At any other revision the command changes nothing.
+    pub decided_at: TableRevision,
+    /// Reassignments that their sources have closed.
+    pub end: Vec<Decision>,
+    pub begin: Vec<PlannedReassignment>,
+    /// Groups without shards.
+    pub delete: Vec<GroupId>,
+}
+
 /// A move that is planned and has not begun.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PendingReplicaMove {
@@ -101,7 +125,7 @@ pub struct PendingReplicaMove {
     pub to: Option<NodeUuid>,
 }
 
-/// Command that creates the cluster table. The command already lists the hosts of every shard, so the state machine
+/// Command that creates the cluster table. The command already lists the hosts of every group, so the state machine
 /// makes no placement decisions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Bootstrap {
@@ -110,15 +134,16 @@ pub struct Bootstrap {
     pub secret: Secret,
     pub nodes: Vec<Node>,
     pub meta_replicas: Vec<Replica>,
-    /// The planned placement of each shard, indexed by shard id.
-    pub shards: Vec<PlannedShard>,
+    pub groups: Vec<PlannedGroup>,
+    /// The number of shards of a cluster that regroups. With `None`, each group is a single group.
+    pub grouped_shards: Option<u16>,
     pub project: ProjectId,
     pub token_key: TokenKey,
 }
 
-/// The nodes planned to hold a shard's replicas.
+/// The nodes planned to hold a group's replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PlannedShard {
+pub struct PlannedGroup {
     pub nodes: Vec<NodeUuid>,
     /// Index in `nodes` of the preferred leader.
     pub preferred_leader: usize,

@@ -26,6 +26,7 @@ use futures::future::join_all;
 use tokio::time::sleep;
 
 use crate::TableWatch;
+use crate::apply::GROUPS_FEATURE_LEVEL;
 use crate::client::{MetaClient, MetaClientError, ProbedHostInfo};
 use crate::command::{Bootstrap, MetaCommand};
 use crate::identity::metadata_host_count;
@@ -44,6 +45,9 @@ pub struct FoundingOptions {
     /// Number of shards: a power of two up to 4,096, which cannot be changed later. Aim for 10 shards per node at the
     /// largest expected cluster size. Default 128.
     pub shard_count: u16,
+    /// Number of groups for each host, which then share the shards. Default 1. With `None`, each shard gets a single
+    /// group, and the cluster does not regroup until an operator starts that.
+    pub groups_per_host: Option<u16>,
     /// Replicas per shard, capped at the number of hosts. Default 3.
     pub replication: usize,
     /// The project that is created together with the cluster. Its name defaults to `default`.
@@ -56,6 +60,7 @@ impl Default for FoundingOptions {
     fn default() -> Self {
         FoundingOptions {
             shard_count: 128,
+            groups_per_host: Some(1),
             replication: 3,
             project: "default".parse().expect("a valid name"),
             token_key: None,
@@ -247,14 +252,19 @@ impl Founder {
             })
             .collect();
         let replication = self.options.replication.min(nodes.len());
-        let shards = plan::plan_shards(&nodes, self.options.shard_count, replication)?;
+        let shards = self.options.shard_count;
+        let is_supported = answers.iter().all(|answer| answer.understands >= GROUPS_FEATURE_LEVEL);
+        let per_host = self.options.groups_per_host.filter(|_| is_supported);
+        let count = per_host.map_or(shards, |per_host| (usize::from(per_host) * nodes.len()).min(shards.into()) as u16);
+        let groups = plan::plan_groups(&nodes, count, replication)?;
         Ok(Bootstrap {
             cluster,
             replication,
             secret: secret.clone(),
             meta_replicas: meta_replicas(answers),
             nodes,
-            shards,
+            groups,
+            grouped_shards: per_host.map(|_| shards),
             project: self.options.project.clone(),
             token_key: token_key.clone(),
         })

@@ -14,7 +14,7 @@ use crate::table::{TableError, check_address};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaderHint {
     pub shard: ShardId,
-    /// Raft term. The hint with the higher term wins.
+    /// The [shard's term](conclave_types::Generation::shard_term). The hint with the higher term wins.
     pub term: u64,
     pub replica: ReplicaId,
     /// `host:port` of the leader's internal listener.

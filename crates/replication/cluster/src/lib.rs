@@ -9,7 +9,7 @@
 //!
 //! Start with [`table`] and [`command`], then [`machine`] (the group's state machine), [`identity`] (a data folder's
 //! identity), [`founding`] (cluster creation), [`membership`] (syncing Raft membership with the table), [`balance`]
-//! (moving replicas and leaders between hosts), and [`cluster`] (the entry point for a host).
+//! (moving replicas, leaders and shards), and [`cluster`] (the entry point for a host).
 
 pub mod access;
 pub mod apply;
@@ -37,11 +37,11 @@ pub mod table_client;
 pub mod token;
 pub mod token_history;
 
-pub use apply::{Applied, MOVES_FEATURE_LEVEL, MetaRefusal};
+pub use apply::{Applied, GROUPS_FEATURE_LEVEL, MOVES_FEATURE_LEVEL, MetaRefusal};
 pub use balance::BalanceOptions;
 pub use client::{MetaClient, MetaClientError};
 pub use cluster::{Cluster, ClusterError, ClusterOptions, StartError};
-pub use command::{Bootstrap, ChangePlacement, MetaCommand, PlannedShard};
+pub use command::{Bootstrap, ChangeGroups, ChangePlacement, MetaCommand, PlannedGroup};
 pub use founding::{FoundingError, FoundingOptions};
 pub use identity::{DataFolder, FolderError, Origin, StoreInvalidator, Successor};
 pub use leaders::{LeaderHint, LeaderHints};
@@ -49,8 +49,8 @@ pub use machine::{MetaOutcome, MetadataStateMachine};
 pub use peer_check::CopyError;
 pub use service::MetaEndpoint;
 pub use table::{
-    ClusterTable, KeyId, Move, Moves, Node, NodeState, Replica, Secret, Shard, ShardState, TableError, TableRevision,
-    TokenKey,
+    ClusterTable, GroupState, Grouping, Isolation, KeyId, Move, Moves, Node, NodeState, Placement, Replica, Secret,
+    TableError, TableRevision, TokenKey,
 };
 pub use table_client::TableClient;
 pub use token::{ClusterToken, TokenError};

@@ -11,7 +11,7 @@ use conclave_types::{ClusterUuid, Epoch, FeatureLevel, GroupId, ReplicaId};
 
 use crate::apply::{Applied, apply};
 use crate::command::MetaCommand;
-use crate::table::{ClusterTable, Moves, Node, Replica, Shard, ShardState, TableError, TableRevision};
+use crate::table::{ClusterTable, GroupState, Grouping, Moves, Node, Placement, Replica, TableError, TableRevision};
 use crate::{machine, meta_replica};
 
 /// Distance by which the table's revision jumps. A host sends its table only to watchers that know a lower revision, so
@@ -42,12 +42,12 @@ pub fn table_of_one_host(former: &ClusterTable, cluster: ClusterUuid, host: Node
         Replica { replica, node: host.node, store: host.store }
     };
     let meta_replicas = vec![new_replica()];
-    let shard = |former: &Shard| {
+    let place = |(group, former): (GroupId, &Placement)| {
         let only = new_replica();
         let epoch = Epoch(former.epoch.0 + 1);
-        Shard { epoch, state: ShardState::Active, replicas: vec![only], preferred_leader: only.replica }
+        (group, Placement { epoch, state: GroupState::Active, replicas: vec![only], preferred_leader: only.replica })
     };
-    let shards = former.shards.iter().map(shard).collect();
+    let placements = former.placements().filter(|(group, _)| !former.shards_of(*group).is_empty()).map(place).collect();
     let table = ClusterTable {
         cluster,
         revision: TableRevision(former.revision.0 + TABLE_REVISION_JUMP),
@@ -57,7 +57,7 @@ pub fn table_of_one_host(former: &ClusterTable, cluster: ClusterUuid, host: Node
         next_replica,
         nodes: BTreeMap::from([(host.node, host)]),
         meta_replicas,
-        shards,
+        grouping: Grouping { placements, running: Vec::new(), ..former.grouping.clone() },
         moves: Moves::default(),
         ..former.clone()
     };
@@ -73,14 +73,16 @@ pub fn storing(table: &ClusterTable) -> WriteBatch {
 }
 
 /// Returns the writes that store a [`table_of_one_host`], discard all Raft logs, and forget the former cluster's
-/// replicas and peers. The host records its new shard replicas when it first reads the table.
+/// replicas and peers. The host records its new replicas when it first reads the table.
 pub fn installing(engine: &dyn Engine, table: &ClusterTable) -> Result<WriteBatch, EngineError> {
     let mut writes = WriteBatch::new();
     writes.delete_range(Family::Node, KeyRange { from: vec![u8::MIN], to: vec![u8::MAX] });
+    StoppedReplica::read_all_with_shards(engine)?.iter().for_each(|former| writes.append(former.discarding()));
     for group in table.groups() {
         for (replica, node) in table.members(group) {
             let address = PeerAddress { node: Some(node.node), address: node.address.clone() };
-            writes.append(StoppedReplica::read(engine, group)?.into_only_member(replica.replica, address)?);
+            let former = StoppedReplica::read(engine, group)?;
+            writes.append(former.into_only_member(replica.replica, address, &table.shards_of(group))?);
             if group == GroupId::META {
                 writes.append(meta_replica::recording(replica.replica));
             }

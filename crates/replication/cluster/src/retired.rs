@@ -27,7 +27,7 @@ pub async fn erase(raft: &RaftNode, group: GroupId, replica: ReplicaId) -> Resul
     Ok(())
 }
 
-/// Finishes erasing the replicas whose erasure a crash interrupted. Must run before any group is opened.
+/// Finishes erasing the replicas and shards whose erasure a crash interrupted. Must run before any group is opened.
 pub(crate) async fn finish_interrupted_replica_erasures(
     engine: &dyn Engine,
     raft: &RaftNode,
@@ -35,7 +35,7 @@ pub(crate) async fn finish_interrupted_replica_erasures(
     for group in unfinished(engine)? {
         erase_data(raft, group).await?;
     }
-    Ok(())
+    Ok(raft.sweep().await?)
 }
 
 /// Returns the writes which record that `replica` has left its group for good, and that its data is being erased.

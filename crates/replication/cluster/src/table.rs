@@ -3,6 +3,7 @@
 //! Every `ClusterTable` is consistent, because [`ClusterTable::check`] runs whenever a table is decoded or a command
 //! produces a new table.
 
+pub(crate) mod grouping;
 pub(crate) mod moves;
 pub(crate) mod wire;
 
@@ -13,10 +14,10 @@ use std::sync::Arc;
 
 use conclave_proto::internal::v1::ApiKeyRecord;
 use conclave_proto::v1::ApiKeyFormat;
-use conclave_types::limits::MAX_SHARDS;
-use conclave_types::{ClusterUuid, Epoch, FeatureLevel, GroupId, NodeUuid, ProjectId, ReplicaId, ShardId};
+use conclave_types::{ClusterUuid, FeatureLevel, GroupId, NodeUuid, ProjectId, ReplicaId};
 
 use crate::access::Access;
+pub use grouping::{GroupState, Grouping, Isolation, Placement};
 pub use moves::{Move, Moves};
 
 /// First replica id that the cluster table allocates. Lower ids are reserved for the initial metadata replicas, which
@@ -50,8 +51,7 @@ pub struct ClusterTable {
     pub next_replica: ReplicaId,
     pub nodes: BTreeMap<NodeUuid, Node>,
     pub meta_replicas: Vec<Replica>,
-    /// All shards, indexed by shard id. Their number is a power of two and never changes.
-    pub shards: Vec<Shard>,
+    pub grouping: Grouping,
     pub projects: BTreeSet<ProjectId>,
     /// The cluster's built-in keys for signing participant tokens. The table stores their secrets, whereas it does not
     /// store the secrets of API keys.
@@ -92,23 +92,6 @@ pub struct Replica {
     /// Number of the store (RocksDB database) on `node` that holds this replica. If the node replaces that store, the
     /// replica is lost.
     pub store: u32,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Shard {
-    /// Version of this shard's entry in the cluster table, starting at 1.
-    pub epoch: Epoch,
-    pub state: ShardState,
-    pub replicas: Vec<Replica>,
-    /// The replica that should lead when all replicas are healthy.
-    pub preferred_leader: ReplicaId,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ShardState {
-    /// The shard's replicas are assigned, but its Raft group has not committed any entry yet.
-    Creating,
-    Active,
 }
 
 /// A project's key for signing participant tokens.
@@ -191,25 +174,8 @@ impl TableError {
 }
 
 impl ClusterTable {
-    pub fn shard_count(&self) -> u16 {
-        u16::try_from(self.shards.len()).expect("a checked table has at most 4,096 shards")
-    }
-
-    pub fn shard(&self, shard: ShardId) -> Option<&Shard> {
-        self.shards.get(usize::from(shard.0))
-    }
-
-    pub fn shards(&self) -> impl Iterator<Item = (ShardId, &Shard)> {
-        (0..).map(ShardId).zip(&self.shards)
-    }
-
     pub fn node(&self, node: NodeUuid) -> Option<&Node> {
         self.nodes.get(&node)
-    }
-
-    /// The shards that a node holds a replica of.
-    pub fn shards_on_node(&self, node: NodeUuid) -> impl Iterator<Item = (ShardId, &Shard, Replica)> {
-        self.shards().filter_map(move |(id, shard)| shard.replica_on(node).map(|replica| (id, shard, replica)))
     }
 
     /// The replica of the metadata group that a node holds.
@@ -219,9 +185,9 @@ impl ClusterTable {
 
     /// Returns the replicas of a group, each with its node.
     pub fn members(&self, group: GroupId) -> impl Iterator<Item = (Replica, &Node)> {
-        let replicas = match group.shard() {
-            None => self.meta_replicas.as_slice(),
-            Some(shard) => self.shard(shard).map(|shard| shard.replicas.as_slice()).unwrap_or_default(),
+        let replicas = match group {
+            GroupId::META => self.meta_replicas.as_slice(),
+            _ => self.placement(group).map(|placement| placement.replicas.as_slice()).unwrap_or_default(),
         };
         replicas.iter().filter_map(|replica| self.node(replica.node).map(|node| (*replica, node)))
     }
@@ -242,13 +208,6 @@ impl ClusterTable {
 
     /// Checks the table's invariants.
     pub fn check(&self) -> Result<(), TableError> {
-        let count = self.shards.len();
-        if !count.is_power_of_two() || count > usize::from(MAX_SHARDS) {
-            return Err(TableError::new(
-                "shard_count",
-                format!("must be a power of two up to {MAX_SHARDS}, not {count}"),
-            ));
-        }
         if self.replication == 0 || self.replication > self.nodes.len() {
             let rule = format!("must be 1 to the number of nodes ({}), not {}", self.nodes.len(), self.replication);
             return Err(TableError::new("replication", rule));
@@ -260,12 +219,7 @@ impl ClusterTable {
             return Err(TableError::new("meta_replicas", "must not be empty"));
         }
         self.check_replicas("meta_replicas", &self.meta_replicas)?;
-        for shard in &self.shards {
-            self.check_replicas("shards.replicas", &shard.replicas)?;
-            if !shard.replicas.iter().any(|replica| replica.replica == shard.preferred_leader) {
-                return Err(TableError::new("shards.preferred_leader", "must be one of the shard's replicas"));
-            }
-        }
+        self.check_grouping()?;
         self.check_nodes()?;
         self.check_moves()?;
         self.token_keys.values().try_for_each(|key| self.check_token_signing_key(key))
@@ -311,12 +265,6 @@ impl ClusterTable {
     }
 }
 
-impl Shard {
-    pub fn replica_on(&self, node: NodeUuid) -> Option<Replica> {
-        self.replicas.iter().find(|replica| replica.node == node).copied()
-    }
-}
-
 /// Checks that `address` has the form `host:port`.
 pub(crate) fn check_address(address: &str) -> Result<(), TableError> {
     let parts = address.rsplit_once(':').filter(|(host, _)| !host.is_empty() && !host.contains(['/', ' ']));
@@ -328,7 +276,26 @@ pub(crate) fn check_address(address: &str) -> Result<(), TableError> {
 
 #[cfg(test)]
 pub(crate) mod tests {
+    use std::ops::{Index, IndexMut};
+
+    use conclave_types::Epoch;
+
     use super::*;
+
+    /// Lets tests reach a placement by the number of a shard.
+    impl Index<usize> for Grouping {
+        type Output = Placement;
+
+        fn index(&self, shard: usize) -> &Placement {
+            &self.placements[&self.group_of[shard]]
+        }
+    }
+
+    impl IndexMut<usize> for Grouping {
+        fn index_mut(&mut self, shard: usize) -> &mut Placement {
+            self.placements.get_mut(&self.group_of[shard]).unwrap()
+        }
+    }
 
     /// Returns a table with three nodes and four shards. Each shard has a replica on every node.
     pub(crate) fn sample() -> ClusterTable {
@@ -354,14 +321,16 @@ pub(crate) mod tests {
                 })
                 .collect(),
             meta_replicas: replicas(1),
-            shards: (0..4)
-                .map(|shard| Shard {
-                    epoch: Epoch(1),
-                    state: ShardState::Creating,
-                    replicas: replicas(1_000 + 3 * shard),
-                    preferred_leader: ReplicaId(1_000 + 3 * shard),
-                })
-                .collect(),
+            grouping: Grouping::single(
+                (0..4)
+                    .map(|shard| Placement {
+                        epoch: Epoch(1),
+                        state: GroupState::Creating,
+                        replicas: replicas(1_000 + 3 * shard),
+                        preferred_leader: ReplicaId(1_000 + 3 * shard),
+                    })
+                    .collect(),
+            ),
             projects: BTreeSet::from([project.clone()]),
             token_keys: BTreeMap::from([(kid.clone(), TokenKey { kid, project, secret: Secret::new([6; 32]) })]),
             token_history: Default::default(),
@@ -374,15 +343,15 @@ pub(crate) mod tests {
     fn checking_an_inconsistent_table_reports_the_invalid_field() {
         type Damage = (&'static str, fn(&mut ClusterTable));
         let damages: [Damage; 12] = [
-            ("shard_count", |table| table.shards.truncate(3)),
+            ("shard_count", |table| table.grouping.group_of.truncate(3)),
             ("replication", |table| table.replication = 4),
             ("cluster_secret", |table| table.secret = Secret::new([1; 5])),
             ("meta_replicas", |table| table.meta_replicas.clear()),
             ("meta_replicas", |table| table.meta_replicas[0].replica = ReplicaId(0)),
-            ("shards.replicas", |table| table.shards[1].replicas[0].node = NodeUuid([8; 16])),
-            ("shards.replicas", |table| table.shards[1].replicas[0].node = table.shards[1].replicas[1].node),
-            ("shards.replicas", |table| table.shards[1].replicas[0].store = 2),
-            ("shards.preferred_leader", |table| table.shards[2].preferred_leader = ReplicaId(1)),
+            ("shards.replicas", |table| table.grouping[1].replicas[0].node = NodeUuid([8; 16])),
+            ("shards.replicas", |table| table.grouping[1].replicas[0].node = table.grouping[1].replicas[1].node),
+            ("shards.replicas", |table| table.grouping[1].replicas[0].store = 2),
+            ("shards.preferred_leader", |table| table.grouping[2].preferred_leader = ReplicaId(1)),
             ("nodes.address", |table| {
                 table.nodes.get_mut(&NodeUuid([1; 16])).unwrap().address = "host-2:7000".into();
             }),

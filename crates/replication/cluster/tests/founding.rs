@@ -46,11 +46,11 @@ async fn three_hosts_with_the_same_host_list_and_token_found_one_cluster() {
     assert!(tables.iter().all(|other| other.cluster == table.cluster));
     assert_eq!((table.shard_count(), table.replication, table.nodes.len()), (SHARDS, 3, 3));
     assert_eq!(table.meta_replicas.iter().map(|replica| replica.replica.0).collect::<Vec<_>>(), [1, 2, 3]);
-    assert!(table.shards.iter().all(|shard| shard.replicas.len() == 3));
+    assert!(table.shards().all(|(_, shard)| shard.replicas.len() == 3));
     for (host, seed) in hosts.iter().zip(&seeds) {
         let node = table.node(host.cluster.node()).unwrap();
         assert_eq!((node.address.as_str(), node.state), (seed.address.as_str(), NodeState::Up));
-        assert_eq!(table.shards_on_node(node.node).count(), usize::from(SHARDS));
+        assert_eq!(table.groups_on_node(node.node).count(), 3);
     }
     for (number, host) in hosts.iter().enumerate() {
         let outcome = host.cluster.propose(create_project_command(&format!("project-{number}"))).await.unwrap();
@@ -224,7 +224,7 @@ async fn metadata_clients_receive_the_cluster_table_and_leader_hints_and_find_th
     }
     wait_for_table_matching(outside.table(), |table| table.projects.len() == 4).await;
 
-    let unknown_shard = MetaCommand::ActivateShard { shard: ShardId(SHARDS) };
+    let unknown_shard = MetaCommand::ActivateGroup { group: ShardId(SHARDS).single_group() };
     let refused = client.propose(&[seeds[0].address.clone()], &unknown_shard, TIMEOUT).await;
     assert!(matches!(&refused, Err(MetaClientError::Refused { reason }) if reason.contains("does not exist")));
     let stranger: ClusterToken = "a stranger's own token".parse().unwrap();

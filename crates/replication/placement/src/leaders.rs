@@ -1,22 +1,24 @@
 //! Plans the transfers of leadership in a running cluster.
 //!
-//! A transfer briefly pauses a shard's clients, so the planner ignores small imbalances between nodes. It has three
+//! A transfer briefly pauses a group's clients, so the planner ignores small imbalances between nodes. It has three
 //! reasons for a transfer, the most urgent first:
 //! 1. The leader's node is leaving.
-//! 2. A node has much more load than another node, and transferring a busy shard's leadership would reduce the
+//! 2. A node has much more load than another node, and transferring a busy group's leadership would reduce the
 //!    difference.
-//! 3. A node leads many more shards than another node, and the transfer does not increase their difference in load.
+//! 3. A node leads many more groups than another node, and the transfer does not increase their difference in load.
 //!
-//! The planner does not combine a node's load and the number of shards that it leads into one cost. With a combined
-//! cost, a burst of load on one shard would make that shard's node give up the leadership of its idle shards. After the
+//! The planner does not combine a node's load and the number of groups that it leads into one cost. With a combined
+//! cost, a burst of load on one group would make that group's node give up the leadership of its idle groups. After the
 //! burst, all those leaderships would move back.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use conclave_types::{NodeUuid, ShardId};
+use conclave_types::NodeUuid;
 
-/// Load, in log entries per second, that counts as noise. The planner subtracts this amount from every shard's load. If
+use crate::GroupIndex;
+
+/// Load, in writes per second, that counts as noise. The planner subtracts this amount from every group's load. If
 /// the planner instead just ignored loads below this amount, a load near the threshold would keep jumping between zero
 /// and its full value.
 const NOISE: u64 = 20;
@@ -26,44 +28,44 @@ const NOISE: u64 = 20;
 /// transfer back needs the same improvement, so small fluctuations do not move a leadership back and forth.
 const LOAD_MARGIN_PERCENT: u64 = 25;
 
-/// Minimum gain, in log entries per second, of a leadership transfer that balances load. The gain is the load of the
+/// Minimum gain, in writes per second, of a leadership transfer that balances load. The gain is the load of the
 /// old leader's node before the transfer, minus the load of the new leader's node after it. The gain must exceed this
 /// value.
 const MIN_LOAD_MARGIN: u64 = 2 * NOISE;
 
-/// Minimum load that a shard needs before the planner transfers its leadership to balance load. The value is a
-/// percentage of the mean load of all shards that the same node leads.
+/// Minimum load that a group needs before the planner transfers its leadership to balance load. The value is a
+/// percentage of the mean load of all groups that the same node leads.
 const MIN_RELIEF_PERCENT: u64 = 25;
 
-/// Two nodes are balanced if the numbers of shards that they lead differ by at most one, or by at most this percentage
+/// Two nodes are balanced if the numbers of groups that they lead differ by at most one, or by at most this percentage
 /// of the mean number per node.
 const COUNT_TOLERANCE_PERCENT: u64 = 15;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ShardWithLeader {
-    pub shard: ShardId,
+pub struct GroupWithLeader {
+    pub group: GroupIndex,
     pub leader: NodeUuid,
-    /// The other nodes that may take the shard's leadership now.
+    /// The other nodes that may take the group's leadership now.
     pub candidates: Vec<NodeUuid>,
-    /// The shard's load, in log entries per second.
+    /// The group's load, in writes per second.
     pub load: u64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaderInput {
-    /// The shards that have a leader, in any order, each listed once.
-    pub shards: Vec<ShardWithLeader>,
-    /// Nodes that must transfer the leadership of all their shards, and must not become leader of any other.
+    /// The groups that have a leader, in any order, each listed once.
+    pub groups: Vec<GroupWithLeader>,
+    /// Nodes that must transfer the leadership of all their groups, and must not become leader of any other.
     pub leaving: BTreeSet<NodeUuid>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LeaderTransfer {
-    pub shard: ShardId,
+    pub group: GroupIndex,
     pub to: NodeUuid,
 }
 
-/// Returns at most `limit` transfers, most urgent first. The list names each shard at most once.
+/// Returns at most `limit` transfers, most urgent first. The list names each group at most once.
 pub fn plan_leader_transfers(input: &LeaderInput, limit: usize) -> Vec<LeaderTransfer> {
     let mut planner = Planner::new(input);
     let mut transfers = Vec::new();
@@ -74,7 +76,7 @@ pub fn plan_leader_transfers(input: &LeaderInput, limit: usize) -> Vec<LeaderTra
             .or_else(|| planner.choose_transfer_balancing_leader_counts())
     {
         planner.apply(choice);
-        transfers.push(LeaderTransfer { shard: choice.shard, to: planner.nodes[choice.to].uuid });
+        transfers.push(LeaderTransfer { group: choice.group, to: planner.nodes[choice.to].uuid });
     }
     transfers
 }
@@ -87,7 +89,7 @@ struct Planner {
     count_tolerance: u64,
 }
 
-/// A node, with the number of shards that it leads and their total load. Both figures include the transfers planned so
+/// A node, with the number of groups that it leads and their total load. Both figures include the transfers planned so
 /// far.
 struct Node {
     uuid: NodeUuid,
@@ -96,13 +98,13 @@ struct Node {
     load: u64,
 }
 
-/// A possible transfer of a shard's leadership. `from` and `to` are indexes into [`Planner::nodes`].
+/// A possible transfer of a group's leadership. `from` and `to` are indexes into [`Planner::nodes`].
 #[derive(Clone, Copy)]
 struct Choice {
-    shard: ShardId,
+    group: GroupIndex,
     from: usize,
     to: usize,
-    /// The shard's load in log entries per second, minus [`NOISE`].
+    /// The group's load in writes per second, minus [`NOISE`].
     load: u64,
 }
 
@@ -116,26 +118,26 @@ impl Planner {
                 nodes.len() - 1
             })
         };
-        let shards: BTreeMap<ShardId, &ShardWithLeader> = input.shards.iter().map(|led| (led.shard, led)).collect();
+        let groups: BTreeMap<GroupIndex, &GroupWithLeader> = input.groups.iter().map(|led| (led.group, led)).collect();
         let mut choices = Vec::new();
-        for led in shards.values() {
+        for led in groups.values() {
             // Cap the load at `u32::MAX`, so that sums of loads cannot overflow.
             let load = led.load.saturating_sub(NOISE).min(u32::MAX.into());
             let from = index_of(&mut nodes, led.leader);
             nodes[from].count += 1;
             nodes[from].load += load;
             for uuid in led.candidates.iter().filter(|uuid| **uuid != led.leader && !input.leaving.contains(uuid)) {
-                choices.push(Choice { shard: led.shard, from, to: index_of(&mut nodes, *uuid), load });
+                choices.push(Choice { group: led.group, from, to: index_of(&mut nodes, *uuid), load });
             }
         }
         let staying = nodes.iter().filter(|node| !node.is_leaving).count().max(1) as u64;
-        let count_tolerance = (shards.len() as u64 * COUNT_TOLERANCE_PERCENT / (100 * staying)).max(1);
+        let count_tolerance = (groups.len() as u64 * COUNT_TOLERANCE_PERCENT / (100 * staying)).max(1);
         Planner { nodes, choices, count_tolerance }
     }
 
-    /// Chooses a leadership transfer for the busiest shard whose leader is on a node that is leaving the cluster. If
-    /// that shard's load exceeds `NOISE`, the leadership goes to the eligible node with the least load. Otherwise it
-    /// goes to the eligible node that leads the fewest shards.
+    /// Chooses a leadership transfer for the busiest group whose leader is on a node that is leaving the cluster. If
+    /// that group's load exceeds `NOISE`, the leadership goes to the eligible node with the least load. Otherwise it
+    /// goes to the eligible node that leads the fewest groups.
     fn choose_transfer_from_leaving_node(&self) -> Option<Choice> {
         self.best(|load, from, to| {
             let receiver = if load > 0 { (to.load, to.count) } else { (to.count, to.load) };
@@ -154,8 +156,8 @@ impl Planner {
         })
     }
 
-    /// Chooses a leadership transfer between the two nodes that differ most in how many shards they lead. Prefers idle
-    /// shards.
+    /// Chooses a leadership transfer between the two nodes that differ most in how many groups they lead. Prefers idle
+    /// groups.
     fn choose_transfer_balancing_leader_counts(&self) -> Option<Choice> {
         self.best(|load, from, to| {
             let gap = from.count.checked_sub(to.count).filter(|gap| *gap > self.count_tolerance)?;
@@ -163,13 +165,13 @@ impl Planner {
         })
     }
 
-    /// Returns the possible leadership transfer with the lowest rank. `rank` gets the shard's load, the current
-    /// leader's node and the new leader's node, and returns `None` to reject the transfer. Ties go to the lowest shard
+    /// Returns the possible leadership transfer with the lowest rank. `rank` gets the group's load, the current
+    /// leader's node and the new leader's node, and returns `None` to reject the transfer. Ties go to the lowest group
     /// id, and then to the lowest uuid of the new leader's node.
     fn best<R: Ord>(&self, rank: impl Fn(u64, &Node, &Node) -> Option<R>) -> Option<Choice> {
         let ranked = self.choices.iter().filter_map(|choice| {
             let to = &self.nodes[choice.to];
-            Some(((rank(choice.load, &self.nodes[choice.from], to)?, choice.shard, to.uuid), choice))
+            Some(((rank(choice.load, &self.nodes[choice.from], to)?, choice.group, to.uuid), choice))
         });
         ranked.min_by(|(left, _), (right, _)| left.cmp(right)).map(|(_, choice)| *choice)
     }
@@ -179,7 +181,7 @@ impl Planner {
         self.nodes[choice.from].load -= choice.load;
         self.nodes[choice.to].count += 1;
         self.nodes[choice.to].load += choice.load;
-        self.choices.retain(|other| other.shard != choice.shard);
+        self.choices.retain(|other| other.group != choice.group);
     }
 }
 

@@ -3,19 +3,21 @@
 //! The planner lowers four numbers, the most urgent first:
 //! 1. The number of replicas on leaving nodes.
 //! 2. The number of missing and surplus replicas.
-//! 3. The number of pairs of replicas that belong to one shard and share a zone.
+//! 3. The number of pairs of replicas that belong to one group and share a zone.
 //! 4. The imbalance: the sum, over all nodes that are up, of the squared number of replicas divided by the weight.
+//!    Here a replica counts once for each shard of its group.
 //!
 //! Every move lowers one of these four numbers, and never raises a number that comes earlier in the list. This also
-//! holds if the caller executes only part of a plan, by picking some shards and making only the first move of each. So
+//! holds if the caller executes only part of a plan, by picking some groups and making only the first move of each. So
 //! a caller that alternates between planning and moving never returns to an earlier placement, and finally gets an
 //! empty plan. This assumes that the nodes stay the same.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use conclave_types::{NodeUuid, ShardId};
+use conclave_types::NodeUuid;
 
+use crate::GroupIndex;
 use crate::plan::{NodeState, PlanNode};
 
 mod balance;
@@ -27,40 +29,42 @@ use layout::{Layout, Step};
 pub struct MovePlannerInput {
     /// The cluster's nodes in any order, each listed once. A weight of 0 counts as 1.
     pub nodes: Vec<PlanNode>,
-    /// Target number of replicas per shard. A target of 0 counts as 1, so that no shard loses its last replica.
+    /// Target number of replicas per group. A target of 0 counts as 1, so that no group loses its last replica.
     pub replication: usize,
-    /// The nodes that hold each shard, indexed by shard id. A node that appears here but not in `nodes` is treated as
-    /// leaving the cluster. Its replica of a shard moves before that shard's replicas on other leaving nodes.
-    pub shards: Vec<Vec<NodeUuid>>,
+    /// The nodes that hold each group, indexed by [`GroupIndex`]. A node that appears here but not in `nodes` is treated as
+    /// leaving the cluster. Its replica of a group moves before that group's replicas on other leaving nodes.
+    pub groups: Vec<Vec<NodeUuid>>,
+    /// The number of shards of each group. A missing size, or 0, counts as 1.
+    pub sizes: Vec<u16>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PlannedMove {
-    pub shard: ShardId,
-    /// The node that loses its replica. `None` if the shard only gains a replica.
+    pub group: GroupIndex,
+    /// The node that loses its replica. `None` if the group only gains a replica.
     pub from: Option<NodeUuid>,
-    /// The node that gets a replica. `None` if the shard only loses a replica.
+    /// The node that gets a replica. `None` if the group only loses a replica.
     pub to: Option<NodeUuid>,
 }
 
 /// Returns the replica moves that the cluster needs, most urgent first. The list is empty only if no replica needs to
 /// move.
 ///
-/// The list may name a shard more than once, and a shard's moves must be executed in order. Moves of different shards
-/// are independent, so the caller may skip all moves of any shard.
+/// The list may name a group more than once, and a group's moves must be executed in order. Moves of different groups
+/// are independent, so the caller may skip all moves of any group.
 ///
 /// Executing the whole list restores the number of replicas and their spread over zones. The nodes' loads may still be
 /// slightly uneven afterwards, because the list omits some balancing moves. A move is omitted if it could worsen the
-/// balance when the caller skips the moves of other shards. The next plan contains the omitted moves.
+/// balance when the caller skips the moves of other groups. The next plan contains the omitted moves.
 pub fn plan_moves(input: &MovePlannerInput) -> Vec<PlannedMove> {
     let replication = input.replication.max(1);
     let mut layout = Layout::new(input);
     let mut moves = Vec::new();
     let mut append = |layout: &mut Layout| moves.extend(interleave(layout.take_moves()));
 
-    move_until_done(&mut layout, |layout, shard| move_replica_off_leaving_node(layout, shard, replication));
+    move_until_done(&mut layout, |layout, group| move_replica_off_leaving_node(layout, group, replication));
     append(&mut layout);
-    move_until_done(&mut layout, |layout, shard| step_towards_target_replica_count(layout, shard, replication));
+    move_until_done(&mut layout, |layout, group| step_towards_target_replica_count(layout, group, replication));
     append(&mut layout);
     if all_staying_nodes_have_zones(&input.nodes) {
         move_until_done(&mut layout, spread_over_zones);
@@ -71,43 +75,43 @@ pub fn plan_moves(input: &MovePlannerInput) -> Vec<PlannedMove> {
     moves
 }
 
-/// Calls `next_step` for each shard in turn, and applies the returned step to `layout`. Repeats until no shard has a
+/// Calls `next_step` for each group in turn, and applies the returned step to `layout`. Repeats until no group has a
 /// step left.
-fn move_until_done(layout: &mut Layout, next_step: impl Fn(&Layout, ShardId) -> Option<Step>) {
-    let mut unfinished: Vec<ShardId> = layout.shard_ids().collect();
+fn move_until_done(layout: &mut Layout, next_step: impl Fn(&Layout, GroupIndex) -> Option<Step>) {
+    let mut unfinished: Vec<GroupIndex> = layout.group_ids().collect();
     while !unfinished.is_empty() {
-        unfinished.retain(|shard| next_step(layout, *shard).map(|step| layout.apply(*shard, step)).is_some());
+        unfinished.retain(|group| next_step(layout, *group).map(|step| layout.apply(*group, step)).is_some());
     }
 }
 
-fn move_replica_off_leaving_node(layout: &Layout, shard: ShardId, replication: usize) -> Option<Step> {
+fn move_replica_off_leaving_node(layout: &Layout, group: GroupIndex, replication: usize) -> Option<Step> {
     // Vacate first a node that is missing from the planner's input. Such nodes count as leaving and have the highest
     // indexes, so `max` picks one of them if there is any.
-    let from = layout.holders_in_state(shard, NodeState::Leaving).max()?;
+    let from = layout.holders_in_state(group, NodeState::Leaving).max()?;
     let to =
-        if layout.holders(shard).len() > replication { None } else { Some(best_node_for_new_replica(layout, shard)?) };
+        if layout.holders(group).len() > replication { None } else { Some(best_node_for_new_replica(layout, group)?) };
     Some(Step { from: Some(from), to })
 }
 
-fn step_towards_target_replica_count(layout: &Layout, shard: ShardId, replication: usize) -> Option<Step> {
-    match layout.holders(shard).len() {
-        count if count < replication => Some(Step { from: None, to: Some(best_node_for_new_replica(layout, shard)?) }),
-        count if count > replication => Some(Step { from: Some(node_to_lose_replica(layout, shard)?), to: None }),
+fn step_towards_target_replica_count(layout: &Layout, group: GroupIndex, replication: usize) -> Option<Step> {
+    match layout.holders(group).len() {
+        count if count < replication => Some(Step { from: None, to: Some(best_node_for_new_replica(layout, group)?) }),
+        count if count > replication => Some(Step { from: Some(node_to_lose_replica(layout, group)?), to: None }),
         _ => None,
     }
 }
 
-/// Moves a replica from the shard's most used zone to a zone that has at least two replicas fewer.
-fn spread_over_zones(layout: &Layout, shard: ShardId) -> Option<Step> {
-    let in_same_zone = |node: usize| layout.replicas_in_zone(shard, layout.nodes[node].zone);
-    let most = layout.holders_in_state(shard, NodeState::Up).map(in_same_zone).max().filter(|most| *most > 1)?;
+/// Moves a replica from the group's most used zone to a zone that has at least two replicas fewer.
+fn spread_over_zones(layout: &Layout, group: GroupIndex) -> Option<Step> {
+    let in_same_zone = |node: usize| layout.replicas_in_zone(group, layout.nodes[node].zone);
+    let most = layout.holders_in_state(group, NodeState::Up).map(in_same_zone).max().filter(|most| *most > 1)?;
     let is_better = |zone: usize| {
-        layout.replicas_in_zone(shard, zone) + 1 < most && layout.zone_has_node_without_shard(shard, zone)
+        layout.replicas_in_zone(group, zone) + 1 < most && layout.zone_has_node_without_group(group, zone)
     };
     if !(0..layout.zone_count()).any(is_better) {
         return None;
     }
-    Some(Step { from: Some(node_to_lose_replica(layout, shard)?), to: Some(best_node_for_new_replica(layout, shard)?) })
+    Some(Step { from: Some(node_to_lose_replica(layout, group)?), to: Some(best_node_for_new_replica(layout, group)?) })
 }
 
 /// True if every node has a zone. Some nodes lack one during a rolling upgrade that introduces zones. Nodes that are
@@ -116,26 +120,29 @@ fn all_staying_nodes_have_zones(nodes: &[PlanNode]) -> bool {
     nodes.iter().all(|node| node.state == NodeState::Leaving || !node.zone.is_empty())
 }
 
-/// Chooses the node for a new replica. Prefers the zone with the fewest replicas of the shard, then the emptiest node.
+/// Chooses the node for a new replica. Prefers the zone with the fewest replicas of the group, then the emptiest node.
 /// The hash ring breaks ties.
-fn best_node_for_new_replica(layout: &Layout, shard: ShardId) -> Option<usize> {
-    let free = layout.up_nodes().filter(|node| !layout.holders(shard).contains(node));
+fn best_node_for_new_replica(layout: &Layout, group: GroupIndex) -> Option<usize> {
+    let free = layout.up_nodes().filter(|node| !layout.holders(group).contains(node));
     let rank = |node: usize| {
         let node = &layout.nodes[node];
-        (layout.replicas_in_zone(shard, node.zone), node.fullness_with_replica_count(node.replicas + 1))
+        (
+            layout.replicas_in_zone(group, node.zone),
+            node.fullness_with_replica_count(node.replicas + layout.size(group)),
+        )
     };
-    nodes_with_lowest_rank(free, rank).min_by_key(|node| layout.nodes[*node].hash_ring_distance_to_shard(shard))
+    nodes_with_lowest_rank(free, rank).min_by_key(|node| layout.nodes[*node].hash_ring_distance_to_group(group))
 }
 
-/// Chooses the node whose replica of the shard moves away. Prefers the zone with the most replicas of the shard, then
-/// the fullest node, then the node farthest from the shard on the hash ring.
-fn node_to_lose_replica(layout: &Layout, shard: ShardId) -> Option<usize> {
+/// Chooses the node whose replica of the group moves away. Prefers the zone with the most replicas of the group, then
+/// the fullest node, then the node farthest from the group on the hash ring.
+fn node_to_lose_replica(layout: &Layout, group: GroupIndex) -> Option<usize> {
     let rank = |node: usize| {
         let node = &layout.nodes[node];
-        Reverse((layout.replicas_in_zone(shard, node.zone), node.fullness()))
+        Reverse((layout.replicas_in_zone(group, node.zone), node.fullness()))
     };
-    let holders = layout.holders_in_state(shard, NodeState::Up);
-    nodes_with_lowest_rank(holders, rank).max_by_key(|node| layout.nodes[*node].hash_ring_distance_to_shard(shard))
+    let holders = layout.holders_in_state(group, NodeState::Up);
+    nodes_with_lowest_rank(holders, rank).max_by_key(|node| layout.nodes[*node].hash_ring_distance_to_group(group))
 }
 
 /// Returns all nodes for which the function `rank` gives the lowest value.
@@ -148,13 +155,13 @@ fn nodes_with_lowest_rank<R: Ord + Copy>(
     ranked.into_iter().filter(move |(rank, _)| Some(*rank) == lowest).map(|(_, node)| node)
 }
 
-/// Reorders replica moves of equal urgency so that their destination nodes alternate. The moves of each shard keep
+/// Reorders replica moves of equal urgency so that their destination nodes alternate. The moves of each group keep
 /// their order.
 fn interleave(moves: Vec<PlannedMove>) -> impl Iterator<Item = PlannedMove> {
-    let mut moves_of_shard = BTreeMap::<ShardId, usize>::new();
+    let mut moves_of_group = BTreeMap::<GroupIndex, usize>::new();
     let mut turns_of_node = BTreeMap::<(usize, Option<NodeUuid>), usize>::new();
     let position = |planned: PlannedMove| {
-        let round = moves_of_shard.entry(planned.shard).or_default();
+        let round = moves_of_group.entry(planned.group).or_default();
         *round += 1;
         let turn = turns_of_node.entry((*round, planned.to)).or_default();
         *turn += 1;

@@ -1,9 +1,9 @@
-//! The planner: chooses the nodes that hold each shard, and each shard's leader.
+//! The planner: chooses the nodes that hold each group, and each group's leader.
 //!
 //! Goals, in order of importance:
-//! 1. A shard's replicas are on different nodes.
+//! 1. A group's replicas are on different nodes.
 //! 2. No node holds more than 1.15 times its fair share.
-//! 3. A shard's replicas are in different zones, if zones are used.
+//! 3. A group's replicas are in different zones, if zones are used.
 //! 4. Replicas stay where they are.
 //! 5. The hash ring's order breaks ties.
 //!
@@ -11,10 +11,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use conclave_types::{NodeUuid, ShardId};
+use conclave_types::NodeUuid;
 
+use crate::GroupIndex;
 use crate::ring::Ring;
-use crate::slots::is_valid_shard_count;
 
 mod assignment;
 mod share;
@@ -29,13 +29,13 @@ const MAX_IMPROVEMENTS: usize = 16;
 pub struct PlanInput {
     /// The cluster's nodes in any order, each listed once.
     pub nodes: Vec<PlanNode>,
-    /// Number of shards: a power of two, at most 4,096.
-    pub shard_count: u16,
-    /// Target number of replicas per shard. With fewer nodes than this, each shard gets one replica per node.
+    /// Number of groups: a power of two, at most 4,096.
+    pub group_count: u16,
+    /// Target number of replicas per group. With fewer nodes than this, each group gets one replica per node.
     pub replication: u16,
-    /// The current placement of each shard, indexed by shard id; empty for a new cluster. A node that appears here but
+    /// The current placement of each group, indexed by [`GroupIndex`]; empty for a new cluster. A node that appears here but
     /// not in `nodes` is treated as having left the cluster.
-    pub current: Vec<CurrentShardPlacement>,
+    pub current: Vec<CurrentGroupPlacement>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,7 +50,7 @@ pub struct PlanNode {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NodeState {
-    /// Can receive replicas and lead shards.
+    /// Can receive replicas and lead groups.
     Up,
     /// The node is about to restart. It keeps its replicas but gets no new ones, and other nodes are preferred as
     /// leaders.
@@ -60,30 +60,30 @@ pub enum NodeState {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct CurrentShardPlacement {
+pub struct CurrentGroupPlacement {
     pub replicas: BTreeSet<NodeUuid>,
     pub preferred_leader: Option<NodeUuid>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plan {
-    /// The planned placement of each shard, indexed by shard id.
-    pub shards: Vec<PlannedShard>,
+    /// The planned placement of each group, indexed by [`GroupIndex`].
+    pub groups: Vec<PlannedGroup>,
 }
 
 impl Plan {
     /// Returns the placement that results from executing this plan.
-    fn resulting_placement(&self) -> Vec<CurrentShardPlacement> {
-        let shard = |shard: &PlannedShard| CurrentShardPlacement {
-            replicas: shard.replicas.iter().copied().collect(),
-            preferred_leader: Some(shard.preferred_leader),
+    fn resulting_placement(&self) -> Vec<CurrentGroupPlacement> {
+        let group = |group: &PlannedGroup| CurrentGroupPlacement {
+            replicas: group.replicas.iter().copied().collect(),
+            preferred_leader: Some(group.preferred_leader),
         };
-        self.shards.iter().map(shard).collect()
+        self.groups.iter().map(group).collect()
     }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PlannedShard {
+pub struct PlannedGroup {
     /// Distinct nodes, the most preferred first. Never empty.
     pub replicas: Vec<NodeUuid>,
     /// One of `replicas`.
@@ -92,17 +92,17 @@ pub struct PlannedShard {
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PlanError {
-    #[error("no node is up to hold shard {}", shard.0)]
-    NoNode { shard: ShardId },
-    #[error("shard count {0} must be a power of two, at most 4096")]
-    ShardCount(u16),
+    #[error("no node is up to hold group {}", group.0)]
+    NoNode { group: GroupIndex },
+    #[error("group count {0} must be 1 to 4096")]
+    GroupCount(u16),
     #[error("replication must be at least 1")]
     Replication,
     #[error("weight of node {0} must be at least 1")]
     Weight(NodeUuid),
 }
 
-/// Plans the placement of all shards. The plan is stable: once the cluster has executed the plan, a second call moves
+/// Plans the placement of all groups. The plan is stable: once the cluster has executed the plan, a second call moves
 /// nothing.
 pub fn plan(input: &PlanInput) -> Result<Plan, PlanError> {
     let mut plan = compute_plan_in_one_pass(input)?;
@@ -117,8 +117,8 @@ pub fn plan(input: &PlanInput) -> Result<Plan, PlanError> {
 }
 
 fn compute_plan_in_one_pass(input: &PlanInput) -> Result<Plan, PlanError> {
-    if !is_valid_shard_count(input.shard_count) {
-        return Err(PlanError::ShardCount(input.shard_count));
+    if !(1..=conclave_types::limits::MAX_SHARDS).contains(&input.group_count) {
+        return Err(PlanError::GroupCount(input.group_count));
     }
     if input.replication == 0 {
         return Err(PlanError::Replication);
@@ -129,13 +129,13 @@ fn compute_plan_in_one_pass(input: &PlanInput) -> Result<Plan, PlanError> {
     let planner = Planner::new(input);
     let replicas = planner.replicas();
     let leaders = planner.leaders(&replicas);
-    let shard = |(number, (nodes, leader)): (usize, (&Vec<usize>, Option<usize>))| {
-        let leader = leader.ok_or(PlanError::NoNode { shard: ShardId(number as u16) })?;
+    let group = |(number, (nodes, leader)): (usize, (&Vec<usize>, Option<usize>))| {
+        let leader = leader.ok_or(PlanError::NoNode { group: GroupIndex(number as u16) })?;
         let replicas = nodes.iter().map(|node| planner.nodes[*node].node).collect();
-        Ok(PlannedShard { replicas, preferred_leader: planner.nodes[leader].node })
+        Ok(PlannedGroup { replicas, preferred_leader: planner.nodes[leader].node })
     };
-    let shards = replicas.iter().zip(leaders).enumerate().map(shard).collect::<Result<_, _>>()?;
-    Ok(Plan { shards })
+    let groups = replicas.iter().zip(leaders).enumerate().map(group).collect::<Result<_, _>>()?;
+    Ok(Plan { groups })
 }
 
 /// Working state of the planner. A node is identified by its index in `nodes`. `nodes` is sorted by uuid, so that the
@@ -143,13 +143,13 @@ fn compute_plan_in_one_pass(input: &PlanInput) -> Result<Plan, PlanError> {
 struct Planner<'a> {
     nodes: Vec<&'a PlanNode>,
     replication: usize,
-    /// For each shard, all nodes that are up, the most preferred first.
+    /// For each group, all nodes that are up, the most preferred first.
     order: Vec<Vec<usize>>,
-    /// For each shard, the nodes that hold a replica now. Nodes that are up come first, sorted as in `order`; draining
+    /// For each group, the nodes that hold a replica now. Nodes that are up come first, sorted as in `order`; draining
     /// nodes come last.
     current: Vec<Vec<usize>>,
     current_leader: Vec<Option<usize>>,
-    /// Maximum number of replicas of one shard in one zone.
+    /// Maximum number of replicas of one group in one zone.
     zone_limit: usize,
 }
 
@@ -168,19 +168,19 @@ impl<'a> Planner<'a> {
 
         let ring =
             Ring::new(nodes.iter().filter(|node| node.state == NodeState::Up).map(|node| (node.node, node.weight)));
-        let shards = (0..input.shard_count).map(ShardId);
+        let groups = (0..input.group_count).map(GroupIndex);
         let order: Vec<Vec<usize>> =
-            shards.map(|shard| ring.candidates(shard).iter().filter_map(position).collect()).collect();
+            groups.map(|group| ring.candidates(group).iter().filter_map(position).collect()).collect();
 
-        let standing = |shard: usize, order: &Vec<usize>| {
+        let standing = |group: usize, order: &Vec<usize>| {
             let now: BTreeSet<usize> =
-                input.current.get(shard).into_iter().flat_map(|now| &now.replicas).filter_map(position).collect();
+                input.current.get(group).into_iter().flat_map(|now| &now.replicas).filter_map(position).collect();
             let up = order.iter().copied().filter(|node| now.contains(node));
             let draining = now.iter().copied().filter(|node| nodes[*node].state == NodeState::Draining);
             up.chain(draining).collect()
         };
-        let current = order.iter().enumerate().map(|(shard, order)| standing(shard, order)).collect();
-        let leader = |shard: usize| position(&input.current.get(shard)?.preferred_leader?);
+        let current = order.iter().enumerate().map(|(group, order)| standing(group, order)).collect();
+        let leader = |group: usize| position(&input.current.get(group)?.preferred_leader?);
         let current_leader = (0..order.len()).map(leader).collect();
 
         let zones: BTreeSet<&str> =
@@ -194,7 +194,7 @@ impl<'a> Planner<'a> {
         self.nodes[node].state == NodeState::Up
     }
 
-    /// Chooses the nodes that hold each shard's replicas. Returns one list per shard, with the most preferred node
+    /// Chooses the nodes that hold each group's replicas. Returns one list per group, with the most preferred node
     /// first.
     fn replicas(&self) -> Vec<Vec<usize>> {
         let mut assignment = Assignment::new(self.order.len(), self.max_replicas_per_node());
@@ -202,9 +202,9 @@ impl<'a> Planner<'a> {
         self.fill(&mut assignment, Zones::Spread);
         self.fill(&mut assignment, Zones::Any);
         self.add_missing_replicas_ignoring_load(&mut assignment);
-        let mut replicas = assignment.into_nodes_per_shard();
+        let mut replicas = assignment.into_nodes_per_group();
         for (nodes, order) in replicas.iter_mut().zip(&self.order) {
-            // Sort the shard's nodes by their position in `order`. Nodes that are being drained are not in `order`, so
+            // Sort the group's nodes by their position in `order`. Nodes that are being drained are not in `order`, so
             // they sort last.
             nodes.sort_by_key(|node| {
                 (order.iter().position(|candidate| candidate == node).unwrap_or(usize::MAX), *node)
@@ -229,51 +229,51 @@ impl<'a> Planner<'a> {
         (0..self.nodes.len()).map(weight).collect()
     }
 
-    /// Keeps replicas on their current nodes where possible. Each shard's current nodes are listed in order of
-    /// preference. The first pass assigns every shard to the first node in its list, the second pass to the second
-    /// node, and so on. A node that reaches its load limit therefore gives up the shards in whose lists it comes last.
+    /// Keeps replicas on their current nodes where possible. Each group's current nodes are listed in order of
+    /// preference. The first pass assigns every group to the first node in its list, the second pass to the second
+    /// node, and so on. A node that reaches its load limit therefore gives up the groups in whose lists it comes last.
     fn keep_current_replicas(&self, assignment: &mut Assignment) {
         let most = self.current.iter().map(Vec::len).max().unwrap_or(0);
         for rank in 0..most {
-            for (shard, nodes) in self.current.iter().enumerate() {
+            for (group, nodes) in self.current.iter().enumerate() {
                 let Some(&node) = nodes.get(rank) else { continue };
-                let wanted = assignment.nodes(shard).len() < self.replication;
+                let wanted = assignment.nodes(group).len() < self.replication;
                 let draining = !self.is_up(node);
                 let fits = assignment.has_capacity(node)
-                    && self.zone_has_room_for_replica(assignment.nodes(shard), None, node);
+                    && self.zone_has_room_for_replica(assignment.nodes(group), None, node);
                 if wanted && (draining || fits) {
-                    assignment.add(shard, node);
+                    assignment.add(group, node);
                 }
             }
         }
     }
 
-    /// Adds the missing replicas of every shard, as far as the nodes' load limits and the `zones` constraint allow.
+    /// Adds the missing replicas of every group, as far as the nodes' load limits and the `zones` constraint allow.
     fn fill(&self, assignment: &mut Assignment, zones: Zones) {
-        let options = |nodes: &[usize], shard: usize, given_up: Option<usize>| -> Vec<usize> {
-            let current = self.current[shard].iter().filter(|node| self.is_up(**node));
-            // Try the shard's current nodes first. An earlier plan may have had to put an extra replica of the shard
+        let options = |nodes: &[usize], group: usize, given_up: Option<usize>| -> Vec<usize> {
+            let current = self.current[group].iter().filter(|node| self.is_up(**node));
+            // Try the group's current nodes first. An earlier plan may have had to put an extra replica of the group
             // into one zone. Without this preference, every new plan could move that extra replica to a different node.
-            let preferred = current.chain(&self.order[shard]).copied();
+            let preferred = current.chain(&self.order[group]).copied();
             let allowed = |node: &usize| match zones {
                 Zones::Spread => self.zone_has_room_for_replica(nodes, given_up, *node),
                 Zones::Any => true,
             };
             preferred.filter(|node| !nodes.contains(node)).filter(allowed).collect()
         };
-        for shard in 0..self.order.len() {
-            while assignment.nodes(shard).len() < self.replication && assignment.place(shard, &options) {}
+        for group in 0..self.order.len() {
+            while assignment.nodes(group).len() < self.replication && assignment.place(group, &options) {}
         }
     }
 
     /// Adds the replicas that are still missing, even if a node exceeds its load limit. Draining nodes can make the
-    /// limits impossible to meet, and an overloaded node is better than an under-replicated shard.
+    /// limits impossible to meet, and an overloaded node is better than an under-replicated group.
     fn add_missing_replicas_ignoring_load(&self, assignment: &mut Assignment) {
-        for (shard, order) in self.order.iter().enumerate() {
-            while assignment.nodes(shard).len() < self.replication {
-                let free = order.iter().copied().filter(|node| !assignment.nodes(shard).contains(node));
+        for (group, order) in self.order.iter().enumerate() {
+            while assignment.nodes(group).len() < self.replication {
+                let free = order.iter().copied().filter(|node| !assignment.nodes(group).contains(node));
                 let Some(node) = free.min_by_key(|node| assignment.load(*node)) else { break };
-                assignment.add(shard, node);
+                assignment.add(group, node);
             }
         }
     }
@@ -284,31 +284,31 @@ impl<'a> Planner<'a> {
         there < self.zone_limit
     }
 
-    /// Chooses each shard's leader, preferring replicas on nodes that are up. Each node leads a number of shards in
-    /// proportion to its weight. A shard without replicas gets `None`.
+    /// Chooses each group's leader, preferring replicas on nodes that are up. Each node leads a number of groups in
+    /// proportion to its weight. A group without replicas gets `None`.
     fn leaders(&self, replicas: &[Vec<usize>]) -> Vec<Option<usize>> {
-        let shards = replicas.len();
-        let mut assignment = Assignment::new(shards, share::bounds(&self.weights(), shards, shards));
-        for (shard, leader) in self.current_leader.iter().enumerate() {
-            if let Some(leader) = leader.filter(|leader| replicas[shard].contains(leader) && self.is_up(*leader))
+        let groups = replicas.len();
+        let mut assignment = Assignment::new(groups, share::bounds(&self.weights(), groups, groups));
+        for (group, leader) in self.current_leader.iter().enumerate() {
+            if let Some(leader) = leader.filter(|leader| replicas[group].contains(leader) && self.is_up(*leader))
                 && assignment.has_capacity(leader)
             {
-                assignment.add(shard, leader);
+                assignment.add(group, leader);
             }
         }
-        let options = |_: &[usize], shard: usize, given_up: Option<usize>| -> Vec<usize> {
-            let able = replicas[shard].iter().copied().filter(|node| self.is_up(*node) && Some(*node) != given_up);
+        let options = |_: &[usize], group: usize, given_up: Option<usize>| -> Vec<usize> {
+            let able = replicas[group].iter().copied().filter(|node| self.is_up(*node) && Some(*node) != given_up);
             able.collect()
         };
-        for (shard, nodes) in replicas.iter().enumerate() {
-            if assignment.nodes(shard).is_empty() && !assignment.place(shard, &options) {
-                // Every node that holds this shard is draining or already leads its maximum number of shards. Prefer a
-                // node that is up, and among those the node that leads the fewest shards.
+        for (group, nodes) in replicas.iter().enumerate() {
+            if assignment.nodes(group).is_empty() && !assignment.place(group, &options) {
+                // Every node that holds this group is draining or already leads its maximum number of groups. Prefer a
+                // node that is up, and among those the node that leads the fewest groups.
                 let able = nodes.iter().copied().min_by_key(|node| (!self.is_up(*node), assignment.load(*node)));
-                able.into_iter().for_each(|node| assignment.add(shard, node));
+                able.into_iter().for_each(|node| assignment.add(group, node));
             }
         }
-        (0..shards).map(|shard| assignment.nodes(shard).first().copied()).collect()
+        (0..groups).map(|group| assignment.nodes(group).first().copied()).collect()
     }
 }
 

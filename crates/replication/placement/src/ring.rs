@@ -1,4 +1,4 @@
-//! Orders the nodes by preference for each shard. Consistent hashing keeps the orders mostly unchanged when a node is
+//! Orders the nodes by preference for each group. Consistent hashing keeps the orders mostly unchanged when a node is
 //! added or removed.
 //!
 //! This module works around three limits of the `hashring` crate:
@@ -12,7 +12,9 @@
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, Hash, Hasher};
 
-use conclave_types::{NodeUuid, ShardId};
+use conclave_types::NodeUuid;
+
+use crate::GroupIndex;
 use hashring::HashRing;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
@@ -38,10 +40,10 @@ impl Ring {
         Ring { points: ring, nodes: names.len() }
     }
 
-    /// Returns all nodes with a nonzero weight, the shard's most preferred node first.
-    pub fn candidates(&self, shard: ShardId) -> Vec<NodeUuid> {
+    /// Returns all nodes with a nonzero weight, the group's most preferred node first.
+    pub fn candidates(&self, group: GroupIndex) -> Vec<NodeUuid> {
         let others = self.points.len().saturating_sub(1);
-        let points = self.points.get_with_replicas(&ShardKey(shard), others).unwrap_or_default();
+        let points = self.points.get_with_replicas(&GroupKey(group), others).unwrap_or_default();
         let mut seen = BTreeSet::new();
         let mut order = Vec::with_capacity(self.nodes);
         for point in points {
@@ -55,7 +57,7 @@ impl Ring {
 
 /// One node's points on the hash ring. Sorting nodes by [`RingPointsOfNode::distance`] gives the same order as
 /// [`Ring::candidates`]. For a few nodes, sorting is much faster, because `candidates` walks the whole ring for each
-/// shard.
+/// group.
 pub(crate) struct RingPointsOfNode {
     sorted_hashes: Vec<u64>,
 }
@@ -68,10 +70,10 @@ impl RingPointsOfNode {
         RingPointsOfNode { sorted_hashes }
     }
 
-    /// Returns the distance along the consistent-hashing ring from the shard's hash to this node's next point. A shard
+    /// Returns the distance along the consistent-hashing ring from the group's hash to this node's next point. A group
     /// prefers the node with the smallest distance.
-    pub(crate) fn distance(&self, shard: ShardId) -> u64 {
-        let start = xxh3_64(&shard.0.to_be_bytes());
+    pub(crate) fn distance(&self, group: GroupIndex) -> u64 {
+        let start = xxh3_64(&group.0.to_be_bytes());
         let next = self.sorted_hashes.partition_point(|hash| *hash < start);
         let hash = self.sorted_hashes.get(next).or(self.sorted_hashes.first());
         hash.map_or(u64::MAX, |hash| hash.wrapping_sub(start))
@@ -84,7 +86,7 @@ struct Point {
     index: u32,
 }
 
-struct ShardKey(ShardId);
+struct GroupKey(GroupIndex);
 
 impl Hash for Point {
     fn hash<H: Hasher>(&self, state: &mut H) {
@@ -95,7 +97,7 @@ impl Hash for Point {
     }
 }
 
-impl Hash for ShardKey {
+impl Hash for GroupKey {
     fn hash<H: Hasher>(&self, state: &mut H) {
         state.write(&self.0.0.to_be_bytes());
     }
@@ -125,10 +127,10 @@ mod tests {
     }
 
     #[test]
-    fn ring_order_of_a_shard_lists_every_node_once() {
+    fn ring_order_of_a_group_lists_every_node_once() {
         for count in 0..12 {
-            for shard in 0..64 {
-                let order = ring(0..count).candidates(ShardId(shard));
+            for group in 0..64 {
+                let order = ring(0..count).candidates(GroupIndex(group));
                 assert_eq!(order.len(), usize::from(count));
                 assert_eq!(order.iter().collect::<BTreeSet<_>>().len(), usize::from(count));
             }
@@ -138,14 +140,14 @@ mod tests {
     #[test]
     fn ring_order_does_not_depend_on_the_input_order_of_nodes() {
         let (up, down) = (ring(0..9), ring((0..9).rev()));
-        assert!((0..256).all(|shard| up.candidates(ShardId(shard)) == down.candidates(ShardId(shard))));
+        assert!((0..256).all(|group| up.candidates(GroupIndex(group)) == down.candidates(GroupIndex(group))));
     }
 
-    /// The order in which the hash ring ranks the nodes for a shard must be the same in every release. If it changed,
+    /// The order in which the hash ring ranks the nodes for a group must be the same in every release. If it changed,
     /// the first placement plan after an upgrade would move replicas.
     #[test]
     fn ring_order_matches_the_recorded_values() {
-        let order = |shard| ring(1..=5).candidates(ShardId(shard)).iter().map(|node| node.0[0]).collect::<Vec<_>>();
+        let order = |group| ring(1..=5).candidates(GroupIndex(group)).iter().map(|node| node.0[0]).collect::<Vec<_>>();
         assert_eq!([order(0), order(1), order(127)], [vec![5, 1, 3, 4, 2], vec![5, 2, 3, 4, 1], vec![4, 3, 1, 5, 2]]);
     }
 
@@ -153,26 +155,26 @@ mod tests {
     fn nodes_sorted_by_distance_are_in_ring_order() {
         let mut nodes: Vec<_> = (1..=5).map(|number| (node(number), u16::from(number % 2 + 1))).collect();
         let ring = Ring::new(nodes.clone());
-        for shard in (0..64).map(ShardId) {
-            nodes.sort_by_cached_key(|(node, weight)| RingPointsOfNode::new(*node, *weight).distance(shard));
-            assert_eq!(nodes.iter().map(|(node, _)| *node).collect::<Vec<_>>(), ring.candidates(shard));
+        for group in (0..64).map(GroupIndex) {
+            nodes.sort_by_cached_key(|(node, weight)| RingPointsOfNode::new(*node, *weight).distance(group));
+            assert_eq!(nodes.iter().map(|(node, _)| *node).collect::<Vec<_>>(), ring.candidates(group));
         }
     }
 
     #[test]
     fn removing_a_node_keeps_the_order_of_the_others() {
         let (before, after) = (ring(0..9), ring(0..8));
-        for shard in 0..256 {
-            let mut order = before.candidates(ShardId(shard));
+        for group in 0..256 {
+            let mut order = before.candidates(GroupIndex(group));
             order.retain(|candidate| *candidate != node(8));
-            assert_eq!(order, after.candidates(ShardId(shard)));
+            assert_eq!(order, after.candidates(GroupIndex(group)));
         }
     }
 
     #[test]
-    fn node_with_higher_weight_is_the_first_candidate_of_more_shards() {
+    fn node_with_higher_weight_is_the_first_candidate_of_more_groups() {
         let ring = Ring::new([(node(1), 1), (node(2), 1), (node(3), 4)]);
-        let first = (0..1_024).filter(|shard| ring.candidates(ShardId(*shard))[0] == node(3)).count();
+        let first = (0..1_024).filter(|group| ring.candidates(GroupIndex(*group))[0] == node(3)).count();
         assert!((560..800).contains(&first), "{first}");
     }
 }

@@ -38,7 +38,7 @@ fn slots_per_shard(shard_count: u16) -> u16 {
     SLOTS / shard_count
 }
 
-pub(crate) fn is_valid_shard_count(count: u16) -> bool {
+fn is_valid_shard_count(count: u16) -> bool {
     count.is_power_of_two() && count <= MAX_SHARDS
 }
 

@@ -4,11 +4,15 @@
 //! write, so they stay consistent after a crash. This atomic write is not synced. If a crash loses the write, the
 //! replica applies the entries again from the log. A batch is applied only after its log entries are written to the
 //! engine. So the engine's write-ahead log always holds an entry before the entry's state changes.
+//!
+//! A [step](crate::ownership) is a batch of its own, so that it sees the members and the owners at its own log index.
+
+mod holdings;
 
 use std::io;
 use std::sync::Arc;
 
-use conclave_faults::{Point, reached};
+use conclave_faults::{Bug, Point, planted, reached};
 use conclave_storage::{Engine, EngineError, Family, WriteBatch};
 use conclave_types::GroupId;
 use futures::{Stream, StreamExt};
@@ -22,9 +26,12 @@ use crate::group_log::GroupLog;
 use crate::keys;
 use crate::limits::{MAX_APPLY_BYTES, MAX_APPLY_ENTRIES};
 use crate::log_cache::size;
+use crate::machines::Machines;
+use crate::ownership::GroupRecord;
+use crate::ownership::store::{Installation, OwnerLock};
 use crate::snapshot::{self, SnapshotState};
 use crate::types::{Entry, EntryPayload, LogId, Raft, Response, Snapshot, SnapshotMeta, StoredMembership};
-use crate::{Committed, LeaderTerm, RaftOptions, StateMachine, StateMachineError, blocking};
+use crate::{Committed, LeaderTerm, RaftOptions, Reply, StateMachineError, blocking};
 
 pub(crate) struct Applier {
     group: GroupId,
@@ -32,7 +39,10 @@ pub(crate) struct Applier {
     log: Arc<GroupLog>,
     lane: Arc<StateWriteLock>,
     /// The mutex is never contended. It is there because openraft requires `Sync` and a state machine is only `Send`.
-    machine: Mutex<Box<dyn StateMachine>>,
+    machines: Mutex<Machines>,
+    /// Changes only after the write that it describes, and while local writes are shut out.
+    record: watch::Sender<Arc<GroupRecord>>,
+    owner_lock: OwnerLock,
     applied: Option<LogId>,
     membership: StoredMembership,
     progress: watch::Sender<ApplyProgress>,
@@ -66,6 +76,7 @@ pub(crate) struct ApplyProgress {
 pub(crate) struct Opened {
     pub(crate) applier: Applier,
     pub(crate) progress: watch::Receiver<ApplyProgress>,
+    pub(crate) record: watch::Receiver<Arc<GroupRecord>>,
     pub(crate) gone: oneshot::Receiver<()>,
 }
 
@@ -77,6 +88,8 @@ enum ApplyError {
     Machine(#[from] StateMachineError),
     #[error("writing state failed: {0}")]
     Write(EngineError),
+    #[error("a snapshot cannot be installed: {0}")]
+    Unsuitable(&'static str),
     #[error("{replies} replies for {entries} entries")]
     Replies { replies: usize, entries: usize },
 }
@@ -88,7 +101,8 @@ impl Applier {
         engine: Arc<dyn Engine>,
         log: Arc<GroupLog>,
         lane: Arc<StateWriteLock>,
-        machine: Box<dyn StateMachine>,
+        owner_lock: OwnerLock,
+        machines: Machines,
     ) -> Result<Opened, EngineError> {
         let meta = engine.damage().reporting(snapshot::read_snapshot_meta(&*engine, group))?;
         let SnapshotMeta { last_log_id: applied, last_membership: membership } = meta;
@@ -102,34 +116,59 @@ impl Applier {
         let progress = ApplyProgress { leadership: applied.map(|at| at.leader_id.into()), compactions_due: 0 };
         let (progress, watched) = watch::channel(progress);
         let (gone_tx, gone) = oneshot::channel();
-        let machine = Mutex::new(machine);
-        let applier =
-            Applier { group, engine, log, lane, machine, applied, membership, progress, compaction, _gone: gone_tx };
-        Ok(Opened { applier, progress: watched, gone })
+        let (machines, (record, watched_record)) = (Mutex::new(machines), watch::channel(Arc::default()));
+        let mut applier = Applier {
+            group,
+            engine,
+            log,
+            lane,
+            machines,
+            record,
+            owner_lock,
+            applied,
+            membership,
+            progress,
+            compaction,
+            _gone: gone_tx,
+        };
+        applier.load_record()?;
+        Ok(Opened { applier, progress: watched, record: watched_record, gone })
     }
 
     async fn apply_batch(&mut self, work: Vec<Work>) -> Result<(), io::Error> {
         let Some((last, _)) = work.last() else { return Ok(()) };
         self.log.written(last.log_id.index).await.map_err(io::Error::other)?;
-        match self.apply_entries_and_write_state(work) {
-            Ok(()) => Ok(()),
-            Err(error) => {
-                if let ApplyError::Write(engine) = &error {
-                    self.log.queue.fail(engine.clone()).await;
-                }
-                Err(io::Error::other(error))
-            }
+        let changes_record = self.applied.is_none() || self.is_step(last);
+        let _owners = if changes_record { Some(self.owner_lock.clone().lock_owned().await) } else { None };
+        let applied = self.apply_entries_and_write_state(work);
+        self.stop_store_after_failed_write(applied).await
+    }
+
+    async fn stop_store_after_failed_write(&self, result: Result<(), ApplyError>) -> Result<(), io::Error> {
+        if let Err(ApplyError::Write(engine)) = &result {
+            self.log.queue.fail(engine.clone()).await;
         }
+        result.map_err(io::Error::other)
+    }
+
+    fn is_step(&mut self, entry: &Entry) -> bool {
+        matches!(&entry.payload, EntryPayload::Normal(payload) if self.machines.get_mut().is_step(&payload.bytes))
     }
 
     fn apply_entries_and_write_state(&mut self, work: Vec<Work>) -> Result<(), ApplyError> {
         let mut writes = WriteBatch::new();
+        let (is_first, is_step) = (self.applied.is_none(), self.is_step(&work[0].0));
+        if is_first {
+            self.take_first_shard().map_err(StateMachineError::from)?;
+        }
         let membership_before = *self.membership.log_id();
         let committed = self.mark_entries_applied_and_collect_commands(&work);
-        let lane = self.lane.apply();
-        let replies = match committed.is_empty() {
-            true => Vec::new(),
-            false => self.machine.get_mut().apply(&committed, &mut writes)?,
+        let lane = self.lane.clone();
+        let lane = lane.apply();
+        let replies = match &committed[..] {
+            [] => Vec::new(),
+            [step] if is_step => vec![self.apply_step(step, &mut writes).map(Box::new)? as Reply],
+            commands => self.machines.get_mut().as_one().apply(commands, &mut writes)?,
         };
         if replies.len() != committed.len() {
             return Err(ApplyError::Replies { replies: replies.len(), entries: committed.len() });
@@ -140,9 +179,15 @@ impl Applier {
         }
         self.engine.write(writes).map_err(ApplyError::Write)?;
         reached(Point::Applied);
+        if is_first || is_step {
+            self.load_record().map_err(StateMachineError::from)?;
+        }
         drop(lane);
+        if is_step {
+            self.sweep()?;
+        }
         if !committed.is_empty() {
-            self.machine.get_mut().written();
+            self.machines.get_mut().as_one().written();
         }
         self.report(work.iter().map(|(entry, _)| size(entry) as u64).sum());
         let mut replies = replies.into_iter();
@@ -216,24 +261,36 @@ impl Applier {
     /// installation writes to the engine directly, not through the log writer's queue. To keep all writes in order, the
     /// installation first waits until the queued writes are durable.
     async fn install(&mut self, meta: &SnapshotMeta, state: SnapshotState) -> Result<(), io::Error> {
-        let replacing = self.lane.replace();
+        let lane = self.lane.clone();
+        let replacing = lane.replace();
         self.log.queue.write_durably(WriteBatch::new(), None).await.map_err(io::Error::other)?;
         reached(Point::SnapshotInstalling);
-        if let Err(error) = self.replace_state_with_snapshot(meta, state) {
-            self.log.queue.fail(error.clone()).await;
-            return Err(io::Error::other(error));
-        }
-        reached(Point::SnapshotInstalled);
+        let owners = self.owner_lock.clone().lock_owned().await;
+        let replaced = blocking::run(|| self.replace_state_with_snapshot(meta, state));
+        drop(owners);
+        self.stop_store_after_failed_write(replaced).await?;
         self.applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
-        self.machine.get_mut().replaced().map_err(io::Error::other)?;
         replacing.done();
         self.report(0);
         Ok(())
     }
 
-    fn replace_state_with_snapshot(&self, meta: &SnapshotMeta, state: SnapshotState) -> Result<(), EngineError> {
-        blocking::run(|| state.staged(&self.engine, self.group, meta)?.install())
+    fn replace_state_with_snapshot(&mut self, meta: &SnapshotMeta, state: SnapshotState) -> Result<(), ApplyError> {
+        let staged = state.staged(&self.engine, self.group, meta).map_err(ApplyError::Write)?;
+        // The receiver has checked this too, but other groups of the store have gone on since.
+        match staged.plan(&*self.engine).map_err(StateMachineError::from)? {
+            Installation::Skipping(skipped) => staged.install_except(&skipped).map_err(ApplyError::Write)?,
+            Installation::Refused(reason) => return Err(ApplyError::Unsuitable(reason)),
+        }
+        reached(Point::SnapshotInstalled);
+        let before = self.record.borrow().clone();
+        self.load_record().map_err(StateMachineError::from)?;
+        self.machines.get_mut().as_one().replaced()?;
+        if planted(Bug::DeleteAbsentShards) {
+            self.delete_shards_dropped_since(&before)?;
+        }
+        self.sweep()
     }
 }
 
@@ -256,16 +313,18 @@ impl RaftStateMachine<Raft> for Applier {
         Strm: Stream<Item = Result<EntryResponder<Raft>, io::Error>> + Unpin + OptionalSend,
     {
         let mut work: Vec<Work> = Vec::new();
-        let mut bytes = 0;
+        let (mut bytes, mut follows_step) = (0, false);
         while let Some(next) = entries.next().await {
             let next = next?;
             let next_bytes = size(&next.0);
             let full = work.len() == MAX_APPLY_ENTRIES || bytes + next_bytes > MAX_APPLY_BYTES;
-            if full && !work.is_empty() {
+            let is_step = self.is_step(&next.0);
+            if (full || is_step || follows_step) && !work.is_empty() {
                 self.apply_batch(std::mem::take(&mut work)).await?;
                 bytes = 0;
             }
             bytes += next_bytes;
+            follows_step = is_step;
             work.push(next);
         }
         self.apply_batch(work).await

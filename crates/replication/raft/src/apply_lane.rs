@@ -14,7 +14,7 @@
 use std::sync::Arc;
 
 use conclave_storage::{Engine, EngineError, EngineView, Family, Operation, WriteBatch};
-use conclave_types::GroupId;
+use conclave_types::ShardId;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
@@ -23,7 +23,6 @@ use crate::keys;
 use crate::log_writer::LogQueue;
 
 pub(crate) struct StateWriteLock {
-    group: GroupId,
     engine: Arc<dyn Engine>,
     queue: LogQueue,
     phase: Mutex<Phase>,
@@ -59,8 +58,8 @@ pub(crate) struct Replacing<'a> {
 }
 
 impl StateWriteLock {
-    pub(crate) fn new(group: GroupId, engine: Arc<dyn Engine>, queue: LogQueue) -> Arc<Self> {
-        Arc::new(StateWriteLock { group, engine, queue, phase: Mutex::new(Phase::Open), reopened: Notify::new() })
+    pub(crate) fn new(engine: Arc<dyn Engine>, queue: LogQueue) -> Arc<Self> {
+        Arc::new(StateWriteLock { engine, queue, phase: Mutex::new(Phase::Open), reopened: Notify::new() })
     }
 
     /// Locks the state so that the caller can apply log entries. Waits for any running local (unreplicated) write to
@@ -87,13 +86,14 @@ impl StateWriteLock {
     /// See [`Group::write_local`](crate::Group::write_local).
     pub(crate) async fn write_local<R>(
         &self,
+        shard: ShardId,
         build: impl FnOnce(&dyn EngineView, &mut WriteBatch) -> Result<R, EngineError>,
     ) -> Result<R, LocalWriteError> {
         let mut build = build;
         let written = loop {
             // Register before checking the phase, so that no wakeup is missed.
             let reopened = self.reopened.notified();
-            match self.try_write(build) {
+            match self.try_write(shard, build) {
                 Ok(written) => break written,
                 Err(Blocked::Later(again)) => build = again,
                 Err(Blocked::Never) => return Err(LocalWriteError::Stopped),
@@ -106,27 +106,27 @@ impl StateWriteLock {
         written
     }
 
-    fn try_write<R, F>(&self, build: F) -> Result<Result<R, LocalWriteError>, Blocked<F>>
+    fn try_write<R, F>(&self, shard: ShardId, build: F) -> Result<Result<R, LocalWriteError>, Blocked<F>>
     where
         F: FnOnce(&dyn EngineView, &mut WriteBatch) -> Result<R, EngineError>,
     {
         let phase = self.phase.lock();
         match *phase {
-            Phase::Open => Ok(self.write(build)),
+            Phase::Open => Ok(self.write(shard, build)),
             Phase::Replacing => Err(Blocked::Later(build)),
             Phase::Closed => Err(Blocked::Never),
         }
     }
 
-    fn write<R, F>(&self, build: F) -> Result<R, LocalWriteError>
+    fn write<R, F>(&self, shard: ShardId, build: F) -> Result<R, LocalWriteError>
     where
         F: FnOnce(&dyn EngineView, &mut WriteBatch) -> Result<R, EngineError>,
     {
         let mut writes = WriteBatch::new();
         let built = build(&*self.engine, &mut writes).map_err(LocalWriteError::Build)?;
         assert!(
-            writes.operations().all(|write| self.changes_only_unreplicated_keys(&write)),
-            "a local write stays in the group's local keys"
+            writes.operations().all(|write| Self::changes_only_unreplicated_keys(shard, &write)),
+            "a local write stays in the shard's local keys"
         );
         if !writes.is_empty() {
             self.engine.write(writes).map_err(LocalWriteError::Write)?;
@@ -134,8 +134,8 @@ impl StateWriteLock {
         Ok(built)
     }
 
-    fn changes_only_unreplicated_keys(&self, write: &Operation<'_>) -> bool {
-        let local = keys::local_write_key_range(self.group);
+    fn changes_only_unreplicated_keys(shard: ShardId, write: &Operation<'_>) -> bool {
+        let local = keys::local_write_key_range(shard);
         let holds = |key: &[u8]| *local.from <= *key && *key < *local.to;
         write.family() == Family::State
             && match *write {

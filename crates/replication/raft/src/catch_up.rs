@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use conclave_storage::Engine;
@@ -63,7 +64,29 @@ impl CatchUpBudget {
     }
 }
 
+/// How close a follower that gets a snapshot is to needing another one, in percent.
+#[derive(Default)]
+pub(crate) struct LogPressure(AtomicU64);
+
+impl LogPressure {
+    /// The pressure rises from 0 at half of `most_bytes` to 200 at all of it, where writes nearly stop.
+    pub(crate) fn set(&self, needed_bytes: u64, most_bytes: u64) {
+        let percent = needed_bytes.saturating_sub(most_bytes / 2).saturating_mul(400) / most_bytes.max(1);
+        self.0.store(percent, Ordering::Relaxed);
+    }
+
+    pub(crate) fn clear(&self) {
+        self.0.store(0, Ordering::Relaxed);
+    }
+}
+
 impl Group {
+    /// Tells how much writes must slow down so that the retained log lasts until a snapshot has arrived. The scale is
+    /// that of [`Engine::pressure`].
+    pub fn log_pressure(&self) -> f64 {
+        self.0.log.pressure.0.load(Ordering::Relaxed) as f64 / 100.0
+    }
+
     /// True if this leader has a follower that answers, but is far behind.
     pub fn has_follower_catching_up(&self) -> bool {
         !self.0.log.catching_up.needs().is_empty()
@@ -129,6 +152,15 @@ mod tests {
         assert_eq!(budget.bytes_of(&first), 3_200);
         engine.set_disk_space(DiskSpace { free_bytes: 2 << 20, reserve_bytes: 1 << 20 });
         assert_eq!(budget.bytes_of(&first), 0);
+    }
+
+    #[test]
+    fn pressure_begins_at_half_of_the_retained_log_and_refuses_writes_before_its_end() {
+        let pressure = LogPressure::default();
+        for (needed, percent) in [(0, 0), (500, 0), (750, 100), (1_000, 200)] {
+            pressure.set(needed, 1_000);
+            assert_eq!(pressure.0.load(Ordering::Relaxed), percent, "{needed} bytes");
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -8,6 +8,8 @@
 //! The delay is safe, because Raft allows a leader to tell followers a commit index that is lower than its real one.
 //! The cost of the delay is that a follower has a few more entries to apply when it becomes leader.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures::stream::{self, BoxStream};
@@ -25,23 +27,48 @@ const MAX_UNANNOUNCED_COMMITS: u64 = 8;
 
 type Request = AppendEntriesRequest<Raft>;
 
+/// Suspends the delay for one group, while somebody waits for its followers to apply an entry.
+#[derive(Clone, Default)]
+pub(crate) struct Hurry(Arc<AtomicUsize>);
+
+pub(crate) struct HurryGuard(Hurry);
+
+impl Hurry {
+    pub(crate) fn begin(&self) -> HurryGuard {
+        self.0.fetch_add(1, Ordering::Relaxed);
+        HurryGuard(self.clone())
+    }
+
+    fn is_on(&self) -> bool {
+        self.0.load(Ordering::Relaxed) > 0
+    }
+}
+
+impl Drop for HurryGuard {
+    fn drop(&mut self) {
+        self.0.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
 /// Wraps the stream of append requests to one follower, so that the follower learns of each commit about `delay` late.
 ///
 /// The first request is passed on unchanged, because it may be a probe for the point where the leader's and the
 /// follower's logs diverge. openraft sends further requests only after the first one has succeeded, so they are never
 /// probes. A further request without entries only announces a commit. The wrapper may drop such a request, and let the
 /// next request announce the commit.
-pub(crate) fn delayed<S>(requests: S, delay: Duration) -> BoxStream<'static, Request>
+pub(crate) fn delayed<S>(requests: S, delay: Duration, hurry: Hurry) -> BoxStream<'static, Request>
 where
     S: Stream<Item = Request> + Send + 'static,
 {
-    let session = Session { requests: Box::pin(requests.fuse()), delay, is_first: true, announced: None, due: None };
+    let session =
+        Session { requests: Box::pin(requests.fuse()), delay, hurry, is_first: true, announced: None, due: None };
     Box::pin(stream::unfold(session, async |mut session| Some((session.next().await?, session))))
 }
 
 struct Session {
     requests: BoxStream<'static, Request>,
     delay: Duration,
+    hurry: Hurry,
     is_first: bool,
     /// Id of the newest log entry that was reported to the follower as committed.
     announced: Option<LogId>,
@@ -52,7 +79,7 @@ struct Session {
 impl Session {
     async fn next(&mut self) -> Option<Request> {
         let mut request = self.requests.next().await?;
-        if std::mem::take(&mut self.is_first) {
+        if std::mem::take(&mut self.is_first) || self.hurry.is_on() {
             return Some(self.announce(request));
         }
         let due = *self.due.get_or_insert_with(|| Instant::now() + self.delay);
@@ -111,7 +138,7 @@ mod tests {
     impl Follower {
         async fn new() -> Follower {
             let (queue, requests) = mpsc::channel(8);
-            let mut follower = Follower { queue, requests: delayed(requests, DELAY) };
+            let mut follower = Follower { queue, requests: delayed(requests, DELAY, Hurry::default()) };
             follower.send(None, 1);
             assert_eq!(follower.next().await, (1, Duration::ZERO), "the first request may be a probe");
             follower

@@ -7,6 +7,7 @@ mod first_members;
 mod handover;
 mod keeper;
 mod leader_contact;
+mod reassign;
 mod role_changes;
 mod shared_barrier;
 mod status;
@@ -16,6 +17,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
+use conclave_faults::{Bug, planted};
 use conclave_storage::{EngineError, EngineView, WriteBatch};
 use conclave_types::{GroupId, ReplicaId};
 use openraft::async_runtime::watch::WatchReceiver as _;
@@ -27,7 +29,7 @@ use openraft::raft::ClientWriteResponse;
 use openraft::raft::linearizable_read::LinearizerOption;
 use openraft::{ChangeMembers, Precondition, RaftMetrics, RaftState, ReadPolicy};
 use parking_lot::Mutex;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
@@ -38,6 +40,7 @@ pub use errors::{
 pub(crate) use failover::Failover;
 pub(crate) use keeper::Keeper;
 pub(crate) use leader_contact::LastLeaderContact;
+pub use reassign::ReassignError;
 pub(crate) use role_changes::watch_role;
 pub(crate) use shared_barrier::SharedReadBarrier;
 pub use status::{GroupStatus, LeaderTerm, Leadership};
@@ -47,6 +50,7 @@ use crate::apply::Applier;
 use crate::apply_lane::StateWriteLock;
 use crate::group_log::GroupLog;
 use crate::node::Shared;
+use crate::ownership::{GroupRecord, Holding};
 use crate::rest::Rest;
 use crate::timing::Timing;
 use crate::types::{Answer, LeaderId, Payload, Raft};
@@ -68,6 +72,8 @@ pub(crate) struct Replica {
     pub(crate) node: Arc<Shared>,
     pub(crate) log: Arc<GroupLog>,
     pub(crate) lane: Arc<StateWriteLock>,
+    pub(crate) record: watch::Receiver<Arc<GroupRecord>>,
+    pub(crate) first_purge: Arc<Notify>,
     pub(crate) leadership: watch::Receiver<Leadership>,
     /// The term in which this replica leads, or `None` if it is not the leader or has lost contact with its quorum.
     pub(crate) leading: watch::Receiver<Option<LeaderTerm>>,
@@ -100,6 +106,20 @@ impl Group {
 
     pub fn replica(&self) -> ReplicaId {
         self.0.id
+    }
+
+    /// Returns the shards of the group, according to the entries that this replica has applied.
+    pub fn record(&self) -> Arc<GroupRecord> {
+        self.0.record.borrow().clone()
+    }
+
+    /// Returns a watch on the [record](Self::record). The channel closes when the replica stops.
+    pub fn watch_record(&self) -> watch::Receiver<Arc<GroupRecord>> {
+        self.0.record.clone()
+    }
+
+    pub fn holds(&self, holding: Holding) -> bool {
+        self.0.record.borrow().holds(holding)
     }
 
     /// True if this replica knows a membership for the group, or has taken part in a term.
@@ -164,6 +184,12 @@ impl Group {
         self.0.read_barrier.wait(|| self.clone().confirm_leadership()).await
     }
 
+    /// Like [`Self::read_barrier`], for one shard. A group still has a leader after the shard has left it.
+    pub async fn read_barrier_of(&self, holding: Holding) -> Result<(), ReadBarrierError> {
+        self.read_barrier().await?;
+        (self.holds(holding) || planted(Bug::ReadWithoutOwnership)).then_some(()).ok_or(ReadBarrierError::Released)
+    }
+
     async fn confirm_leadership(self) -> Result<(), ReadBarrierError> {
         let replica = &*self.0;
         if replica.node.is_damaged() {
@@ -198,13 +224,17 @@ impl Group {
     /// a snapshot is being installed, the call waits for the installation to finish.
     ///
     /// # Panics
-    /// Panics if `build` writes a key outside `Family::State`, or a key that does not begin with this group's id and
+    /// Panics if `build` writes a key outside `Family::State`, or a key that does not begin with the shard's prefix and
     /// [`LOCAL_CLASS`](crate::LOCAL_CLASS).
     pub async fn write_local<R>(
         &self,
+        holding: Holding,
         build: impl FnOnce(&dyn EngineView, &mut WriteBatch) -> Result<R, EngineError>,
     ) -> Result<R, LocalWriteError> {
-        self.0.lane.write_local(build).await
+        let build_if_held = |view: &dyn EngineView, writes: &mut WriteBatch| {
+            self.holds(holding).then(|| build(view, writes)).transpose()
+        };
+        self.0.lane.write_local(holding.shard, build_if_held).await?.ok_or(LocalWriteError::Stopped)
     }
 
     /// Adds a learner and returns without waiting for the learner to catch up. [`GroupStatus::matched`] shows the

@@ -15,7 +15,8 @@ use conclave_types::GroupId;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::catch_up::CatchingUp;
+use crate::catch_up::{CatchingUp, LogPressure};
+use crate::commit_notice::Hurry;
 use crate::disk_claims::DiskReports;
 use crate::keys;
 use crate::limits::{MAX_APPLY_BYTES, MAX_APPLY_ENTRIES, MAX_POINT_DELETES};
@@ -37,6 +38,8 @@ pub(crate) struct GroupLog {
     /// How much space the followers have for further entries.
     pub(crate) disk_reports: DiskReports,
     pub(crate) catching_up: CatchingUp,
+    pub(crate) pressure: LogPressure,
+    pub(crate) commit_hurry: Hurry,
     state: Mutex<LogState>,
 }
 
@@ -92,6 +95,8 @@ impl GroupLog {
             held_by_all: AtomicU64::new(0),
             disk_reports: DiskReports::default(),
             catching_up: CatchingUp::default(),
+            pressure: LogPressure::default(),
+            commit_hurry: Hurry::default(),
             state: Mutex::new(state),
         }))
     }
@@ -353,6 +358,11 @@ impl GroupLog {
     /// background check of the log (the scrub) has read all of them.
     pub(crate) fn measured_log_bytes(&self) -> u64 {
         self.state.lock().milestones.bytes()
+    }
+
+    /// Returns the approximate size of the entries from `index` on.
+    pub(crate) fn bytes_from(&self, index: u64) -> u64 {
+        self.state.lock().milestones.bytes_from(index)
     }
 
     /// Continues to check the entries that existed at startup for corruption and gaps. One call reads about

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::append_answer::{self, AppendRange};
 use crate::disk_claims;
-use crate::group::Replica;
+use crate::group::{Group, Replica};
 use crate::node::Shared;
 use crate::peers::PeerFuture;
 use crate::pulse;
@@ -56,6 +56,9 @@ impl PeerHandler for Handler {
                 kind::PRE_VOTE => replica.answer_pre_vote(call.body).await,
                 kind::TRANSFER => replica.answer_leadership_transfer(call.body).await,
                 kind::SNAPSHOT_PART => replica.answer_snapshot_part(call).await,
+                kind::PREPARE_RELEASE => Group(replica).answer_prepare(decode(call.body)?).await.map(encode),
+                kind::CONFIRM_RELEASE => Group(replica).answer_confirm(decode(call.body)?).await.map(encode),
+                kind::DECIDE => Group(replica).answer_decide(decode(call.body)?).await.map(encode),
                 unknown => Err(PeerError::Refused(format!("call of unknown kind {unknown}"))),
             }
         })
@@ -68,7 +71,7 @@ impl From<WireError> for PeerError {
     }
 }
 
-fn stopped(error: impl std::fmt::Display) -> PeerError {
+pub(crate) fn stopped(error: impl std::fmt::Display) -> PeerError {
     PeerError::Refused(format!("the replica has stopped: {error}"))
 }
 
@@ -169,6 +172,7 @@ impl Replica {
         use proto::raft_snapshot_response::Outcome;
         let part: proto::RaftSnapshotPart = decode(call.body)?;
         let vote = wire::vote_from_wire(part.vote)?;
+        self.check_space_for_snapshot(part.expected_bytes).await?;
         let transfer = Transfer { group: call.group, to: call.to, from: call.from, number: part.transfer };
         let end = part.end.map(snapshot_trailer_from_wire).transpose()?;
         let part = ReceivedSnapshotPart { sequence: part.sequence, pairs: part.pairs, checksum: part.checksum, end };
@@ -188,6 +192,7 @@ impl Replica {
         let taken = blocking::run(|| self.node.incoming.lock().take(&self.node.engine, transfer, part, idle_limit));
         match taken {
             SnapshotPartOutcome::Continue => Ok(snapshot_response(Outcome::Continue(proto::RaftSnapshotContinue {}))),
+            SnapshotPartOutcome::Unsuitable(reason) => Err(PeerError::Refused(reason.into())),
             SnapshotPartOutcome::Busy => Err(PeerError::Busy),
             SnapshotPartOutcome::Failed(error) => {
                 self.node.queue.fail(error.clone()).await;
@@ -203,6 +208,18 @@ impl Replica {
                 Ok(snapshot_response(Outcome::Finished(wire::vote_to_wire(&vote))))
             }
         }
+    }
+
+    /// Refuses a snapshot that would fill the disk, and so stop the host's other replicas too.
+    async fn check_space_for_snapshot(&self, needed_bytes: u64) -> Result<(), PeerError> {
+        let free_bytes = self.node.engine.disk_space().map_or(u64::MAX, |space| space.free_bytes);
+        if needed_bytes <= free_bytes {
+            return Ok(());
+        }
+        tracing::warn!(group = self.group.0, needed_bytes, free_bytes, "a snapshot does not fit: enlarge the disk");
+        // The sender retries at once, so this pause sets the rate of the warning.
+        sleep(self.node.options.snapshot_part_timeout / 4).await;
+        Err(PeerError::Refused("the disk has no space for the snapshot".into()))
     }
 
     /// Delays the first part of a new snapshot transfer, for a limited time, while this node is busy receiving other

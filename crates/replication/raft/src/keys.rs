@@ -8,9 +8,14 @@
 //!
 //! State family:
 //! - `group 0x00 'a'`: the applied log id
+//! - `group 0x00 'l'`: the [group record](crate::GroupRecord)
 //! - `group 0x00 'm'`: the applied membership
-//! - `group 0x01` and above: the state machine's keys. A replica may also rewrite the keys under `group 0x06` locally,
+//! - `shard 0x00 'o'`: the [owner](crate::Owner)
+//! - `shard 0x01` and above: the state machine's keys. A replica may also rewrite the keys under `shard 0x06` locally,
 //!   without replication.
+//!
+//! A shard has the same prefix as its single group, and may outlive it. The letter `'n'` separates their ranges. The
+//! metadata group has no shard, and owns its whole prefix.
 //!
 //! If a kind of key is no longer used, its tag letter (such as `'v'`) is never given to another kind.
 //!
@@ -19,7 +24,7 @@
 
 use bytes::Bytes;
 use conclave_storage::{EngineError, KeyRange};
-use conclave_types::GroupId;
+use conclave_types::{GroupId, ShardId};
 use openraft::entry::RaftEntry as _;
 use prost::Message as _;
 
@@ -60,7 +65,7 @@ pub(crate) fn all_entries_key_range(group: GroupId) -> KeyRange {
 }
 
 /// Returns the range of all keys of a group in the log family.
-pub(crate) fn log(group: GroupId) -> KeyRange {
+pub fn log(group: GroupId) -> KeyRange {
     KeyRange { from: log_key(group, u8::MIN), to: log_key(group, u8::MAX) }
 }
 
@@ -84,17 +89,41 @@ pub(crate) fn membership(group: GroupId) -> Vec<u8> {
     state_key(group, b'm')
 }
 
-/// Returns the range of a group's keys in the state column family. The range ends at the group id followed by 0xff, a
-/// byte that no key has there. It must not end at the next group's first key: an engine may treat the end as inclusive
-/// when it replaces a range, and would then delete that key.
-pub fn state(group: GroupId) -> KeyRange {
+pub(crate) fn group_record(group: GroupId) -> Vec<u8> {
+    state_key(group, b'l')
+}
+
+pub(crate) fn owner(shard: ShardId) -> Vec<u8> {
+    state_key(shard.single_group(), b'o')
+}
+
+/// Returns the range of a group's own keys in the state column family, without its shards.
+pub fn group_range(group: GroupId) -> KeyRange {
+    match group {
+        GroupId::META => with_prefix_of(group),
+        _ => KeyRange { to: state_key(group, b'n'), ..with_prefix_of(group) },
+    }
+}
+
+/// Returns the range of a shard's keys in the state column family.
+pub fn shard_range(shard: ShardId) -> KeyRange {
+    KeyRange { from: owner(shard), ..with_prefix_of(shard.single_group()) }
+}
+
+pub(crate) fn shard_of(key: &[u8]) -> Option<ShardId> {
+    GroupId(u16::from_be_bytes(*key.first_chunk()?)).single_shard()
+}
+
+/// The range ends at the group id followed by 0xff, a byte that no key has there. It must not end at the next group's
+/// first key: an engine may treat the end as inclusive when it replaces a range, and would then delete that key.
+pub(crate) fn with_prefix_of(group: GroupId) -> KeyRange {
     let [high, low] = group.0.to_be_bytes();
     KeyRange { from: vec![high, low], to: vec![high, low, NO_CLASS] }
 }
 
 /// Returns the key range that local writes (unreplicated writes to one replica) may change.
-pub(crate) fn local_write_key_range(group: GroupId) -> KeyRange {
-    let [high, low] = group.0.to_be_bytes();
+pub(crate) fn local_write_key_range(shard: ShardId) -> KeyRange {
+    let [high, low] = shard.key_prefix();
     KeyRange { from: vec![high, low, LOCAL_CLASS], to: vec![high, low, LOCAL_CLASS + 1] }
 }
 
@@ -199,13 +228,13 @@ pub(crate) fn decode_stored_membership(key: &[u8], value: Bytes) -> Result<Store
     wire::stored_membership_from_wire(stored).map_err(|_| foreign())
 }
 
-fn seal(key: &[u8], mut value: Vec<u8>) -> Vec<u8> {
+pub(crate) fn seal(key: &[u8], mut value: Vec<u8>) -> Vec<u8> {
     let checksum = checksum(key, &value);
     value.extend_from_slice(&checksum.to_be_bytes());
     value
 }
 
-fn unseal(key: &[u8], value: Bytes) -> Result<Bytes, EngineError> {
+pub(crate) fn unseal(key: &[u8], value: Bytes) -> Result<Bytes, EngineError> {
     let damaged = |what| EngineError::Damaged(format!("{what} at key {key:02x?}"));
     let length = value.len().checked_sub(CHECKSUM_BYTES).ok_or_else(|| damaged("short value"))?;
     let content = value.slice(..length);
@@ -297,8 +326,11 @@ mod tests {
         assert_eq!(committed(GROUP), b"\0\x07c");
         assert_eq!(applied(GROUP), b"\0\x07\0a");
         assert_eq!(membership(GROUP), b"\0\x07\0m");
-        assert_eq!(state(GROUP), KeyRange { from: b"\0\x07".to_vec(), to: b"\0\x07\xff".to_vec() });
-        assert_eq!(local_write_key_range(GROUP), KeyRange { from: b"\0\x07\x06".to_vec(), to: b"\0\x07\x07".to_vec() });
+        assert_eq!(with_prefix_of(GROUP), KeyRange { from: b"\0\x07".to_vec(), to: b"\0\x07\xff".to_vec() });
+        assert_eq!(
+            local_write_key_range(ShardId(6)),
+            KeyRange { from: b"\0\x07\x06".to_vec(), to: b"\0\x07\x07".to_vec() }
+        );
     }
 
     #[test]

@@ -11,6 +11,9 @@ pub const MAX_WRITE_BATCH_REQUESTS: usize = 1_024;
 pub const MAX_APPLY_ENTRIES: usize = 256;
 /// Maximum size of one snapshot part. Small compared with the transport's buffers.
 pub const MAX_SNAPSHOT_PART_BYTES: usize = 256 << 10;
+/// Number of parts of a snapshot that may be unanswered. Reading, sending and staging then overlap, and the default rate
+/// is reached up to a round trip of 60 ms.
+pub const SNAPSHOT_PARTS_IN_FLIGHT: usize = 8;
 /// Maximum bytes that one step of the log verification after startup (the scrub) reads. The replica's other background
 /// work waits during a step.
 pub const MAX_SCRUB_BYTES: usize = 256 << 10;

@@ -54,6 +54,11 @@ impl Milestones {
         self.bytes - self.positions.front().map_or(self.bytes, |(_, before)| *before)
     }
 
+    pub(crate) fn bytes_from(&self, index: u64) -> u64 {
+        let first = self.positions.partition_point(|(at, _)| *at < index);
+        self.positions.get(first).map_or(0, |(_, before)| self.bytes - before)
+    }
+
     /// Returns the index before which entries can be purged so that about `keep_bytes` of log remain. Returns `None` if
     /// the log is not larger than `keep_bytes`.
     pub(crate) fn oldest_index_to_keep(&self, keep_bytes: u64) -> Option<u64> {

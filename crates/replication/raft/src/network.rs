@@ -4,6 +4,8 @@
 //! most one non-empty append in flight. Entries that are proposed in the meantime go into the next append. Commit index
 //! updates are delayed and batched ([`commit_notice`]).
 
+mod snapshots;
+
 use std::fmt;
 use std::future::Future;
 use std::sync::Arc;
@@ -33,11 +35,10 @@ use crate::group::OpenraftCallGate;
 use crate::group_log::GroupLog;
 use crate::node::Shared;
 use crate::snapshot::SnapshotState;
-use crate::snapshot::outgoing::{Part, Parts};
 use crate::stored_log::index_after;
-use crate::types::{LogId, Raft, Snapshot, SnapshotMeta, Vote};
+use crate::types::{LogId, Raft, Snapshot, Vote};
 use crate::wire::{self, WireError, kind};
-use crate::{Lane, PeerAddress, PeerCall, PeerError, blocking, commit_notice};
+use crate::{Lane, PeerAddress, PeerCall, PeerError, commit_notice};
 
 /// First and longest pause before a leader calls an unreachable replica again; the pause doubles after each attempt.
 /// The first pause is short because a new learner is unreachable only briefly, until its host has opened the replica.
@@ -202,73 +203,6 @@ impl Peer {
             CallError::Peer(PeerError::Busy) => RPCError::Network(NetworkError::from_string(error)),
         }
     }
-
-    /// Sends a whole snapshot; returns the vote of the peer that installed or refused it.
-    async fn send_snapshot(
-        &self,
-        vote: Vote,
-        meta: SnapshotMeta,
-        mut parts: Parts,
-    ) -> Result<Vote, StreamingError<Raft>> {
-        let network = |reason: String| StreamingError::Network(NetworkError::from_string(reason));
-        self.log.catching_up.begin_snapshot(self.to, index_after(meta.last_log_id));
-        let Ok(_slot) = self.node.snapshot_sends.acquire().await else {
-            return Err(network("the node is stopping".into()));
-        };
-        let transfer = self.node.next_snapshot_transfer_id();
-        while let Some(part) = blocking::run(|| parts.next_part()).map_err(|error| network(error.to_string()))? {
-            let deadline = match part.end {
-                // The last part gets the longer timeout, because the peer installs the whole snapshot before it answers
-                // that part.
-                Some(_) => self.node.options.snapshot_timeout,
-                None => self.node.options.snapshot_part_timeout,
-            };
-            // Count the first part against the rate limit only once the peer has accepted it. A peer that is receiving
-            // other snapshots may reject the first part, and repeated attempts would use up the rate limit.
-            let (is_first, bytes) = (part.sequence == 0, part.pairs.len());
-            if !is_first {
-                self.node.snapshot_pace.take(bytes).await;
-            }
-            let part = snapshot_part_to_wire(part, vote, transfer, &meta);
-            let answer = self.call(Lane::Snapshot, kind::SNAPSHOT_PART, part, deadline).await;
-            let answer: proto::RaftSnapshotResponse = answer
-                .map_err(|error| StreamingError::from(self.to_openraft_rpc_error(RPCTypes::InstallSnapshot, error)))?;
-            if is_first {
-                self.node.snapshot_pace.take(bytes).await;
-            }
-            use proto::raft_snapshot_response::Outcome;
-            match answer.outcome {
-                Some(Outcome::Continue(_)) => {}
-                Some(Outcome::Finished(followed)) => {
-                    let followed = wire::vote_from_wire(Some(followed)).map_err(|error| network(error.to_string()))?;
-                    if followed == vote {
-                        self.acknowledged.record(vote, self.to, meta.last_log_id);
-                        self.record_progress(meta.last_log_id);
-                    }
-                    return Ok(followed);
-                }
-                Some(Outcome::Restart(restart)) => return Err(network(restart.reason)),
-                None => return Err(network("the answer is empty".into())),
-            }
-        }
-        Err(network("the peer never finished".into()))
-    }
-}
-
-fn snapshot_part_to_wire(part: Part, vote: Vote, transfer: u64, meta: &SnapshotMeta) -> proto::RaftSnapshotPart {
-    proto::RaftSnapshotPart {
-        vote: Some(wire::vote_to_wire(&vote)),
-        transfer,
-        sequence: part.sequence,
-        pairs: part.pairs,
-        checksum: part.checksum,
-        end: part.end.map(|(hash, total_bytes)| proto::RaftSnapshotEnd {
-            last: meta.last_log_id.as_ref().map(wire::log_id_to_wire),
-            membership: Some(wire::stored_membership_to_wire(&meta.last_membership)),
-            hash,
-            total_bytes,
-        }),
-    }
 }
 
 impl RaftNetworkV2<Raft> for Peer {
@@ -308,7 +242,8 @@ impl RaftNetworkV2<Raft> for Peer {
         S: Stream<Item = AppendEntriesRequest<Raft>> + OptionalSend + Unpin + 'static,
     {
         let delay = self.node.options.commit_notification_delay_for_group(self.log.group);
-        stream_append_sequential(self, commit_notice::delayed(requests, delay), option)
+        let requests = commit_notice::delayed(requests, delay, self.log.commit_hurry.clone());
+        stream_append_sequential(self, requests, option)
     }
 
     async fn vote(
@@ -336,13 +271,13 @@ impl RaftNetworkV2<Raft> for Peer {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<Raft>, StreamingError<Raft>> {
-        let SnapshotState::Pinned { group, view } = snapshot.snapshot else {
+        let SnapshotState::Pinned { view, .. } = snapshot.snapshot else {
             let reason = "only this node's own state can be sent";
             return Err(StreamingError::Network(NetworkError::from_string(reason)));
         };
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
-            sent = self.send_snapshot(vote, snapshot.meta, Parts::new(view, group)) => sent.map(SnapshotResponse::new),
+            sent = self.send_snapshot(vote, snapshot.meta, view) => sent.map(SnapshotResponse::new),
         }
     }
 

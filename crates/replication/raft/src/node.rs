@@ -6,11 +6,11 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Once};
 
 use conclave_faults::{Bug, planted};
-use conclave_storage::{Engine, EngineError, Family, WriteBatch};
+use conclave_storage::{Engine, EngineError, WriteBatch};
 use conclave_types::{GroupId, ReplicaId};
 use openraft::raft::VoteRequest;
 use parking_lot::{Mutex, RwLock};
-use tokio::sync::{Semaphore, oneshot, watch};
+use tokio::sync::{Notify, Semaphore, oneshot, watch};
 use tokio::time::Instant;
 
 use crate::acknowledged::Acknowledged;
@@ -20,13 +20,14 @@ use crate::catch_up::CatchUpBudget;
 use crate::group::{Failover, Keeper, LastLeaderContact, OpenraftCallGate, Replica, Running, watch_role};
 use crate::group_log::GroupLog;
 use crate::handler::Handler;
-use crate::keys;
 use crate::limits::{MAX_CONCURRENT_APPENDS, MAX_SNAPSHOT_SENDS};
 use crate::log_cache::LogCacheBudget;
 use crate::log_scrub::LogScrub;
 use crate::log_store::LogStore;
 use crate::log_writer::{LogQueue, log_writer};
+use crate::machines::{Machines, OpenMachine};
 use crate::network::{Peers, SnapshotTransferIdGenerator};
+use crate::ownership::store::{OwnerLock, erasing, sweeping};
 use crate::pace::RateLimiter;
 use crate::pulse;
 use crate::rest::Rest;
@@ -73,6 +74,7 @@ pub(crate) struct Shared {
     /// Disk space that is set aside for the writes in flight of all groups that this node leads.
     pub(crate) claimed_disk_bytes: Arc<std::sync::atomic::AtomicU64>,
     pub(crate) queue: LogQueue,
+    owner_lock: OwnerLock,
     /// Semaphore with one permit. A group holds the permit while it verifies its log after startup, so that groups
     /// verify their logs one at a time.
     scrub_turn: Arc<Semaphore>,
@@ -102,6 +104,7 @@ impl RaftNode {
             engine,
             claimed_disk_bytes: Arc::default(),
             queue,
+            owner_lock: OwnerLock::default(),
             scrub_turn: Arc::new(Semaphore::new(1)),
             cache: Arc::new(LogCacheBudget::new(options.log_cache_bytes)),
             groups: RwLock::default(),
@@ -124,6 +127,25 @@ impl RaftNode {
         replica: ReplicaId,
         machine: Box<dyn StateMachine>,
     ) -> Result<Group, OpenReplicaError> {
+        self.open_with(group, replica, Machines::Whole(machine)).await
+    }
+
+    /// Like [`Self::open`], for a group whose entries are [sections](crate::encode_sections).
+    pub async fn open_with_shards(
+        &self,
+        group: GroupId,
+        replica: ReplicaId,
+        open: OpenMachine,
+    ) -> Result<Group, OpenReplicaError> {
+        self.open_with(group, replica, Machines::per_shard(group, open)).await
+    }
+
+    async fn open_with(
+        &self,
+        group: GroupId,
+        replica: ReplicaId,
+        machines: Machines,
+    ) -> Result<Group, OpenReplicaError> {
         let place = GroupReservation::take(&self.shared, group)?;
         let shared = &self.shared;
         if let Some(reason) = shared.engine.damage().reported() {
@@ -131,9 +153,10 @@ impl RaftNode {
         }
         let config = shared.options.openraft(group).map_err(|error| OpenReplicaError::Options(error.to_string()))?;
         let log = GroupLog::open(group, shared.engine.clone(), shared.queue.clone(), &shared.cache)?;
-        let lane = StateWriteLock::new(group, shared.engine.clone(), shared.queue.clone());
-        let opened = Applier::open(group, &shared.options, shared.engine.clone(), log.clone(), lane.clone(), machine)?;
-        let Opened { applier, progress, gone } = opened;
+        let lane = StateWriteLock::new(shared.engine.clone(), shared.queue.clone());
+        let (engine, owner_lock) = (shared.engine.clone(), shared.owner_lock.clone());
+        let opened = Applier::open(group, &shared.options, engine, log.clone(), lane.clone(), owner_lock, machines)?;
+        let Opened { applier, progress, record, gone } = opened;
         let gate = Arc::new(OpenraftCallGate::default());
         let acknowledged = Arc::new(Acknowledged::default());
         let is_mute = Arc::new(AtomicBool::new(false));
@@ -153,6 +176,7 @@ impl RaftNode {
         let scrub = LogScrub::new(log.clone(), shared.scrub_turn.clone(), shared.options.scrub_bytes_per_second);
         let rest = Arc::new(Rest::new(shared.options.rest_after));
         self.pulses.call_once(|| drop(tokio::spawn(pulse::run(Arc::downgrade(shared)))));
+        let first_purge = Arc::new(Notify::new());
         let keeper = Keeper {
             replica,
             raft: raft.clone(),
@@ -161,6 +185,8 @@ impl RaftNode {
             catch_up_budget: shared.catch_up_budget.clone(),
             node: shared.clone(),
             applied: progress,
+            record: record.clone(),
+            first_purge: first_purge.clone(),
             rest: rest.clone(),
             is_mute: is_mute.clone(),
             leadership,
@@ -186,6 +212,8 @@ impl RaftNode {
             node: shared.clone(),
             log,
             lane,
+            record,
+            first_purge,
             leadership: watched_leadership,
             leading: watched_leading,
             proposals: Arc::new(Semaphore::new(shared.options.core_queue as usize)),
@@ -214,31 +242,29 @@ impl RaftNode {
     /// Writes `batch` through the log writer, and returns once it is durable. Unlike [`Engine::sync`], never blocks the
     /// caller's thread, on which heartbeats and client calls may be waiting.
     pub async fn write_durably(&self, batch: WriteBatch) -> Result<(), EngineError> {
-        self.shared.queue.write_durably(batch, None).await.map_err(|stopped| EngineError::Io(stopped.to_string()))
+        self.shared.write_durably(batch).await
     }
 
-    /// Deletes a closed group's vote, log and state, durably. A crash leaves either all of the data or none, and the
-    /// call is safe to repeat. Fails with [`OpenReplicaError::AlreadyOpen`] if the group is open.
+    /// Deletes a closed group's vote, log and records, and the shards that no other replica needs. The deletion is
+    /// durable, and safe to repeat. Fails with [`OpenReplicaError::AlreadyOpen`] if the group is open.
     ///
     /// The erased replica has forgotten its vote, so the group may be opened again only under a new replica id.
     pub async fn erase(&self, group: GroupId) -> Result<(), OpenReplicaError> {
         let reservation = GroupReservation::take(&self.shared, group)?;
-        let mut batch = WriteBatch::new();
-        batch.delete_range(Family::Log, keys::log(group));
-        batch.delete_range(Family::State, keys::state(group));
-        // Send the deletion through the log writer's queue, so that it runs after any write that the closed replica has
-        // left there. Spawn a task that holds the group's reservation even if the caller stops waiting. The reservation
-        // keeps a new replica of the group from opening before the deletion is done.
+        // The task holds the group's reservation even if the caller stops waiting. The reservation keeps a new replica
+        // of the group from opening before the deletion is done.
         let erased = tokio::spawn(async move {
-            let written = reservation.shared.queue.write_durably(batch, None).await;
+            let erased = reservation.shared.erase(group).await;
             drop(reservation);
-            written
+            erased
         });
-        match erased.await {
-            Ok(Ok(())) => Ok(()),
-            Ok(Err(stopped)) => Err(EngineError::Io(stopped.to_string()).into()),
-            Err(aborted) => Err(EngineError::Io(aborted.to_string()).into()),
-        }
+        Ok(erased.await.map_err(|aborted| EngineError::Io(aborted.to_string()))??)
+    }
+
+    /// Erases the shards that a crash has left to no replica.
+    pub async fn sweep(&self) -> Result<(), EngineError> {
+        let _owners = self.shared.owner_lock.lock().await;
+        self.shared.sweep().await
     }
 }
 
@@ -253,6 +279,32 @@ async fn run_background_work(keeper: Keeper, failover: Arc<Failover>, stop: ones
 }
 
 impl Shared {
+    async fn erase(&self, group: GroupId) -> Result<(), EngineError> {
+        // The closed replica may have left writes in the log writer's queue.
+        self.write_durably(WriteBatch::new()).await?;
+        let owners = self.owner_lock.lock().await;
+        self.write(erasing(&*self.engine, group)?).await?;
+        self.sweep().await?;
+        drop(owners);
+        self.write_durably(WriteBatch::new()).await
+    }
+
+    async fn sweep(&self) -> Result<(), EngineError> {
+        self.write(sweeping(&*self.engine)?).await
+    }
+
+    async fn write(&self, batch: WriteBatch) -> Result<(), EngineError> {
+        let written = if batch.is_empty() { Ok(()) } else { self.engine.write(batch) };
+        if let Err(error) = &written {
+            self.queue.fail(error.clone()).await;
+        }
+        written
+    }
+
+    async fn write_durably(&self, batch: WriteBatch) -> Result<(), EngineError> {
+        self.queue.write_durably(batch, None).await.map_err(|stopped| EngineError::Io(stopped.to_string()))
+    }
+
     /// Returns the timeouts that suit the slowest of `peers`.
     pub(crate) fn timing<'a>(&self, peers: impl IntoIterator<Item = &'a PeerAddress>) -> Timing<'_> {
         let slowest = peers.into_iter().map(|peer| self.transport.round_trip(peer)).max();

@@ -50,7 +50,7 @@ pub struct RaftOptions {
     pub compact_after_bytes: u64,
     pub compact_after_entries: u64,
     /// Maximum bytes and number of applied log entries that a purge keeps for a lagging replica. With these entries,
-    /// the replica can catch up without a snapshot. Default 64 MiB or 10,000 entries, whichever is less.
+    /// the replica can catch up without a snapshot. Default 64 MiB or 10,000 entries per shard, whichever is less.
     pub keep_log_bytes: u64,
     pub keep_log_entries: u64,
     /// A learner at most this many entries behind counts as caught up. Default 500.

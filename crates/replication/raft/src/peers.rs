@@ -19,10 +19,17 @@ pub struct PeerAddress {
     pub address: String,
 }
 
+impl PeerAddress {
+    /// A node may have had another address when it joined an older group.
+    pub(crate) fn is_same_node(&self, other: &PeerAddress) -> bool {
+        self.node.zip(other.node).map_or(self.address == other.address, |(one, other)| one == other)
+    }
+}
+
 /// Traffic class of a call. Each class has its own streams, so that bulk data never delays heartbeats and votes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Lane {
-    /// Votes, pre-votes, heartbeats, leadership transfer.
+    /// Votes, pre-votes, heartbeats, leadership transfer, reassignment.
     Control,
     /// Appends.
     Data,
@@ -71,6 +78,11 @@ pub trait PeerTransport: Send + Sync + 'static {
     /// process has not really ended, the election is needless but still safe. By default, the future never completes.
     fn wait_until_gone(&self, _node: PeerAddress) -> GoneFuture {
         Box::pin(std::future::pending())
+    }
+
+    /// True if a peer handles the snapshot parts of a group in the order of the calls.
+    fn keeps_order(&self) -> bool {
+        false
     }
 
     /// Returns the time in which `node` can be expected to answer a heartbeat; zero if that is unknown.

@@ -5,12 +5,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use conclave_storage::{Engine, EngineError, Family, WriteBatch};
-use conclave_types::{GroupId, ReplicaId};
+use conclave_storage::{Engine, EngineError, Family, KeyRange, WriteBatch};
+use conclave_types::{Generation, GroupId, ReplicaId, ShardId};
 
+use crate::machines::{Machines, OpenMachine};
+use crate::ownership::store::{put_owner, put_record, read_owner, read_record};
+use crate::ownership::{GroupRecord, Owner};
+use crate::sections::{Section, decode_sections, decode_step, is_step};
 use crate::stored_log::{StoredLog, index_after};
-use crate::types::{EntryPayload, LeaderId, LogId, Membership, StoredMembership, Vote};
-use crate::{Committed, PeerAddress, StateMachine, StateMachineError, keys, snapshot};
+use crate::types::{Entry, EntryPayload, LeaderId, LogId, Membership, StoredMembership, Vote};
+use crate::{Committed, PeerAddress, StateMachineError, keys, snapshot};
 
 /// The log and state that a store has of one group. Both may be empty. The group must not be open.
 pub struct StoppedReplica<'a> {
@@ -21,6 +25,18 @@ pub struct StoppedReplica<'a> {
 }
 
 impl<'a> StoppedReplica<'a> {
+    /// Returns each group of shards of which the store has a log, whether or not the store's table knows it.
+    pub fn read_all_with_shards(engine: &'a dyn Engine) -> Result<Vec<Self>, EngineError> {
+        let (mut all, mut last) = (Vec::new(), GroupId::META);
+        loop {
+            let rest = KeyRange { from: keys::log(last).to, to: keys::log(GroupId(u16::MAX)).to };
+            let next = engine.scan(Family::Log, rest).next().transpose()?;
+            let Some(prefix) = next.and_then(|(key, _)| key.first_chunk().copied()) else { return Ok(all) };
+            last = GroupId(u16::from_be_bytes(prefix));
+            all.push(StoppedReplica::read(engine, last)?);
+        }
+    }
+
     pub fn read(engine: &'a dyn Engine, group: GroupId) -> Result<Self, EngineError> {
         let applied = snapshot::read_snapshot_meta(engine, group)?.last_log_id;
         Ok(StoppedReplica { engine, group, log: StoredLog::read(engine, group)?, applied })
@@ -39,25 +55,63 @@ impl<'a> StoppedReplica<'a> {
     /// Returns the commands that are in the log but not yet in the state. This includes commands that are not known to
     /// be committed, because the leader may have acknowledged them.
     pub fn unapplied(&self) -> impl Iterator<Item = Result<Committed, EngineError>> {
-        self.commands().map(|command| command.map(|(_, command)| command))
+        self.entries().filter_map(|entry| entry.map(|entry| command_of(&entry)).transpose())
+    }
+
+    /// Shows `visit` each section that [`Self::apply_rest_of_log`] would apply, with its log index. Returns the record
+    /// after the last entry. Writes nothing.
+    pub fn preview(
+        &self,
+        mut visit: impl FnMut(u64, Section) -> Result<(), StateMachineError>,
+    ) -> Result<GroupRecord, StateMachineError> {
+        self.replay(|entry, replayed| {
+            let Some(command) = command_of(entry).filter(|command| !is_step(&command.payload)) else { return Ok(()) };
+            let mut sections = decode_sections(self.group, &command)?;
+            sections.retain(|section| replayed.record.holds(section.holding));
+            sections.into_iter().try_for_each(|section| visit(command.index, section))
+        })
     }
 
     /// Applies the [unapplied](Self::unapplied) commands. After a crash, a second call continues where this one ended.
-    pub fn apply_rest_of_log(self, machine: &mut dyn StateMachine) -> Result<(), StateMachineError> {
-        for command in self.commands() {
-            let (log_id, command) = command?;
+    ///
+    /// Steps change only the group's record, because one that was never committed can contradict another group's log.
+    /// Sections cannot: a leader proposes them only after it has applied the step that began their holding. The groups
+    /// may therefore be replayed in any order.
+    pub fn apply_rest_of_log(self, open: OpenMachine) -> Result<(), StateMachineError> {
+        let mut machines = Machines::per_shard(self.group, open);
+        let replayed = self.replay(|entry, Replayed { record, members }| {
             let mut writes = WriteBatch::new();
-            machine.apply(&[command], &mut writes)?;
-            put_log_id(&mut writes, Family::State, &keys::applied(self.group), log_id);
+            machines.follow(record);
+            match command_of(entry) {
+                Some(command) if is_step(&command.payload) => put_record(&mut writes, self.group, record),
+                Some(command) => drop(machines.as_one().apply(&[command], &mut writes)?),
+                None => put_members(&mut writes, self.group, members),
+            }
+            put_log_id(&mut writes, Family::State, &keys::applied(self.group), entry.log_id);
             self.engine.write(writes)?;
-            machine.written();
-        }
-        Ok(())
+            machines.as_one().written();
+            Ok(())
+        });
+        replayed.map(drop)
     }
 
-    /// Returns the writes that discard the log and make `replica` the only member. The state then counts as a snapshot,
-    /// so every later member receives a copy of it, with all changes that the caller made outside the log.
-    pub fn into_only_member(self, replica: ReplicaId, address: PeerAddress) -> Result<WriteBatch, EngineError> {
+    /// Returns the writes that discard the log and the records, and keep the shards.
+    pub fn discarding(&self) -> WriteBatch {
+        let mut writes = WriteBatch::new();
+        writes.delete_range(Family::Log, keys::log(self.group));
+        writes.delete_range(Family::State, keys::group_range(self.group));
+        writes
+    }
+
+    /// Returns the writes that discard the log, make `replica` the only member, and give it the store's copies of
+    /// `shards`. The state then counts as a snapshot, so every later member receives a copy of it, with all changes
+    /// that the caller made outside the log.
+    pub fn into_only_member(
+        self,
+        replica: ReplicaId,
+        address: PeerAddress,
+        shards: &BTreeSet<ShardId>,
+    ) -> Result<WriteBatch, EngineError> {
         let group = self.group;
         let last = self.log.last.max(self.applied);
         let term = last.map(|last| last.leader_id.term).max(self.log.vote.map(|vote| vote.leader_id.term));
@@ -74,25 +128,73 @@ impl<'a> StoppedReplica<'a> {
         put_log_id(&mut writes, Family::Log, &keys::purged(group), log_id);
         put_log_id(&mut writes, Family::Log, &keys::committed(group), log_id);
         put_log_id(&mut writes, Family::State, &keys::applied(group), log_id);
-        let key = keys::membership(group);
-        let members = StoredMembership::new(Some(log_id), members);
-        writes.put(Family::State, &key, keys::encode_stored_membership(&key, &members));
+        put_members(&mut writes, group, &StoredMembership::new(Some(log_id), members));
+        let active = shards.iter().map(|shard| (*shard, Generation::FIRST)).collect();
+        match (GroupRecord { active, ..GroupRecord::default() }) {
+            record if record == GroupRecord::first(group) => writes.delete(Family::State, keys::group_record(group)),
+            record => put_record(&mut writes, group, &record),
+        }
+        shards.iter().for_each(|shard| put_owner(&mut writes, *shard, Owner::active(group, Generation::FIRST)));
         Ok(writes)
     }
 
-    fn commands(&self) -> impl Iterator<Item = Result<(LogId, Committed), EngineError>> {
-        // A log whose last entry is older than the state was superseded by a snapshot, even if it is longer.
-        let end = index_after(self.log.last.max(self.applied));
-        (index_after(self.applied)..end).filter_map(|index| self.command_at(index).transpose())
+    /// Shows `visit` each unapplied entry, with the record and the members after it.
+    fn replay(
+        &self,
+        mut visit: impl FnMut(&Entry, &Replayed) -> Result<(), StateMachineError>,
+    ) -> Result<GroupRecord, StateMachineError> {
+        let first = || if self.is_empty() { GroupRecord::default() } else { GroupRecord::first(self.group) };
+        let record = read_record(self.engine, self.group)?.unwrap_or_else(first);
+        let members = snapshot::read_snapshot_meta(self.engine, self.group)?.last_membership;
+        let mut replayed = Replayed { record, members };
+        self.drop_overtaken_shards(&mut replayed.record)?;
+        for entry in self.entries() {
+            let entry = entry?;
+            if let EntryPayload::Membership(members) = &entry.payload {
+                replayed.members = StoredMembership::new(Some(entry.log_id), members.clone());
+            } else if let Some(step) = command_of(&entry).filter(|command| is_step(&command.payload)) {
+                replayed.record.apply(self.group, decode_step(&step)?, &replayed.members);
+                self.drop_overtaken_shards(&mut replayed.record)?;
+            }
+            visit(&entry, &replayed)?;
+        }
+        Ok(replayed.record)
     }
 
-    fn command_at(&self, index: u64) -> Result<Option<(LogId, Committed)>, EngineError> {
-        let key = keys::entry(self.group, index);
-        let missing = || EngineError::Damaged(format!("group {}: log entry {index} is missing", self.group.0));
-        let entry = keys::decode_entry(&key, self.engine.get(Family::Log, &key)?.ok_or_else(missing)?)?;
-        let EntryPayload::Normal(payload) = entry.payload else { return Ok(None) };
-        Ok(Some((entry.log_id, Committed { index, payload: payload.bytes, awaited: false })))
+    /// A replica that has left its group may be behind a snapshot that another group has installed.
+    fn drop_overtaken_shards(&self, record: &mut GroupRecord) -> Result<(), EngineError> {
+        for (shard, generation) in record.active.clone() {
+            if read_owner(self.engine, shard)?.is_some_and(|owner| owner.generation > generation) {
+                record.active.remove(&shard);
+            }
+        }
+        Ok(())
     }
+
+    fn entries(&self) -> impl Iterator<Item = Result<Entry, EngineError>> {
+        // A log whose last entry is older than the state was superseded by a snapshot, even if it is longer.
+        let end = index_after(self.log.last.max(self.applied));
+        (index_after(self.applied)..end).map(|index| {
+            let key = keys::entry(self.group, index);
+            let missing = || EngineError::Damaged(format!("group {}: log entry {index} is missing", self.group.0));
+            keys::decode_entry(&key, self.engine.get(Family::Log, &key)?.ok_or_else(missing)?)
+        })
+    }
+}
+
+struct Replayed {
+    record: GroupRecord,
+    members: StoredMembership,
+}
+
+fn command_of(entry: &Entry) -> Option<Committed> {
+    let EntryPayload::Normal(payload) = &entry.payload else { return None };
+    Some(Committed { index: entry.log_id.index, payload: payload.bytes.clone(), awaited: false })
+}
+
+fn put_members(writes: &mut WriteBatch, group: GroupId, members: &StoredMembership) {
+    let key = keys::membership(group);
+    writes.put(Family::State, &key, keys::encode_stored_membership(&key, members));
 }
 
 fn put_log_id(writes: &mut WriteBatch, family: Family, key: &[u8], log_id: LogId) {
@@ -106,19 +208,18 @@ mod tests {
     use openraft::entry::RaftEntry as _;
 
     use super::*;
-    use crate::Reply;
-    use crate::types::Entry;
+    use crate::{Reply, StateMachine};
 
     const GROUP: GroupId = GroupId(7);
 
     /// Records the indexes of the entries that it applies.
-    #[derive(Default)]
-    struct Recorder(Vec<u64>);
+    #[derive(Clone, Default)]
+    struct Recorder(std::sync::Arc<parking_lot::Mutex<Vec<u64>>>);
 
     impl StateMachine for Recorder {
         fn apply(&mut self, entries: &[Committed], _: &mut WriteBatch) -> Result<Vec<Reply>, StateMachineError> {
-            self.0.extend(entries.iter().map(|entry| entry.index));
-            Ok(Vec::new())
+            self.0.lock().extend(entries.iter().map(|entry| entry.index));
+            Ok(entries.iter().map(|_| Box::new(()) as Reply).collect())
         }
 
         fn written(&mut self) {}
@@ -149,9 +250,13 @@ mod tests {
     }
 
     fn apply(engine: &MemoryEngine) -> Vec<u64> {
-        let mut machine = Recorder::default();
-        StoppedReplica::read(engine, GROUP).unwrap().apply_rest_of_log(&mut machine).unwrap();
-        machine.0
+        let machine = Recorder::default();
+        let applied = machine.0.clone();
+        StoppedReplica::read(engine, GROUP)
+            .unwrap()
+            .apply_rest_of_log(Box::new(move |_| Box::new(machine.clone())))
+            .unwrap();
+        applied.lock().clone()
     }
 
     #[test]
@@ -173,7 +278,11 @@ mod tests {
     fn only_member_has_a_valid_log_without_entries() {
         for engine in [store(at(1, 4)), MemoryEngine::new()] {
             let address = PeerAddress { node: None, address: "a:1".into() };
-            let writes = StoppedReplica::read(&engine, GROUP).unwrap().into_only_member(ReplicaId(9), address);
+            let writes = StoppedReplica::read(&engine, GROUP).unwrap().into_only_member(
+                ReplicaId(9),
+                address,
+                &[ShardId(6)].into(),
+            );
             engine.write(writes.unwrap()).unwrap();
             assert_eq!(engine.scan(Family::Log, keys::all_entries_key_range(GROUP)).count(), 0);
             let meta = snapshot::read_snapshot_meta(&engine, GROUP).unwrap();

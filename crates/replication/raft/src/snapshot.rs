@@ -1,4 +1,4 @@
-//! Raft snapshots: a group's whole state as key-value pairs. The sender reads the pairs from a point-in-time view of
+//! Raft snapshots: a group's records and shards as key-value pairs. The sender reads them from a point-in-time view of
 //! the engine, and the receiver verifies them.
 //!
 //! A snapshot's data is read only when a peer needs it. The state is on disk anyway, so a log compaction copies nothing
@@ -9,14 +9,18 @@
 
 pub(crate) mod incoming;
 pub(crate) mod outgoing;
+pub(crate) mod staged;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
-use conclave_storage::{Engine, EngineError, EngineView, Family, Staging};
+use conclave_storage::{Engine, EngineError, EngineView, Family};
 use conclave_types::GroupId;
 
+use self::staged::StagedSnapshot;
 use crate::keys;
+use crate::ownership::store::snapshot_ranges;
 use crate::types::{SnapshotMeta, StoredMembership};
 
 /// Seed of the hash over all key-value pairs of a snapshot. The seed is part of the wire format.
@@ -27,7 +31,7 @@ pub enum SnapshotState {
     /// A point-in-time view of this node's own state.
     Pinned { group: GroupId, view: Arc<dyn EngineView> },
     /// State received from a peer, complete and verified.
-    Staged(Box<dyn Staging>),
+    Staged(StagedSnapshot),
 }
 
 /// Reads the group's applied log id and membership from `view`.
@@ -41,33 +45,35 @@ pub(crate) fn read_snapshot_meta(view: &dyn EngineView, group: GroupId) -> Resul
 
 impl SnapshotState {
     /// Returns this snapshot's data in a staging area, from which the engine can atomically replace the state of
-    /// `group`. Copies the data into a new staging area unless it is already in one.
+    /// `group`. Only tests install a snapshot that has not come from a peer, and that must first be copied.
     pub(crate) fn staged(
         self,
         engine: &Arc<dyn Engine>,
         group: GroupId,
         meta: &SnapshotMeta,
-    ) -> Result<Box<dyn Staging>, EngineError> {
+    ) -> Result<StagedSnapshot, EngineError> {
         let (origin, view) = match self {
             SnapshotState::Staged(staging) => return Ok(staging),
             SnapshotState::Pinned { group, view } => (group, view),
         };
-        let mut staging = engine.clone().stage(Family::State, keys::state(group))?;
-        let (applied, membership) = (keys::applied(group), keys::membership(group));
-        // Take the applied log id and the membership from `meta`, because `view` may have been taken before any
-        // membership was stored. Write these two keys first: `staging` needs its keys in ascending order, and these two
-        // sort before all others.
-        if let Some(last) = &meta.last_log_id {
-            staging.put(&applied, &keys::encode_log_id(&applied, last))?;
-        }
-        staging.put(&membership, &keys::encode_stored_membership(&membership, &meta.last_membership))?;
-        for pair in view.scan_once(Family::State, keys::state(origin)) {
-            let (key, value) = pair?;
-            if key != applied && key != membership {
-                staging.put(&key, &value)?;
+        let mut pairs = BTreeMap::new();
+        let mut staged = StagedSnapshot::begin(engine, group)?;
+        for range in snapshot_ranges(&*view, origin)? {
+            let is_own = range == keys::group_range(origin);
+            for pair in view.scan_once(Family::State, range) {
+                pairs.extend([pair?]);
             }
+            if is_own {
+                // `view` may have been taken before any membership was stored.
+                let (applied, members) = (Bytes::from(keys::applied(group)), Bytes::from(keys::membership(group)));
+                pairs.extend(
+                    meta.last_log_id.map(|last| (applied.clone(), keys::encode_log_id(&applied, &last).into())),
+                );
+                pairs.insert(members.clone(), keys::encode_stored_membership(&members, &meta.last_membership).into());
+            }
+            std::mem::take(&mut pairs).iter().try_for_each(|(key, value)| staged.put(key, value))?;
         }
-        Ok(staging)
+        staged.finish()
     }
 }
 

@@ -30,13 +30,13 @@ pub enum StateMachineError {
     Entry { index: u64, reason: String },
 }
 
-/// Key class (the byte after the group id) of the keys whose values may differ between replicas. The state machine
+/// Key class (the byte after the prefix) of the keys whose values may differ between replicas. The state machine
 /// writes these keys when it applies entries. Each replica may later replace the values with equivalent data on its
 /// own, for example by merging a document's updates.
 pub const LOCAL_CLASS: u8 = 0x06;
 
-/// Applies committed entries of one group. All its keys are in `Family::State` and begin with the group id, big-endian,
-/// followed by a class byte of 0x01 or above. Class 0x00 is reserved for this crate (applied log id, membership).
+/// Applies committed entries of one shard, or of the metadata group. All its keys are in `Family::State`, and begin
+/// with the shard's prefix or the group id, followed by a class byte of 0x01 or above. Class 0x00 is this crate's.
 pub trait StateMachine: Send + 'static {
     /// Applies entries in order and returns one reply for each. Must be deterministic. Reads go to the engine, and all
     /// writes must go into `writes`. That batch is written after this call returns, atomically with the applied log id.

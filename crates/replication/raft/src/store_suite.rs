@@ -15,6 +15,7 @@ use crate::group_log::GroupLog;
 use crate::log_cache::LogCacheBudget;
 use crate::log_store::LogStore;
 use crate::log_writer::{Step, log_writer};
+use crate::machines::Machines;
 use crate::types::Raft;
 use crate::{Committed, RaftOptions, Reply, StateMachine, StateMachineError};
 
@@ -61,8 +62,16 @@ impl StoreBuilder<Raft, LogStore, Applier, Stepping> for Builder {
         let log = GroupLog::open(GROUP, engine.clone(), queue, &budget).expect("an empty engine");
         let unbound = GroupLog::open(GROUP, engine.clone(), log.queue.clone(), &budget).expect("an empty engine");
         unbound.treat_all_entries_as_written();
-        let lane = StateWriteLock::new(GROUP, engine.clone(), unbound.queue.clone());
-        let opened = Applier::open(GROUP, &RaftOptions::for_tests(), engine, unbound, lane, Box::new(NoopStateMachine));
+        let lane = StateWriteLock::new(engine.clone(), unbound.queue.clone());
+        let opened = Applier::open(
+            GROUP,
+            &RaftOptions::for_tests(),
+            engine,
+            unbound,
+            lane,
+            Default::default(),
+            Machines::Whole(Box::new(NoopStateMachine)),
+        );
         Ok((stepping, LogStore(log), opened.expect("an empty engine").applier))
     }
 }

@@ -21,6 +21,9 @@ pub(crate) mod kind {
     pub(crate) const TRANSFER: u32 = 4;
     pub(crate) const SNAPSHOT_PART: u32 = 5;
     pub(crate) const PULSE: u32 = 6;
+    pub(crate) const PREPARE_RELEASE: u32 = 7;
+    pub(crate) const CONFIRM_RELEASE: u32 = 8;
+    pub(crate) const DECIDE: u32 = 9;
 }
 
 /// Error for a malformed message from a peer.
@@ -34,7 +37,7 @@ pub(crate) enum WireError {
     Body(#[from] prost::DecodeError),
 }
 
-fn required<T>(value: Option<T>, field: &'static str) -> Result<T, WireError> {
+pub(crate) fn required<T>(value: Option<T>, field: &'static str) -> Result<T, WireError> {
     value.ok_or(WireError::Missing(field))
 }
 

@@ -148,6 +148,10 @@ impl PeerTransport for GrpcTransport {
         })
     }
 
+    fn keeps_order(&self) -> bool {
+        true
+    }
+
     fn round_trip(&self, node: &PeerAddress) -> Duration {
         node.node.map_or(Duration::ZERO, |node| self.context.clocks.round_trips.expected(node))
     }

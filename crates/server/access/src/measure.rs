@@ -35,7 +35,7 @@ pub async fn verification() -> Verification {
         nodes: BTreeMap::new(),
         meta_replicas: Vec::new(),
         moves: Default::default(),
-        shards: Vec::new(),
+        grouping: conclave_cluster::Grouping::single(Vec::new()),
         projects: BTreeSet::from([project.clone()]),
         token_keys: BTreeMap::new(),
         token_history: Default::default(),

@@ -5,7 +5,7 @@ mod providers;
 use std::sync::Arc;
 
 use conclave_cluster::{
-    Applied, Bootstrap, ClusterTable, ClusterToken, MetaCommand, Node, NodeState, PlannedShard, Replica, Secret,
+    Applied, Bootstrap, ClusterTable, ClusterToken, MetaCommand, Node, NodeState, PlannedGroup, Replica, Secret,
     TokenKey,
 };
 use conclave_proto::methods::{Call, Kind, METHODS};
@@ -38,7 +38,8 @@ impl Scene {
             secret: Secret::new([3; 32]),
             nodes: vec![Node { node, address: "host:1".into(), zone: String::new(), state: NodeState::Up, store: 1 }],
             meta_replicas: vec![Replica { replica: ReplicaId(1), node, store: 1 }],
-            shards: vec![PlannedShard { nodes: vec![node], preferred_leader: 0 }],
+            grouped_shards: None,
+            groups: vec![PlannedGroup { nodes: vec![node], preferred_leader: 0 }],
             project: project.clone(),
             token_key: TokenKey { kid: "first".parse().unwrap(), project, secret: Secret::new([4; 32]) },
         };

@@ -43,7 +43,7 @@ impl From<&ClusterTable> for ShardMap {
             .collect();
         let shards = table.shards().map(|(id, shard)| {
             // Include a replica that is being moved off its host, because that replica may still lead the shard.
-            let mut replicas: Vec<_> = table.replicas_that_must_run(id.group()).collect();
+            let mut replicas: Vec<_> = table.replicas_that_must_run(table.group_of(id)).collect();
             replicas.sort_by_key(|replica| replica.replica != shard.preferred_leader);
             let host =
                 |node: NodeUuid| addresses.get(&node).map(|address| ShardHost { node, address: address.clone() });

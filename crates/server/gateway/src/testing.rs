@@ -38,7 +38,7 @@ pub fn empty_table() -> ClusterTable {
         nodes: Default::default(),
         meta_replicas: Vec::new(),
         moves: Default::default(),
-        shards: Vec::new(),
+        grouping: Default::default(),
         projects: Default::default(),
         token_keys: Default::default(),
         token_history: Default::default(),

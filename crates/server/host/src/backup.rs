@@ -72,8 +72,8 @@ fn effects_entry(serving: &Serving, key: &str) -> Option<bytes::Bytes> {
     let slot = conclave_placement::slot(&project, &name);
     let shard = serving.shard(conclave_placement::shard_of(slot, serving.shard_count().ok()?)).ok()?;
     let tables = shard.snapshot_tables();
-    let room = read::find_room(&tables, shard.group_id(), slot, &project, &name).ok()??;
-    let state = read::StateView::open(&tables, shard.group_id(), room).ok()??;
+    let room = read::find_room(&tables, shard.id(), slot, &project, &name).ok()??;
+    let state = read::StateView::open(&tables, shard.id(), room).ok()??;
     Some(state.entry(&key.parse().ok()?).ok()??.value)
 }
 
@@ -161,7 +161,9 @@ impl Pause {
         if Instant::now() >= self.end {
             return Err(pause_ran_out());
         }
-        let is_current = |shard: &Shard, then: &LeaderState| shard.leading().is_ok_and(|now| now.term == then.term);
+        let is_current = |shard: &Shard, then: &LeaderState| {
+            shard.is_held() && shard.leading().is_ok_and(|now| now.term == then.term)
+        };
         let led =
             self.led.iter().zip(passed).filter(|((shard, then), passed)| passed.is_ok() && is_current(shard, then));
         Ok((view, led.map(|((shard, _), _)| shard.id()).collect()))
@@ -179,7 +181,7 @@ fn pause_ran_out() -> Status {
 }
 
 fn read_page(view: &dyn EngineView, shard: ShardId, after: &[u8]) -> Result<Vec<BackupRecord>, EngineError> {
-    let keys = conclave_room::backup::shard_range(shard.group());
+    let keys = conclave_room::backup::shard_range(shard);
     let from = [after, &[0]].concat().clamp(keys.start, keys.end.clone());
     let mut records = Vec::new();
     let mut bytes = 0;

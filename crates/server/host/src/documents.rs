@@ -51,8 +51,7 @@ pub fn is_retried_push(
         return Ok(false);
     }
     let request = (&claims.project, &claims.participant, request_id.as_bytes());
-    let outcome =
-        read::stored_outcome_of_push(&shard.tables(), shard.group_id(), request, room, path).map_err(broken)?;
+    let outcome = read::stored_outcome_of_push(&shard.tables(), shard.id(), request, room, path).map_err(broken)?;
     Ok(outcome.is_some())
 }
 

@@ -37,7 +37,7 @@ pub struct Past {
 
 impl Past {
     fn history(&self) -> History<'_> {
-        History { reads: &self.tables, group: self.shard.group_id(), room: self.room }
+        History { reads: &self.tables, shard: self.shard.id(), room: self.room }
     }
 
     /// Returns the requested topics, or all that the caller may read.

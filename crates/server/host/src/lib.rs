@@ -5,8 +5,8 @@
 //! threads.
 //!
 //! [`api`] receives calls and session frames, and passes each to the module for its kind of data, such as documents or
-//! queues. A write then goes to the [`shard`]. There the proposer adds it to a log entry, and the state machine applies
-//! it. The outcome goes back through the proposer to the caller. [`node`] wires all parts together.
+//! queues. A write then goes to the [`shard`]. Its [`group`] adds it to a log entry, and the shard's state machine
+//! applies it. The outcome goes back the same way to the caller. [`node`] wires all parts together.
 
 pub mod node;
 pub mod recovery;
@@ -27,6 +27,7 @@ mod queues;
 mod rooms;
 mod state;
 
+mod group;
 mod shard;
 
 mod backup;
@@ -44,5 +45,6 @@ mod wall_times;
 mod workers;
 
 pub use documents::autosave::DEFAULT_INTERVAL as DEFAULT_VERSION_INTERVAL;
+pub use group::reassigning::run as carry_out_reassignments;
 pub use node::{Host, HostError, HostOptions, HostResources};
 pub use workers::Blocking;

@@ -6,12 +6,15 @@
 //! waiting for the metadata group.
 
 pub(crate) mod admin;
+mod announcing;
 mod closable;
 mod directory;
 mod load;
 mod metrics;
+mod peer_clocks;
 mod registry;
-mod shards;
+mod replicas;
+mod reports;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -40,6 +43,8 @@ use tracing::{error, info, warn};
 
 use crate::api;
 use crate::cluster_time::ClusterTime;
+use crate::documents::autosave;
+use crate::group::HostedGroup;
 use crate::maintenance::disk_space;
 use crate::maintenance::garbage;
 use crate::maintenance::membership;
@@ -48,12 +53,15 @@ use crate::maintenance::readiness::Observer;
 use crate::maintenance::reclaim;
 use crate::maintenance::scrub;
 use crate::node::admin::Admin;
+use crate::queues::series;
 use crate::serving::Serving;
-use crate::shard::Shard;
+use crate::shard::ShardParts;
+use crate::shard::level::ClusterFeatureLevel;
 use crate::workers::{Blocking, Workers};
 use closable::Closable;
 use directory::ClusterDirectory;
-use shards::{ReplicaManager, ReportedHostClocks};
+use peer_clocks::ReportedHostClocks;
+use replicas::ReplicaManager;
 
 /// Maximum concurrent HTTP/2 streams per gateway connection. Each session uses one.
 const MAX_STREAMS: u32 = 4_096;
@@ -65,9 +73,9 @@ const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
 const KEEPALIVE: Duration = Duration::from_secs(20);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time between the starts of two leadership transfers before a shutdown. Transfers that overlap compete for CPU and
-/// disk, and pause each shard longer.
+/// disk, and pause each group longer.
 const DRAIN_SPACING: Duration = Duration::from_millis(30);
-/// Time within which a stopping host starts all its leadership transfers. If the host leads very many shards, it
+/// Time within which a stopping host starts all its leadership transfers. If the host leads very many groups, it
 /// shortens the usual pause between transfers (`DRAIN_SPACING`) to meet this limit.
 const DRAIN_STARTS_WITHIN: Duration = Duration::from_secs(5);
 /// Time that open connections get to close when the host stops. Without this limit, an idle connection would keep the
@@ -166,6 +174,7 @@ impl Host {
         drive(writer, syncer);
 
         let (led, led_here) = watch::channel(LeaderHints::default());
+        let groups_per_host = options.cluster.founding.groups_per_host.unwrap_or(1);
         let advertise = options.cluster.advertise.clone();
         let cluster = Cluster::start(
             options.cluster,
@@ -179,7 +188,8 @@ impl Host {
         .await?;
         let cluster = Arc::new(cluster);
         let serving = Arc::new(Serving {
-            shards: RwLock::default(),
+            groups: RwLock::default(),
+            shards: Arc::default(),
             table: cluster.table(),
             time: ClusterTime::new(clock.clone(), Box::new(ReportedHostClocks::new(transport.clocks(), clock.clone()))),
             leadership_changed: watch::channel(()).0,
@@ -193,28 +203,37 @@ impl Host {
         });
         let (tasks, serve, keep) = (TaskTracker::new(), CancellationToken::new(), CancellationToken::new());
 
+        let parts = Arc::new(ShardParts {
+            engine: engine.clone(),
+            workers: Arc::new(Workers::new(blocking)),
+            leader_tasks: options.version_interval.map(autosave::task).into_iter().chain([series::task()]).collect(),
+            level: ClusterFeatureLevel::of(cluster.table()),
+            max_file_bytes: options.max_shard_file_bytes,
+            admission: serving.admission.clone(),
+            instruments: serving.instruments.clone(),
+            clock: clock.clone(),
+            voters: peer_clocks::of_voters(node, Arc::downgrade(&serving), transport.clocks(), clock.clone()),
+            held: Arc::downgrade(&serving.shards),
+            leadership_changed: serving.leadership_changed.clone(),
+        });
         let keeper = ReplicaManager {
             node,
             store,
-            engine: engine.clone(),
-            workers: Arc::new(Workers::new(blocking)),
-            version_interval: options.version_interval,
-            max_shard_file_bytes: options.max_shard_file_bytes,
+            parts,
             raft: raft.clone(),
             transport: transport.clone(),
             identity,
-            clock: clock.clone(),
             serving: serving.clone(),
             founding: Mutex::default(),
         };
         keeper.open_recorded_replicas().await?;
         let following = keeper.follow(cluster.table(), keep.clone());
         let keeper = tasks.spawn(following);
-        let reading = engine.clone();
         let (publisher, missing) = watch::channel(Some("the host is starting".to_owned()));
         let admin = Admin {
             node,
             store,
+            groups_per_host,
             token: options.token,
             serving: serving.clone(),
             cluster: cluster.clone(),
@@ -228,14 +247,8 @@ impl Host {
         host.spawn_server(incoming, &raft);
         let observer = Observer { admin: host.admin.clone(), clocks: host.transport.clocks(), clock };
         host.tasks.spawn(observer.run(publisher, host.keep.clone()));
-        host.tasks.spawn(shards::publish_shards_led_here(host.serving.clone(), advertise, led, host.keep.clone()));
-        host.tasks.spawn(reclaim::run(reading.clone(), blocking, host.keep.clone()));
-        host.tasks.spawn(garbage::run(reading.clone(), blocking, host.keep.clone()));
-        host.tasks.spawn(disk_space::run(reading.clone(), blocking, host.keep.clone()));
-        host.tasks.spawn(scrub::run(reading, host.serving.clone(), blocking, host.keep.clone()));
-        host.tasks.spawn(crate::maintenance::clocks::run(host.serving.clone(), host.keep.clone()));
-        host.tasks.spawn(membership::reconcile_shard_members(host.serving.clone(), host.keep.clone()));
-        host.tasks.spawn(shards::activate_shards(host.serving.clone(), host.cluster.clone(), host.keep.clone()));
+        host.tasks.spawn(announcing::publish_shards_led_here(host.serving.clone(), advertise, led, host.keep.clone()));
+        host.spawn_maintenance(blocking);
         Ok(host)
     }
 
@@ -272,8 +285,8 @@ impl Host {
 
     /// Returns the Raft groups that have a replica on this host, including the metadata group.
     pub fn groups(&self) -> Vec<Group> {
-        let shards = self.serving.shards.read();
-        self.cluster.meta_group().into_iter().chain(shards.values().map(|shard| shard.group().clone())).collect()
+        let groups = self.serving.groups.read();
+        self.cluster.meta_group().into_iter().chain(groups.values().map(|group| group.raft.clone())).collect()
     }
 
     /// Hands each Raft group that this host leads to another replica, if one is ready to lead. If this host is
@@ -286,7 +299,7 @@ impl Host {
                 let _ = group.transfer_leader().await;
             }
         };
-        if tokio::time::timeout(DRAIN_TIMEOUT, async { tokio::join!(self.transfer_shard_leaderships(), meta) })
+        if tokio::time::timeout(DRAIN_TIMEOUT, async { tokio::join!(self.transfer_group_leaderships(), meta) })
             .await
             .is_err()
         {
@@ -294,30 +307,30 @@ impl Host {
         }
     }
 
-    /// Transfers the leadership of this host's shards to other hosts. Repeats the transfers, because an election may
+    /// Transfers the leadership of this host's groups to other hosts. Repeats the transfers, because an election may
     /// make this host leader again. Returns when no leadership remains that can be transferred.
-    async fn transfer_shard_leaderships(&self) {
+    async fn transfer_group_leaderships(&self) {
         let kept = Mutex::new(BTreeSet::new());
         loop {
-            let shards = self.serving.shards.read().values().cloned().collect::<Vec<_>>();
-            let may_go = |shard: &Arc<Shard>| {
-                shard.is_led_here() && has_other_voters(shard.group()) && !kept.lock().contains(&shard.id())
+            let groups = self.serving.groups.read().values().cloned().collect::<Vec<_>>();
+            let may_go = |group: &Arc<HostedGroup>| {
+                group.is_led_here() && has_other_voters(&group.raft) && !kept.lock().contains(&group.raft.id())
             };
-            let led: Vec<_> = shards.into_iter().filter(may_go).collect();
+            let led: Vec<_> = groups.into_iter().filter(may_go).collect();
             if led.is_empty() {
                 return;
             }
             let kept = &kept;
             let spacing = DRAIN_SPACING.min(DRAIN_STARTS_WITHIN / led.len() as u32);
-            let transfers = led.into_iter().zip(0..).map(|(shard, turn)| async move {
+            let transfers = led.into_iter().zip(0..).map(|(group, turn)| async move {
                 tokio::time::sleep(spacing * turn).await;
-                if let Err(reason) = shard.transfer().await {
-                    info!(shard = shard.id().0, %reason, "leadership transfer failed; this host stays leader");
-                    kept.lock().insert(shard.id());
+                if let Err(reason) = group.transfer().await {
+                    info!(group = group.raft.id().0, %reason, "leadership transfer failed; this host stays leader");
+                    kept.lock().insert(group.raft.id());
                 }
             });
             futures::future::join_all(transfers).await;
-            // Pause before checking again which shards this host leads. `is_led_here` stays true for a moment after the
+            // Pause before checking again which groups this host leads. `is_led_here` stays true for a moment after the
             // Raft group has changed its leader.
             tokio::time::sleep(DRAIN_ROUND_PAUSE).await;
         }
@@ -330,8 +343,8 @@ impl Host {
         // First wait for the task that opens replicas to exit. While it runs, the task would reopen the replicas that
         // are stopped below. This wait cannot hang, because the task was cancelled above or has already panicked.
         let _ = self.keeper.await;
-        let shards: Vec<_> = std::mem::take(&mut *self.serving.shards.write()).into_values().collect();
-        stream::iter(shards).for_each_concurrent(STOP_AT_ONCE, |shard| async move { shard.stop().await }).await;
+        let groups: Vec<_> = std::mem::take(&mut *self.serving.groups.write()).into_values().collect();
+        stream::iter(groups).for_each_concurrent(STOP_AT_ONCE, |group| async move { group.stop().await }).await;
         self.cluster.shutdown().await;
         // Stop the metadata replica only after the cluster task has shut down, because that task may open the replica
         // at any time while it runs.
@@ -341,6 +354,17 @@ impl Host {
         self.transport.shutdown().await;
         self.tasks.close();
         self.tasks.wait().await;
+    }
+
+    fn spawn_maintenance(&self, blocking: Blocking) {
+        let engine = self.admin.engine.clone();
+        self.tasks.spawn(reclaim::run(engine.clone(), blocking, self.keep.clone()));
+        self.tasks.spawn(garbage::run(engine.clone(), blocking, self.keep.clone()));
+        self.tasks.spawn(disk_space::run(engine.clone(), blocking, self.keep.clone()));
+        self.tasks.spawn(scrub::run(engine, self.serving.clone(), blocking, self.keep.clone()));
+        self.tasks.spawn(crate::maintenance::clocks::run(self.serving.clone(), self.keep.clone()));
+        self.tasks.spawn(membership::reconcile_group_members(self.serving.clone(), self.keep.clone()));
+        self.tasks.spawn(announcing::activate_groups(self.serving.clone(), self.cluster.clone(), self.keep.clone()));
     }
 
     /// Serves peers, gateways and operators.

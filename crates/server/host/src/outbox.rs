@@ -72,7 +72,7 @@ impl Outbox {
 /// Reports the outboxes of the shards that this host leads.
 pub fn add_metrics(figures: &mut Figures, serving: &Serving) {
     for shard in serving.shards.read().values().filter(|shard| shard.is_led_here()) {
-        if let Ok(header) = read::outbox_header(&shard.tables(), shard.group_id()) {
+        if let Ok(header) = read::outbox_header(&shard.tables(), shard.id()) {
             let label = LabelValue::Number(shard.id().0.into());
             figures.set_with_label(&OUTBOX_PENDING, label, header.pending());
             figures.set_with_label(&OUTBOX_DROPPED, label, header.dropped);

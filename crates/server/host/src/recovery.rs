@@ -1,19 +1,20 @@
 //! Makes a cluster with one host from the data folder of a stopped host.
 //!
 //! ```text
-//! plan (reads only) ─► close the folder to hosts ─► per shard: apply the rest of the log, jump ─►
+//! plan (reads only) ─► close the folder to hosts ─► apply the rest of each log ─► jump in each shard ─►
 //!     one write: new table and Raft members ─► sync ─► new identity, which opens the folder to hosts
 //! ```
 //! After a crash at any step, the whole recovery is simply run again.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use conclave_cluster::{ClusterTable, DataFolder, FolderError, Node, NodeState, recovery};
-use conclave_raft::{StateMachineError, StoppedReplica};
+use conclave_raft::{Section, StateMachineError, StoppedReplica, read_owner};
 use conclave_room::{ClockOutOfRange, Jump, Writes, read};
 use conclave_room_wire::log::decode_batch;
 use conclave_storage::{Engine, EngineError, Family, WriteBatch};
-use conclave_types::{ClusterUuid, FeatureLevel, GroupId, NodeUuid, ShardId, Timestamp};
+use conclave_types::{ClusterUuid, FeatureLevel, Generation, NodeUuid, ShardId, Timestamp};
 
 use crate::shard::machine::ShardMachine;
 use crate::shard::tables::{EngineTables, SnapshotTables};
@@ -76,7 +77,7 @@ impl Recovery {
         if former.feature_level > FeatureLevel::LATEST {
             return Err(RecoveryError::TooOld(former.feature_level));
         }
-        let shards = former.shards().map(|(shard, _)| report(&*engine, shard)).collect::<Result<_, _>>()?;
+        let shards = reports(&*engine, former.shard_count())?;
         Ok(Recovery { former, shards, folder, engine, jump })
     }
 
@@ -98,31 +99,46 @@ impl Recovery {
     }
 
     fn rewrite_store(&self, table: &ClusterTable) -> Result<(), RecoveryError> {
-        self.shards.iter().try_for_each(|report| self.rewrite_shard(report.shard.group()))?;
+        // Apply all logs before any jump, so that their commands get the revisions that their clients were told.
+        for replica in StoppedReplica::read_all_with_shards(&*self.engine)? {
+            let engine = self.engine.clone();
+            replica.apply_rest_of_log(Box::new(move |holding| {
+                Box::new(ShardMachine::new(holding.shard, engine.clone(), Arc::default()))
+            }))?;
+        }
+        for ShardReport { shard, .. } in &self.shards {
+            let tables = SnapshotTables(self.engine.clone().snapshot());
+            self.jump
+                .apply(&tables, *shard, |writes| self.engine.write(batch_of(writes)).map_err(RecoveryError::from))?;
+        }
         Ok(self.engine.write(recovery::installing(&*self.engine, table)?)?)
-    }
-
-    fn rewrite_shard(&self, group: GroupId) -> Result<(), RecoveryError> {
-        // Apply the log before the jump, so that its commands get the revisions that their clients were told.
-        let mut machine = ShardMachine::new(group, self.engine.clone(), Arc::default());
-        StoppedReplica::read(&*self.engine, group)?.apply_rest_of_log(&mut machine)?;
-        let tables = SnapshotTables(self.engine.clone().snapshot());
-        self.jump.apply(&tables, group, |writes| Ok(self.engine.write(batch_of(writes))?))
     }
 }
 
-fn report(engine: &dyn Engine, shard: ShardId) -> Result<ShardReport, RecoveryError> {
-    let replica = StoppedReplica::read(engine, shard.group())?;
-    let mut last_write = Some(read::clock(&EngineTables(engine), shard.group())?).filter(|time| time.0 > 0);
-    let mut unconfirmed_entries = 0;
-    for entry in replica.unapplied() {
-        let entry = entry?;
-        let (stamp, _) = decode_batch(entry.payload)
-            .map_err(|error| StateMachineError::Entry { index: entry.index, reason: error.to_string() })?;
-        last_write = last_write.max(Some(stamp.time));
-        unconfirmed_entries += u64::from(!replica.is_known_committed(entry.index));
+/// A shard counts as present whichever group has it, and also while it is released.
+fn reports(engine: &dyn Engine, shard_count: u16) -> Result<Vec<ShardReport>, RecoveryError> {
+    let mut reports = BTreeMap::new();
+    for shard in (0..shard_count).map(ShardId) {
+        let last_write = Some(read::clock(&EngineTables(engine), shard)?).filter(|time| time.0 > 0);
+        let has_replica = read_owner(engine, shard)?.is_some();
+        reports.insert(shard, ShardReport { shard, has_replica, last_write, unconfirmed_entries: 0 });
     }
-    Ok(ShardReport { shard, has_replica: !replica.is_empty(), last_write, unconfirmed_entries })
+    for replica in StoppedReplica::read_all_with_shards(engine)? {
+        let record = replica.preview(|index, Section { holding, payload }| {
+            let (stamp, _) =
+                decode_batch(payload).map_err(|error| StateMachineError::Entry { index, reason: error.to_string() })?;
+            reports.entry(holding.shard).and_modify(|report| {
+                report.last_write = report.last_write.max(Some(stamp.time));
+                report.unconfirmed_entries += u64::from(!replica.is_known_committed(index));
+            });
+            Ok(())
+        })?;
+        // The log of a young group may hold all that a shard has.
+        for holding in record.holdings().filter(|holding| holding.generation == Generation::FIRST) {
+            reports.entry(holding.shard).and_modify(|report| report.has_replica = true);
+        }
+    }
+    Ok(reports.into_values().collect())
 }
 
 fn batch_of(writes: Writes) -> WriteBatch {

@@ -62,7 +62,7 @@ pub async fn list_rooms(
     let more = 'listing: loop {
         let step = conclave_room::read::list_rooms(
             &shard.snapshot_tables(),
-            shard.group_id(),
+            shard.id(),
             project,
             &slots,
             after.clone(),

@@ -6,29 +6,31 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use conclave_auth::{CLAIMS_HEADER, Claims, RootKey};
-use conclave_cluster::{ClusterTable, ClusterToken, ShardState, TableRevision};
+use conclave_cluster::{ClusterTable, ClusterToken, GroupState, TableRevision};
 use conclave_proto::envelope::STREAM_HEADER;
 use conclave_proto::v1::ErrorReason;
 use conclave_telemetry::instruments::HostInstruments;
-use conclave_types::{ReplicaId, RoomName, ShardId, Slot};
+use conclave_types::{GroupId, ReplicaId, RoomName, ShardId, Slot};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 use tonic::metadata::MetadataMap;
 
 use crate::cluster_time::{ClusterTime, MajorityTime};
 use crate::faults::Fault;
+use crate::group::HostedGroup;
 use crate::secrets::{self, Secrets};
-use crate::shard::Shard;
+use crate::shard::{HeldShards, Shard};
 
 pub struct Serving {
-    pub shards: RwLock<BTreeMap<ShardId, Arc<Shard>>>,
+    pub groups: RwLock<BTreeMap<GroupId, Arc<HostedGroup>>>,
+    pub shards: HeldShards,
     pub table: watch::Receiver<Option<Arc<ClusterTable>>>,
     pub time: ClusterTime,
-    /// Notified whenever this host gains or loses the leadership of a shard.
+    /// Notified whenever this host gains or loses the leadership of a group or a shard.
     pub leadership_changed: watch::Sender<()>,
-    /// Replicas that this host failed to open, by shard and with the reason. The replicas on other hosts keep these
-    /// shards available.
-    pub unopened: RwLock<BTreeMap<ShardId, Unopened>>,
+    /// Replicas that this host failed to open, by group and with the reason. The replicas on other hosts keep these
+    /// groups available.
+    pub unopened: RwLock<BTreeMap<GroupId, Unopened>>,
     /// Number of Raft membership changes that this host has completed as a group's leader.
     pub rebuilds: AtomicU64,
     pub backup_pauses: crate::backup::Pauses,
@@ -72,21 +74,23 @@ impl Serving {
     }
 
     pub fn shard_count(&self) -> Result<u16, Fault> {
-        Ok(self.table.borrow().as_ref().ok_or_else(Fault::no_leader)?.shards.len() as u16)
+        Ok(self.table.borrow().as_ref().ok_or_else(Fault::no_leader)?.shard_count())
     }
 
-    /// Returns this host's replica of a shard. Fails until the cluster table marks the shard as active. A shard that is
+    /// Returns this host's replica of a shard. Fails until the cluster table marks its group as active. A group that is
     /// still being created cannot safely serve requests, because a replica that lost its disk could initialize the Raft
     /// group a second time.
     pub fn shard(&self, id: ShardId) -> Result<Arc<Shard>, Fault> {
-        let state = self.table.borrow().as_ref().and_then(|table| table.shard(id)).map(|shard| shard.state);
-        match state {
-            Some(ShardState::Active) => match self.shards.read().get(&id).cloned() {
-                Some(shard) => Ok(shard),
-                None if self.unopened.read().contains_key(&id) => Err(Fault::no_leader()),
-                None => Err(Fault::stale_epoch()),
-            },
-            Some(ShardState::Creating) | None => Err(Fault::no_leader()),
+        let is_active =
+            |table: &&ClusterTable| table.shard(id).is_some_and(|placed| placed.state == GroupState::Active);
+        let group = self.table.borrow().as_deref().filter(is_active).ok_or_else(Fault::no_leader)?.group_of(id);
+        let held = self.shards.read().get(&id).cloned();
+        match held {
+            Some(shard) => Ok(shard),
+            // The shard is between two groups, or the replica waits for its snapshot.
+            None if self.groups.read().contains_key(&group) => Err(Fault::not_leader(None, 0)),
+            None if self.unopened.read().contains_key(&group) => Err(Fault::no_leader()),
+            None => Err(Fault::stale_epoch()),
         }
     }
 

@@ -1,5 +1,5 @@
-//! One shard's replica on this host: the Raft group, the stored room data, and the in-memory state that exists only
-//! while the replica is leader.
+//! One shard on this host, for as long as one group holds it: the stored room data, and the in-memory state that exists
+//! only while that group's replica is the leader.
 
 pub mod clock_check;
 mod directory;
@@ -15,36 +15,37 @@ pub mod tables;
 pub mod time;
 pub mod write_throttle;
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::sync::{Arc, Weak};
 
 use conclave_admission::Admission;
 use conclave_faults::{Bug, planted};
 use conclave_proto::v1::Consistency;
-use conclave_raft::{Group, Leadership, LeadershipTransferError, PeerAddress, ReadBarrierError, StateMachine};
+use conclave_raft::{Group, Holding, Leadership, ReadBarrierError};
 use conclave_room::{RoomRecord, RoomState, TableError};
 use conclave_storage::{Engine, EngineView};
 use conclave_telemetry::instruments::HostInstruments;
-use conclave_types::file::DEFAULT_MAX_SHARD_FILE_BYTES;
-use conclave_types::{Clock, FeatureLevel, GroupId, ProjectId, Revision, RoomName, RoomUid, ShardId, Slot, Timestamp};
+use conclave_types::{Clock, FeatureLevel, ProjectId, Revision, RoomName, RoomUid, ShardId, Slot, Timestamp};
 use futures::future::BoxFuture;
+use parking_lot::RwLock;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use tracing::{error, info, warn};
+use tracing::error;
 
+use crate::documents::compactor;
 use crate::documents::edited::Edited;
 use crate::documents::marks::Marks;
 use crate::faults::{self, Fault};
 use crate::queues::counts::ShardQueueMetrics;
-use crate::shard::leadership::{LeaderDependencies, LeaderState};
+use crate::shard::leadership::{LeaderDependencies, LeaderState, Tenure};
 use crate::shard::level::ClusterFeatureLevel;
-use crate::shard::machine::{ShardMachine, SharedShardState};
+use crate::shard::machine::SharedShardState;
 use crate::shard::proposer::ProposalFailure;
 use crate::shard::tables::{EngineTables, SnapshotTables};
-use crate::shard::time::{ShardTime, VoterClocks, clock_skew_beyond_tolerance_ms};
-use crate::shard::write_throttle::WriteThrottle;
+use crate::shard::time::{ShardTime, VoterClocks};
 use crate::workers::Workers;
 
 #[cfg(test)]
@@ -57,111 +58,75 @@ pub type VoterClocksOf = Arc<dyn Fn(&Group) -> Box<dyn VoterClocks> + Send + Syn
 /// Factory for a task that starts each time this replica becomes leader. The task must end when leadership ends.
 pub type LeaderTask = Box<dyn Fn(Arc<Shard>, Arc<LeaderState>) -> BoxFuture<'static, ()> + Send + Sync>;
 
+/// The shards that this host's replicas hold.
+pub type HeldShards = Arc<RwLock<BTreeMap<ShardId, Arc<Shard>>>>;
+
+/// What all shards of a host share.
+pub struct ShardParts {
+    pub engine: Arc<dyn Engine>,
+    pub workers: Arc<Workers>,
+    pub leader_tasks: Vec<LeaderTask>,
+    /// Shards propose only commands that hosts at this level understand.
+    pub level: ClusterFeatureLevel,
+    /// Limit on the embedded content of each shard's files.
+    pub max_file_bytes: u64,
+    /// The host's queues, which charge projects for their watchers.
+    pub admission: Arc<Admission>,
+    pub instruments: Arc<HostInstruments>,
+    pub clock: Arc<dyn Clock>,
+    pub voters: VoterClocksOf,
+    /// A weak reference, because the shards refer to these parts.
+    pub held: Weak<RwLock<BTreeMap<ShardId, Arc<Shard>>>>,
+    /// Notified whenever this host gains or loses the leadership of a group or a shard.
+    pub leadership_changed: watch::Sender<()>,
+}
+
 pub struct Shard {
-    id: ShardId,
+    holding: Holding,
     group: Group,
-    engine: Arc<dyn Engine>,
-    workers: Arc<Workers>,
-    leader_tasks: Vec<LeaderTask>,
-    level: ClusterFeatureLevel,
-    max_file_bytes: u64,
-    admission: Arc<Admission>,
+    parts: Arc<ShardParts>,
     signals: Arc<SharedShardState>,
-    leadership_changed: watch::Sender<()>,
+    /// The tasks of the group's replica, which waits for them when it stops.
     tasks: TaskTracker,
     cancel: CancellationToken,
 }
 
-/// Builder for a shard. It supplies the state machine that is needed to open the Raft group.
-pub struct ShardBuilder {
-    signals: Arc<SharedShardState>,
-    engine: Arc<dyn Engine>,
-    workers: Arc<Workers>,
-    leader_tasks: Vec<LeaderTask>,
-    level: ClusterFeatureLevel,
-    max_file_bytes: u64,
-    admission: Arc<Admission>,
-    leadership_changed: watch::Sender<()>,
-}
-
-impl ShardBuilder {
-    /// Creates the builder. `leadership_changed` is notified whenever this replica gains or loses leadership.
-    pub fn new(engine: Arc<dyn Engine>, workers: Arc<Workers>, leadership_changed: watch::Sender<()>) -> Self {
-        let (signals, level) = (Arc::default(), ClusterFeatureLevel::default());
-        ShardBuilder {
-            signals,
-            engine,
-            workers,
-            leader_tasks: Vec::new(),
-            level,
-            admission: Arc::default(),
-            max_file_bytes: DEFAULT_MAX_SHARD_FILE_BYTES,
-            leadership_changed,
+impl Shard {
+    /// Starts serving a holding of `group`, as a follower.
+    pub fn start(
+        holding: Holding,
+        group: Group,
+        parts: Arc<ShardParts>,
+        signals: Arc<SharedShardState>,
+        tasks: TaskTracker,
+    ) -> Arc<Shard> {
+        let shard = Arc::new(Shard { holding, group, parts, signals, tasks, cancel: CancellationToken::new() });
+        shard.spawn_until_stopped(compactor::run(shard.clone(), shard.parts.clock.clone()));
+        if let Some(held) = shard.parts.held.upgrade() {
+            // The source and the target of a reassignment notice it in either order.
+            let mut held = held.write();
+            if held.get(&holding.shard).is_none_or(|other| other.holding <= holding) {
+                held.insert(holding.shard, shard.clone());
+            }
         }
-    }
-
-    /// Sets the cluster's feature level. The shard proposes only commands that hosts at this level understand.
-    pub fn with_feature_level(self, level: ClusterFeatureLevel) -> Self {
-        ShardBuilder { level, ..self }
-    }
-
-    /// Sets the limit on the embedded content of the shard's files.
-    pub fn with_max_file_bytes(self, max_file_bytes: u64) -> Self {
-        ShardBuilder { max_file_bytes, ..self }
-    }
-
-    /// Sets the tasks to run whenever this replica is the leader.
-    pub fn with_leader_tasks(self, tasks: impl IntoIterator<Item = LeaderTask>) -> Self {
-        ShardBuilder { leader_tasks: tasks.into_iter().collect(), ..self }
-    }
-
-    /// Sets the host's queues, which charge projects for their watchers.
-    pub fn with_admission(self, admission: Arc<Admission>) -> Self {
-        ShardBuilder { admission, ..self }
-    }
-
-    /// Sets the metrics, which all shards of a host share.
-    pub fn with_instruments(self, instruments: Arc<HostInstruments>) -> Self {
-        ShardBuilder { signals: Arc::new(SharedShardState { instruments, ..SharedShardState::default() }), ..self }
-    }
-
-    /// Creates the state machine with which to open the Raft group.
-    pub fn machine(&self, group: GroupId) -> Box<dyn StateMachine> {
-        Box::new(ShardMachine::new(group, self.engine.clone(), self.signals.clone()))
-    }
-
-    /// Creates the shard for an open Raft group and starts tracking the group's leadership.
-    pub fn start(self, id: ShardId, group: Group, clock: Arc<dyn Clock>, voters: VoterClocksOf) -> Arc<Shard> {
-        let shard = Arc::new(Shard {
-            id,
-            group,
-            engine: self.engine,
-            workers: self.workers,
-            leader_tasks: self.leader_tasks,
-            level: self.level,
-            max_file_bytes: self.max_file_bytes,
-            admission: self.admission,
-            signals: self.signals,
-            leadership_changed: self.leadership_changed,
-            tasks: TaskTracker::new(),
-            cancel: CancellationToken::new(),
-        });
-        shard.tasks.spawn(track_leadership_changes(shard.clone(), clock, voters));
         shard
     }
-}
 
-impl Shard {
     pub fn id(&self) -> ShardId {
-        self.id
+        self.holding.shard
+    }
+
+    pub fn holding(&self) -> Holding {
+        self.holding
     }
 
     pub fn group(&self) -> &Group {
         &self.group
     }
 
-    pub fn group_id(&self) -> GroupId {
-        self.id.group()
+    /// False from the moment at which this replica has applied the shard's release.
+    pub fn is_held(&self) -> bool {
+        self.group.holds(self.holding)
     }
 
     /// Returns a snapshot of the room tables, so that several lookups see the same state.
@@ -171,33 +136,33 @@ impl Shard {
 
     /// Returns the room tables without taking a snapshot. Each lookup sees the latest writes.
     pub fn tables(&self) -> EngineTables<'_, dyn Engine> {
-        EngineTables(&*self.engine)
+        EngineTables(&*self.parts.engine)
     }
 
     /// Feature level of the cluster.
     pub fn feature_level(&self) -> FeatureLevel {
-        self.level.now()
+        self.parts.level.now()
     }
 
     /// Returns the maximum size of a document update that all hosts accept.
     pub fn max_update_bytes(&self) -> usize {
-        self.level.max_update_bytes()
+        self.parts.level.max_update_bytes()
     }
 
     pub fn max_file_bytes(&self) -> u64 {
-        self.max_file_bytes
+        self.parts.max_file_bytes
     }
 
     /// Returns the size of the embedded content for the metrics: 0 on a follower, and if it cannot be read.
     pub fn led_file_bytes(&self) -> u64 {
         match self.is_led_here() {
-            true => conclave_room::read::shard_file_bytes(&self.tables(), self.group_id()).unwrap_or_default(),
+            true => conclave_room::read::shard_file_bytes(&self.tables(), self.id()).unwrap_or_default(),
             false => 0,
         }
     }
 
     pub fn admission(&self) -> &Arc<Admission> {
-        &self.admission
+        &self.parts.admission
     }
 
     pub fn instruments(&self) -> &HostInstruments {
@@ -206,7 +171,7 @@ impl Shard {
 
     /// Returns a snapshot of the store, unaffected by later writes.
     pub fn snapshot(&self) -> Arc<dyn EngineView> {
-        self.engine.clone().snapshot()
+        self.parts.engine.clone().snapshot()
     }
 
     /// Returns the number of writes that this replica has applied as the leader.
@@ -221,7 +186,7 @@ impl Shard {
 
     /// Returns the worker pool for large documents.
     pub fn workers(&self) -> &Workers {
-        &self.workers
+        &self.parts.workers
     }
 
     /// Returns the pending work of this replica's document compactor.
@@ -246,9 +211,9 @@ impl Shard {
         // Read the item counts of all the shard's queues, whose sums are stored in a single record. Ignore a read error
         // here; client requests that read the same data will report the error.
         let backlog =
-            takers.and_then(|_| conclave_room::read::backlog(&self.tables(), self.group_id()).ok()).unwrap_or_default();
+            takers.and_then(|_| conclave_room::read::backlog(&self.tables(), self.id()).ok()).unwrap_or_default();
         let (tally, takers) = (self.signals.queues.tally(), takers.unwrap_or_default());
-        ShardQueueMetrics { shard: self.id.0.into(), tally, takers, backlog }
+        ShardQueueMetrics { shard: self.id().0.into(), tally, takers, backlog }
     }
 
     /// Returns the leader state, or an error that redirects the caller to the leader.
@@ -262,14 +227,12 @@ impl Shard {
 
     /// Returns a not-leader error with the leader's address, if this replica knows it.
     pub fn not_leader_error(&self) -> Fault {
-        match &*self.group.leadership().borrow() {
-            Leadership::Follower { term, leader: Some((_, PeerAddress { address, .. })) } => {
-                Fault::not_leader(Some(address), *term)
-            }
-            Leadership::Follower { term, leader: None } => Fault::not_leader(None, *term),
-            Leadership::Leader { term } => Fault::not_leader(None, term.term),
-            Leadership::Stopped => Fault::not_leader(None, 0),
-        }
+        let (leader, term) = match &*self.group.leadership().borrow() {
+            Leadership::Follower { term, leader } => (leader.as_ref().map(|(_, peer)| peer.address.clone()), *term),
+            Leadership::Leader { term } => (None, term.term),
+            Leadership::Stopped => (None, 0),
+        };
+        Fault::not_leader(leader.as_deref().filter(|_| self.is_held()), self.holding.generation.shard_term(term))
     }
 
     pub fn unproposed(&self, unproposed: ProposalFailure) -> Fault {
@@ -285,8 +248,10 @@ impl Shard {
         if planted(Bug::ReadWithoutBarrier) {
             return Ok(());
         }
-        self.group.read_barrier().await.map_err(|error| match error {
-            ReadBarrierError::NotLeader { .. } | ReadBarrierError::Stopped => self.not_leader_error(),
+        self.group.read_barrier_of(self.holding).await.map_err(|error| match error {
+            ReadBarrierError::NotLeader { .. } | ReadBarrierError::Stopped | ReadBarrierError::Released => {
+                self.not_leader_error()
+            }
             ReadBarrierError::NoQuorum => Fault::no_leader(),
         })
     }
@@ -317,26 +282,18 @@ impl Shard {
         project: &ProjectId,
         name: &RoomName,
     ) -> Result<Option<RoomUid>, Fault> {
-        conclave_room::read::find_room(&self.tables(), self.group_id(), slot, project, name).map_err(broken)
+        conclave_room::read::find_room(&self.tables(), self.id(), slot, project, name).map_err(broken)
     }
 
     /// Returns the room's record, or `None` once the room is deleted.
     pub fn room(&self, room: RoomUid) -> Result<Option<RoomRecord>, Fault> {
-        let record = conclave_room::read::room(&self.tables(), self.group_id(), room).map_err(broken)?;
+        let record = conclave_room::read::room(&self.tables(), self.id(), room).map_err(broken)?;
         Ok(record.filter(|record| record.state == RoomState::Active))
     }
 
     pub fn room_revision(&self, room: RoomUid) -> Result<Revision, Fault> {
-        let revision = conclave_room::read::revision(&self.tables(), self.group_id(), room).map_err(broken)?;
+        let revision = conclave_room::read::revision(&self.tables(), self.id(), room).map_err(broken)?;
         Ok(revision.unwrap_or_default())
-    }
-
-    /// Transfers leadership to another voter, if this replica leads and another is ready.
-    pub async fn transfer(&self) -> Result<(), LeadershipTransferError> {
-        match self.group.transfer_leader().await {
-            Ok(_) | Err(LeadershipTransferError::NotLeader) => Ok(()),
-            Err(error) => Err(error),
-        }
     }
 
     /// Spawns a task that is cancelled when the shard stops.
@@ -347,127 +304,51 @@ impl Shard {
         });
     }
 
-    /// Spawns a task that is never cancelled; the task must return by itself when leadership ends. [`Shard::stop`]
-    /// waits for the task.
+    /// Spawns a task that is never cancelled; the task must return by itself when leadership ends.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.tasks.spawn(task);
     }
 
-    /// Stops the replica: its leadership, its tasks and its Raft group.
-    pub async fn stop(&self) {
+    /// Ends the shard's leader state and its tasks, and sends its callers elsewhere.
+    pub fn stop(self: &Arc<Self>) {
+        self.end_leading();
         self.cancel.cancel();
-        self.tasks.close();
-        self.tasks.wait().await;
-        self.group.clone().shutdown().await;
+        if let Some(held) = self.parts.held.upgrade()
+            && let Entry::Occupied(listed) = held.write().entry(self.id())
+            && Arc::ptr_eq(listed.get(), self)
+        {
+            listed.remove();
+        }
     }
 
-    /// Transfers leadership to another replica if this node's wall clock is far from the other voters' clocks. Called
-    /// before a new leader timestamps any entry. Returns true if leadership was transferred. If the transfer fails,
-    /// this node leads anyway, and its timestamps start close to the median of the voters' clocks.
-    async fn transfer_leadership_if_clock_skewed(&self, clock: &dyn Clock, voters: &VoterClocksOf) -> bool {
-        // Ignore a read error here. `Shard::begin` reads the same value again and logs the error.
-        let applied = self.last_applied_timestamp().unwrap_or_default();
-        let Some(skewed_ms) = clock_skew_beyond_tolerance_ms(applied, clock, &*voters(&self.group)) else {
-            return false;
-        };
-        warn!(shard = self.id.0, skewed_ms, "this node's wall clock is far from its peers'; transferring leadership");
-        self.group.transfer_leader().await.is_ok()
+    pub fn last_applied_timestamp(&self) -> Result<Timestamp, TableError> {
+        conclave_room::read::clock(&self.tables(), self.id())
     }
 
-    fn last_applied_timestamp(&self) -> Result<Timestamp, TableError> {
-        conclave_room::read::clock(&self.tables(), self.group_id())
-    }
-
-    fn begin(&self, term: conclave_raft::LeaderTerm, clock: &Arc<dyn Clock>, voters: &VoterClocksOf) {
+    /// Creates the leader state, which lasts until the tenure or the holding ends.
+    pub fn begin_leading(self: &Arc<Self>, tenure: &Tenure) {
         let applied = match self.last_applied_timestamp() {
             Ok(applied) => applied,
             Err(reason) => {
-                error!(shard = self.id.0, %reason, "the applied clock cannot be read; the shard is not served");
+                error!(shard = self.id().0, %reason, "the applied clock cannot be read; the shard is not served");
                 return;
             }
         };
-        let time = ShardTime::start(applied, clock.clone(), voters(&self.group));
-        let instruments = self.signals.instruments.clone();
         let dependencies = LeaderDependencies {
-            time,
-            level: self.level.clone(),
+            holding: self.holding,
+            time: ShardTime::start(applied, self.parts.clock.clone(), (self.parts.voters)(&self.group)),
             next_advance: self.signals.next_advance.subscribe(),
-            write_throttle: WriteThrottle::new(self.engine.clone(), instruments.clone()),
-            instruments,
+            instruments: self.signals.instruments.clone(),
         };
-        let leading = LeaderState::begin(self.group.clone(), term, dependencies, &self.tasks);
-        *self.signals.leading.write() = Some(leading);
-        self.signals.plan_next_advance(self.group_id(), &*self.engine);
-        self.leadership_changed.send_replace(());
-        info!(shard = self.id.0, term = term.term, "leading");
+        let leading = LeaderState::begin(tenure, dependencies, &self.tasks);
+        *self.signals.leading.write() = Some(leading.clone());
+        self.signals.plan_next_advance(self.id(), &*self.parts.engine);
+        self.parts.leader_tasks.iter().for_each(|task| self.spawn(task(self.clone(), leading.clone())));
     }
 
-    fn end(&self) {
+    pub fn end_leading(&self) {
         let ended = self.signals.leading.write().take();
-        if let Some(leading) = ended {
-            leading.ended.cancel();
-            self.leadership_changed.send_replace(());
-            info!(shard = self.id.0, term = leading.term.term, "leadership ended");
-        }
-    }
-}
-
-/// Pause between Raft refusing a log entry and the shard recreating its in-memory leader state. Raft usually refuses
-/// because of a leadership transfer or an ended lease, and keeps refusing for about this long.
-const RETAKE_PAUSE: Duration = Duration::from_millis(50);
-
-/// Creates the shard's leader state when this replica becomes leader, and drops the state when leadership ends.
-///
-/// The task that proposes log entries also ends the leader state whenever Raft refuses an entry. This replica may then
-/// still be leader in the same term, in which case this function recreates the leader state. Otherwise the shard would
-/// refuse all requests until the next election.
-async fn track_leadership_changes(shard: Arc<Shard>, clock: Arc<dyn Clock>, voters: VoterClocksOf) {
-    let mut leadership: watch::Receiver<Leadership> = shard.group.leadership();
-    loop {
-        let present = leadership.borrow_and_update().clone();
-        let led = shard.signals.leading.read().clone().filter(|leading| !leading.ended.is_cancelled());
-        match present {
-            Leadership::Leader { term } if led.as_ref().is_some_and(|leading| leading.term == term) => {}
-            Leadership::Leader { term } => {
-                shard.end();
-                if !shard.transfer_leadership_if_clock_skewed(&*clock, &voters).await {
-                    shard.begin(term, &clock, &voters);
-                    if let Ok(leading) = shard.leading() {
-                        shard.leader_tasks.iter().for_each(|task| shard.spawn(task(shard.clone(), leading.clone())));
-                    }
-                }
-            }
-            Leadership::Follower { .. } | Leadership::Stopped => shard.end(),
-        }
-        let ended_by_itself = shard.signals.leading.read().as_ref().map(|leading| leading.ended.clone());
-        let ended_by_itself = async {
-            match ended_by_itself {
-                Some(ended) => ended.cancelled_owned().await,
-                None => std::future::pending().await,
-            }
-        };
-        tokio::select! {
-            () = shard.cancel.cancelled() => break,
-            changed = leadership.changed() => if changed.is_err() { break },
-            () = ended_by_itself => {
-                shard.end();
-                if shard.cancel.run_until_cancelled(wait_before_recreating_leader_state(&shard.group)).await.is_none() {
-                    break;
-                }
-            }
-        }
-    }
-    shard.end();
-}
-
-/// Waits for [`RETAKE_PAUSE`], and then until no leadership transfer is in progress. If this replica served again
-/// during a transfer, it would announce itself to the gateways as the leader, but would have to refuse their calls.
-async fn wait_before_recreating_leader_state(group: &Group) {
-    loop {
-        tokio::time::sleep(RETAKE_PAUSE).await;
-        if !group.is_handing_over() {
-            return;
-        }
+        ended.iter().for_each(|leading| leading.ended.cancel());
     }
 }
 

@@ -10,7 +10,7 @@
 //! index, so a crash keeps either all of these writes or none.
 
 use bytes::Bytes;
-use conclave_types::GroupId;
+use conclave_types::ShardId;
 
 use crate::session::frame;
 use crate::session::sends::Sends;
@@ -31,8 +31,8 @@ pub struct Batch<'a> {
 impl<'a> Batch<'a> {
     /// Begins a batch over the stored state. `warm` is the previous batch's cache of decoded records. Fails if a newer
     /// software version wrote the state.
-    pub fn new(group: GroupId, reads: &'a dyn TableReads, warm: Warm) -> Result<Self, TableError> {
-        Ok(Batch { state: State::new(group, reads, warm)? })
+    pub fn new(shard: ShardId, reads: &'a dyn TableReads, warm: Warm) -> Result<Self, TableError> {
+        Ok(Batch { state: State::new(shard, reads, warm)? })
     }
 
     /// Applies the commands of one log entry, at the time and feature level that the leader recorded in `stamp`.
@@ -64,12 +64,12 @@ impl<'a> Batch<'a> {
 
 /// Applies a single log entry, without batching it with other entries. Returns the result and the writes to store.
 pub fn apply(
-    group: GroupId,
+    shard: ShardId,
     stamp: impl Into<Stamp>,
     commands: Vec<Command>,
     reads: &impl TableReads,
 ) -> Result<(Applied, Writes), TableError> {
-    let mut batch = Batch::new(group, reads, Warm::default())?;
+    let mut batch = Batch::new(shard, reads, Warm::default())?;
     let applied = batch.apply(stamp, commands)?;
     Ok((applied, batch.finish().0))
 }

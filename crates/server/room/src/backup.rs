@@ -8,7 +8,7 @@ pub mod salvage;
 use std::ops::Range;
 
 use bytes::Bytes;
-use conclave_types::{EntryKey, GroupId, ProjectId, Revision, RoomName, RoomNumber, RoomUid, Slot, Timestamp};
+use conclave_types::{EntryKey, ProjectId, Revision, RoomName, RoomNumber, RoomUid, ShardId, Slot, Timestamp};
 
 use crate::codec::{Record, damaged};
 use crate::keys::{Keys, Tag};
@@ -37,22 +37,22 @@ pub enum Meaning {
 }
 
 /// Returns the keys of a shard's whole state, without those of the Raft layer.
-pub fn shard_range(group: GroupId) -> Range<Vec<u8>> {
-    let [high, low] = group.0.to_be_bytes();
-    vec![high, low, 1]..(group.0 + 1).to_be_bytes().to_vec()
+pub fn shard_range(shard: ShardId) -> Range<Vec<u8>> {
+    let [high, low] = shard.key_prefix();
+    vec![high, low, 1]..ShardId(shard.0 + 1).key_prefix().to_vec()
 }
 
 /// Returns the keys that are needed to read one room. They include no timers.
-pub fn room_ranges(group: GroupId, room: RoomUid, project: &ProjectId, name: &RoomName) -> [Range<Vec<u8>>; 4] {
-    let keys = Keys::new(group);
+pub fn room_ranges(shard: ShardId, room: RoomUid, project: &ProjectId, name: &RoomName) -> [Range<Vec<u8>>; 4] {
+    let keys = Keys::new(shard);
     let only = |key: Vec<u8>| key.clone()..[&key[..], &[0]].concat();
-    let [data, documents] = own_ranges(group, room);
+    let [data, documents] = own_ranges(shard, room);
     [only(keys.directory(room.slot, project, name)), data, only(keys.shard()), documents]
 }
 
 /// Returns the keys of a room's data, and those of its documents' content.
-pub fn own_ranges(group: GroupId, room: RoomUid) -> [Range<Vec<u8>>; 2] {
-    let keys = Keys::new(group);
+pub fn own_ranges(shard: ShardId, room: RoomUid) -> [Range<Vec<u8>>; 2] {
+    let keys = Keys::new(shard);
     let [first, last] = [u32::MIN, u32::MAX].map(conclave_types::DocumentNumber);
     [
         keys.room_header_key(room)..keys.room_data_key_range(room).end,
@@ -60,8 +60,8 @@ pub fn own_ranges(group: GroupId, room: RoomUid) -> [Range<Vec<u8>>; 2] {
     ]
 }
 
-pub fn entry_key(group: GroupId, room: RoomUid, key: &EntryKey) -> Vec<u8> {
-    Keys::new(group).entry(room, key)
+pub fn entry_key(shard: ShardId, room: RoomUid, key: &EntryKey) -> Vec<u8> {
+    Keys::new(shard).entry(room, key)
 }
 
 /// Decodes the record at an [`entry_key`].
@@ -70,8 +70,8 @@ pub fn entry(value: Bytes) -> Result<Entry, TableError> {
 }
 
 /// Returns the room whose data or documents a key belongs to.
-pub fn room_of(group: GroupId, key: &[u8]) -> Option<RoomUid> {
-    let keys = Keys::new(group);
+pub fn room_of(shard: ShardId, key: &[u8]) -> Option<RoomUid> {
+    let keys = Keys::new(shard);
     if keys.split_room_data_key(key).is_err() {
         return keys.parse_replica_local_key(key).ok().map(|(room, _)| room);
     }
@@ -83,13 +83,13 @@ pub fn room_of(group: GroupId, key: &[u8]) -> Option<RoomUid> {
 }
 
 /// Returns the rooms of a shard, including those that are being deleted.
-pub fn rooms(reads: &dyn TableReads, group: GroupId) -> Result<Vec<RoomUid>, TableError> {
-    let keys = Keys::new(group);
+pub fn rooms(reads: &dyn TableReads, shard: ShardId) -> Result<Vec<RoomUid>, TableError> {
+    let keys = Keys::new(shard);
     let end = keys.lowest_timer_key_for_deadline(Timestamp(0));
     let mut from = keys.room_directory_end_key();
     let mut rooms = Vec::new();
     while let Some((key, _)) = reads.scan(&from, &end).next().transpose()? {
-        let room = room_of(group, &key).ok_or_else(|| damaged("room data", "key"))?;
+        let room = room_of(shard, &key).ok_or_else(|| damaged("room data", "key"))?;
         from = keys.room_data_key_range(room).end;
         rooms.push(room);
     }
@@ -97,8 +97,8 @@ pub fn rooms(reads: &dyn TableReads, group: GroupId) -> Result<Vec<RoomUid>, Tab
 }
 
 /// Describes a record of `room`.
-pub fn meaning(group: GroupId, room: RoomUid, key: &[u8], value: Bytes) -> Result<Meaning, TableError> {
-    let Ok((tag, rest)) = Keys::new(group).split_room_data_key(key) else { return Ok(Meaning::Other) };
+pub fn meaning(shard: ShardId, room: RoomUid, key: &[u8], value: Bytes) -> Result<Meaning, TableError> {
+    let Ok((tag, rest)) = Keys::new(shard).split_room_data_key(key) else { return Ok(Meaning::Other) };
     if tag == Tag::Header as u8 {
         let RoomHeader { state, revision, live_documents, .. } = RoomHeader::decode(value)?;
         return Ok(Meaning::RoomHeader { state, revision, has_documents: live_documents > 0 });

@@ -6,7 +6,7 @@
 //! Counters jump to a value derived from the time. A fixed distance would repeat numbers when one backup is restored
 //! twice. The jump is no log entry: it rewrites a stopped replica, from which all other replicas are then copied.
 
-use conclave_types::{GroupId, Revision, RoomKeyNumber, RoomNumber, RoomUid, Slot, Timestamp};
+use conclave_types::{Revision, RoomKeyNumber, RoomNumber, RoomUid, ShardId, Slot, Timestamp};
 
 use crate::codec::{Record, damaged};
 use crate::keys::Keys;
@@ -54,10 +54,10 @@ impl Jump {
     pub fn apply<E: From<TableError>>(
         self,
         reads: &impl TableReads,
-        group: GroupId,
+        shard: ShardId,
         mut store: impl FnMut(Writes) -> Result<(), E>,
     ) -> Result<(), E> {
-        let keys = Keys::new(group);
+        let keys = Keys::new(shard);
         for pair in reads.scan(&keys.prefix_of_rooms_in_slot(Slot(0)), &keys.room_directory_end_key()) {
             let (key, value) = pair?;
             let (slot, ..) = keys.parse_room_directory_key(&key)?;

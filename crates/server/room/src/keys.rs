@@ -1,23 +1,23 @@
 //! Defines the key layout of one shard's state.
 //!
 //! ```text
-//! group:u16 0x00 …                                           reserved for the Raft layer
-//! group:u16 0x01 slot:u16 esc(project) esc(room)             room directory → room number
-//! group:u16 0x02 slot:u16 room:u64 tag:u8 …                  data of one room → by tag
-//! group:u16 0x03 deadline:u64 slot:u16 room:u64 kind:u8 id…  due index → empty
-//! group:u16 0x04                                             shard header
-//! group:u16 0x05 esc(project) esc(participant) esc(id)       request id → outcome stored for retries
-//! group:u16 0x06 slot:u16 room:u64 document:u32 kind:u8 …    replica-local document data → by kind
-//! group:u16 0x07 slot:u16 esc(project) esc(room) esc(path) number:u64
+//! shard:u16 0x00 …                                           reserved for the Raft layer
+//! shard:u16 0x01 slot:u16 esc(project) esc(room)             room directory → room number
+//! shard:u16 0x02 slot:u16 room:u64 tag:u8 …                  data of one room → by tag
+//! shard:u16 0x03 deadline:u64 slot:u16 room:u64 kind:u8 id…  due index → empty
+//! shard:u16 0x04                                             shard header
+//! shard:u16 0x05 esc(project) esc(participant) esc(id)       request id → outcome stored for retries
+//! shard:u16 0x06 slot:u16 room:u64 document:u32 kind:u8 …    replica-local document data → by kind
+//! shard:u16 0x07 slot:u16 esc(project) esc(room) esc(path) number:u64
 //!                                                            former document of this path → its Yjs clients
-//! group:u16 0x08 slot:u16 esc(project) esc(room) number:u64  former document → time of removal, and path
-//! group:u16 0x08 slot:u16 esc(project) esc(room)             summary of the former documents
-//! group:u16 0x09                                             floor for the numbers of new rooms in the shard
-//! group:u16 0x09 slot:u16                                    floor for the numbers of new rooms in the slot
-//! group:u16 0x10                                             outbox header
-//! group:u16 0x10 0x01 number:u64                             event in the outbox
-//! group:u16 0x10 0x02 slot:u16 room:u64                      room with such events → its names, and their count
-//! group:u16 0x0a                                             size of the embedded content of all files
+//! shard:u16 0x08 slot:u16 esc(project) esc(room) number:u64  former document → time of removal, and path
+//! shard:u16 0x08 slot:u16 esc(project) esc(room)             summary of the former documents
+//! shard:u16 0x09                                             floor for the numbers of new rooms in the shard
+//! shard:u16 0x09 slot:u16                                    floor for the numbers of new rooms in the slot
+//! shard:u16 0x10                                             outbox header
+//! shard:u16 0x10 0x01 number:u64                             event in the outbox
+//! shard:u16 0x10 0x02 slot:u16 room:u64                      room with such events → its names, and their count
+//! shard:u16 0x0a                                             size of the embedded content of all files
 //! ```
 //!
 //! The next table lists the values of the `tag` byte (room data) and of the `kind` byte (replica-local document data).
@@ -66,8 +66,8 @@
 //! updates under that prefix, and never reads or deletes there. [`crate::local`] does the reading, compacting and
 //! deleting.
 //!
-//! Fixed-size fields are big-endian, so byte order equals numeric order. The Raft group comes first, so a snapshot or
-//! the removal of a replica covers one key range. The room's hash slot comes next, so a shard split moves contiguous
+//! Fixed-size fields are big-endian, so byte order equals numeric order. The shard (its number plus one) comes first,
+//! so that each shard is one key range. The room's hash slot comes next, so a shard split moves contiguous
 //! ranges. Text comes last and is escaped: `00` becomes `00 FF`, and `00 00` ends the text. The key of one name is
 //! therefore never a prefix of another name's key.
 //!
@@ -92,7 +92,7 @@ mod tests;
 
 use std::ops::Range;
 
-use conclave_types::{GroupId, ParticipantName, ProjectId, RoomName, RoomUid, SessionId, Slot};
+use conclave_types::{ParticipantName, ProjectId, RoomName, RoomUid, SessionId, ShardId, Slot};
 
 use crate::TableError;
 use crate::codec::damaged;
@@ -169,24 +169,24 @@ pub(crate) enum Tag {
     FilePart = 0x95,
 }
 
-/// Builds the storage keys of one Raft group.
+/// Builds the storage keys of one shard.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Keys {
-    group: GroupId,
+    shard: ShardId,
 }
 
 impl Keys {
-    pub fn new(group: GroupId) -> Self {
-        Keys { group }
+    pub fn new(shard: ShardId) -> Self {
+        Keys { shard }
     }
 
-    pub fn group(&self) -> GroupId {
-        self.group
+    pub fn shard_id(&self) -> ShardId {
+        self.shard
     }
 
     fn class(&self, class: u8, capacity: usize) -> Vec<u8> {
         let mut key = Vec::with_capacity(3 + capacity);
-        key.extend_from_slice(&self.group.0.to_be_bytes());
+        key.extend_from_slice(&self.shard.key_prefix());
         key.push(class);
         key
     }
@@ -304,7 +304,7 @@ impl Keys {
     }
 
     fn strip<'k>(&self, key: &'k [u8], class: u8) -> Option<&'k [u8]> {
-        key.strip_prefix(&self.group.0.to_be_bytes())?.strip_prefix(&[class])
+        key.strip_prefix(&self.shard.key_prefix())?.strip_prefix(&[class])
     }
 }
 

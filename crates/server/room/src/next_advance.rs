@@ -8,7 +8,7 @@
 //! Only the leader chooses the time, and all replicas apply the resulting `Advance` alike. Hosts of different versions
 //! may therefore choose different times.
 
-use conclave_types::{GroupId, Timestamp};
+use conclave_types::{ShardId, Timestamp};
 
 use crate::keys::{Due, Keys, QueueTimer};
 use crate::state::ShardHeader;
@@ -24,8 +24,8 @@ pub(crate) const MAX_TIMERS_READ: usize = 128;
 /// once.
 ///
 /// The result stays valid until a timer is added or removed whose deadline is no later than the result.
-pub fn next_advance(group: GroupId, reads: &(impl TableReads + ?Sized)) -> Result<Option<Timestamp>, TableError> {
-    let keys = Keys::new(group);
+pub fn next_advance(shard: ShardId, reads: &(impl TableReads + ?Sized)) -> Result<Option<Timestamp>, TableError> {
+    let keys = Keys::new(shard);
     let from = keys.lowest_timer_key_for_deadline(ShardHeader::load(reads, &keys)?.due_from);
     let mut latest = None;
     for (read, pair) in (1..).zip(reads.scan(&from, &keys.timer_index_end_key())) {
@@ -39,8 +39,8 @@ pub fn next_advance(group: GroupId, reads: &(impl TableReads + ?Sized)) -> Resul
 }
 
 /// Returns the earliest deadline of the timers that `writes` adds or removes.
-pub fn earliest_changed_deadline(group: GroupId, writes: &Writes) -> Result<Option<Timestamp>, TableError> {
-    let keys = Keys::new(group);
+pub fn earliest_changed_deadline(shard: ShardId, writes: &Writes) -> Result<Option<Timestamp>, TableError> {
+    let keys = Keys::new(shard);
     let (from, end) = (keys.lowest_timer_key_for_deadline(Timestamp(0)), keys.timer_index_end_key());
     let first = writes.get(writes.partition_point(|(key, _)| *key < from)).filter(|(key, _)| *key < end);
     first.map(|(key, _)| Ok(keys.parse_timer_key(key)?.0)).transpose()

@@ -21,7 +21,7 @@ mod sessions;
 mod sizes;
 mod versions;
 
-use conclave_types::{GroupId, RoomUid, Timestamp};
+use conclave_types::{RoomUid, ShardId, Timestamp};
 
 use crate::codec::{Record, damaged};
 use crate::keys::Keys;
@@ -50,13 +50,13 @@ pub use sizes::*;
 pub use versions::*;
 
 /// Returns the shard's clock: the highest timestamp of any applied log entry, or 0 before the first entry.
-pub fn clock(reads: &(impl TableReads + ?Sized), group: GroupId) -> Result<Timestamp, TableError> {
-    Ok(ShardHeader::load(reads, &Keys::new(group))?.clock)
+pub fn clock(reads: &(impl TableReads + ?Sized), shard: ShardId) -> Result<Timestamp, TableError> {
+    Ok(ShardHeader::load(reads, &Keys::new(shard))?.clock)
 }
 
 /// Returns the item counts, summed over all queues of the shard.
-pub fn backlog(reads: &(impl TableReads + ?Sized), group: GroupId) -> Result<Backlog, TableError> {
-    Ok(ShardHeader::load(reads, &Keys::new(group))?.backlog)
+pub fn backlog(reads: &(impl TableReads + ?Sized), shard: ShardId) -> Result<Backlog, TableError> {
+    Ok(ShardHeader::load(reads, &Keys::new(shard))?.backlog)
 }
 
 /// Loads a record that another key refers to, such as the header of a queue or document that was found by name. A

@@ -13,7 +13,7 @@ mod warm;
 
 use std::collections::BTreeMap;
 
-use conclave_types::{FeatureLevel, GroupId, ParticipantName, Revision, RoomUid, SessionId, Timestamp};
+use conclave_types::{FeatureLevel, ParticipantName, Revision, RoomUid, SessionId, ShardId, Timestamp};
 
 use crate::codec::Record;
 use crate::keys::{Due, Keys, QueueNumber};
@@ -58,8 +58,8 @@ pub(crate) struct State<'a> {
 impl<'a> State<'a> {
     /// Creates the state for a batch. Records are read from `warm`, the cache of the previous batch, or else from
     /// storage.
-    pub fn new(group: GroupId, reads: &'a dyn TableReads, warm: Warm) -> Result<Self, TableError> {
-        let keys = Keys::new(group);
+    pub fn new(shard: ShardId, reads: &'a dyn TableReads, warm: Warm) -> Result<Self, TableError> {
+        let keys = Keys::new(shard);
         let shard = match warm.shard {
             Some(shard) => shard,
             None => ShardHeader::load(reads, &keys)?,
@@ -292,14 +292,14 @@ mod tests {
     #[test]
     fn opening_state_with_a_newer_schema_version_fails() {
         let mut tables = crate::memory::MemoryTables::default();
-        Tables::put(&mut tables, Keys::new(GroupId(1)).shard(), vec![3, 0, 1, 0]);
-        assert!(State::new(GroupId(1), &tables, Warm::default()).is_err());
+        Tables::put(&mut tables, Keys::new(ShardId(0)).shard(), vec![3, 0, 1, 0]);
+        assert!(State::new(ShardId(0), &tables, Warm::default()).is_err());
     }
 
     #[test]
     fn rollback_undoes_all_changes_of_the_command() {
         let tables = crate::memory::MemoryTables::default();
-        let mut state = State::new(GroupId(1), &tables, Warm::default()).unwrap();
+        let mut state = State::new(ShardId(0), &tables, Warm::default()).unwrap();
         let room = RoomUid { slot: conclave_types::Slot(1), number: conclave_types::RoomNumber(1) };
         state.begin_log_entry(Timestamp(5).into(), true);
         state.savepoint();
@@ -344,13 +344,13 @@ mod tests {
         state.keep();
         assert_eq!(state.end_entry().unwrap(), []);
         let shard = ShardHeader { clock: Timestamp(5), ..ShardHeader::NEW };
-        assert_eq!(state.finish().0, [(Keys::new(GroupId(1)).shard(), Some(shard.encode()))]);
+        assert_eq!(state.finish().0, [(Keys::new(ShardId(0)).shard(), Some(shard.encode()))]);
     }
 
     #[test]
     fn record_flushed_from_the_cache_and_then_deleted_from_the_write_buffer_reads_as_missing() {
         let tables = crate::memory::MemoryTables::default();
-        let mut state = State::new(GroupId(1), &tables, Warm::default()).unwrap();
+        let mut state = State::new(ShardId(0), &tables, Warm::default()).unwrap();
         let room = RoomUid { slot: conclave_types::Slot(1), number: conclave_types::RoomNumber(1) };
         state.set_message_log(room, MessageLogSummary { last: Revision(9), ..MessageLogSummary::default() });
         state.settle();

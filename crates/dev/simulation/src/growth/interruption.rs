@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use conclave_cluster::{ClusterTable, Move};
-use conclave_raft::{GroupStatus, Leadership};
+use conclave_raft::GroupStatus;
 use conclave_types::{GroupId, ReplicaId};
 use conclave_workload::dice::Dice;
 use conclave_workload::load::Faults;
 use turmoil::Sim;
 
-use crate::machine::{Machine, newest_table};
+use crate::machine::{Machine, leader_of, newest_table};
 use crate::nemesis::Nemesis;
 
 /// Maximum number of steps of replica moves at which a host is crashed, per stage of the growth scenario.
@@ -91,7 +91,7 @@ impl Interruptions {
         }
         let table = newest_table(&self.machines)?;
         for (group, running) in &table.moves.running {
-            let Some((leader, status)) = self.leader_of(*group) else { continue };
+            let Some((leader, status)) = leader_of(&self.machines, *group) else { continue };
             let listed = table.members(*group).map(|(replica, _)| replica.replica).collect();
             let step = Step::of(&status, &listed);
             if !self.pending.contains(&step) {
@@ -113,16 +113,7 @@ impl Interruptions {
         let ends = nodes.filter_map(|node| {
             self.machines.iter().position(|machine| machine.node_uuid_in_table(table) == Some(node))
         });
-        ends.chain([leader]).chain(self.leader_of(GroupId::META).map(|(host, _)| host)).collect()
-    }
-
-    /// Returns the host that leads `group` in the highest term, and the status of its replica.
-    fn leader_of(&self, group: GroupId) -> Option<(usize, GroupStatus)> {
-        let hosts = self.machines.iter().enumerate();
-        hosts
-            .filter_map(|(host, machine)| Some((host, machine.replica_status(group)?)))
-            .filter(|(_, status)| matches!(status.leadership, Leadership::Leader { .. }))
-            .max_by_key(|(_, status)| status.term)
+        ends.chain([leader]).chain(leader_of(&self.machines, GroupId::META).map(|(host, _)| host)).collect()
     }
 }
 

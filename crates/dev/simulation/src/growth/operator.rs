@@ -134,6 +134,6 @@ impl Operator {
     }
 }
 
-fn metadata_addresses(table: &ClusterTable) -> Vec<String> {
+pub fn metadata_addresses(table: &ClusterTable) -> Vec<String> {
     table.members(GroupId::META).map(|(_, node)| node.address.clone()).collect()
 }

@@ -6,14 +6,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use conclave_raft::{LOCAL_CLASS, state_range};
+use conclave_raft::{LOCAL_CLASS, group_range, read_record, shard_range};
 use conclave_storage::{Engine, EngineError, Family};
 use conclave_types::GroupId;
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::machine::Machine;
 
-/// Offset of the byte that gives the class (kind of data) of a state machine key. It follows the two-byte group number.
+/// Offset of the byte that gives the class (kind of data) of a state machine key. It follows the two-byte prefix.
 const CLASS_AT: usize = 2;
 
 /// Final state of one group's replicas, by machine: the applied index and a digest of the state.
@@ -33,7 +33,8 @@ pub fn states(machines: &[Arc<Machine>]) -> Result<BTreeMap<u16, Replicas>, Engi
 
 fn digest(engine: &dyn Engine, group: GroupId) -> Result<u64, EngineError> {
     let mut digest = Xxh3::new();
-    for pair in engine.scan(Family::State, state_range(group)) {
+    let shards = read_record(engine, group)?.unwrap_or_default().active.into_keys().map(shard_range);
+    for pair in shards.chain([group_range(group)]).flat_map(|range| engine.scan(Family::State, range)) {
         let (key, value) = pair?;
         if key.get(CLASS_AT) != Some(&LOCAL_CLASS) {
             digest.update(&(key.len() as u64).to_le_bytes());

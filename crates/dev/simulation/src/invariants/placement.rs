@@ -9,7 +9,7 @@ use conclave_raft::GroupStatus;
 use conclave_storage::{Engine, Family};
 use conclave_types::{GroupId, NodeUuid, ReplicaId};
 
-use super::has_keys_of_group;
+use super::{has_keys_of_group, owners};
 use crate::machine::{Machine, addresses_in_service, newest_table};
 
 /// Describes each way in which the cluster differs from its expected final state, such as a running move or a missing
@@ -23,9 +23,15 @@ pub fn differences(machines: &[Arc<Machine>]) -> Vec<String> {
         found.push(format!("the table lists the hosts {present:?} instead of {in_service:?}"));
     }
     found.extend(table.moves.running.keys().map(|group| format!("group {}: a move is running", group.0)));
-    for group in (0..=table.shard_count()).map(GroupId) {
+    found.extend(table.grouping.running.iter().map(|running| format!("{running:?} is running")));
+    for machine in machines.iter().filter(|machine| machine.has_started_and_not_retired()) {
+        let Some(node) = machine.node_uuid_in_table(&table) else { continue };
+        let differences = owners::differences(&table, node, &*machine.disk.engine());
+        found.extend(differences.into_iter().map(|what| format!("{}: {what}", machine.name)));
+    }
+    for group in table.groups() {
         let listed = Listed::of(&table, group);
-        if listed.replicas.len() != table.replication {
+        if listed.replicas.len() != table.replication && !(group == GroupId::META && listed.replicas.len() == 5) {
             found.push(format!("group {}: the table lists {} replicas", group.0, listed.replicas.len()));
         }
         for machine in machines.iter().filter(|machine| machine.has_started_and_not_retired()) {
@@ -103,7 +109,7 @@ mod tests {
             let engine = MemoryEngine::new();
             assert_eq!(listed().compare(OTHER_HOST, None, &engine), None);
             let mut batch = WriteBatch::new();
-            batch.put(family, [0, 1, b'v'], [7]);
+            batch.put(family, [0, 1, 0, b'a'], [7]);
             engine.write(batch).expect("written");
             assert!(listed().compare(OTHER_HOST, None, &engine).is_some(), "{family:?}");
         }

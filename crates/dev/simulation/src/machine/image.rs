@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use conclave_cluster::DataFolder;
-use conclave_storage::{Engine, Family, KeyRange, MemoryEngine, WriteBatch};
+use conclave_storage::MemoryEngine;
 
 use super::Machine;
 
@@ -20,16 +20,7 @@ pub struct Image {
 impl Machine {
     /// Copies the disk, including its unsynced writes. The host may be running.
     pub fn take_image(&self) -> Result<Image> {
-        let (original, store) = (self.disk.engine(), Arc::new(MemoryEngine::new()));
-        let mut batch = WriteBatch::new();
-        for family in Family::ALL {
-            for pair in original.scan(family, KeyRange { from: Vec::new(), to: vec![u8::MAX] }) {
-                let (key, value) = pair?;
-                batch.put(family, key, value);
-            }
-        }
-        store.write(batch)?;
-        store.sync()?;
+        let store = self.disk.copy_contents()?;
         let mut files = Vec::new();
         for file in fs::read_dir(&self.folder)? {
             let file = file?;

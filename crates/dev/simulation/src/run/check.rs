@@ -22,7 +22,11 @@ impl World {
     /// Checks the replicas and the workload's history. `healed` is the time at which the last fault ended, on the clock
     /// that the history uses.
     pub(super) fn check(&mut self, plan: &Plan, history: History, healed: u64) -> Result<Finding> {
-        let mut found = if plan.grows() || plan.copies { self.wait_until_replicas_match_table()? } else { Vec::new() };
+        let mut found = if plan.grows() || plan.copies || plan.regroups {
+            self.wait_until_replicas_match_table()?
+        } else {
+            Vec::new()
+        };
         found.extend(self.invariants.compare_logs(&self.machines)?);
         found.extend(self.compare_replica_states()?);
         found.extend(stalled(&history, healed));
@@ -102,7 +106,7 @@ impl World {
             Demand::new(plan.harm.as_secs() / 4).require_minimum_fault_count(plan.harm.as_secs() / 10)
         };
         let verdict = verify_history(&history, &demand);
-        let missing = match &verdict {
+        let mut missing = match &verdict {
             Verdict::Ok(_) => Vec::new(),
             Verdict::Violations(_, violations) => {
                 found.extend(violations.iter().map(ToString::to_string));
@@ -110,6 +114,9 @@ impl World {
             }
             Verdict::NotEnoughEvidence(_, missing) => missing.clone(),
         };
+        if self.regrouping.as_ref().is_some_and(|regrouping| !regrouping.has_passed_shards()) {
+            missing.push("no shard has changed its group".to_owned());
+        }
         self.history = Some(history);
         finding(found, missing)
     }

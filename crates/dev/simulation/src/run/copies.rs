@@ -188,7 +188,8 @@ impl Script<'_> {
 
     /// Waits until each group has a leader among `hosts`, and all of `hosts` hold the entries that it has committed.
     fn until_hosts_follow(&mut self, hosts: &[Arc<Machine>]) -> Result<()> {
-        for group in (0..=self.plan.shards).map(GroupId) {
+        let table = self.until("a host has the table", |world| crate::machine::newest_table(&world.machines))?;
+        for group in table.groups() {
             self.until(&format!("the hosts follow a leader of group {}", group.0), |_| {
                 let leader = leaders(hosts).find(|leader| leader.group == group)?;
                 hosts.iter().all(|host| matched(&leader, host) >= leader.committed).then_some(())

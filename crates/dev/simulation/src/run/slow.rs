@@ -38,7 +38,7 @@ pub(super) fn play(world: &mut World, plan: &Plan, slowness: Slowness, faults: &
         Ok(())
     };
     let wait_for = |world: &mut World, what: &str, holds: fn(&GroupStatus) -> bool| -> Result<()> {
-        let groups = usize::from(plan.shards) + 1;
+        let groups = terms(world).len();
         let all = |world: &mut World| (replicas(world).filter(leads).filter(holds).count() == groups).then_some(());
         if world.until(phase(FAILOVER_ROUND_TRIPS), all)?.is_none() {
             bail!(Violated(format!("with {slowness:?}, some group lacks {what}")));
@@ -51,7 +51,8 @@ pub(super) fn play(world: &mut World, plan: &Plan, slowness: Slowness, faults: &
     set_latency(world, plan, slowness.spread, (fastest, one_way));
     hold_steady(world)?;
 
-    let leader = world.machines.iter().find(|host| host.replica_status(GroupId(1)).is_some_and(|own| leads(&own)));
+    let leader =
+        world.machines.iter().find(|host| host.replica_status(GroupId::FIRST_SHARED).is_some_and(|own| leads(&own)));
     let leader = leader.cloned().context(Violated("the first shard has no leader".into()))?;
     leader.drop_process_handles();
     world.sim.crash(leader.name.as_str());

@@ -52,25 +52,7 @@ pub fn timeline(options: &Options, seed: u64) -> Result<PathBuf> {
 
 fn command(options: &Options, seed: u64) -> Result<Command> {
     let mut command = Command::new(std::env::current_exe()?.with_file_name("conclave-simulation"));
-    command.args(["--seed", &seed.to_string(), "--seconds", &options.seconds.to_string()]);
-    if let Some(expiries) = options.expiries {
-        command.args(["--expiries", &expiries.to_string()]);
-    }
-    if !options.has_files {
-        command.arg("--no-files");
-    }
-    if options.slow {
-        command.arg("--slow");
-    }
-    if options.copies {
-        command.arg("--copies");
-    }
-    if options.grow {
-        command.arg("--grow");
-    }
-    if let Some(hosts) = options.hosts {
-        command.args(["--hosts", &hosts.to_string()]);
-    }
+    command.args(options.arguments(seed));
     Ok(command)
 }
 

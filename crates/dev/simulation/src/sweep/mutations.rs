@@ -28,7 +28,8 @@ pub fn run(options: &Options) -> Result<ExitCode> {
     ensure!(conclave_faults::CAN_INJECT, "built without planted bugs: build it with `cargo xtask sim`");
     println!("| bug | seeds until caught | mean | found as |\n|---|---|---|---|");
     let mut caught = 0;
-    let bugs: Vec<Bug> = Bug::ALL.into_iter().filter(|bug| *bug != NOT_HERE).collect();
+    let bugs = if options.protocol { &Bug::OF_REASSIGNMENT[..] } else { &Bug::OF_REPLICATION };
+    let bugs: Vec<Bug> = bugs.iter().copied().filter(|bug| *bug != NOT_HERE).collect();
     for bug in bugs.iter().copied() {
         let searches: Vec<(u64, String)> = search(options, bug);
         let mean = searches.iter().map(|(seeds, _)| *seeds as f64).sum::<f64>() / SEARCHES as f64;
@@ -38,6 +39,8 @@ pub fn run(options: &Options) -> Result<ExitCode> {
         caught += usize::from(mean <= GOOD_MEAN);
     }
     println!("{caught} of {} caught within {GOOD_MEAN} seeds on average", bugs.len());
+    let missed = bugs.len() - caught;
+    println!("test result: {}. {caught} passed; {missed} failed; 0 ignored", if missed == 0 { "ok" } else { "FAILED" });
     Ok(if caught == bugs.len() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 

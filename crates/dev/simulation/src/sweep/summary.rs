@@ -8,9 +8,9 @@ use crate::options::Options;
 use conclave_workload::checks::Tally;
 use conclave_workload::history::InfrequentCall;
 
-use crate::growth;
 use crate::nemesis::Kind;
 use crate::outcome::{Expired, Finding, Outcome};
+use crate::{growth, protocol, regrouping};
 
 /// A batch of runs with at least this many seeds must cover every kind of fault. It must also cover every kind of event
 /// that the checker counts for key-value state and for commits. A smaller batch may miss some by chance.
@@ -39,7 +39,7 @@ pub struct Summary {
     /// For each kind of operation, three counts: acknowledged, rejected, and ended with an unknown outcome.
     pub operations: BTreeMap<String, [u64; 3]>,
     pub state_events: BTreeMap<String, u64>,
-    pub growth_events: BTreeMap<String, u64>,
+    pub scenario_events: BTreeMap<String, u64>,
     /// Per cluster size: number of runs, simulated seconds and real seconds.
     pub speeds: BTreeMap<usize, (usize, f64, f64)>,
     /// Combined statistics of the simulation runs that test the expiry of queue leases.
@@ -64,7 +64,7 @@ impl Summary {
             faults: BTreeMap::new(),
             operations: BTreeMap::new(),
             state_events: BTreeMap::new(),
-            growth_events: BTreeMap::new(),
+            scenario_events: BTreeMap::new(),
             speeds: BTreeMap::new(),
             expired: outcomes.iter().filter_map(|outcome| outcome.expired).reduce(Expired::and),
             missing: Vec::new(),
@@ -76,8 +76,8 @@ impl Summary {
             for (event, count) in &outcome.state_events {
                 *summary.state_events.entry(event.clone()).or_default() += count;
             }
-            for (event, count) in &outcome.growth_events {
-                *summary.growth_events.entry(event.clone()).or_default() += count;
+            for (event, count) in &outcome.scenario_events {
+                *summary.scenario_events.entry(event.clone()).or_default() += count;
             }
             for (kind, counts) in &outcome.operations {
                 let sums = summary.operations.entry(kind.clone()).or_default();
@@ -103,17 +103,25 @@ impl Summary {
             // already checks that it had enough expired leases and leader changes.
             return missing;
         }
+        let never = |event: &&str| self.scenario_events.get(*event).is_none_or(|count| *count == 0);
+        if options.protocol {
+            let events = protocol::events_that_a_test_must_cover().filter(|_| self.seeds > 1);
+            missing.extend(events.filter(never).map(|event| format!("never: {event}")));
+            return missing;
+        }
+        if options.regroup && !options.grow && self.seeds >= SEEDS_FOR_ALL_KINDS {
+            missing.extend(regrouping::CRASHES.into_iter().filter(never).map(|event| format!("no {event}")));
+        }
         if options.grow {
             // The scenario that grows the cluster has a light workload and fewer kinds of faults, so the usual coverage
             // checks do not apply. Require only that each of the scenario's events occurred in some run.
             if self.seeds >= SEEDS_FOR_ALL_KINDS {
-                let never = |event: &&str| self.growth_events.get(*event).is_none_or(|count| *count == 0);
                 missing
                     .extend(growth::events_that_a_test_must_cover().filter(never).map(|event| format!("no {event}")));
             }
             return missing;
         }
-        if options.slow || (options.copies && self.seeds < SEEDS_FOR_ALL_KINDS) {
+        if options.slow || ((options.copies || options.regroup) && self.seeds < SEEDS_FOR_ALL_KINDS) {
             // A few short runs may lack a rare operation. Each run checks that its scenario took place.
             return missing;
         }
@@ -169,9 +177,9 @@ impl fmt::Display for Summary {
         if let Some(expired) = self.expired {
             writeln!(f, "{expired}, {:.1} simulated seconds", self.simulated.as_secs_f64())?;
         }
-        if !self.growth_events.is_empty() {
-            let events: Vec<_> = self.growth_events.iter().map(|(event, count)| format!("{event} {count}")).collect();
-            writeln!(f, "growth: {}", events.join(", "))?;
+        if !self.scenario_events.is_empty() {
+            let events: Vec<_> = self.scenario_events.iter().map(|(event, count)| format!("{event} {count}")).collect();
+            writeln!(f, "events: {}", events.join(", "))?;
         }
         let faults: Vec<String> = self.faults.iter().map(|(kind, count)| format!("{kind} {count}")).collect();
         writeln!(f, "faults: {}", faults.join(", "))?;
@@ -239,8 +247,8 @@ mod tests {
     fn growth_test_with_40_seeds_fails_unless_every_step_of_a_replica_move_had_a_crash() {
         let options = Options { grow: true, ..options() };
         let events = growth::events_that_a_test_must_cover().filter(|event| *event != "crashes while voting");
-        let growth_events = events.map(|event| (event.to_owned(), 1)).collect();
-        let outcomes = vec![Outcome { growth_events, ..outcome(0, Finding::Nothing) }; 40];
+        let scenario_events = events.map(|event| (event.to_owned(), 1)).collect();
+        let outcomes = vec![Outcome { scenario_events, ..outcome(0, Finding::Nothing) }; 40];
         assert_eq!(Summary::of(&outcomes, Duration::ZERO, &options).missing, ["no crashes while voting"]);
         assert!(Summary::of(&outcomes[..39], Duration::ZERO, &options).missing.is_empty());
     }

@@ -168,3 +168,27 @@ pub fn readers_see_the_whole_old_range_or_the_whole_new_one(open: &impl OpenStor
         }
     });
 }
+
+pub fn several_ranges_are_replaced_in_any_order_except_the_skipped_ones(open: &impl OpenStore) {
+    let engine = open();
+    let small = |prefix: u8| range(&[prefix], &[prefix, 0xff]);
+    let stored = |prefix: u8| engine.get(Family::State, &[prefix, 1]).unwrap();
+    for size in SIZES {
+        write_keys_before_range_replacement(&*engine);
+        write(&*engine, |batch| (5..10).for_each(|prefix| batch.put(Family::State, [prefix, 1], b"old")));
+        let mut staging = engine.clone().stage(Family::State, small(9)).unwrap();
+        staging.put(&[9, 1], b"new").unwrap();
+        staging.begin_range(replaced()).unwrap();
+        (0..size).for_each(|number| staging.put(&key(number), &value(1, number)).unwrap());
+        staging.begin_range(small(5)).unwrap();
+        for prefix in [7, 8] {
+            staging.begin_range(small(prefix)).unwrap();
+            staging.put(&[prefix, 1], b"new").unwrap();
+        }
+        staging.install_except(&[small(8)]).unwrap();
+        let expected = [None, Some("old"), Some("new"), Some("old"), Some("new")];
+        assert_eq!([5, 6, 7, 8, 9].map(stored), expected.map(|value| value.map(Bytes::from)));
+        assert_eq!(present(&*engine), contents(1, size));
+        assert_keys_outside_range_unchanged(&*engine);
+    }
+}

@@ -4,14 +4,14 @@ use anyhow::{Context, Result, ensure};
 use conclave_room::operation::{CreateRoom, PutEntry};
 use conclave_room::{Command, EntryWrite, Operation, Origin, Outcome, Stamp, read};
 use conclave_types::system::{HOLD_KEY, effects_room};
-use conclave_types::{FeatureLevel, GroupId};
+use conclave_types::{FeatureLevel, ShardId};
 
 use crate::tables::Tables;
 
 pub fn hold_effects(tables: &Tables<'_>, shards: u16, backup: &str) -> Result<()> {
     let (project, name) = effects_room();
     let slot = conclave_placement::slot(&project, &name);
-    let group = conclave_placement::shard_of(slot, shards).group();
+    let shard = conclave_placement::shard_of(slot, shards);
     // The backup has this room, unless it is lost.
     let create = CreateRoom {
         slot,
@@ -20,19 +20,19 @@ pub fn hold_effects(tables: &Tables<'_>, shards: u16, backup: &str) -> Result<()
         metadata: Default::default(),
         annotations: Default::default(),
     };
-    apply(tables, group, create.into())?;
-    let room = read::find_room(tables, group, slot, &project, &name)?.context("the backup lacks a system room")?;
+    apply(tables, shard, create.into())?;
+    let room = read::find_room(tables, shard, slot, &project, &name)?.context("the backup lacks a system room")?;
     let writer = "conclave-backup".parse()?;
     let write = EntryWrite { room, key: HOLD_KEY.parse()?, writer, condition: None, return_previous: false };
     let value = format!("\"restored from backup {backup}; see `conclave backup allow-effects`\"").into();
     let operation = PutEntry { write, value, headers: Default::default(), ttl_ms: None }.into();
-    ensure!(matches!(apply(tables, group, operation)?[..], [Outcome::EntryPut { .. }]), "effects cannot be held back");
+    ensure!(matches!(apply(tables, shard, operation)?[..], [Outcome::EntryPut { .. }]), "effects cannot be held back");
     Ok(())
 }
 
-fn apply(tables: &Tables<'_>, group: GroupId, operation: Operation) -> Result<Vec<Outcome>> {
-    let stamp = Stamp { level: FeatureLevel::LATEST, ..Stamp::from(read::clock(tables, group)?) };
+fn apply(tables: &Tables<'_>, shard: ShardId, operation: Operation) -> Result<Vec<Outcome>> {
+    let stamp = Stamp { level: FeatureLevel::LATEST, ..Stamp::from(read::clock(tables, shard)?) };
     let (applied, writes) =
-        conclave_room::apply(group, stamp, vec![Command { origin: Origin::Host, operation }], tables)?;
+        conclave_room::apply(shard, stamp, vec![Command { origin: Origin::Host, operation }], tables)?;
     tables.write(writes).map(|()| applied.outcomes)
 }

@@ -45,8 +45,7 @@ impl Restore {
         let mut next = parts.try_next().await?;
         while let Some((shard, from)) = next.as_ref().map(|(start, ..)| start.clone()) {
             ensure!(table.shard(shard).is_some(), "the index is damaged: there is no shard {}", shard.0);
-            let mut staging =
-                engine.clone().stage(Family::State, KeyRange { from, to: shard_range(shard.group()).end })?;
+            let mut staging = engine.clone().stage(Family::State, KeyRange { from, to: shard_range(shard).end })?;
             let end = self.progress.bytes() + STEP_BYTES;
             while let Some((_, number, entry, content)) =
                 next.take_if(|(start, ..)| start.0 == shard && self.progress.bytes() < end)

@@ -37,8 +37,8 @@ impl Selection {
             let is_needed = room.is_shared() || chosen.contains(room.tables_of().unwrap_or(&room.uid));
             if is_directory || (room.project == project && is_needed) {
                 let uid: RoomUid = room.uid.parse()?;
-                let group = conclave_placement::shard_of(uid.slot, shards).group();
-                let ranges = room_ranges(group, uid, &room.project.parse()?, &room.name.parse()?);
+                let shard = conclave_placement::shard_of(uid.slot, shards);
+                let ranges = room_ranges(shard, uid, &room.project.parse()?, &room.name.parse()?);
                 selection.keys.extend(ranges.map(|range| (range.start, range.end)));
                 selection.rooms.insert(uid);
             }

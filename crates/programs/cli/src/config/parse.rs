@@ -86,6 +86,19 @@ pub fn shards(text: &str) -> Result<u16, Rule> {
     text.parse().ok().filter(valid).ok_or_else(|| format!("a power of two from 1 to {MAX_SHARDS}"))
 }
 
+/// Returns `None` for a group per shard.
+pub fn groups_per_host(text: &str) -> Result<Option<u16>, Rule> {
+    /// A group applies its entries on one core, and about three more serve its requests and its followers.
+    const CORES_PER_GROUP: usize = 4;
+    let count = match text {
+        "per-shard" => return Ok(None),
+        "auto" => Some((std::thread::available_parallelism().map_or(1, usize::from) / CORES_PER_GROUP).max(1)),
+        _ => text.parse().ok(),
+    };
+    let count = count.and_then(|count| u16::try_from(count).ok()).filter(|count| (1..=MAX_SHARDS).contains(count));
+    count.map(Some).ok_or_else(|| format!("a whole number from 1 to {MAX_SHARDS}, auto or per-shard"))
+}
+
 pub fn project(text: &str) -> Result<ProjectId, Rule> {
     let rule = "1 to 63 characters of a-z, 0-9 and hyphen that begin and end with a letter or digit";
     text.parse().map_err(|_| rule.to_owned())
@@ -229,6 +242,15 @@ pub fn token_file(path: &str) -> Result<GivenToken, Rule> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn groups_per_host_are_a_number_or_one_of_two_words() {
+        assert_eq!([groups_per_host("2"), groups_per_host("per-shard")], [Ok(Some(2)), Ok(None)]);
+        assert!(groups_per_host("auto").unwrap() >= Some(1));
+        for bad in ["0", "4097", "65537", "-1", "off", ""] {
+            assert_eq!(groups_per_host(bad).unwrap_err(), "a whole number from 1 to 4096, auto or per-shard");
+        }
+    }
 
     #[test]
     fn shard_count_must_be_a_power_of_two_up_to_4096() {

@@ -107,6 +107,9 @@ pub struct StatusArgs {
     /// Print one row per replica that is moving between hosts or waiting to move, instead of one row per host
     #[arg(long, conflicts_with = "shards")]
     pub moves: bool,
+    /// Print one row per Raft group, with its shards and its leader, instead of one row per host
+    #[arg(long, conflicts_with_all = ["shards", "moves"])]
+    pub groups: bool,
     /// Output format
     #[arg(long, value_enum, default_value_t = Output::Table)]
     pub output: Output,

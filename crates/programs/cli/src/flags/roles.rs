@@ -70,6 +70,9 @@ pub struct HostFlags {
     /// Number of shards of a new cluster: a power of two up to 4096
     #[arg(long)]
     pub shards: Option<String>,
+    /// Number of Raft groups for each host: 1 to 4096, auto or per-shard
+    #[arg(long, value_name = "COUNT")]
+    pub groups_per_host: Option<String>,
     /// First project of a new cluster
     #[arg(long)]
     pub project: Option<String>,
@@ -207,6 +210,7 @@ impl HostFlags {
             (&options::CLUSTER_INITIAL_HOSTS, &self.initial_hosts),
             (&options::CLUSTER_NEXT_TOKEN_FILE, &self.common.next_token_file),
             (&options::CLUSTER_SHARDS, &self.shards),
+            (&options::CLUSTER_GROUPS_PER_HOST, &self.groups_per_host),
             (&options::CLUSTER_PROJECT, &self.project),
             (&options::CLUSTER_HEARTBEAT_MS, &self.heartbeat_ms),
             (&options::CLUSTER_ELECTION_MIN_MS, &self.election_min_ms),

@@ -135,6 +135,7 @@ fn cluster_config(config: &DevConfig, token: &ClusterToken) -> ClusterConfig {
     ClusterConfig {
         token: token.clone(),
         shards: config.shards,
+        groups_per_host: Some(1),
         project: config.project.clone(),
         timings: RaftTimings::DEFAULT,
         version_interval: Some(conclave_host::DEFAULT_VERSION_INTERVAL),

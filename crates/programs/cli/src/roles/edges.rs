@@ -120,7 +120,7 @@ mod tests {
             next_replica: ReplicaId(1_000),
             nodes: Default::default(),
             meta_replicas: Vec::new(),
-            shards: Vec::new(),
+            grouping: Default::default(),
             projects: projects.iter().map(|project| project.parse().unwrap()).collect(),
             token_keys: Default::default(),
             token_history: Default::default(),

@@ -204,6 +204,7 @@ pub(super) async fn start(
             zone,
             founding: FoundingOptions {
                 shard_count: cluster.shards,
+                groups_per_host: cluster.groups_per_host,
                 project: cluster.project.clone(),
                 ..FoundingOptions::default()
             },

@@ -13,7 +13,7 @@ pub(super) async fn run(ledger: &Ledger, mut tables: TableWatch) {
             if let Some(table) = table.filter(|table| table.feature_level >= MeasureRoomsRequest::METHOD.feature_level)
             {
                 let quotas = table.projects.iter().map(|id| (id.as_str(), &table.access.of(id).quotas)).collect();
-                ledger.configure(table.shards.len() as u16, &quotas);
+                ledger.configure(table.shard_count(), &quotas);
             }
             if tables.changed().await.is_err() {
                 return;

@@ -131,7 +131,7 @@ async fn wait_for_outboxes(mut tables: TableWatch) -> Option<u16> {
     let level = ReceiveOutboxEventsRequest::METHOD.feature_level;
     info!(%level, "worker starts once the cluster has this feature level");
     let table = tables.wait_for(|table| table.as_ref().is_some_and(|table| table.feature_level >= level)).await.ok()?;
-    table.as_ref().map(|table| table.shards.len() as u16)
+    table.as_ref().map(|table| table.shard_count())
 }
 
 /// The metrics of a worker's process. Those of its gateway are left out: alerts would take them for calls of clients.

@@ -1,12 +1,14 @@
-//! Implements `conclave status`, which lists the hosts with their stores, the shards with their leaders, or the moves
-//! of replicas. The output also shows which replicas have stopped, and why.
+//! Implements `conclave status`, which lists the hosts with their stores, the shards or groups with their leaders, or
+//! the moves of replicas. The output also shows which replicas have stopped, and why.
 
+mod groups;
 mod moves;
 mod reports;
 mod slow_peers;
 mod state;
 
 use anyhow::Result;
+use conclave_cluster::balance::{Health, regrouping_advice};
 use conclave_cluster::{ClusterTable, Node};
 use conclave_proto::internal::v1::ShardStatus;
 use conclave_types::{ReplicaId, ShardId};
@@ -23,8 +25,8 @@ const HOST_COLUMNS: [&str; 7] = ["host", "store", "replicas", "leading", "metada
 /// stay its last column: scripts read that free text up to the end of the line. `conclave node list` shows the first
 /// three in a table, and the others get a notice.
 const HOST_JSON_KEYS: [&str; 5] = ["zone", "membership", "node", "slow_peers_ms", "effects_held"];
-const SHARD_COLUMNS: [&str; 9] =
-    ["shard", "epoch", "leader", "voters", "learners", "stopped", "caught_up", "behind", "moving"];
+const SHARD_COLUMNS: [&str; 10] =
+    ["shard", "epoch", "leader", "voters", "learners", "stopped", "caught_up", "behind", "moving", "group"];
 /// Maximum lag, in log entries, at which a replica counts as caught up, provided that the lag does not last. Even
 /// healthy replicas appear to lag, because the hosts report their status at different moments while writes continue.
 const MAX_CAUGHT_UP_LAG: u64 = 1_000;
@@ -38,6 +40,9 @@ pub async fn print_status(arguments: StatusArgs) -> Result<()> {
     if arguments.moves {
         return moves::print_moves(&hosts, &table, arguments.output).await;
     }
+    if arguments.groups {
+        return groups::print_groups(&hosts, &table, arguments.output).await;
+    }
     let nodes: Vec<&Node> = table.nodes_not_removed().collect();
     let ask = |node| reports::ask(&hosts, node);
     if arguments.shards {
@@ -49,6 +54,12 @@ pub async fn print_status(arguments: StatusArgs) -> Result<()> {
     print::text(&rendered_hosts(&table, &reports.last, arguments.output)?)?;
     if matches!(arguments.output, Output::Table) {
         reports.last.iter().filter_map(slow_peers::notice).for_each(|notice| eprintln!("{notice}"));
+        let answers = nodes.iter().zip(&reports.last);
+        let answers =
+            answers.filter_map(|(node, report)| Some((node.node, report.status.as_ref().ok()?.clone()))).collect();
+        if let Some(advice) = regrouping_advice(&Health::new(&table, &answers)) {
+            eprintln!("notice: {advice}");
+        }
         if are_effects_held(&reports.last) {
             eprintln!("notice: effects are held: webhooks, mail and services wait for `conclave backup allow-effects`");
         }
@@ -144,9 +155,9 @@ fn shard(table: &ClusterTable, id: ShardId, asked: &[HostReport], required_index
     let stopped: Vec<&str> =
         replicas.iter().filter(|(_, replica)| replica.stopped_reason.is_some()).map(|(address, _)| *address).collect();
     let members: Vec<(ReplicaId, &str)> =
-        table.members(id.group()).map(|(listed, node)| (listed.replica, node.address.as_str())).collect();
+        table.members(table.group_of(id)).map(|(listed, node)| (listed.replica, node.address.as_str())).collect();
     let behind_of = |members| behind(members, &replicas, leader.map(|(_, replica)| *replica), required_index);
-    let running = table.moves.running.get(&id.group());
+    let running = table.moves.running.get(&table.group_of(id));
     let address = |node| table.node(node).map(|node| node.address.as_str());
     let from = running.and_then(|running| running.from).and_then(|from| Some((from.replica, address(from.node)?)));
     let to = running.and_then(|running| address(running.to?));
@@ -167,6 +178,7 @@ fn shard(table: &ClusterTable, id: ShardId, asked: &[HostReport], required_index
         json!(members.len() - behind.len()),
         json!(Some(behind.join(",")).filter(|behind| !behind.is_empty())),
         json!(moving),
+        json!(table.group_of(id).public_number()),
     ]
 }
 
@@ -228,7 +240,7 @@ mod tests {
     fn status_shows_a_moves_new_replica_as_behind_only_if_the_old_replica_does_not_answer() {
         let mut table = cluster_table_with_hosts(&["a:1", "b:1", "c:1", "d:1"]);
         let running = Move { from: Some(replica_on_node(4)), to: Some(id(3)), began: TableRevision(1) };
-        table.moves.running.insert(ShardId(0).group(), running);
+        table.moves.running.insert(ShardId(0).single_group(), running);
         let report = |replica_id, address: &str| {
             let (voters, learners) = (vec![1, 2, 4], vec![3]);
             let shard = ShardStatus { replica_id, leading: replica_id == 1, voters, learners, ..Default::default() };
@@ -237,7 +249,7 @@ mod tests {
         };
         let last_columns = |leaving| {
             let asked = [report(1, "a:1"), report(2, "b:1"), report(3, "c:1"), leaving];
-            json!(shard(&table, ShardId(0), &asked, 0)[6..])
+            json!(shard(&table, ShardId(0), &asked, 0)[6..9])
         };
         assert_eq!(last_columns(report(4, "d:1")), json!([3, null, "d:1->c:1"]));
         assert_eq!(last_columns(silent("d:1")), json!([2, "c:1", "d:1->c:1"]));

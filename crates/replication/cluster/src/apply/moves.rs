@@ -7,7 +7,7 @@ use conclave_types::{Epoch, GroupId, ReplicaId};
 
 use super::{MetaRefusal, new_store, require_replica_move_support};
 use crate::command::{ChangePlacement, PendingReplicaMove};
-use crate::table::{ClusterTable, Move, NodeState, Replica, ShardState, TableError};
+use crate::table::{ClusterTable, GroupState, Move, NodeState, Replica, TableError};
 
 pub(super) fn change_placement(table: &mut ClusterTable, change: &ChangePlacement) -> Result<(), MetaRefusal> {
     require_replica_move_support(table)?;
@@ -81,19 +81,19 @@ fn exchange(
         replicas.retain(|replica| Some(*replica) != leaving);
         replicas.extend(joining);
     };
-    match group.shard() {
-        None => change(&mut table.meta_replicas),
-        Some(id) => {
-            let shard = table.shards.get_mut(usize::from(id.0)).ok_or(MetaRefusal::UnknownShard(id))?;
-            if shard.state == ShardState::Creating {
+    match group {
+        GroupId::META => change(&mut table.meta_replicas),
+        _ => {
+            let placement = table.grouping.placements.get_mut(&group).ok_or(MetaRefusal::UnknownGroup(group))?;
+            if placement.state == GroupState::Creating {
                 return Err(TableError::new("group", format!("{} is still being created", group.0)).into());
             }
-            change(&mut shard.replicas);
-            shard.epoch = Epoch(shard.epoch.0 + 1);
-            if leaving.is_some_and(|leaving| leaving.replica == shard.preferred_leader)
-                && let Some(first) = shard.replicas.first()
+            change(&mut placement.replicas);
+            placement.epoch = Epoch(placement.epoch.0 + 1);
+            if leaving.is_some_and(|leaving| leaving.replica == placement.preferred_leader)
+                && let Some(first) = placement.replicas.first()
             {
-                shard.preferred_leader = first.replica;
+                placement.preferred_leader = first.replica;
             }
         }
     }
@@ -125,7 +125,7 @@ pub(crate) mod tests {
     /// Returns the table of a cluster with `hosts` hosts and four active shards, at feature level 2. Hosts 1 to 3 hold
     /// all replicas.
     pub(crate) fn running_cluster_table(hosts: u8) -> ClusterTable {
-        let activate = (0..4).map(|shard| MetaCommand::ActivateShard { shard: ShardId(shard) });
+        let activate = (0..4).map(|shard| MetaCommand::ActivateGroup { group: ShardId(shard).single_group() });
         let commands = activate.chain((4..=hosts).map(|number| register(number, 1)));
         let table = commands.fold(founded(), |table, command| changed(Some(&table), &command));
         ClusterTable { feature_level: FeatureLevel(2), ..table }
@@ -152,7 +152,7 @@ pub(crate) mod tests {
         let before = running_cluster_table(4);
         let moving = changed(Some(&before), &begin(&before, Some(2), Some(4)));
         assert_eq!(ids(&moving), [1_000, 1_002, 1_012]);
-        assert_eq!((moving.shards[0].epoch, moving.shards[0].preferred_leader), (Epoch(2), ReplicaId(1_000)));
+        assert_eq!((moving.grouping[0].epoch, moving.grouping[0].preferred_leader), (Epoch(2), ReplicaId(1_000)));
         assert_eq!(ClusterTable::decode(&moving.encode()).as_ref(), Ok(&moving));
         assert!(!moving.has_replica_left_group(GROUP, ReplicaId(1_001)));
         assert!(!before.has_replica_left_group(GROUP, ReplicaId(1_012)), "an old table does not know the new replica");
@@ -197,7 +197,7 @@ pub(crate) mod tests {
     #[test]
     fn host_with_a_new_store_cannot_register_while_a_shards_only_replica_is_moving_off_it() {
         let mut table = running_cluster_table(4);
-        table.shards[0].replicas.retain(|replica| replica.node == node(2));
+        table.grouping[0].replicas.retain(|replica| replica.node == node(2));
         let moving = changed(Some(&table), &begin(&table, Some(2), Some(4)));
         assert!(matches!(apply(Some(&moving), &register(2, 7)), Err(MetaRefusal::OnlyReplica { .. })));
     }

@@ -2,20 +2,20 @@
 //!
 //! The replicas in the lost store had cast Raft votes and acknowledged log entries. An empty replica under the same id
 //! would have forgotten both, which Raft does not allow. Each lost replica is therefore replaced by a replica with a
-//! new id, at the same position in the shard's replica list. The new replica gets its data from its peers. Raft
+//! new id, at the same position in the group's replica list. The new replica gets its data from its peers. Raft
 //! messages addressed to the old ids get no answer.
 //!
-//! A shard that is still being created is an exception: its replica list does not change until the shard is active,
-//! which means that its Raft group has started. The reason is that hosts initialize the Raft group from that list. If
-//! two hosts saw different lists, they would create two separate Raft groups. The shard's lost replicas are therefore
-//! replaced only when the shard becomes active. Before that, the shard acknowledges no write.
+//! A group that is still being created is an exception: its replica list does not change until the group is active,
+//! which means that it has started. The reason is that hosts initialize the Raft group from that list. If
+//! two hosts saw different lists, they would create two separate Raft groups. The group's lost replicas are therefore
+//! replaced only when the group becomes active. Before that, the group acknowledges no write.
 
 use std::collections::BTreeMap;
 
 use conclave_types::{Epoch, GroupId, NodeUuid, ReplicaId};
 
-use super::{LostGroup, MetaRefusal};
-use crate::table::{ClusterTable, Node, Replica, Shard, ShardState};
+use super::MetaRefusal;
+use crate::table::{ClusterTable, GroupState, Node, Placement, Replica};
 
 /// Records that `node` has lost its store (database) with the number `lost`. Replaces each replica that was in this
 /// store by a new replica with a new id.
@@ -33,28 +33,28 @@ pub(super) fn replace_lost_replicas(
     Ok(())
 }
 
-/// Assigns a new replica id to each replica in the cluster table whose store was lost. Skips shards that are still
+/// Assigns a new replica id to each replica in the cluster table whose store was lost. Skips groups that are still
 /// being created.
 pub(super) fn replace_lost_replicas_of_all_groups(table: &mut ClusterTable) {
     renew(&mut table.meta_replicas, &table.nodes, &mut table.next_replica);
-    for shard in table.shards.iter_mut().filter(|shard| shard.state == ShardState::Active) {
-        replace_lost_shard_replicas(shard, &table.nodes, &mut table.next_replica);
+    for group in table.grouping.placements.values_mut().filter(|group| group.state == GroupState::Active) {
+        replace_lost_group_replicas(group, &table.nodes, &mut table.next_replica);
     }
 }
 
-/// Gives a new id to each of the shard's replicas whose store was lost. If any id changed, increments the shard's epoch
+/// Gives a new id to each of the group's replicas whose store was lost. If any id changed, increments the group's epoch
 /// (the version of its replica assignment).
-pub(super) fn replace_lost_shard_replicas(
-    shard: &mut Shard,
+pub(super) fn replace_lost_group_replicas(
+    group: &mut Placement,
     nodes: &BTreeMap<NodeUuid, Node>,
     next_replica: &mut ReplicaId,
 ) {
-    let renewed = renew(&mut shard.replicas, nodes, next_replica);
-    if let Some(new) = renewed.get(&shard.preferred_leader) {
-        shard.preferred_leader = *new;
+    let renewed = renew(&mut group.replicas, nodes, next_replica);
+    if let Some(new) = renewed.get(&group.preferred_leader) {
+        group.preferred_leader = *new;
     }
     if !renewed.is_empty() {
-        shard.epoch = Epoch(shard.epoch.0 + 1);
+        group.epoch = Epoch(group.epoch.0 + 1);
     }
 }
 
@@ -77,11 +77,11 @@ fn renew(
 }
 
 /// Returns a group whose only replica is on `node`, if there is one.
-fn find_group_with_sole_replica(table: &ClusterTable, node: NodeUuid) -> Option<LostGroup> {
+fn find_group_with_sole_replica(table: &ClusterTable, node: NodeUuid) -> Option<GroupId> {
     let is_alone = |group: &GroupId| {
         table.members(*group).count() == 1 && table.replicas_that_must_run(*group).any(|replica| replica.node == node)
     };
-    table.groups().find(is_alone).map(LostGroup::from)
+    table.groups().find(is_alone)
 }
 
 #[cfg(test)]
@@ -102,7 +102,7 @@ mod tests {
     /// Returns the sample cluster with all shards active.
     fn active() -> ClusterTable {
         (0..4).fold(founded(), |table, shard| {
-            changed(Some(&table), &MetaCommand::ActivateShard { shard: ShardId(shard) })
+            changed(Some(&table), &MetaCommand::ActivateGroup { group: ShardId(shard).single_group() })
         })
     }
 
@@ -113,20 +113,20 @@ mod tests {
     #[test]
     fn lost_replicas_get_new_ids_and_keep_their_positions_in_the_replica_lists() {
         let before = active();
-        assert_eq!(before.shards[1].preferred_leader, ReplicaId(1_004), "the sample has the lost node lead");
+        assert_eq!(before.grouping[1].preferred_leader, ReplicaId(1_004), "the sample has the lost node lead");
         let after = changed(Some(&before), &register(2));
         assert_eq!(ids(&after.meta_replicas), [(1, 1), (1_012, 2), (3, 1)]);
-        assert_eq!(ids(&after.shards[0].replicas), [(1_000, 1), (1_013, 2), (1_002, 1)]);
-        assert_eq!(ids(&after.shards[3].replicas), [(1_009, 1), (1_016, 2), (1_011, 1)]);
-        assert_eq!(after.shards[1].preferred_leader, ReplicaId(1_014));
-        assert!(after.shards.iter().all(|shard| shard.epoch == Epoch(2)));
+        assert_eq!(ids(&after.grouping[0].replicas), [(1_000, 1), (1_013, 2), (1_002, 1)]);
+        assert_eq!(ids(&after.grouping[3].replicas), [(1_009, 1), (1_016, 2), (1_011, 1)]);
+        assert_eq!(after.grouping[1].preferred_leader, ReplicaId(1_014));
+        assert!(after.grouping.placements.values().all(|shard| shard.epoch == Epoch(2)));
         assert_eq!((after.next_replica, after.node(LOST).unwrap().store), (ReplicaId(1_017), 2));
         assert_eq!(after.metadata_replica_on_node(LOST).unwrap().replica, ReplicaId(1_012));
 
         assert_eq!(apply(Some(&after), &register(2)), Ok(Applied::Unchanged), "once a store");
         let again = changed(Some(&after), &register(4));
-        assert_eq!(ids(&again.shards[0].replicas), [(1_000, 1), (1_018, 4), (1_002, 1)]);
-        assert_eq!(again.shards[0].epoch, Epoch(3));
+        assert_eq!(ids(&again.grouping[0].replicas), [(1_000, 1), (1_018, 4), (1_002, 1)]);
+        assert_eq!(again.grouping[0].epoch, Epoch(3));
     }
 
     #[test]
@@ -141,8 +141,8 @@ mod tests {
     #[test]
     fn node_cannot_replace_a_lost_store_that_held_the_only_replica_of_a_group() {
         let mut table = active();
-        table.shards[2].replicas.retain(|replica| replica.node == LOST);
-        table.shards[2].preferred_leader = table.shards[2].replicas[0].replica;
+        table.grouping[2].replicas.retain(|replica| replica.node == LOST);
+        table.grouping[2].preferred_leader = table.grouping[2].replicas[0].replica;
         let refused = apply(Some(&table), &register(2)).unwrap_err();
         assert_eq!(
             refused.to_string(),
@@ -152,20 +152,20 @@ mod tests {
         let mut table = active();
         table.meta_replicas.retain(|replica| replica.node == LOST);
         let refused = apply(Some(&table), &register(2)).unwrap_err();
-        assert_eq!(refused, MetaRefusal::OnlyReplica { node: LOST, lost: 1, group: LostGroup::Metadata });
+        assert_eq!(refused, MetaRefusal::OnlyReplica { node: LOST, lost: 1, group: GroupId::META });
     }
 
     #[test]
     fn replica_in_a_lost_store_is_replaced_only_once_its_shard_is_activated() {
         let before = founded();
         let lost = changed(Some(&before), &register(2));
-        assert_eq!(lost.shards, before.shards, "whoever gives the groups their members sees one list only");
+        assert_eq!(lost.grouping, before.grouping, "whoever gives the groups their members sees one list only");
         assert_eq!(ids(&lost.meta_replicas), [(1, 1), (1_012, 2), (3, 1)]);
-        let begun = changed(Some(&lost), &MetaCommand::ActivateShard { shard: ShardId(1) });
-        assert_eq!(ids(&begun.shards[1].replicas), [(1_003, 1), (1_013, 2), (1_005, 1)]);
-        assert_eq!((begun.shards[1].epoch, begun.shards[1].preferred_leader), (Epoch(2), ReplicaId(1_013)));
-        assert_eq!(begun.shards[0], before.shards[0]);
-        let again = MetaCommand::ActivateShard { shard: ShardId(1) };
+        let begun = changed(Some(&lost), &MetaCommand::ActivateGroup { group: ShardId(1).single_group() });
+        assert_eq!(ids(&begun.grouping[1].replicas), [(1_003, 1), (1_013, 2), (1_005, 1)]);
+        assert_eq!((begun.grouping[1].epoch, begun.grouping[1].preferred_leader), (Epoch(2), ReplicaId(1_013)));
+        assert_eq!(begun.grouping[0], before.grouping[0]);
+        let again = MetaCommand::ActivateGroup { group: ShardId(1).single_group() };
         assert_eq!(apply(Some(&begun), &again), Ok(Applied::Unchanged));
     }
 }

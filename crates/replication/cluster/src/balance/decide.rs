@@ -142,7 +142,10 @@ pub(super) fn may_begin_move(health: &Health<'_>, waiting: &PendingReplicaMove, 
             // may be the very reason why its host is being drained.
             let healthy = health.healthy_voters(waiting.group);
             let mut staying = health.table.members(waiting.group).filter(|(replica, _)| Some(replica.node) != from);
-            !is_paused && staying.all(|(replica, _)| healthy.contains(&replica))
+            // Balancing waits for all reassignments, because they change the sizes of the groups.
+            !is_paused
+                && health.table.grouping.running.is_empty()
+                && staying.all(|(replica, _)| healthy.contains(&replica))
         }
     }
 }

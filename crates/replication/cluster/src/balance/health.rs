@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use conclave_proto::internal::v1::ShardStatus;
+use conclave_proto::internal::v1::{GroupReport, ShardStatus};
 use conclave_types::{GroupId, NodeUuid, ReplicaId};
 
 use super::Reports;
-use crate::table::{ClusterTable, Replica, ShardState};
+use crate::table::{ClusterTable, GroupState, Replica};
 
 /// Number of log entries by which a healthy replica may lag. Hosts report their log positions at different moments, so
 /// during writes even an up-to-date replica can seem to lag.
@@ -23,18 +23,32 @@ pub struct Health<'a> {
     /// The reported status of every running replica. The key needs no group, because replica ids are unique in the
     /// whole cluster.
     replicas: BTreeMap<ReplicaId, &'a ShardStatus>,
+    /// What hosts since version 0.4.0 also report of each replica.
+    groups: BTreeMap<ReplicaId, &'a GroupReport>,
 }
 
 impl<'a> Health<'a> {
     pub fn new(table: &'a ClusterTable, reports: &'a Reports) -> Self {
         let reported = reports.values().flat_map(|host| host.shards.iter().chain(&host.metadata));
+        let groups = reports.values().flat_map(|host| &host.groups);
+        let reported = reported.chain(groups.clone().flat_map(|report| &report.replica));
+        let groups =
+            groups.filter_map(|report| Some((ReplicaId(report.replica.as_ref()?.replica_id), report))).collect();
         let running = reported.filter(|status| status.stopped_reason.is_none());
         let replicas = running.map(|status| (ReplicaId(status.replica_id), status)).collect();
-        Health { table, reports, avoided: BTreeSet::new(), replicas }
+        Health { table, reports, avoided: BTreeSet::new(), replicas, groups }
     }
 
     pub fn status(&self, replica: Replica) -> Option<&'a ShardStatus> {
         self.replicas.get(&replica.replica).copied()
+    }
+
+    pub fn report(&self, replica: Replica) -> Option<&'a GroupReport> {
+        self.groups.get(&replica.replica).copied()
+    }
+
+    pub fn report_of_leader(&self, group: GroupId) -> Option<&'a GroupReport> {
+        self.report(self.leader(group)?.0)
     }
 
     pub fn answers(&self, node: NodeUuid) -> bool {
@@ -66,8 +80,7 @@ impl<'a> Health<'a> {
     /// True if the group is active and has at least two healthy voters. For a group with a single voter, it is enough
     /// that this voter is healthy.
     pub fn has_enough_healthy_voters(&self, group: GroupId) -> bool {
-        let shard = group.shard().and_then(|id| self.table.shard(id));
-        let is_active = shard.is_none_or(|shard| shard.state == ShardState::Active);
+        let is_active = self.table.placement(group).is_none_or(|placement| placement.state == GroupState::Active);
         let needed = self.leader(group).map(|(_, leader)| leader.voters.len().min(MIN_HEALTHY_VOTERS));
         is_active && needed.is_some_and(|needed| self.healthy_voters(group).len() >= needed)
     }

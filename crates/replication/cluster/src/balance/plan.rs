@@ -1,9 +1,11 @@
 //! Asks the placement planner which replicas still have to move to other hosts.
 
+use conclave_placement::regroup::{Alignment, plan_alignments};
 use conclave_placement::{MovePlannerInput, NodeState as PlanState, PlanNode, plan_moves};
 use conclave_types::{GroupId, NodeUuid};
 
 use super::health::Health;
+use super::regroup::planner_input;
 use crate::command::PendingReplicaMove;
 use crate::table::{ClusterTable, Node, NodeState};
 
@@ -17,12 +19,14 @@ pub(super) fn waiting_moves(health: &Health<'_>) -> Vec<PendingReplicaMove> {
     let metadata = MovePlannerInput {
         nodes: nodes.clone(),
         replication: target_metadata_replica_count(table),
-        shards: vec![holders(GroupId::META)],
+        groups: vec![holders(GroupId::META)],
+        sizes: Vec::new(),
     };
-    let shards = table.shards().map(|(id, _)| holders(id.group())).collect();
-    let shards = MovePlannerInput { nodes, replication: table.replication, shards };
+    let ids: Vec<GroupId> = table.grouping.placements.keys().copied().collect();
+    let (groups, sizes) = ids.iter().map(|group| (holders(*group), table.shards_of(*group).len() as u16)).unzip();
+    let shards = MovePlannerInput { nodes, replication: table.replication, groups, sizes };
     let of_metadata = plan_moves(&metadata).into_iter().map(|planned| (GroupId::META, planned));
-    let of_shards = plan_moves(&shards).into_iter().map(|planned| (planned.shard.group(), planned));
+    let of_shards = plan_moves(&shards).into_iter().map(|planned| (ids[usize::from(planned.group.0)], planned));
     let waiting = of_metadata.chain(of_shards).map(|(group, planned)| {
         // A repair is a move away from a node that does not answer. The group may also have a learner that does not
         // answer. Such a learner blocks every change of the voters, so the repair replaces the learner first.
@@ -30,12 +34,33 @@ pub(super) fn waiting_moves(health: &Health<'_>) -> Vec<PendingReplicaMove> {
         let learner = is_repair.then(|| health.node_of_unresponsive_learner(group)).flatten();
         PendingReplicaMove { group, from: learner.or(planned.from), to: planned.to }
     });
-    waiting.collect()
+    let waiting: Vec<_> = waiting.collect();
+    let alignments = planner_input(health).as_ref().map(plan_alignments).unwrap_or_default();
+    // Balancing would undo the alignments, so it waits until the groups have merged.
+    if alignments.is_empty() || !waiting.iter().all(|waiting| only_balances(health, waiting)) {
+        return waiting;
+    }
+    alignments.into_iter().filter_map(|alignment| next_aligning_move(health, alignment)).collect()
+}
+
+fn only_balances(health: &Health<'_>, waiting: &PendingReplicaMove) -> bool {
+    let stays = |node| health.answers(node) && health.table.node(node).is_some_and(|node| node.state == NodeState::Up);
+    waiting.group != GroupId::META && waiting.to.is_some() && waiting.from.is_some_and(stays)
+}
+
+/// Prefers a move within one zone, which keeps the group's spread.
+fn next_aligning_move(health: &Health<'_>, Alignment { group, partner }: Alignment) -> Option<PendingReplicaMove> {
+    let table = health.table;
+    let (own, wanted) = (table.placement(group)?.nodes(), table.placement(partner)?.nodes());
+    let is_open = |node: &&NodeUuid| !health.avoided.contains(node) && table.nodes[node].state == NodeState::Up;
+    let to = *wanted.difference(&own).find(is_open)?;
+    let from = *own.difference(&wanted).min_by_key(|from| table.nodes[from].zone != table.nodes[&to].zone)?;
+    Some(PendingReplicaMove { group, from: Some(from), to: Some(to) })
 }
 
 /// Describes a node for the planner. Returns `None` for a draining or lost node that does not answer, which leaves the
 /// node out of the planner's input. The planner then moves that node's replicas first. They must move first, because a
-/// shard's other moves wait while one of its replicas is unreachable.
+/// group's other moves wait while one of its replicas is unreachable.
 fn describe_node_for_planner(health: &Health<'_>, node: &Node) -> Option<PlanNode> {
     let state = match (node.state, health.answers(node.node)) {
         (NodeState::Draining, true) => PlanState::Leaving,

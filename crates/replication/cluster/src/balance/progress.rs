@@ -95,15 +95,18 @@ fn reason_for_pause(health: &Health<'_>, waiting: &[PendingReplicaMove]) -> Opti
     if health.table.feature_level < MOVES_FEATURE_LEVEL {
         return Some("replicas move only after all hosts are upgraded".into());
     }
+    if !health.table.grouping.running.is_empty() && waiting.iter().all(|waiting| !may_begin_move(health, waiting, true))
+    {
+        return Some("shards are passing between groups".into());
+    }
     let endangered = health.group_lacking_healthy_voters();
     if waiting.iter().any(|waiting| may_begin_move(health, waiting, endangered.is_some())) {
         return None;
     }
-    let name = |group: GroupId| group.shard().map_or("the metadata group".into(), |id| format!("shard {}", id.0));
     match endangered {
-        Some(group) => Some(format!("{} has fewer than two healthy voters", name(group))),
+        Some(group) => Some(format!("{group} has fewer than two healthy voters")),
         None if health.table.moves.running.is_empty() => {
-            Some(format!("a replica of {} is away or behind, and should stay", name(first.group)))
+            Some(format!("a replica of {} is away or behind, and should stay", first.group))
         }
         None => None,
     }

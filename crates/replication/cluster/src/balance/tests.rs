@@ -36,7 +36,7 @@ impl Model {
             let alive: Vec<_> = voters.iter().filter(|voter| !self.waits.away.contains_key(&voter.node)).collect();
             for voter in &alive {
                 let status = ShardStatus {
-                    shard: group.shard().map_or(0, |id| id.0.into()),
+                    shard: group.single_shard().map_or(0, |id| id.0.into()),
                     replica_id: voter.replica.0,
                     leading: *voter == alive[0] && 2 * alive.len() > voters.len(),
                     applied_index: Some(10),
@@ -102,7 +102,7 @@ impl Model {
     }
 
     fn shards_per_host(&self) -> Vec<usize> {
-        self.table.nodes.keys().map(|node| self.table.shards_on_node(*node).count()).collect()
+        self.table.nodes.keys().map(|node| self.table.groups_on_node(*node).count()).collect()
     }
 }
 
@@ -182,7 +182,7 @@ fn cluster_of_one_host_gets_three_replicas_once_it_has_three_hosts() {
     let mut table = running_cluster_table(3);
     table.replication = 1;
     table.meta_replicas.truncate(1);
-    for shard in &mut table.shards {
+    for shard in table.grouping.placements.values_mut() {
         shard.replicas.truncate(1);
         shard.preferred_leader = shard.replicas[0].replica;
     }
@@ -282,10 +282,7 @@ fn group_is_reported_if_it_has_no_majority_without_the_node_to_be_replaced() {
     let mut reports = model.reports();
     assert_eq!(group_lacking_majority_without_node(&model.table, &reports, node(1)), None);
     reports.get_mut(&node(3)).unwrap().shards.pop();
-    assert_eq!(
-        group_lacking_majority_without_node(&model.table, &reports, node(1)),
-        Some(LostGroup::Shard(ShardId(3)))
-    );
+    assert_eq!(group_lacking_majority_without_node(&model.table, &reports, node(1)), Some(ShardId(3).single_group()));
 }
 
 #[test]

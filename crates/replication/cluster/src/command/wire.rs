@@ -1,17 +1,20 @@
 //! Encodes and decodes commands, for the metadata group's log and the `Propose` RPC.
 
 use bytes::Bytes;
+use conclave_placement::regroup::PlannedReassignment;
 use conclave_proto::internal::v1::{self as wire, meta_command::Command};
-use conclave_types::{ClusterUuid, FeatureLevel, ShardId, Timestamp};
+use conclave_raft::Decision;
+use conclave_types::{ClusterUuid, FeatureLevel, Timestamp};
 use prost::Message;
 
-use super::{Bootstrap, ChangePlacement, MetaCommand, PendingReplicaMove, PlannedShard};
+use super::{Bootstrap, ChangeGroups, ChangePlacement, MetaCommand, PendingReplicaMove, PlannedGroup};
 use crate::access::ChangeAccess;
+use crate::table::grouping::{shard_from_wire, shards_from_wire};
 use crate::table::moves::{
     group_from_wire, lost_nodes_from_wire, lost_nodes_to_wire, optional_node_from_wire, optional_node_to_wire,
 };
 use crate::table::wire::{count_to_u32, node_uuid, project, store, uuid};
-use crate::table::{Node, NodeState, Replica, Secret, TableError, TableRevision, TokenKey};
+use crate::table::{Isolation, Node, NodeState, Replica, Secret, TableError, TableRevision, TokenKey};
 use crate::token_history::TokenChange;
 
 impl MetaCommand {
@@ -35,8 +38,8 @@ impl MetaCommand {
                 zone: zone.clone(),
                 store: *store,
             }),
-            MetaCommand::ActivateShard { shard } => {
-                Command::ActivateShard(wire::ActivateShard { shard: shard.0.into() })
+            MetaCommand::ActivateGroup { group } => {
+                Command::ActivateShard(wire::ActivateShard { shard: u32::from(group.0).wrapping_sub(1) })
             }
             MetaCommand::CreateProject { project } => {
                 Command::CreateProject(wire::CreateProject { project: project.to_string() })
@@ -53,6 +56,12 @@ impl MetaCommand {
                 state: state.to_wire().into(),
             }),
             MetaCommand::ChangePlacement(change) => Command::ChangePlacement(change.to_wire()),
+            MetaCommand::ChangeGroups(change) => Command::ChangeGroups(change.to_wire()),
+            MetaCommand::SetRegrouping { regroups } => Command::SetRegrouping(*regroups),
+            MetaCommand::IsolateShard { shard, isolation } => Command::IsolateShard(wire::IsolateShard {
+                shard: shard.0.into(),
+                isolation: isolation.map(Isolation::to_wire).unwrap_or_default(),
+            }),
             MetaCommand::ChangeToken(change) => Command::ChangeToken(change.to_wire()),
             MetaCommand::RevokeGenerations { first_valid, now } => {
                 Command::RevokeGenerations(wire::RevokeGenerations {
@@ -74,7 +83,9 @@ impl MetaCommand {
                 zone: register.zone,
                 store: store(register.store),
             },
-            Command::ActivateShard(activate) => MetaCommand::ActivateShard { shard: shard(activate.shard)? },
+            Command::ActivateShard(activate) => {
+                MetaCommand::ActivateGroup { group: group_from_wire(activate.shard.wrapping_add(1))? }
+            }
             Command::CreateProject(create) => MetaCommand::CreateProject { project: project(&create.project)? },
             Command::CreateTokenKey(create) => MetaCommand::CreateTokenKey { key: token_key(create.token_key)? },
             Command::ChangeAccess(change) => MetaCommand::ChangeAccess(Box::new(ChangeAccess::from_wire(change)?)),
@@ -90,6 +101,12 @@ impl MetaCommand {
             Command::ChangePlacement(change) => {
                 MetaCommand::ChangePlacement(Box::new(ChangePlacement::from_wire(&change)?))
             }
+            Command::ChangeGroups(change) => MetaCommand::ChangeGroups(Box::new(ChangeGroups::from_wire(change)?)),
+            Command::SetRegrouping(regroups) => MetaCommand::SetRegrouping { regroups },
+            Command::IsolateShard(isolate) => MetaCommand::IsolateShard {
+                shard: shard_from_wire(isolate.shard)?,
+                isolation: Isolation::from_wire(isolate.isolation)?,
+            },
             Command::RaiseFeatureLevel(raise) => MetaCommand::RaiseFeatureLevel {
                 level: level(raise.feature_level)?,
                 asked: TableRevision(raise.table_revision),
@@ -106,7 +123,8 @@ impl Bootstrap {
             cluster_secret: Bytes::copy_from_slice(self.secret.bytes()),
             nodes: self.nodes.iter().map(Node::to_wire).collect(),
             meta_replicas: self.meta_replicas.iter().copied().map(Replica::to_wire).collect(),
-            shards: self.shards.iter().map(PlannedShard::to_wire).collect(),
+            grouped_shards: self.grouped_shards.map(u32::from),
+            shards: self.groups.iter().map(PlannedGroup::to_wire).collect(),
             project: self.project.to_string(),
             token_key: Some(self.token_key.to_wire()),
         }
@@ -119,7 +137,8 @@ impl Bootstrap {
             secret: Secret::new(bootstrap.cluster_secret.as_ref()),
             nodes: bootstrap.nodes.into_iter().map(Node::from_wire).collect::<Result<_, _>>()?,
             meta_replicas: bootstrap.meta_replicas.iter().map(Replica::from_wire).collect::<Result<_, _>>()?,
-            shards: bootstrap.shards.iter().map(PlannedShard::from_wire).collect::<Result<_, _>>()?,
+            grouped_shards: bootstrap.grouped_shards.map(|count| count.try_into().unwrap_or(u16::MAX)),
+            groups: bootstrap.shards.iter().map(PlannedGroup::from_wire).collect::<Result<_, _>>()?,
             project: project(&bootstrap.project)?,
             token_key: token_key(bootstrap.token_key)?,
         })
@@ -164,7 +183,39 @@ impl ChangePlacement {
     }
 }
 
-impl PlannedShard {
+impl ChangeGroups {
+    fn to_wire(&self) -> wire::ChangeGroups {
+        let begin = self.begin.iter().map(|planned| wire::BeginReassignment {
+            source_group: planned.source.0.into(),
+            target_group: planned.target.map(|target| target.0.into()),
+            shards: planned.shards.iter().map(|shard| shard.0.into()).collect(),
+        });
+        wire::ChangeGroups {
+            table_revision: self.decided_at.0,
+            end: self.end.iter().copied().map(Decision::to_wire).collect(),
+            begin: begin.collect(),
+            delete_groups: self.delete.iter().map(|group| group.0.into()).collect(),
+        }
+    }
+
+    fn from_wire(change: wire::ChangeGroups) -> Result<Self, TableError> {
+        let begin = change.begin.iter().map(|begin| {
+            Ok(PlannedReassignment {
+                source: group_from_wire(begin.source_group)?,
+                target: begin.target_group.map(group_from_wire).transpose()?,
+                shards: shards_from_wire(&begin.shards)?,
+            })
+        });
+        Ok(ChangeGroups {
+            decided_at: TableRevision(change.table_revision),
+            begin: begin.collect::<Result<_, TableError>>()?,
+            end: change.end.into_iter().map(Decision::from_wire).collect(),
+            delete: change.delete_groups.into_iter().map(group_from_wire).collect::<Result<_, _>>()?,
+        })
+    }
+}
+
+impl PlannedGroup {
     fn to_wire(&self) -> wire::PlannedShard {
         wire::PlannedShard {
             node_uuids: self.nodes.iter().map(|node| Bytes::copy_from_slice(&node.0)).collect(),
@@ -174,12 +225,8 @@ impl PlannedShard {
 
     fn from_wire(shard: &wire::PlannedShard) -> Result<Self, TableError> {
         let nodes = shard.node_uuids.iter().map(|bytes| node_uuid("shards.node_uuids", bytes));
-        Ok(PlannedShard { nodes: nodes.collect::<Result<_, _>>()?, preferred_leader: shard.preferred_leader as usize })
+        Ok(PlannedGroup { nodes: nodes.collect::<Result<_, _>>()?, preferred_leader: shard.preferred_leader as usize })
     }
-}
-
-fn shard(number: u32) -> Result<ShardId, TableError> {
-    u16::try_from(number).map(ShardId).map_err(|_| TableError::new("shard", format!("{number} does not exist")))
 }
 
 /// Parses a feature level. Rejects a level that this software version does not support.

@@ -1,45 +1,59 @@
-//! Chooses the hosts for each shard of a new cluster, using `conclave_placement`. The cluster table only stores the
+//! Chooses the hosts for each group of a new cluster, using `conclave_placement`. The cluster table only stores the
 //! result.
+
+use std::collections::BTreeMap;
 
 use conclave_placement::{MovePlannerInput, NodeState, PlanInput, PlanNode, plan, plan_moves};
 
 use super::FoundingError;
-use crate::command::PlannedShard;
+use crate::command::PlannedGroup;
 use crate::table::Node;
 
-pub(super) fn plan_shards(
+pub(super) fn plan_groups(
     nodes: &[Node],
-    shard_count: u16,
+    group_count: u16,
     replication: usize,
-) -> Result<Vec<PlannedShard>, FoundingError> {
+) -> Result<Vec<PlannedGroup>, FoundingError> {
     let input = PlanInput {
         nodes: nodes
             .iter()
             .map(|node| PlanNode { node: node.node, zone: node.zone.clone(), weight: 1, state: NodeState::Up })
             .collect(),
-        shard_count,
+        group_count,
         replication: u16::try_from(replication).unwrap_or(u16::MAX),
         current: Vec::new(),
     };
     let planned = plan(&input).map_err(|error| FoundingError::Plan(error.to_string()))?;
-    let preferred_position = |shard: &conclave_placement::PlannedShard| {
-        let preferred = shard.replicas.iter().position(|node| *node == shard.preferred_leader);
+    let preferred_position = |group: &conclave_placement::PlannedGroup| {
+        let preferred = group.replicas.iter().position(|node| *node == group.preferred_leader);
         preferred.expect("the planner names a leader among the replicas")
     };
-    let shards = planned.shards.iter();
-    let mut shards: Vec<PlannedShard> = shards
-        .map(|shard| PlannedShard { nodes: shard.replicas.clone(), preferred_leader: preferred_position(shard) })
+    let groups = planned.groups.iter();
+    let mut groups: Vec<PlannedGroup> = groups
+        .map(|group| PlannedGroup { nodes: group.replicas.clone(), preferred_leader: preferred_position(group) })
         .collect();
     // A running cluster balances replicas more strictly than `plan` does, and would soon move some of them. Apply those
     // moves to the initial placement now, while the replicas have no data to copy.
-    let holders = shards.iter().map(|shard| shard.nodes.clone()).collect();
-    for planned in plan_moves(&MovePlannerInput { nodes: input.nodes, replication, shards: holders }) {
-        let nodes = &mut shards[usize::from(planned.shard.0)].nodes;
+    let holders = groups.iter().map(|group| group.nodes.clone()).collect();
+    for planned in plan_moves(&MovePlannerInput { nodes: input.nodes, replication, groups: holders, sizes: Vec::new() })
+    {
+        let nodes = &mut groups[usize::from(planned.group.0)].nodes;
         if let Some((node, to)) = nodes.iter_mut().find(|node| Some(**node) == planned.from).zip(planned.to) {
             *node = to;
         }
     }
-    Ok(shards)
+    spread_leaders(&mut groups);
+    Ok(groups)
+}
+
+/// The tolerance of `plan` would let one of three hosts lead two of three groups.
+fn spread_leaders(groups: &mut [PlannedGroup]) {
+    let mut led = BTreeMap::<_, usize>::new();
+    for PlannedGroup { nodes, preferred_leader } in groups {
+        let least_used = (0..nodes.len()).min_by_key(|at| (led.get(&nodes[*at]).copied(), at != preferred_leader));
+        *preferred_leader = least_used.unwrap_or(*preferred_leader);
+        *led.entry(nodes[*preferred_leader]).or_default() += 1;
+    }
 }
 
 #[cfg(test)]
@@ -52,7 +66,15 @@ mod tests {
     use crate::table::NodeState as TableNodeState;
 
     #[test]
-    fn planned_shard_has_replicas_on_distinct_nodes_and_its_leader_among_them() {
+    fn each_of_three_hosts_leads_one_of_three_groups() {
+        let group = || PlannedGroup { nodes: (1..=3).map(|n| NodeUuid([n; 16])).collect(), preferred_leader: 1 };
+        let mut groups = [group(), group(), group()];
+        spread_leaders(&mut groups);
+        assert_eq!(groups.map(|group| group.preferred_leader), [1, 0, 2]);
+    }
+
+    #[test]
+    fn planned_group_has_replicas_on_distinct_nodes_and_its_leader_among_them() {
         let nodes: Vec<Node> = (1..=4)
             .map(|n| Node {
                 node: NodeUuid([n; 16]),
@@ -62,12 +84,12 @@ mod tests {
                 store: 1,
             })
             .collect();
-        let shards = plan_shards(&nodes, 16, 3).unwrap();
-        assert_eq!(shards.len(), 16);
-        for shard in shards {
-            assert_eq!(shard.nodes.iter().collect::<BTreeSet<_>>().len(), 3);
-            assert!(shard.preferred_leader < 3);
+        let groups = plan_groups(&nodes, 16, 3).unwrap();
+        assert_eq!(groups.len(), 16);
+        for group in groups {
+            assert_eq!(group.nodes.iter().collect::<BTreeSet<_>>().len(), 3);
+            assert!(group.preferred_leader < 3);
         }
-        assert!(matches!(plan_shards(&nodes, 12, 3), Err(FoundingError::Plan(reason)) if reason.contains("12")));
+        assert!(matches!(plan_groups(&nodes, 0, 3), Err(FoundingError::Plan(reason)) if reason.contains('0')));
     }
 }

@@ -36,9 +36,9 @@ impl ClusterTable {
         self.nodes.values().filter(|node| node.state != NodeState::Gone)
     }
 
-    /// Returns the metadata group, then the groups of all shards.
+    /// Returns the metadata group, then all others.
     pub fn groups(&self) -> impl Iterator<Item = GroupId> {
-        std::iter::once(GroupId::META).chain(self.shards().map(|(id, _)| id.group()))
+        std::iter::once(GroupId::META).chain(self.grouping.placements.keys().copied())
     }
 
     /// Returns the replica that is leaving the group, if there is one.

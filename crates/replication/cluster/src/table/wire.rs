@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use conclave_proto::internal::v1 as wire;
-use conclave_types::{ClusterUuid, Epoch, FeatureLevel, NodeUuid, ProjectId, ReplicaId};
+use conclave_types::{ClusterUuid, FeatureLevel, GroupId, NodeUuid, ProjectId, ReplicaId};
 use prost::Message;
 
 use crate::identity::store::FIRST_STORE;
 
 use super::moves::{Move, Moves, lost_nodes_from_wire, lost_nodes_to_wire};
-use super::{ClusterTable, Node, NodeState, Replica, Secret, Shard, ShardState, TableError, TableRevision, TokenKey};
+use super::{ClusterTable, Grouping, Node, NodeState, Replica, Secret, TableError, TableRevision, TokenKey};
 use crate::access::Access;
 use crate::token_history::TokenHistory;
 
@@ -35,11 +35,17 @@ impl ClusterTable {
             next_replica_id: self.next_replica.0,
             nodes: self.nodes.values().map(Node::to_wire).collect(),
             meta_replicas: self.meta_replicas.iter().copied().map(Replica::to_wire).collect(),
-            shards: self.shards.iter().map(Shard::to_wire).collect(),
+            shards: self.shard_rows_to_wire(),
+            grouping: self.grouping_to_wire(),
             projects: self.projects.iter().map(ToString::to_string).collect(),
             token_keys: self.token_keys.values().map(TokenKey::to_wire).collect(),
             access: self.access.to_wire(),
-            moves: self.moves.running.iter().map(|(group, running)| running.to_wire(*group)).collect(),
+            moves: self
+                .moves
+                .running
+                .range(..GroupId::FIRST_SHARED)
+                .map(|(group, running)| running.to_wire(*group))
+                .collect(),
             lost_nodes: lost_nodes_to_wire(&self.moves.lost),
             ended_moves: self.moves.ended,
             token_history: self.token_history.to_wire(),
@@ -50,6 +56,7 @@ impl ClusterTable {
         if table.shard_count as usize != table.shards.len() {
             return Err(TableError::new("shard_count", "differs from the number of shards"));
         }
+        let grouping = table.grouping.unwrap_or_default();
         let table = ClusterTable {
             cluster: ClusterUuid(uuid("cluster_uuid", &table.cluster_uuid)?),
             revision: TableRevision(table.revision),
@@ -59,7 +66,7 @@ impl ClusterTable {
             next_replica: ReplicaId(table.next_replica_id),
             nodes: unique("nodes", table.nodes.into_iter().map(Node::from_wire), |node| node.node)?,
             meta_replicas: table.meta_replicas.iter().map(Replica::from_wire).collect::<Result<_, _>>()?,
-            shards: table.shards.into_iter().map(Shard::from_wire).collect::<Result<_, _>>()?,
+            grouping: Grouping::from_wire(&table.shards, &grouping)?,
             projects: table.projects.iter().map(|name| project(name)).collect::<Result<BTreeSet<_>, _>>()?,
             token_keys: unique("token_keys", table.token_keys.into_iter().map(TokenKey::from_wire), |key| {
                 key.kid.clone()
@@ -67,7 +74,7 @@ impl ClusterTable {
             access: Access::from_wire(table.access)?,
             token_history: TokenHistory::from_wire(table.token_history)?,
             moves: Moves {
-                running: table.moves.iter().map(Move::from_wire).collect::<Result<_, _>>()?,
+                running: table.moves.iter().chain(&grouping.moves).map(Move::from_wire).collect::<Result<_, _>>()?,
                 lost: lost_nodes_from_wire(&table.lost_nodes)?,
                 ended: table.ended_moves,
             },
@@ -129,35 +136,6 @@ impl Replica {
     pub(crate) fn from_wire(replica: &wire::Replica) -> Result<Self, TableError> {
         let node = node_uuid("replicas.node_uuid", &replica.node_uuid)?;
         Ok(Replica { replica: ReplicaId(replica.replica_id), node, store: store(replica.store) })
-    }
-}
-
-impl Shard {
-    fn to_wire(&self) -> wire::Shard {
-        let state = match self.state {
-            ShardState::Creating => wire::ShardState::Creating,
-            ShardState::Active => wire::ShardState::Active,
-        };
-        wire::Shard {
-            epoch: self.epoch.0,
-            state: state.into(),
-            replicas: self.replicas.iter().copied().map(Replica::to_wire).collect(),
-            preferred_leader: self.preferred_leader.0,
-        }
-    }
-
-    fn from_wire(shard: wire::Shard) -> Result<Self, TableError> {
-        let state = match shard.state() {
-            wire::ShardState::Creating => ShardState::Creating,
-            wire::ShardState::Active => ShardState::Active,
-            wire::ShardState::Unspecified => return Err(TableError::new("shards.state", "is missing or unknown")),
-        };
-        Ok(Shard {
-            epoch: Epoch(shard.epoch),
-            state,
-            replicas: shard.replicas.iter().map(Replica::from_wire).collect::<Result<_, _>>()?,
-            preferred_leader: ReplicaId(shard.preferred_leader),
-        })
     }
 }
 

@@ -22,7 +22,7 @@ fn table(revision: u64, project: &str) -> ClusterTable {
 fn alone(mut table: ClusterTable) -> ClusterTable {
     table.nodes.retain(|node, _| *node == NodeUuid([1; 16]));
     table.meta_replicas.truncate(1);
-    table.shards.iter_mut().for_each(|shard| shard.replicas.truncate(1));
+    table.grouping.placements.values_mut().for_each(|shard| shard.replicas.truncate(1));
     ClusterTable { replication: 1, ..table }
 }
 

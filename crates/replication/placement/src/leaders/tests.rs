@@ -8,25 +8,25 @@ fn uuid(number: u8) -> NodeUuid {
     NodeUuid([number; 16])
 }
 
-/// Builds a cluster in which every node may lead every shard. Node n leads `counts[n]` shards.
+/// Builds a cluster in which every node may lead every group. Node n leads `counts[n]` groups.
 fn cluster(counts: &[usize], load: u64) -> LeaderInput {
     let nodes = || (0..counts.len() as u8).map(uuid);
     let leaders = nodes().zip(counts).flat_map(|(node, count)| std::iter::repeat_n(node, *count));
-    let led = |(shard, leader)| {
+    let led = |(group, leader)| {
         let candidates = nodes().filter(|node| *node != leader).collect();
-        ShardWithLeader { shard: ShardId(shard), leader, candidates, load }
+        GroupWithLeader { group: GroupIndex(group), leader, candidates, load }
     };
-    LeaderInput { shards: (0..).zip(leaders).map(led).collect(), leaving: BTreeSet::new() }
+    LeaderInput { groups: (0..).zip(leaders).map(led).collect(), leaving: BTreeSet::new() }
 }
 
 /// Plans up to `limit` leadership transfers, checks that each is allowed, and applies them to `input`.
 fn transfer(input: &mut LeaderInput, limit: usize) -> Vec<LeaderTransfer> {
     let transfers = plan_leader_transfers(input, limit);
     assert!(transfers.len() <= limit);
-    assert_eq!(transfers.iter().map(|transfer| transfer.shard).collect::<BTreeSet<_>>().len(), transfers.len());
+    assert_eq!(transfers.iter().map(|transfer| transfer.group).collect::<BTreeSet<_>>().len(), transfers.len());
     for transfer in &transfers {
         assert!(!input.leaving.contains(&transfer.to));
-        let led = &mut input.shards[usize::from(transfer.shard.0)];
+        let led = &mut input.groups[usize::from(transfer.group.0)];
         let candidate = led.candidates.iter_mut().find(|node| **node == transfer.to).expect("target is a candidate");
         std::mem::swap(candidate, &mut led.leader);
     }
@@ -41,19 +41,19 @@ fn settle(input: &mut LeaderInput, limit: usize) -> Vec<LeaderTransfer> {
             return all;
         }
         all.extend(transfers);
-        assert!(all.len() <= 3 * input.shards.len(), "the transfers do not end");
+        assert!(all.len() <= 3 * input.groups.len(), "the transfers do not end");
     }
 }
 
 fn count(input: &LeaderInput, node: u8) -> usize {
-    input.shards.iter().filter(|led| led.leader == uuid(node)).count()
+    input.groups.iter().filter(|led| led.leader == uuid(node)).count()
 }
 
 #[test]
 fn small_differences_in_leader_counts_cause_no_transfer() {
     for counts in [&[45, 40, 43][..], &[2, 1, 1], &[1, 0, 0], &[5], &[]] {
         for load in [0, 19, 100, 10_000, u64::MAX] {
-            // Even under high load, no transfer is planned. If one node leads two equally busy shards and the other
+            // Even under high load, no transfer is planned. If one node leads two equally busy groups and the other
             // nodes lead one each, a transfer would only move the imbalance to another node.
             assert_eq!(plan_leader_transfers(&cluster(counts, load), 8), [], "{counts:?} at load {load}");
         }
@@ -63,7 +63,7 @@ fn small_differences_in_leader_counts_cause_no_transfer() {
 #[test]
 fn load_below_the_noise_limit_causes_no_transfer() {
     let mut input = cluster(&[43, 43, 42], 0);
-    input.shards[..43].iter_mut().for_each(|led| led.load = 20);
+    input.groups[..43].iter_mut().for_each(|led| led.load = 20);
     assert_eq!(plan_leader_transfers(&input, 8), []);
 }
 
@@ -82,20 +82,20 @@ fn restarted_node_regains_about_its_share_of_the_leaderships() {
 }
 
 #[test]
-fn leader_counts_are_balanced_by_transferring_only_idle_shards() {
+fn leader_counts_are_balanced_by_transferring_only_idle_groups() {
     let mut input = cluster(&[12, 0], 0);
-    input.shards[..3].iter_mut().for_each(|led| led.load = 28);
+    input.groups[..3].iter_mut().for_each(|led| led.load = 28);
     let transfers = settle(&mut input, 8);
     assert_eq!(transfers.len(), 6);
-    assert!(transfers.iter().all(|transfer| transfer.shard.0 >= 3));
+    assert!(transfers.iter().all(|transfer| transfer.group.0 >= 3));
 }
 
 #[test]
-fn leaders_of_busy_shards_move_from_one_node_to_different_nodes() {
+fn leaders_of_busy_groups_move_from_one_node_to_different_nodes() {
     let mut input = cluster(&[43, 43, 42], 1);
-    input.shards[..3].iter_mut().for_each(|led| led.load = 100);
+    input.groups[..3].iter_mut().for_each(|led| led.load = 100);
     assert_eq!(settle(&mut input, 8).len(), 2);
-    assert_eq!(input.shards[..3].iter().map(|led| led.leader).collect::<BTreeSet<_>>().len(), 3);
+    assert_eq!(input.groups[..3].iter().map(|led| led.leader).collect::<BTreeSet<_>>().len(), 3);
 }
 
 #[test]
@@ -106,18 +106,18 @@ fn leaderships_are_transferred_first_from_a_node_that_is_leaving() {
     assert_eq!([0, 1, 2].map(|node| count(&input, node)), [20, 3, 0]);
 }
 
-/// Generates clusters whose shards have up to three replicas, and are idle, busy or very busy.
+/// Generates clusters whose groups have up to three replicas, and are idle, busy or very busy.
 fn any_cluster() -> impl Strategy<Value = LeaderInput> {
     let load = prop_oneof![4 => 0..30_u64, 2 => 30..300_u64, 1 => 300..20_000_u64];
-    let shards = prop::collection::vec((any::<[u8; 3]>(), load), 1..48);
-    (2..7_u8, shards, prop::collection::btree_set(0..12_u8, 0..3)).prop_map(|(nodes, shards, leaving)| {
-        let led = |(shard, (numbers, load)): (u16, ([u8; 3], u64))| {
+    let groups = prop::collection::vec((any::<[u8; 3]>(), load), 1..48);
+    (2..7_u8, groups, prop::collection::btree_set(0..12_u8, 0..3)).prop_map(|(nodes, groups, leaving)| {
+        let led = |(group, (numbers, load)): (u16, ([u8; 3], u64))| {
             let leader = uuid(numbers[0] % nodes);
             let replicas: BTreeSet<_> = numbers.iter().map(|number| uuid(number % nodes)).collect();
             let candidates = replicas.into_iter().filter(|node| *node != leader).collect();
-            ShardWithLeader { shard: ShardId(shard), leader, candidates, load }
+            GroupWithLeader { group: GroupIndex(group), leader, candidates, load }
         };
-        LeaderInput { shards: (0..).zip(shards).map(led).collect(), leaving: leaving.into_iter().map(uuid).collect() }
+        LeaderInput { groups: (0..).zip(groups).map(led).collect(), leaving: leaving.into_iter().map(uuid).collect() }
     })
 }
 
@@ -125,7 +125,7 @@ proptest! {
     #[test]
     fn leader_balancing_terminates_and_a_leaving_node_leads_only_if_all_candidates_are_leaving(mut input in any_cluster(), limit in 1..20_usize) {
         settle(&mut input, limit);
-        for led in input.shards.iter().filter(|led| input.leaving.contains(&led.leader)) {
+        for led in input.groups.iter().filter(|led| input.leaving.contains(&led.leader)) {
             prop_assert!(led.candidates.iter().all(|node| input.leaving.contains(node)));
         }
     }
@@ -133,38 +133,38 @@ proptest! {
     #[test]
     fn transfers_do_not_depend_on_the_input_order(input in any_cluster()) {
         let mut reversed = input.clone();
-        reversed.shards.reverse();
-        reversed.shards.iter_mut().for_each(|led| led.candidates.reverse());
+        reversed.groups.reverse();
+        reversed.groups.iter_mut().for_each(|led| led.candidates.reverse());
         prop_assert_eq!(plan_leader_transfers(&input, 16), plan_leader_transfers(&reversed, 16));
     }
 
     #[test]
-    fn single_hot_shard_among_idle_shards_causes_no_transfer(
+    fn single_hot_group_among_idle_groups_causes_no_transfer(
         rounds in prop::collection::vec((0..100_000_u64, prop::array::uniform12(0..=20_u64)), 10),
     ) {
         let mut input = cluster(&[4, 4, 4], 0);
         for (hot, noise) in rounds {
-            input.shards.iter_mut().zip(noise).for_each(|(led, load)| led.load = load);
-            input.shards[0].load = hot;
+            input.groups.iter_mut().zip(noise).for_each(|(led, load)| led.load = load);
+            input.groups[0].load = hot;
             prop_assert_eq!(transfer(&mut input, 8), []);
         }
     }
 
-    /// The test allows a few leadership transfers per shard. A fluctuation can push a load just over a threshold, and
-    /// the resulting transfer can trigger a few more. If a shard's leadership bounced between nodes, it would move in
+    /// The test allows a few leadership transfers per group. A fluctuation can push a load just over a threshold, and
+    /// the resulting transfer can trigger a few more. If a group's leadership bounced between nodes, it would move in
     /// many of the test's 40 planning rounds.
     #[test]
     fn no_leadership_moves_back_and_forth_when_loads_fluctuate_by_ten_percent(mut input in any_cluster(), seed in any::<u64>()) {
         settle(&mut input, 8);
-        let loads: Vec<u64> = input.shards.iter().map(|led| led.load).collect();
-        let mut transfers_of_shard = vec![0; loads.len()];
+        let loads: Vec<u64> = input.groups.iter().map(|led| led.load).collect();
+        let mut transfers_of_group = vec![0; loads.len()];
         for round in 0..40 {
-            for (led, load) in input.shards.iter_mut().zip(&loads) {
-                let random = xxhash_rust::xxh3::xxh3_64_with_seed(&[round, led.shard.0 as u8], seed);
+            for (led, load) in input.groups.iter_mut().zip(&loads) {
+                let random = xxhash_rust::xxh3::xxh3_64_with_seed(&[round, led.group.0 as u8], seed);
                 led.load = load * (90 + random % 21) / 100;
             }
-            transfer(&mut input, 8).iter().for_each(|transfer| transfers_of_shard[usize::from(transfer.shard.0)] += 1);
+            transfer(&mut input, 8).iter().for_each(|transfer| transfers_of_group[usize::from(transfer.group.0)] += 1);
         }
-        prop_assert!(transfers_of_shard.iter().all(|transfers| *transfers <= 3), "{transfers_of_shard:?}");
+        prop_assert!(transfers_of_group.iter().all(|transfers| *transfers <= 3), "{transfers_of_group:?}");
     }
 }

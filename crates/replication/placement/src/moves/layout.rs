@@ -3,9 +3,10 @@
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
-use conclave_types::{NodeUuid, ShardId};
+use conclave_types::NodeUuid;
 
 use super::{MovePlannerInput, PlannedMove};
+use crate::GroupIndex;
 use crate::plan::{NodeState, PlanNode};
 use crate::ring::RingPointsOfNode;
 
@@ -16,7 +17,8 @@ pub(super) struct Layout {
     /// For each zone, the number of nodes that are up.
     up_nodes_in_zone: Vec<usize>,
     holders: Vec<Vec<usize>>,
-    /// For each shard, true if a move has been planned.
+    sizes: Vec<u64>,
+    /// For each group, true if a move has been planned.
     has_moved: Vec<bool>,
     moves: Vec<PlannedMove>,
 }
@@ -27,7 +29,7 @@ pub(super) struct Node {
     /// Index of the node's zone. Meaningless for a leaving node.
     pub(super) zone: usize,
     pub(super) weight: u16,
-    /// Number of replicas after the moves planned so far.
+    /// Number of replicas after the moves planned so far. Each counts once for each shard of its group.
     pub(super) replicas: u64,
     /// Number of replicas before the first move.
     pub(super) initial_replicas: u64,
@@ -36,7 +38,7 @@ pub(super) struct Node {
     points: OnceCell<RingPointsOfNode>,
 }
 
-/// A move of one shard, with nodes given by their indexes.
+/// A move of one group, with nodes given by their indexes.
 #[derive(Clone, Copy)]
 pub(super) struct Step {
     pub(super) from: Option<usize>,
@@ -56,8 +58,8 @@ impl Node {
         fullness(replicas, self.weight.into())
     }
 
-    pub(super) fn hash_ring_distance_to_shard(&self, shard: ShardId) -> u64 {
-        self.points.get_or_init(|| RingPointsOfNode::new(self.uuid, self.weight)).distance(shard)
+    pub(super) fn hash_ring_distance_to_group(&self, group: GroupIndex) -> u64 {
+        self.points.get_or_init(|| RingPointsOfNode::new(self.uuid, self.weight)).distance(group)
     }
 }
 
@@ -84,27 +86,33 @@ impl Layout {
         nodes.iter().filter(|node| node.state == NodeState::Up).for_each(|node| up_nodes_in_zone[node.zone] += 1);
 
         let mut indexes: BTreeMap<u128, usize> = by_uuid.into_keys().zip(0..).collect();
-        let mut holders = Vec::with_capacity(input.shards.len());
-        for uuids in &input.shards {
-            let mut shard = Vec::with_capacity(uuids.len());
+        let mut holders = Vec::with_capacity(input.groups.len());
+        let sizes = input.sizes.iter().map(|size| u64::from(*size).max(1)).chain(std::iter::repeat(1));
+        let sizes: Vec<u64> = sizes.take(input.groups.len()).collect();
+        for (uuids, size) in input.groups.iter().zip(&sizes) {
+            let mut group = Vec::with_capacity(uuids.len());
             for uuid in uuids {
                 let node = *indexes.entry(key(*uuid)).or_insert_with(|| {
                     nodes.push(Node::new(*uuid, NodeState::Leaving, 0, 1));
                     nodes.len() - 1
                 });
-                if !shard.contains(&node) {
-                    shard.push(node);
-                    nodes[node].replicas += 1;
-                    nodes[node].initial_replicas += 1;
+                if !group.contains(&node) {
+                    group.push(node);
+                    nodes[node].replicas += size;
+                    nodes[node].initial_replicas += size;
                 }
             }
-            holders.push(shard);
+            holders.push(group);
         }
-        Layout { nodes, up_nodes_in_zone, has_moved: vec![false; holders.len()], holders, moves: Vec::new() }
+        Layout { nodes, up_nodes_in_zone, has_moved: vec![false; holders.len()], holders, sizes, moves: Vec::new() }
     }
 
-    pub(super) fn shard_ids(&self) -> impl Iterator<Item = ShardId> {
-        (0..=u16::MAX).take(self.holders.len()).map(ShardId)
+    pub(super) fn group_ids(&self) -> impl Iterator<Item = GroupIndex> {
+        (0..=u16::MAX).take(self.holders.len()).map(GroupIndex)
+    }
+
+    pub(super) fn size(&self, group: GroupIndex) -> u64 {
+        self.sizes[usize::from(group.0)]
     }
 
     pub(super) fn zone_count(&self) -> usize {
@@ -115,45 +123,46 @@ impl Layout {
         (0..self.nodes.len()).filter(|node| self.nodes[*node].state == NodeState::Up)
     }
 
-    /// Returns the nodes that hold a replica of the shard.
-    pub(super) fn holders(&self, shard: ShardId) -> &[usize] {
-        &self.holders[usize::from(shard.0)]
+    /// Returns the nodes that hold a replica of the group.
+    pub(super) fn holders(&self, group: GroupIndex) -> &[usize] {
+        &self.holders[usize::from(group.0)]
     }
 
-    pub(super) fn holders_in_state(&self, shard: ShardId, state: NodeState) -> impl Iterator<Item = usize> {
-        self.holders(shard).iter().copied().filter(move |node| self.nodes[*node].state == state)
+    pub(super) fn holders_in_state(&self, group: GroupIndex, state: NodeState) -> impl Iterator<Item = usize> {
+        self.holders(group).iter().copied().filter(move |node| self.nodes[*node].state == state)
     }
 
-    /// Counts the shard's replicas in the zone, without those on leaving nodes.
-    pub(super) fn replicas_in_zone(&self, shard: ShardId, zone: usize) -> usize {
-        let nodes = self.holders(shard).iter().map(|node| &self.nodes[*node]);
+    /// Counts the group's replicas in the zone, without those on leaving nodes.
+    pub(super) fn replicas_in_zone(&self, group: GroupIndex, zone: usize) -> usize {
+        let nodes = self.holders(group).iter().map(|node| &self.nodes[*node]);
         nodes.filter(|node| node.zone == zone && node.state != NodeState::Leaving).count()
     }
 
-    /// True if the zone has a node that is up and does not hold the shard.
-    pub(super) fn zone_has_node_without_shard(&self, shard: ShardId, zone: usize) -> bool {
-        let holders = self.holders_in_state(shard, NodeState::Up).filter(|node| self.nodes[*node].zone == zone);
+    /// True if the zone has a node that is up and does not hold the group.
+    pub(super) fn zone_has_node_without_group(&self, group: GroupIndex, zone: usize) -> bool {
+        let holders = self.holders_in_state(group, NodeState::Up).filter(|node| self.nodes[*node].zone == zone);
         holders.count() < self.up_nodes_in_zone[zone]
     }
 
-    pub(super) fn has_planned_move(&self, shard: ShardId) -> bool {
-        self.has_moved[usize::from(shard.0)]
+    pub(super) fn has_planned_move(&self, group: GroupIndex) -> bool {
+        self.has_moved[usize::from(group.0)]
     }
 
     /// Records a move and updates the placement.
-    pub(super) fn apply(&mut self, shard: ShardId, step: Step) {
-        let holders = &mut self.holders[usize::from(shard.0)];
+    pub(super) fn apply(&mut self, group: GroupIndex, step: Step) {
+        let size = self.size(group);
+        let holders = &mut self.holders[usize::from(group.0)];
         if let Some(from) = step.from {
             holders.retain(|node| *node != from);
-            self.nodes[from].replicas -= 1;
+            self.nodes[from].replicas -= size;
         }
         if let Some(to) = step.to {
             holders.push(to);
-            self.nodes[to].replicas += 1;
+            self.nodes[to].replicas += size;
         }
-        self.has_moved[usize::from(shard.0)] = true;
+        self.has_moved[usize::from(group.0)] = true;
         let uuid = |node: usize| self.nodes[node].uuid;
-        self.moves.push(PlannedMove { shard, from: step.from.map(uuid), to: step.to.map(uuid) });
+        self.moves.push(PlannedMove { group, from: step.from.map(uuid), to: step.to.map(uuid) });
     }
 
     /// Returns the moves that were recorded since the previous call.

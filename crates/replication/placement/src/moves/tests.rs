@@ -15,20 +15,20 @@ fn up(number: u8, zone: &str) -> PlanNode {
     PlanNode { node: uuid(number), zone: zone.into(), weight: 1, state: NodeState::Up }
 }
 
-/// Builds a cluster with one node for each entry of `zones`. Each entry of `shards` lists the nodes that hold a replica
-/// of that shard.
-fn cluster(zones: &[&str], shards: &[&[u8]]) -> MovePlannerInput {
+/// Builds a cluster with one node for each entry of `zones`. Each entry of `groups` lists the nodes that hold a replica
+/// of that group.
+fn cluster(zones: &[&str], groups: &[&[u8]]) -> MovePlannerInput {
     let nodes = (0..).zip(zones).map(|(number, zone)| up(number, zone)).collect();
-    let shards = shards.iter().map(|holders| holders.iter().copied().map(uuid).collect()).collect();
-    MovePlannerInput { nodes, replication: 3, shards }
+    let groups = groups.iter().map(|holders| holders.iter().copied().map(uuid).collect()).collect();
+    MovePlannerInput { nodes, replication: 3, groups, sizes: Vec::new() }
 }
 
 /// Builds a newly founded cluster: places the replicas with [`plan`], and then carries out the moves that the move
 /// planner proposes.
-fn founded(zones: &[&str], shard_count: u16) -> MovePlannerInput {
+fn founded(zones: &[&str], group_count: u16) -> MovePlannerInput {
     let mut input = cluster(zones, &[]);
-    let plan = plan(&PlanInput { nodes: input.nodes.clone(), shard_count, replication: 3, current: Vec::new() });
-    input.shards = plan.expect("nodes are up").shards.into_iter().map(|shard| shard.replicas).collect();
+    let plan = plan(&PlanInput { nodes: input.nodes.clone(), group_count, replication: 3, current: Vec::new() });
+    input.groups = plan.expect("nodes are up").groups.into_iter().map(|group| group.replicas).collect();
     execute_plan(&mut input);
     input
 }
@@ -36,7 +36,7 @@ fn founded(zones: &[&str], shard_count: u16) -> MovePlannerInput {
 /// Executes a move, and checks that it is allowed.
 fn execute(input: &mut MovePlannerInput, planned: &PlannedMove) {
     let state = |uuid| input.nodes.iter().find(|node| node.node == uuid).map(|node| node.state);
-    let holders = &mut input.shards[usize::from(planned.shard.0)];
+    let holders = &mut input.groups[usize::from(planned.group.0)];
     if let Some(to) = planned.to {
         assert!(!holders.contains(&to) && state(to) == Some(NodeState::Up), "{planned:?}");
         holders.push(to);
@@ -53,13 +53,13 @@ fn execute_plan(input: &mut MovePlannerInput) -> Vec<PlannedMove> {
     moves
 }
 
-fn first_move_of_each_shard(input: &MovePlannerInput) -> Vec<PlannedMove> {
+fn first_move_of_each_group(input: &MovePlannerInput) -> Vec<PlannedMove> {
     let mut seen = BTreeSet::new();
-    plan_moves(input).into_iter().filter(|planned| seen.insert(planned.shard)).collect()
+    plan_moves(input).into_iter().filter(|planned| seen.insert(planned.group)).collect()
 }
 
 fn replica_count_of_node(input: &MovePlannerInput, node: NodeUuid) -> usize {
-    input.shards.iter().filter(|holders| holders.contains(&node)).count()
+    input.groups.iter().filter(|holders| holders.contains(&node)).count()
 }
 
 fn counts(input: &MovePlannerInput) -> Vec<usize> {
@@ -79,7 +79,7 @@ fn growing_from_three_to_five_nodes_takes_150_moves_also_in_small_batches() {
     input.nodes.extend([up(3, ""), up(4, "")]);
     assert_eq!(plan_moves(&input).len(), 150);
     for _ in 0..150 / 3 {
-        first_move_of_each_shard(&input)[..3].iter().for_each(|planned| execute(&mut input, planned));
+        first_move_of_each_group(&input)[..3].iter().for_each(|planned| execute(&mut input, planned));
     }
     assert_eq!(counts(&input), [78, 78, 78, 75, 75]);
     assert_eq!(plan_moves(&input), []);
@@ -135,19 +135,19 @@ fn replica_on_a_leaving_node_moves_if_possible_is_dropped_if_surplus_and_otherwi
 }
 
 #[test]
-fn only_shard_stays_on_its_nodes_and_higher_replication_adds_replicas_in_hash_ring_order() {
+fn only_group_stays_on_its_nodes_and_higher_replication_adds_replicas_in_hash_ring_order() {
     let mut input = cluster(&[""; 6], &[&[0, 1, 2]]);
     assert_eq!(steps(&input), []);
     input.replication = 5;
-    let ring = crate::ring::Ring::new((3..6).map(|number| (uuid(number), 1))).candidates(ShardId(0));
+    let ring = crate::ring::Ring::new((3..6).map(|number| (uuid(number), 1))).candidates(GroupIndex(0));
     assert_eq!(steps(&input), [(None, Some(ring[0].0[0])), (None, Some(ring[1].0[0]))]);
 }
 
 #[test]
 fn moves_are_sorted_by_urgency() {
     let input = cluster(&["a", "a", "b", "c"], &[&[0, 2, 3], &[0, 2, 3], &[0, 1, 2], &[2, 3], &[9, 2, 3]]);
-    let shards: Vec<u16> = plan_moves(&input).iter().map(|planned| planned.shard.0).collect();
-    assert_eq!(shards[..3], [4, 3, 2]);
+    let groups: Vec<u16> = plan_moves(&input).iter().map(|planned| planned.group.0).collect();
+    assert_eq!(groups[..3], [4, 3, 2]);
 }
 
 #[test]

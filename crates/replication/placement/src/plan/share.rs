@@ -41,7 +41,7 @@ mod tests {
 
     #[test]
     fn replicas_that_a_high_weight_node_cannot_hold_go_to_the_other_nodes() {
-        // There are 300 replicas of 100 shards. A node holds at most one replica per shard, so the node of weight 10 is
+        // There are 300 replicas of 100 groups. A node holds at most one replica per group, so the node of weight 10 is
         // capped at 100. The other three nodes share 200 replicas. Each may exceed its fair share by 15%, so it may
         // hold 200 / 3 * 1.15, rounded up to 77.
         assert_eq!(bounds(&[1, 10, 1, 1], 300, 100), [77, 100, 77, 77]);

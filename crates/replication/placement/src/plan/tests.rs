@@ -12,8 +12,8 @@ fn up(number: u8, zone: &str) -> PlanNode {
     PlanNode { node: uuid(number), zone: zone.into(), weight: 1, state: NodeState::Up }
 }
 
-fn input(nodes: Vec<PlanNode>, shard_count: u16) -> PlanInput {
-    PlanInput { nodes, shard_count, replication: 3, current: Vec::new() }
+fn input(nodes: Vec<PlanNode>, group_count: u16) -> PlanInput {
+    PlanInput { nodes, group_count, replication: 3, current: Vec::new() }
 }
 
 fn planned(input: &PlanInput) -> Plan {
@@ -21,15 +21,15 @@ fn planned(input: &PlanInput) -> Plan {
 }
 
 fn moved(before: &Plan, after: &Plan) -> usize {
-    let new = |(before, after): (&PlannedShard, &PlannedShard)| {
+    let new = |(before, after): (&PlannedGroup, &PlannedGroup)| {
         after.replicas.iter().filter(|node| !before.replicas.contains(node)).count()
     };
-    before.shards.iter().zip(&after.shards).map(new).sum()
+    before.groups.iter().zip(&after.groups).map(new).sum()
 }
 
 fn loads(plan: &Plan) -> BTreeMap<NodeUuid, usize> {
     let mut loads = BTreeMap::new();
-    for node in plan.shards.iter().flat_map(|shard| &shard.replicas) {
+    for node in plan.groups.iter().flat_map(|group| &group.replicas) {
         *loads.entry(*node).or_default() += 1;
     }
     loads
@@ -37,8 +37,8 @@ fn loads(plan: &Plan) -> BTreeMap<NodeUuid, usize> {
 
 fn leader_count_per_node(plan: &Plan) -> BTreeMap<NodeUuid, usize> {
     let mut loads = BTreeMap::new();
-    for shard in &plan.shards {
-        *loads.entry(shard.preferred_leader).or_default() += 1;
+    for group in &plan.groups {
+        *loads.entry(group.preferred_leader).or_default() += 1;
     }
     loads
 }
@@ -46,7 +46,7 @@ fn leader_count_per_node(plan: &Plan) -> BTreeMap<NodeUuid, usize> {
 fn cluster() -> impl Strategy<Value = PlanInput> {
     let node = (any::<u8>(), 0..4_u8, 1..4_u16);
     (prop::collection::vec(node, 1..14), 0..8_u32, 1..6_u16, any::<bool>()).prop_map(
-        |(nodes, shards, replication, with_zones)| {
+        |(nodes, groups, replication, with_zones)| {
             let node = |(number, zone, weight): (u8, u8, u16)| PlanNode {
                 node: uuid(number),
                 zone: if with_zones { format!("zone-{zone}") } else { String::new() },
@@ -56,23 +56,23 @@ fn cluster() -> impl Strategy<Value = PlanInput> {
             // Remove generated nodes with duplicate ids, because the planner's input must list each node once.
             let nodes: BTreeMap<u8, _> = nodes.into_iter().map(|spec| (spec.0, node(spec))).collect();
             let nodes = nodes.into_values().collect();
-            PlanInput { nodes, shard_count: 1 << shards, replication, current: Vec::new() }
+            PlanInput { nodes, group_count: 1 << groups, replication, current: Vec::new() }
         },
     )
 }
 
 fn assert_plan_is_valid(input: &PlanInput, plan: &Plan) {
     let wanted = usize::from(input.replication).min(input.nodes.len());
-    assert_eq!(plan.shards.len(), usize::from(input.shard_count));
-    for shard in &plan.shards {
-        let distinct: BTreeSet<_> = shard.replicas.iter().collect();
-        assert_eq!((shard.replicas.len(), distinct.len()), (wanted, wanted));
-        assert!(shard.replicas.contains(&shard.preferred_leader));
+    assert_eq!(plan.groups.len(), usize::from(input.group_count));
+    for group in &plan.groups {
+        let distinct: BTreeSet<_> = group.replicas.iter().collect();
+        assert_eq!((group.replicas.len(), distinct.len()), (wanted, wanted));
+        assert!(group.replicas.contains(&group.preferred_leader));
     }
-    let shards = usize::from(input.shard_count);
+    let groups = usize::from(input.group_count);
     let sorted: BTreeMap<_, _> = input.nodes.iter().map(|node| (node.node, usize::from(node.weight))).collect();
     let weights: Vec<usize> = sorted.values().copied().collect();
-    let bounds = share::bounds(&weights, shards * wanted, shards);
+    let bounds = share::bounds(&weights, groups * wanted, groups);
     let loads = loads(plan);
     for (node, bound) in sorted.keys().zip(bounds) {
         let load = loads.get(node).copied().unwrap_or_default();
@@ -82,7 +82,7 @@ fn assert_plan_is_valid(input: &PlanInput, plan: &Plan) {
 
 proptest! {
     #[test]
-    fn every_shard_is_fully_replicated_and_no_node_exceeds_its_load_bound(input in cluster()) {
+    fn every_group_is_fully_replicated_and_no_node_exceeds_its_load_bound(input in cluster()) {
         assert_plan_is_valid(&input, &planned(&input));
     }
 
@@ -110,10 +110,10 @@ proptest! {
     }
 
     #[test]
-    fn nodes_of_equal_weight_lead_about_the_same_number_of_shards(count in 1..12_u8, shards in 0..9_u32) {
-        let input = input((0..count).map(|number| up(number, "")).collect(), 1 << shards);
+    fn nodes_of_equal_weight_lead_about_the_same_number_of_groups(count in 1..12_u8, groups in 0..9_u32) {
+        let input = input((0..count).map(|number| up(number, "")).collect(), 1 << groups);
         let plan = planned(&input);
-        let bound = (115_usize << shards).div_ceil(100 * usize::from(count));
+        let bound = (115_usize << groups).div_ceil(100 * usize::from(count));
         prop_assert!(leader_count_per_node(&plan).values().all(|load| *load <= bound));
     }
 
@@ -139,12 +139,12 @@ proptest! {
 }
 
 #[test]
-fn with_three_zones_each_shard_has_one_replica_per_zone() {
+fn with_three_zones_each_group_has_one_replica_per_zone() {
     for per_zone in 1..5_u8 {
         let zones = ["a", "b", "c"];
         let nodes = (0..3 * per_zone).map(|number| up(number, zones[usize::from(number) % 3])).collect();
-        for shard in planned(&input(nodes, 128)).shards {
-            let zones: BTreeSet<u8> = shard.replicas.iter().map(|node| node.0[0] % 3).collect();
+        for group in planned(&input(nodes, 128)).groups {
+            let zones: BTreeSet<u8> = group.replicas.iter().map(|node| node.0[0] % 3).collect();
             assert_eq!(zones.len(), 3);
         }
     }
@@ -152,7 +152,7 @@ fn with_three_zones_each_shard_has_one_replica_per_zone() {
 
 #[test]
 fn plan_puts_replicas_in_the_same_zone_rather_than_exceed_a_nodes_load_limit() {
-    // Node 0 is alone in its zone. To spread every shard over both zones, node 0 would need a replica of every shard.
+    // Node 0 is alone in its zone. To spread every group over both zones, node 0 would need a replica of every group.
     // That many replicas would exceed the load limit of node 0.
     let nodes = (0..10_u8).map(|number| up(number, if number == 0 { "small" } else { "large" })).collect();
     let input = PlanInput { replication: 2, ..input(nodes, 128) };
@@ -167,8 +167,8 @@ fn replicas_spread_across_zones_once_nodes_are_given_zones() {
     let before = planned(&input(nodes(|_| ""), 64));
     let zoned = nodes(|number| ["a", "b", "c"][usize::from(number) % 3]);
     let after = planned(&PlanInput { current: before.resulting_placement(), ..input(zoned, 64) });
-    for shard in &after.shards {
-        assert_eq!(shard.replicas.iter().map(|node| node.0[0] % 3).collect::<BTreeSet<_>>().len(), 3);
+    for group in &after.groups {
+        assert_eq!(group.replicas.iter().map(|node| node.0[0] % 3).collect::<BTreeSet<_>>().len(), 3);
     }
 }
 
@@ -195,7 +195,7 @@ fn leaving_node_is_assigned_no_replicas() {
     let leaving = input(nodes_all_up_except_one(5, 0, NodeState::Leaving), 64);
     let after = planned(&PlanInput { current: before.resulting_placement(), ..leaving });
     assert!(!loads(&after).contains_key(&uuid(0)));
-    assert!(after.shards.iter().all(|shard| shard.replicas.len() == 3));
+    assert!(after.groups.iter().all(|group| group.replicas.len() == 3));
 }
 
 #[test]
@@ -208,11 +208,11 @@ fn node_with_higher_weight_gets_more_replicas() {
 }
 
 #[test]
-fn planning_fails_for_invalid_nodes_shard_count_or_replication() {
+fn planning_fails_for_invalid_nodes_group_count_or_replication() {
     let nobody = input(Vec::new(), 4);
-    assert_eq!(plan(&nobody), Err(PlanError::NoNode { shard: ShardId(0) }));
+    assert_eq!(plan(&nobody), Err(PlanError::NoNode { group: GroupIndex(0) }));
     let nodes = || vec![up(1, "")];
-    assert_eq!(plan(&input(nodes(), 3)), Err(PlanError::ShardCount(3)));
+    assert_eq!(plan(&input(nodes(), 0)), Err(PlanError::GroupCount(0)));
     assert_eq!(plan(&PlanInput { replication: 0, ..input(nodes(), 4) }), Err(PlanError::Replication));
     let weightless = vec![PlanNode { weight: 0, ..up(1, "") }];
     assert_eq!(plan(&input(weightless, 4)), Err(PlanError::Weight(uuid(1))));

@@ -31,6 +31,8 @@ pub enum ReadBarrierError {
     /// No majority confirmed this leader in time.
     #[error("no majority of the group answers")]
     NoQuorum,
+    #[error("the group has released the shard")]
+    Released,
     #[error("the replica has stopped")]
     Stopped,
 }
@@ -83,7 +85,7 @@ pub enum MembershipError {
 /// does not help.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum LocalWriteError {
-    /// The replica has stopped, or is about to: nothing was written.
+    /// The replica has stopped, is about to, or has released the shard: nothing was written.
     #[error("the replica has stopped")]
     Stopped,
     /// The `build` closure failed to read its input. Nothing was written.

@@ -19,15 +19,17 @@ use conclave_types::ReplicaId;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::metrics::RaftServerMetrics;
 use openraft::{Instant as _, ServerState};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
 use super::{LeaderTerm, Leadership, OpenraftHandle};
 use crate::apply::ApplyProgress;
 use crate::catch_up::{BudgetShare, CatchUpBudget};
+use crate::disk_claims::scarce_space;
 use crate::group_log::GroupLog;
 use crate::log_scrub::LogScrub;
 use crate::node::Shared;
+use crate::ownership::GroupRecord;
 use crate::rest::Rest;
 use crate::stored_log::index_after;
 use crate::types::Raft;
@@ -49,6 +51,9 @@ pub(crate) struct Keeper {
     pub(crate) catch_up_budget: Arc<CatchUpBudget>,
     pub(crate) node: Arc<Shared>,
     pub(crate) applied: watch::Receiver<ApplyProgress>,
+    pub(crate) record: watch::Receiver<Arc<GroupRecord>>,
+    /// Asks for a purge of at least the first entry.
+    pub(crate) first_purge: Arc<Notify>,
     pub(crate) rest: Arc<Rest>,
     pub(crate) is_mute: Arc<AtomicBool>,
     pub(crate) leadership: watch::Sender<Leadership>,
@@ -65,6 +70,7 @@ pub(crate) struct BackgroundTaskState {
     /// True if a Raft snapshot was triggered to compact the log, and the entries that the snapshot covers still have to
     /// be purged.
     purge_due: bool,
+    must_purge_first: bool,
     /// Set while the log is kept for a follower that gets a snapshot. The purge is then repeated periodically, so that
     /// a group without further writes also frees that space.
     catch_up_share: Option<BudgetShare>,
@@ -102,6 +108,12 @@ impl Keeper {
                         break;
                     }
                     self.state.purge_due = false;
+                    self.purge().await;
+                }
+                () = self.first_purge.notified() => {
+                    self.state.must_purge_first = true;
+                    self.compact().await;
+                    // An earlier compaction may have left nothing to do.
                     self.purge().await;
                 }
                 () = self.scrub.due(), if !self.scrub.is_done() => self.scrub().await,
@@ -256,24 +268,31 @@ impl Keeper {
     }
 
     /// Purges the log, but keeps entries that some replica still lacks. The options `keep_log_entries` and
-    /// `keep_log_bytes` limit how much is kept. A follower that [gets a snapshot](crate::catch_up) has a higher limit.
+    /// `keep_log_bytes` limit how much is kept for each shard, or for the whole group on a nearly full disk. A follower
+    /// that [gets a snapshot](crate::catch_up) has a higher limit.
     ///
     /// This function applies both limits, and openraft applies neither. If openraft applied one limit and this function
     /// the other, each would set its own purge index, and one could lower the index that the other had set. openraft's
     /// purge index must never decrease.
     async fn purge(&mut self) {
         let compacted_end = index_after(self.raft.data_metrics().borrow_watched().snapshot);
-        let too_many = compacted_end.saturating_sub(self.node.options.keep_log_entries);
-        let too_large = self.log.oldest_index_to_keep(self.node.options.keep_log_bytes).unwrap_or(0);
+        let is_scarce = scarce_space(&*self.node.engine).is_some();
+        let shards = if is_scarce { 1 } else { self.record.borrow().active.len().max(1) as u64 };
+        let keep_bytes = self.node.options.keep_log_bytes.saturating_mul(shards);
+        let too_many = compacted_end.saturating_sub(self.node.options.keep_log_entries.saturating_mul(shards));
+        let too_large = self.log.oldest_index_to_keep(keep_bytes).unwrap_or(0);
         let mut keep_from = too_many.max(too_large).max(self.log.held_by_all());
         if let Some(needed) = self.log.catching_up.first_needed_index() {
             let share = self.state.catch_up_share.get_or_insert_with(|| self.catch_up_budget.take_share());
-            let most_bytes = self.catch_up_budget.bytes_of(share).max(self.node.options.keep_log_bytes);
+            let most_bytes = self.catch_up_budget.bytes_of(share).max(keep_bytes);
+            self.log.pressure.set(self.log.bytes_from(needed), most_bytes);
             // openraft ignores a request to purge less than before.
             keep_from = keep_from.min(needed.max(self.log.oldest_index_to_keep(most_bytes).unwrap_or(0)));
         } else {
             self.state.catch_up_share = None;
+            self.log.pressure.clear();
         }
+        keep_from = keep_from.max(self.state.must_purge_first.into());
         if let Some(upto) = keep_from.min(compacted_end).checked_sub(1) {
             let _ = self.raft.trigger().purge_log(upto).await;
         }

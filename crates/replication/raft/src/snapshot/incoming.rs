@@ -10,14 +10,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use conclave_faults::{Bug, Point, planted, reached};
-use conclave_storage::{Engine, EngineError, Family, Staging};
+use conclave_storage::{Engine, EngineError};
 use conclave_types::{GroupId, ReplicaId};
 use tokio::time::Instant;
 use xxhash_rust::xxh3::Xxh3;
 
+use super::staged::StagedSnapshot;
 use super::{HASH_SEED, Malformed, Pairs, ReceivedSnapshotMeta, SnapshotState};
-use crate::keys;
 use crate::limits::MAX_SNAPSHOT_RECEIVES;
+use crate::ownership::store::Installation;
 use crate::types::SnapshotMeta;
 
 /// Identifies the snapshot transfer that a part belongs to.
@@ -50,6 +51,8 @@ pub(crate) enum SnapshotPartOutcome {
     Complete(SnapshotMeta, SnapshotState),
     /// The snapshot transfer failed. The sender may start a new transfer.
     Restart(&'static str),
+    /// The snapshot is intact, but this store cannot use it. A later snapshot may do.
+    Unsuitable(&'static str),
     /// This node is already receiving as many snapshots as it may.
     Busy,
     /// The store failed to write the snapshot part to the staging area.
@@ -64,7 +67,7 @@ pub(crate) struct Incoming {
 
 struct PartialSnapshot {
     transfer: Transfer,
-    staging: Box<dyn Staging>,
+    staging: StagedSnapshot,
     contained: ReceivedSnapshotMeta,
     parts: u64,
     total_bytes: u64,
@@ -75,6 +78,7 @@ struct PartialSnapshot {
 /// Reason why a snapshot transfer is aborted.
 enum Refusal {
     Part(&'static str),
+    Unsuitable(&'static str),
     Engine(EngineError),
 }
 
@@ -97,6 +101,7 @@ impl From<Refusal> for SnapshotPartOutcome {
     fn from(refusal: Refusal) -> Self {
         match refusal {
             Refusal::Part(reason) => SnapshotPartOutcome::Restart(reason),
+            Refusal::Unsuitable(reason) => SnapshotPartOutcome::Unsuitable(reason),
             Refusal::Engine(error) => SnapshotPartOutcome::Failed(error),
         }
     }
@@ -132,6 +137,12 @@ impl Incoming {
         if let Err(refusal) = gathering.add(&part) {
             return refusal.into();
         }
+        // The first part has the records, so a refusal seldom wastes a transfer.
+        if (part.sequence == 0 || part.end.is_some())
+            && let Err(refusal) = gathering.check_suits_store(&**engine)
+        {
+            return refusal.into();
+        }
         match part.end {
             None => {
                 reached(Point::SnapshotReceiving);
@@ -159,7 +170,7 @@ impl PartialSnapshot {
     fn begin(engine: &Arc<dyn Engine>, transfer: Transfer, now: Instant) -> Result<Self, EngineError> {
         Ok(PartialSnapshot {
             transfer,
-            staging: engine.clone().stage(Family::State, keys::state(transfer.group))?,
+            staging: StagedSnapshot::begin(engine, transfer.group)?,
             contained: ReceivedSnapshotMeta::default(),
             parts: 0,
             total_bytes: 0,
@@ -190,6 +201,19 @@ impl PartialSnapshot {
         Ok(())
     }
 
+    fn check_suits_store(&self, engine: &dyn Engine) -> Result<(), Refusal> {
+        let members = &self.contained.meta.last_membership;
+        // The entries up to the receiver's admission could make it adopt shards that its store lacks.
+        let is_too_old = members.log_id().is_some() && members.get_node(&self.transfer.to.0).is_none();
+        if is_too_old && !planted(Bug::SnapshotBeforeMember) {
+            return Err(Refusal::Unsuitable("the snapshot does not list its receiver as a member"));
+        }
+        match self.staging.plan(engine)? {
+            Installation::Skipping(_) => Ok(()),
+            Installation::Refused(reason) => Err(Refusal::Unsuitable(reason)),
+        }
+    }
+
     fn finish(self, end: SnapshotTrailer) -> Result<SnapshotPartOutcome, Refusal> {
         let differs = self.total_bytes != end.total_bytes || self.hash.digest() != end.hash;
         if differs && !planted(Bug::SkipSnapshotChecksum) {
@@ -198,15 +222,16 @@ impl PartialSnapshot {
         if self.contained.meta != end.meta {
             return Err(Refusal::Part("the state is not the one that was announced"));
         }
-        Ok(SnapshotPartOutcome::Complete(end.meta, SnapshotState::Staged(self.staging)))
+        Ok(SnapshotPartOutcome::Complete(end.meta, SnapshotState::Staged(self.staging.finish()?)))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use conclave_storage::MemoryEngine;
+    use conclave_storage::{Family, MemoryEngine};
 
     use super::*;
+    use crate::keys;
     use crate::snapshot::encode_pair;
     use crate::types::{LeaderId, LogId, StoredMembership};
 
@@ -258,9 +283,9 @@ mod tests {
         };
         assert_eq!(found, meta());
         assert!(incoming.present.is_empty(), "nothing stays behind");
-        assert_eq!(engine.scan(Family::State, keys::state(GROUP)).count(), 0, "nothing shows before");
-        staging.install().expect("memory");
-        assert_eq!(engine.scan(Family::State, keys::state(GROUP)).count(), 2);
+        assert_eq!(engine.scan(Family::State, keys::with_prefix_of(GROUP)).count(), 0, "nothing shows before");
+        staging.install_except(&[]).expect("memory");
+        assert_eq!(engine.scan(Family::State, keys::with_prefix_of(GROUP)).count(), 2);
     }
 
     /// A new snapshot transfer to the same replica starts from scratch, even if the previous transfer is unfinished.

@@ -16,7 +16,8 @@ fn note(cluster: &Cluster, replica: u64) -> Option<Vec<u8>> {
 }
 
 async fn write_local_test_value(group: &Group, note: &'static [u8]) -> Result<(), LocalWriteError> {
-    let write = group.write_local(|_, writes| {
+    let holding = conclave_raft::Holding { shard: GROUP.single_shard().unwrap(), generation: Default::default() };
+    let write = group.write_local(holding, |_, writes| {
         writes.put(Family::State, local_test_key(), note);
         Ok(())
     });

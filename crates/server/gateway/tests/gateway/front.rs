@@ -6,8 +6,8 @@ use std::time::{Duration, Instant, SystemTime};
 
 use conclave_auth::{AccessibleRooms, NewTokenContents, Rights, Role, mint};
 use conclave_cluster::{
-    ClusterTable, KeyId, LeaderHint, LeaderHints, Node, NodeState, Replica, Secret, Shard, ShardState, TableRevision,
-    TokenKey,
+    ClusterTable, GroupState, KeyId, LeaderHint, LeaderHints, Node, NodeState, Placement, Replica, Secret,
+    TableRevision, TokenKey,
 };
 use conclave_gateway::{Gateway, GatewayOptions};
 use conclave_proto::v1::ClientFrame;
@@ -166,9 +166,9 @@ fn table(hosts: &[String]) -> ClusterTable {
             node: node(number),
             store: 1,
         };
-        Shard {
+        Placement {
             epoch: Epoch(1),
-            state: ShardState::Active,
+            state: GroupState::Active,
             replicas: (0..hosts.len()).map(replica).collect(),
             preferred_leader: ReplicaId(shard * 10 + 1),
         }
@@ -187,7 +187,7 @@ fn table(hosts: &[String]) -> ClusterTable {
         nodes: nodes.collect(),
         meta_replicas: vec![Replica { replica: ReplicaId(1), node: node(0), store: 1 }],
         moves: Default::default(),
-        shards: (0..SHARDS).map(shard).collect(),
+        grouping: conclave_cluster::Grouping::single((0..SHARDS).map(shard).collect()),
         projects: BTreeSet::from([project.clone()]),
         token_keys: BTreeMap::from([(kid.clone(), TokenKey { kid, project, secret: Secret::new([6; 32]) })]),
         token_history: Default::default(),

@@ -112,7 +112,7 @@ pub async fn propose(
     let _turn = pace::wait_for_turn(shard, leading, &operation).await?;
     let _claim = shard.claim_disk_space(&operation, || match &origin {
         Origin::Request { project, participant, request_id } => {
-            read::has_stored_outcome(&shard.tables(), shard.group_id(), (project, participant, &request_id[..]))
+            read::has_stored_outcome(&shard.tables(), shard.id(), (project, participant, &request_id[..]))
         }
         _ => Ok(false),
     })?;

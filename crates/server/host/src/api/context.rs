@@ -55,7 +55,7 @@ impl Context {
     pub async fn linearizable_snapshot(&self) -> Result<(SnapshotTables, Revision), Fault> {
         self.shard.read_barrier().await?;
         let tables = self.shard.snapshot_tables();
-        let revision = conclave_room::read::revision(&tables, self.shard.group_id(), self.room).map_err(broken)?;
+        let revision = conclave_room::read::revision(&tables, self.shard.id(), self.room).map_err(broken)?;
         Ok((tables, revision.ok_or_else(|| faults::room_not_found(&self.room_name))?))
     }
 

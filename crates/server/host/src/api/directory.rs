@@ -32,11 +32,13 @@ impl DirectoryService for PublicApi {
 async fn survey(shard: &Shard, project: &ProjectId) -> SurveyedReplica {
     let empty_in = term_if_led_and_empty(shard, project).await;
     let status = shard.group().status();
-    let empty = empty_in == Some(status.term) && shard.group().is_membership_committed();
+    let term = shard.holding().generation.shard_term(status.term);
+    // No other group can have acknowledged a write before this replica has applied the release.
+    let empty = empty_in == Some(term) && shard.is_held() && shard.group().is_membership_committed();
     SurveyedReplica {
         shard: shard.id().0.into(),
         replica_id: status.replica.0,
-        term: status.term,
+        term,
         empty,
         voters: status.voters.keys().filter(|_| empty).map(|replica| replica.0).collect(),
     }
@@ -49,5 +51,5 @@ async fn term_if_led_and_empty(shard: &Shard, project: &ProjectId) -> Option<u64
     }
     let term = shard.leading().ok()?.term.term;
     let slots = shard.slots_of(project).await.ok()?;
-    list_rooms(&shard.tables(), shard.group_id(), project, &slots, None, 1).ok()?.is_empty().then_some(term)
+    list_rooms(&shard.tables(), shard.id(), project, &slots, None, 1).ok()?.is_empty().then_some(term)
 }

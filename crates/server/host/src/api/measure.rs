@@ -22,15 +22,16 @@ impl Unary for v1::MeasureRoomsRequest {
         // The leader has applied every write that it has acknowledged. A read barrier would wake idle shards.
         shard.leading()?;
         let mut after = RoomsPage::from_page_token(&self.page_token)?.after;
-        let (tables, group) = (shard.snapshot_tables(), shard.group_id());
+        let (tables, shard_id) = (shard.snapshot_tables(), shard.id());
         let mut rooms = Vec::new();
         while rooms.len() < PAGE_SIZE {
-            let next = read::next_room_of_project(&tables, group, &claims.project, after.as_ref()).map_err(broken)?;
+            let next =
+                read::next_room_of_project(&tables, shard_id, &claims.project, after.as_ref()).map_err(broken)?;
             let Some((uid, name)) = next else {
                 return Ok(v1::MeasureRoomsResponse { rooms, next_page_token: String::new() });
             };
             let RoomSize { state_bytes, queue_bytes, message_bytes, document_bytes, file_bytes, secret_bytes } =
-                read::room_size(&tables, group, uid).map_err(broken)?;
+                read::room_size(&tables, shard_id, uid).map_err(broken)?;
             rooms.push(v1::RoomSize {
                 name: format!("rooms/{name}"),
                 uid: uid.to_string(),

@@ -91,7 +91,7 @@ async fn wait_for_batch(
 fn lease_batch(shard: &Shard, leading: &LeaderState, duration: Duration) -> Result<Batch, TableError> {
     let mut lease = leading.presence.outbox.lease.lock();
     let tables = shard.snapshot_tables();
-    let handled = read::outbox_header(&tables, shard.group_id())?.handled;
+    let handled = read::outbox_header(&tables, shard.id())?.handled;
     if let Some(held) = lease.as_ref().filter(|held| held.last > handled && held.end > Instant::now()) {
         return Ok(Batch::LeasedUntil(held.end));
     }
@@ -99,7 +99,7 @@ fn lease_batch(shard: &Shard, leading: &LeaderState, duration: Duration) -> Resu
     let mut bytes = 0;
     while events.len() < MAX_OUTBOX_BATCH && bytes < FULL_BATCH_BYTES {
         let number = handled + 1 + events.len() as u64;
-        let Some(stored) = read::outbox_event(&tables, shard.group_id(), number)? else { break };
+        let Some(stored) = read::outbox_event(&tables, shard.id(), number)? else { break };
         let event = describe(shard, &tables, number, stored)?;
         bytes += event.encoded_len();
         events.push(event);
@@ -123,7 +123,7 @@ fn describe(
         ..Default::default()
     };
     if let Some(uid) = stored.room {
-        let room = read::outbox_room(tables, shard.group_id(), uid)?;
+        let room = read::outbox_room(tables, shard.id(), uid)?;
         event.project = room.project.to_string();
         event.room = room.name.to_string();
         event.room_uid = uid.to_string();
@@ -143,12 +143,12 @@ fn stored_number(shard: &Shard, id: &str) -> Result<Option<u64>, Fault> {
     }
     let number = id.rsplit_once('-').and_then(|(_, number)| u64::from_str_radix(number, 16).ok());
     let number = number.ok_or_else(|| Fault::field_invalid("handled_through", "must be the id of an event"))?;
-    let stored = read::outbox_event(&shard.tables(), shard.group_id(), number).map_err(broken)?;
+    let stored = read::outbox_event(&shard.tables(), shard.id(), number).map_err(broken)?;
     Ok(stored.filter(|event| event_id(shard, number, event) == id).map(|_| number))
 }
 
 fn is_followed(shard: &Shard) -> Result<bool, Fault> {
-    Ok(read::outbox_header(&shard.tables(), shard.group_id()).map_err(broken)?.is_followed)
+    Ok(read::outbox_header(&shard.tables(), shard.id()).map_err(broken)?.is_followed)
 }
 
 async fn update(shard: &Shard, leading: &LeaderState, operation: UpdateOutbox) -> Result<(), Fault> {

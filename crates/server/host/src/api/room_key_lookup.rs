@@ -57,7 +57,7 @@ fn common_shard_of_keys(wanted: &[(RoomUid, RoomKeyNumber)], shard_count: u16) -
 }
 
 fn read_room_key_grants(shard: &Shard, wanted: &[(RoomUid, RoomKeyNumber)]) -> Result<Vec<RoomKeyGrant>, TableError> {
-    let (tables, group) = (shard.snapshot_tables(), shard.group_id());
+    let (tables, shard_id) = (shard.snapshot_tables(), shard.id());
     // Cache each room's project and name. Reading them is costly, because they are in the room's record, which also
     // holds up to half a mebibyte of metadata.
     let mut names_of_rooms = BTreeMap::new();
@@ -66,12 +66,14 @@ fn read_room_key_grants(shard: &Shard, wanted: &[(RoomUid, RoomKeyNumber)]) -> R
         let names = match names_of_rooms.entry(room) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(unknown) => {
-                let record = read::room(&tables, group, room)?.filter(|record| record.state == RoomState::Active);
+                let record = read::room(&tables, shard_id, room)?.filter(|record| record.state == RoomState::Active);
                 unknown.insert(record.map(|record| (record.project, record.name)))
             }
         };
         let found = match names {
-            Some((project, name)) => read::room_key(&tables, group, room, number)?.map(|key| grant(project, name, key)),
+            Some((project, name)) => {
+                read::room_key(&tables, shard_id, room, number)?.map(|key| grant(project, name, key))
+            }
             None => None,
         };
         grants.push(found.unwrap_or_default());

@@ -99,7 +99,7 @@ async fn list(ctx: &Context, mut after: RoomKeyNumber, size: usize) -> Result<v1
     let (tables, revision) = ctx.linearizable_snapshot().await?;
     let now = ctx.leading.time.stamp();
     // Read one key more than a page holds, to learn whether another page follows.
-    let found = unexpired_room_keys(&tables, ctx.shard.group_id(), ctx.room, after, now, size + 1).map_err(broken)?;
+    let found = unexpired_room_keys(&tables, ctx.shard.id(), ctx.room, after, now, size + 1).map_err(broken)?;
     let mut page = Page::new(size);
     let mut next_page_token = String::new();
     for view in found {

@@ -43,12 +43,7 @@ impl Handler for v1::ReadRoomRecordsRequest {
             if snapshot.is_empty() {
                 let (tables, _) = ctx.linearizable_snapshot().await?;
                 let snapshot = format!("{:x}", u128::from_be_bytes(random()?));
-                exports.add(
-                    &ctx.claims.project,
-                    ctx.room,
-                    &snapshot,
-                    Pages::new(tables, ctx.shard.group_id(), ctx.room),
-                )?;
+                exports.add(&ctx.claims.project, ctx.room, &snapshot, Pages::new(tables, ctx.shard.id(), ctx.room))?;
                 return Ok(v1::ReadRoomRecordsResponse { snapshot, records: Vec::new(), more: true });
             }
             let pages = exports.find(ctx.room, &snapshot)?;
@@ -71,7 +66,7 @@ impl Unary for v1::FindStagingRoomRequest {
         let (room, Room) = handler::resolve(&claims, &self)?;
         let (shard, slot) = serving.shard_of(&claims, &room)?;
         shard.read_barrier().await?;
-        let found = conclave_room::read::find_room(&shard.tables(), shard.group_id(), slot, &claims.project, &room);
+        let found = conclave_room::read::find_room(&shard.tables(), shard.id(), slot, &claims.project, &room);
         if found.map_err(broken)?.is_some() {
             return Err(refused(Refusal::RoomExists));
         }
@@ -116,8 +111,7 @@ impl Unary for v1::ScanProjectRoomsRequest {
         let mut rooms = Vec::new();
         let mut after = None;
         while rooms.len() < MAX_PAGE_SIZE as usize {
-            let next =
-                conclave_room::read::next_room_of_project(&tables, shard.group_id(), &claims.project, after.as_ref());
+            let next = conclave_room::read::next_room_of_project(&tables, shard.id(), &claims.project, after.as_ref());
             let Some((uid, name)) = next.map_err(broken)? else { break };
             rooms.push(name.to_string());
             after = Some((uid.slot, name));

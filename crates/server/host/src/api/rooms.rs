@@ -93,9 +93,7 @@ impl Unary for v1::DeleteRoomRequest {
             Err(missing) if missing.reason == v1::ErrorReason::RoomNotFound => {
                 let (shard, slot) = serving.shard_of(&claims, &name)?;
                 let request = (&claims.project, &claims.participant, self.request_id.as_bytes());
-                stored_room_deletion(&shard.tables(), shard.group_id(), slot, request)
-                    .map_err(broken)?
-                    .ok_or(missing)?
+                stored_room_deletion(&shard.tables(), shard.id(), slot, request).map_err(broken)?.ok_or(missing)?
             }
             Err(fault) => return Err(fault),
         };

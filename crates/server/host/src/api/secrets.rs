@@ -46,7 +46,7 @@ impl Handler for v1::GetSecretRequest {
     async fn admit(self, ctx: &Context, SecretName(name): SecretName) -> Admission<Self> {
         read(ctx, |ctx| async move {
             let (tables, revision) = ctx.linearizable_snapshot().await?;
-            let found = conclave_room::read::secret(&tables, ctx.shard.group_id(), ctx.room, &name).map_err(broken)?;
+            let found = conclave_room::read::secret(&tables, ctx.shard.id(), ctx.room, &name).map_err(broken)?;
             let (description, EncryptedSecret(encrypted)) = found.ok_or_else(|| {
                 Fault::new(ErrorReason::SecretNotFound, format!("the room has no secret with the name {name}"))
             })?;
@@ -77,7 +77,7 @@ impl Handler for v1::ListSecretsRequest {
     async fn admit(self, ctx: &Context, _: Room) -> Admission<Self> {
         read(ctx, |ctx| async move {
             let (tables, revision) = ctx.linearizable_snapshot().await?;
-            let all = conclave_room::read::secrets(&tables, ctx.shard.group_id(), ctx.room).map_err(broken)?;
+            let all = conclave_room::read::secrets(&tables, ctx.shard.id(), ctx.room).map_err(broken)?;
             let readable = all.into_iter().filter(|(name, _)| ctx.claims.may_read_secret(name));
             let secrets = readable.map(|(name, description)| describe(&ctx, name, description)).collect();
             Ok(v1::ListSecretsResponse { revision: revision.0, secrets })

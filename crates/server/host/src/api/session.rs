@@ -332,8 +332,7 @@ impl Session {
         bytes: usize,
     ) -> Result<Reply<Body>, Fault> {
         let (shard, at) = (&self.ctx.shard, &self.at);
-        let last_applied =
-            || conclave_room::read::last_applied_frame(&shard.tables(), shard.group_id(), at.room, at.session);
+        let last_applied = || conclave_room::read::last_applied_frame(&shard.tables(), shard.id(), at.room, at.session);
         let claim = shard.claim_disk_space(operation, || Ok(sequence <= last_applied()?))?;
         self.window.open(sequence, bytes)?;
         let Some(claim) = claim else { return Ok(reply) };

@@ -10,7 +10,7 @@ use conclave_room::archive::{Archived, Cursor, Exported, PIECE_BYTES};
 use conclave_room::{DocumentContent, FileContent, FilePart, PartBody};
 use conclave_room_wire::archive;
 use conclave_types::limits::UPDATE_PART_BYTES;
-use conclave_types::{Clocks, GroupId, RoomUid};
+use conclave_types::{Clocks, RoomUid, ShardId};
 use prost::Message;
 
 use crate::faults::{self, Fault};
@@ -37,8 +37,8 @@ pub struct Pages {
 }
 
 impl Pages {
-    pub fn new(tables: SnapshotTables, group: GroupId, room: RoomUid) -> Pages {
-        let cursor = Cursor::new(group, room);
+    pub fn new(tables: SnapshotTables, shard_id: ShardId, room: RoomUid) -> Pages {
+        let cursor = Cursor::new(shard_id, room);
         Pages { tables, room, cursor, pending: VecDeque::new(), document: None, next: Some(0), last: Vec::new() }
     }
 

@@ -162,8 +162,8 @@ impl StoredDocumentAtPath<'_> {
             return Ok(false);
         }
         let copy: Clocks = update.added.iter().map(|added| (added.client, added.to)).collect();
-        let (tables, group) = (self.shard.tables(), self.shard.group_id());
-        read::is_copy_of_former_document(&tables, group, self.room, self.path, &copy)
+        let (tables, shard_id) = (self.shard.tables(), self.shard.id());
+        read::is_copy_of_former_document(&tables, shard_id, self.room, self.path, &copy)
     }
 }
 
@@ -171,20 +171,20 @@ impl Stored for StoredDocumentAtPath<'_> {
     type Error = TableError;
 
     fn document(&self) -> Result<Option<DocumentNumber>, TableError> {
-        let view = read::document(&self.shard.tables(), self.shard.group_id(), self.room, self.path)?;
+        let view = read::document(&self.shard.tables(), self.shard.id(), self.room, self.path)?;
         Ok(view.map(|view| view.number))
     }
 
     fn clock(&self, document: DocumentNumber, client: YjsClient) -> Result<u64, TableError> {
-        read::document_clock(&self.shard.tables(), self.shard.group_id(), self.room, document, client)
+        read::document_clock(&self.shard.tables(), self.shard.id(), self.room, document, client)
     }
 
     /// Returns the size of the document's compacted state plus its later updates. A new reader downloads this many
     /// bytes.
     fn bytes(&self, document: DocumentNumber) -> Result<u64, TableError> {
-        let (tables, group) = (self.shard.tables(), self.shard.group_id());
-        let Some(view) = read::document_by_number(&tables, group, self.room, document)? else { return Ok(0) };
-        Ok(match read::local_header(&tables, group, self.room, document)? {
+        let (tables, shard_id) = (self.shard.tables(), self.shard.id());
+        let Some(view) = read::document_by_number(&tables, shard_id, self.room, document)? else { return Ok(0) };
+        Ok(match read::local_header(&tables, shard_id, self.room, document)? {
             Some(local) => local.base_bytes + view.bytes.saturating_sub(local.bytes),
             None => view.bytes,
         })

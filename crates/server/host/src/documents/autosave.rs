@@ -78,6 +78,7 @@ async fn save(shard: &Shard, leading: &LeaderState, (room, document): DocumentKe
 /// True if no update was pushed since the document's newest saved version. The state machine repeats this check.
 /// Checking before the proposal avoids a needless log entry.
 fn has_no_unsaved_updates(whole: &DocumentReader, updates: u64) -> Result<bool, Fault> {
-    let versions = read::document_versions(&whole.tables(), whole.group, whole.room, whole.document).map_err(broken)?;
+    let versions =
+        read::document_versions(&whole.tables(), whole.shard_id, whole.room, whole.document).map_err(broken)?;
     Ok(versions.last().is_some_and(|newest| newest.updates == updates))
 }

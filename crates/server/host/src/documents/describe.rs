@@ -37,7 +37,7 @@ pub async fn describe(
     let (whole, version) = (DocumentReader::of(shard, room, found.number), versions::optional(request.version));
     let header = whole.header()?;
     let source = Source {
-        group: whole.group,
+        shard_id: whole.shard_id,
         room: whole.room,
         document: whole.document,
         version,
@@ -104,8 +104,8 @@ pub async fn list(
     let tables = crate::shard::tables::EngineTables(&*view);
     let mut listed = Vec::new();
     loop {
-        let step = read::list_documents_under(&tables, shard.group_id(), room, prefix.as_str(), after, LIST_STEP)
-            .map_err(broken)?;
+        let step =
+            read::list_documents_under(&tables, shard.id(), room, prefix.as_str(), after, LIST_STEP).map_err(broken)?;
         let is_last = step.len() < LIST_STEP;
         after = step.last().map(|document| document.path.clone());
         listed.extend(step.into_iter().filter(|document| claims.may_open_document(&document.path)));
@@ -120,7 +120,7 @@ pub async fn list(
         _ => String::new(),
     };
     let documents = listed.iter().map(|document| resource(room_name, document)).collect();
-    let revision = read::revision(&tables, shard.group_id(), room).map_err(broken)?.unwrap_or_default().0;
+    let revision = read::revision(&tables, shard.id(), room).map_err(broken)?.unwrap_or_default().0;
     Ok(v1::ListDocumentsResponse { documents, next_page_token, revision })
 }
 

@@ -12,7 +12,7 @@ use conclave_document::{covers, diff, encode_state_vector};
 use conclave_room::{DocumentCompactionState, DocumentView, Refusal, StoredUpdate, read};
 use conclave_room_wire::refusal::refused;
 use conclave_storage::EngineView;
-use conclave_types::{Clocks, DocumentNumber, GroupId, ParticipantName, Revision, RoomUid, SessionId, Timestamp};
+use conclave_types::{Clocks, DocumentNumber, ParticipantName, Revision, RoomUid, SessionId, ShardId, Timestamp};
 use tracing::error;
 
 use crate::faults::Fault;
@@ -75,7 +75,7 @@ pub async fn join(
 /// Reads one document from one consistent snapshot of the store.
 pub struct DocumentReader {
     pub view: Arc<dyn EngineView>,
-    pub group: GroupId,
+    pub shard_id: ShardId,
     pub room: RoomUid,
     pub document: DocumentNumber,
 }
@@ -106,7 +106,7 @@ impl Header {
 
 impl DocumentReader {
     pub fn of(shard: &Shard, room: RoomUid, document: DocumentNumber) -> DocumentReader {
-        DocumentReader { view: shard.snapshot(), group: shard.group_id(), room, document }
+        DocumentReader { view: shard.snapshot(), shard_id: shard.id(), room, document }
     }
 
     pub fn tables(&self) -> EngineTables<'_, dyn EngineView> {
@@ -114,20 +114,20 @@ impl DocumentReader {
     }
 
     pub fn header(&self) -> Result<Header, Fault> {
-        let document = read::document_by_number(&self.tables(), self.group, self.room, self.document);
+        let document = read::document_by_number(&self.tables(), self.shard_id, self.room, self.document);
         let document = document.map_err(broken)?.ok_or_else(|| refused(Refusal::DocumentNotFound))?;
-        let local = read::local_header(&self.tables(), self.group, self.room, self.document).map_err(broken)?;
+        let local = read::local_header(&self.tables(), self.shard_id, self.room, self.document).map_err(broken)?;
         Ok(Header { revision: self.revision()?, document, local })
     }
 
     /// Returns the room's revision. Fails for a room that is being deleted, whose documents may be partly removed.
     fn revision(&self) -> Result<Revision, Fault> {
-        let revision = read::revision(&self.tables(), self.group, self.room).map_err(broken)?;
+        let revision = read::revision(&self.tables(), self.shard_id, self.room).map_err(broken)?;
         revision.ok_or_else(|| refused(Refusal::RoomNotFound))
     }
 
     pub fn clocks(&self) -> Result<Clocks, Fault> {
-        read::document_clocks(&self.tables(), self.group, self.room, self.document).map_err(broken)
+        read::document_clocks(&self.tables(), self.shard_id, self.room, self.document).map_err(broken)
     }
 
     /// Returns the document's compacted state, if it has one, and all later updates.
@@ -136,11 +136,11 @@ impl DocumentReader {
     }
 
     fn base(&self) -> Result<Option<Bytes>, Fault> {
-        read::compacted_document(&self.tables(), self.group, self.room, self.document).map_err(broken)
+        read::compacted_document(&self.tables(), self.shard_id, self.room, self.document).map_err(broken)
     }
 
     fn updates(&self, after: Revision) -> Result<Vec<StoredUpdate>, Fault> {
-        read::document_updates(&self.tables(), self.group, self.room, self.document, after, usize::MAX, usize::MAX)
+        read::document_updates(&self.tables(), self.shard_id, self.room, self.document, after, usize::MAX, usize::MAX)
             .map_err(broken)
     }
 

@@ -41,5 +41,5 @@ pub async fn open(
 
 /// Returns the document at a path from this replica's local state.
 pub fn find(shard: &Shard, room: RoomUid, path: &DocumentPath) -> Result<Option<DocumentView>, Fault> {
-    read::document(&shard.snapshot_tables(), shard.group_id(), room, path).map_err(broken)
+    read::document(&shard.snapshot_tables(), shard.id(), room, path).map_err(broken)
 }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use conclave_proto::v1::ErrorReason;
 use conclave_types::limits::MAX_JSON_BYTES;
-use conclave_types::{DocumentNumber, GroupId, Revision, RoomUid};
+use conclave_types::{DocumentNumber, Revision, RoomUid, ShardId};
 use parking_lot::Mutex;
 
 use crate::faults::Fault;
@@ -103,7 +103,7 @@ pub fn outdated() -> Fault {
 /// Cache key for generated JSON: the document, its version or revision, and the JSON Pointer that selects the value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Source {
-    pub group: GroupId,
+    pub shard_id: ShardId,
     pub room: RoomUid,
     pub document: DocumentNumber,
     pub version: Option<Revision>,

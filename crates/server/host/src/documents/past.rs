@@ -38,7 +38,8 @@ pub async fn describe(
     if part.revision().is_some_and(|first| first != revision) {
         return Err(outdated());
     }
-    let source = Source { group: whole.group, room, document: found.number, version, revision, pointer: String::new() };
+    let source =
+        Source { shard_id: whole.shard_id, room, document: found.number, version, revision, pointer: String::new() };
     let Page { json, next_page_token } = page_of_json(shard, whole, source, part).await?;
     let version = nearest.as_ref().map(versions::resource);
     Ok(v1::DescribePastDocumentResponse { json, version, revision: header.revision.0, next_page_token })

@@ -117,9 +117,9 @@ impl RestoreContext<'_> {
     /// edits.
     fn first_result_if_retry(&self) -> Result<Option<v1::RestoreDocumentResponse>, Fault> {
         let Some(request_id) = &self.request_id else { return Ok(None) };
-        let (tables, group) = (self.shard.tables(), self.shard.group_id());
+        let (tables, shard_id) = (self.shard.tables(), self.shard.id());
         let request = (&self.claims.project, &self.claims.participant, &request_id[..]);
-        match read::stored_outcome_of_push(&tables, group, request, self.room, &self.path).map_err(broken)? {
+        match read::stored_outcome_of_push(&tables, shard_id, request, self.room, &self.path).map_err(broken)? {
             Some(Outcome::Pushed { revision }) => {
                 let versions = match find(self.shard, self.room, &self.path)? {
                     Some(document) => DocumentReader::of(self.shard, self.room, document.number).versions()?,

@@ -142,7 +142,7 @@ fn whole(shard: &Shard, room: RoomUid, path: &DocumentPath) -> Result<DocumentRe
 impl DocumentReader {
     /// All versions, oldest first.
     pub fn versions(&self) -> Result<Vec<VersionView>, Fault> {
-        read::document_versions(&self.tables(), self.group, self.room, self.document).map_err(broken)
+        read::document_versions(&self.tables(), self.shard_id, self.room, self.document).map_err(broken)
     }
 
     /// Returns the document's size at `version`, or its current size for `None`.
@@ -156,7 +156,7 @@ impl DocumentReader {
     pub fn content_at_saved_version(&self, version: Option<Revision>) -> Result<DocumentContent, Fault> {
         match version {
             Some(version) => {
-                read::document_content_at_version(&self.tables(), self.group, self.room, self.document, version)
+                read::document_content_at_version(&self.tables(), self.shard_id, self.room, self.document, version)
                     .map_err(broken)
             }
             None => {

@@ -4,7 +4,7 @@ use conclave_proto::v1;
 use conclave_room::CommitSpan;
 use conclave_room::read::{self, ReadLimits, StateView};
 use conclave_room_wire::entries;
-use conclave_types::{GroupId, KeySelector, Revision, RoomUid};
+use conclave_types::{KeySelector, Revision, RoomUid, ShardId};
 
 use crate::faults::Fault;
 use crate::shard::tables::SnapshotTables;
@@ -14,7 +14,7 @@ use crate::shard::{Shard, broken};
 /// most once per commit.
 pub struct CommitLookup<'a> {
     tables: &'a SnapshotTables,
-    group: GroupId,
+    shard_id: ShardId,
     room: RoomUid,
     /// Cache of the last storage read: the revision that was looked up, and the first commit that ends at or after that
     /// revision.
@@ -23,7 +23,7 @@ pub struct CommitLookup<'a> {
 
 impl<'a> CommitLookup<'a> {
     pub fn new(shard: &Shard, tables: &'a SnapshotTables, room: RoomUid) -> Self {
-        CommitLookup { tables, group: shard.group_id(), room, last_read: None }
+        CommitLookup { tables, shard_id: shard.id(), room, last_read: None }
     }
 
     /// If `revision` belongs to a commit that spans several revisions, returns that commit's last revision. Otherwise
@@ -31,7 +31,8 @@ impl<'a> CommitLookup<'a> {
     pub fn commit_revision(&mut self, revision: Revision) -> Result<Revision, Fault> {
         let next = match self.last_read {
             Some((from, next)) if from <= revision && next.is_none_or(|next| revision <= next.last) => next,
-            _ => read::first_commit_ending_at_or_after(self.tables, self.group, self.room, revision).map_err(broken)?,
+            _ => read::first_commit_ending_at_or_after(self.tables, self.shard_id, self.room, revision)
+                .map_err(broken)?,
         };
         self.last_read = Some((revision, next));
         Ok(next.filter(|next| next.first <= revision).map(|commit| commit.last).unwrap_or_default())

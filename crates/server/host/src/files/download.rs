@@ -10,7 +10,7 @@ use conclave_room::read::{FileVersion, FilesView};
 use conclave_room::{Command, FileContent, FileRefusal, Home, Origin, PartBody, TableError};
 use conclave_room_wire::files;
 use conclave_types::file::{DEFAULT_READ_BYTES, MAX_READ_BYTES};
-use conclave_types::{FilePath, GroupId, RoomUid};
+use conclave_types::{FilePath, RoomUid, ShardId};
 
 use super::reads::view;
 use super::requests::{self, INLINE_BYTES};
@@ -37,7 +37,7 @@ pub async fn read_file(
     }
     let read = RangeRead {
         tables,
-        group: at.shard.group_id(),
+        shard_id: at.shard.id(),
         room: at.room,
         content: file.content.clone(),
         range: request.offset..request.offset.saturating_add(length.into()),
@@ -69,7 +69,7 @@ fn find_version(
 /// A read of parts, from the snapshot in which their manifest was found.
 struct RangeRead {
     tables: SnapshotTables,
-    group: GroupId,
+    shard_id: ShardId,
     room: RoomUid,
     content: FileContent,
     range: Range<u64>,
@@ -78,7 +78,7 @@ struct RangeRead {
 impl RangeRead {
     /// Returns the response without its `file`.
     fn run(self) -> Result<v1::ReadFileResponse, TableError> {
-        let view = FilesView::open(&self.tables, self.group, self.room)?;
+        let view = FilesView::open(&self.tables, self.shard_id, self.room)?;
         let view = view.ok_or_else(|| TableError("a room has vanished from a snapshot".to_owned()))?;
         let mut pieces = Vec::new();
         let mut stored = Vec::new();

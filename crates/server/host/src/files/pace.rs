@@ -1,4 +1,4 @@
-//! Lets the embedded parts of files into a shard's log slowly enough that they do not crowd out anything else.
+//! Lets the embedded parts of files into a group's log slowly enough that they do not crowd out anything else.
 //!
 //! Parts wait here in order of arrival, and not in the proposer's queue, where every later write would wait too.
 
@@ -16,7 +16,7 @@ use crate::shard::leadership::LeaderState;
 
 /// Size from which a write of content is paced. Smaller ones share log entries like any other write.
 const PACED_BYTES: usize = 32 << 10;
-/// Number of parts that a shard without other writes has in flight: two log entries, and the next two.
+/// Number of parts that a group without other writes has in flight: two log entries, and the next two.
 const WINDOW_PARTS: u32 = 4;
 /// Time after another write during which only one part is in flight.
 const YIELD_TIME: Duration = Duration::from_millis(250);
@@ -53,7 +53,7 @@ pub async fn wait_for_turn<'a>(
     }
     let followers = if shard.group().has_follower_catching_up() { Followers::CatchingUp } else { Followers::InStep };
     let begun = Instant::now();
-    let turn = leading.proposer.upload_pace.turn(bytes, followers).await;
+    let turn = leading.proposer.inlet.upload_pace.turn(bytes, followers).await;
     shard.instruments().file_part_wait.record_duration(begun.elapsed());
     turn.map(Some).ok_or_else(|| Fault::overloaded(OVERLOADED_RETRY))
 }

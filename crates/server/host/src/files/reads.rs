@@ -20,7 +20,7 @@ const TOKEN_MARK: &str = "from:";
 
 /// Opens the room's files in a snapshot. Fails if the room was deleted.
 pub fn view<'a>(at: RoomOnLeader<'_>, tables: &'a SnapshotTables) -> Result<FilesView<'a>, Fault> {
-    let view = FilesView::open(tables, at.shard.group_id(), at.room).map_err(broken)?;
+    let view = FilesView::open(tables, at.shard.id(), at.room).map_err(broken)?;
     view.ok_or_else(|| faults::room_not_found(at.room_name))
 }
 

@@ -48,7 +48,7 @@ impl Past {
         };
         let start = Timestamp((self.now.0 / length_ms).saturating_sub(count as u64 - 1) * length_ms);
         let steps = Steps { start, length_ms, count };
-        let room = read::room(&self.tables, self.shard.group_id(), self.room).map_err(broken)?;
+        let room = read::room(&self.tables, self.shard.id(), self.room).map_err(broken)?;
         let created = room.map_or(self.now, |room| room.create_time);
         let series = topics.into_iter().map(|topic| match topic {
             Topic::Queues => Ok(self.count_queue_writes(&steps, created)),

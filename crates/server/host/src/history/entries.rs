@@ -26,7 +26,7 @@ impl Past {
         let after = optional_key(&request.page_token, "page_token").map_err(|_| invalid_page_token())?;
         let revision = requested_revision(request.at_revision, self.revision)?;
         let history = self.history();
-        let skipped = skipped_revisions(&self.tables, history.group, self.room).map_err(broken)?;
+        let skipped = skipped_revisions(&self.tables, history.shard, self.room).map_err(broken)?;
         let oldest =
             history.entry_log().map_err(broken)?.trimmed_to.max(skipped.end_after(revision).unwrap_or_default());
         if revision < oldest {

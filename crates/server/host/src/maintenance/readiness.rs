@@ -155,10 +155,7 @@ impl UnreadyReason {
             UnreadyReason::Majority => "cut off from their leader or majority",
             UnreadyReason::Entries => "behind",
         };
-        let name = |group: &GroupId| match group.shard() {
-            Some(shard) => format!("shard {}", shard.0),
-            None => "metadata".to_owned(),
-        };
+        let name = |group: &GroupId| if *group == GroupId::META { "metadata".to_owned() } else { group.to_string() };
         let mut names: Vec<String> = groups.iter().take(NAMED_REPLICAS).map(name).collect();
         if let Some(others @ 1..) = groups.len().checked_sub(NAMED_REPLICAS) {
             names.push(format!("{others} more"));

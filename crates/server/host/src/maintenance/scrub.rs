@@ -50,7 +50,7 @@ async fn scrub_whole_store(engine: Arc<dyn Engine>, serving: &Serving, blocking:
     };
     let bytes = run_steps(scan, blocking).await?;
     // The files also hold deleted values. Damage to those must not condemn the only copy of a shard.
-    if serving.shards.read().values().any(|shard| shard.group().status().voters.len() == 1) {
+    if serving.groups.read().values().any(|group| group.raft.status().voters.len() == 1) {
         return Ok(bytes);
     }
     let mut checks = blocking.run(move || engine.verify_files()).await.map_err(interrupted)??;

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use conclave_cluster::{Cluster, ClusterToken, proof};
 use conclave_proto::internal::v1 as wire;
 use conclave_proto::internal::v1::admin_service_server::AdminService;
-use conclave_raft::{Group, Leadership};
+use conclave_raft::Leadership;
 use conclave_storage::Engine;
 use conclave_transport::PeerClocks;
 use conclave_types::{NodeUuid, ReplicaId, ShardId};
@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
 
 use super::load::LoadExchange;
+use super::reports::{self, replica_status};
 use crate::queues::counts::ShardQueueMetrics;
 use crate::serving::Serving;
 
@@ -25,6 +26,7 @@ use crate::serving::Serving;
 pub struct Admin {
     pub node: NodeUuid,
     pub store: u32,
+    pub groups_per_host: u16,
     pub token: ClusterToken,
     pub serving: Arc<Serving>,
     pub cluster: Arc<Cluster>,
@@ -88,10 +90,13 @@ impl Admin {
             let leading = matches!(*group.leadership().borrow(), Leadership::Leader { .. });
             wire::ShardStatus { leading, ..replica_status(&group) }
         });
+        let groups = reports::of_groups(&self.serving, &*self.engine);
         let not_ready_reason = self.missing.borrow().clone();
         wire::GetHostStatusResponse {
             node_uuid: Bytes::copy_from_slice(&self.node.0),
-            shards: self.shards(),
+            shards: reports::of_shards(&self.serving, &groups),
+            groups,
+            groups_per_host: self.groups_per_host.into(),
             engine: Some(engine_status(&*self.engine)),
             store: self.store,
             metadata,
@@ -114,43 +119,6 @@ impl Admin {
         let address = |node| Some(table.as_ref()?.node(node)?.address.clone());
         let peers = self.peers.round_trips.usual().into_iter();
         peers.filter_map(|(node, round_trip)| Some((address(node)?, round_trip.as_millis() as u64))).collect()
-    }
-
-    fn shards(&self) -> Vec<wire::ShardStatus> {
-        let shards = self.serving.shards.read().values().cloned().collect::<Vec<_>>();
-        let opened = shards.iter().map(|shard| wire::ShardStatus {
-            shard: shard.id().0.into(),
-            leading: shard.is_led_here(),
-            ..replica_status(shard.group())
-        });
-        let unopened = self.serving.unopened.read().clone();
-        let unopened = unopened.into_iter().map(|(shard, unopened)| wire::ShardStatus {
-            shard: shard.0.into(),
-            replica_id: unopened.replica.0,
-            stopped_reason: Some(unopened.reason),
-            ..wire::ShardStatus::default()
-        });
-        let mut all: Vec<_> = opened.chain(unopened).collect();
-        all.sort_by_key(|status| status.shard);
-        all
-    }
-}
-
-fn replica_status(group: &Group) -> wire::ShardStatus {
-    // Check twice that the membership is committed: before and after reading the voters. If a membership change begins
-    // or ends in between, one of the checks fails, and the status reports a change in progress.
-    let (was_committed, status) = (group.is_membership_committed(), group.status());
-    wire::ShardStatus {
-        changing_members: !was_committed || !group.is_membership_committed(),
-        replica_id: status.replica.0,
-        term: status.term,
-        last_index: status.last,
-        applied_index: status.applied,
-        purged_index: status.purged,
-        stopped_reason: status.fatal.clone(),
-        voters: status.voters.keys().map(|replica| replica.0).collect(),
-        learners: status.learners.keys().map(|replica| replica.0).collect(),
-        ..wire::ShardStatus::default()
     }
 }
 

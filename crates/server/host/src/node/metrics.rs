@@ -26,12 +26,17 @@ pub fn add_metrics_endpoint(mut routes: Routes, admin: Admin) -> Routes {
 
 impl Source for Admin {
     fn read(&self, figures: &mut Figures) {
-        add_host_status_metrics(figures, &self.status());
+        let status = self.status();
+        add_host_status_metrics(figures, &status);
         let table = self.serving.table.borrow().clone();
         // Leave out the cluster metrics until the host has a cluster table. Reporting zeros would suggest that the
         // cluster has no hosts and that its counters were reset.
         if let Some(table) = table {
             cluster::add_cluster_metrics(figures, table.nodes_not_removed(), &table.moves);
+            figures.set(&GROUPS, table.grouping.placements.len() as u64);
+            let groups = status.groups.iter().flat_map(|group| &group.replica);
+            figures.set(&GROUPS_LED, groups.filter(|replica| replica.leading).count() as u64);
+            figures.set(&REASSIGNMENTS_RUNNING, table.grouping.running.len() as u64);
         }
         for queues in self.queue_metrics() {
             add_queue_metrics(figures, &queues);

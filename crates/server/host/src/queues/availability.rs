@@ -47,8 +47,8 @@ impl Availability {
 
 impl ConsumerAskingForItems {
     pub fn availability(&self, shard: &Shard) -> Result<Availability, Fault> {
-        let (tables, group) = (shard.tables(), shard.group_id());
-        let Some(view) = read::queue(&tables, group, self.room, &self.queue).map_err(broken)? else {
+        let (tables, shard_id) = (shard.tables(), shard.id());
+        let Some(view) = read::queue(&tables, shard_id, self.room, &self.queue).map_err(broken)? else {
             return Ok(Availability::Some { ready: 0 });
         };
         if self.take {
@@ -60,7 +60,7 @@ impl ConsumerAskingForItems {
         }
         let bounds = [self.window, view.settings.max_in_flight_per_consumer];
         if let Some(bound) = bounds.into_iter().filter(|bound| *bound > 0).min() {
-            let held = read::held_by(&tables, group, self.room, &self.queue, &self.consumer).map_err(broken)?;
+            let held = read::held_by(&tables, shard_id, self.room, &self.queue, &self.consumer).map_err(broken)?;
             if held >= u64::from(bound) {
                 return Ok(Availability::ConsumerIsFull);
             }
@@ -79,14 +79,14 @@ impl ConsumerAskingForItems {
         if view.suspects == 0 {
             return Ok(false);
         }
-        let (tables, group, is_stream) = (shard.tables(), shard.group_id(), self.window > 0);
-        read::may_receive_suspect(&tables, group, self.room, &self.queue, &self.consumer, is_stream).map_err(broken)
+        let (tables, shard_id, is_stream) = (shard.tables(), shard.id(), self.window > 0);
+        read::may_receive_suspect(&tables, shard_id, self.room, &self.queue, &self.consumer, is_stream).map_err(broken)
     }
 
     /// Fails if the room was deleted. A consumer must check this before it waits for items, because nothing wakes a
     /// consumer that starts to wait after the deletion.
     pub fn check_room_exists(&self, shard: &Shard) -> Result<(), Fault> {
-        let revision = read::revision(&shard.tables(), shard.group_id(), self.room).map_err(broken)?;
+        let revision = read::revision(&shard.tables(), shard.id(), self.room).map_err(broken)?;
         revision.map(drop).ok_or_else(|| refused(Refusal::RoomNotFound))
     }
 }

@@ -312,7 +312,7 @@ impl Consumer {
         let until = Instant::now() + Duration::from_millis(ms);
         loop {
             let mut freed = leading.waiters.watch_for_free_delivery_slot(*room, queue, consumer);
-            let held = read::held_by(&shard.tables(), shard.group_id(), *room, queue, consumer);
+            let held = read::held_by(&shard.tables(), shard.id(), *room, queue, consumer);
             if held.map_err(broken)? == 0 {
                 return Ok(());
             }
@@ -362,9 +362,9 @@ impl Consumer {
         let participant = &self.at.claims.participant;
         let mut after = 0;
         loop {
-            let (group, room) = (shard.group_id(), self.at.room);
+            let (shard_id, room) = (shard.id(), self.at.room);
             let held =
-                read::held(&shard.snapshot_tables(), group, room, queue, participant, consumer, after, HELD_PAGE);
+                read::held(&shard.snapshot_tables(), shard_id, room, queue, participant, consumer, after, HELD_PAGE);
             let held = held.map_err(broken)?;
             let Some(last) = held.last() else { return Ok(true) };
             after = last.delivery.item;

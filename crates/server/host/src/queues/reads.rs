@@ -51,8 +51,7 @@ pub async fn list_queues(
     let size = fields::page_size(request.page_size)?;
     // The token of the next page is a name, so it must come from the visible queues too.
     let limit = if rights.admin || rights.queues.list { size + 1 } else { usize::MAX };
-    let mut views =
-        read::list_queues(&shard.snapshot_tables(), shard.group_id(), room, after, limit).map_err(broken)?;
+    let mut views = read::list_queues(&shard.snapshot_tables(), shard.id(), room, after, limit).map_err(broken)?;
     views.retain(|view| rights.may_list_queue(&view.name));
     let more = views.len() > size;
     views.truncate(size);
@@ -74,11 +73,11 @@ pub async fn get_queue_stats(
     request: v1::GetQueueStatsRequest,
 ) -> Result<v1::GetQueueStatsResponse, Fault> {
     shard.wait_for_read_consistency(request.consistency).await?;
-    let (tables, group, now) = (shard.snapshot_tables(), shard.group_id(), leading.time.stamp());
+    let (tables, shard_id, now) = (shard.snapshot_tables(), shard.id(), leading.time.stamp());
     let view = current_queue_state(shard, room, room_name, name)?;
-    let stats = read::queue_stats(&tables, group, room, name, now).map_err(broken)?;
+    let stats = read::queue_stats(&tables, shard_id, room, name, now).map_err(broken)?;
     let (Some(view), Some(stats)) = (view, stats) else { return Err(refused(Refusal::QueueNotFound)) };
-    let consumers = read::consumers(&tables, group, room, name, MAX_CONSUMERS).map_err(broken)?;
+    let consumers = read::consumers(&tables, shard_id, room, name, MAX_CONSUMERS).map_err(broken)?;
     let mut idle = leading.consumers.names(room, name);
     for busy in &consumers {
         idle.remove(&busy.name);
@@ -109,8 +108,8 @@ pub async fn list_items(
     let size = fields::page_size(request.page_size)?;
     let after = parse_page_token(&request.page_token)?;
     shard.wait_for_read_consistency(request.consistency).await?;
-    let (tables, group) = (shard.snapshot_tables(), shard.group_id());
-    let page = read::items(&tables, group, room, name, place, after.as_deref(), (size, PAGE_BYTES));
+    let (tables, shard_id) = (shard.snapshot_tables(), shard.id());
+    let page = read::items(&tables, shard_id, room, name, place, after.as_deref(), (size, PAGE_BYTES));
     let Some((views, last)) = page.map_err(broken)? else { return Err(refused(Refusal::QueueNotFound)) };
     let is_full = views.len() >= size || views.iter().map(ItemView::page_bytes).sum::<usize>() >= PAGE_BYTES;
     let next_page_token = last.filter(|_| is_full).map(|last| token(&last)).unwrap_or_default();
@@ -131,8 +130,8 @@ pub async fn get_item(
     // between two lookups and be missed.
     let tables = shard.snapshot_tables();
     let number = request.item;
-    let Some(view) = read::item(&tables, shard.group_id(), room, name, number).map_err(broken)? else {
-        if read::queue(&tables, shard.group_id(), room, name).map_err(broken)?.is_none() {
+    let Some(view) = read::item(&tables, shard.id(), room, name, number).map_err(broken)? else {
+        if read::queue(&tables, shard.id(), room, name).map_err(broken)?.is_none() {
             return Err(refused(Refusal::QueueNotFound));
         }
         let message = format!("queue {name} holds no item {number}");
@@ -182,7 +181,7 @@ pub fn current_queue_state(
     room_name: &RoomName,
     name: &QueueName,
 ) -> Result<Option<v1::Queue>, Fault> {
-    let view = read::queue(&shard.snapshot_tables(), shard.group_id(), room, name).map_err(broken)?;
+    let view = read::queue(&shard.snapshot_tables(), shard.id(), room, name).map_err(broken)?;
     Ok(view.map(|view| queue(room_name, &view)))
 }
 
@@ -193,7 +192,7 @@ pub fn delay_in_place_of_backoff(
     name: &QueueName,
     wanted_ms: u64,
 ) -> Result<Option<prost_types::Duration>, Fault> {
-    let view = read::queue(&shard.snapshot_tables(), shard.group_id(), room, name).map_err(broken)?;
+    let view = read::queue(&shard.snapshot_tables(), shard.id(), room, name).map_err(broken)?;
     let settings = view.map(|view| view.settings).filter(|settings| settings.backoff_ms == 0);
     Ok(settings.map(|settings| duration_of_ms(wanted_ms.min(settings.max_backoff_ms))))
 }

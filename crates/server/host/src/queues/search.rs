@@ -12,7 +12,7 @@ use conclave_room::read::{self, ItemView, ItemViews, ItemsByNumber};
 use conclave_room_wire::items::queue_item_to_wire;
 use conclave_room_wire::refusal::refused;
 use conclave_types::limits::MAX_BATCH_ITEMS;
-use conclave_types::{GroupId, QueueName, RoomUid};
+use conclave_types::{QueueName, RoomUid, ShardId};
 
 use super::filter::{Filter, cause_of};
 use super::reads;
@@ -31,7 +31,7 @@ const MAX_CAUSES: usize = 1_000;
 /// One queue at one moment.
 pub struct QueueSnapshot {
     tables: SnapshotTables,
-    group: GroupId,
+    shard_id: ShardId,
     room: RoomUid,
     name: QueueName,
     revision: u64,
@@ -47,9 +47,8 @@ pub struct RedrivePage {
 impl QueueSnapshot {
     pub fn take(shard: &Shard, room: RoomUid, name: QueueName) -> Result<Self, Fault> {
         let tables = shard.snapshot_tables();
-        let revision =
-            read::revision(&tables, shard.group_id(), room).map_err(broken)?.map_or(0, |revision| revision.0);
-        Ok(QueueSnapshot { tables, group: shard.group_id(), room, name, revision })
+        let revision = read::revision(&tables, shard.id(), room).map_err(broken)?.map_or(0, |revision| revision.0);
+        Ok(QueueSnapshot { tables, shard_id: shard.id(), room, name, revision })
     }
 
     pub fn search(&self, request: &v1::SearchItemsRequest) -> Result<v1::SearchItemsResponse, Fault> {
@@ -122,7 +121,7 @@ impl QueueSnapshot {
     /// Returns the page token after a command has moved some of the page's items. The command may have stopped at its
     /// byte limit, or have been a retry that moved nothing now. So the token points at the first item that remains.
     pub fn token_after_redrive(&self, page: RedrivePage, moved: u64) -> Result<String, Fault> {
-        let queue = ItemsByNumber::open(&self.tables, self.group, self.room, &self.name).map_err(broken)?;
+        let queue = ItemsByNumber::open(&self.tables, self.shard_id, self.room, &self.name).map_err(broken)?;
         if let Some(queue) = queue.filter(|_| moved > 0) {
             for item in page.items {
                 if queue.contains(item).map_err(broken)? {
@@ -134,7 +133,7 @@ impl QueueSnapshot {
     }
 
     fn by_number(&self) -> Result<ItemsByNumber<'_>, Fault> {
-        let queue = ItemsByNumber::open(&self.tables, self.group, self.room, &self.name).map_err(broken)?;
+        let queue = ItemsByNumber::open(&self.tables, self.shard_id, self.room, &self.name).map_err(broken)?;
         queue.ok_or_else(|| refused(Refusal::QueueNotFound))
     }
 
@@ -160,7 +159,7 @@ impl QueueSnapshot {
     ) -> Result<String, Fault> {
         let state = reads::item_status(request.state)?;
         let mut after = reads::parse_page_token(&request.page_token)?;
-        let items = read::scan_items(&self.tables, self.group, self.room, &self.name, state, after.as_deref());
+        let items = read::scan_items(&self.tables, self.shard_id, self.room, &self.name, state, after.as_deref());
         let mut budget = Budget::default();
         for found in items.map_err(broken)?.ok_or_else(|| refused(Refusal::QueueNotFound))? {
             let (view, position) = found.map_err(broken)?;

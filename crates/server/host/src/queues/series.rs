@@ -91,7 +91,7 @@ impl QueueSeries {
     fn sample(&self, shard: &Shard, now: Timestamp) {
         for key in self.take_marked(now) {
             // The lock is not held during the read, because the thread that applies entries needs it.
-            let view = read::queue(&shard.snapshot_tables(), shard.group_id(), key.0, &key.1);
+            let view = read::queue(&shard.snapshot_tables(), shard.id(), key.0, &key.1);
             let mut queues = self.queues.lock();
             if let (Ok(Some(view)), Some(series)) = (view, queues.get_mut(&key)) {
                 series.ring(&view, now).record(now, Counts::of(&view));

@@ -68,7 +68,7 @@ pub async fn record_consumer_restart(shard: &Shard, leading: &LeaderState, id: &
 }
 
 fn holds_deliveries(shard: &Shard, id: &ConsumerId) -> Result<bool, Fault> {
-    let held = read::held_by(&shard.tables(), shard.group_id(), id.room, &id.queue, &id.name);
+    let held = read::held_by(&shard.tables(), shard.id(), id.room, &id.queue, &id.name);
     Ok(held.map_err(broken)? > 0)
 }
 

@@ -1,8 +1,8 @@
-use conclave_cluster::{ClusterToken, Origin, Secret, Shard, ShardState, TableRevision};
+use conclave_cluster::{ClusterToken, GroupState, Origin, Placement, Secret, TableRevision};
 use conclave_room::operation::CreateRoom;
 use conclave_room::{Command, Outcome};
 use conclave_storage::{KeyRange, MemoryEngine};
-use conclave_types::{Epoch, ReplicaId, Revision, RoomUid, Slot};
+use conclave_types::{Epoch, GroupId, ReplicaId, Revision, RoomUid, Slot};
 use tempfile::TempDir;
 
 use super::*;
@@ -23,7 +23,8 @@ fn token() -> ClusterToken {
 }
 
 fn table() -> ClusterTable {
-    let shard = Shard { epoch: Epoch(1), state: ShardState::Active, replicas: vec![], preferred_leader: ReplicaId(1) };
+    let shard =
+        Placement { epoch: Epoch(1), state: GroupState::Active, replicas: vec![], preferred_leader: ReplicaId(1) };
     let unplaced = ClusterTable {
         cluster: ClusterUuid([9; 16]),
         revision: TableRevision(1),
@@ -33,7 +34,7 @@ fn table() -> ClusterTable {
         next_replica: ReplicaId(1_000),
         nodes: Default::default(),
         meta_replicas: Vec::new(),
-        shards: vec![shard; 2],
+        grouping: conclave_cluster::Grouping::single(vec![shard; 2]),
         projects: Default::default(),
         token_keys: Default::default(),
         token_history: Default::default(),
@@ -50,7 +51,7 @@ impl Survivor {
         let survivor = Survivor { path: TempDir::new().unwrap(), engine: Arc::new(MemoryEngine::new()) };
         DataFolder::open(survivor.path.path(), &token(), Origin::Joined).unwrap();
         survivor.engine.write(recovery::installing(&*survivor.engine, table).unwrap()).unwrap();
-        survivor.erase(MISSING.group());
+        survivor.erase(MISSING.single_group());
         survivor
     }
 
@@ -72,7 +73,7 @@ impl Survivor {
         };
         let commands = vec![Command { origin: conclave_room::Origin::Host, operation: create.into() }];
         let tables = EngineTables(&*self.engine);
-        let (applied, writes) = conclave_room::apply(shard.group(), WRITTEN, commands, &tables).unwrap();
+        let (applied, writes) = conclave_room::apply(shard, WRITTEN, commands, &tables).unwrap();
         self.engine.write(batch_of(writes)).unwrap();
         self.engine.sync().unwrap();
         let Outcome::RoomCreated { room, revision } = applied.outcomes[0] else { panic!("{applied:?}") };
@@ -128,7 +129,7 @@ fn recovery_that_crashed_after_any_write_keeps_hosts_out_and_can_be_repeated() {
         assert_eq!((folder.cluster(), stored.cluster), (Some(cluster), cluster));
         assert_eq!(stored.replicas_held_by(folder.node()), 3);
         assert_eq!(token().root_key(&stored), token().root_key(&table()));
-        let skipped = read::skipped_revisions(&EngineTables(&*survivor.engine), KEPT.group(), room).unwrap();
+        let skipped = read::skipped_revisions(&EngineTables(&*survivor.engine), KEPT, room).unwrap();
         assert!(skipped.contains(Revision(2)));
         assert!(survivor.create_room(MISSING).1.0 > NOW.0, "the name of a lost room repeats revisions");
     }

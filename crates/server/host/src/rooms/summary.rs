@@ -20,9 +20,9 @@ const MAX_PROBLEMS: usize = 20;
 
 pub async fn summarize(shard: &Shard, claims: &Claims, record: &RoomRecord) -> Result<v1::RoomSummary, Fault> {
     let leading = shard.leading()?;
-    let (tables, group, room, now) = (shard.snapshot_tables(), shard.group_id(), record.uid, leading.time.stamp());
+    let (tables, shard_id, room, now) = (shard.snapshot_tables(), shard.id(), record.uid, leading.time.stamp());
     let overview =
-        shard.workers().request(move || read::room_overview(&tables, group, room, now)).await?.map_err(broken)?;
+        shard.workers().request(move || read::room_overview(&tables, shard_id, room, now)).await?.map_err(broken)?;
     let RoomSize { state_bytes, queue_bytes, message_bytes, document_bytes, file_bytes, secret_bytes } = overview.size;
     Ok(v1::RoomSummary {
         stored_bytes: state_bytes + queue_bytes + message_bytes + document_bytes + file_bytes + secret_bytes,

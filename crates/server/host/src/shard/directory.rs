@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use conclave_room::read::{directory_entries, parse_directory_key};
-use conclave_types::{GroupId, ProjectId, Slot};
+use conclave_types::{ProjectId, ShardId, Slot};
 use parking_lot::Mutex;
 
 use super::{Shard, broken};
@@ -24,8 +24,8 @@ pub struct ProjectSlots {
 
 impl ProjectSlots {
     /// Notes a key that the state machine is about to write.
-    pub fn note_key(&self, group: GroupId, key: &[u8]) {
-        if let Some((slot, project, _)) = parse_directory_key(group, key) {
+    pub fn note_key(&self, shard_id: ShardId, key: &[u8]) {
+        if let Some((slot, project, _)) = parse_directory_key(shard_id, key) {
             self.insert(project, slot);
         }
     }
@@ -43,7 +43,7 @@ impl Shard {
         let installed = Some(self.snapshots_installed());
         let mut after = None;
         while *complete_at != installed {
-            let mut step = directory_entries(&self.tables(), self.group_id(), after, SCAN_STEP).map_err(broken)?;
+            let mut step = directory_entries(&self.tables(), self.id(), after, SCAN_STEP).map_err(broken)?;
             step.iter().for_each(|(slot, project, _)| index.insert(project.clone(), *slot));
             if step.len() < SCAN_STEP {
                 *complete_at = installed;

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use conclave_raft::{Group, LeaderTerm};
+use conclave_raft::{Holding, LeaderTerm};
 use conclave_room::{Advance, ChangeKind, Command, Effect, Operation, Origin, Outcome};
 use conclave_telemetry::instruments::HostInstruments;
 use conclave_types::Timestamp;
@@ -25,11 +25,9 @@ use crate::presence::Presence;
 use crate::queues::consumers::Consumers;
 use crate::queues::counts::ReceiverCounts;
 use crate::queues::waiters::Waiters;
-use crate::shard::level::ClusterFeatureLevel;
-use crate::shard::proposer::{ProposalFailure, Proposer};
+use crate::shard::proposer::{GroupInlet, ProposalFailure, Proposer, ProposingShard};
 use crate::shard::streams::Streams;
 use crate::shard::time::ShardTime;
-use crate::shard::write_throttle::WriteThrottle;
 use crate::state::turns::Turns;
 
 /// Maximum number of expired deadlines, such as ended leases, that one `Advance` command handles. The limit keeps many
@@ -41,7 +39,15 @@ pub(super) const ADVANCE_LIMIT: u32 = 512;
 /// the stream is open.
 pub const MAX_STREAMS: usize = 8_192;
 
+/// An unbroken period in which this host's replica of a group takes commands.
+pub struct Tenure {
+    pub term: LeaderTerm,
+    pub inlet: GroupInlet,
+    pub ended: CancellationToken,
+}
+
 pub struct LeaderState {
+    /// The leader, with the [shard's term](conclave_types::Generation::shard_term).
     pub term: LeaderTerm,
     pub proposer: Proposer,
     pub time: Arc<ShardTime>,
@@ -60,38 +66,29 @@ pub struct LeaderState {
     pub exports: crate::archive::Exports,
     /// Limits the number of open server-streaming calls on the shard to [`MAX_STREAMS`].
     pub server_streams: Arc<Semaphore>,
-    /// Cancelled when this leader state becomes invalid: the replica lost leadership, or Raft refused a log entry that
-    /// the replica proposed.
+    /// Cancelled when this leader state becomes invalid: the tenure or the holding has ended.
     pub ended: CancellationToken,
 }
 
 /// The parts of the shard and host that the leader state needs.
 pub struct LeaderDependencies {
     pub time: ShardTime,
-    pub level: ClusterFeatureLevel,
+    pub holding: Holding,
     /// The time at which the leader must next fire the shard's timers, for example to end a lease.
     pub next_advance: watch::Receiver<Option<Timestamp>>,
     pub instruments: Arc<HostInstruments>,
-    pub write_throttle: Arc<WriteThrottle>,
 }
 
 impl LeaderState {
     /// Creates the leader state. Its tasks are spawned on `tasks` and stop when `ended` is cancelled.
-    pub fn begin(
-        group: Group,
-        term: LeaderTerm,
-        dependencies: LeaderDependencies,
-        tasks: &TaskTracker,
-    ) -> Arc<LeaderState> {
-        let LeaderDependencies { time, level, next_advance, instruments, write_throttle } = dependencies;
-        let waiters = Arc::new(Waiters::default());
-        let (proposer, proposing) = Proposer::new(write_throttle, waiters.clone());
-        let time = Arc::new(time);
-        let ended = CancellationToken::new();
-        let calls = Arc::new(Calls::new(instruments.clone(), tasks.clone(), ended.clone()));
+    pub fn begin(tenure: &Tenure, dependencies: LeaderDependencies, tasks: &TaskTracker) -> Arc<LeaderState> {
+        let LeaderDependencies { holding, time, next_advance, instruments } = dependencies;
+        let (waiters, time, ended) = (Arc::new(Waiters::default()), Arc::new(time), tenure.ended.child_token());
+        let shard = ProposingShard { holding, time: time.clone(), waiters: waiters.clone(), ended: ended.clone() };
+        let calls = Arc::new(Calls::new(instruments, tasks.clone(), ended.clone()));
         let leading = Arc::new(LeaderState {
-            term,
-            proposer,
+            term: LeaderTerm { term: holding.generation.shard_term(tenure.term.term), ..tenure.term },
+            proposer: Proposer::new(shard, tenure.inlet.clone()),
             time: time.clone(),
             waiters,
             consumers: Arc::default(),
@@ -108,7 +105,6 @@ impl LeaderState {
             server_streams: Arc::new(Semaphore::new(MAX_STREAMS)),
             ended,
         });
-        tasks.spawn(proposing.run(group, term, leading.time.clone(), level, instruments, leading.ended.clone()));
         tasks.spawn(run_deadline_timer(leading.clone(), next_advance));
         let own = leading.clone();
         tasks.spawn(async move { own.ended.run_until_cancelled(own.presence.run(&own.hub)).await });

@@ -54,7 +54,7 @@ mod tests {
             nodes: BTreeMap::new(),
             meta_replicas: Vec::new(),
             moves: Default::default(),
-            shards: Vec::new(),
+            grouping: Default::default(),
             projects: BTreeSet::new(),
             token_keys: BTreeMap::new(),
             token_history: Default::default(),

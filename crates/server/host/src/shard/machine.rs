@@ -19,7 +19,7 @@ use conclave_room::{Applied, Batch, Command, Effect, Operation, TableError, Tabl
 use conclave_room_wire::log::decode_batch;
 use conclave_storage::{Engine, EngineError, Family, WriteBatch};
 use conclave_telemetry::instruments::HostInstruments;
-use conclave_types::{GroupId, Timestamp};
+use conclave_types::{ShardId, Timestamp};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 use tracing::error;
@@ -72,8 +72,8 @@ impl Default for SharedShardState {
 
 impl SharedShardState {
     /// Reads when the shard's timers must fire next, and notifies the leader's timer task if that time changed.
-    pub fn plan_next_advance(&self, group: GroupId, engine: &dyn Engine) {
-        self.plan_next_advance_after_change(group, engine, Timestamp(0));
+    pub fn plan_next_advance(&self, shard: ShardId, engine: &dyn Engine) {
+        self.plan_next_advance_after_change(shard, engine, Timestamp(0));
     }
 
     /// Like [`Self::plan_next_advance`], after timers were added or removed whose earliest deadline is `changed`. Reads
@@ -81,15 +81,15 @@ impl SharedShardState {
     ///
     /// The read happens under the lock of the `next_advance` channel, so a concurrent caller cannot overwrite the
     /// result with an outdated time.
-    fn plan_next_advance_after_change(&self, group: GroupId, engine: &dyn Engine, changed: Timestamp) {
+    fn plan_next_advance_after_change(&self, shard: ShardId, engine: &dyn Engine, changed: Timestamp) {
         self.next_advance.send_if_modified(|planned| {
             if planned.is_some_and(|planned| planned < changed) {
                 return false;
             }
-            match conclave_room::next_advance(group, &EngineTables(engine)) {
+            match conclave_room::next_advance(shard, &EngineTables(engine)) {
                 Ok(next) => std::mem::replace(planned, next) != next,
                 Err(reason) => {
-                    error!(group = group.0, %reason, "cannot read the index of deadlines");
+                    error!(shard = shard.0, %reason, "cannot read the index of deadlines");
                     false
                 }
             }
@@ -98,7 +98,7 @@ impl SharedShardState {
 }
 
 pub struct ShardMachine {
-    group: GroupId,
+    shard: ShardId,
     engine: Arc<dyn Engine>,
     signals: Arc<SharedShardState>,
     /// Notifications for the host that the last applied log entries produced. They wait here until the entries' changes
@@ -120,9 +120,9 @@ pub struct ShardMachine {
 }
 
 impl ShardMachine {
-    pub fn new(group: GroupId, engine: Arc<dyn Engine>, signals: Arc<SharedShardState>) -> Self {
+    pub fn new(shard: ShardId, engine: Arc<dyn Engine>, signals: Arc<SharedShardState>) -> Self {
         ShardMachine {
-            group,
+            shard,
             engine,
             signals,
             effects: Vec::new(),
@@ -138,7 +138,7 @@ impl ShardMachine {
 impl StateMachine for ShardMachine {
     fn apply(&mut self, entries: &[Committed], writes: &mut WriteBatch) -> Result<Vec<Reply>, StateMachineError> {
         let tables = EngineTables(&*self.engine);
-        let mut batch = Batch::new(self.group, &tables, std::mem::take(&mut self.warm)).map_err(stopped)?;
+        let mut batch = Batch::new(self.shard, &tables, std::mem::take(&mut self.warm)).map_err(stopped)?;
         let mut replies = Vec::with_capacity(entries.len());
         let is_counted = self.signals.leading.read().is_some();
         for entry in entries {
@@ -148,7 +148,7 @@ impl StateMachine for ShardMachine {
             if planted(Bug::IgnoreFence) {
                 commands
                     .iter_mut()
-                    .try_for_each(|command| unfence(self.group, &tables, &mut command.operation))
+                    .try_for_each(|command| unfence(self.shard, &tables, &mut command.operation))
                     .map_err(stopped)?;
             }
             if is_counted {
@@ -170,11 +170,11 @@ impl StateMachine for ShardMachine {
         }
         let (changed, warm) = batch.finish();
         self.warm = warm;
-        let deadline = conclave_room::earliest_changed_deadline(self.group, &changed).map_err(stopped)?;
+        let deadline = conclave_room::earliest_changed_deadline(self.shard, &changed).map_err(stopped)?;
         self.changed_deadline = self.changed_deadline.into_iter().chain(deadline).min();
         writes.reserve(changed.iter().map(|(key, value)| (key.len(), value.as_ref().map_or(0, Bytes::len))));
         for (key, value) in changed {
-            self.signals.project_slots.note_key(self.group, &key);
+            self.signals.project_slots.note_key(self.shard, &key);
             match value {
                 Some(value) => writes.put_without_copying(Family::State, key, value),
                 None => writes.delete(Family::State, key),
@@ -194,7 +194,7 @@ impl StateMachine for ShardMachine {
             leading.run(effects);
             // Only a leader fires timers. A follower reads them when it becomes leader.
             if let Some(changed) = self.changed_deadline.take() {
-                self.signals.plan_next_advance_after_change(self.group, &*self.engine, changed);
+                self.signals.plan_next_advance_after_change(self.shard, &*self.engine, changed);
             }
         }
     }
@@ -212,15 +212,15 @@ impl StateMachine for ShardMachine {
 
 /// Implements a bug that tests inject on purpose: an ack for an earlier delivery attempt of an item is accepted as an
 /// ack for the current attempt.
-fn unfence(group: GroupId, tables: &impl TableReads, operation: &mut Operation) -> Result<(), TableError> {
+fn unfence(shard: ShardId, tables: &impl TableReads, operation: &mut Operation) -> Result<(), TableError> {
     if let Operation::Commit(commit) = operation {
-        return commit.writes.iter_mut().try_for_each(|write| unfence(group, tables, write));
+        return commit.writes.iter_mut().try_for_each(|write| unfence(shard, tables, write));
     }
     let Operation::AckDeliveries(AckDeliveries { room, queue, deliveries }) = operation else {
         return Ok(());
     };
     for delivery in deliveries {
-        let attempt = conclave_room::read::attempt_number_if_in_flight(tables, group, *room, queue, delivery.item)?;
+        let attempt = conclave_room::read::attempt_number_if_in_flight(tables, shard, *room, queue, delivery.item)?;
         delivery.attempt = attempt.unwrap_or(delivery.attempt);
     }
     Ok(())
@@ -244,7 +244,7 @@ mod tests {
 
     use super::*;
 
-    const GROUP: GroupId = GroupId(2);
+    const SHARD: ShardId = ShardId(2);
     const ROOM: RoomUid = RoomUid { slot: Slot(7), number: RoomNumber(1) };
 
     /// A replica with its own store and state machine. `index` is the log index of the last applied entry.
@@ -257,7 +257,7 @@ mod tests {
     impl Replica {
         fn new() -> Self {
             let engine = Arc::new(MemoryEngine::new());
-            let machine = ShardMachine::new(GROUP, engine.clone(), Arc::new(SharedShardState::default()));
+            let machine = ShardMachine::new(SHARD, engine.clone(), Arc::new(SharedShardState::default()));
             let mut replica = Replica { engine, machine, index: 0 };
             let (project, room) = ("acme".parse().unwrap(), "lab".parse().unwrap());
             let (metadata, annotations) = (BTreeMap::new(), BTreeMap::new());

@@ -1,9 +1,10 @@
 //! Tests a single-replica shard on a real Raft group over the memory engine.
 
-use std::collections::BTreeMap;
+use std::time::Duration;
 
 use conclave_raft::{
-    Lane, LogSyncer, LogWriter, PeerCall, PeerError, PeerTransport, RaftNode, RaftOptions, Step, peers::PeerFuture,
+    Lane, LogSyncer, LogWriter, PeerAddress, PeerCall, PeerError, PeerTransport, RaftNode, RaftOptions, Step,
+    peers::PeerFuture,
 };
 use conclave_room::operation::{AckDeliveries, CreateRoom, LeaseItems, SendItems};
 use conclave_room::{Advance, Command, ItemOptions, Operation, Origin, Outcome, Receiver};
@@ -14,6 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::leadership::ADVANCE_LIMIT;
 use super::*;
+use crate::group::HostedGroup;
 use crate::workers::Blocking;
 
 /// Timeout that only a hanging test reaches.
@@ -57,14 +59,27 @@ async fn start_single_replica_leader() -> Arc<Shard> {
     let options = RaftOptions { transfer_timeout: Duration::from_millis(300), ..RaftOptions::for_tests() };
     let (raft, writer, syncer) = RaftNode::new(options, engine.clone(), Arc::new(NoPeers));
     spawn_log_writer_and_syncer(writer, syncer);
-    let seed = ShardBuilder::new(engine, Arc::new(Workers::new(Blocking::Inline)), watch::channel(()).0);
+    let held = HeldShards::default();
+    let (leadership_changed, mut changes) = watch::channel(());
+    let parts = ShardParts {
+        engine,
+        workers: Arc::new(Workers::new(Blocking::Inline)),
+        leader_tasks: Vec::new(),
+        level: ClusterFeatureLevel::default(),
+        max_file_bytes: 0,
+        admission: Arc::default(),
+        instruments: Arc::default(),
+        clock: Arc::new(Running(Instant::now())),
+        voters: Arc::new(|_| Box::new(Alone)),
+        held: Arc::downgrade(&held),
+        leadership_changed,
+    };
     let (id, replica) = (ShardId(0), ReplicaId(1));
-    let group = raft.open(id.group(), replica, seed.machine(id.group())).await.expect("opened");
-    let voters: VoterClocksOf = Arc::new(|_| Box::new(Alone));
-    let shard = seed.start(id, group.clone(), Arc::new(Running(Instant::now())), voters);
+    let group = HostedGroup::open(&raft, id.single_group(), replica, Arc::new(parts)).await.expect("opened");
     let address = PeerAddress { node: None, address: "127.0.0.1:1".into() };
-    group.initialize(BTreeMap::from([(replica, address)])).await.expect("initialized");
-    shard
+    group.raft.initialize(BTreeMap::from([(replica, address)])).await.expect("initialized");
+    timeout(PATIENCE, changes.wait_for(|()| group.is_led_here())).await.unwrap().unwrap();
+    held.read()[&id].clone()
 }
 
 /// Proposes a harmless command repeatedly until `wanted` accepts the result.
@@ -90,10 +105,9 @@ async fn shard_serves_again_after_a_failed_leadership_transfer() {
     let shard = start_single_replica_leader().await;
     propose_until_result_matches(&shard, Result::is_ok).await;
     let refused = propose_until_result_matches(&shard, |outcome| *outcome == Err(ProposalFailure::NotLeader));
-    let (handed_over, ()) = tokio::join!(shard.transfer(), refused);
+    let (handed_over, ()) = tokio::join!(shard.group().transfer_leader(), refused);
     assert!(handed_over.is_err(), "nobody is there to take it");
     propose_until_result_matches(&shard, Result::is_ok).await;
-    shard.stop().await;
 }
 
 async fn propose(shard: &Shard, operation: Operation) -> Outcome {
@@ -104,7 +118,6 @@ async fn propose(shard: &Shard, operation: Operation) -> Outcome {
 /// Starts a shard with one room.
 async fn start_with_room() -> (Arc<Shard>, RoomUid) {
     let shard = start_single_replica_leader().await;
-    timeout(PATIENCE, shard.leadership_changed.subscribe().wait_for(|()| shard.is_led_here())).await.unwrap().unwrap();
     let (project, room) = ("acme".parse().unwrap(), "lab".parse().unwrap());
     let create = CreateRoom { slot: Slot(7), project, room, metadata: BTreeMap::new(), annotations: BTreeMap::new() };
     let Outcome::RoomCreated { room, .. } = propose(&shard, Operation::CreateRoom(create)).await else { panic!() };
@@ -145,7 +158,7 @@ fn with_message_id(id: usize) -> ItemOptions {
 }
 
 fn has_timers(shard: &Shard) -> bool {
-    conclave_room::next_advance(shard.group_id(), &shard.tables()).unwrap().is_some()
+    conclave_room::next_advance(shard.id(), &shard.tables()).unwrap().is_some()
 }
 
 const DEDUPLICATION_WINDOW: Duration = Duration::from_millis(DEFAULT_DEDUPLICATION_WINDOW_MS);
@@ -162,7 +175,6 @@ async fn expiry_of_message_ids_costs_about_one_log_entry_a_second() {
     sleep(DEDUPLICATION_WINDOW + Duration::from_secs(2)).await;
     assert!(!has_timers(&shard));
     assert!(last_entry() - before <= 11, "{} entries", last_entry() - before);
-    shard.stop().await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -178,7 +190,6 @@ async fn more_ack_records_than_one_command_can_delete_are_deleted_without_a_paus
     propose(&shard, ack_of_first_batch).await;
     sleep(Duration::from_millis(ACK_RETENTION_MS + 1_500)).await;
     assert!(!has_timers(&shard));
-    shard.stop().await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -191,5 +202,4 @@ async fn new_timer_fires_on_time_although_the_leader_waits_for_a_later_one() {
     sleep(Duration::from_millis(520)).await;
     assert_eq!(shard.room_revision(room).unwrap(), revision.next(), "the item has expired");
     assert_eq!(*shard.signals.next_advance.borrow(), planned);
-    shard.stop().await;
 }

@@ -1,4 +1,5 @@
-//! Throttles client writes while the store is behind with flushes and compactions.
+//! Throttles client writes while the store is behind with flushes and compactions, or while they threaten to outrun a
+//! snapshot that the group is sending.
 //!
 //! A write's delay is proportional to the write's size, and grows as the store falls further behind. Heavy writers are
 //! slowed, small writes are barely affected, and the write rate settles at what the store can sustain. The throttle
@@ -7,7 +8,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use conclave_storage::Engine;
 use conclave_telemetry::instruments::HostInstruments;
 use tokio::time::{Instant, sleep};
 
@@ -28,7 +28,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(250);
 
 /// Delays client writes while the store is behind with flushes and compactions.
 pub struct WriteThrottle {
-    engine: Arc<dyn Engine>,
+    pressure: Box<dyn Fn() -> f64 + Send + Sync>,
     instruments: Arc<HostInstruments>,
 }
 
@@ -38,8 +38,11 @@ pub struct Overloaded {
 }
 
 impl WriteThrottle {
-    pub fn new(engine: Arc<dyn Engine>, instruments: Arc<HostInstruments>) -> Arc<WriteThrottle> {
-        Arc::new(WriteThrottle { engine, instruments })
+    pub fn new(
+        pressure: impl Fn() -> f64 + Send + Sync + 'static,
+        instruments: Arc<HostInstruments>,
+    ) -> Arc<WriteThrottle> {
+        Arc::new(WriteThrottle { pressure: Box::new(pressure), instruments })
     }
 
     /// Waits until the write has been delayed as long as the current pressure requires, or until it is refused.
@@ -62,7 +65,7 @@ impl WriteThrottle {
     }
 
     fn unary_delay(&self, bytes: usize) -> Duration {
-        let pressure = self.engine.pressure();
+        let pressure = (self.pressure)();
         let delay = throttle_delay(bytes, pressure);
         if pressure < 1.0 { delay.min(LONGEST_WAIT_BELOW_LIMIT) } else { delay }
     }
@@ -70,7 +73,7 @@ impl WriteThrottle {
     /// Returns how long the host should stop reading frames from a session that has just written `bytes`, so that the
     /// store can catch up.
     pub fn session_pause_after_write(&self, bytes: usize) -> Duration {
-        let pause = throttle_delay(bytes, self.engine.pressure()).min(LONGEST_SESSION_PAUSE);
+        let pause = throttle_delay(bytes, (self.pressure)()).min(LONGEST_SESSION_PAUSE);
         if !pause.is_zero() {
             self.instruments.writes_slowed.record_duration(pause);
         }
@@ -86,7 +89,7 @@ fn throttle_delay(bytes: usize, pressure: f64) -> Duration {
 
 #[cfg(test)]
 mod tests {
-    use conclave_storage::MemoryEngine;
+    use conclave_storage::{Engine, MemoryEngine};
 
     use super::*;
 
@@ -95,7 +98,8 @@ mod tests {
         for (first, later, expected) in [(110, 0, (true, 325)), (95, 95, (true, 500)), (110, 100, (false, 1_500))] {
             let engine = Arc::new(MemoryEngine::new());
             engine.set_pressure(first);
-            let (throttle, began) = (WriteThrottle::new(engine.clone(), Arc::default()), Instant::now());
+            let store = engine.clone();
+            let (throttle, began) = (WriteThrottle::new(move || store.pressure(), Arc::default()), Instant::now());
             let (admitted, ()) = tokio::join!(throttle.admit(400_000), async {
                 sleep(Duration::from_millis(310)).await;
                 engine.set_pressure(later);

@@ -39,7 +39,7 @@ pub struct RoomOnLeader<'a> {
 
 /// Opens the room's key-value state for reading from the snapshot `tables`. Fails if the room was deleted.
 pub fn view<'a>(at: RoomOnLeader<'_>, tables: &'a SnapshotTables) -> Result<StateView<'a, SnapshotTables>, Fault> {
-    let view = StateView::open(tables, at.shard.group_id(), at.room).map_err(broken)?;
+    let view = StateView::open(tables, at.shard.id(), at.room).map_err(broken)?;
     view.ok_or_else(|| faults::room_not_found(at.room_name))
 }
 
@@ -47,7 +47,7 @@ pub fn view<'a>(at: RoomOnLeader<'_>, tables: &'a SnapshotTables) -> Result<Stat
 /// a cursor beyond the room's revision, because the remedy is the same.
 pub fn check_revision_was_not_skipped(at: RoomOnLeader<'_>, after: Revision) -> Result<(), Fault> {
     if after == Revision(0)
-        || !skipped_revisions(&at.shard.tables(), at.shard.group_id(), at.room).map_err(broken)?.contains(after)
+        || !skipped_revisions(&at.shard.tables(), at.shard.id(), at.room).map_err(broken)?.contains(after)
     {
         return Ok(());
     }

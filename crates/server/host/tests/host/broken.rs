@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use conclave_storage::{Engine, EngineView, Family, KeyRange, WriteBatch};
-use conclave_types::GroupId;
+use conclave_types::ShardId;
 use tonic::Code;
 
 use crate::calls::{items, receive_request};
@@ -11,15 +11,15 @@ use crate::cluster::{Cluster, PATIENCE, THREE_HOSTS};
 
 const JOBS: &str = "rooms/lab/queues/jobs";
 const LEASE: Duration = Duration::from_secs(30);
-/// Byte offset of the record type in a storage key. The record type follows the Raft group (2 bytes), key class (1),
+/// Byte offset of the record type in a storage key. The record type follows the shard (2 bytes), key class (1),
 /// hash slot (2) and room number (8).
 const AFTER_ROOM: usize = 2 + 1 + 2 + 8;
 
 /// Waits until a host's replica stores queue items, then corrupts the records that hold them (packs of several items
 /// each). The test chooses these records because the host reads them from the store to deliver an item. The host would
 /// not notice the corruption of a record that it has cached.
-async fn corrupt_stored_items(cluster: &Cluster, host: usize, group: GroupId) {
-    let [high, low] = group.0.to_be_bytes();
+async fn corrupt_stored_items(cluster: &Cluster, host: usize, shard: ShardId) {
+    let [high, low] = shard.key_prefix();
     let rooms = KeyRange { from: vec![high, low, 0x02], to: vec![high, low, 0x03] };
     let is_pack = |key: &[u8]| key.get(AFTER_ROOM) == Some(&0x3e);
     let engine = cluster.engine(host);
@@ -60,7 +60,7 @@ async fn corrupt_follower_stops_and_reports_why_while_the_shard_keeps_serving() 
     let (leader, _, ada) = cluster.with_room("lab", "ada").await;
     let broken = (leader + 1) % 3;
     ada.send(items(JOBS, &["one"])).await.expect("served");
-    corrupt_stored_items(&cluster, broken, cluster.shard_of("lab").group()).await;
+    corrupt_stored_items(&cluster, broken, cluster.shard_of("lab")).await;
     let leased = ada.receive(receive_request(JOBS, Duration::ZERO, LEASE)).await.expect("two of three are enough");
     assert_eq!(leased.len(), 1);
     let reason = stopped_reason(&cluster, broken).await;
@@ -80,7 +80,7 @@ async fn corrupt_leader_is_replaced_by_another_replica() {
     let cluster = Cluster::start(THREE_HOSTS).await;
     let (leader, _, ada) = cluster.with_room("lab", "ada").await;
     ada.send(items(JOBS, &["before"])).await.expect("served");
-    corrupt_stored_items(&cluster, leader, cluster.shard_of("lab").group()).await;
+    corrupt_stored_items(&cluster, leader, cluster.shard_of("lab")).await;
     let unanswered = ada.receive(receive_request(JOBS, Duration::ZERO, LEASE)).await;
     assert!(unanswered.is_err(), "answered by what it could not apply: {unanswered:?}");
     stopped_reason(&cluster, leader).await;

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use conclave_auth::{AccessibleRooms, Claims, Rights, Role, RootKey};
 use conclave_cluster::{
-    ClusterOptions, ClusterTable, ClusterToken, DataFolder, FoundingOptions, LeaderHint, MetaClient, Origin,
-    ShardState, TableClient, TableWatch,
+    ClusterOptions, ClusterTable, ClusterToken, DataFolder, FoundingOptions, GroupState, LeaderHint, MetaClient,
+    MetaCommand, Origin, TableClient, TableWatch,
 };
 use conclave_host::{Blocking, Host, HostOptions, HostResources};
 use conclave_network::Network;
@@ -193,7 +193,7 @@ impl Cluster {
     pub async fn active(&self, host: usize) -> Arc<ClusterTable> {
         let table = self.running[host].as_ref().expect("a running host").host.table();
         wait_for_matching_cluster_table(table, |table| {
-            table.shards.iter().all(|shard| shard.state == ShardState::Active)
+            table.shards().all(|(_, shard)| shard.state == GroupState::Active)
         })
         .await
     }
@@ -224,6 +224,11 @@ impl Cluster {
         client.host_status(&self.seeds[host].address).await.expect("the host answers")
     }
 
+    /// Changes the cluster table, as an operator's command does.
+    pub async fn propose(&self, command: MetaCommand) {
+        MetaClient::new(cluster_token()).propose(&self.seeds[0].hosts, &command, PATIENCE).await.expect("accepted");
+    }
+
     /// Returns a host's copy of the cluster's table.
     pub fn table_of(&self, host: usize) -> Option<Arc<ClusterTable>> {
         self.running[host].as_ref().expect("a running host").host.table().borrow().clone()
@@ -237,7 +242,7 @@ impl Cluster {
     /// Returns a host's replica of the shard that holds `room`.
     pub fn group(&self, host: usize, room: &str) -> Group {
         let groups = self.running[host].as_ref().expect("a running host").host.groups();
-        groups.into_iter().find(|group| group.id() == self.shard_of(room).group()).expect("a replica")
+        groups.into_iter().find(|group| group.record().active.contains_key(&self.shard_of(room))).expect("a replica")
     }
 
     pub fn clock(&self, host: usize) -> &TestClock {

@@ -14,6 +14,7 @@ mod disk_reserve;
 mod documents;
 mod feeds;
 mod files;
+mod groups;
 mod leadership;
 mod messaging;
 mod presence;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use conclave_cluster::ClusterTable;
 use conclave_proto::internal::v1::{GetHostStatusResponse, ShardStatus};
 use conclave_proto::v1::SendItemsRequest;
-use conclave_types::{Epoch, GroupId};
+use conclave_types::{Epoch, ShardId};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -95,10 +95,10 @@ async fn rebuilt(cluster: &Cluster, host: usize, store: u32) -> Arc<ClusterTable
 }
 
 fn is_host_fully_rebuilt(table: &ClusterTable, statuses: &[GetHostStatusResponse], host: usize, store: u32) -> bool {
-    let groups = std::iter::once(GroupId::META).chain(table.shards().map(|(id, _)| id.group()));
-    let mut groups = groups.map(|group| {
+    let mut groups = table.groups().map(|group| {
         let listed: BTreeSet<u64> = table.members(group).map(|(member, _)| member.replica.0).collect();
-        let replicas: Vec<&ShardStatus> = statuses.iter().filter_map(|status| replica(status, group)).collect();
+        let replicas: Vec<&ShardStatus> =
+            statuses.iter().filter_map(|status| replica(status, table.shards_of(group).pop_first())).collect();
         let leader = replicas.iter().find(|replica| replica.leading);
         leader.is_some_and(|leader| {
             leader.voters.iter().copied().eq(listed.iter().copied()) && leader.learners.is_empty()
@@ -108,8 +108,8 @@ fn is_host_fully_rebuilt(table: &ClusterTable, statuses: &[GetHostStatusResponse
     node.store == store && statuses[host].store == store && groups.all(|rebuilt| rebuilt)
 }
 
-fn replica(status: &GetHostStatusResponse, group: GroupId) -> Option<&ShardStatus> {
-    match group.shard() {
+fn replica(status: &GetHostStatusResponse, shard: Option<ShardId>) -> Option<&ShardStatus> {
+    match shard {
         None => status.metadata.as_ref(),
         Some(shard) => status.shards.iter().find(|status| status.shard == u32::from(shard.0)),
     }
@@ -166,7 +166,7 @@ async fn the_host_that_led_the_metadata_group_is_rebuilt_like_any_other() {
     cluster.kill(lost).await;
     cluster.start_host(lost).await;
     let table = rebuilt(&cluster, lost, 2).await;
-    assert!(table.shards.iter().all(|shard| shard.epoch == Epoch(2)), "a restart replaces nothing");
+    assert!(table.shards().all(|(_, shard)| shard.epoch == Epoch(2)), "a restart replaces nothing");
     cluster.kill((lost + 1) % 3).await;
     writer.wait_for_more_writes(10).await;
     wait_for_metadata_group_leader(&cluster, &[lost, (lost + 2) % 3]).await;
@@ -197,7 +197,7 @@ async fn cluster_survives_losing_each_store_in_turn() {
         cluster.lose_store(lost).await;
         cluster.start_host(lost).await;
         let table = rebuilt(&cluster, lost, store).await;
-        assert!(table.shards.iter().all(|shard| shard.epoch == Epoch(epoch)));
+        assert!(table.shards().all(|(_, shard)| shard.epoch == Epoch(epoch)));
     }
     writer.wait_for_more_writes(10).await;
     let written = writer.end().await;

@@ -4,6 +4,7 @@ use conclave_auth::ResumeToken;
 use conclave_proto::v1::client_frame::Body as Asked;
 use conclave_proto::v1::server_frame::Body;
 use conclave_proto::v1::{self, ErrorReason, Hello};
+use conclave_raft::{Section, encode_sections};
 use conclave_room::operation::AttachSession;
 use conclave_room::{Command, Operation, Origin};
 use conclave_room_wire::log::encode_batch;
@@ -121,7 +122,10 @@ async fn stream_fenced_by_a_resume_that_nobody_waits_for_ends_with_a_retryable_e
         unacknowledged: true,
     });
     let command = Command { origin: Origin::Call { participant: token.participant }, operation };
-    cluster.group(0, "lab").propose(encode_batch(token.issued, &[command]), None).await.unwrap();
+    let group = cluster.group(0, "lab");
+    let holding = group.record().holdings().find(|holding| holding.shard == cluster.shard_of("lab")).unwrap();
+    let section = Section { holding, payload: encode_batch(token.issued, &[command]) };
+    group.propose(encode_sections(group.id(), vec![section]), None).await.unwrap();
 
     assert_eq!(second.end().await, ErrorReason::NoLeader);
     let mut third = ada.resume("lab", second.token(), 1).await.unwrap();

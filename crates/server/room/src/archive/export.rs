@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use conclave_types::file::FILE_PART_BYTES;
-use conclave_types::{ContentId, DocumentPath, FilePath, GroupId, Revision, RoomUid};
+use conclave_types::{ContentId, DocumentPath, FilePath, Revision, RoomUid, ShardId};
 
 use super::{Archived, ArchivedMessage, RoomSettings};
 use crate::codec::{Record, damaged};
@@ -65,8 +65,8 @@ pub struct Cursor {
 pub(super) type Step = (Vec<Exported>, Option<u64>);
 
 impl Cursor {
-    pub fn new(group: GroupId, room: RoomUid) -> Cursor {
-        Cursor { keys: Keys::new(group), room, tag: 0, from: Vec::new(), position: 0 }
+    pub fn new(shard: ShardId, room: RoomUid) -> Cursor {
+        Cursor { keys: Keys::new(shard), room, tag: 0, from: Vec::new(), position: 0 }
     }
 
     /// Returns the next data, which may be empty, or `None` at the end.
@@ -99,7 +99,7 @@ impl Cursor {
             }
             Tag::SecretDescription => {
                 let name = self.keys.parse_secret_name(key)?;
-                let secret = read::secret(reads, self.keys.group(), self.room, &name)?;
+                let secret = read::secret(reads, self.keys.shard_id(), self.room, &name)?;
                 secret.map(|(description, value)| Archived::Secret(name, description, value))
             }
             Tag::MessageIdRecord => self.message_id(reads, key, value)?,
@@ -126,7 +126,7 @@ impl Cursor {
     }
 
     fn settings(&self, reads: &dyn TableReads) -> Result<Archived, TableError> {
-        let room = read::room(reads, self.keys.group(), self.room)?.ok_or_else(|| damaged("room", "missing"))?;
+        let room = read::room(reads, self.keys.shard_id(), self.room)?.ok_or_else(|| damaged("room", "missing"))?;
         let log: MessageLogSummary = load(reads, &self.keys.message_log(self.room))?.unwrap_or_default();
         let state: StateHeader = load(reads, &self.keys.state_header(self.room))?.unwrap_or_default();
         let keys: RoomKeyCounts = load(reads, &self.keys.key_of_room_key_counts(self.room))?.unwrap_or_default();
@@ -148,12 +148,12 @@ impl Cursor {
     fn document(&self, reads: &dyn TableReads, key: &[u8], value: Bytes) -> Result<Step, TableError> {
         let DocumentMetadata { path, create_time, update_time, .. } = DocumentMetadata::decode(value)?;
         let number = self.keys.parse_document_number(key)?;
-        let versions = read::document_versions(reads, self.keys.group(), self.room, number)?;
+        let versions = read::document_versions(reads, self.keys.shard_id(), self.room, number)?;
         let (revision, record, next) = match versions.into_iter().nth(self.position as usize) {
             Some(version) => (version.version, Archived::Version(path.clone(), version), Some(self.position + 1)),
             None => (Revision(u64::MAX), Archived::Document { path: path.clone(), create_time, update_time }, None),
         };
-        let content = read::document_content_at_version(reads, self.keys.group(), self.room, number, revision)?;
+        let content = read::document_content_at_version(reads, self.keys.shard_id(), self.room, number, revision)?;
         Ok((vec![Exported::Content(path, content), Exported::Record(record)], next))
     }
 
@@ -161,7 +161,8 @@ impl Cursor {
     fn file(&self, reads: &dyn TableReads, key: &[u8], value: Bytes) -> Result<Step, TableError> {
         let path = self.keys.parse_file_path(key)?;
         let mut file = File::decode(value)?;
-        let view = FilesView::open(reads, self.keys.group(), self.room)?.ok_or_else(|| damaged("room", "missing"))?;
+        let view =
+            FilesView::open(reads, self.keys.shard_id(), self.room)?.ok_or_else(|| damaged("room", "missing"))?;
         let offset = self.position;
         let mut parts = view.parts(&file.content, offset..offset + PIECE_BYTES)?;
         let is_small = file.content.home == Home::Embedded && file.content.size_bytes <= FILE_PART_BYTES.into();

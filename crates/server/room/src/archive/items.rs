@@ -43,7 +43,7 @@ impl Cursor {
                 end = Some(number);
                 break;
             }
-            items.extend(read::item(reads, self.keys.group(), self.room, &name, number)?);
+            items.extend(read::item(reads, self.keys.shard_id(), self.room, &name, number)?);
         }
         items.sort_by_key(|item| item.number);
         let record = |item| Exported::Record(Archived::Item(name.clone(), Box::new(item)));

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use conclave_types::{ContentId, FilePath, GroupId, RoomUid};
+use conclave_types::{ContentId, FilePath, RoomUid, ShardId};
 
 use crate::codec::Record;
 use crate::keys::{Keys, Tag};
@@ -19,17 +19,17 @@ pub struct NeededObject {
 }
 
 /// Returns the keys of the files whose paths start with `prefix`.
-pub fn file_range(group: GroupId, room: RoomUid, prefix: &str) -> Range<Vec<u8>> {
-    Keys::new(group).files_under(room, prefix)
+pub fn file_range(shard: ShardId, room: RoomUid, prefix: &str) -> Range<Vec<u8>> {
+    Keys::new(shard).files_under(room, prefix)
 }
 
 /// Decodes a record in a [`file_range`].
-pub fn file(group: GroupId, key: &[u8], value: Bytes) -> Result<(FilePath, File), TableError> {
-    Ok((Keys::new(group).parse_file_path(key)?, File::decode(value)?))
+pub fn file(shard: ShardId, key: &[u8], value: Bytes) -> Result<(FilePath, File), TableError> {
+    Ok((Keys::new(shard).parse_file_path(key)?, File::decode(value)?))
 }
 
-pub fn part_range(group: GroupId, room: RoomUid, id: ContentId) -> Range<Vec<u8>> {
-    let keys = Keys::new(group);
+pub fn part_range(shard: ShardId, room: RoomUid, id: ContentId) -> Range<Vec<u8>> {
+    let keys = Keys::new(shard);
     keys.file_part(room, id, 0)..keys.file_part(room, id, u64::MAX)
 }
 
@@ -39,22 +39,22 @@ pub fn part(value: Bytes) -> Result<FilePart, TableError> {
 }
 
 /// Returns the content to which a key belongs, if it is the key of a part.
-pub fn content_of(group: GroupId, key: &[u8]) -> Option<ContentId> {
-    let (_, rest) = Keys::new(group).split_room_data_key(key).ok().filter(|(tag, _)| *tag == Tag::FilePart as u8)?;
+pub fn content_of(shard: ShardId, key: &[u8]) -> Option<ContentId> {
+    let (_, rest) = Keys::new(shard).split_room_data_key(key).ok().filter(|(tag, _)| *tag == Tag::FilePart as u8)?;
     Some(ContentId(u64::from_be_bytes(*rest.first_chunk()?)))
 }
 
 /// Returns the objects of a room's files and uploads.
-pub fn needed_objects(reads: &dyn TableReads, group: GroupId, room: RoomUid) -> Result<Vec<NeededObject>, TableError> {
+pub fn needed_objects(reads: &dyn TableReads, shard: ShardId, room: RoomUid) -> Result<Vec<NeededObject>, TableError> {
     let mut needed = Vec::new();
-    let Some(view) = read::FilesView::open(reads, group, room)? else { return Ok(needed) };
+    let Some(view) = read::FilesView::open(reads, shard, room)? else { return Ok(needed) };
     if view.header()?.object_bytes == 0 {
         return Ok(needed);
     }
-    let range = file_range(group, room, "");
+    let range = file_range(shard, room, "");
     let files = reads.scan(&range.start, &range.end).map(|pair| {
         let (key, value) = pair?;
-        file(group, &key, value).map(|(path, file)| (path, file.content))
+        file(shard, &key, value).map(|(path, file)| (path, file.content))
     });
     let uploads = view.uploads(ContentId(0), usize::MAX)?;
     for found in files.chain(uploads.into_iter().map(|Upload { path, received, .. }| Ok((path, received)))) {
@@ -62,7 +62,7 @@ pub fn needed_objects(reads: &dyn TableReads, group: GroupId, room: RoomUid) -> 
         if content.home == Home::Embedded {
             continue;
         }
-        let range = part_range(group, room, content.id);
+        let range = part_range(shard, room, content.id);
         for pair in reads.scan(&range.start, &range.end) {
             if let PartBody::Object { name, size_bytes } = part(pair?.1)?.body {
                 let key = format!("{}/{name}", object_prefix(room, content.id));

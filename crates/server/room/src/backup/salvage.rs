@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
-use conclave_types::{ContentId, GroupId, RoomNumber, RoomUid, Slot, Timestamp};
+use conclave_types::{ContentId, RoomNumber, RoomUid, ShardId, Slot, Timestamp};
 
 use super::files::{file_range, part_range};
 use crate::codec::Record;
@@ -18,8 +18,8 @@ use crate::state::ShardHeader;
 use crate::{Backlog, File, FilesHeader, TableError, TableReads, Upload, Writes};
 
 /// Removes the names and timers of rooms whose [own keys](super::own_ranges) are deleted.
-pub fn forget_rooms(reads: &dyn TableReads, group: GroupId, lost: &BTreeSet<RoomUid>) -> Result<Writes, TableError> {
-    let keys = Keys::new(group);
+pub fn forget_rooms(reads: &dyn TableReads, shard: ShardId, lost: &BTreeSet<RoomUid>) -> Result<Writes, TableError> {
+    let keys = Keys::new(shard);
     let mut writes = Writes::new();
     for pair in reads.scan(&keys.prefix_of_rooms_in_slot(Slot(0)), &keys.room_directory_end_key()) {
         let (key, value) = pair?;
@@ -45,19 +45,19 @@ pub fn forget_rooms(reads: &dyn TableReads, group: GroupId, lost: &BTreeSet<Room
 /// Removes the files, uploads and former versions whose content has lost parts.
 pub fn forget_content(
     reads: &dyn TableReads,
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     lost: &RangeInclusive<ContentId>,
 ) -> Result<Writes, TableError> {
-    let keys = Keys::new(group);
+    let keys = Keys::new(shard);
     let mut writes = Writes::new();
-    if crate::read::revision(reads, group, room)?.is_none() {
+    if crate::read::revision(reads, shard, room)?.is_none() {
         return Ok(writes);
     }
     let mut header = FilesHeader::load(reads, &keys, room)?;
     // The records of files, uploads and former versions are adjacent.
     for pair in
-        reads.scan(&file_range(group, room, "").start, &keys.room_key_range_with_tag(room, Tag::RetiredContent).end)
+        reads.scan(&file_range(shard, room, "").start, &keys.room_key_range_with_tag(room, Tag::RetiredContent).end)
     {
         let (key, value) = pair?;
         let (tag, _) = keys.split_room_data_key(&key)?;
@@ -83,7 +83,7 @@ pub fn forget_content(
             writes.push((key.into(), Some(Retired { version: None, ..Retired::decode(value)? }.encode())));
         }
     }
-    for pair in reads.scan(&part_range(group, room, *lost.start()).start, &part_range(group, room, *lost.end()).end) {
+    for pair in reads.scan(&part_range(shard, room, *lost.start()).start, &part_range(shard, room, *lost.end()).end) {
         writes.push((pair?.0.into(), None));
     }
     writes.push((keys.files_header(room), Some(header.encode())));
@@ -91,18 +91,18 @@ pub fn forget_content(
 }
 
 /// Computes the shard's totals from its rooms.
-pub fn recount(reads: &dyn TableReads, group: GroupId) -> Result<Writes, TableError> {
-    let keys = Keys::new(group);
-    let mut shard = ShardHeader { backlog: Backlog::NONE, ..ShardHeader::load(reads, &keys)? };
+pub fn recount(reads: &dyn TableReads, shard: ShardId) -> Result<Writes, TableError> {
+    let keys = Keys::new(shard);
+    let mut header = ShardHeader { backlog: Backlog::NONE, ..ShardHeader::load(reads, &keys)? };
     let mut file_bytes = 0;
-    for room in super::rooms(reads, group)? {
+    for room in super::rooms(reads, shard)? {
         let files = FilesHeader::load(reads, &keys, room)?;
         file_bytes += files.embedded_bytes + files.retired_bytes;
         let queues = keys.queue_headers_key_range(room);
         for pair in reads.scan(&queues.start, &queues.end) {
-            shard.backlog = shard.backlog.after(Backlog::NONE, Backlog::of(&QueueHeader::decode(pair?.1)?));
+            header.backlog = header.backlog.after(Backlog::NONE, Backlog::of(&QueueHeader::decode(pair?.1)?));
         }
     }
     let file_bytes = (file_bytes > 0).then(|| ShardFileBytes(file_bytes).encode());
-    Ok(vec![(keys.shard(), Some(shard.encode())), (keys.shard_file_bytes(), file_bytes)])
+    Ok(vec![(keys.shard(), Some(header.encode())), (keys.shard_file_bytes(), file_bytes)])
 }

@@ -96,7 +96,7 @@ impl Record for StoredCommitsSummary {
 
 #[cfg(test)]
 mod tests {
-    use conclave_types::{GroupId, RoomNumber, Slot};
+    use conclave_types::{RoomNumber, ShardId, Slot};
 
     use super::*;
     use crate::Warm;
@@ -116,7 +116,7 @@ mod tests {
     #[test]
     fn only_the_newest_commit_revision_ranges_are_kept_when_a_room_exceeds_the_limit() {
         let (tables, room, limit) = (MemoryTables::default(), RoomUid { slot: Slot(1), number: RoomNumber(1) }, 10);
-        let mut state = State::new(GroupId(1), &tables, Warm::default()).unwrap();
+        let mut state = State::new(ShardId(0), &tables, Warm::default()).unwrap();
         let span = |number: u64| CommitSpan { first: Revision(3 * number), last: Revision(3 * number + 1) };
         let commits = limit + 2 * TRIM_STEP;
         (1..=commits).for_each(|number| record(&mut state, room, span(number), limit).unwrap());

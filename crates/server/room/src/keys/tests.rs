@@ -5,7 +5,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-const KEYS: Keys = Keys { group: GroupId(3) };
+const KEYS: Keys = Keys { shard: ShardId(2) };
 
 fn uid() -> impl Strategy<Value = RoomUid> {
     (0..16_384u16, any::<u64>()).prop_map(|(slot, number)| RoomUid { slot: Slot(slot), number: RoomNumber(number) })

@@ -79,7 +79,8 @@ pub(super) fn keep(
     let Some((last, _)) = known.iter().rev().find(|(version, _)| (from..upto).contains(version)) else {
         return Ok(Writes::new());
     };
-    let mut past = VersionArchive { base: compacted_document(reads, keys.group(), room, number)?, updates: Vec::new() };
+    let mut past =
+        VersionArchive { base: compacted_document(reads, keys.shard_id(), room, number)?, updates: Vec::new() };
     let range = keys.key_range_of_later_updates(room, number, from);
     for pair in reads.scan(&range.start, &range.end) {
         let (key, value) = pair?;

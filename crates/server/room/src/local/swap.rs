@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
-use conclave_types::{DocumentNumber, GroupId, Revision, RoomUid};
+use conclave_types::{DocumentNumber, Revision, RoomUid, ShardId};
 
 use super::{BaseLocation, CHUNK_BYTES, DocumentCompactionState, UpdateRecord, past};
 use crate::codec::Record;
@@ -32,7 +32,7 @@ pub struct CompactionPlan {
 /// The state of the document for which a [`CompactionPlan`] was made.
 #[derive(Debug)]
 pub struct CompactionPrecondition {
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     number: DocumentNumber,
     header: Option<DocumentCompactionState>,
@@ -41,7 +41,7 @@ pub struct CompactionPrecondition {
 impl CompactionPrecondition {
     /// Returns false if the document was deleted, or another compaction has finished first.
     pub fn holds(&self, reads: &dyn TableReads) -> Result<bool, TableError> {
-        let keys = Keys::new(self.group);
+        let keys = Keys::new(self.shard);
         let exists = reads.get(&keys.document_header_key(self.room, self.number))?.is_some();
         Ok(exists && load(reads, &keys.local_header(self.room, self.number))? == self.header)
     }
@@ -59,13 +59,13 @@ impl CompactionPrecondition {
 /// higher than the document's revision.
 pub fn plan_compaction(
     reads: &dyn TableReads,
-    group: GroupId,
+    shard: ShardId,
     (room, number): (RoomUid, DocumentNumber),
     base: &Bytes,
     upto: Revision,
     step_bytes: usize,
 ) -> Result<Option<CompactionPlan>, TableError> {
-    let keys = Keys::new(group);
+    let keys = Keys::new(shard);
     let Some(document) = load::<DocumentMetadata>(reads, &keys.document_header_key(room, number))? else {
         return Ok(None);
     };
@@ -106,7 +106,7 @@ pub fn plan_compaction(
         last.extend(content);
     }
     steps.push(last.into_iter().collect());
-    Ok(Some(CompactionPlan { steps, precondition: CompactionPrecondition { group, room, number, header: present } }))
+    Ok(Some(CompactionPlan { steps, precondition: CompactionPrecondition { shard, room, number, header: present } }))
 }
 
 /// Returns the deletions of all data that a document no longer needs once its base at revision `replaced` is replaced.

@@ -5,7 +5,7 @@
 //! list of pending deletions. So the sweep also works on a replica that was offline during a deletion, or that crashed
 //! partway through a sweep.
 
-use conclave_types::{DocumentNumber, GroupId, RoomUid};
+use conclave_types::{DocumentNumber, RoomUid, ShardId};
 
 use super::past;
 use crate::keys::Keys;
@@ -23,11 +23,11 @@ pub struct LocalDataCleanupCursor {
 /// `None` once all documents were checked. One call checks at most `limit` documents and deletes at most `limit` keys.
 pub fn sweep(
     reads: &dyn TableReads,
-    group: GroupId,
+    shard: ShardId,
     after: Option<LocalDataCleanupCursor>,
     limit: usize,
 ) -> Result<(Writes, Option<LocalDataCleanupCursor>), TableError> {
-    let keys = Keys::new(group);
+    let keys = Keys::new(shard);
     let (all, limit) = (keys.all_replica_local_keys(), limit.max(1));
     let mut from = after.map_or(all.start, |cursor| keys.local_document_key_prefix(cursor.room, cursor.document));
     let (mut writes, mut looked_at) = (Writes::new(), 0);
@@ -39,7 +39,7 @@ pub fn sweep(
         }
         looked_at += 1;
         let end = keys.end_of_local_document_keys(room, document);
-        if is_document_or_room_deleted(reads, group, room, document)? {
+        if is_document_or_room_deleted(reads, shard, room, document)? {
             for pair in reads.scan(&key, &end) {
                 let (key, _) = pair?;
                 if writes.len() >= limit {
@@ -56,10 +56,10 @@ pub fn sweep(
 
 fn is_document_or_room_deleted(
     reads: &dyn TableReads,
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     document: DocumentNumber,
 ) -> Result<bool, TableError> {
-    let header = reads.get(&Keys::new(group).document_header_key(room, document))?;
-    Ok(header.is_none() || read::revision(reads, group, room)?.is_none())
+    let header = reads.get(&Keys::new(shard).document_header_key(room, document))?;
+    Ok(header.is_none() || read::revision(reads, shard, room)?.is_none())
 }

@@ -1,6 +1,6 @@
 //! Finds the commit to which a revision belongs.
 
-use conclave_types::{GroupId, Revision, RoomUid};
+use conclave_types::{Revision, RoomUid, ShardId};
 
 use crate::commit::spans::{self, StoredCommitsSummary};
 use crate::keys::Keys;
@@ -11,11 +11,11 @@ use crate::{CommitSpan, TableError, TableReads};
 /// `revision` or starts after it.
 pub fn first_commit_ending_at_or_after(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     revision: Revision,
 ) -> Result<Option<CommitSpan>, TableError> {
-    let keys = Keys::new(group);
+    let keys = Keys::new(shard);
     let Some(summary) = load::<StoredCommitsSummary>(reads, &keys.commit_summary_key(room))? else { return Ok(None) };
     // The commit records up to `trimmed_to` have been deleted. Start the scan after them, to avoid reading their
     // RocksDB tombstones.

@@ -3,7 +3,7 @@
 
 use bytes::{Bytes, BytesMut};
 use conclave_types::{
-    Clocks, DocumentNumber, DocumentPath, GroupId, ParticipantName, Revision, RoomUid, SessionId, Timestamp,
+    Clocks, DocumentNumber, DocumentPath, ParticipantName, Revision, RoomUid, SessionId, ShardId, Timestamp,
     UpdateClocks, YjsClient,
 };
 
@@ -64,11 +64,11 @@ pub struct StoredDocumentChange {
 /// The document at a path, if there is one.
 pub fn document(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     path: &DocumentPath,
 ) -> Result<Option<DocumentView>, TableError> {
-    let keys = Keys::new(group);
+    let keys = Keys::new(shard);
     let number: Option<DocumentNumber> = load(reads, &keys.document_path_index_key(room, path))?;
     let Some(number) = number else { return Ok(None) };
     let header = named(reads, &keys, room, &keys.document_header_key(room, number))?;
@@ -78,35 +78,35 @@ pub fn document(
 /// Returns the document with this number, or `None` if it was deleted.
 pub fn document_by_number(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     number: DocumentNumber,
 ) -> Result<Option<DocumentView>, TableError> {
-    let header: Option<DocumentMetadata> = load(reads, &Keys::new(group).document_header_key(room, number))?;
+    let header: Option<DocumentMetadata> = load(reads, &Keys::new(shard).document_header_key(room, number))?;
     Ok(header.map(|header| DocumentView::of(number, header)))
 }
 
 /// Returns up to `limit` documents of a room in path order, starting after the path `after`.
 pub fn list_documents(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     after: Option<DocumentPath>,
     limit: usize,
 ) -> Result<Vec<DocumentView>, TableError> {
-    list_documents_under(reads, group, room, "", after, limit)
+    list_documents_under(reads, shard, room, "", after, limit)
 }
 
 /// Like [`list_documents`], for the paths that start with `prefix`.
 pub fn list_documents_under(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     prefix: &str,
     after: Option<DocumentPath>,
     limit: usize,
 ) -> Result<Vec<DocumentView>, TableError> {
-    let keys = Keys::new(group);
+    let keys = Keys::new(shard);
     let all = keys.documents_under(room, prefix);
     let from = after.as_ref().map(|path| keys.document_path_index_key(room, path)).unwrap_or_default();
     let from = from.clamp(all.start, all.end.clone());
@@ -129,11 +129,11 @@ pub fn list_documents_under(
 /// all documents of the room.
 pub fn documents_changed_after_revision(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     after: Revision,
 ) -> Result<Vec<DocumentView>, TableError> {
-    let keys = Keys::new(group);
+    let keys = Keys::new(shard);
     let headers = keys.document_header_key_range(room);
     let mut changed = Vec::new();
     for pair in reads.scan(&headers.start, &headers.end) {
@@ -150,11 +150,11 @@ pub fn documents_changed_after_revision(
 /// Returns a document's state vector: the clock of each Yjs client.
 pub fn document_clocks(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     number: DocumentNumber,
 ) -> Result<Clocks, TableError> {
-    let range = Keys::new(group).document_clocks(room, number);
+    let range = Keys::new(shard).document_clocks(room, number);
     let clocks = reads.scan(&range.start, &range.end).map(|pair| {
         let (key, value) = pair?;
         Ok((Keys::parse_yjs_client_id_from_clock_key(&key)?, YjsClientClock::decode(value)?.0))
@@ -165,12 +165,12 @@ pub fn document_clocks(
 /// Returns a document's clock for one Yjs client, or 0 for an unknown client.
 pub fn document_clock(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     number: DocumentNumber,
     client: YjsClient,
 ) -> Result<u64, TableError> {
-    let clock: Option<YjsClientClock> = load(reads, &Keys::new(group).document_clock(room, number, client))?;
+    let clock: Option<YjsClientClock> = load(reads, &Keys::new(shard).document_clock(room, number, client))?;
     Ok(clock.map_or(0, |clock| clock.0))
 }
 
@@ -180,16 +180,16 @@ pub fn document_clock(
 /// do not identify a document.
 pub fn is_copy_of_former_document(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     path: &DocumentPath,
     copy: &Clocks,
 ) -> Result<bool, TableError> {
-    let keys = Keys::new(group);
+    let keys = Keys::new(shard);
     let clients = || copy.range(FIRST_IDENTIFYING_CLIENT..).map(|(client, _)| *client);
     if let Some(number) = load(reads, &keys.document_path_index_key(room, path))? {
         for client in clients() {
-            if document_clock(reads, group, room, number, client)? > 0 {
+            if document_clock(reads, shard, room, number, client)? > 0 {
                 return Ok(false);
             }
         }
@@ -211,12 +211,12 @@ pub fn is_copy_of_former_document(
 /// are no longer in that history.
 pub fn watched_document_was_replaced(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     path: &DocumentPath,
     up_to: Revision,
 ) -> Result<bool, TableError> {
-    let (keys, present) = (Keys::new(group), document(reads, group, room, path)?);
+    let (keys, present) = (Keys::new(shard), document(reads, shard, room, path)?);
     // A document's revision changes on every rename. So if the revision is at most `up_to`, the document has not been
     // renamed since then, and was already at this path at `up_to`.
     if present.as_ref().is_some_and(|present| present.revision <= up_to) {
@@ -226,7 +226,7 @@ pub fn watched_document_was_replaced(
         return Ok(false);
     }
     let Some(present) = present.filter(|present| present.create_revision <= up_to) else { return Ok(true) };
-    let remembered_from = up_to.max(newest_trimmed_document_change_revision(reads, group, room)?);
+    let remembered_from = up_to.max(newest_trimmed_document_change_revision(reads, shard, room)?);
     let range = keys.later_path_changes_key_range(room, remembered_from);
     for pair in reads.scan(&range.start, &range.end) {
         let ChangeRecord { document, change, .. } = ChangeRecord::decode(pair?.1)?;
@@ -264,14 +264,14 @@ fn records_of_documents_formerly_at_path<'a>(
 /// have removed the updates up to that revision. If `after` is below `kept_from`, the result may therefore have a gap.
 pub fn document_updates(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     number: DocumentNumber,
     after: Revision,
     limit: usize,
     max_bytes: usize,
 ) -> Result<Vec<StoredUpdate>, TableError> {
-    let range = Keys::new(group).key_range_of_later_updates(room, number, after);
+    let range = Keys::new(shard).key_range_of_later_updates(room, number, after);
     let (mut updates, mut read) = (Vec::new(), 0usize);
     for pair in reads.scan(&range.start, &range.end).take(limit.max(1)) {
         let (key, value) = pair?;
@@ -295,26 +295,26 @@ pub fn document_updates(
 /// Returns this replica's record of a document's last compaction, or `None` before the first compaction.
 pub fn local_header(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     number: DocumentNumber,
 ) -> Result<Option<DocumentCompactionState>, TableError> {
-    load(reads, &Keys::new(group).local_header(room, number))
+    load(reads, &Keys::new(shard).local_header(room, number))
 }
 
 /// Returns the single Yjs update into which compaction merged a document's older updates, or `None` before the first
 /// document compaction.
 pub fn compacted_document(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     number: DocumentNumber,
 ) -> Result<Option<Bytes>, TableError> {
-    let Some(header) = local_header(reads, group, room, number)? else { return Ok(None) };
+    let Some(header) = local_header(reads, shard, room, number)? else { return Ok(None) };
     // Any other chunks of the document belong to a compaction that has not finished.
     let chunks = u32::try_from(header.base_bytes.div_ceil(CHUNK_BYTES as u64)).unwrap_or(u32::MAX);
     let first = header.location.first_chunk();
-    let key = |index| Keys::new(group).compacted_document_chunk_key(room, number, index);
+    let key = |index| Keys::new(shard).compacted_document_chunk_key(room, number, index);
     let mut base = BytesMut::new();
     for pair in reads.scan(&key(first), &key(first.saturating_add(chunks))) {
         base.extend_from_slice(&pair?.1);
@@ -329,13 +329,13 @@ pub fn compacted_document(
 /// revision that [`newest_trimmed_document_change_revision`] returns are no longer stored.
 pub fn document_changes(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     after: Revision,
     limit: usize,
 ) -> Result<Vec<StoredDocumentChange>, TableError> {
-    let after = after.max(newest_trimmed_document_change_revision(reads, group, room)?);
-    let range = Keys::new(group).later_path_changes_key_range(room, after);
+    let after = after.max(newest_trimmed_document_change_revision(reads, shard, room)?);
+    let range = Keys::new(shard).later_path_changes_key_range(room, after);
     let changes = reads.scan(&range.start, &range.end).take(limit).map(|pair| {
         let (key, value) = pair?;
         let ChangeRecord { time, participant, session, document, change } = ChangeRecord::decode(value)?;
@@ -349,9 +349,9 @@ pub fn document_changes(
 /// history. Returns 0 if the room has dropped none.
 pub fn newest_trimmed_document_change_revision(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
 ) -> Result<Revision, TableError> {
-    let changes: Option<PathChangeSummary> = load(reads, &Keys::new(group).document_changes(room))?;
+    let changes: Option<PathChangeSummary> = load(reads, &Keys::new(shard).document_changes(room))?;
     Ok(changes.unwrap_or_default().trimmed_to)
 }

@@ -3,7 +3,7 @@
 //! An entry counts as absent from its expiry time on, even if it is still stored. The current time is the highest
 //! timestamp of any applied log entry.
 
-use conclave_types::{EntryKey, GroupId, KeyPrefix, KeySelector, ParticipantName, Revision, RoomUid, Timestamp};
+use conclave_types::{EntryKey, KeyPrefix, KeySelector, ParticipantName, Revision, RoomUid, ShardId, Timestamp};
 
 use super::{clock, revision};
 use crate::codec::Record;
@@ -61,8 +61,8 @@ pub struct ChangePage {
 
 impl<'a, R: TableReads + ?Sized> StateView<'a, R> {
     /// Opens a view of a room's key-value state. Returns `None` if the room does not exist or is being deleted.
-    pub fn open(reads: &'a R, group: GroupId, room: RoomUid) -> Result<Option<Self>, TableError> {
-        Ok(revision(reads, group, room)?.map(|revision| StateView { reads, keys: Keys::new(group), room, revision }))
+    pub fn open(reads: &'a R, shard: ShardId, room: RoomUid) -> Result<Option<Self>, TableError> {
+        Ok(revision(reads, shard, room)?.map(|revision| StateView { reads, keys: Keys::new(shard), room, revision }))
     }
 
     pub fn header(&self) -> Result<StateHeader, TableError> {
@@ -76,7 +76,7 @@ impl<'a, R: TableReads + ?Sized> StateView<'a, R> {
     }
 
     pub fn clock(&self) -> Result<Timestamp, TableError> {
-        clock(self.reads, self.keys.group())
+        clock(self.reads, self.keys.shard_id())
     }
 
     pub fn entry(&self, key: &EntryKey) -> Result<Option<Entry>, TableError> {

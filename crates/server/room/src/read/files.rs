@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use conclave_types::{ContentId, FilePath, GroupId, KeySelector, Revision, RoomUid, Timestamp};
+use conclave_types::{ContentId, FilePath, KeySelector, Revision, RoomUid, ShardId, Timestamp};
 
 use super::{ReadLimits, revision};
 use crate::codec::{Record, damaged};
@@ -54,14 +54,14 @@ pub struct FilePage {
 }
 
 /// Returns the size of the content that is embedded in a shard.
-pub fn shard_file_bytes(reads: &(impl TableReads + ?Sized), group: GroupId) -> Result<u64, TableError> {
-    Ok(ShardFileBytes::load(reads, &Keys::new(group))?.0)
+pub fn shard_file_bytes(reads: &(impl TableReads + ?Sized), shard: ShardId) -> Result<u64, TableError> {
+    Ok(ShardFileBytes::load(reads, &Keys::new(shard))?.0)
 }
 
 impl<'a> FilesView<'a> {
     /// Returns `None` if the room does not exist or is being deleted.
-    pub fn open(reads: &'a dyn TableReads, group: GroupId, room: RoomUid) -> Result<Option<Self>, TableError> {
-        Ok(revision(reads, group, room)?.map(|revision| FilesView { reads, keys: Keys::new(group), room, revision }))
+    pub fn open(reads: &'a dyn TableReads, shard: ShardId, room: RoomUid) -> Result<Option<Self>, TableError> {
+        Ok(revision(reads, shard, room)?.map(|revision| FilesView { reads, keys: Keys::new(shard), room, revision }))
     }
 
     pub fn header(&self) -> Result<FilesHeader, TableError> {

@@ -7,7 +7,7 @@
 use std::collections::{BinaryHeap, VecDeque};
 
 use bytes::Bytes;
-use conclave_types::{DocumentNumber, DocumentPath, GroupId, ParticipantName, Revision, RoomUid, Timestamp};
+use conclave_types::{DocumentNumber, DocumentPath, ParticipantName, Revision, RoomUid, ShardId, Timestamp};
 
 use super::{
     RecordedEntryChange, documents_changed_after_revision, first_commit_ending_at_or_after, local_header, message_log,
@@ -31,7 +31,7 @@ const CHUNK_BYTES: usize = 256 << 10;
 #[derive(Clone, Copy)]
 pub struct History<'a> {
     pub reads: &'a dyn ReverseReads,
-    pub group: GroupId,
+    pub shard: ShardId,
     pub room: RoomUid,
 }
 
@@ -113,7 +113,7 @@ impl EventLog {
 
 impl<'a> History<'a> {
     pub fn message_log(&self) -> Result<EventLog, TableError> {
-        Ok(EventLog::new(LogKind::Messages, message_log(self.reads, self.group, self.room)?.trimmed_to))
+        Ok(EventLog::new(LogKind::Messages, message_log(self.reads, self.shard, self.room)?.trimmed_to))
     }
 
     pub fn entry_log(&self) -> Result<EventLog, TableError> {
@@ -132,12 +132,12 @@ impl<'a> History<'a> {
         after: Revision,
         is_wanted: &dyn Fn(&DocumentPath) -> bool,
     ) -> Result<Vec<EventLog>, TableError> {
-        let History { reads, group, room } = *self;
-        let trimmed_to = newest_trimmed_document_change_revision(reads, group, room)?;
+        let History { reads, shard, room } = *self;
+        let trimmed_to = newest_trimmed_document_change_revision(reads, shard, room)?;
         let mut logs = vec![EventLog::new(LogKind::Paths, trimmed_to)];
-        for document in documents_changed_after_revision(reads, group, room, after)? {
+        for document in documents_changed_after_revision(reads, shard, room, after)? {
             if is_wanted(&document.path) {
-                let header = local_header(reads, group, room, document.number)?;
+                let header = local_header(reads, shard, room, document.number)?;
                 let trimmed_to = header.map_or(Revision(0), |header| header.kept_from);
                 let after = trimmed_to.max(before(document.create_revision));
                 let kind = LogKind::Updates(document.number, document.path);
@@ -190,8 +190,8 @@ impl<'a> History<'a> {
 
     /// Returns the newest commit that begins at or before `revision`.
     pub fn commit_up_to(&self, revision: Revision) -> Result<Option<CommitSpan>, TableError> {
-        let History { reads, group, room } = *self;
-        let next = first_commit_ending_at_or_after(reads, group, room, revision)?;
+        let History { reads, shard, room } = *self;
+        let next = first_commit_ending_at_or_after(reads, shard, room, revision)?;
         if next.is_some_and(|commit| commit.first <= revision) {
             return Ok(next);
         }
@@ -199,7 +199,7 @@ impl<'a> History<'a> {
         let Some(summary) = summary.filter(|summary| summary.trimmed_to < revision) else { return Ok(None) };
         let key_after = |revision| self.keys().key_range_of_later_commits(room, revision).start;
         match reads.scan_back(&key_after(summary.trimmed_to), &key_after(revision)).next().transpose()? {
-            Some((key, _)) => first_commit_ending_at_or_after(reads, group, room, Keys::parse_trailing_revision(&key)?),
+            Some((key, _)) => first_commit_ending_at_or_after(reads, shard, room, Keys::parse_trailing_revision(&key)?),
             None => Ok(None),
         }
     }
@@ -226,7 +226,7 @@ impl<'a> History<'a> {
     }
 
     pub(super) fn keys(&self) -> Keys {
-        Keys::new(self.group)
+        Keys::new(self.shard)
     }
 }
 

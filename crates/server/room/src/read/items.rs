@@ -7,7 +7,7 @@
 use std::iter::Peekable;
 
 use bytes::Bytes;
-use conclave_types::{GroupId, ParticipantName, QueueName, Revision, RoomUid, Timestamp};
+use conclave_types::{ParticipantName, QueueName, Revision, RoomUid, ShardId, Timestamp};
 
 use super::named;
 use super::queues::find;
@@ -98,14 +98,14 @@ type IndexEntries<'r> = Box<dyn Iterator<Item = Result<IndexEntry, TableError>> 
 /// and holds at most `limit` items and about `max_bytes`. Also returns the position of the page's last item.
 pub fn items(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     name: &QueueName,
     place: ItemStatus,
     after: Option<&[u8]>,
     (limit, max_bytes): (usize, usize),
 ) -> Result<Option<ItemsPage>, TableError> {
-    let Some(mut items) = scan_items(reads, group, room, name, place, after)? else { return Ok(None) };
+    let Some(mut items) = scan_items(reads, shard, room, name, place, after)? else { return Ok(None) };
     let (mut views, mut bytes, mut last) = (Vec::new(), 0, None);
     while views.len() < limit && bytes < max_bytes {
         let Some((view, position)) = items.next().transpose()? else { break };
@@ -123,13 +123,13 @@ pub type ItemScan<'r> = Box<dyn Iterator<Item = Result<(ItemView, Vec<u8>), Tabl
 /// queue does not exist.
 pub fn scan_items<'r>(
     reads: &'r (impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     name: &QueueName,
     place: ItemStatus,
     after: Option<&[u8]>,
 ) -> Result<Option<ItemScan<'r>>, TableError> {
-    let keys = Keys::new(group);
+    let keys = Keys::new(shard);
     let Some((number, header)) = find(reads, &keys, room, name)? else { return Ok(None) };
     let id = (room, number);
     let prefix = key_range_of_items_in_state(&keys, id, place).start.len();
@@ -146,12 +146,12 @@ pub fn scan_items<'r>(
 /// The cost does not depend on the length of the queue. `reads` must be a snapshot.
 pub fn item(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     name: &QueueName,
     number: u64,
 ) -> Result<Option<ItemView>, TableError> {
-    let keys = Keys::new(group);
+    let keys = Keys::new(shard);
     let Some((queue, _)) = find(reads, &keys, room, name)? else { return Ok(None) };
     let Some(item) = load::<Item>(reads, &keys.item(room, queue, number))? else {
         return find_item_in_packs(reads, &keys, (room, queue), number);
@@ -393,7 +393,7 @@ fn view(number: u64, place: ItemStatus, item: Item, key: &[u8], value: Bytes) ->
 #[expect(clippy::too_many_arguments, reason = "a queue, a consumer, and where to go on")]
 pub fn held(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     name: &QueueName,
     participant: &ParticipantName,
@@ -401,8 +401,8 @@ pub fn held(
     after: u64,
     (limit, max_bytes): (usize, usize),
 ) -> Result<Vec<DeliveredItem>, TableError> {
-    let keys = Keys::new(group);
-    let clock = super::clock(reads, group)?;
+    let keys = Keys::new(shard);
+    let clock = super::clock(reads, shard)?;
     let Some((number, header)) = find(reads, &keys, room, name)? else { return Ok(Vec::new()) };
     let record: Option<ConsumerRecord> = load(reads, &keys.consumer(room, number, consumer))?;
     let ranges = record.map(|record| record.ranges(&header)).unwrap_or_default();
@@ -434,12 +434,12 @@ pub fn held(
 /// Returns the attempt number of an item's current delivery, or `None` if the item is not in flight.
 pub fn attempt_number_if_in_flight(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     name: &QueueName,
     item: u64,
 ) -> Result<Option<u32>, TableError> {
-    let keys = Keys::new(group);
+    let keys = Keys::new(shard);
     let Some((number, header)) = find(reads, &keys, room, name)? else { return Ok(None) };
     let position = item.saturating_sub(1).to_be_bytes();
     let next = standing(reads, &keys, (room, number), &header, ItemStatus::InFlight, Some(&position)).next();

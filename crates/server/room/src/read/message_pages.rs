@@ -4,7 +4,7 @@
 //! that store no number. A page counts its way through those, and may end before it has listed anything.
 
 use conclave_types::limits::MAX_PAGE_BYTES;
-use conclave_types::{GroupId, Revision, RoomUid};
+use conclave_types::{Revision, RoomUid, ShardId};
 
 use super::messages::{StoredMessage, decode_message, log};
 use crate::keys::Keys;
@@ -64,12 +64,12 @@ pub struct MessagePageEnd {
 /// message.
 pub fn message_page(
     reads: &dyn ReverseReads,
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     query: &MessageQuery,
     take: &mut dyn FnMut(u64, StoredMessage) -> Result<bool, TableError>,
 ) -> Result<MessagePageEnd, TableError> {
-    let keys = Keys::new(group);
+    let keys = Keys::new(shard);
     let summary = log(reads, &keys, room)?;
     let first = MessageCursor { revision: summary.trimmed_to.0, number: summary.trimmed_count.unwrap_or(0) };
     let last = MessageCursor { revision: summary.last.0, number: first.number + summary.count };

@@ -1,7 +1,7 @@
 //! Reads the room's message log.
 
 use bytes::Bytes;
-use conclave_types::{GroupId, ParticipantName, Revision, RoomUid, SessionId, Timestamp};
+use conclave_types::{ParticipantName, Revision, RoomUid, SessionId, ShardId, Timestamp};
 
 use crate::codec::Record;
 use crate::keys::Keys;
@@ -37,13 +37,13 @@ pub struct MessageLogView {
 /// limits (see [`message_log`]).
 pub fn messages(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     after: Revision,
     limit: usize,
     max_bytes: usize,
 ) -> Result<Vec<StoredMessage>, TableError> {
-    let keys = Keys::new(group);
+    let keys = Keys::new(shard);
     // Start the scan after the old messages that the room's retention limits have removed, to avoid reading their
     // RocksDB tombstones.
     let after = after.max(log(reads, &keys, room)?.trimmed_to);
@@ -63,10 +63,10 @@ pub fn messages(
 /// Returns the size, revision range and retention limits of the room's message log.
 pub fn message_log(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
 ) -> Result<MessageLogView, TableError> {
-    let MessageLogSummary { count, bytes, trimmed_to, last, retention, .. } = log(reads, &Keys::new(group), room)?;
+    let MessageLogSummary { count, bytes, trimmed_to, last, retention, .. } = log(reads, &Keys::new(shard), room)?;
     Ok(MessageLogView { count, bytes, trimmed_to, last, retention })
 }
 

@@ -3,7 +3,7 @@
 mod by_number;
 mod overview;
 
-use conclave_types::{GroupId, QueueName, Revision, RoomUid, Timestamp};
+use conclave_types::{QueueName, Revision, RoomUid, ShardId, Timestamp};
 
 use super::items::oldest_undelivered_item_without_options;
 use super::named;
@@ -84,11 +84,11 @@ pub struct ConsumerView {
 /// Returns the item counts and settings of the queue with this name, or `None` if the queue does not exist.
 pub fn queue(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     name: &QueueName,
 ) -> Result<Option<QueueView>, TableError> {
-    let keys = Keys::new(group);
+    let keys = Keys::new(shard);
     Ok(find(reads, &keys, room, name)?.map(|(_, header)| QueueView::of(header)))
 }
 
@@ -107,12 +107,12 @@ pub(super) fn find(
 /// of dead letters. `clock` is the current time, and must not be earlier than the shard's clock.
 pub fn queue_stats(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     name: &QueueName,
     clock: Timestamp,
 ) -> Result<Option<QueueStats>, TableError> {
-    let keys = Keys::new(group);
+    let keys = Keys::new(shard);
     let Some((number, header)) = find(reads, &keys, room, name)? else { return Ok(None) };
     let mut oldest: Option<Timestamp> = None;
     for (priority, level) in header.priorities_with_ready_items() {
@@ -128,7 +128,7 @@ pub fn queue_stats(
     let flow = header.meter.counts_of_previous_time_window(clock);
     let rate = |count: u64| count as f64 * 1_000.0 / METER_MS as f64;
     let dead_letter_queue = dead_letter_queue_name(&header)?;
-    let dead_letters = queue(reads, group, room, &dead_letter_queue)?;
+    let dead_letters = queue(reads, shard, room, &dead_letter_queue)?;
     Ok(Some(QueueStats {
         oldest,
         sent_rate: rate(flow.sent),
@@ -142,36 +142,36 @@ pub fn queue_stats(
 /// Returns the number of leases that a consumer holds on a queue.
 pub fn held_by(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     name: &QueueName,
     consumer: &str,
 ) -> Result<u64, TableError> {
-    Ok(find_consumer(reads, group, room, name, consumer)?.map_or(0, |record| record.leased))
+    Ok(find_consumer(reads, shard, room, name, consumer)?.map_or(0, |record| record.leased))
 }
 
 /// Returns whether a consumer may receive an item that is suspected of having crashed a consumer. A consumer that holds
 /// no leases always may. Any other consumer may only through a unary call, and only if it holds no such item yet.
 pub fn may_receive_suspect(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     name: &QueueName,
     consumer: &str,
     is_stream: bool,
 ) -> Result<bool, TableError> {
-    let record = find_consumer(reads, group, room, name, consumer)?;
+    let record = find_consumer(reads, shard, room, name, consumer)?;
     Ok(record.is_none_or(|record| record.may_receive_suspect(is_stream)))
 }
 
 fn find_consumer(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     name: &QueueName,
     consumer: &str,
 ) -> Result<Option<ConsumerRecord>, TableError> {
-    let keys = Keys::new(group);
+    let keys = Keys::new(shard);
     let number: Option<QueueNumber> = load(reads, &keys.queue_directory_key(room, name))?;
     let Some(number) = number else { return Ok(None) };
     load(reads, &keys.consumer(room, number, consumer))
@@ -180,12 +180,12 @@ fn find_consumer(
 /// Returns up to `limit` consumers that hold leases on a queue, ordered by name.
 pub fn consumers(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     name: &QueueName,
     limit: usize,
 ) -> Result<Vec<ConsumerView>, TableError> {
-    let keys = Keys::new(group);
+    let keys = Keys::new(shard);
     let number: Option<QueueNumber> = load(reads, &keys.queue_directory_key(room, name))?;
     let Some(number) = number else { return Ok(Vec::new()) };
     let range = keys.consumers(room, number);
@@ -202,12 +202,12 @@ pub fn consumers(
 /// Returns up to `limit` queues of a room in name order, starting after the name `after`.
 pub fn list_queues(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     after: Option<QueueName>,
     limit: usize,
 ) -> Result<Vec<QueueView>, TableError> {
-    let keys = Keys::new(group);
+    let keys = Keys::new(shard);
     let all = keys.queue_directory_key_range(room);
     let from = after.as_ref().map_or(all.start, |name| keys.queue_directory_key(room, name));
     let mut queues = Vec::new();
@@ -229,11 +229,11 @@ pub fn list_queues(
 /// deletion.
 pub fn queues_changed_after(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     after: Revision,
 ) -> Result<Vec<(Revision, QueueView)>, TableError> {
-    let headers = Keys::new(group).queue_headers_key_range(room);
+    let headers = Keys::new(shard).queue_headers_key_range(room);
     let mut changed = Vec::new();
     for pair in reads.scan(&headers.start, &headers.end) {
         let header = QueueHeader::decode(pair?.1)?;

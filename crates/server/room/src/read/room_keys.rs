@@ -1,7 +1,7 @@
 //! Reads room keys (credentials for one room). The caller must check that the room is not deleted, using the same
 //! snapshot of the store.
 
-use conclave_types::{GroupId, RoomKeyNumber, RoomUid, Timestamp};
+use conclave_types::{RoomKeyNumber, RoomUid, ShardId, Timestamp};
 
 use crate::codec::{Record, damaged};
 use crate::keys::Keys;
@@ -20,11 +20,11 @@ pub struct RoomKeyView {
 /// Returns a stored room key (a credential for one room), even if it has expired.
 pub fn room_key(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     number: RoomKeyNumber,
 ) -> Result<Option<RoomKeyView>, TableError> {
-    let keys = Keys::new(group);
+    let keys = Keys::new(shard);
     let key = load(reads, &keys.room_key(room, number))?;
     key.map(|key| load_key_view_with_scopes(reads, &keys, room, number, key)).transpose()
 }
@@ -32,13 +32,13 @@ pub fn room_key(
 /// Returns up to `limit` keys that have numbers above `after` and have not expired at `now`, oldest first.
 pub fn unexpired_room_keys(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     after: RoomKeyNumber,
     now: Timestamp,
     limit: usize,
 ) -> Result<Vec<RoomKeyView>, TableError> {
-    let keys = Keys::new(group);
+    let keys = Keys::new(shard);
     crate::room_key::after(reads, keys, room, after)
         .filter(|stored| !stored.as_ref().is_ok_and(|(_, key)| key.is_expired_at(now)))
         .take(limit)

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use conclave_types::{GroupId, ProjectId, Revision, RoomName, RoomNumber, RoomUid, Slot, Timestamp};
+use conclave_types::{ProjectId, Revision, RoomName, RoomNumber, RoomUid, ShardId, Slot, Timestamp};
 
 use crate::codec::{Record, damaged};
 use crate::keys::Keys;
@@ -31,22 +31,22 @@ pub struct RoomRecord {
 /// Returns the room with this name, if any. A room that is being deleted has released its name and is not found.
 pub fn find_room(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     slot: Slot,
     project: &ProjectId,
     name: &RoomName,
 ) -> Result<Option<RoomUid>, TableError> {
-    let number = load::<RoomNumber>(reads, &Keys::new(group).directory(slot, project, name))?;
+    let number = load::<RoomNumber>(reads, &Keys::new(shard).directory(slot, project, name))?;
     Ok(number.map(|number| RoomUid { slot, number }))
 }
 
 /// Returns a room with its metadata and annotations, even while the room is being deleted.
 pub fn room(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     uid: RoomUid,
 ) -> Result<Option<RoomRecord>, TableError> {
-    let keys = Keys::new(group);
+    let keys = Keys::new(shard);
     let Some(header) = load::<RoomHeader>(reads, &keys.room_header_key(uid))? else { return Ok(None) };
     let Some(labels) = load::<RoomNameAndLabels>(reads, &keys.room_labels_key(uid))? else {
         return match header.state {
@@ -73,20 +73,20 @@ pub fn room(
 /// Returns a room's current revision, or `None` if the room does not exist or is being deleted.
 pub fn revision(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     uid: RoomUid,
 ) -> Result<Option<Revision>, TableError> {
-    let header: Option<RoomHeader> = load(reads, &Keys::new(group).room_header_key(uid))?;
+    let header: Option<RoomHeader> = load(reads, &Keys::new(shard).room_header_key(uid))?;
     Ok(header.filter(|header| header.state == RoomState::Active).map(|header| header.revision))
 }
 
 /// Returns the revisions that belong to earlier rooms or to lost writes.
 pub fn skipped_revisions(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     uid: RoomUid,
 ) -> Result<SkippedRevisions, TableError> {
-    SkippedRevisions::load(reads, &Keys::new(group), uid)
+    SkippedRevisions::load(reads, &Keys::new(shard), uid)
 }
 
 /// Returns up to `limit` rooms of a project, ordered by hash slot and name, starting after the position `after`.
@@ -95,13 +95,13 @@ pub fn skipped_revisions(
 /// Reads only `slots`, which must ascend. The cost depends on their number, and on the number of rooms returned.
 pub fn list_rooms(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     project: &ProjectId,
     slots: &[Slot],
     after: Option<(Slot, RoomName)>,
     limit: usize,
 ) -> Result<Vec<RoomRecord>, TableError> {
-    let keys = Keys::new(group);
+    let keys = Keys::new(shard);
     let mut rooms = Vec::new();
     for &slot in slots {
         let prefix = keys.project_rooms_prefix(slot, project);
@@ -120,7 +120,7 @@ pub fn list_rooms(
             let (_, _, name) = keys.parse_room_directory_key(&key)?;
             if !name.is_system() {
                 let uid = RoomUid { slot, number: RoomNumber::decode(value)? };
-                rooms.push(room(reads, group, uid)?.ok_or_else(|| damaged(RoomHeader::NAME, "missing for a name"))?);
+                rooms.push(room(reads, shard, uid)?.ok_or_else(|| damaged(RoomHeader::NAME, "missing for a name"))?);
             }
         }
     }
@@ -133,11 +133,11 @@ pub type DirectoryKey = (Slot, ProjectId, RoomName);
 /// Returns the positions of up to `limit` rooms of all projects, starting after the position `after`.
 pub fn directory_entries(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     after: Option<DirectoryKey>,
     limit: usize,
 ) -> Result<Vec<DirectoryKey>, TableError> {
-    let keys = Keys::new(group);
+    let keys = Keys::new(shard);
     let from = match after {
         Some((slot, project, name)) => [keys.directory(slot, &project, &name), vec![0]].concat(),
         None => keys.prefix_of_rooms_in_slot(Slot(0)),
@@ -147,7 +147,7 @@ pub fn directory_entries(
 }
 
 /// Parses a key of the directory. Returns `None`, without allocating, for any other key.
-pub fn parse_directory_key(group: GroupId, key: &[u8]) -> Option<DirectoryKey> {
-    let keys = Keys::new(group);
+pub fn parse_directory_key(shard: ShardId, key: &[u8]) -> Option<DirectoryKey> {
+    let keys = Keys::new(shard);
     keys.is_in_directory(key).then(|| keys.parse_room_directory_key(key).ok())?
 }

@@ -1,6 +1,6 @@
 //! Reads how far a session's frames have been applied.
 
-use conclave_types::{GroupId, RoomUid, Sequence, SessionId};
+use conclave_types::{RoomUid, Sequence, SessionId, ShardId};
 
 use crate::keys::Keys;
 use crate::session::SessionRecord;
@@ -11,10 +11,10 @@ use crate::{TableError, TableReads};
 /// does not run its operation.
 pub fn last_applied_frame(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     session: SessionId,
 ) -> Result<Sequence, TableError> {
-    let record: Option<SessionRecord> = load(reads, &Keys::new(group).session(room, session))?;
+    let record: Option<SessionRecord> = load(reads, &Keys::new(shard).session(room, session))?;
     Ok(record.map_or(Sequence(0), |record| record.last))
 }

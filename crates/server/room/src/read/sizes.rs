@@ -1,6 +1,6 @@
 //! Adds up the size of a room's content from the totals in its headers. Reads no payload but secrets.
 
-use conclave_types::{GroupId, ProjectId, RoomName, RoomNumber, RoomUid, Slot};
+use conclave_types::{ProjectId, RoomName, RoomNumber, RoomUid, ShardId, Slot};
 
 use super::{document_versions, list_documents, list_queues, local_header, secrets};
 use crate::codec::Record;
@@ -26,11 +26,11 @@ pub struct RoomSize {
 /// Returns the project's room that follows `after`, which may be a system room. Skips other projects by seeking.
 pub fn next_room_of_project(
     reads: &dyn TableReads,
-    group: GroupId,
+    shard: ShardId,
     project: &ProjectId,
     after: Option<&(Slot, RoomName)>,
 ) -> Result<Option<(RoomUid, RoomName)>, TableError> {
-    let keys = Keys::new(group);
+    let keys = Keys::new(shard);
     let mut from = match after {
         Some((slot, name)) => [keys.directory(*slot, project, name), vec![0]].concat(),
         None => keys.project_rooms_prefix(Slot(0), project),
@@ -48,47 +48,47 @@ pub fn next_room_of_project(
 }
 
 /// Measures a room. The cost grows with the number of its queues, documents, versions and secrets.
-pub fn room_size(reads: &dyn TableReads, group: GroupId, room: RoomUid) -> Result<RoomSize, TableError> {
-    let keys = Keys::new(group);
+pub fn room_size(reads: &dyn TableReads, shard: ShardId, room: RoomUid) -> Result<RoomSize, TableError> {
+    let keys = Keys::new(shard);
     let files = FilesHeader::load(reads, &keys, room)?;
     Ok(RoomSize {
         state_bytes: load::<StateHeader>(reads, &keys.state_header(room))?.map_or(0, |state| state.bytes),
-        queue_bytes: queue_bytes(reads, group, room)?,
+        queue_bytes: queue_bytes(reads, shard, room)?,
         message_bytes: load::<MessageLogSummary>(reads, &keys.message_log(room))?.map_or(0, |log| log.bytes),
-        document_bytes: document_bytes(reads, group, room)?,
+        document_bytes: document_bytes(reads, shard, room)?,
         file_bytes: files.embedded_bytes + files.object_bytes,
-        secret_bytes: secret_bytes(reads, group, room)?,
+        secret_bytes: secret_bytes(reads, shard, room)?,
     })
 }
 
-fn secret_bytes(reads: &dyn TableReads, group: GroupId, room: RoomUid) -> Result<u64, TableError> {
+fn secret_bytes(reads: &dyn TableReads, shard: ShardId, room: RoomUid) -> Result<u64, TableError> {
     let mut bytes = 0;
-    for (name, _) in secrets(reads, group, room)? {
-        let value = load::<EncryptedSecret>(reads, &Keys::new(group).secret_value_key(room, &name))?;
+    for (name, _) in secrets(reads, shard, room)? {
+        let value = load::<EncryptedSecret>(reads, &Keys::new(shard).secret_value_key(room, &name))?;
         bytes += value.map_or(0, |value| value.0.len() as u64);
     }
     Ok(bytes)
 }
 
-fn queue_bytes(reads: &dyn TableReads, group: GroupId, room: RoomUid) -> Result<u64, TableError> {
+fn queue_bytes(reads: &dyn TableReads, shard: ShardId, room: RoomUid) -> Result<u64, TableError> {
     let (mut bytes, mut after) = (0, None);
     loop {
-        let queues = list_queues(reads, group, room, after, STEP)?;
+        let queues = list_queues(reads, shard, room, after, STEP)?;
         bytes += queues.iter().map(|queue| queue.bytes).sum::<u64>();
         let Some(last) = queues.get(STEP - 1) else { return Ok(bytes) };
         after = Some(last.name.clone());
     }
 }
 
-fn document_bytes(reads: &dyn TableReads, group: GroupId, room: RoomUid) -> Result<u64, TableError> {
+fn document_bytes(reads: &dyn TableReads, shard: ShardId, room: RoomUid) -> Result<u64, TableError> {
     let (mut bytes, mut after) = (0, None);
     loop {
-        let documents = list_documents(reads, group, room, after, STEP)?;
+        let documents = list_documents(reads, shard, room, after, STEP)?;
         for document in &documents {
-            let compacted = local_header(reads, group, room, document.number)?;
+            let compacted = local_header(reads, shard, room, document.number)?;
             bytes +=
                 compacted.map_or(document.bytes, |base| base.base_bytes + document.bytes.saturating_sub(base.bytes));
-            let versions = document_versions(reads, group, room, document.number)?;
+            let versions = document_versions(reads, shard, room, document.number)?;
             bytes += versions.iter().map(|version| version.bytes).sum::<u64>();
         }
         let Some(last) = documents.get(STEP - 1) else { return Ok(bytes) };

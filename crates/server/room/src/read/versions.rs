@@ -1,7 +1,7 @@
 //! Reads the versions of a document and its content at a version.
 
 use bytes::Bytes;
-use conclave_types::{DocumentNumber, GroupId, ParticipantName, Revision, RoomUid, Timestamp};
+use conclave_types::{DocumentNumber, ParticipantName, Revision, RoomUid, ShardId, Timestamp};
 
 use super::{compacted_document, document_updates, local_header};
 use crate::document::version;
@@ -39,11 +39,11 @@ pub struct DocumentContent {
 /// All versions of a document, oldest first.
 pub fn document_versions(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     number: DocumentNumber,
 ) -> Result<Vec<VersionView>, TableError> {
-    let known = version::versions(reads, &Keys::new(group), room, number)?.into_iter();
+    let known = version::versions(reads, &Keys::new(shard), room, number)?.into_iter();
     let view = |(version, record)| {
         let version::VersionRecord { create_time, change_time, author, label, automatic, bytes, updates } = record;
         VersionView { version, create_time, change_time, author, label, automatic, bytes, updates }
@@ -54,18 +54,18 @@ pub fn document_versions(
 /// Returns the content of a document at one of its versions.
 pub fn document_content_at_version(
     reads: &(impl TableReads + ?Sized),
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     number: DocumentNumber,
     version: Revision,
 ) -> Result<DocumentContent, TableError> {
-    let from = local_header(reads, group, room, number)?.map_or(Revision(0), |header| header.base_revision);
+    let from = local_header(reads, shard, room, number)?.map_or(Revision(0), |header| header.base_revision);
     let (base, updates) = if version >= from {
-        let updates = document_updates(reads, group, room, number, from, usize::MAX, usize::MAX)?.into_iter();
+        let updates = document_updates(reads, shard, room, number, from, usize::MAX, usize::MAX)?.into_iter();
         let updates = updates.map(|stored| (stored.revision, stored.update)).collect();
-        (compacted_document(reads, group, room, number)?, updates)
+        (compacted_document(reads, shard, room, number)?, updates)
     } else {
-        let past = past(reads, &Keys::new(group), room, number, version)?;
+        let past = past(reads, &Keys::new(shard), room, number, version)?;
         (past.base, past.updates)
     };
     let until = updates.into_iter().take_while(|(revision, _): &(Revision, _)| *revision <= version);

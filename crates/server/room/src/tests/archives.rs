@@ -32,7 +32,7 @@ fn play(mut shard: Shard, history: Vec<Operation>) -> Shard {
 }
 
 fn export(shard: &Shard) -> Vec<Archived> {
-    let mut cursor = Cursor::new(GROUP, ROOM);
+    let mut cursor = Cursor::new(SHARD, ROOM);
     let steps = std::iter::from_fn(|| cursor.step(&shard.tables).unwrap()).flatten();
     steps.filter_map(|step| if let Exported::Record(record) = step { Some(record) } else { None }).collect()
 }
@@ -73,7 +73,7 @@ proptest! {
         let copy = import(export(&original));
         prop_assert_eq!(comparable(&copy), comparable(&original));
         let sizes = |shard: &Shard| -> Vec<u64> {
-            let queues = read::list_queues(&shard.tables, GROUP, ROOM, None, 99).unwrap();
+            let queues = read::list_queues(&shard.tables, SHARD, ROOM, None, 99).unwrap();
             queues.iter().map(|queue| queue.ready + queue.leased + queue.delayed + queue.grouped).collect()
         };
         prop_assert_eq!(sizes(&copy), sizes(&original));

@@ -11,7 +11,7 @@ use conclave_types::{
     DocumentNumber, DocumentPath, QueueName, Revision, RoomNumber, RoomUid, SessionId, Slot, Timestamp,
 };
 
-use super::harness::GROUP;
+use super::harness::SHARD;
 use crate::codec::Record;
 use crate::document::changes::{ChangeRecord, PathChangeSummary};
 use crate::document::delete::DeletedDocumentMarker;
@@ -62,7 +62,7 @@ struct Seen {
 }
 
 pub(super) fn audit(tables: &MemoryTables) {
-    let keys = Keys::new(GROUP);
+    let keys = Keys::new(SHARD);
     let mut seen = look(tables, &keys);
     let header = ShardHeader::load(tables, &keys).unwrap();
     let seen_clock = header.clock;

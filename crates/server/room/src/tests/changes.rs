@@ -133,7 +133,7 @@ fn expired_leases_emit_a_change_event_at_the_new_revision() {
     let applied = shard.entry(vec![advance(512).into()]);
     let told = changes(applied.effects);
     assert_eq!((told.len(), told[0].revision.0, &told[0].kind), (1, shard.revision(), &sizes(2, 0)));
-    assert_eq!(read::queues_changed_after(&shard.tables, GROUP, ROOM, Revision(0)).unwrap()[0].0, told[0].revision);
+    assert_eq!(read::queues_changed_after(&shard.tables, SHARD, ROOM, Revision(0)).unwrap()[0].0, told[0].revision);
 }
 
 #[test]
@@ -143,7 +143,7 @@ fn queues_changed_after_a_given_revision_are_listed() {
     shard.run(on("another", send(&["b", "c"])));
     shard.run(lease(1));
     let changed = |after| {
-        let queues = read::queues_changed_after(&shard.tables, GROUP, ROOM, Revision(after)).unwrap();
+        let queues = read::queues_changed_after(&shard.tables, SHARD, ROOM, Revision(after)).unwrap();
         queues.into_iter().map(|(revision, view)| (revision.0, view.name.to_string(), view.ready)).collect::<Vec<_>>()
     };
     assert_eq!(changed(0), [(3, "another".to_owned(), 2), (4, "jobs".to_owned(), 0)]);

@@ -210,20 +210,20 @@ fn push_operation(document: u8, create: bool, clocks: UpdateClocks, bytes: usize
 
 fn swap(shard: &mut Shard, document: u8, share: u64) {
     let Some(view) = shard.document(name(document)) else { return };
-    let before = read::local_header(&shard.tables, GROUP, ROOM, view.number).unwrap();
+    let before = read::local_header(&shard.tables, SHARD, ROOM, view.number).unwrap();
     let from = before.map_or(0, |header| header.base_revision.0);
     let upto = from + (view.revision.0 - from) * share / 4;
     let base = vec![7; (upto * 9_000) as usize];
     let plan = shard.plan_compaction(view.number, &base, upto).expect("the document exists");
     assert!(shard.run_compaction(plan));
-    let base_read = read::compacted_document(&shard.tables, GROUP, ROOM, view.number).unwrap();
+    let base_read = read::compacted_document(&shard.tables, SHARD, ROOM, view.number).unwrap();
     assert_eq!(base_read.unwrap(), base);
 }
 
 fn remove_local_data_of_deleted_documents(shard: &mut Shard, limit: usize) {
     let mut after = None;
     loop {
-        let (writes, next) = sweep(&shard.tables, GROUP, after, limit).unwrap();
+        let (writes, next) = sweep(&shard.tables, SHARD, after, limit).unwrap();
         shard.apply_replica_local_writes(writes);
         after = next;
         if after.is_none() {
@@ -234,7 +234,7 @@ fn remove_local_data_of_deleted_documents(shard: &mut Shard, limit: usize) {
 
 /// Asserts that reads from the shard match the model.
 fn check(shard: &Shard, model: &Model) {
-    let list = read::list_documents(&shard.tables, GROUP, ROOM, None, 99).unwrap();
+    let list = read::list_documents(&shard.tables, SHARD, ROOM, None, 99).unwrap();
     assert_eq!(
         list.iter().map(|view| view.path.as_str()).collect::<Vec<_>>(),
         model.documents.keys().collect::<Vec<_>>()
@@ -243,14 +243,14 @@ fn check(shard: &Shard, model: &Model) {
         assert_eq!((view.number.0, view.revision.0), (document.number, document.revision));
         let bytes: usize = document.updates.iter().map(|(_, _, bytes)| bytes).sum();
         assert_eq!((view.updates, view.bytes), (document.updates.len() as u64, bytes as u64));
-        let clocks = read::document_clocks(&shard.tables, GROUP, ROOM, view.number).unwrap();
+        let clocks = read::document_clocks(&shard.tables, SHARD, ROOM, view.number).unwrap();
         assert_eq!(clocks, document.clocks());
 
         // Check that every update after revision `kept_from` is still stored individually. Also check the replica's
         // record of its last compaction: the number and total size of the merged updates must be right.
-        let header = read::local_header(&shard.tables, GROUP, ROOM, view.number).unwrap();
+        let header = read::local_header(&shard.tables, SHARD, ROOM, view.number).unwrap();
         let kept_from = header.map_or(0, |header| header.kept_from.0);
-        let updates = read::document_updates(&shard.tables, GROUP, ROOM, view.number, Revision(0), 999, usize::MAX);
+        let updates = read::document_updates(&shard.tables, SHARD, ROOM, view.number, Revision(0), 999, usize::MAX);
         let updates =
             updates.unwrap().into_iter().map(|stored| (stored.revision.0, stored.clocks, stored.update.len()));
         let expected = document.updates.iter().filter(|(revision, ..)| *revision > kept_from).cloned();
@@ -261,7 +261,7 @@ fn check(shard: &Shard, model: &Model) {
             assert_eq!((header.updates, header.bytes), (updates, bytes));
         }
     }
-    let changes = read::document_changes(&shard.tables, GROUP, ROOM, Revision(0), 999).unwrap();
+    let changes = read::document_changes(&shard.tables, SHARD, ROOM, Revision(0), 999).unwrap();
     let changes: Vec<_> = changes.into_iter().map(|change| (change.revision.0, change.kind)).collect();
     assert_eq!(changes, model.changes);
     assert_eq!(shard.revision(), model.revision);
@@ -313,7 +313,7 @@ proptest! {
         check(&shard, &model);
         shard.wait_until_removed_documents_expire();
         prop_assert_eq!(shard.next_due(), None);
-        let keys = crate::keys::Keys::new(GROUP);
+        let keys = crate::keys::Keys::new(SHARD);
         let live: BTreeSet<u32> = model.documents.values().map(|document| document.number).collect();
         for key in shard.tables.dump().keys().filter(|key| keys.all_replica_local_keys().contains(*key)) {
             prop_assert!(live.contains(&keys.parse_replica_local_key(key).unwrap().1.0));

@@ -11,7 +11,7 @@ fn number(document: &str, shard: &Shard) -> DocumentNumber {
 }
 
 fn updates(shard: &Shard, number: DocumentNumber) -> Vec<(u64, usize)> {
-    let updates = read::document_updates(&shard.tables, GROUP, ROOM, number, Revision(0), 1_000, usize::MAX).unwrap();
+    let updates = read::document_updates(&shard.tables, SHARD, ROOM, number, Revision(0), 1_000, usize::MAX).unwrap();
     updates.into_iter().map(|stored| (stored.revision.0, stored.update.len())).collect()
 }
 
@@ -49,7 +49,7 @@ fn updates_are_kept_in_the_order_of_their_revisions() {
     assert_eq!((view.create_time.0, view.update_time.0), (START, START + 5));
 
     let read = |after, limit, max_bytes| {
-        read::document_updates(&shard.tables, GROUP, ROOM, view.number, Revision(after), limit, max_bytes).unwrap()
+        read::document_updates(&shard.tables, SHARD, ROOM, view.number, Revision(after), limit, max_bytes).unwrap()
     };
     let both = read(0, 9, 1_000);
     assert_eq!(both.iter().map(|stored| stored.revision.0).collect::<Vec<_>>(), [2, 4]);
@@ -63,10 +63,10 @@ fn updates_are_kept_in_the_order_of_their_revisions() {
     for after in [4, 5, u64::MAX] {
         assert_eq!(read(after, 9, 1_000), [], "a cursor from the future reads nothing");
     }
-    let clocks = read::document_clocks(&shard.tables, GROUP, ROOM, view.number).unwrap();
+    let clocks = read::document_clocks(&shard.tables, SHARD, ROOM, view.number).unwrap();
     assert_eq!(clocks, [(YjsClient(7), 4), (YjsClient(9), 1)].into());
     for (client, clock) in [(7, 4), (9, 1), (8, 0)] {
-        let read = read::document_clock(&shard.tables, GROUP, ROOM, view.number, YjsClient(client));
+        let read = read::document_clock(&shard.tables, SHARD, ROOM, view.number, YjsClient(client));
         assert_eq!(read, Ok(clock));
     }
     audit(&shard.tables);
@@ -122,7 +122,7 @@ fn update_that_only_deletes_is_stored_again_each_time_it_is_pushed() {
     // client's clock must stay at 9.
     shard.run(push("d", &[(7, 3, 9)]));
     shard.run(push_with_clocks("d", clocks(&[(7, 0, 3)], &[], true), "x"));
-    let clocks = read::document_clocks(&shard.tables, GROUP, ROOM, number("d", &shard)).unwrap();
+    let clocks = read::document_clocks(&shard.tables, SHARD, ROOM, number("d", &shard)).unwrap();
     assert_eq!(clocks, [(YjsClient(7), 9)].into());
 }
 
@@ -170,7 +170,7 @@ fn renaming_and_renaming_back_in_one_log_entry_leaves_only_the_original_path() {
     let mut shard = Shard::with_room();
     shard.run(create_document("a"));
     shard.entry(vec![rename_document("a", "b").into(), rename_document("b", "a").into()]);
-    let list = read::list_documents(&shard.tables, GROUP, ROOM, None, 9).unwrap();
+    let list = read::list_documents(&shard.tables, SHARD, ROOM, None, 9).unwrap();
     assert_eq!(list.iter().map(|view| view.path.as_str()).collect::<Vec<_>>(), ["a"]);
     audit(&shard.tables);
 }
@@ -183,7 +183,7 @@ fn a_deleted_document_is_gone_at_once_and_its_path_is_free() {
     assert_eq!(applied.outcomes, [Outcome::DocumentDeleted { revision: Revision(3) }]);
     assert_eq!(hints(applied.effects), [Effect::DocumentDropped { room: ROOM, document: DocumentNumber(1) }]);
     assert_eq!(shard.document("d"), None);
-    assert_eq!(read::document_by_number(&shard.tables, GROUP, ROOM, DocumentNumber(1)), Ok(None));
+    assert_eq!(read::document_by_number(&shard.tables, SHARD, ROOM, DocumentNumber(1)), Ok(None));
     assert_eq!(shard.run(delete_document("d")), Outcome::Refused(Refusal::DocumentNotFound));
     assert_eq!(updates(&shard, DocumentNumber(1)), [(2, 3)], "its updates are for the sweep");
     audit(&shard.tables);
@@ -192,7 +192,7 @@ fn a_deleted_document_is_gone_at_once_and_its_path_is_free() {
     assert_eq!(number("d", &shard), DocumentNumber(2), "numbers are never reused");
     shard.advance();
     audit(&shard.tables);
-    let clocks = |number| read::document_clocks(&shard.tables, GROUP, ROOM, DocumentNumber(number)).unwrap();
+    let clocks = |number| read::document_clocks(&shard.tables, SHARD, ROOM, DocumentNumber(number)).unwrap();
     assert_eq!((clocks(1).len(), clocks(2).len()), (0, 1));
     shard.wait_until_removed_documents_expire();
     assert_eq!(shard.next_due(), None);
@@ -207,7 +207,7 @@ fn yjs_clocks_of_a_deleted_document_are_removed_over_several_commands() {
     shard.run(delete_document("d"));
     shard.wait(10);
     assert_eq!(shard.run(advance(300)), Outcome::Advanced { more: true });
-    assert_eq!(read::document_clocks(&shard.tables, GROUP, ROOM, DocumentNumber(1)).unwrap().len(), 700);
+    assert_eq!(read::document_clocks(&shard.tables, SHARD, ROOM, DocumentNumber(1)).unwrap().len(), 700);
     audit(&shard.tables);
     assert_eq!(shard.advance(), 2);
     audit(&shard.tables);
@@ -247,7 +247,7 @@ fn creating_a_document_over_the_room_limit_is_refused() {
     );
 
     let list = |after: Option<&str>, limit| {
-        let documents = read::list_documents(&shard.tables, GROUP, ROOM, after.map(path), limit).unwrap();
+        let documents = read::list_documents(&shard.tables, SHARD, ROOM, after.map(path), limit).unwrap();
         documents.into_iter().map(|view| view.path.to_string()).collect::<Vec<_>>()
     };
     assert_eq!(list(None, 2), ["d00000", "d00001"]);
@@ -257,9 +257,9 @@ fn creating_a_document_over_the_room_limit_is_refused() {
 
     // The room keeps a limited history of document creations, renames and deletions. This test made two changes more
     // than the limit, so the room dropped the two oldest changes.
-    let trimmed_to = read::newest_trimmed_document_change_revision(&shard.tables, GROUP, ROOM).unwrap();
+    let trimmed_to = read::newest_trimmed_document_change_revision(&shard.tables, SHARD, ROOM).unwrap();
     assert_eq!(trimmed_to, Revision(3));
-    let kept = read::document_changes(&shard.tables, GROUP, ROOM, Revision(0), usize::MAX).unwrap();
+    let kept = read::document_changes(&shard.tables, SHARD, ROOM, Revision(0), usize::MAX).unwrap();
     assert_eq!((kept.len() as u64, kept[0].revision), (MAX_DOCUMENT_CHANGES, Revision(4)));
     audit(&shard.tables);
 }
@@ -272,7 +272,7 @@ fn document_creations_renames_and_deletions_are_stored_with_their_author() {
     shard.run(request("r", rename_document("a", "c")));
     shard.wait(7);
     shard.run(frame(2, 0, delete_document("b")));
-    let changes = read::document_changes(&shard.tables, GROUP, ROOM, Revision(0), 9).unwrap();
+    let changes = read::document_changes(&shard.tables, SHARD, ROOM, Revision(0), 9).unwrap();
     let (one, two) = (DocumentNumber(1), DocumentNumber(2));
     let expected = [
         (2, None, None, ChangeKind::DocumentCreated { document: one, path: path("a") }),
@@ -286,10 +286,10 @@ fn document_creations_renames_and_deletions_are_stored_with_their_author() {
         assert_eq!((change.revision.0, name, change.session, &change.kind), (revision, participant, session, &kind));
     }
     assert_eq!((changes[2].time.0, changes[3].time.0), (START, START + 7));
-    let after = |after| read::document_changes(&shard.tables, GROUP, ROOM, Revision(after), 1).unwrap();
+    let after = |after| read::document_changes(&shard.tables, SHARD, ROOM, Revision(after), 1).unwrap();
     assert_eq!(after(3)[0].revision, Revision(4));
     assert_eq!((after(5), after(u64::MAX)), (vec![], vec![]));
-    assert_eq!(read::newest_trimmed_document_change_revision(&shard.tables, GROUP, ROOM), Ok(Revision(0)));
+    assert_eq!(read::newest_trimmed_document_change_revision(&shard.tables, SHARD, ROOM), Ok(Revision(0)));
 }
 
 #[test]
@@ -300,7 +300,7 @@ fn documents_changed_after_a_revision_are_listed_in_order_of_change() {
     }
     shard.run(push("a", &[(1, 1, 2)]));
     let changed = |after| {
-        let documents = read::documents_changed_after_revision(&shard.tables, GROUP, ROOM, Revision(after)).unwrap();
+        let documents = read::documents_changed_after_revision(&shard.tables, SHARD, ROOM, Revision(after)).unwrap();
         documents.into_iter().map(|view| (view.path.to_string(), view.revision.0)).collect::<Vec<_>>()
     };
     let named = |documents: &[(&str, u64)]| documents.iter().map(|(p, r)| ((*p).to_owned(), *r)).collect::<Vec<_>>();

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use conclave_types::file::DEFAULT_DOWNLOAD_GRACE_MS as GRACE;
 use conclave_types::{ContentId, Revision, Timestamp};
 
-use super::harness::{GROUP, MINUTE, ROOM, Shard};
+use super::harness::{MINUTE, ROOM, SHARD, Shard};
 use crate::keys::{Keys, Tag};
 use crate::operation::{
     CreateUpload, DeleteFile, DeleteUpload, FinishUpload, MoveFile, PutFile, UpdateFileLimits, UploadPart,
@@ -85,7 +85,7 @@ fn delete(path: &str) -> DeleteFile {
 
 impl Shard {
     fn files(&self) -> FilesView<'_> {
-        FilesView::open(&self.tables, GROUP, ROOM).unwrap().unwrap()
+        FilesView::open(&self.tables, SHARD, ROOM).unwrap().unwrap()
     }
 
     /// Applies an operation that must succeed. Returns the id of its file or upload, if it has one.
@@ -128,7 +128,7 @@ impl Shard {
     }
 
     fn count_records_with_tag(&self, tag: Tag) -> u64 {
-        let has_tag = |key: &Vec<u8>| Keys::new(GROUP).split_room_data_key(key).is_ok_and(|(of, _)| of == tag as u8);
+        let has_tag = |key: &Vec<u8>| Keys::new(SHARD).split_room_data_key(key).is_ok_and(|(of, _)| of == tag as u8);
         self.tables.dump().into_keys().filter(has_tag).count() as u64
     }
 
@@ -139,6 +139,6 @@ impl Shard {
         assert_eq!([header.embedded_bytes, header.object_bytes, header.retired_bytes], [0; 3]);
         let tags = [Tag::File, Tag::Upload, Tag::RetiredContent, Tag::FilePart];
         assert_eq!(tags.map(|tag| self.count_records_with_tag(tag)), [0; 4]);
-        assert_eq!((read::shard_file_bytes(&self.tables, GROUP), self.next_due()), (Ok(0), None));
+        assert_eq!((read::shard_file_bytes(&self.tables, SHARD), self.next_due()), (Ok(0), None));
     }
 }

@@ -14,7 +14,7 @@ fn is_copy_of_removed_document(shard: &Shard, document: &str, clients: &[u64]) -
 
 fn is_copy_of_removed_document_in_room(shard: &Shard, room: RoomUid, document: &str, clients: &[u64]) -> bool {
     let copy = clients.iter().map(|client| (YjsClient(*client), 1)).collect();
-    read::is_copy_of_former_document(&shard.tables, GROUP, room, &path(document), &copy).unwrap()
+    read::is_copy_of_former_document(&shard.tables, SHARD, room, &path(document), &copy).unwrap()
 }
 
 #[test]
@@ -61,7 +61,7 @@ fn client_copy_of_a_renamed_document_is_recognized_as_stale_at_the_old_path() {
 fn document_counts_as_replaced_if_it_left_its_path_after_the_watchers_revision() {
     let mut shard = Shard::with_room();
     let followed_former = |shard: &Shard, up_to| {
-        read::watched_document_was_replaced(&shard.tables, GROUP, ROOM, &path("a"), Revision(up_to)).unwrap()
+        read::watched_document_was_replaced(&shard.tables, SHARD, ROOM, &path("a"), Revision(up_to)).unwrap()
     };
     shard.run(push("a", &[(7_000, 0, 1)]));
     let first = shard.revision();

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use conclave_types::limits::FORMER_DOCUMENT_MS;
 use conclave_types::{
-    DocumentNumber, FeatureLevel, GroupId, Revision, RoomNumber, RoomUid, SessionId, Slot, Timestamp,
+    DocumentNumber, FeatureLevel, Revision, RoomNumber, RoomUid, SessionId, ShardId, Slot, Timestamp,
 };
 
 use crate::keys::Keys;
@@ -26,7 +26,7 @@ pub(super) use commands::*;
 pub(super) use commits::*;
 pub(super) use entries::*;
 
-pub(super) const GROUP: GroupId = GroupId(1);
+pub(super) const SHARD: ShardId = ShardId(0);
 pub(super) const SLOT: Slot = Slot(7);
 /// Id of the first room that a shard creates.
 pub(super) const ROOM: RoomUid = RoomUid { slot: SLOT, number: RoomNumber(1) };
@@ -56,7 +56,7 @@ impl Shard {
     }
 
     pub fn entry(&mut self, commands: Vec<Command>) -> Applied {
-        let mut batch = Batch::new(GROUP, &self.tables, std::mem::take(&mut self.warm)).unwrap();
+        let mut batch = Batch::new(SHARD, &self.tables, std::mem::take(&mut self.warm)).unwrap();
         let applied = batch.apply(Stamp { level: self.level, ..stamp(self.now) }, commands).unwrap();
         let (writes, warm) = batch.finish();
         self.warm = warm;
@@ -80,7 +80,7 @@ impl Shard {
     /// Returns the number of key-value pairs that a command reads. The command's writes are discarded.
     pub fn count_reads_of_command(&self, command: impl Into<Command>) -> usize {
         self.count_pairs_read(|tables| {
-            let mut batch = Batch::new(GROUP, tables, Warm::default()).unwrap();
+            let mut batch = Batch::new(SHARD, tables, Warm::default()).unwrap();
             batch.apply(Stamp { level: self.level, ..stamp(self.now) }, vec![command.into()]).unwrap();
         })
     }
@@ -120,7 +120,7 @@ impl Shard {
 
     /// Returns the deadline of the earliest timer.
     pub fn next_due(&self) -> Option<u64> {
-        let keys = Keys::new(GROUP);
+        let keys = Keys::new(SHARD);
         let from = keys.lowest_timer_key_for_deadline(ShardHeader::load(&self.tables, &keys).unwrap().due_from);
         let (key, _) = self.tables.scan(&from, &keys.timer_index_end_key()).next()?.unwrap();
         Some(keys.parse_timer_key(&key).unwrap().0.0)
@@ -128,12 +128,12 @@ impl Shard {
 
     /// Returns the (ready, leased) counts of the queue that [`send`] and [`lease`] use.
     pub fn sizes(&self) -> (u64, u64) {
-        let view = read::queue(&self.tables, GROUP, ROOM, &queue()).unwrap();
+        let view = read::queue(&self.tables, SHARD, ROOM, &queue()).unwrap();
         view.map_or((0, 0), |view| (view.ready, view.leased))
     }
 
     pub fn view(&self, name: &str) -> QueueView {
-        read::queue(&self.tables, GROUP, ROOM, &name.parse().unwrap()).unwrap().unwrap()
+        read::queue(&self.tables, SHARD, ROOM, &name.parse().unwrap()).unwrap().unwrap()
     }
 
     /// Returns a queue's numbers of items that are (ready, leased, delayed, waiting for an earlier item of their
@@ -144,12 +144,12 @@ impl Shard {
     }
 
     pub fn document(&self, document: &str) -> Option<DocumentView> {
-        read::document(&self.tables, GROUP, ROOM, &path(document)).unwrap()
+        read::document(&self.tables, SHARD, ROOM, &path(document)).unwrap()
     }
 
     /// Applies the writes that document compaction or cleanup ([`crate::local`]) returned.
     pub fn apply_replica_local_writes(&mut self, writes: Writes) {
-        let local = Keys::new(GROUP).all_replica_local_keys();
+        let local = Keys::new(SHARD).all_replica_local_keys();
         assert!(writes.iter().all(|(key, _)| local.contains(key)), "a local write outside its class");
         self.tables.write(writes);
     }
@@ -157,7 +157,7 @@ impl Shard {
     /// Plans a compaction of a document, with at most one chunk in each step.
     pub fn plan_compaction(&self, document: DocumentNumber, base: &[u8], upto: u64) -> Option<CompactionPlan> {
         let base = Bytes::copy_from_slice(base);
-        plan_compaction(&self.tables, GROUP, (ROOM, document), &base, Revision(upto), CHUNK_BYTES).unwrap()
+        plan_compaction(&self.tables, SHARD, (ROOM, document), &base, Revision(upto), CHUNK_BYTES).unwrap()
     }
 
     /// Writes the steps of a compaction. Returns false if the precondition of a step does not hold.
@@ -174,12 +174,12 @@ impl Shard {
     /// Checks that only the shard's header and the floor for new rooms are stored.
     #[track_caller]
     pub fn assert_no_room_data_is_left(&self) {
-        let keys = Keys::new(GROUP);
+        let keys = Keys::new(SHARD);
         assert_eq!(self.tables.dump().into_keys().collect::<Vec<_>>(), [keys.shard(), keys.slot_floor(SLOT)]);
     }
 
     pub fn revision(&self) -> u64 {
-        read::revision(&self.tables, GROUP, ROOM).unwrap().unwrap().0
+        read::revision(&self.tables, SHARD, ROOM).unwrap().unwrap().0
     }
 }
 

@@ -20,15 +20,15 @@ fn shard_with_updates(updates: u64) -> Shard {
 }
 
 fn header(shard: &Shard) -> Option<DocumentCompactionState> {
-    read::local_header(&shard.tables, GROUP, ROOM, DOCUMENT).unwrap()
+    read::local_header(&shard.tables, SHARD, ROOM, DOCUMENT).unwrap()
 }
 
 fn base(shard: &Shard) -> Option<Bytes> {
-    read::compacted_document(&shard.tables, GROUP, ROOM, DOCUMENT).unwrap()
+    read::compacted_document(&shard.tables, SHARD, ROOM, DOCUMENT).unwrap()
 }
 
 fn kept(shard: &Shard) -> Vec<u64> {
-    let updates = read::document_updates(&shard.tables, GROUP, ROOM, DOCUMENT, Revision(0), 1_000, usize::MAX).unwrap();
+    let updates = read::document_updates(&shard.tables, SHARD, ROOM, DOCUMENT, Revision(0), 1_000, usize::MAX).unwrap();
     updates.into_iter().map(|stored| stored.revision.0).collect()
 }
 
@@ -39,7 +39,7 @@ fn swap(shard: &mut Shard, base: &[u8], upto: u64) -> bool {
 }
 
 fn count_chunks(shard: &Shard) -> usize {
-    let chunks = crate::keys::Keys::new(GROUP).compacted_document_chunk_key_range(ROOM, DOCUMENT, 0);
+    let chunks = crate::keys::Keys::new(SHARD).compacted_document_chunk_key_range(ROOM, DOCUMENT, 0);
     shard.tables.scan(&chunks.start, &chunks.end).count()
 }
 
@@ -116,7 +116,7 @@ fn compaction_in_a_single_step_always_uses_the_location_that_the_first_release_r
     assert!(swap(&mut shard, &large, 2) && swap(&mut shard, &large, 2));
     assert_eq!(header(&shard).unwrap().location, BaseLocation::Second);
     for _ in 0..2 {
-        let plan = plan_compaction(&shard.tables, GROUP, (ROOM, DOCUMENT), &large, Revision(2), usize::MAX);
+        let plan = plan_compaction(&shard.tables, SHARD, (ROOM, DOCUMENT), &large, Revision(2), usize::MAX);
         let plan = plan.unwrap().unwrap();
         assert_eq!(plan.steps.len(), 1);
         assert!(shard.run_compaction(plan));
@@ -164,7 +164,7 @@ fn document_compaction_does_not_count_a_rename_as_an_update() {
 fn remove_local_data_of_deleted_documents(shard: &mut Shard, limit: usize) -> usize {
     let (mut after, mut steps) = (None, 0);
     loop {
-        let (writes, next) = sweep(&shard.tables, GROUP, after, limit).unwrap();
+        let (writes, next) = sweep(&shard.tables, SHARD, after, limit).unwrap();
         assert!(writes.len() <= limit.max(1) && writes.iter().all(|(_, value)| value.is_none()));
         shard.apply_replica_local_writes(writes);
         steps += 1;
@@ -177,7 +177,7 @@ fn remove_local_data_of_deleted_documents(shard: &mut Shard, limit: usize) -> us
 }
 
 fn count_replica_local_keys(shard: &Shard) -> usize {
-    let all = crate::keys::Keys::new(GROUP).all_replica_local_keys();
+    let all = crate::keys::Keys::new(SHARD).all_replica_local_keys();
     shard.tables.scan(&all.start, &all.end).count()
 }
 
@@ -225,7 +225,7 @@ fn local_cleanup_removes_the_document_data_of_a_room_that_is_being_deleted() {
 #[test]
 fn applying_entries_never_deletes_replica_local_keys() {
     let mut shard = shard_with_updates(3);
-    let local = crate::keys::Keys::new(GROUP).all_replica_local_keys();
+    let local = crate::keys::Keys::new(SHARD).all_replica_local_keys();
     for operation in [
         push("d", &[(1, 3, 4)]),
         rename_document("d", "e"),
@@ -235,7 +235,7 @@ fn applying_entries_never_deletes_replica_local_keys() {
         delete_room(),
         advance(512),
     ] {
-        let mut batch = Batch::new(GROUP, &shard.tables, std::mem::take(&mut shard.warm)).unwrap();
+        let mut batch = Batch::new(SHARD, &shard.tables, std::mem::take(&mut shard.warm)).unwrap();
         batch.apply(Timestamp(shard.now), vec![operation.into()]).unwrap();
         let (writes, warm) = batch.finish();
         shard.warm = warm;

@@ -73,7 +73,7 @@ impl Model {
 }
 
 fn stored(shard: &Shard, after: u64) -> Vec<Posted> {
-    let messages = read::messages(&shard.tables, GROUP, ROOM, Revision(after), 999, usize::MAX).unwrap();
+    let messages = read::messages(&shard.tables, SHARD, ROOM, Revision(after), 999, usize::MAX).unwrap();
     let posted = |m: read::StoredMessage| Posted {
         revision: m.revision.0,
         time: m.time.0,
@@ -113,7 +113,7 @@ proptest! {
             prop_assert_eq!(stored(&shard, 0), model.kept());
             let after: Vec<_> = model.kept().iter().filter(|posted| posted.revision > cursor).cloned().collect();
             prop_assert_eq!(stored(&shard, cursor), after);
-            let log = read::message_log(&shard.tables, GROUP, ROOM).unwrap();
+            let log = read::message_log(&shard.tables, SHARD, ROOM).unwrap();
             let trimmed_to = model.posted[..model.gone].last().map_or(0, |posted| posted.revision);
             let last = model.posted.last().map_or(0, |posted| posted.revision);
             prop_assert_eq!((log.trimmed_to.0, log.last.0, log.retention), (trimmed_to, last, model.retention));

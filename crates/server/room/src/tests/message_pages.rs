@@ -10,7 +10,7 @@ use crate::{MessageRetention, Outcome};
 /// Returns the number and revision of each message of one page, and the start of the next page.
 fn page(shard: &Shard, query: MessageQuery, size: usize) -> (Vec<(u64, u64)>, Option<MessageCursor>) {
     let mut listed = Vec::new();
-    let end = read::message_page(&shard.tables, GROUP, ROOM, &query, &mut |number, message| {
+    let end = read::message_page(&shard.tables, SHARD, ROOM, &query, &mut |number, message| {
         let fits = listed.len() < size;
         listed.extend(fits.then_some((number, message.revision.0)));
         Ok(fits)

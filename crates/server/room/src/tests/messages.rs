@@ -11,11 +11,11 @@ fn retention_with_max_messages(max_messages: u64) -> MessageRetention {
 }
 
 fn log(shard: &Shard) -> MessageLogView {
-    read::message_log(&shard.tables, GROUP, ROOM).unwrap()
+    read::message_log(&shard.tables, SHARD, ROOM).unwrap()
 }
 
 fn messages(shard: &Shard, after: u64) -> Vec<(u64, String)> {
-    let messages = read::messages(&shard.tables, GROUP, ROOM, Revision(after), 1_000, usize::MAX).unwrap();
+    let messages = read::messages(&shard.tables, SHARD, ROOM, Revision(after), 1_000, usize::MAX).unwrap();
     messages.into_iter().map(|m| (m.revision.0, String::from_utf8(m.message.into()).unwrap())).collect()
 }
 
@@ -46,7 +46,7 @@ fn messages_can_be_read_starting_at_any_revision() {
     let view = log(&shard);
     assert_eq!((view.count, view.bytes, view.last), (2, 6, Revision(4)));
 
-    let read = |limit, max_bytes| read::messages(&shard.tables, GROUP, ROOM, Revision(0), limit, max_bytes).unwrap();
+    let read = |limit, max_bytes| read::messages(&shard.tables, SHARD, ROOM, Revision(0), limit, max_bytes).unwrap();
     assert_eq!((read(1, 1_000).len(), read(9, 1).len(), read(9, 1_000).len()), (1, 1, 2));
     let both = read(9, 1_000);
     assert_eq!((both[0].session, both[1].session, both[1].time.0), (None, Some(SESSION), START + 4));
@@ -152,7 +152,7 @@ fn raising_the_retention_limits_cancels_the_scheduled_deletion_of_old_messages()
     shard.entry(vec![post("a").into(), post("b").into()]);
     shard.run(retain(retention_with_max_messages(2)));
     assert_eq!(shard.next_due(), None);
-    assert_eq!(read::room(&shard.tables, GROUP, ROOM).unwrap().unwrap().retention, retention_with_max_messages(2));
+    assert_eq!(read::room(&shard.tables, SHARD, ROOM).unwrap().unwrap().retention, retention_with_max_messages(2));
     shard.wait(SECOND);
     shard.advance();
     assert_eq!(log(&shard).count, 2);

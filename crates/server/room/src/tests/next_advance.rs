@@ -6,7 +6,7 @@ use crate::next_advance::{CLEANUP_DELAY_MS, MAX_TIMERS_READ};
 use crate::{Command, Outcome, apply, earliest_changed_deadline, next_advance};
 
 fn planned(shard: &Shard) -> Option<u64> {
-    next_advance(GROUP, &shard.tables).unwrap().map(|time| time.0)
+    next_advance(SHARD, &shard.tables).unwrap().map(|time| time.0)
 }
 
 /// Acts as the leader until the shard has no timer left. Returns the number of `Advance` commands.
@@ -69,15 +69,15 @@ fn cleanup_timers_never_delay_a_timer_that_participants_see() {
 fn planning_reads_a_bounded_number_of_timers() {
     let mut shard = Shard::with_room();
     shard.entry((0..10 * MAX_TIMERS_READ).map(|id| request(&id.to_string(), send(&["a"]))).collect());
-    let read = shard.count_pairs_read(|tables| assert!(next_advance(GROUP, tables).unwrap().is_some()));
+    let read = shard.count_pairs_read(|tables| assert!(next_advance(SHARD, tables).unwrap().is_some()));
     assert!(read <= MAX_TIMERS_READ + 1, "{read}");
 }
 
 #[test]
 fn earliest_changed_deadline_covers_added_and_removed_timers() {
     let changed = |shard: &Shard, commands: Vec<Command>| {
-        let (_, writes) = apply(GROUP, Timestamp(shard.now), commands, &shard.tables).unwrap();
-        earliest_changed_deadline(GROUP, &writes).unwrap().map(|deadline| deadline.0)
+        let (_, writes) = apply(SHARD, Timestamp(shard.now), commands, &shard.tables).unwrap();
+        earliest_changed_deadline(SHARD, &writes).unwrap().map(|deadline| deadline.0)
     };
     let mut shard = Shard::with_room();
     assert_eq!(changed(&shard, vec![send(&["a"]).into()]), None);

@@ -20,13 +20,13 @@ fn followed_shard(room: &str) -> Shard {
 }
 
 fn outbox(shard: &Shard) -> OutboxHeader {
-    read::outbox_header(&shard.tables, GROUP).unwrap()
+    read::outbox_header(&shard.tables, SHARD).unwrap()
 }
 
 /// Returns the type and the values of each stored event.
 fn events(shard: &Shard) -> Vec<String> {
     let events =
-        (0..=outbox(shard).last).filter_map(|number| read::outbox_event(&shard.tables, GROUP, number).unwrap());
+        (0..=outbox(shard).last).filter_map(|number| read::outbox_event(&shard.tables, SHARD, number).unwrap());
     events.map(|event| event.data.into_values().fold(event.kind, |text, value| format!("{text} {value}"))).collect()
 }
 
@@ -44,10 +44,10 @@ fn events_outlive_their_room_and_leave_nothing_once_handled() {
     for number in [1, 1, 0] {
         shard.run(handled(number));
         assert_eq!(events(&shard), ["room.deleted"]);
-        assert_eq!(read::outbox_room(&shard.tables, GROUP, ROOM).unwrap().name.as_str(), "room");
+        assert_eq!(read::outbox_room(&shard.tables, SHARD, ROOM).unwrap().name.as_str(), "room");
     }
     shard.run(handled(u64::MAX));
-    let prefix = Keys::new(GROUP).outbox_header();
+    let prefix = Keys::new(SHARD).outbox_header();
     assert_eq!(shard.tables.dump().keys().filter(|key| key.starts_with(&prefix)).count(), 1);
     assert_eq!(outbox(&shard).handled, 2);
 }
@@ -59,7 +59,7 @@ fn dead_letter_is_reported_in_the_same_entry_and_wakes_workers() {
     shard.run(send(&["a"]));
     shard.lease(1);
     assert!(shard.entry(vec![reject(&[(1, 1)]).into()]).effects.contains(&Effect::OutboxReady));
-    let data = read::outbox_event(&shard.tables, GROUP, 2).unwrap().unwrap().data;
+    let data = read::outbox_event(&shard.tables, SHARD, 2).unwrap().unwrap().data;
     assert_eq!([&data["queue"], &data["item"], &data["reason"]], [queue().as_str(), "1", "rejected"]);
 }
 
@@ -77,8 +77,8 @@ fn only_an_accepted_put_in_a_system_room_is_a_submission() {
 #[test]
 fn room_at_its_limit_drops_notifications_and_other_rooms_do_not() {
     let mut shard = followed_shard("room");
-    let full = OutboxRoom { events: MAX_ROOM_OUTBOX_EVENTS, ..read::outbox_room(&shard.tables, GROUP, ROOM).unwrap() };
-    shard.tables.write(vec![(Keys::new(GROUP).outbox_room(ROOM), Some(full.encode()))]);
+    let full = OutboxRoom { events: MAX_ROOM_OUTBOX_EVENTS, ..read::outbox_room(&shard.tables, SHARD, ROOM).unwrap() };
+    shard.tables.write(vec![(Keys::new(SHARD).outbox_room(ROOM), Some(full.encode()))]);
     shard.run(delete_room());
     shard.run(create_room("other"));
     assert_eq!(events(&shard), ["room.created", "room.created"]);
@@ -101,7 +101,7 @@ fn presence_is_reported_only_while_the_room_exists() {
 fn list_of_rooms_omits_system_rooms() {
     let mut shard = Shard::with_room();
     shard.run(create_room("_system-runs"));
-    let room = read::room(&shard.tables, GROUP, ROOM).unwrap().unwrap();
+    let room = read::room(&shard.tables, SHARD, ROOM).unwrap().unwrap();
     let slots: Vec<_> = (0..conclave_types::limits::SLOTS).map(conclave_types::Slot).collect();
-    assert_eq!(read::list_rooms(&shard.tables, GROUP, &room.project, &slots, None, 10).unwrap(), [room]);
+    assert_eq!(read::list_rooms(&shard.tables, SHARD, &room.project, &slots, None, 10).unwrap(), [room]);
 }

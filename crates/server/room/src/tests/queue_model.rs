@@ -216,7 +216,7 @@ impl ShardAndModel {
     fn look(&self) -> Seen {
         let tables = &self.shard.tables;
         let mut seen = Seen::new();
-        for queue in read::list_queues(tables, GROUP, ROOM, None, 99).unwrap() {
+        for queue in read::list_queues(tables, SHARD, ROOM, None, 99).unwrap() {
             let items = seen.entry(queue.name.to_string()).or_default();
             for place in [ItemStatus::Ready, ItemStatus::InFlight, ItemStatus::Delayed, ItemStatus::Grouped] {
                 for view in self.page(queue.name.as_str(), place, None, 999).0 {
@@ -235,7 +235,7 @@ impl ShardAndModel {
         limit: usize,
     ) -> (Vec<ItemView>, Option<Vec<u8>>) {
         let (tables, name) = (&self.shard.tables, name.parse().unwrap());
-        read::items(tables, GROUP, ROOM, &name, place, after, (limit, usize::MAX)).unwrap().unwrap()
+        read::items(tables, SHARD, ROOM, &name, place, after, (limit, usize::MAX)).unwrap().unwrap()
     }
 
     /// Returns the numbers of the ready items, read in small pages.
@@ -412,7 +412,7 @@ impl ShardAndModel {
         let applied = self.shard.entry(vec![advance(limit).into()]);
         let is_done = applied.outcomes == [Outcome::Advanced { more: false }];
         self.plain.follow(&self.look(), is_done);
-        let (tables, keys) = (&self.shard.tables, Keys::new(GROUP));
+        let (tables, keys) = (&self.shard.tables, Keys::new(SHARD));
         for name in self.plain.queues.keys().cloned().collect::<Vec<_>>() {
             let number = tables.get(&keys.queue_directory_key(ROOM, &name.parse().unwrap())).unwrap().unwrap();
             let number = QueueNumber::decode(number).unwrap();

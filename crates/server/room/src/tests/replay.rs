@@ -243,15 +243,15 @@ impl Local {
             Local::Nothing => return,
             Local::Swap { room, document, back } => {
                 let number = DocumentNumber(document);
-                let Some(view) = read::document_by_number(tables, GROUP, room, number).unwrap() else { return };
+                let Some(view) = read::document_by_number(tables, SHARD, room, number).unwrap() else { return };
                 let upto = Revision(view.revision.0.saturating_sub(back));
                 let base = vec![1; 70_000 * usize::from(back == 0)].into();
-                let plan = plan_compaction(tables, GROUP, (room, number), &base, upto, CHUNK_BYTES).unwrap();
+                let plan = plan_compaction(tables, SHARD, (room, number), &base, upto, CHUNK_BYTES).unwrap();
                 plan.map(|plan| plan.steps.concat()).unwrap_or_default()
             }
-            Local::Sweep(limit) => sweep(tables, GROUP, None, limit).unwrap().0,
+            Local::Sweep(limit) => sweep(tables, SHARD, None, limit).unwrap().0,
             Local::Lose => {
-                let all = Keys::new(GROUP).all_replica_local_keys();
+                let all = Keys::new(SHARD).all_replica_local_keys();
                 tables.dump().into_keys().filter(|key| all.contains(key)).map(|key| (key, None)).collect()
             }
         };
@@ -329,7 +329,7 @@ fn run(
     }
     let (mut tables, mut warm, mut outcomes) = (MemoryTables::default(), Warm::default(), Vec::new());
     for (entries, local) in batches.into_iter().zip(alone) {
-        let mut batch = Batch::new(GROUP, &tables, std::mem::take(&mut warm)).unwrap();
+        let mut batch = Batch::new(SHARD, &tables, std::mem::take(&mut warm)).unwrap();
         for (time, commands) in entries {
             outcomes.extend(batch.apply(stamp(time), commands).unwrap().outcomes);
         }
@@ -345,7 +345,7 @@ fn run(
 }
 
 fn comparable(tables: &MemoryTables) -> BTreeMap<Vec<u8>, Bytes> {
-    let keys = Keys::new(GROUP);
+    let keys = Keys::new(SHARD);
     let tag = |key: &[u8]| keys.split_room_data_key(key).map_or(0, |(tag, _)| tag);
     let mut dump = tables.dump();
     dump.retain(|key, _| tag(key) != Tag::StoredOutcomes as u8 && !keys.all_replica_local_keys().contains(key));
@@ -419,11 +419,11 @@ proptest! {
         let (whole, divided) = assert_same_state_for_any_split(&steps)?;
         for number in 1..4 {
             let room = RoomUid { slot: SLOT, number: RoomNumber(number) };
-            let documents = |tables| read::list_documents(tables, GROUP, room, None, 9).unwrap();
+            let documents = |tables| read::list_documents(tables, SHARD, room, None, 9).unwrap();
             prop_assert_eq!(documents(&whole), documents(&divided));
-            let queues = |tables| read::list_queues(tables, GROUP, room, None, 9).unwrap();
+            let queues = |tables| read::list_queues(tables, SHARD, room, None, 9).unwrap();
             prop_assert_eq!(queues(&whole), queues(&divided));
-            let log = |tables| read::messages(tables, GROUP, room, Revision(0), 99, usize::MAX).unwrap();
+            let log = |tables| read::messages(tables, SHARD, room, Revision(0), 99, usize::MAX).unwrap();
             prop_assert_eq!(log(&whole), log(&divided));
         }
     }
@@ -448,7 +448,7 @@ proptest! {
         let (mut leader, mut follower) = (Shard::new(), MemoryTables::default());
         for (command, wait, ..) in steps {
             leader.wait(wait);
-            let mut batch = Batch::new(GROUP, &follower, Warm::default()).unwrap();
+            let mut batch = Batch::new(SHARD, &follower, Warm::default()).unwrap();
             batch.follow(stamp(leader.now), vec![command.clone()]).unwrap();
             follower.write(batch.finish().0);
             leader.run(command);

@@ -50,12 +50,12 @@ fn issued(revision: u64, number: u32, is_invite: bool) -> Outcome {
 }
 
 fn state_of(shard: &Shard, number: u32) -> Option<RoomKeyState> {
-    read::room_key(&shard.tables, GROUP, ROOM, RoomKeyNumber(number)).unwrap().map(|view| view.key.state)
+    read::room_key(&shard.tables, SHARD, ROOM, RoomKeyNumber(number)).unwrap().map(|view| view.key.state)
 }
 
 fn listed(shard: &Shard) -> Vec<u32> {
     let now = Timestamp(shard.now);
-    let views = read::unexpired_room_keys(&shard.tables, GROUP, ROOM, RoomKeyNumber(0), now, usize::MAX).unwrap();
+    let views = read::unexpired_room_keys(&shard.tables, SHARD, ROOM, RoomKeyNumber(0), now, usize::MAX).unwrap();
     views.iter().map(|view| view.number.0).collect()
 }
 
@@ -169,7 +169,7 @@ fn room_that_has_used_up_its_key_numbers_refuses_new_keys() {
     let mut shard = Shard::with_room();
     // Write a counter record which says that 2^31 - 2 keys were created for the room, and that none of them still
     // exists. Only one key number is then left.
-    shard.tables.put(Keys::new(GROUP).key_of_room_key_counts(ROOM), vec![1, 0xfe, 0xff, 0xff, 0xff, 0x07, 0]);
+    shard.tables.put(Keys::new(SHARD).key_of_room_key_counts(ROOM), vec![1, 0xfe, 0xff, 0xff, 0xff, 0x07, 0]);
     assert_eq!(create(&mut shard, create_key_command("bob", "rk_")), RoomKeyNumber::MAX.0);
     assert_eq!(shard.run(Operation::from(create_key_command("bob", "rk_"))), Outcome::Refused(Refusal::RoomKeyLimit));
 }

@@ -18,13 +18,13 @@ fn update(metadata: Option<&str>, expected_etag: Option<u64>) -> Operation {
 fn a_room_is_found_by_its_name_and_read_back() {
     let shard = Shard::with_room();
     let (project, name) = ("project".parse().unwrap(), "room".parse().unwrap());
-    assert_eq!(read::find_room(&shard.tables, GROUP, SLOT, &project, &name), Ok(Some(ROOM)));
-    let record = read::room(&shard.tables, GROUP, ROOM).unwrap().unwrap();
+    assert_eq!(read::find_room(&shard.tables, SHARD, SLOT, &project, &name), Ok(Some(ROOM)));
+    let record = read::room(&shard.tables, SHARD, ROOM).unwrap().unwrap();
     assert_eq!((record.uid, record.project, record.name), (ROOM, project, name));
     assert_eq!((record.state, record.revision, record.etag), (RoomState::Active, Revision(1), 1));
     assert_eq!((record.create_time.0, record.update_time.0), (START, START));
     assert_eq!(record.metadata["colour"], "blue");
-    assert_eq!(read::clock(&shard.tables, GROUP).unwrap().0, START);
+    assert_eq!(read::clock(&shard.tables, SHARD).unwrap().0, START);
 }
 
 #[test]
@@ -43,7 +43,7 @@ fn room_update_replaces_the_given_fields_and_changes_the_etag() {
     assert_eq!(shard.run(update(Some("red"), Some(1))), Outcome::RoomUpdated { revision: Revision(3) });
     assert_eq!(shard.run(update(Some("green"), Some(1))), Outcome::Refused(Refusal::EtagMismatch));
     assert_eq!(shard.run(update(None, None)), Outcome::RoomUpdated { revision: Revision(4) });
-    let record = read::room(&shard.tables, GROUP, ROOM).unwrap().unwrap();
+    let record = read::room(&shard.tables, SHARD, ROOM).unwrap().unwrap();
     assert_eq!((record.etag, record.update_time.0, &*record.metadata["colour"]), (4, START + 5, "red"));
 }
 
@@ -73,7 +73,7 @@ fn a_deleted_room_is_gone_at_once_and_its_name_is_free() {
     ] {
         assert_eq!(shard.run(command), Outcome::Refused(Refusal::RoomNotFound));
     }
-    assert_eq!(read::revision(&shard.tables, GROUP, ROOM), Ok(None));
+    assert_eq!(read::revision(&shard.tables, SHARD, ROOM), Ok(None));
 }
 
 #[test]
@@ -102,9 +102,9 @@ fn purged_room_leaves_no_keys() {
     audit(&shard.tables);
 
     let mut after = shard.tables.dump();
-    let header = crate::keys::Keys::new(GROUP).shard();
+    let header = crate::keys::Keys::new(SHARD).shard();
     after.insert(header.clone(), before[&header].clone());
-    after.remove(&crate::keys::Keys::new(GROUP).slot_floor(SLOT));
+    after.remove(&crate::keys::Keys::new(SHARD).slot_floor(SLOT));
     assert_eq!(after, before);
     assert_eq!(shard.next_due(), None);
 }
@@ -119,16 +119,16 @@ fn reads_of_a_partly_purged_room_do_not_fail() {
     while shard.run(advance(1)) == (Outcome::Advanced { more: true }) {
         let (tables, name) = (&shard.tables, queue());
         for queues in [
-            read::list_queues(tables, GROUP, ROOM, None, 9),
-            read::queue(tables, GROUP, ROOM, &name).map(Vec::from_iter),
+            read::list_queues(tables, SHARD, ROOM, None, 9),
+            read::queue(tables, SHARD, ROOM, &name).map(Vec::from_iter),
         ] {
             assert!(queues.unwrap().len() <= 1);
         }
-        let documents = read::list_documents(tables, GROUP, ROOM, None, 9).unwrap();
+        let documents = read::list_documents(tables, SHARD, ROOM, None, 9).unwrap();
         assert_eq!(documents, shard.document("d").into_iter().collect::<Vec<_>>());
         let document = conclave_types::DocumentNumber(1);
-        assert!(read::document_updates(tables, GROUP, ROOM, document, Revision(0), 9, 9).is_ok());
-        assert!(read::messages(tables, GROUP, ROOM, Revision(0), 9, 9).is_ok());
+        assert!(read::document_updates(tables, SHARD, ROOM, document, Revision(0), 9, 9).is_ok());
+        assert!(read::messages(tables, SHARD, ROOM, Revision(0), 9, 9).is_ok());
     }
     assert_eq!(shard.document("d"), None);
 }
@@ -173,7 +173,7 @@ fn rooms_of_one_project_are_listed_in_pages() {
     let list = |project: &str, after: Option<(u16, &str)>, limit| {
         let after = after.map(|(slot, name)| (Slot(slot), name.parse().unwrap()));
         let slots = [2, 3, 4, 9].map(Slot);
-        let rooms = read::list_rooms(&shard.tables, GROUP, &project.parse().unwrap(), &slots, after, limit).unwrap();
+        let rooms = read::list_rooms(&shard.tables, SHARD, &project.parse().unwrap(), &slots, after, limit).unwrap();
         rooms.into_iter().map(|room| room.name.to_string()).collect::<Vec<_>>()
     };
     assert_eq!(list("b", None, 10), ["r0", "r1", "r4"]);
@@ -184,9 +184,9 @@ fn rooms_of_one_project_are_listed_in_pages() {
     assert_eq!(list("a", None, 10), ["r2", "r5"]);
     assert_eq!(list("c", Some((2, "r6")), 10), ["r3"]);
     assert_eq!(list("b", None, 0), [""; 0]);
-    let all = read::directory_entries(&shard.tables, GROUP, None, 10).unwrap();
+    let all = read::directory_entries(&shard.tables, SHARD, None, 10).unwrap();
     assert_eq!(all.len(), 7);
-    assert_eq!(read::directory_entries(&shard.tables, GROUP, Some(all[2].clone()), 2).unwrap(), all[3..5]);
+    assert_eq!(read::directory_entries(&shard.tables, SHARD, Some(all[2].clone()), 2).unwrap(), all[3..5]);
 }
 
 pub(super) fn set_room(operation: &mut Operation, uid: RoomUid) {

@@ -18,7 +18,7 @@ fn delete_secret(name: &str, if_version: Option<u64>) -> Operation {
 }
 
 fn stored(shard: &Shard, name: &str) -> Option<(SecretDescription, EncryptedSecret)> {
-    read::secret(&shard.tables, GROUP, ROOM, &name.parse().unwrap()).unwrap()
+    read::secret(&shard.tables, SHARD, ROOM, &name.parse().unwrap()).unwrap()
 }
 
 fn outcome_of_put_secret(revision: u64) -> Outcome {
@@ -98,7 +98,7 @@ fn full_room_refuses_new_secrets_but_allows_updates_and_listing_secrets_reads_no
     shard.run(delete_secret("0007", None));
     assert!(matches!(shard.run(put_secret("new", "1", None)), Outcome::SecretPut { .. }));
     let records_read = shard.count_pairs_read(|tables| {
-        let listed = read::secrets(tables, GROUP, ROOM).unwrap();
+        let listed = read::secrets(tables, SHARD, ROOM).unwrap();
         assert!(listed.len() == MAX_SECRETS && listed.is_sorted_by_key(|(name, _)| name.clone()));
     });
     assert_eq!(records_read, MAX_SECRETS);

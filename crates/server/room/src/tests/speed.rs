@@ -8,7 +8,7 @@ use super::harness::*;
 use crate::{Batch, Command, ConsumerStreamEvent, SettingsPatch, Writes, read};
 
 fn apply_and_return_writes(shard: &mut Shard, commands: Vec<Command>) -> Writes {
-    let mut batch = Batch::new(GROUP, &shard.tables, std::mem::take(&mut shard.warm)).unwrap();
+    let mut batch = Batch::new(SHARD, &shard.tables, std::mem::take(&mut shard.warm)).unwrap();
     batch.apply(stamp(shard.now), commands).unwrap();
     let (writes, warm) = batch.finish();
     shard.warm = warm;
@@ -100,7 +100,7 @@ fn listing_the_deliveries_of_one_consumer_reads_few_records_of_other_consumers()
     let shard = shard_with_many_consumers(FeatureLevel::LATEST);
     let read = shard.count_pairs_read(|tables| {
         let by = "ann".parse().unwrap();
-        let held = read::held(tables, GROUP, ROOM, &queue(), &by, "1000", 0, (9, usize::MAX)).unwrap();
+        let held = read::held(tables, SHARD, ROOM, &queue(), &by, "1000", 0, (9, usize::MAX)).unwrap();
         assert_eq!(ids(&held), [(1_000, 1)]);
     });
     // The limit allows for reading the 127 items before item 1,000. Up to 128 consecutive items can share one record,
@@ -123,7 +123,7 @@ fn print_time_per_command(what: &str, mut operation: impl FnMut(u64) -> crate::O
         let first = batch * 256 + 1;
         let commands = (first..first + 256).map(|number| frame(number, first - 1, operation(number - 1))).collect();
         let start = std::time::Instant::now();
-        let mut open = Batch::new(GROUP, &shard.tables, std::mem::take(&mut shard.warm)).unwrap();
+        let mut open = Batch::new(SHARD, &shard.tables, std::mem::take(&mut shard.warm)).unwrap();
         let applied = open.apply(Timestamp(shard.now), commands).unwrap();
         let (writes, warm) = open.finish();
         fastest = fastest.min(start.elapsed().as_secs_f64() * 1e6 / 256.0);

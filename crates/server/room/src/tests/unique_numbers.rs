@@ -33,13 +33,13 @@ fn restore(backup: &Shard, now: u64) -> Shard {
         shard.tables.write(writes);
         Ok::<(), TableError>(())
     };
-    Jump::at(Timestamp(now)).unwrap().apply(&backup.tables, GROUP, store).unwrap();
+    Jump::at(Timestamp(now)).unwrap().apply(&backup.tables, SHARD, store).unwrap();
     audit(&shard.tables);
     shard
 }
 
 fn are_skipped<const N: usize>(shard: &Shard, room: RoomUid, revisions: [u64; N]) -> [bool; N] {
-    let skipped = read::skipped_revisions(&shard.tables, GROUP, room).unwrap();
+    let skipped = read::skipped_revisions(&shard.tables, SHARD, room).unwrap();
     revisions.map(|revision| skipped.contains(Revision(revision)))
 }
 

@@ -20,7 +20,7 @@ fn created(revision: u64) -> Outcome {
 }
 
 fn versions(shard: &Shard) -> Vec<VersionView> {
-    read::document_versions(&shard.tables, GROUP, ROOM, DOCUMENT).unwrap()
+    read::document_versions(&shard.tables, SHARD, ROOM, DOCUMENT).unwrap()
 }
 
 fn numbers(shard: &Shard) -> Vec<u64> {
@@ -30,7 +30,7 @@ fn numbers(shard: &Shard) -> Vec<u64> {
 /// Returns the document's content at a version. In these tests, compaction simply concatenates a document's updates.
 /// The content is therefore the compacted bytes followed by the later updates.
 fn content(shard: &Shard, version: u64) -> String {
-    let content = read::document_content_at_version(&shard.tables, GROUP, ROOM, DOCUMENT, Revision(version)).unwrap();
+    let content = read::document_content_at_version(&shard.tables, SHARD, ROOM, DOCUMENT, Revision(version)).unwrap();
     let pieces = content.base.into_iter().chain(content.updates);
     pieces.map(|piece| String::from_utf8(piece.to_vec()).unwrap()).collect()
 }
@@ -56,10 +56,10 @@ fn interrupt_compaction(shard: &mut Shard, upto: u64, steps: usize) {
 }
 
 fn plan_compaction(shard: &Shard, upto: u64) -> CompactionPlan {
-    let header = read::local_header(&shard.tables, GROUP, ROOM, DOCUMENT).unwrap();
+    let header = read::local_header(&shard.tables, SHARD, ROOM, DOCUMENT).unwrap();
     let from = header.map_or(Revision(0), |header| header.base_revision);
-    let base = read::compacted_document(&shard.tables, GROUP, ROOM, DOCUMENT).unwrap().unwrap_or_default();
-    let updates = read::document_updates(&shard.tables, GROUP, ROOM, DOCUMENT, from, 1_000, usize::MAX).unwrap();
+    let base = read::compacted_document(&shard.tables, SHARD, ROOM, DOCUMENT).unwrap().unwrap_or_default();
+    let updates = read::document_updates(&shard.tables, SHARD, ROOM, DOCUMENT, from, 1_000, usize::MAX).unwrap();
     let merged = updates.into_iter().filter(|stored| stored.revision.0 <= upto).map(|stored| stored.update);
     let base = std::iter::once(base).chain(merged).collect::<Vec<_>>().concat();
     shard.plan_compaction(DOCUMENT, &base, upto).expect("the document exists")
@@ -68,7 +68,7 @@ fn plan_compaction(shard: &Shard, upto: u64) -> CompactionPlan {
 fn remove_unneeded_local_document_data(shard: &mut Shard, limit: usize) {
     let mut after = None;
     loop {
-        let (writes, next) = sweep(&shard.tables, GROUP, after, limit).unwrap();
+        let (writes, next) = sweep(&shard.tables, SHARD, after, limit).unwrap();
         shard.apply_replica_local_writes(writes);
         after = next;
         if after.is_none() {
@@ -78,7 +78,7 @@ fn remove_unneeded_local_document_data(shard: &mut Shard, limit: usize) {
 }
 
 fn count_chunks_kept_for_old_versions(shard: &Shard) -> usize {
-    let range = crate::keys::Keys::new(GROUP).archive_key_range_after_revision(ROOM, DOCUMENT, Revision(0));
+    let range = crate::keys::Keys::new(SHARD).archive_key_range_after_revision(ROOM, DOCUMENT, Revision(0));
     shard.tables.scan(&range.start, &range.end).count()
 }
 
@@ -311,7 +311,7 @@ proptest! {
                     }
                 }
                 Step::Compact(share) => {
-                    let header = read::local_header(&shard.tables, GROUP, ROOM, DOCUMENT).unwrap();
+                    let header = read::local_header(&shard.tables, SHARD, ROOM, DOCUMENT).unwrap();
                     let from = header.map_or(0, |header| header.base_revision.0);
                     let to = shard.document("d").unwrap().revision.0;
                     compact(&mut shard, from + (to - from) * share / 4);

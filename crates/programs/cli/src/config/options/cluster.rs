@@ -60,6 +60,18 @@ pub static CLUSTER_SHARDS: Spec = Spec {
     since: "0.1.0",
 };
 
+pub static CLUSTER_GROUPS_PER_HOST: Spec = Spec {
+    section: Section::Cluster,
+    name: "groups_per_host",
+    flag: "groups-per-host",
+    kind: Kind::Text,
+    meaning: "Number of Raft groups that the cluster aims at for each host: 1 to 4096, or auto for one per four cores. \
+              With per-shard, a new cluster has a group for each shard until `conclave regroup start`.",
+    default: Some("auto"),
+    example: "auto",
+    since: "0.4.0",
+};
+
 pub static CLUSTER_PROJECT: Spec = Spec {
     section: Section::Cluster,
     name: "project",

@@ -1,5 +1,5 @@
 use conclave_cluster::balance::Progress;
-use conclave_cluster::{Replica, Secret, Shard, ShardState};
+use conclave_cluster::{GroupState, Placement, Replica, Secret};
 use conclave_types::{ClusterUuid, Epoch, NodeUuid, ReplicaId};
 use serde_json::json;
 
@@ -31,7 +31,12 @@ pub(crate) fn cluster_table_with_hosts(addresses: &[&str]) -> ClusterTable {
         next_replica: ReplicaId(1_000),
         nodes: (1..).zip(addresses).map(node).collect(),
         meta_replicas: replicas.clone(),
-        shards: vec![Shard { epoch: Epoch(1), state: ShardState::Active, replicas, preferred_leader: ReplicaId(1) }],
+        grouping: conclave_cluster::Grouping::single(vec![Placement {
+            epoch: Epoch(1),
+            state: GroupState::Active,
+            replicas,
+            preferred_leader: ReplicaId(1),
+        }]),
         projects: Default::default(),
         token_keys: Default::default(),
         token_history: Default::default(),

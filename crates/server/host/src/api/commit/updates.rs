@@ -52,7 +52,7 @@ fn is_retry(ctx: &Context, request_id: &str) -> Result<bool, Fault> {
         None if request_id.is_empty() => Ok(false),
         None => {
             let request = (&ctx.claims.project, &ctx.claims.participant, request_id.as_bytes());
-            read::has_stored_outcome(&ctx.shard.tables(), ctx.shard.group_id(), request).map_err(broken)
+            read::has_stored_outcome(&ctx.shard.tables(), ctx.shard.id(), request).map_err(broken)
         }
     }
 }
@@ -65,6 +65,6 @@ fn commit_succeeds_in_dry_run(ctx: &Context, commit: &Commit) -> Result<bool, Fa
     }
     let stamp = Stamp { time: ctx.leading.time.stamp(), level: ctx.shard.feature_level() };
     let command = Command { origin: Origin::Host, operation: commit.clone().into() };
-    let tried = conclave_room::apply(ctx.shard.group_id(), stamp, vec![command], &ctx.shard.snapshot_tables());
+    let tried = conclave_room::apply(ctx.shard.id(), stamp, vec![command], &ctx.shard.snapshot_tables());
     Ok(matches!(tried.map_err(broken)?.0.outcomes[..], [Outcome::Committed(_)]))
 }

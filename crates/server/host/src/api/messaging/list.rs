@@ -47,8 +47,8 @@ fn list(ctx: &Context, request: &v1::ListMessagesRequest) -> Result<v1::ListMess
         cursor: parse_page_token(&request.page_token, &token_prefix)?,
     };
     let mut page = Page::new(fields::page_size(request.page_size)?);
-    let (tables, group) = (ctx.shard.snapshot_tables(), ctx.shard.group_id());
-    let revision = conclave_room::read::revision(&tables, group, ctx.room).map_err(broken)?;
+    let (tables, shard_id) = (ctx.shard.snapshot_tables(), ctx.shard.id());
+    let revision = conclave_room::read::revision(&tables, shard_id, ctx.room).map_err(broken)?;
     let revision = revision.ok_or_else(|| faults::room_not_found(&ctx.room_name))?;
 
     let mut take = |number, stored: StoredMessage| -> Result<bool, TableError> {
@@ -66,7 +66,7 @@ fn list(ctx: &Context, request: &v1::ListMessagesRequest) -> Result<v1::ListMess
             message: Some(v1::Message { r#type, body, content_type, headers, lane, to: Vec::new() }),
         }))
     };
-    let end = conclave_room::read::message_page(&tables, group, ctx.room, &query, &mut take).map_err(broken)?;
+    let end = conclave_room::read::message_page(&tables, shard_id, ctx.room, &query, &mut take).map_err(broken)?;
     let token = end.next.map(|next| format!("{token_prefix}{}.{}", next.revision, next.number));
     Ok(v1::ListMessagesResponse {
         messages: page.resources,

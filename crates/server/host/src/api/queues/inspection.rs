@@ -69,7 +69,7 @@ impl Handler for v1::GetQueueSeriesRequest {
             return Err(Fault::field_invalid("period", "must be at most 24 hours"));
         }
         read(ctx, |ctx| async move {
-            let view = conclave_room::read::queue(&ctx.shard.snapshot_tables(), ctx.shard.group_id(), ctx.room, &queue);
+            let view = conclave_room::read::queue(&ctx.shard.snapshot_tables(), ctx.shard.id(), ctx.room, &queue);
             let view = view.map_err(broken)?.ok_or_else(|| refused(Refusal::QueueNotFound))?;
             let samples = ctx.leading.queue_series.read(ctx.room, &view, ctx.leading.time.stamp(), period_ms);
             Ok(v1::GetQueueSeriesResponse { samples, revision: ctx.shard.room_revision(ctx.room)?.0 })

@@ -55,9 +55,9 @@ pub enum CompactError {
 /// size limit needs compaction after every update, because compaction frees the space of deleted content for further
 /// updates.
 pub fn due(shard: &Shard, (room, document): DocumentKey) -> Result<Option<u64>, conclave_room::TableError> {
-    let (tables, group) = (shard.tables(), shard.group_id());
-    let Some(view) = read::document_by_number(&tables, group, room, document)? else { return Ok(None) };
-    let local = read::local_header(&tables, group, room, document)?;
+    let (tables, shard_id) = (shard.tables(), shard.id());
+    let Some(view) = read::document_by_number(&tables, shard_id, room, document)? else { return Ok(None) };
+    let local = read::local_header(&tables, shard_id, room, document)?;
     let (base, updates, bytes) = local.map_or((0, 0, 0), |local| (local.base_bytes, local.updates, local.bytes));
     let (tail_bytes, tail_updates) = (view.bytes.saturating_sub(bytes), view.updates.saturating_sub(updates));
     let is_full = base + tail_bytes + TAIL_BYTES > MAX_DOCUMENT_BYTES;
@@ -83,7 +83,7 @@ pub async fn compact(shard: &Arc<Shard>, (room, document): DocumentKey) -> Resul
             Some(_) => tokio::task::yield_now().await,
             None => reached(Point::CompactionSwap),
         }
-        let written = shard.group().write_local(|view, writes| {
+        let written = shard.group().write_local(shard.holding(), |view, writes| {
             let holds = precondition.holds(&EngineTables(view)).map_err(|reason| EngineError::Foreign(reason.0))?;
             if !holds || shard.snapshots_installed() != installed {
                 return Ok(false);
@@ -115,6 +115,6 @@ fn merge(whole: &DocumentReader, step_bytes: usize) -> Result<Option<CompactionP
     let updates: Vec<_> = behind.into_iter().map(|stored| stored.update).collect();
     let clocks = whole.clocks().map_err(CompactError::Read)?;
     let base = conclave_document::compact(base.as_deref(), &updates, &clocks)?;
-    local::plan_compaction(&whole.tables(), whole.group, (whole.room, whole.document), &base, upto, step_bytes)
+    local::plan_compaction(&whole.tables(), whole.shard_id, (whole.room, whole.document), &base, upto, step_bytes)
         .map_err(|reason| CompactError::Read(broken(reason)))
 }

@@ -31,10 +31,10 @@ async fn step(
     shard: &Arc<Shard>,
     after: Option<LocalDataCleanupCursor>,
 ) -> Result<Option<LocalDataCleanupCursor>, LocalWriteError> {
-    let group = shard.group_id();
-    let written = shard.group().write_local(|view, writes| {
-        let (gone, next) =
-            local::sweep(&EngineTables(view), group, after, STEP).map_err(|reason| EngineError::Foreign(reason.0))?;
+    let shard_id = shard.id();
+    let written = shard.group().write_local(shard.holding(), |view, writes| {
+        let (gone, next) = local::sweep(&EngineTables(view), shard_id, after, STEP)
+            .map_err(|reason| EngineError::Foreign(reason.0))?;
         for (key, _) in gone {
             writes.delete(Family::State, key);
         }

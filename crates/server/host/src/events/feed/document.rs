@@ -195,8 +195,8 @@ impl DocumentFeed {
 
     fn sending(&mut self, joined: MissingUpdates, turn: DocumentPermit) -> Result<Phase, Fault> {
         let MissingUpdates { updates, revision, vector } = joined;
-        let (tables, group) = (self.at.shard.tables(), self.at.shard.group_id());
-        let view = read::document_by_number(&tables, group, self.at.room, self.number).map_err(broken)?;
+        let (tables, shard_id) = (self.at.shard.tables(), self.at.shard.id());
+        let view = read::document_by_number(&tables, shard_id, self.at.room, self.number).map_err(broken)?;
         let view = view.filter(|view| self.at.claims.may_open_document(&view.path));
         self.path = view.ok_or_else(|| self.gone())?.path;
         // Decide whether to send back the updates that the subscriber's own session pushed. A subscriber that resumes
@@ -340,14 +340,16 @@ fn has_copy_of_deleted_or_renamed_document(
     vector: &Clocks,
     after: Revision,
 ) -> Result<bool, Fault> {
-    let (tables, group) = (at.shard.tables(), at.shard.group_id());
-    if !vector.is_empty() && read::is_copy_of_former_document(&tables, group, at.room, path, vector).map_err(broken)? {
+    let (tables, shard_id) = (at.shard.tables(), at.shard.id());
+    if !vector.is_empty()
+        && read::is_copy_of_former_document(&tables, shard_id, at.room, path, vector).map_err(broken)?
+    {
         return Ok(true);
     }
     if after == NO_REVISION {
         return Ok(false);
     }
-    read::watched_document_was_replaced(&tables, group, at.room, path, after).map_err(broken)
+    read::watched_document_was_replaced(&tables, shard_id, at.room, path, after).map_err(broken)
 }
 
 enum Followed {

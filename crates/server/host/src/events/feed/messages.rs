@@ -67,10 +67,11 @@ impl MessagesFeed {
     /// Reads the next batch of messages from storage, or returns a gap marker if the next messages were already
     /// trimmed. Returns `None` once the subscriber has caught up.
     fn catch_up(&mut self) -> Result<Option<Element>, Fault> {
-        let (tables, group, room) = (self.at.shard.snapshot_tables(), self.at.shard.group_id(), self.at.room);
-        let revision = read::revision(&tables, group, room).map_err(broken)?.ok_or_else(|| self.at.room_not_found())?;
+        let (tables, shard_id, room) = (self.at.shard.snapshot_tables(), self.at.shard.id(), self.at.room);
+        let revision =
+            read::revision(&tables, shard_id, room).map_err(broken)?.ok_or_else(|| self.at.room_not_found())?;
         let after = self.cursor.sent();
-        let trimmed_to = read::message_log(&tables, group, room).map_err(broken)?.trimmed_to;
+        let trimmed_to = read::message_log(&tables, shard_id, room).map_err(broken)?.trimmed_to;
         if after < trimmed_to {
             self.cursor = Cursor::at(trimmed_to);
             return Ok(Some(Element::gap(trimmed_to, after, trimmed_to)));
@@ -101,8 +102,8 @@ impl MessagesFeed {
         commits: &mut CommitLookup<'_>,
         after: Revision,
     ) -> Result<(Vec<StoredMessage>, Revision), Fault> {
-        let (group, room) = (self.at.shard.group_id(), self.at.room);
-        let read = |after, count| read::messages(tables, group, room, after, count, ELEMENT_BYTES).map_err(broken);
+        let (shard_id, room) = (self.at.shard.id(), self.at.room);
+        let read = |after, count| read::messages(tables, shard_id, room, after, count, ELEMENT_BYTES).map_err(broken);
         let mut stored = read(after, ELEMENT_EVENTS)?;
         let Some(mut read_to) = stored.last().map(|last| last.revision) else { return Ok((stored, after)) };
         let end = commits.commit_revision(read_to)?;

@@ -42,12 +42,12 @@ impl SubscriptionContext {
 
     /// Returns the room's revision, or an error if the room was deleted.
     pub(super) fn revision(&self) -> Result<Revision, Fault> {
-        let revision = conclave_room::read::revision(&self.shard.tables(), self.shard.group_id(), self.room);
+        let revision = conclave_room::read::revision(&self.shard.tables(), self.shard.id(), self.room);
         revision.map_err(crate::shard::broken)?.ok_or_else(|| faults::room_not_found(&self.room_name))
     }
 
     pub(super) fn check_queue_exists(&self, queue: &QueueName) -> Result<(), Fault> {
-        let found = conclave_room::read::queue(&self.shard.tables(), self.shard.group_id(), self.room, queue);
+        let found = conclave_room::read::queue(&self.shard.tables(), self.shard.id(), self.room, queue);
         match found.map_err(crate::shard::broken)? {
             Some(_) => Ok(()),
             None => Err(refused(conclave_room::Refusal::QueueNotFound)),

@@ -84,15 +84,16 @@ impl Observer {
 
     fn replicas(&self, table: &ClusterTable) -> BTreeMap<(GroupId, ReplicaId), Option<ReplicaReadinessFacts>> {
         let Admin { node, store, serving, cluster, .. } = &*self.admin;
-        let open = serving.shards.read().clone();
+        let open = serving.groups.read().clone();
         let heard = self.recently_heard_nodes();
         // The cluster table lists each replica with its id and the number of its store. An open replica counts only if
         // both match on this host. A replica that is still listed under a store that this host has lost counts as
         // missing.
         let view = |group: GroupId, listed: Replica, found: Option<&Group>| {
             // Report a replica that is still moving to this host as caught up, so that it does not make the host
-            // unready. Its group has its full number of voters without it.
-            if table.moves.running.get(&group).is_some_and(|running| running.to == Some(*node)) {
+            // unready. Its group has its full number of voters without it. Nor does any room need an empty group.
+            let is_empty = group.is_shared() && table.shards_of(group).is_empty();
+            if is_empty || table.moves.running.get(&group).is_some_and(|running| running.to == Some(*node)) {
                 return ((group, listed.replica), Some(ReplicaReadinessFacts::CAUGHT_UP));
             }
             let found = found.filter(|found| listed.store == *store && found.replica() == listed.replica);
@@ -103,8 +104,8 @@ impl Observer {
         let metadata = table.metadata_replica_on_node(*node);
         let metadata = metadata.map(|listed| view(GroupId::META, listed, cluster.meta_group().as_ref()));
         let shards = table
-            .shards_on_node(*node)
-            .map(|(id, _, listed)| view(id.group(), listed, open.get(&id).map(|shard| shard.group())));
+            .groups_on_node(*node)
+            .map(|(id, _, listed)| view(id, listed, open.get(&id).map(|hosted| &hosted.raft)));
         metadata.into_iter().chain(shards).collect()
     }
 

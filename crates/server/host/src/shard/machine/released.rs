@@ -13,12 +13,12 @@ use conclave_storage::{EngineView, KeyRange, MemoryEngine};
 use super::*;
 
 const LOG: &[u8] = include_bytes!("released-0.1.0.entries");
-const GROUP: GroupId = GroupId(1);
+const SHARD: ShardId = ShardId(0);
 
 #[test]
 fn replaying_a_log_from_the_first_release_gives_the_same_state_as_in_that_release() {
     let engine = Arc::new(MemoryEngine::new());
-    let mut machine = ShardMachine::new(GROUP, engine.clone(), Arc::new(SharedShardState::default()));
+    let mut machine = ShardMachine::new(SHARD, engine.clone(), Arc::new(SharedShardState::default()));
     let (mut rest, mut index) = (LOG, 0);
     while let Some((length, behind)) = rest.split_first_chunk() {
         let (payload, behind) = behind.split_at(u32::from_be_bytes(*length) as usize);

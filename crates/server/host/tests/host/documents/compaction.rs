@@ -5,7 +5,7 @@ use conclave_document::Replica;
 use conclave_proto::v1;
 use conclave_room::{DocumentCompactionState, Pairs, TableError, TableReads, read};
 use conclave_storage::{EngineView, Family, KeyRange, MemoryEngine};
-use conclave_types::{Clocks, DocumentNumber, FeatureLevel, GroupId, Revision, RoomUid};
+use conclave_types::{Clocks, DocumentNumber, FeatureLevel, Revision, RoomUid, ShardId};
 
 use super::{NOTES, TEXT, clocks, replica};
 use crate::calls::Caller;
@@ -30,19 +30,19 @@ const NUMBER: DocumentNumber = DocumentNumber(1);
 /// Reader of the stored records of a room's first document. It reads directly from each host's storage engine.
 struct Held<'a> {
     cluster: &'a Cluster,
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
 }
 
 impl Held<'_> {
     fn header(&self, host: usize) -> Option<DocumentCompactionState> {
-        read::local_header(&Tables(self.cluster.engine(host)), self.group, self.room, NUMBER).expect("readable")
+        read::local_header(&Tables(self.cluster.engine(host)), self.shard, self.room, NUMBER).expect("readable")
     }
 
     /// True if the host still stores any content of the document, either compacted or as separate updates.
     fn stores_document_data(&self, host: usize) -> bool {
         let tables = Tables(self.cluster.engine(host));
-        let updates = read::document_updates(&tables, self.group, self.room, NUMBER, Revision(0), 1, usize::MAX);
+        let updates = read::document_updates(&tables, self.shard, self.room, NUMBER, Revision(0), 1, usize::MAX);
         self.header(host).is_some() || !updates.expect("readable").is_empty()
     }
 }
@@ -57,7 +57,7 @@ async fn push_enough_to_trigger_compaction(ada: &Caller, author: &mut Replica, l
 async fn compacted(cluster: &Cluster) -> (Held<'_>, Caller, Replica) {
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let room = ada.get_room("lab").await.unwrap().room.unwrap().uid.parse().unwrap();
-    let held = Held { cluster, group: cluster.shard_of("lab").group(), room };
+    let held = Held { cluster, shard: cluster.shard_of("lab"), room };
     let mut author = replica(1);
     ada.push(NOTES, author.insert(TEXT, 0, "begin").unwrap()).await.unwrap();
     push_enough_to_trigger_compaction(&ada, &mut author, "a").await;
@@ -139,7 +139,7 @@ async fn large_document_is_compacted_in_small_writes_and_keeps_its_text() {
     eventually("the latest feature level", || level() == Some(FeatureLevel::LATEST)).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let room = ada.get_room("lab").await.unwrap().room.unwrap().uid.parse().unwrap();
-    let held = Held { cluster: &cluster, group: cluster.shard_of("lab").group(), room };
+    let held = Held { cluster: &cluster, shard: cluster.shard_of("lab"), room };
     let mut author = replica(1);
     ada.push(NOTES, author.insert(TEXT, 0, "begin").unwrap()).await.unwrap();
     push_enough_to_trigger_compaction(&ada, &mut author, "a").await;

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use conclave_types::{GroupId, QueueName, RoomUid};
+use conclave_types::{QueueName, RoomUid, ShardId};
 
 use super::find;
 use crate::codec::Record;
@@ -28,11 +28,11 @@ impl<'r> ItemsByNumber<'r> {
     /// Returns `None` if the queue does not exist. `reads` must be a snapshot.
     pub fn open(
         reads: &'r dyn ReverseReads,
-        group: GroupId,
+        shard: ShardId,
         room: RoomUid,
         name: &QueueName,
     ) -> Result<Option<Self>, TableError> {
-        let keys = Keys::new(group);
+        let keys = Keys::new(shard);
         let found = find(reads, &keys, room, name)?;
         Ok(found.map(|(queue, header)| ItemsByNumber { reads, keys, room, queue, last_item: header.last_item }))
     }

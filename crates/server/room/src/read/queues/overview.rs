@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use conclave_types::{GroupId, QueueName, Revision, RoomUid, Timestamp};
+use conclave_types::{QueueName, Revision, RoomUid, ShardId, Timestamp};
 
 use super::QueueView;
 use crate::codec::Record;
@@ -38,12 +38,12 @@ pub struct QueueOverview {
 /// Summarizes a room. The cost grows with the number of its queues, documents and versions.
 pub fn room_overview(
     reads: &impl ReverseReads,
-    group: GroupId,
+    shard: ShardId,
     room: RoomUid,
     now: Timestamp,
 ) -> Result<RoomOverview, TableError> {
-    let keys = Keys::new(group);
-    let documents = list_documents(reads, group, room, None, usize::MAX)?;
+    let keys = Keys::new(shard);
+    let documents = list_documents(reads, shard, room, None, usize::MAX)?;
     let mut times: Vec<_> = documents.iter().map(|document| document.update_time).collect();
 
     let mut queues = Vec::new();
@@ -64,7 +64,7 @@ pub fn room_overview(
 
     let log: MessageLogSummary = load(reads, &keys.message_log(room))?.unwrap_or_default();
     let before_last = Revision(log.last.0.saturating_sub(1));
-    times.extend(messages(reads, group, room, before_last, 1, 0)?.first().map(|message| message.time));
+    times.extend(messages(reads, shard, room, before_last, 1, 0)?.first().map(|message| message.time));
     let files = FilesHeader::load(reads, &keys, room)?;
     times.extend(last::<StoredFileChange>(reads, keys.file_changes(room, files.trimmed_to))?.map(|change| change.time));
     let state: Option<StateHeader> = load(reads, &keys.state_header(room))?;
@@ -75,7 +75,7 @@ pub fn room_overview(
         );
     }
     Ok(RoomOverview {
-        size: room_size(reads, group, room)?,
+        size: room_size(reads, shard, room)?,
         documents: documents.len() as u64,
         entries: state.map_or(0, |state| state.entries),
         messages: log.count,

@@ -40,7 +40,7 @@ fn all_sends_of_a_commit_share_one_limit_on_dropping_old_items() {
 fn room_at_its_limits() -> Shard {
     let mut shard = Shard::with_room();
     shard.entry((0..MAX_DOCUMENTS_PER_ROOM).map(|number| create_document(&format!("d{number}")).into()).collect());
-    let summary = shard.tables.get(&Keys::new(GROUP).document_changes(ROOM)).unwrap().unwrap();
+    let summary = shard.tables.get(&Keys::new(SHARD).document_changes(ROOM)).unwrap().unwrap();
     assert_eq!(PathChangeSummary::decode(summary).unwrap().count, MAX_DOCUMENT_CHANGES);
     shard.run(set_max_entries_operation(WRITES));
     shard.run(set_max_kept_changes(10));

@@ -104,7 +104,7 @@ fn assert_commit_equals_separate_writes(shard: &mut Shard, writes: Vec<Operation
     let is_commit_tag = |(tag, _): (u8, &[u8])| tag == Tag::CommitSummary as u8 || tag == Tag::Commit as u8;
     let [mut stored, mut expected] = [&shard.tables, &separate.tables].map(|tables| tables.dump());
     for dump in [&mut stored, &mut expected] {
-        dump.retain(|key, _| !Keys::new(GROUP).split_room_data_key(key).is_ok_and(is_commit_tag));
+        dump.retain(|key, _| !Keys::new(SHARD).split_room_data_key(key).is_ok_and(is_commit_tag));
     }
     assert_eq!(stored, expected);
 }
@@ -143,7 +143,7 @@ proptest! {
             let command =
                 if sequence % 2 == 0 { request(&sequence.to_string(), operation) } else { frame(sequence, 0, operation) };
             leader.wait(50);
-            let mut batch = Batch::new(GROUP, &follower, Warm::default()).unwrap();
+            let mut batch = Batch::new(SHARD, &follower, Warm::default()).unwrap();
             batch.follow(stamp(leader.now), vec![command.clone()]).unwrap();
             follower.write(batch.finish().0);
             leader.run(command);

@@ -100,7 +100,7 @@ fn request_id_of_a_commit_cannot_be_reused_for_a_different_commit_or_a_single_wr
 #[test]
 fn request_id_has_a_stored_outcome_only_after_its_commit_was_applied() {
     let (mut shard, project, participant) = (Shard::with_room(), "project".parse().unwrap(), "ann".parse().unwrap());
-    let is_stored = |shard: &Shard, id| read::has_stored_outcome(&shard.tables, GROUP, (&project, &participant, id));
+    let is_stored = |shard: &Shard, id| read::has_stored_outcome(&shard.tables, SHARD, (&project, &participant, id));
     assert_eq!(is_stored(&shard, b"r1"), Ok(false));
     shard.run(request("r1", commit([post("m")])));
     assert_eq!((is_stored(&shard, b"r1"), is_stored(&shard, b"r2")), (Ok(true), Ok(false)));

@@ -28,7 +28,7 @@ fn revisions_of_changes(room: RoomUid, effects: &[Effect]) -> Vec<(u64, u64)> {
 
 /// Returns the first and last revision of the oldest stored commit that ends at or after `revision`.
 fn stored_commit_revision_range(shard: &Shard, room: RoomUid, revision: u64) -> Option<(u64, u64)> {
-    let span = read::first_commit_ending_at_or_after(&shard.tables, GROUP, room, Revision(revision)).unwrap();
+    let span = read::first_commit_ending_at_or_after(&shard.tables, SHARD, room, Revision(revision)).unwrap();
     span.map(|span| (span.first.0, span.last.0))
 }
 

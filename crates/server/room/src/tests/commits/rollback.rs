@@ -81,7 +81,7 @@ fn refused_commit_does_not_affect_the_other_commands_of_its_log_entry() {
 
 #[test]
 fn refused_commit_stores_nothing_but_the_records_needed_to_answer_a_retry() {
-    let keys = Keys::new(GROUP);
+    let keys = Keys::new(SHARD);
     let is_for_retries = |key: &Vec<u8>| {
         let tag = keys.split_room_data_key(key).map(|(tag, _)| tag);
         key.starts_with(&keys.request(&[]))

@@ -105,7 +105,7 @@ fn commit_with_a_disallowed_write_or_a_write_to_another_room_stops_the_replica()
     let mut in_other_room = post("m");
     set_room(&mut in_other_room, RoomUid { slot: SLOT, number: RoomNumber(2) });
     for write in [in_other_room, lease(1), purge(1), delete_room(), advance(1), commit([post("m")])] {
-        let result = apply(GROUP, stamp(shard.now), vec![commit([write.clone()]).into()], &shard.tables);
+        let result = apply(SHARD, stamp(shard.now), vec![commit([write.clone()]).into()], &shard.tables);
         assert!(result.is_err(), "{write:?}");
     }
 }

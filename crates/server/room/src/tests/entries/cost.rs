@@ -42,7 +42,7 @@ fn condition_on_a_prefix_reads_only_the_changes_after_its_revision() {
 fn get_needs_the_same_number_of_reads_with_10_000_entries_as_with_100() {
     let [small, large] = small_and_large_room().map(|shard| {
         shard.count_pairs_read(|tables| {
-            let view = StateView::open(tables, GROUP, ROOM).unwrap().unwrap();
+            let view = StateView::open(tables, SHARD, ROOM).unwrap().unwrap();
             assert!(view.entry(&entry_key("k00050")).unwrap().is_some());
         })
     });
@@ -53,7 +53,7 @@ fn get_needs_the_same_number_of_reads_with_10_000_entries_as_with_100() {
 fn reads_for_a_page_of_100_entries_barely_grow_from_100_to_10_000_stored_entries() {
     let [small, large] = small_and_large_room().map(|shard| {
         shard.count_pairs_read(|tables| {
-            let view = StateView::open(tables, GROUP, ROOM).unwrap().unwrap();
+            let view = StateView::open(tables, SHARD, ROOM).unwrap().unwrap();
             let page = view.entries(&keys_under(""), None, ReadLimits { count: 100, ..NO_READ_LIMITS }).unwrap();
             assert_eq!(page.entries.len(), 100);
         })

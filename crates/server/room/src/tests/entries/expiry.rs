@@ -27,7 +27,7 @@ fn emitted_changes(effects: Vec<Effect>) -> Vec<String> {
 }
 
 fn count_timers(shard: &Shard) -> usize {
-    let keys = Keys::new(GROUP);
+    let keys = Keys::new(SHARD);
     shard.tables.scan(&keys.lowest_timer_key_for_deadline(Timestamp(0)), &keys.timer_index_end_key()).count()
 }
 

@@ -10,7 +10,7 @@ fn state_of_a_deleted_room_can_be_neither_read_nor_written() {
     let mut shard = Shard::with_room();
     shard.run(put_entry("a", "1"));
     shard.run(delete_room());
-    assert!(StateView::open(&shard.tables, GROUP, ROOM).unwrap().is_none());
+    assert!(StateView::open(&shard.tables, SHARD, ROOM).unwrap().is_none());
     for operation in [put_entry("a", "2"), add_to_entry("a", 1), delete_entry("a"), set_max_entries_operation(1)] {
         assert_eq!(shard.run(operation), Outcome::Refused(Refusal::RoomNotFound));
     }

@@ -9,7 +9,7 @@ use crate::tests::harness::*;
 
 /// Returns the number of written entries that are stored outside their change records, because they are large.
 fn count_entries_outside_change_records(shard: &Shard) -> usize {
-    let keys = Keys::new(GROUP);
+    let keys = Keys::new(SHARD);
     let is_separate =
         |key: &Vec<u8>| keys.split_room_data_key(key).is_ok_and(|(tag, _)| tag == Tag::ChangedEntry as u8);
     shard.tables.dump().into_keys().filter(is_separate).count()

@@ -96,7 +96,7 @@ fn objects_are_released_once_however_their_content_ends() {
 }
 
 fn released(shard: &Shard) -> Vec<String> {
-    let events = (1..).map_while(|number| read::outbox_event(&shard.tables, GROUP, number).unwrap());
+    let events = (1..).map_while(|number| read::outbox_event(&shard.tables, SHARD, number).unwrap());
     let mut keys: Vec<_> = events.filter_map(|mut event| event.data.remove("key")).collect();
     keys.sort();
     keys

@@ -78,7 +78,7 @@ fn header_change_and_keys_have_stable_bytes() {
     let change = FileChange { path: "p".parse().unwrap(), kind, id: ContentId(3), size_bytes: 4 };
     let stored = StoredFileChange { time: Timestamp(5), participant: file().writer, change };
     assert_bytes(stored, &[&[1, 5, 1, b'w', 1, b'p', 2, 1, b'q', 3, 4]]);
-    let keys = Keys::new(GROUP);
+    let keys = Keys::new(SHARD);
     assert_eq!(keys.shard_file_bytes(), [0, 1, 0x0a]);
     assert_eq!(keys.file(ROOM, "p")[13..], [0x91, b'p']);
     assert_eq!(keys.file_part(ROOM, ContentId(2), 3)[13..], [0x95, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 3]);

@@ -12,7 +12,7 @@ use crate::read::{FileQuery, ReadLimits};
 /// Returns the files and folders of all pages. `visible` has paths, and prefixes that end with `*`.
 fn list(tables: &dyn TableReads, prefix: &str, delimiter: &str, visible: &[String], count: usize) -> Vec<String> {
     let visible: Vec<_> = visible.iter().map(|pattern| selector(pattern)).collect();
-    let view = FilesView::open(tables, GROUP, ROOM).unwrap().unwrap();
+    let view = FilesView::open(tables, SHARD, ROOM).unwrap().unwrap();
     let limits = ReadLimits { count, bytes: 1 << 20 };
     let mut names = Vec::new();
     let mut from = String::new();
@@ -77,7 +77,7 @@ fn documents_are_listed_by_prefix() {
         shard.accepts(crate::tests::harness::create_document(path));
     }
     let count = |after: &str| {
-        read::list_documents_under(&shard.tables, GROUP, ROOM, "a/", after.parse().ok(), 9).unwrap().len()
+        read::list_documents_under(&shard.tables, SHARD, ROOM, "a/", after.parse().ok(), 9).unwrap().len()
     };
     assert_eq!(["", "0", "a/1", "b"].map(count), [2, 2, 1, 0]);
 }

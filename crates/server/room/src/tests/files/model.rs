@@ -62,7 +62,7 @@ proptest! {
             let header = shard.files().header().unwrap();
             let stored = [Tag::File, Tag::Upload, Tag::FilePart].map(|tag| shard.count_records_with_tag(tag));
             prop_assert_eq!([header.files, header.uploads, header.parts], stored);
-            let shard_bytes = read::shard_file_bytes(&shard.tables, GROUP).unwrap();
+            let shard_bytes = read::shard_file_bytes(&shard.tables, SHARD).unwrap();
             prop_assert_eq!(header.embedded_bytes + header.retired_bytes, shard_bytes);
         }
         shard.accepts(delete_room());

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::backup::salvage::{forget_content, recount};
-use crate::tests::harness::GROUP;
+use crate::tests::harness::SHARD;
 
 #[test]
 fn lost_content_takes_its_file_upload_and_former_version_with_it() {
@@ -14,8 +14,8 @@ fn lost_content_takes_its_file_upload_and_former_version_with_it() {
     shard.accepts(part("upload", upload, 0, "1234"));
     shard.accepts(put("kept", "whole"));
     for _attempt in 0..2 {
-        shard.tables.write(forget_content(&shard.tables, GROUP, ROOM, &(former..=upload)).unwrap());
-        shard.tables.write(recount(&shard.tables, GROUP).unwrap());
+        shard.tables.write(forget_content(&shard.tables, SHARD, ROOM, &(former..=upload)).unwrap());
+        shard.tables.write(recount(&shard.tables, SHARD).unwrap());
     }
     assert_eq!(
         ["lost", "empty", "kept"].map(|path| shard.text_of_file(path)),

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use conclave_types::{EntryKey, KeySelector, Revision};
 
-use super::{GROUP, ROOM, Shard};
+use super::{ROOM, SHARD, Shard};
 use crate::memory::MemoryTables;
 use crate::operation::{AddToEntry, DeleteEntry, PutEntry, UpdateStateLimits};
 use crate::read::{ReadLimits, StateView};
@@ -17,7 +17,7 @@ pub const SAME_LIMITS: UpdateStateLimits =
 
 impl Shard {
     pub fn state(&self) -> StateView<'_, MemoryTables> {
-        StateView::open(&self.tables, GROUP, ROOM).unwrap().unwrap()
+        StateView::open(&self.tables, SHARD, ROOM).unwrap().unwrap()
     }
 
     pub fn state_header(&self) -> StateHeader {

@@ -11,7 +11,7 @@ fn deleted(revision: u64) -> Outcome {
 }
 
 fn names(shard: &Shard) -> Vec<String> {
-    let queues = read::list_queues(&shard.tables, GROUP, ROOM, None, 99).unwrap();
+    let queues = read::list_queues(&shard.tables, SHARD, ROOM, None, 99).unwrap();
     queues.into_iter().map(|queue| queue.name.to_string()).collect()
 }
 
@@ -43,7 +43,7 @@ fn deleted_queue_leaves_no_stored_keys_once_the_record_of_its_deletion_expires()
     shard.lease(1);
     shard.run(ack(&[(1, 1)]));
     shard.run(delete_queue());
-    let told = |shard: &Shard| read::queues_changed_after(&shard.tables, GROUP, ROOM, Revision(1)).unwrap();
+    let told = |shard: &Shard| read::queues_changed_after(&shard.tables, SHARD, ROOM, Revision(1)).unwrap();
     shard.wait(10 * MINUTE - 1);
     shard.advance();
     audit(&shard.tables);

@@ -227,7 +227,7 @@ fn lease_reads_only_the_items_it_delivers() {
     // Send every item with a priority, because an item with a priority is stored in a record of its own. The test
     // deletes the record of `low` to prove that the lease command does not read that record.
     shard.run(send_with_options_per_item(&[("low", priority(1)), ("high", priority(2)), ("high too", priority(2))]));
-    let low = crate::keys::Keys::new(GROUP).item(ROOM, crate::keys::QueueNumber(1), 1);
+    let low = crate::keys::Keys::new(SHARD).item(ROOM, crate::keys::QueueNumber(1), 1);
     assert!(crate::TableReads::get(&shard.tables, &low).unwrap().is_some(), "the item has its own record");
     shard.tables.write(vec![(low, None)]);
     assert_eq!(ids(&shard.lease(2)), [(2, 1), (3, 1)]);

@@ -92,7 +92,7 @@ fn move_creates_a_missing_destination_queue() {
     assert_eq!(shard.run(move_items(Some("new"), 9)), moved(1, 0, 3));
     assert_eq!(shard.places("new"), (1, 0, 0, 0));
     assert_eq!(shard.run(move_items(Some("newer"), 9)), moved(0, 0, 3));
-    let queues = crate::read::list_queues(&shard.tables, GROUP, ROOM, None, 9).unwrap();
+    let queues = crate::read::list_queues(&shard.tables, SHARD, ROOM, None, 9).unwrap();
     assert_eq!(queues.len(), 2, "none is made for nothing");
     audit(&shard.tables);
 }
@@ -408,7 +408,7 @@ fn purge_does_not_read_items_beyond_its_byte_limit() {
     for id in ["a", "b", "c", "d", "e", "f"] {
         shard.run(send_with_options_per_item(&[(&large, ItemOptions { priority: 3, ..message(id) })]));
     }
-    let last = crate::keys::Keys::new(GROUP).item(ROOM, crate::keys::QueueNumber(1), 6);
+    let last = crate::keys::Keys::new(SHARD).item(ROOM, crate::keys::QueueNumber(1), 6);
     shard.tables.write(vec![(last, None)]);
     assert_eq!(shard.run(purge(1_000)), purged(4, 2, 8));
 }

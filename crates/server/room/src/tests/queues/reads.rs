@@ -8,7 +8,7 @@ use crate::{DeadLetterReason, EarliestDelivery, ItemOptions, Operation, Receiver
 type Page = (Vec<ItemView>, Option<Vec<u8>>);
 
 fn page(shard: &Shard, place: ItemStatus, after: Option<&[u8]>, limits: (usize, usize)) -> Page {
-    read::items(&shard.tables, GROUP, ROOM, &queue(), place, after, limits).unwrap().unwrap()
+    read::items(&shard.tables, SHARD, ROOM, &queue(), place, after, limits).unwrap().unwrap()
 }
 
 /// Returns all items in one state, read in pages of `limit` items.
@@ -66,7 +66,7 @@ fn items_are_listed_by_state_in_pages() {
     assert_eq!(some.iter().map(|item| item.number).collect::<Vec<_>>(), [7, 1], "bytes end a page, too");
     let rest = page(&shard, ItemStatus::Ready, position.as_deref(), (9, 1)).0;
     assert_eq!(rest.len(), 1, "one item always goes");
-    let none = read::items(&shard.tables, GROUP, ROOM, &"none".parse().unwrap(), ItemStatus::Ready, None, (9, 9));
+    let none = read::items(&shard.tables, SHARD, ROOM, &"none".parse().unwrap(), ItemStatus::Ready, None, (9, 9));
     assert_eq!(none, Ok(None));
 }
 
@@ -93,7 +93,7 @@ fn check_lookups_match_listing(shard: &Shard) -> usize {
     let places = [ItemStatus::Ready, ItemStatus::InFlight, ItemStatus::Delayed, ItemStatus::Grouped];
     let listed: Vec<_> = places.into_iter().flat_map(|place| all(shard, place, 100)).collect();
     for number in (0..300).chain([u64::MAX]) {
-        let found = read::item(&shard.tables, GROUP, ROOM, &queue(), number).unwrap();
+        let found = read::item(&shard.tables, SHARD, ROOM, &queue(), number).unwrap();
         assert_eq!(found.as_ref(), listed.iter().find(|item| item.number == number), "item {number}");
     }
     listed.len()
@@ -103,7 +103,7 @@ fn check_lookups_match_listing(shard: &Shard) -> usize {
 fn item_lookup_matches_the_listing_in_every_state() {
     let shard = shard_with_items_in_every_state();
     assert_eq!(check_lookups_match_listing(&shard), 9);
-    assert_eq!(read::item(&shard.tables, GROUP, ROOM, &"none".parse().unwrap(), 1), Ok(None));
+    assert_eq!(read::item(&shard.tables, SHARD, ROOM, &"none".parse().unwrap(), 1), Ok(None));
 }
 
 #[test]
@@ -137,7 +137,7 @@ fn listed_items_include_attempts_and_dead_letter_details() {
     shard.run(reject(&[(6, 1)]));
     let two = all(&shard, ItemStatus::Ready, 9).remove(0);
     assert_eq!((two.number, two.attempts), (2, 1));
-    let dead = read::items(&shard.tables, GROUP, ROOM, &"jobs.dead".parse().unwrap(), ItemStatus::Ready, None, (9, 99));
+    let dead = read::items(&shard.tables, SHARD, ROOM, &"jobs.dead".parse().unwrap(), ItemStatus::Ready, None, (9, 99));
     let dead = dead.unwrap().unwrap().0.remove(0).dead.unwrap();
     assert_eq!((dead.item, dead.reason, dead.failures.len()), (6, DeadLetterReason::Rejected, 1));
 }
@@ -150,7 +150,7 @@ fn failure_texts_of_dead_letters_count_towards_the_page_size_limit() {
     shard.run(reject(&[(1, 1), (2, 1), (3, 1)]));
     let listed = |max_bytes: usize| {
         let (queue, place) = ("jobs.dead".parse().unwrap(), ItemStatus::Ready);
-        let page = read::items(&shard.tables, GROUP, ROOM, &queue, place, None, (9, max_bytes));
+        let page = read::items(&shard.tables, SHARD, ROOM, &queue, place, None, (9, max_bytes));
         page.unwrap().unwrap().0.len()
     };
     let bytes_of_one = "a".len() + "worker".len() + "no use".len();
@@ -190,18 +190,18 @@ fn consumers_are_listed_with_their_lease_counts() {
     let mut shard = shard_with_items_in_every_state();
     shard.run(lease_command_for_consumer("a", 1, 0));
     let consumers = |shard: &Shard, limit| {
-        let views = read::consumers(&shard.tables, GROUP, ROOM, &queue(), limit).unwrap();
+        let views = read::consumers(&shard.tables, SHARD, ROOM, &queue(), limit).unwrap();
         views.into_iter().map(|view| (view.name, view.leased, view.last_lease.0)).collect::<Vec<_>>()
     };
     let (a, b) = (("a".to_owned(), 2, START + 3), ("b".to_owned(), 1, START));
     assert_eq!(consumers(&shard, 9), [a.clone(), b]);
     assert_eq!(consumers(&shard, 1), [a]);
-    assert_eq!(read::held_by(&shard.tables, GROUP, ROOM, &queue(), "a"), Ok(2));
+    assert_eq!(read::held_by(&shard.tables, SHARD, ROOM, &queue(), "a"), Ok(2));
     shard.run(ack(&[(6, 1)]));
     assert_eq!(consumers(&shard, 9).len(), 1, "one that holds nothing is not listed");
-    assert_eq!(read::held_by(&shard.tables, GROUP, ROOM, &queue(), "b"), Ok(0));
-    assert_eq!(read::held_by(&shard.tables, GROUP, ROOM, &"none".parse().unwrap(), "a"), Ok(0));
-    assert_eq!(read::consumers(&shard.tables, GROUP, ROOM, &"none".parse().unwrap(), 9), Ok(vec![]));
+    assert_eq!(read::held_by(&shard.tables, SHARD, ROOM, &queue(), "b"), Ok(0));
+    assert_eq!(read::held_by(&shard.tables, SHARD, ROOM, &"none".parse().unwrap(), "a"), Ok(0));
+    assert_eq!(read::consumers(&shard.tables, SHARD, ROOM, &"none".parse().unwrap(), 9), Ok(vec![]));
 }
 
 #[test]
@@ -216,7 +216,7 @@ fn listing_the_leases_of_a_consumer_returns_the_items_as_they_were_delivered() {
     let third = leased(shard.run(receive(1, receiver, 30_000)));
     let held = |shard: &Shard, by: &str, after, limits| {
         let by = by.parse().unwrap();
-        read::held(&shard.tables, GROUP, ROOM, &queue(), &by, "worker", after, limits).unwrap()
+        read::held(&shard.tables, SHARD, ROOM, &queue(), &by, "worker", after, limits).unwrap()
     };
     let everything = (9, usize::MAX);
     assert_eq!(held(&shard, "ann", 0, everything), [&first[..], &second, &third].concat());
@@ -224,7 +224,7 @@ fn listing_the_leases_of_a_consumer_returns_the_items_as_they_were_delivered() {
     assert_eq!(ids(&held(&shard, "ann", 2, (9, 1))), [(4, 1)], "one item always goes");
     assert_eq!(held(&shard, "bob", 0, everything), []);
     assert_eq!(held(&shard, "ann", u64::MAX, everything), []);
-    let other = read::held(&shard.tables, GROUP, ROOM, &queue(), &ann(), "another", 0, everything);
+    let other = read::held(&shard.tables, SHARD, ROOM, &queue(), &ann(), "another", 0, everything);
     assert_eq!(other, Ok(vec![]), "a consumer is known by its name, too");
 
     shard.wait(1_001);
@@ -237,9 +237,9 @@ fn listing_the_leases_of_a_consumer_returns_the_items_as_they_were_delivered() {
 #[test]
 fn attempt_number_is_returned_only_for_in_flight_items() {
     let shard = shard_with_items_in_every_state();
-    let attempt = |item| read::attempt_number_if_in_flight(&shard.tables, GROUP, ROOM, &queue(), item).unwrap();
+    let attempt = |item| read::attempt_number_if_in_flight(&shard.tables, SHARD, ROOM, &queue(), item).unwrap();
     assert_eq!([1, 2, 5, 99].map(attempt), [None, Some(1), None, None]);
-    let elsewhere = read::attempt_number_if_in_flight(&shard.tables, GROUP, ROOM, &"none".parse().unwrap(), 1);
+    let elsewhere = read::attempt_number_if_in_flight(&shard.tables, SHARD, ROOM, &"none".parse().unwrap(), 1);
     assert_eq!(elsewhere, Ok(None));
 }
 
@@ -250,7 +250,7 @@ fn queue_stats_report_age_rates_and_dead_letters() {
     shard.now = 1_000_000;
     shard.run(make(SettingsPatch { max_attempts: Some(1), ..SettingsPatch::default() }));
     let stats =
-        |shard: &Shard| read::queue_stats(&shard.tables, GROUP, ROOM, &queue(), Timestamp(shard.now)).unwrap().unwrap();
+        |shard: &Shard| read::queue_stats(&shard.tables, SHARD, ROOM, &queue(), Timestamp(shard.now)).unwrap().unwrap();
     assert_eq!((stats(&shard).oldest, stats(&shard).dead_letters), (None, 0));
     assert_eq!(stats(&shard).dead_letter_queue.as_str(), "jobs.dead");
     shard.run(send(&["x"; 30]));
@@ -273,7 +273,7 @@ fn queue_stats_report_age_rates_and_dead_letters() {
     shard.wait(10_000);
     assert_eq!(stats(&shard).delivered_rate, 0.0);
     assert_eq!(stats(&shard).oldest, Some(Timestamp(1_000_000)));
-    let none = read::queue_stats(&shard.tables, GROUP, ROOM, &"none".parse().unwrap(), Timestamp(0));
+    let none = read::queue_stats(&shard.tables, SHARD, ROOM, &"none".parse().unwrap(), Timestamp(0));
     assert_eq!(none, Ok(None));
 }
 
@@ -295,12 +295,12 @@ fn queue_reads_never_fail_while_the_room_is_being_purged() {
     for operation in operations {
         shard.run(operation);
         for place in [ItemStatus::Ready, ItemStatus::InFlight, ItemStatus::Delayed, ItemStatus::Grouped] {
-            assert!(read::items(&shard.tables, GROUP, ROOM, &queue(), place, None, (9, 99)).is_ok());
+            assert!(read::items(&shard.tables, SHARD, ROOM, &queue(), place, None, (9, 99)).is_ok());
         }
-        assert!((1..=9).all(|number| read::item(&shard.tables, GROUP, ROOM, &queue(), number).is_ok()));
-        assert!(read::consumers(&shard.tables, GROUP, ROOM, &queue(), 9).is_ok());
-        assert!(read::held(&shard.tables, GROUP, ROOM, &queue(), &ann(), "a", 0, (9, 99)).is_ok());
-        assert!(read::queue_stats(&shard.tables, GROUP, ROOM, &queue(), Timestamp(shard.now)).is_ok());
+        assert!((1..=9).all(|number| read::item(&shard.tables, SHARD, ROOM, &queue(), number).is_ok()));
+        assert!(read::consumers(&shard.tables, SHARD, ROOM, &queue(), 9).is_ok());
+        assert!(read::held(&shard.tables, SHARD, ROOM, &queue(), &ann(), "a", 0, (9, 99)).is_ok());
+        assert!(read::queue_stats(&shard.tables, SHARD, ROOM, &queue(), Timestamp(shard.now)).is_ok());
     }
     shard.assert_no_room_data_is_left();
 }

@@ -122,7 +122,7 @@ fn creating_a_queue_over_the_room_limit_is_refused() {
 
     let list = |after: Option<&str>, limit| {
         let after = after.map(|name| name.parse::<QueueName>().unwrap());
-        let queues = read::list_queues(&shard.tables, GROUP, ROOM, after, limit).unwrap();
+        let queues = read::list_queues(&shard.tables, SHARD, ROOM, after, limit).unwrap();
         queues.into_iter().map(|queue| (queue.name.to_string(), queue.ready)).collect::<Vec<_>>()
     };
     assert_eq!(list(Some("q00000.dead"), 1), [("q00001".to_owned(), 1)]);
@@ -360,10 +360,10 @@ fn leasing_fails_with_a_storage_error_if_an_item_record_is_missing() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a"]));
     shard.run(send_with_same_options(&["b"], || priority(1)));
-    let (keys, queue) = (crate::keys::Keys::new(GROUP), crate::keys::QueueNumber(1));
+    let (keys, queue) = (crate::keys::Keys::new(SHARD), crate::keys::QueueNumber(1));
     for missing in [keys.item(ROOM, queue, 2), keys.bodies(ROOM, queue, 1), keys.pack(ROOM, queue, 1)] {
         let mut tables = shard.tables.clone();
         tables.write(vec![(missing, None)]);
-        assert!(crate::apply(GROUP, Timestamp(START), vec![lease(2).into()], &tables).is_err());
+        assert!(crate::apply(SHARD, Timestamp(START), vec![lease(2).into()], &tables).is_err());
     }
 }

@@ -30,7 +30,7 @@ use conclave_room::ChangeKind;
 use conclave_room::read::{self, QueueView, StoredDocumentChange, StoredMessage};
 use conclave_storage::EngineView;
 use conclave_types::limits::MAX_DOCUMENT_CHANGES;
-use conclave_types::{DocumentNumber, GroupId, Revision};
+use conclave_types::{DocumentNumber, Revision, ShardId};
 
 use super::topics::Topics;
 use crate::events::changes;
@@ -98,8 +98,8 @@ impl View<'_> {
         EngineTables(&*self.view)
     }
 
-    fn group(&self) -> GroupId {
-        self.at.shard.group_id()
+    fn shard_id(&self) -> ShardId {
+        self.at.shard.id()
     }
 }
 
@@ -107,8 +107,8 @@ impl History {
     /// Starts reading the room's stored events that follow the revision `after`, up to the room's current revision.
     pub fn begin(at: &SubscriptionContext, topics: &Topics, after: Revision) -> Result<History, Fault> {
         let view = View::of(at);
-        let (tables, group, room) = (view.tables(), view.group(), at.room);
-        let revision = read::revision(&tables, group, room).map_err(broken)?;
+        let (tables, shard_id, room) = (view.tables(), view.shard_id(), at.room);
+        let revision = read::revision(&tables, shard_id, room).map_err(broken)?;
         let upto = revision.ok_or_else(|| at.room_not_found())?.max(after);
         let mut history = History {
             upto,
@@ -123,14 +123,14 @@ impl History {
         };
         if topics.documents {
             let limit = MAX_DOCUMENT_CHANGES as usize;
-            let forgotten = read::newest_trimmed_document_change_revision(&tables, group, room).map_err(broken)?;
+            let forgotten = read::newest_trimmed_document_change_revision(&tables, shard_id, room).map_err(broken)?;
             history.forgotten = (after < forgotten).then_some(forgotten);
-            history.changes = read::document_changes(&tables, group, room, after, limit).map_err(broken)?.into();
-            let changed = read::documents_changed_after_revision(&tables, group, room, after).map_err(broken)?;
+            history.changes = read::document_changes(&tables, shard_id, room, after, limit).map_err(broken)?.into();
+            let changed = read::documents_changed_after_revision(&tables, shard_id, room, after).map_err(broken)?;
             history.documents = Documents::of(&at.claims, changed, &history.changes, after);
         }
         if topics.queues {
-            history.queues = read::queues_changed_after(&tables, group, room, after).map_err(broken)?.into();
+            history.queues = read::queues_changed_after(&tables, shard_id, room, after).map_err(broken)?.into();
         }
         Ok(history)
     }
@@ -199,9 +199,9 @@ impl History {
         if messages.read_to >= self.upto {
             return Ok(());
         }
-        let (tables, group, room, after) = (view.tables(), view.group(), view.at.room, messages.read_to);
-        let trimmed_to = read::message_log(&tables, group, room).map_err(broken)?.trimmed_to;
-        let read = read::messages(&tables, group, room, after, ELEMENT_EVENTS, ELEMENT_BYTES).map_err(broken)?;
+        let (tables, shard_id, room, after) = (view.tables(), view.shard_id(), view.at.room, messages.read_to);
+        let trimmed_to = read::message_log(&tables, shard_id, room).map_err(broken)?.trimmed_to;
+        let read = read::messages(&tables, shard_id, room, after, ELEMENT_EVENTS, ELEMENT_BYTES).map_err(broken)?;
         messages.read_to = read.last().map_or(self.upto, |last| last.revision);
         messages.waiting = read.into();
         if after < trimmed_to {

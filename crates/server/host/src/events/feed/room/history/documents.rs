@@ -129,17 +129,17 @@ impl Document {
         backlog: &mut Backlog,
     ) -> Result<Option<Revision>, Fault> {
         if self.ahead.is_empty() {
-            let (tables, group, room) = (view.tables(), view.group(), view.at.room);
-            if read::document_by_number(&tables, group, room, number).map_err(broken)?.is_none() {
+            let (tables, shard_id, room) = (view.tables(), view.shard_id(), view.at.room);
+            if read::document_by_number(&tables, shard_id, room, number).map_err(broken)?.is_none() {
                 // The document was deleted, so skip its updates. The subscriber gets a separate event for the deletion.
                 return Ok(None);
             }
             let position = Revision(revision.0 - 1);
-            let local = read::local_header(&tables, group, room, number).map_err(broken)?;
+            let local = read::local_header(&tables, shard_id, room, number).map_err(broken)?;
             if let Some(local) = local.filter(|local| self.base_is_next || position < local.kept_from) {
                 return self.buffer_compacted_document_state(view, (revision, number), upto, local, backlog).map(Some);
             }
-            let read = read::document_updates(&tables, group, room, number, position, AHEAD_UPDATES, AHEAD_BYTES);
+            let read = read::document_updates(&tables, shard_id, room, number, position, AHEAD_UPDATES, AHEAD_BYTES);
             self.ahead = read.map_err(broken)?.into();
             self.ahead_bytes = self.ahead.iter().map(|update| update.update.len()).sum();
             if self.ahead.is_empty() {
@@ -176,7 +176,7 @@ impl Document {
             return Ok(at);
         }
         self.base_is_next = false;
-        let base = read::compacted_document(&view.tables(), view.group(), view.at.room, number).map_err(broken)?;
+        let base = read::compacted_document(&view.tables(), view.shard_id(), view.at.room, number).map_err(broken)?;
         let (time, path) = (self.updated, self.path_at(at).clone());
         let base = base.map(|bytes| Update { revision: at, time, participant: None, path, bytes, state: true });
         base.into_iter().for_each(|base| backlog.push_update(base));

@@ -23,7 +23,7 @@ const MAX_WAIT: Duration = Duration::from_millis(50);
 /// join it. If the send does not arrive, the leader proposes the next `penalty / 2` entries without delay.
 const MAX_PENALTY: u32 = 128;
 
-/// Predicts when a shard's next queue send will arrive. Decides whether to delay a log entry, so that the entry can
+/// Predicts when a group's next queue send will arrive. Decides whether to delay a log entry, so that the entry can
 /// include that send.
 #[derive(Default)]
 pub(super) struct Anticipation {
