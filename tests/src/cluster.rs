@@ -1,5 +1,6 @@
 //! A test cluster of real host and gateway processes on loopback. Tests can kill and restart each process.
 
+mod groups;
 mod hosts;
 mod tls;
 
@@ -13,7 +14,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use anyhow::{Context, Result, bail, ensure};
 use conclave_client::Client;
-use conclave_cluster::{ClusterTable, MetaClient, TableClient};
+use conclave_cluster::{ClusterTable, TableClient};
 use conclave_proto::v1::{CreateRoomRequest, ErrorReason};
 use conclave_types::FeatureLevel;
 use conclave_workload::patience::{READY_WITHIN, eventually};
@@ -29,6 +30,10 @@ pub const CLUSTER_TOKEN: &str = "a-cluster-token-for-tests-only";
 /// Environment variable that switches the balancing of leaders off, for tests in which leaders must stay where they
 /// are. A binary of Conclave 0.1.0 rejects this variable.
 pub const STABLE_LEADERS: (&str, &str) = ("CONCLAVE_CLUSTER_BALANCE_LEADERS_AFTER", "off");
+/// Founds a cluster like one that was upgraded, but has not regrouped.
+pub const GROUP_PER_SHARD: (&str, &str) = ("CONCLAVE_CLUSTER_GROUPS_PER_HOST", "per-shard");
+/// Makes the number of groups independent of the number of cores.
+pub const GROUP_PER_HOST: (&str, &str) = (GROUP_PER_SHARD.0, "1");
 
 pub struct Cluster {
     binary: PathBuf,
@@ -361,8 +366,7 @@ impl Cluster {
 
     /// Reads the cluster table (nodes, shard map, projects and signing keys). Authenticates with the cluster token.
     pub async fn table(&self) -> Result<Arc<ClusterTable>> {
-        let meta_client = MetaClient::over(self.network_to_hosts().clone(), CLUSTER_TOKEN.parse()?);
-        let client = TableClient::start_with_meta_client(self.host_addresses.clone(), meta_client);
+        let client = TableClient::start_with_meta_client(self.host_addresses.clone(), self.meta_client()?);
         let mut watch = client.table();
         let table = tokio::time::timeout(READY_WITHIN, watch.wait_for(Option::is_some)).await;
         let table = table.context("no table in time")??.clone().context("the table went away")?;
@@ -371,7 +375,7 @@ impl Cluster {
     }
 
     /// Waits until the cluster has enabled all features, that is, reached the latest feature level. For its first few
-    /// seconds, a new cluster runs at the lowest feature level, which has smaller limits.
+    /// seconds, a new cluster without shared groups runs at the lowest feature level, which has smaller limits.
     pub async fn wait_for_latest_feature_level(&self) -> Result<()> {
         self.wait_for_feature_level(FeatureLevel::LATEST).await
     }

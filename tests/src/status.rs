@@ -36,15 +36,21 @@ pub async fn fetch_host_status(cluster: &Cluster, host: usize) -> Result<GetHost
     tokio::time::timeout(ANSWER_WITHIN, ask).await.context("no answer")?
 }
 
-/// Makes the leader hand over to the host `to`, and waits until it leads. The cluster must have exactly one shard.
+/// Makes the leader of shard 0 hand over to the host `to`, and waits until it leads.
 pub async fn transfer_leadership(cluster: &Cluster, to: usize) -> Result<()> {
     let token: ClusterToken = CLUSTER_TOKEN.parse().context("the cluster token")?;
     eventually("a leader transfer", || async {
-        let replica = fetch_host_status(cluster, to).await?.shards.pop().context("the host has no replica")?;
+        let replica = fetch_host_status(cluster, to)
+            .await?
+            .shards
+            .into_iter()
+            .find(|status| status.shard == 0)
+            .context("the host has no replica")?;
         if replica.leading {
             return Ok(());
         }
-        let leader = cluster.host_address(cluster.leader_of("any").await?);
+        let shards = cluster.shards()?;
+        let leader = shards.first().and_then(|shard| shard["leader"].as_str()).context("the shard has no leader")?;
         let channel = cluster.network_to_hosts().connect(&Endpoint::from_shared(format!("http://{leader}"))?).await?;
         let mut request = Request::new(TransferLeadershipRequest { shard: 0, to_replica_id: replica.replica_id });
         request.metadata_mut().insert(proof::METADATA_KEY, proof::token_proof_header_value(&token));

@@ -1,5 +1,5 @@
 //! The torture test: injects random, overlapping faults under load, then heals them, reads all data back and checks the
-//! history.
+//! history. Meanwhile, shards keep changing their groups.
 //!
 //! A seed determines the faults, their hosts and their durations. Process timing is not deterministic, so a seed
 //! repeats a run only approximately.
@@ -24,6 +24,7 @@ use anyhow::{Context, Result, ensure};
 use conclave_client::Client;
 use tokio::time::Instant;
 
+use crate::cluster::GROUP_PER_HOST;
 use crate::site::{Layout, Site};
 use conclave_workload::checks::{Demand, verify_history};
 use conclave_workload::load::{Load, Workload};
@@ -73,9 +74,10 @@ pub struct Options {
 /// the cluster did not recover.
 pub async fn run(options: Options) -> Result<()> {
     // Without a reserve, a full disk makes the store's writes fail, which is the fault that the run is meant to try.
-    let site = Site::start_with(options.layout, &[("CONCLAVE_CLUSTER_DISK_RESERVE_MIB", "0")])?;
+    let site = Site::start_with(options.layout, &[("CONCLAVE_CLUSTER_DISK_RESERVE_MIB", "0"), GROUP_PER_HOST])?;
     let clients = clients(&site).await?;
     let mut workload = Workload::start(clients, Load::new(ROOMS, options.seed)).await?;
+    let _reassigning = site.cluster().keep_reassigning(options.layout.shards)?;
     let kinds = Kind::possible(&options.layout);
     let mut stage = FaultInjector::new(site, workload.faults(), workload.recorder().rooms(), options.seed);
     let schedule = Schedule::new(options.seed, kinds, options.layout.hosts);

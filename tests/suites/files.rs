@@ -4,6 +4,7 @@ mod commands;
 mod fixture;
 mod hosts;
 mod large;
+mod large_group;
 mod leftovers;
 mod store;
 mod sync;

@@ -2,6 +2,7 @@
 //!
 //! Each host has its own disk, and a power cut discards all unsynced data on that disk. A third of the cuts hit one
 //! host, a third hit a majority, and a third hit all hosts at once. Some cuts hit hosts that are still starting.
+//! Meanwhile, shards keep changing their groups.
 //!
 //! Two workloads run. The first workload (`Ledger`) records its acknowledged writes, and the test compares them with
 //! the cluster's data between cuts. The second workload uses every feature of rooms, and the test checks its recorded
@@ -10,6 +11,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use conclave_tests::cluster::GROUP_PER_HOST;
 use conclave_tests::evidence::{Evidence, FAILOVER_WITHIN, size};
 use conclave_tests::ledger::Ledger;
 use conclave_tests::scale::small_or_full;
@@ -72,7 +74,7 @@ fn power_cuts_lose_no_acknowledged_write() {
 
 async fn run(cuts: u64) -> Result<()> {
     let seed = choose_and_print_seed("power");
-    let mut site = Site::start(LAYOUT)?;
+    let mut site = Site::start_with(LAYOUT, &[GROUP_PER_HOST])?;
     let result = run_power_cut_rounds(&mut site, cuts, seed).await;
     result.with_context(|| format!("seed {seed}\n{}", site.cluster().last_lines(30)))
 }
@@ -89,6 +91,7 @@ async fn run_power_cut_rounds(site: &mut Site, cuts: u64, seed: u64) -> Result<(
     let workload = Workload::start(vec![client.clone()], Load::new(CHECKED_ROOMS, seed)).await?;
     let mut ledger = Ledger::open(client, ROOMS).await?;
     ledger.flow(SERVE_WITHIN).await?;
+    let _reassigning = site.cluster().keep_reassigning(SHARDS)?;
     for cut in 0..cuts {
         let (kind, victims) = KINDS[cut as usize % KINDS.len()];
         let mut hosts: Vec<usize> = (0..HOSTS).collect();
@@ -126,12 +129,14 @@ async fn run_power_cut_rounds(site: &mut Site, cuts: u64, seed: u64) -> Result<(
     eventually("enough operations", || async {
         let missing = Demand::new(FEWEST_OPERATIONS).describe_operation_count_shortfalls(&recorder.tally());
         ensure!(missing.is_empty(), "{missing:?}");
+        ensure!(site.cluster().reassignments().await? > cuts / 4, "too few reassignments");
         Ok(())
     })
     .await?;
     let history = workload.finish().await?;
     let verdict = verify_history(&history, &Demand::new(cuts * OPERATIONS_A_CUT).large_items(cuts / CUTS_A_LARGE_ITEM));
     let tally = verdict.settle("power", &history, &std::env::temp_dir())?;
+    evidence.fact("reassignments", site.cluster().reassignments().await?);
     evidence.fact("operations that were checked", tally.all());
     evidence.fact("large items among what was sent", tally.large_items());
     evidence.save()?;

@@ -8,6 +8,7 @@ mod large_items;
 mod many_clients;
 mod messages;
 mod mixed;
+mod regrouping;
 mod state;
 
 use std::path::PathBuf;
@@ -16,7 +17,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use conclave_client::{Client, ClientError};
 use conclave_proto::v1::{DescribeDocumentRequest, ErrorReason, PushUpdateRequest};
-use conclave_tests::cluster::NodeConfig;
+use conclave_tests::cluster::{GROUP_PER_HOST, NodeConfig};
 use conclave_tests::evidence::Evidence;
 use conclave_tests::faults::run_test_on_custom_cluster;
 use conclave_tests::node::{report_skipped, test_name};
@@ -45,7 +46,7 @@ const THREAD: &str = "rooms/forum/documents/thread";
 const REPLIES: u64 = 300;
 
 #[test]
-fn a_cluster_is_upgraded_host_by_host_under_load() {
+fn a_cluster_is_upgraded_host_by_host_and_regrouped_under_load() {
     run_on_released_version(upgrade);
 }
 
@@ -124,20 +125,26 @@ async fn upgrade(site: &mut Site, released: &Release) -> Result<()> {
     let seed = choose_and_print_seed("upgrade");
     let client = site.cluster().client_with_room("writer", "before").await?;
     let posted = messages::post_two(&client, "rooms/before").await?;
+    let old_gateway = site.cluster().start_extra_gateway_with_binary(&released.binary)?;
+    let token = site.cluster().token("old").await?;
+    let old_client =
+        eventually("the old gateway", async || Ok(Client::connect(&old_gateway.address, &token).await?)).await?;
     let workload = Workload::start(vec![client.clone()], Load::new(ROOMS, seed)).await?;
     for host in 0..HOSTS {
         site.wait_until_replicated(REPLICATED_WITHIN).await.with_context(|| format!("with {host} new hosts"))?;
         ensure!(level(site).await? == released.level, "some hosts are old, and what they do not know is in use");
         // This sleep lets the mixed cluster serve for a while. It does not wait for a condition.
         tokio::time::sleep(MIXED_FOR).await;
+        regrouping::check_refusal(site.cluster()).await?;
+        site.cluster_mut().set_host_environment(host, GROUP_PER_HOST.0, Some(GROUP_PER_HOST.1));
         site.cluster_mut().upgrade_host(host).await?;
     }
     site.wait_until_replicated(REPLICATED_WITHIN).await.context("with new hosts alone")?;
     site.cluster().wait_for_latest_feature_level().await?;
+    regrouping::regroup(site.cluster_mut(), old_client).await.context("regrouping")?;
     state::check_state_works(&client, "rooms/before").await.context("state after the upgrade")?;
     messages::check_numbers(&client, "rooms/before", posted).await.context("messages after the upgrade")?;
     commit::check_commit_works(&client, "rooms/before").await.context("a commit after the upgrade")?;
-    tokio::time::sleep(MIXED_FOR).await;
     let history = workload.finish().await?;
     let verdict = verify_history(&history, &Demand::new(HOSTS as u64 * OPERATIONS_A_STEP));
     let tally = verdict.settle("upgrade", &history, &std::env::temp_dir())?;

@@ -110,15 +110,19 @@ impl Cluster {
         .await
     }
 
-    /// Waits until no replica is left to move, and all replicas of every Raft group are voters and have caught up. A
+    /// Waits until nothing is left to move or regroup, and all replicas of every group are voters and have caught up. A
     /// host may be down if it holds no replicas.
     pub async fn wait_until_replica_moves_finish(&self) -> Result<()> {
         // The cluster does not move replicas until it has reached the latest feature level.
         self.wait_for_latest_feature_level().await?;
         eventually("a cluster with nothing left to move", || async {
+            let revision = self.table().await?.revision;
             let moves = self.moves().await?;
             ensure!(moves.is_empty(), "these moves are left: {}", Value::from(moves));
-            check_replication_on_answering_hosts(self).await
+            check_replication_on_answering_hosts(self).await?;
+            self.check_groups_are_settled().await?;
+            ensure!(self.table().await?.revision == revision, "the table has changed meanwhile");
+            Ok(())
         })
         .await
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use conclave_tests::claims::says;
+use conclave_tests::cluster::GROUP_PER_SHARD;
 use conclave_workload::checks::{Demand, Tally, violations};
 use conclave_workload::dice::choose_and_print_seed;
 use conclave_workload::load::{Load, Workload};
@@ -25,7 +26,7 @@ const REMOVED: &str = "was removed from the cluster";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replacing_all_initial_hosts_under_load_causes_no_failed_call_and_no_data_loss() -> Result<()> {
-    with_cluster(FOUNDERS.len(), SHARDS, &[], async |fixture| {
+    with_cluster(FOUNDERS.len(), SHARDS, &[GROUP_PER_SHARD], async |fixture| {
         let client = fixture.cluster.client_with_room("participant", "first").await?;
         let load = Load { pace: Duration::from_millis(200), ..Load::new(1, choose_and_print_seed("hosts")) };
         let workload = Workload::start(vec![client], load).await?;

@@ -97,7 +97,7 @@ async fn check_interrupted_move_is_cancelled(fixture: &Fixture<'_>, host: usize)
 }
 
 fn replica_ids(table: &ClusterTable, shard: ShardId) -> BTreeSet<ReplicaId> {
-    table.members(shard.group()).map(|(replica, _)| replica.replica).collect()
+    table.members(table.group_of(shard)).map(|(replica, _)| replica.replica).collect()
 }
 
 async fn shard_leader(fixture: &Fixture<'_>, shard: ShardId) -> Result<usize> {

@@ -74,7 +74,10 @@ async fn with_replacement_off_dead_hosts_remain_members_and_a_shard_without_majo
             ensure!(record["membership"] == "up", "replacement is off, but: {record}");
         }
         let table = fixture.cluster.table().await?;
-        ensure!(table.members(shard.group()).eq(before.members(shard.group())), "a shard without a majority has moved");
+        ensure!(
+            table.members(table.group_of(shard)).eq(before.members(before.group_of(shard))),
+            "a shard without a majority has moved"
+        );
 
         for victim in victims {
             fixture.cluster.start_host(victim)?;
@@ -101,5 +104,5 @@ async fn wait_for_paused_replica_moves(fixture: &Fixture<'_>) -> Result<()> {
 
 /// Returns true if the cluster table lists a replica of `shard` on the host at `address`.
 fn holds(table: &ClusterTable, shard: ShardId, address: &str) -> bool {
-    table.members(shard.group()).any(|(_, node)| node.address == address)
+    table.members(table.group_of(shard)).any(|(_, node)| node.address == address)
 }

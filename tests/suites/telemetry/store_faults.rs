@@ -164,7 +164,7 @@ fn corrupt_queue_records_in_wal(store: &Path) -> Result<usize> {
     /// The polynomial of CRC-32C, as a bit pattern. XOR-ing it into a record at any offset leaves the record's checksum
     /// unchanged.
     const FLIPPED_BITS: [u8; 5] = [0xf1, 0x76, 0xec, 0x05, 0x01];
-    let [high, low] = ShardId(0).group().0.to_be_bytes();
+    let [high, low] = ShardId(0).key_prefix();
     // A put in a RocksDB batch consists of the byte 5, column family, key length, key, value length and value. The key
     // of a pack (the record for a batch of queue items) starts with the Raft group, key class 2, hash slot (2 bytes),
     // room number (8 bytes) and record type 0x3e.
