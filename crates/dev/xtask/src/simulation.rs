@@ -21,7 +21,10 @@ pub fn run(build: &QuickBuild, arguments: &[String]) -> Result<ExitCode> {
     let date = printed(Command::new("date").args(["-u", "+%Y-%m-%d"]))?;
     let mut command = Command::new(artifacts.binary("conclave-sweep")?);
     command.args(arguments).env(LABEL, format!("{date}, {}", commit(build.cargo.root())?));
-    if !["--mutations", "--seed", "--expiries", "--grow", "--copies", "--slow", "--twice"].into_iter().any(asks) {
+    if !["--mutations", "--seed", "--expiries", "--grow", "--copies", "--slow", "--twice", "--protocol"]
+        .into_iter()
+        .any(asks)
+    {
         command.arg("--ledger").arg(build.cargo.root().join(REPORTS).join(REPORT));
     }
     let status = command.status().context("cannot start the sweep")?;

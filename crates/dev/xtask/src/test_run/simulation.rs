@@ -18,15 +18,19 @@ pub fn run_slow_network(sweep: &Path, steps: &mut Steps) -> Result<()> {
     steps.counted("a slow network", command)
 }
 
-/// Runs the program `sweep` for some seeds, the determinism check, and the scenarios with lease expiries,
-/// growth and copied disks.
+/// Runs the program `sweep` for some seeds, the determinism check, and the scenarios with reassignments, lease
+/// expiries, growth and copied disks.
 pub fn run(sweep: &Path, root: &Path, steps: &mut Steps) -> Result<()> {
     for (name, arguments) in [
         // Even seeds send large items, and multiples of four fill disks.
-        ("seeds", &["--seeds", small_or_full("2..5", "0..12")][..]),
-        ("seeds, each twice", &["--twice", "--seeds", small_or_full("50..52", "50..54")]),
+        ("seeds", &["--regroup", "--seeds", small_or_full("2..5", "0..12")][..]),
+        ("mishaps of reassignments", &["--protocol", "--seeds", small_or_full("0..4", "0..100")]),
+        ("seeds, each twice", &["--twice", "--seeds", small_or_full("50..51", "50..54")]),
         ("leases that end", &["--expiries", small_or_full("1000", "2000")]),
-        ("a cluster that grows", &["--grow", "--twice", "--seeds", "0..2"]),
+        (
+            "a cluster that grows",
+            small_or_full(&["--grow", "--seeds", "0..2"][..], &["--grow", "--twice", "--seeds", "0..2"]),
+        ),
         // Even and odd seeds reset the disk in different ways.
         ("a clone and a reset disk", &["--copies", "--seeds", "2..5"]),
     ] {
