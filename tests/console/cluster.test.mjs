@@ -29,7 +29,7 @@ import {
 } from "./rig.mjs";
 
 const { ClusterSeverity: Severity, ClusterHost_Stop: Stop } = api;
-const SHARDS = Number(process.env.CONSOLE_SHARDS ?? smallOrFull(2, 32));
+const SHARDS = Number(process.env.CONSOLE_SHARDS ?? smallOrFull(4, 32));
 const ALL_SCREENS = FULL || process.env.CONSOLE_PICTURES;
 const folder = temporaryFolder();
 const [repository, keyFile] = [join(folder, "backups"), join(folder, "key")];
@@ -139,6 +139,7 @@ test("a healthy cluster shows its verdict, load, disks, shards and gateways", as
     for (const [tab, text] of Object.entries({
         hosts: "Safe to stop?",
         shards: "Shard 1",
+        groups: "Group 4097",
         moves: "No replica is moving",
         gateways: address,
         events: "began to keep events",

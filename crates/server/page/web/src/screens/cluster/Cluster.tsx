@@ -10,12 +10,12 @@ import { download, paths } from "../../data";
 import { Button, Loaded, Page, type Tab, Tabs } from "../../ui";
 import { AddHost } from "./Guide";
 import { Hosts } from "./Hosts";
-import { Events, Gateways, Moves, Shards } from "./Lists";
+import { Events, Gateways, Groups, Moves, Shards, groupsOf } from "./Lists";
 import { Overview } from "./Overview";
 import { useLiveStatus } from "./status";
 
 const VIEWS = new Map(
-    Object.entries({ hosts: Hosts, shards: Shards, moves: Moves, gateways: Gateways, events: Events }),
+    Object.entries({ hosts: Hosts, shards: Shards, groups: Groups, moves: Moves, gateways: Gateways, events: Events }),
 );
 
 export default function Cluster({ tab = "" }: { tab?: string }) {
@@ -26,6 +26,7 @@ export default function Cluster({ tab = "" }: { tab?: string }) {
         { id: "", label: "Overview" },
         { id: "hosts", label: "Hosts", count: cluster?.hosts.length },
         { id: "shards", label: "Shards", count: cluster?.shards.length },
+        { id: "groups", label: "Groups", count: cluster && groupsOf(cluster).length },
         { id: "moves", label: "Moves", count: cluster?.moves.length || undefined, tone: "warn" },
         { id: "gateways", label: "Gateways", count: cluster?.gateways.length },
         { id: "events", label: "Events" },

@@ -1,4 +1,4 @@
-// The tabs of shards, moves, gateways and events.
+// The tabs of shards, groups, moves, gateways and events.
 
 import {
     type ClusterEvent,
@@ -58,17 +58,51 @@ export function EventIcon({ event: { severity } }: { event: ClusterEvent }) {
     return <Icon tone={SEVERITY_TONES[severity]} icon={severity === ClusterSeverity.CRITICAL ? CircleX : undefined} />;
 }
 
+interface Row extends ClusterShard {
+    name: string;
+    /** The group of a shard, or the number of shards of a group. */
+    detail?: number;
+}
+
+export function groupsOf({ shards }: ClusterStatus): Row[] {
+    const groups = new Map<number | undefined, Row>();
+    for (const shard of shards) {
+        const { detail = 0, writesPerSecond = 0 } = groups.get(shard.group) ?? {};
+        const sums = { detail: detail + 1, writesPerSecond: writesPerSecond + shard.writesPerSecond };
+        groups.set(shard.group, { ...shard, ...sums, name: groupName(shard.group) });
+    }
+    return [...groups.values()].sort((a, b) => a.group! - b.group!);
+}
+
 export function Shards({ cluster }: ViewProps) {
+    const all = cluster.shards.map((shard, number) => ({ ...shard, name: groupName(number), detail: shard.group }));
+    return <Replicated cluster={cluster} noun="Shard" detailTitle="Group" all={all} />;
+}
+
+export function Groups({ cluster }: ViewProps) {
+    const note = cluster.regroups ? "They split and merge as hosts and data come and go" : "Regrouping is paused";
+    const advice = cluster.regroupingAdvice && `Advice: ${cluster.regroupingAdvice.replaceAll("`", "")}`;
+    const all = groupsOf(cluster);
+    return <Replicated cluster={cluster} noun="Group" detailTitle="Shards" all={all} note={advice || note} />;
+}
+
+interface ReplicatedProps {
+    cluster: ClusterStatus;
+    noun: string;
+    detailTitle: string;
+    all: Row[];
+    note?: string;
+}
+
+function Replicated({ cluster, noun, detailTitle, all, note }: ReplicatedProps) {
     const [filter, setFilter] = useParam("q");
-    const groups = [
-        { ...cluster.metadataGroup!, name: groupName(undefined) },
-        ...cluster.shards.map((shard, number) => ({ ...shard, name: groupName(number) })),
-    ];
-    const rows = groups.filter(({ name, state, replicas }) =>
-        matches([name, State[state], ...replicas.map(({ host }) => hostName(cluster, host))].join(), filter),
+    const groups: Row[] = [{ ...cluster.metadataGroup!, name: groupName(undefined) }, ...all];
+    const rows = groups.filter(({ name, group, state, replicas }) =>
+        matches([name, group, State[state], ...replicas.map(({ host }) => hostName(cluster, host))].join(), filter),
     );
-    const columns: Column<ClusterShard & { name: string }>[] = [
-        { title: "Group", width: 80, cell: ({ name }) => <b>{name}</b> },
+    const columns: Column<Row>[] = [
+        { title: noun, width: 88, cell: ({ name }) => <b>{name}</b> },
+        { title: detailTitle, width: 56, wideOnly: true, cell: ({ detail }) => detail ?? "–" },
         { title: "State", width: 96, cell: ({ state }) => SHARD_BADGES[state] },
         {
             title: "Replicas",
@@ -95,22 +129,29 @@ export function Shards({ cluster }: ViewProps) {
     return (
         <Card
             fill
-            title="Shards"
+            title={`${noun}s`}
+            note={note}
             actions={
                 <>
                     <RoleLegend />
-                    <Filter label="Shard, state or host" value={filter} onChange={setFilter} />
+                    <Filter label={`${noun}, state or host`} value={filter} onChange={setFilter} />
                 </>
             }
         >
-            <Table label="Shards" rows={rows} keyOf={({ name }) => name} columns={columns} empty="No shard matches." />
+            <Table
+                label={`${noun}s`}
+                rows={rows}
+                keyOf={({ name }) => name}
+                columns={columns}
+                empty={`No ${noun.toLowerCase()} matches.`}
+            />
         </Card>
     );
 }
 
 export function Moves({ cluster }: ViewProps) {
     const columns: Column<ClusterMove>[] = [
-        { title: "Group", width: 80, cell: ({ shard }) => <b>{groupName(shard)}</b> },
+        { title: "Group", width: 88, cell: ({ group }) => <b>{groupName(group)}</b> },
         { title: "From", wideOnly: true, cell: (move) => hostName(cluster, move.fromHost) },
         { title: "To", cell: (move) => hostName(cluster, move.toHost) },
         { title: "Step", width: 90, cell: describeStep },

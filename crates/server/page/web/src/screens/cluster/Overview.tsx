@@ -144,7 +144,7 @@ function FirstMoves({ cluster }: { cluster: ClusterStatus }) {
             {cluster.moves.slice(0, LINES).map((move, index) => (
                 <Row key={index} to={paths.cluster("moves")}>
                     <span className="cluster-line">
-                        <span>{groupName(move.shard)}</span>
+                        <span>{groupName(move.group)}</span>
                         <span className={move.step === "waiting" ? "muted" : ""}>{describeStep(move)}</span>
                         <MoveMeter move={move} />
                         <span className="muted small clip">{describeLag(move)}</span>

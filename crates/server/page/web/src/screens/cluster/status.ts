@@ -54,8 +54,11 @@ export function hostName(cluster: ClusterStatus, index: number | undefined): str
     return cluster.hosts[index ?? -1]?.displayName ?? "–";
 }
 
-export function groupName(shard: number | undefined): string {
-    return shard === undefined ? "Metadata" : `Shard ${shard}`;
+const MAX_SHARDS = 4096;
+
+/** A group that only ever carries one shard goes by the number of that shard. */
+export function groupName(number: number | undefined): string {
+    return number === undefined ? "Metadata" : `${number < MAX_SHARDS ? "Shard" : "Group"} ${number}`;
 }
 
 export interface ViewProps {
