@@ -1079,6 +1079,8 @@ spec:
               value: "1500"
             - name: CONCLAVE_CLUSTER_ELECTION_MIN_MS
               value: "1000"
+            - name: CONCLAVE_CLUSTER_GROUPS_PER_HOST
+              value: "2"
             - name: CONCLAVE_CLUSTER_HEARTBEAT_MS
               value: "500"
             - name: CONCLAVE_CLUSTER_PROJECT

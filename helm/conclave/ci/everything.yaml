@@ -27,6 +27,7 @@ config:
     disk_reserve_mib: 2048
     shard_files_gib: 4
     copy_mib_per_second: 128
+    groups_per_host: 2
   host: {compact_after_entries: 10000000, keep_log_entries: 1000000, log: "info,conclave_raft=debug", log_format: json}
   gateway:
     reflection: true
