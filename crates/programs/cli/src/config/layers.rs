@@ -147,9 +147,9 @@ fn invalid(spec: &Spec, text: &str, place: Source, rule: Rule) -> ConfigError {
 /// Returns the value as text, or `None` if its TOML type does not match the option.
 fn toml_value_as_text(spec: &Spec, value: &DeValue<'_>) -> Option<String> {
     match (spec.kind, value) {
-        (Kind::Text, DeValue::String(text)) => Some(text.to_string()),
+        (Kind::Text | Kind::IntegerOrText, DeValue::String(text)) => Some(text.to_string()),
         (Kind::Boolean, DeValue::Boolean(boolean)) => Some(boolean.to_string()),
-        (Kind::Integer, DeValue::Integer(integer)) => {
+        (Kind::Integer | Kind::IntegerOrText, DeValue::Integer(integer)) => {
             i64::from_str_radix(integer.as_str(), integer.radix()).ok().map(|number| number.to_string())
         }
         (Kind::List, DeValue::Array(items)) => {
@@ -164,6 +164,7 @@ fn describe_expected_toml_type(kind: Kind) -> Rule {
     let words = match kind {
         Kind::Text => "a text in quotes",
         Kind::Integer => "a whole number without quotes",
+        Kind::IntegerOrText => "a whole number, or a text in quotes",
         Kind::Boolean => "true or false without quotes",
         Kind::List => "a list of texts, such as [\"10.0.0.1:7100\"]",
     };

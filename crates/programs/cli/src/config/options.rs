@@ -82,6 +82,7 @@ impl Section {
 pub enum Kind {
     Text,
     Integer,
+    IntegerOrText,
     Boolean,
     List,
 }

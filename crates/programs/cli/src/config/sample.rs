@@ -55,7 +55,7 @@ fn describe(spec: &Spec, text: &mut String) {
 /// Formats the option's example as a TOML value.
 fn literal(spec: &Spec) -> String {
     match spec.kind {
-        Kind::Text => format!("{:?}", spec.example),
+        Kind::Text | Kind::IntegerOrText => format!("{:?}", spec.example),
         Kind::Integer | Kind::Boolean => spec.example.to_owned(),
         Kind::List => {
             let items: Vec<String> = spec.example.split(',').map(|item| format!("{item:?}")).collect();

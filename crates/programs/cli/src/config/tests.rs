@@ -109,6 +109,14 @@ fn unrelated_and_kubernetes_service_variables_are_ignored() {
 }
 
 #[test]
+fn groups_per_host_in_a_file_are_a_number_or_a_text() {
+    for (value, expected) in [("2", Some(2)), ("'2'", Some(2)), ("'per-shard'", None)] {
+        let config = host(&format!("[cluster]\ngroups_per_host = {value}\n"), &[], HostFlags::default());
+        assert_eq!(config.unwrap().cluster.groups_per_host, expected);
+    }
+}
+
+#[test]
 fn error_for_an_invalid_value_names_the_field_the_value_its_source_and_the_allowed_range() {
     assert_eq!(
         host_config_error_message("[cluster]\nshards = 3\n", &[], HostFlags::default()),

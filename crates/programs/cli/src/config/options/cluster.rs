@@ -64,7 +64,7 @@ pub static CLUSTER_GROUPS_PER_HOST: Spec = Spec {
     section: Section::Cluster,
     name: "groups_per_host",
     flag: "groups-per-host",
-    kind: Kind::Text,
+    kind: Kind::IntegerOrText,
     meaning: "Number of Raft groups that the cluster aims at for each host: 1 to 4096, or auto for one per four cores. \
               With per-shard, a new cluster has a group for each shard until `conclave regroup start`.",
     default: Some("auto"),

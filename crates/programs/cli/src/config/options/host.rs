@@ -75,8 +75,8 @@ pub static HOST_KEEP_LOG_ENTRIES: Spec = Spec {
     name: "keep_log_entries",
     flag: "keep-log-entries",
     kind: Kind::Integer,
-    meaning: "Number of log entries, at most 64 MiB, that are kept for a lagging replica; 10 to 10000000. A replica \
-              that lags further gets a snapshot.",
+    meaning: "Number of log entries, at most 64 MiB, that are kept for each shard of a lagging replica; 10 to \
+              10000000. A replica that lags further gets a snapshot.",
     default: Some("10000"),
     example: "10000",
     since: "0.1.0",
