@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
+use crate::scale::small_or_full;
 use crate::site::{Layout, Site, enclosed};
 use conclave_workload::patience::eventually;
 
@@ -45,7 +46,7 @@ pub fn run_test_on_custom_cluster(
         let tested = test(&mut site).await;
         tested.map_err(|error| error.context(site.cluster().last_lines(LAST_LINES)))
     };
-    enclosed(&layout.needs(), WITHIN, run);
+    enclosed(&layout.needs(), small_or_full(WITHIN, 2 * WITHIN), run);
 }
 
 impl Site {
