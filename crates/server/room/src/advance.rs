@@ -121,10 +121,7 @@ fn handle(
 ) -> Result<(), TableError> {
     match due {
         Due::Purge(room) => purge(state, deadline, room, budget),
-        Due::Request(id) => {
-            request::forget(state, deadline, id, budget);
-            Ok(())
-        }
+        Due::Request(ids) => request::forget(state, deadline, ids, budget),
         Due::Former(names) => former::expire_removed_document_records(state, deadline, names, budget),
         Due::Queue(_, room, _)
         | Due::Session(room, _)

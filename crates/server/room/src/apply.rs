@@ -50,6 +50,7 @@ impl<'a> Batch<'a> {
         self.state.begin_log_entry(stamp, is_awaited);
         let mut outcomes = Vec::with_capacity(commands.iter().map(Command::outcomes).sum());
         apply_commands(&mut self.state, commands, &mut outcomes)?;
+        request::schedule_expiry(&mut self.state);
         let effects = self.state.end_entry()?;
         let endings = std::mem::take(&mut self.state.endings);
         Ok(Applied { outcomes, effects, endings, clock: self.state.clock() })

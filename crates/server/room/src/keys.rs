@@ -42,7 +42,7 @@
 //!                                              3d  consumer            queue:u32 esc(consumer)
 //!                                              3e  pack of items       queue:u32 item:u64 (its first)
 //!                                              3f  bodies of a pack    queue:u32 item:u64
-//! 50  state header
+//! 50  state header, until it moves into the room header
 //! 51  state entry         key                  53  change of an entry  revision:u64
 //! 52  entry expiry        time:u64 key         54  large changed entry revision:u64
 //!
@@ -295,6 +295,19 @@ impl Keys {
         escape(participant.as_bytes(), &mut id);
         escape(request_id, &mut id);
         id
+    }
+
+    /// Splits the results of [`Self::request_id`] that were joined into `ids`.
+    pub fn split_request_ids(mut ids: &[u8]) -> Result<Vec<&[u8]>, TableError> {
+        let mut split = Vec::new();
+        while !ids.is_empty() {
+            let from = ids;
+            for part in ["project", "participant", "request id"] {
+                unescape(&mut ids).ok_or_else(|| damaged("timer of requests", part))?;
+            }
+            split.push(&from[..from.len() - ids.len()]);
+        }
+        Ok(split)
     }
 
     pub fn request(&self, request: &[u8]) -> Vec<u8> {

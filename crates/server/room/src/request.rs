@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use conclave_types::limits::REQUEST_ID_EXPIRY_MS;
-use conclave_types::{DocumentPath, ParticipantName, ProjectId, Revision, RoomUid, Slot, Timestamp};
+use conclave_types::{DocumentPath, FeatureLevel, ParticipantName, ProjectId, Revision, RoomUid, Slot, Timestamp};
 
 use crate::advance::Budget;
 use crate::codec::{Reader, Record, Writer};
@@ -16,6 +16,9 @@ use crate::state::{State, load};
 use crate::stored_outcome;
 use crate::transaction::Target;
 use crate::{Operation, Outcome, Refusal, TableError, TableReads, Tables};
+
+/// Size from which a timer takes no further request id. The ids are part of its key.
+const TIMER_BYTES: usize = 512;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct StoredRequest {
@@ -94,8 +97,19 @@ pub(crate) fn run(
     }
     let outcome = operation.transact(state)?;
     state.overlay.put(key, StoredRequest { target, outcome: stored_outcome::encode(&outcome)? }.encode());
-    state.schedule(state.clock().plus_ms(REQUEST_ID_EXPIRY_MS), &Due::Request(id));
+    state.unscheduled_requests.extend(id);
+    if state.level < FeatureLevel(4) || state.unscheduled_requests.len() >= TIMER_BYTES {
+        schedule_expiry(state);
+    }
     Ok(outcome)
+}
+
+/// Sets one timer for the requests that have none yet. They are from one log entry, and so expire together.
+pub(crate) fn schedule_expiry(state: &mut State<'_>) {
+    let ids = std::mem::take(&mut state.unscheduled_requests);
+    if !ids.is_empty() {
+        state.schedule(state.clock().plus_ms(REQUEST_ID_EXPIRY_MS), &Due::Request(ids));
+    }
 }
 
 /// Returns the stored outcome of the document push that used this request id, if any.
@@ -132,11 +146,19 @@ pub(crate) fn is_stored(reads: &(impl TableReads + ?Sized), keys: &Keys, id: &[u
     Ok(reads.get(&keys.request(id))?.is_some())
 }
 
-/// Deletes the stored outcome of an expired request id.
-pub(crate) fn forget(state: &mut State<'_>, deadline: Timestamp, id: Vec<u8>, budget: &mut Budget) {
-    budget.spend(1);
-    state.overlay.delete(state.keys.request(&id));
-    state.unschedule(deadline, &Due::Request(id));
+/// Deletes the stored outcomes of expired request ids.
+pub(crate) fn forget(
+    state: &mut State<'_>,
+    deadline: Timestamp,
+    ids: Vec<u8>,
+    budget: &mut Budget,
+) -> Result<(), TableError> {
+    for id in Keys::split_request_ids(&ids)? {
+        budget.spend(1);
+        state.overlay.delete(state.keys.request(id));
+    }
+    state.unschedule(deadline, &Due::Request(ids));
+    Ok(())
 }
 
 #[cfg(test)]

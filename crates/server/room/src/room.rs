@@ -19,8 +19,8 @@ use std::collections::BTreeMap;
 
 use conclave_types::{ProjectId, Revision, RoomName, RoomNumber, Timestamp};
 
-use crate::TableError;
 use crate::codec::{Reader, Record, Writer};
+use crate::{StateHeader, TableError};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RoomState {
@@ -51,6 +51,9 @@ pub(crate) struct RoomHeader {
     pub documents: u32,
     /// Documents that are not deleted.
     pub live_documents: u32,
+    /// The header of the key-value state, once a write at feature level 4 has moved it here from its own record.
+    /// A put changes both headers, and so writes one record less.
+    pub state_header: Option<StateHeader>,
 }
 
 const STATE_ACTIVE: u8 = 1;
@@ -73,13 +76,17 @@ impl Record for RoomHeader {
         for count in [self.queues, self.documents, self.live_documents] {
             writer.varint(count.into());
         }
-        // Omit the last three fields in the common case, in which they add no information: no queue was ever deleted,
+        // Omit the next three fields in the common case, in which they add no information: no queue was ever deleted,
         // and every queue counts towards the room's queue limit. Records written by older releases also lack these
         // fields.
-        if (self.live_queues, self.last_item, self.deleted_queues) != (self.queues, 0, 0) {
+        if (self.live_queues, self.last_item, self.deleted_queues) != (self.queues, 0, 0) || self.state_header.is_some()
+        {
             writer.varint(self.live_queues.into());
             writer.varint(self.last_item);
             writer.varint(self.deleted_queues.into());
+        }
+        if let Some(state_header) = &self.state_header {
+            state_header.write(writer);
         }
     }
 
@@ -101,10 +108,16 @@ impl Record for RoomHeader {
             last_item: 0,
             documents: reader.u32()?,
             live_documents: reader.u32()?,
+            state_header: None,
         };
         (header.live_queues, header.last_item, header.deleted_queues) =
             if reader.is_at_end() { (header.queues, 0, 0) } else { (reader.u32()?, reader.varint()?, reader.u32()?) };
+        header.state_header = (!reader.is_at_end()).then(|| StateHeader::read(reader)).transpose()?;
         Ok(header)
+    }
+
+    fn expected_bytes(&self) -> usize {
+        95
     }
 }
 
@@ -186,6 +199,7 @@ mod tests {
             last_item: 0,
             documents: 7,
             live_documents: 1,
+            state_header: None,
         };
         assert_eq!(&header.encode()[..], [2, 1, 0x82, 1, 3, 4, 5, 6, 7, 1]);
         assert_eq!(RoomHeader::decode(header.encode()), Ok(header));

@@ -46,6 +46,8 @@ pub(crate) struct State<'a> {
     /// Outcomes of the commands applied so far in the current log entry, by session.
     open_outcomes: BTreeMap<(RoomUid, SessionId), SessionOutcomesInLogEntry>,
     effects: Effects,
+    /// Ids of the current log entry's requests whose stored outcomes have no timer yet.
+    pub unscheduled_requests: Vec<u8>,
     /// Participant and session on whose behalf the current command runs.
     actor: Actor,
     /// True if a client on this node waits for the outcomes of the current log entry. If no client waits, applying the
@@ -74,6 +76,7 @@ impl<'a> State<'a> {
             records: warm.records,
             open_outcomes: BTreeMap::new(),
             effects: Effects::default(),
+            unscheduled_requests: Vec::new(),
             actor: Actor::default(),
             is_awaited: true,
             level: FeatureLevel::FIRST,
@@ -318,6 +321,7 @@ mod tests {
             last_item: 0,
             documents: 0,
             live_documents: 0,
+            state_header: None,
         };
         state.set_room(room, Some(header));
         let (document, path) = (DocumentNumber(1), "a/b".parse::<DocumentPath>().unwrap());

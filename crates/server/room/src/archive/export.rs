@@ -128,7 +128,7 @@ impl Cursor {
     fn settings(&self, reads: &dyn TableReads) -> Result<Archived, TableError> {
         let room = read::room(reads, self.keys.shard_id(), self.room)?.ok_or_else(|| damaged("room", "missing"))?;
         let log: MessageLogSummary = load(reads, &self.keys.message_log(self.room))?.unwrap_or_default();
-        let state: StateHeader = load(reads, &self.keys.state_header(self.room))?.unwrap_or_default();
+        let state = StateHeader::load(reads, &self.keys, self.room)?.unwrap_or_default();
         let keys: RoomKeyCounts = load(reads, &self.keys.key_of_room_key_counts(self.room))?.unwrap_or_default();
         Ok(Archived::Room(Box::new(RoomSettings {
             revision: room.revision,

@@ -151,7 +151,7 @@ fn begin(state: &mut State<'_>, room: RoomUid, settings: RoomSettings) -> Result
     state.set_state_header(
         room,
         StateHeader { limits: settings.state_limits, trimmed_to: start, ..StateHeader::default() },
-    );
+    )?;
     state.set_path_change_summary(room, PathChangeSummary { count: 0, trimmed_to: start });
     let files = FilesHeader::load(&state.overlay, &state.keys, room)?;
     let files = FilesHeader { limits: settings.file_limits, trimmed_to: start, ..files };

@@ -86,7 +86,7 @@ impl ChangeRecord {
     }
 }
 
-/// Stores a change and emits it to watchers.
+/// Makes a change to an entry's record, stores the change, and emits it to watchers.
 pub(super) fn record(
     state: &mut State<'_>,
     header: &mut StateHeader,
@@ -95,17 +95,20 @@ pub(super) fn record(
     key: &EntryKey,
     change: EntryChange,
 ) -> Result<(), TableError> {
-    let kind = match &change {
-        EntryChange::Written(entry) => match entry.encode() {
-            entry if entry.len() <= MAX_INLINE_BYTES => StoredChangeKind::WrittenInline(entry),
-            entry => {
-                let bytes = entry.len() as u64;
-                state.overlay.put(state.keys.large_entry_of_change_key(room, revision), entry);
-                StoredChangeKind::WrittenSeparately { bytes }
-            }
-        },
-        EntryChange::Deleted => StoredChangeKind::Deleted,
-        EntryChange::Expired => StoredChangeKind::Expired,
+    let encoded = if let EntryChange::Written(entry) = &change { Some(entry.encode()) } else { None };
+    match &encoded {
+        Some(entry) => state.overlay.put(state.keys.entry(room, key), entry.clone()),
+        None => state.overlay.delete(state.keys.entry(room, key)),
+    }
+    let kind = match encoded {
+        Some(entry) if entry.len() <= MAX_INLINE_BYTES => StoredChangeKind::WrittenInline(entry),
+        Some(entry) => {
+            let bytes = entry.len() as u64;
+            state.overlay.put(state.keys.large_entry_of_change_key(room, revision), entry);
+            StoredChangeKind::WrittenSeparately { bytes }
+        }
+        None if change == EntryChange::Expired => StoredChangeKind::Expired,
+        None => StoredChangeKind::Deleted,
     };
     let participant = state.actor().participant.clone().filter(|_| kind != StoredChangeKind::Expired);
     let record = ChangeRecord { key: key.clone(), time: state.clock(), participant, kind };

@@ -80,7 +80,7 @@ pub(crate) fn remove_expired_entries(
     budget.spend(1);
     let mut header = state.state_header(room)?;
     set_timer(state, &mut header, room, next);
-    state.set_state_header(room, header);
+    state.set_state_header(room, header)?;
     Ok(())
 }
 

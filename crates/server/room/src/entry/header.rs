@@ -3,10 +3,13 @@
 use conclave_types::limits::{
     DEFAULT_MAX_CHANGE_BYTES, DEFAULT_MAX_CHANGES, DEFAULT_MAX_ENTRIES, DEFAULT_MAX_STATE_BYTES,
 };
-use conclave_types::{Revision, Timestamp};
+use conclave_types::{Revision, RoomUid, Timestamp};
 
-use crate::TableError;
 use crate::codec::{Reader, Record, Writer};
+use crate::keys::Keys;
+use crate::room::RoomHeader;
+use crate::state::load;
+use crate::{TableError, TableReads};
 
 /// Limits of a room's key-value state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,6 +65,19 @@ pub(crate) struct ExpiryTimer {
 }
 
 impl StateHeader {
+    /// Returns `None` if the room never had an entry or a limit.
+    pub(crate) fn load(
+        reads: &(impl TableReads + ?Sized),
+        keys: &Keys,
+        room: RoomUid,
+    ) -> Result<Option<Self>, TableError> {
+        // In this order, a reader without a snapshot also finds a header that moves between the two reads.
+        match load(reads, &keys.state_header(room))? {
+            Some(separate) => Ok(Some(separate)),
+            None => Ok(load::<RoomHeader>(reads, &keys.room_header_key(room))?.and_then(|room| room.state_header)),
+        }
+    }
+
     /// True if a stored entry may have expired by `time`.
     pub fn may_have_expired_entries_at(&self, time: Timestamp) -> bool {
         self.timer.is_some_and(|timer| timer.earliest <= time)

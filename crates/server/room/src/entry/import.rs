@@ -26,6 +26,6 @@ pub(crate) fn entry(state: &mut State<'_>, room: RoomUid, key: &EntryKey, entry:
         expire::add_to_expiry_index(state, &mut header, room, key, expire_time);
     }
     state.overlay.put(stored, entry.encode());
-    state.set_state_header(room, header);
+    state.set_state_header(room, header)?;
     Ok(())
 }

@@ -33,7 +33,7 @@ impl Apply for UpdateStateLimits {
             max_change_bytes: self.max_change_bytes.unwrap_or(header.limits.max_change_bytes),
         };
         changes::trim(state, &mut header, self.room)?;
-        state.set_state_header(self.room, header);
+        state.set_state_header(self.room, header)?;
         Ok(Outcome::RoomUpdated { revision: state.next_revision(self.room)? })
     }
 }

@@ -90,9 +90,8 @@ impl EntryWrite {
         if let Some(expire_time) = expire_time {
             expire::add_to_expiry_index(state, &mut header, room, key, expire_time);
         }
-        state.overlay.put(state.keys.entry(room, key), entry.encode());
         changes::record(state, &mut header, room, revision, key, EntryChange::Written(Box::new(entry)))?;
-        state.set_state_header(room, header);
+        state.set_state_header(room, header)?;
         Ok(revision)
     }
 
@@ -112,9 +111,8 @@ pub(super) fn remove(
 ) -> Result<Revision, TableError> {
     let (revision, mut header) = (state.next_revision(room)?, state.state_header(room)?);
     remove_from_totals_and_expiries(state, &mut header, room, key, entry)?;
-    state.overlay.delete(state.keys.entry(room, key));
     changes::record(state, &mut header, room, revision, key, change)?;
-    state.set_state_header(room, header);
+    state.set_state_header(room, header)?;
     Ok(revision)
 }
 

@@ -23,8 +23,8 @@ pub(crate) enum Due {
     Content(RoomUid, ContentId),
     /// The Yjs clocks and versions of a deleted document have to be removed.
     Dropped(RoomUid, DocumentNumber),
-    /// Timer for the expiry of a request id that is stored to detect retries. The bytes are the request's storage key
-    /// without the prefix that all request keys share.
+    /// Timer for the expiry of request ids that are stored to detect retries. The bytes are the storage keys of the
+    /// requests without their common prefix, one after another. Below feature level 4, a timer has one request.
     Request(Vec<u8>),
     /// Records of deleted or renamed documents may have expired. The bytes are the project and room name, encoded as in
     /// the keys of those records.

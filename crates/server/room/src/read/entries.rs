@@ -66,7 +66,7 @@ impl<'a, R: TableReads + ?Sized> StateView<'a, R> {
     }
 
     pub fn header(&self) -> Result<StateHeader, TableError> {
-        Ok(load(self.reads, &self.keys.state_header(self.room))?.unwrap_or_default())
+        Ok(StateHeader::load(self.reads, &self.keys, self.room)?.unwrap_or_default())
     }
 
     /// True if the stored changes lead from the entries that a client saw at `revision` to the present entries.

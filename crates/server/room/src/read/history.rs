@@ -117,7 +117,7 @@ impl<'a> History<'a> {
     }
 
     pub fn entry_log(&self) -> Result<EventLog, TableError> {
-        let header: Option<StateHeader> = load(self.reads, &self.keys().state_header(self.room))?;
+        let header = StateHeader::load(self.reads, &self.keys(), self.room)?;
         Ok(EventLog::new(LogKind::Entries, header.map_or(Revision(0), |header| header.trimmed_to)))
     }
 

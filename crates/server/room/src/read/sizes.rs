@@ -52,7 +52,7 @@ pub fn room_size(reads: &dyn TableReads, shard: ShardId, room: RoomUid) -> Resul
     let keys = Keys::new(shard);
     let files = FilesHeader::load(reads, &keys, room)?;
     Ok(RoomSize {
-        state_bytes: load::<StateHeader>(reads, &keys.state_header(room))?.map_or(0, |state| state.bytes),
+        state_bytes: StateHeader::load(reads, &keys, room)?.map_or(0, |state| state.bytes),
         queue_bytes: queue_bytes(reads, shard, room)?,
         message_bytes: load::<MessageLogSummary>(reads, &keys.message_log(room))?.map_or(0, |log| log.bytes),
         document_bytes: document_bytes(reads, shard, room)?,

@@ -55,6 +55,7 @@ impl Apply for CreateRoom {
             last_item: floor.item,
             documents: 0,
             live_documents: 0,
+            state_header: None,
         };
         let labels = RoomNameAndLabels { project, name, metadata, annotations };
         state.overlay.put(entry, room.number.encode());

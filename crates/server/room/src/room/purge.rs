@@ -54,6 +54,9 @@ pub(crate) fn purge(
         }
     }
     if is_last {
+        if let Some(timer) = state.room(room)?.and_then(|header| header.state_header?.timer) {
+            state.unschedule(timer.deadline, &Due::Entries(room));
+        }
         state.overlay.delete(state.keys.room_labels_key(room));
         state.set_room(room, None);
     } else {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use conclave_types::{DocumentNumber, DocumentPath, QueueName, Revision, RoomUid, SessionId, YjsClient};
+use conclave_types::{DocumentNumber, DocumentPath, FeatureLevel, QueueName, Revision, RoomUid, SessionId, YjsClient};
 
 use super::{State, load};
 use crate::codec::{Record, damaged};
@@ -35,7 +35,11 @@ impl State<'_> {
         Ok(self.room(room)?.map(|header| header.revision).unwrap_or_default())
     }
 
-    pub fn set_room(&mut self, room: RoomUid, header: Option<RoomHeader>) {
+    /// Keeps the room's state header, which may have changed since the caller read `header`.
+    pub fn set_room(&mut self, room: RoomUid, mut header: Option<RoomHeader>) {
+        if let (Some(header), Some(cached)) = (&mut header, self.records.rooms.peek(&room)) {
+            header.state_header = cached.state_header;
+        }
         self.records.rooms.set(room, header);
     }
 
@@ -312,12 +316,24 @@ impl State<'_> {
 
     /// Returns the totals and limits of the room's key-value state.
     pub fn state_header(&mut self, room: RoomUid) -> Result<StateHeader, TableError> {
+        if let Some(RoomHeader { state_header: Some(joined), .. }) = self.room(room)? {
+            return Ok(joined);
+        }
         let State { keys, overlay, records, .. } = self;
         let header = records.state_headers.get(&room, || load(overlay, &keys.state_header(room)))?;
         Ok(header.copied().unwrap_or_default())
     }
 
-    pub fn set_state_header(&mut self, room: RoomUid, header: StateHeader) {
-        self.records.state_headers.set(room, Some(header));
+    pub fn set_state_header(&mut self, room: RoomUid, header: StateHeader) -> Result<(), TableError> {
+        let mut joined = self.room(room)?.ok_or_else(|| damaged("room header", "missing"))?;
+        if joined.state_header.replace(header).is_none() {
+            if self.level < FeatureLevel(4) {
+                self.records.state_headers.set(room, Some(header));
+                return Ok(());
+            }
+            self.records.state_headers.set(room, None);
+        }
+        self.records.rooms.set(room, Some(joined));
+        Ok(())
     }
 }

@@ -140,7 +140,7 @@ fn audit_timers(seen: &Seen, keys: &Keys, due_from: Timestamp) {
         assert!(*deadline >= due_from, "a due entry before the head hint");
         let (_, due) = keys.parse_timer_key(key).unwrap();
         match due {
-            Due::Request(_) => requests += 1,
+            Due::Request(ids) => requests += Keys::split_request_ids(&ids).unwrap().len(),
             Due::Purge(room) => assert!(seen.rooms.contains(&room)),
             _ => assert!(owned.contains(&(*deadline, key.clone())), "a due entry without an owner: {due:?}"),
         }
@@ -276,6 +276,9 @@ fn collect_room_record(seen: &mut Seen, keys: &Keys, key: &[u8], value: bytes::B
     seen.rooms.insert(room);
     if tag == Tag::Header as u8 {
         let header = RoomHeader::decode(value).unwrap();
+        if let Some(joined) = header.state_header {
+            seen.entries.entry(room).or_default().header = joined;
+        }
         if header.state == RoomState::Active {
             seen.active.insert(room, header);
         }

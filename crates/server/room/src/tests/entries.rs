@@ -5,6 +5,7 @@ mod conditions;
 mod cost;
 mod delete_prefix;
 mod expiry;
+mod levels;
 mod limits;
 mod pages;
 mod put_and_delete;

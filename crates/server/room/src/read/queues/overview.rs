@@ -67,7 +67,7 @@ pub fn room_overview(
     times.extend(messages(reads, shard, room, before_last, 1, 0)?.first().map(|message| message.time));
     let files = FilesHeader::load(reads, &keys, room)?;
     times.extend(last::<StoredFileChange>(reads, keys.file_changes(room, files.trimmed_to))?.map(|change| change.time));
-    let state: Option<StateHeader> = load(reads, &keys.state_header(room))?;
+    let state = StateHeader::load(reads, &keys, room)?;
     if let Some(state) = &state {
         times.extend(
             last::<ChangeRecord>(reads, keys.entry_changes_key_range(room, state.trimmed_to))?
