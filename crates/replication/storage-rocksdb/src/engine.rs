@@ -28,7 +28,7 @@ use conclave_storage::{
 };
 use parking_lot::Mutex;
 use rocksdb::properties::{CURRENT_SUPER_VERSION_NUMBER, NUM_DELETES_ACTIVE_MEM_TABLE};
-use rocksdb::{Cache, ColumnFamily, DB, FlushOptions, WriteOptions};
+use rocksdb::{Cache, ColumnFamily, DB, FlushOptions, ReadOptions, WriteOptions};
 
 use self::blob_scrub::BlobScrub;
 use self::compaction::CompactionSettings;
@@ -61,6 +61,7 @@ pub struct RocksEngine {
     wal: Wal,
     /// Write options that disable RocksDB's own WAL.
     write_options: WriteOptions,
+    point_read_options: ReadOptions,
     /// Time at which the current WAL segment was started. The thread that starts the next segment holds this lock.
     segment_begun: Mutex<Instant>,
     measured: Mutex<Measured>,
@@ -142,6 +143,7 @@ impl RocksEngine {
             staging,
             wal: found.begin(records)?,
             write_options,
+            point_read_options: ReadOptions::default(),
             segment_begun: Mutex::new(Instant::now()),
             measured: Mutex::default(),
             space: Mutex::default(),

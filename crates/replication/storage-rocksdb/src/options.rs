@@ -22,6 +22,10 @@ const DIAGNOSTIC_FILE_BYTES: usize = 4 * MIB;
 /// The memtable size at which RocksDB would flush by itself. The size is never reached, because the engine flushes the
 /// memtables whenever it starts a new WAL segment.
 const UNREACHED_BYTES: usize = 64 * 1024 * MIB;
+/// Size of a memtable's bloom filter, which saves the search for a new key or request id. A WAL segment full of small
+/// writes has some 150,000 keys.
+const MEMTABLE_FILTER_BYTES: usize = 256 * KIB;
+
 /// Values for RocksDB's limits on the number of memtables and of L0 files. The values are too high to be reached, so
 /// RocksDB never stalls writes or manual flushes. Instead, the host throttles clients at thresholds such as
 /// [`RocksOptions::slowdown_files`].
@@ -233,6 +237,8 @@ impl RocksOptions {
     fn configure_state_family(&self, options: &mut Options, cache: &Cache) {
         options.set_level_zero_file_num_compaction_trigger(self.state_l0_compaction_trigger);
         options.set_prefix_extractor(SliceTransform::create_fixed_prefix(self.state_prefix_bytes));
+        options.set_memtable_prefix_bloom_ratio(MEMTABLE_FILTER_BYTES as f64 / UNREACHED_BYTES as f64);
+        options.set_memtable_whole_key_filtering(true);
         // The `Log` family has no blob files, because its entries are deleted before a compaction would rewrite them.
         options.set_enable_blob_files(true);
         options.set_min_blob_size(BLOCK_BYTES as u64);

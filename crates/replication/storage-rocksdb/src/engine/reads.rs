@@ -53,7 +53,7 @@ impl RocksEngine {
 
 impl EngineView for RocksEngine {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        self.get_with_read_options(family, key, &ReadOptions::default())
+        self.get_with_read_options(family, key, &self.point_read_options)
     }
 
     fn scan(&self, family: Family, range: KeyRange) -> Pairs<'_> {
