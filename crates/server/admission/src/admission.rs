@@ -96,7 +96,9 @@ impl Admission {
         state.note_request(flow, now);
         state.last_id += 1;
         let id = state.last_id;
-        let lane = state.change_lane(flow.host, now, |lane| lane.enqueue(id, flow, REQUEST_BYTES + bytes, now));
+        let tenancy = state.tenancy(now);
+        let lane =
+            state.change_lane(flow.host, now, |lane| lane.enqueue(id, flow, REQUEST_BYTES + bytes, tenancy, now));
         let wait = lane.watch(id).map(|admitted| Wait { admitted, since: now, next_sweep: now + SWEEP_INTERVAL });
         Ticket { admission: self.clone(), host: flow.host, id, wait, answer: None }
     }

@@ -90,7 +90,17 @@ impl Lane {
         Some(self.requests.get(room.backlog.first()?)?.since)
     }
 
-    pub fn enqueue(&mut self, id: u64, flow: &Flow, cost: usize, now: Instant) {
+    /// Admits a request at once if none waits and the window has space for any room. Queues it otherwise.
+    pub fn enqueue(&mut self, id: u64, flow: &Flow, cost: usize, tenancy: Tenancy, now: Instant) {
+        if self.projects.first().is_none()
+            && self.pace.allows_more(self.unanswered, now)
+            && self.in_flight < part_for_busy_rooms(self.window.bytes(tenancy, now))
+        {
+            let cost = cost + self.projects.get(&flow.project).map_or(0, |project| project.backlog.answer_bytes);
+            self.requests.insert(id, Request { flow: flow.clone(), cost, since: now, state: State::InFlight });
+            self.unanswered += 1;
+            return self.account(flow, cost.cast_signed(), |_| {});
+        }
         self.requests.insert(id, Request { flow: flow.clone(), cost, since: now, state: State::Waiting(None) });
         self.account(flow, 0, |waiting| _ = waiting.insert(id));
     }
@@ -177,8 +187,7 @@ impl Lane {
         }
         let has_competitor = tenancy == Tenancy::Shared || project.backlog.rooms.count() > 1;
         let window = self.window.bytes(tenancy, now);
-        // The last quarter is for rooms with nothing in flight, so that a stalled shard cannot fill the window.
-        let window = if room.in_flight == 0 { window } else { window / 4 * 3 };
+        let window = if room.in_flight == 0 { window } else { part_for_busy_rooms(window) };
         let fits = self.in_flight < window || project.in_flight * self.projects.count() < window;
         (fits || !has_competitor).then_some((*room.backlog.first()?, project.backlog.answer_bytes))
     }
@@ -194,6 +203,11 @@ impl Lane {
             });
         });
     }
+}
+
+/// The last quarter is for rooms with nothing in flight, so that a stalled shard cannot fill the window.
+fn part_for_busy_rooms(window: usize) -> usize {
+    window / 4 * 3
 }
 
 impl Backlog for Project {

@@ -1,6 +1,10 @@
 //! Orders competitors, which are projects or the rooms of one project, by the cost that each has in flight.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
+use std::hash::Hash;
+
+/// Number of competitors for which space stays after a burst.
+const KEPT_CAPACITY: usize = 1_024;
 
 /// The requests that one competitor has waiting.
 pub trait Backlog: Default {
@@ -19,18 +23,18 @@ pub struct Share<B> {
 type Rank = (usize, u64);
 
 pub struct Shares<K, B> {
-    shares: BTreeMap<K, Share<B>>,
+    shares: HashMap<K, Share<B>>,
     order: BTreeMap<Rank, K>,
     last_serial: u64,
 }
 
 impl<K, B> Default for Shares<K, B> {
     fn default() -> Self {
-        Shares { shares: BTreeMap::new(), order: BTreeMap::new(), last_serial: 0 }
+        Shares { shares: HashMap::new(), order: BTreeMap::new(), last_serial: 0 }
     }
 }
 
-impl<K: Ord + Clone, B: Backlog> Shares<K, B> {
+impl<K: Hash + Eq + Clone, B: Backlog> Shares<K, B> {
     /// Returns the number of competitors, including those that became idle after the last [`Self::forget_idle`].
     pub fn count(&self) -> usize {
         self.shares.len()
@@ -64,6 +68,7 @@ impl<K: Ord + Clone, B: Backlog> Shares<K, B> {
     /// Removes the competitors without requests, and calls `tidy` for the others.
     pub fn forget_idle(&mut self, tidy: impl Fn(&mut B)) {
         self.shares.retain(|_, share| share.in_flight > 0 || share.rank.is_some());
+        self.shares.shrink_to(KEPT_CAPACITY);
         self.shares.values_mut().for_each(|share| tidy(&mut share.backlog));
     }
 }
