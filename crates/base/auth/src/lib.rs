@@ -36,5 +36,7 @@ pub use room_key::{KeyLength, RoomKeyId};
 pub use root_key::{RootKey, SecretIdentity};
 pub use seal::digest;
 pub use service_call::{Rank, ServiceCall};
-pub use signed_claims::{CLAIMS_HEADER, ClaimsError, MAX_AGE_MS, claims_header_value, sign_claims, verify_claims};
+pub use signed_claims::{
+    CLAIMS_HEADER, ClaimsError, DatedClaims, MAX_AGE_MS, claims_header_value, sign_claims, verify_claims,
+};
 pub use token::{KeyKind, KeyLookup, NewTokenContents, TokenError, TokenId, TokenKey, mint, verify};

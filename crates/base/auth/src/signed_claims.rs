@@ -4,6 +4,8 @@
 //! carries the signed claims in the gRPC metadata entry [`CLAIMS_HEADER`]. Signed claims expire quickly, so a copy that
 //! leaks into a log soon becomes useless.
 
+use std::sync::Arc;
+
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD_NO_PAD;
 use conclave_proto::internal::v1 as wire;
@@ -61,17 +63,33 @@ pub fn claims_header_value(secret: &[u8; 32], claims: &Claims, now: Timestamp) -
 
 /// Verifies the signed claims that a gateway put in a request's gRPC metadata, and returns the claims.
 pub fn verify_claims(secret: &[u8; 32], signed: &[u8], now: Timestamp) -> Result<Claims, ClaimsError> {
-    let body = seal::open(secret, LABEL, signed).ok_or(ClaimsError::Forged)?;
-    let message = wire::Claims::decode(body).map_err(|_| ClaimsError::Forged)?;
-    if now.0.abs_diff(message.signed_ms) > MAX_AGE_MS {
-        return Err(ClaimsError::ClockSkew { ahead_ms: Timestamp(message.signed_ms).ahead_of_ms(now) });
+    DatedClaims::open(secret, signed)?.at(now).map(Arc::unwrap_or_clone)
+}
+
+/// Claims whose signature is verified, but not their times.
+#[derive(Clone)]
+pub struct DatedClaims {
+    claims: Arc<Claims>,
+    signed: Timestamp,
+}
+
+impl DatedClaims {
+    pub fn open(secret: &[u8; 32], signed: &[u8]) -> Result<DatedClaims, ClaimsError> {
+        let body = seal::open(secret, LABEL, signed).ok_or(ClaimsError::Forged)?;
+        let message = wire::Claims::decode(body).map_err(|_| ClaimsError::Forged)?;
+        let signed = Timestamp(message.signed_ms);
+        // The signature is valid, so a real gateway wrote these claims. Parsing can then fail only if that gateway runs
+        // another version of Conclave. Claims that cannot be parsed get the same error as forged claims.
+        Ok(DatedClaims { claims: from_wire(message).ok_or(ClaimsError::Forged)?.into(), signed })
     }
-    if now.0 >= message.expires_ms {
-        return Err(ClaimsError::Expired);
+
+    /// Returns the claims if they are valid at `now`.
+    pub fn at(&self, now: Timestamp) -> Result<Arc<Claims>, ClaimsError> {
+        if now.0.abs_diff(self.signed.0) > MAX_AGE_MS {
+            return Err(ClaimsError::ClockSkew { ahead_ms: self.signed.ahead_of_ms(now) });
+        }
+        if now >= self.claims.expires { Err(ClaimsError::Expired) } else { Ok(self.claims.clone()) }
     }
-    // The signature is valid, so a real gateway wrote these claims. Parsing can then fail only if that gateway runs
-    // another version of Conclave. Claims that cannot be parsed get the same error as forged claims.
-    from_wire(message).ok_or(ClaimsError::Forged)
 }
 
 fn to_wire(claims: &Claims, now: Timestamp) -> wire::Claims {

@@ -7,6 +7,9 @@
 //!
 //! Gateways, hosts and the Rust client all use this generated code instead of keeping their own lists of methods.
 
+use std::collections::HashMap;
+use std::sync::LazyLock;
+
 use conclave_types::FeatureLevel;
 use prost::Message;
 
@@ -83,7 +86,9 @@ pub trait Framed: Call {
 
 impl Method {
     pub fn by_path(path: &str) -> Option<&'static Method> {
-        METHODS.iter().find(|method| method.path == path)
+        static BY_PATH: LazyLock<HashMap<&str, &Method>> =
+            LazyLock::new(|| METHODS.iter().map(|method| (method.path, method)).collect());
+        BY_PATH.get(path).copied()
     }
 
     /// Finds a method by the field number of a frame's body.

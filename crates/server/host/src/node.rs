@@ -198,6 +198,7 @@ impl Host {
             admission: Arc::default(),
             backup_pauses: Default::default(),
             token: options.token.clone(),
+            known_claims: Default::default(),
             root_key: Default::default(),
             instruments: options.instruments,
         });

@@ -159,4 +159,4 @@ fn random_id() -> Result<[u8; 16], getrandom::Error> {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

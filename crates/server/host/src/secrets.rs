@@ -1,19 +1,9 @@
-//! Verifies a caller's signed claims, signs and verifies resume tokens, and generates session ids.
+//! Signs and verifies resume tokens, and generates session ids.
 
-use conclave_auth::{Claims, ClaimsError, ResumeToken, verify_claims};
-use conclave_types::{SessionId, Timestamp};
+use conclave_auth::ResumeToken;
+use conclave_types::SessionId;
 
 use crate::faults::Fault;
-
-/// Verifies claims that a gateway has signed with one of `keys`.
-pub fn verify_signed_claims(
-    keys: impl Iterator<Item = [u8; 32]>,
-    signed: &[u8],
-    now: Timestamp,
-) -> Result<Claims, Fault> {
-    let mut results = keys.map(|key| verify_claims(&key, signed, now));
-    Ok(results.find(|result| !matches!(result, Err(ClaimsError::Forged))).unwrap_or(Err(ClaimsError::Forged))?)
-}
 
 #[derive(Clone)]
 pub struct Secrets([u8; 32]);

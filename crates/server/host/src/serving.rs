@@ -1,6 +1,8 @@
 //! The state that all gRPC services of a host share: the host's shards and the cluster table. Also verifies the signed
 //! claims of each request.
 
+mod known_claims;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -37,6 +39,7 @@ pub struct Serving {
     pub instruments: Arc<HostInstruments>,
     pub admission: Arc<conclave_admission::Admission>,
     pub token: ClusterToken,
+    pub known_claims: known_claims::KnownClaims,
     /// Root key from which other secrets are derived, and the revision of the table from which it was computed.
     pub root_key: RwLock<Option<(TableRevision, RootKey)>>,
 }
@@ -100,20 +103,19 @@ impl Serving {
         self.time.majority(hosts)
     }
 
-    pub fn claims(&self, metadata: &MetadataMap) -> Result<Claims, Fault> {
+    pub fn claims(&self, metadata: &MetadataMap) -> Result<Arc<Claims>, Fault> {
         let header = metadata.get_bin(CLAIMS_HEADER).ok_or_else(Fault::token_missing)?;
-        let bytes = header.to_bytes().map_err(|_| Fault::token_invalid())?;
         let table = self.table.borrow().clone().ok_or_else(Fault::no_leader)?;
-        let verify = |now| secrets::verify_signed_claims(self.token.accepted_claims_keys(&table), &bytes, now);
+        let dated = self.known_claims.open(&self.token, &table, header)?;
+        let verify = |now| dated.at(now).map_err(Fault::from);
         let [earlier, later] = self.time.middle();
         let opened = verify(earlier).or_else(|fault| match fault.reason {
             ErrorReason::ClockSkew => verify(later),
             _ => Err(fault),
         });
-        let hosts = table.nodes_not_removed().count();
         opened.map_err(|fault| match fault.reason {
             ErrorReason::TokenExpired | ErrorReason::ClockSkew
-                if !self.time.knows_clocks_of_majority_of_hosts(hosts) =>
+                if !self.time.knows_clocks_of_majority_of_hosts(table.nodes_not_removed().count()) =>
             {
                 Fault::no_leader()
             }

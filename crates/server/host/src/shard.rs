@@ -10,6 +10,7 @@ pub mod level;
 pub mod machine;
 pub mod offset;
 pub mod proposer;
+mod room_names;
 pub mod streams;
 pub mod tables;
 pub mod time;
@@ -282,7 +283,8 @@ impl Shard {
         project: &ProjectId,
         name: &RoomName,
     ) -> Result<Option<RoomUid>, Fault> {
-        conclave_room::read::find_room(&self.tables(), self.id(), slot, project, name).map_err(broken)
+        let read = || conclave_room::read::find_room(&self.tables(), self.id(), slot, project, name);
+        self.signals.room_names.find((project.clone(), name.clone()), read).map_err(broken)
     }
 
     /// Returns the room's record, or `None` once the room is deleted.

@@ -1,4 +1,4 @@
-//! Unpacks a gateway's bundle of unary writes. Each is verified, admitted and answered as if it had come alone.
+//! Unpacks a gateway's bundles of unary writes. Each write is verified, admitted and answered as if it had come alone.
 
 use std::sync::Arc;
 
@@ -8,16 +8,16 @@ use conclave_proto::internal::v1::bundle_service_server::BundleService;
 use conclave_proto::internal::v1::{BundledAnswer, BundledCall, CallBundleRequest, CallBundleResponse};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::ErrorReason;
-use futures::StreamExt;
 use futures::future::BoxFuture;
-use futures::stream::FuturesUnordered;
+use futures::stream::{self, FuturesUnordered};
+use futures::{Stream, StreamExt};
 use http::{HeaderMap, HeaderName, HeaderValue};
 use prost::Message;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::yield_now;
-use tokio_stream::wrappers::ReceiverStream;
+use tonic::codegen::BoxStream;
 use tonic::metadata::MetadataMap;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response, Status, Streaming};
 
 use super::calls::PublicApi;
 use super::services::start_write;
@@ -28,31 +28,58 @@ const CLAIMS: HeaderName = HeaderName::from_static(CLAIMS_HEADER);
 const PREFIX_BYTES: usize = 5;
 /// Limit on the calls of one bundle, well above what gateways send.
 const MAX_CALLS: usize = 1_024;
-/// Keeps a response within the gateway's limit, even if each answer has 4 MiB.
-const MAX_ANSWERS_PER_RESPONSE: usize = 8;
+/// Size from which a response takes no further answer.
+const RESPONSE_BYTES: usize = 256 << 10;
 
 #[derive(Clone)]
 pub struct Bundles {
     api: PublicApi,
     /// Limits the concurrent calls of all bundles.
     places: Arc<Semaphore>,
+    /// Number of unsent answers at which the host stops reading a stream.
+    max_unanswered: usize,
 }
 
 impl Bundles {
     pub fn new(api: PublicApi, at_once: usize) -> Bundles {
-        Bundles { api, places: Arc::new(Semaphore::new(at_once)) }
+        Bundles { api, places: Arc::new(Semaphore::new(at_once)), max_unanswered: at_once + 2 * MAX_CALLS }
     }
 
-    async fn serve(&self, bundle: CallBundleRequest, responses: &mpsc::Sender<Result<CallBundleResponse, Status>>) {
-        let claims = &bundle.claims;
-        let calls =
-            (0..).zip(bundle.calls).map(|(index, call)| async move { answer(index, self.run(call, claims).await) });
-        let mut ready = calls.collect::<FuturesUnordered<_>>().ready_chunks(MAX_ANSWERS_PER_RESPONSE);
-        while let Some(answers) = ready.next().await {
-            // The channel has space for every answer, so this fails only if the gateway has gone.
-            let _ = responses.try_send(Ok(CallBundleResponse { answers }));
-            // One sync ends the writes of many shards. Let their answers share the next response.
-            yield_now().await;
+    fn open(
+        &self,
+        bundles: impl Stream<Item = Result<CallBundleRequest, Status>> + Send + Unpin + 'static,
+    ) -> Response<BoxStream<CallBundleResponse>> {
+        let (answers, ready) = mpsc::channel(self.max_unanswered);
+        let own = self.clone();
+        tokio::spawn(async move { until_closed(&answers, own.start_all(bundles, &answers)).await });
+        Response::new(Box::pin(stream::unfold(ready, async |mut ready| Some((Ok(gather(&mut ready).await?), ready)))))
+    }
+
+    /// Stops at a malformed bundle, whose calls get no answer.
+    async fn start_all(
+        &self,
+        mut bundles: impl Stream<Item = Result<CallBundleRequest, Status>> + Unpin,
+        answers: &mpsc::Sender<BundledAnswer>,
+    ) {
+        let mut indexes = 0..=u32::MAX;
+        while let Some(Ok(CallBundleRequest { claims, calls })) = bundles.next().await
+            && calls.len() <= MAX_CALLS
+        {
+            let mut started = Vec::with_capacity(calls.len());
+            for (call, index) in calls.into_iter().zip(&mut indexes) {
+                let Ok(space) = answers.clone().reserve_owned().await else { return };
+                started.push((call, index, space));
+            }
+            // The calls have their own task and space for their answers, so that a gateway that stops reading cannot
+            // stall them while they hold locks.
+            let (own, answers) = (self.clone(), answers.clone());
+            tokio::spawn(async move {
+                let (own, claims) = (&own, &claims);
+                let calls = started.into_iter().map(|(call, index, space)| async move {
+                    space.send(answer(index, own.run(call, claims).await));
+                });
+                until_closed(&answers, calls.collect::<FuturesUnordered<_>>().collect()).await;
+            });
         }
     }
 
@@ -68,27 +95,45 @@ impl Bundles {
 
 #[tonic::async_trait]
 impl BundleService for Bundles {
-    type CallBundleStream = ReceiverStream<Result<CallBundleResponse, Status>>;
+    type CallBundleStream = BoxStream<CallBundleResponse>;
+    type CallBundlesStream = BoxStream<CallBundleResponse>;
 
     async fn call_bundle(
         &self,
         request: Request<CallBundleRequest>,
     ) -> Result<Response<Self::CallBundleStream>, Status> {
-        let (bundles, bundle) = (self.clone(), request.into_inner());
-        if !(1..=MAX_CALLS).contains(&bundle.calls.len()) {
-            return Err(ApiError::field_invalid("calls", "must have 1 to 1,024 elements").into());
-        }
-        let (responses, stream) = mpsc::channel(bundle.calls.len());
-        // The calls have their own task, so that a gateway that stops reading cannot stall them while they hold locks.
-        tokio::spawn(async move {
-            tokio::select! {
-                biased;
-                () = bundles.serve(bundle, &responses) => {}
-                () = responses.closed() => {}
-            }
-        });
-        Ok(Response::new(ReceiverStream::new(stream)))
+        Ok(self.open(stream::iter([Ok(request.into_inner())])))
     }
+
+    async fn call_bundles(
+        &self,
+        request: Request<Streaming<CallBundleRequest>>,
+    ) -> Result<Response<Self::CallBundlesStream>, Status> {
+        Ok(self.open(request.into_inner()))
+    }
+}
+
+/// Cancels `work` when the gateway has gone.
+async fn until_closed(answers: &mpsc::Sender<BundledAnswer>, work: impl Future<Output = ()>) {
+    tokio::select! {
+        biased;
+        () = work => {}
+        () = answers.closed() => {}
+    }
+}
+
+async fn gather(ready: &mut mpsc::Receiver<BundledAnswer>) -> Option<CallBundleResponse> {
+    let mut answers = vec![ready.recv().await?];
+    // One log entry ends the writes of several bundles. Let their answers share the response.
+    yield_now().await;
+    let mut bytes = answers[0].encoded_len();
+    while bytes < RESPONSE_BYTES
+        && let Ok(answer) = ready.try_recv()
+    {
+        bytes += answer.encoded_len();
+        answers.push(answer);
+    }
+    Some(CallBundleResponse { answers })
 }
 
 /// Decodes a request for `serve`, and returns the response with its gRPC prefix.

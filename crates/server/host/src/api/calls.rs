@@ -35,13 +35,17 @@ pub struct PublicApi {
 /// Implementation of a unary method. A method that acts in an existing room implements [`Handler`] instead. Every
 /// [`Handler`] implements `Unary` automatically.
 pub trait Unary: Call {
-    fn serve(self, serving: &Serving, claims: Claims) -> impl Future<Output = Result<Self::Response, Fault>> + Send;
+    fn serve(
+        self,
+        serving: &Serving,
+        claims: Arc<Claims>,
+    ) -> impl Future<Output = Result<Self::Response, Fault>> + Send;
 }
 
 impl<R: Handler> Unary for R {
-    async fn serve(self, serving: &Serving, claims: Claims) -> Result<R::Response, Fault> {
+    async fn serve(self, serving: &Serving, claims: Arc<Claims>) -> Result<R::Response, Fault> {
         let (room_name, target) = handler::resolve(&claims, &self)?;
-        let ctx = Context::locate(serving, Arc::new(claims), room_name).await?;
+        let ctx = Context::locate(serving, claims, room_name).await?;
         let request_id = self.request_id().to_owned();
         match handler::admit(&ctx, self, target).await? {
             Admitted::Write(operation, reply) => {
@@ -79,7 +83,7 @@ impl PublicApi {
         let wants_marks = request.metadata().contains_key(MARKS_HEADER);
         let request = request.into_inner();
         let (room_name, target) = handler::resolve(&claims, &request)?;
-        let ctx = Context::locate(&self.serving, Arc::new(claims), room_name).await?;
+        let ctx = Context::locate(&self.serving, claims, room_name).await?;
         handler::authorize(&ctx, &R::METHOD, &target)?;
         let Opening { subject, after, listener, held } = request.admit(&ctx, target, stream)?;
         let wake = Arc::new(Notify::new());

@@ -23,8 +23,7 @@ impl ConsumerService for PublicApi {
         let stream = self.serving.read_or_generate_stream_name(request.metadata())?;
         let ReportDisconnectRequest { parent, consumer } = request.into_inner();
         let (room_name, queue) = QueueName::parse(&parent)?;
-        let Context { shard, leading, claims, room, .. } =
-            Context::locate(&self.serving, claims.into(), room_name).await?;
+        let Context { shard, leading, claims, room, .. } = Context::locate(&self.serving, claims, room_name).await?;
         scope::check_may_receive_from_queue(&claims, &queue)?;
         let name = admission::consumer(&consumer, || default_consumer_name(&claims.participant, &stream))?;
         let id = ConsumerId { room, queue, participant: claims.participant.clone(), name };

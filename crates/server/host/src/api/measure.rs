@@ -1,5 +1,7 @@
 //! Handler of `MeasureService`.
 
+use std::sync::Arc;
+
 use conclave_auth::{AccessibleRooms, Claims};
 use conclave_proto::page::RoomsPage;
 use conclave_proto::v1;
@@ -14,7 +16,7 @@ use crate::shard::broken;
 const PAGE_SIZE: usize = 256;
 
 impl Unary for v1::MeasureRoomsRequest {
-    async fn serve(self, serving: &Serving, claims: Claims) -> Result<v1::MeasureRoomsResponse, Fault> {
+    async fn serve(self, serving: &Serving, claims: Arc<Claims>) -> Result<v1::MeasureRoomsResponse, Fault> {
         if claims.rooms != AccessibleRooms::System {
             return Err(Fault::scope_missing("system"));
         }

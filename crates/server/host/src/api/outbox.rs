@@ -1,5 +1,6 @@
 //! Handler of `OutboxService`.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_auth::{AccessibleRooms, Claims};
@@ -28,7 +29,7 @@ use crate::wall_times::convert_response;
 const FULL_BATCH_BYTES: usize = 1 << 20;
 
 impl Unary for v1::ReceiveOutboxEventsRequest {
-    async fn serve(self, serving: &Serving, claims: Claims) -> Result<v1::ReceiveOutboxEventsResponse, Fault> {
+    async fn serve(self, serving: &Serving, claims: Arc<Claims>) -> Result<v1::ReceiveOutboxEventsResponse, Fault> {
         if claims.rooms != AccessibleRooms::System {
             return Err(Fault::scope_missing("system"));
         }

@@ -1,5 +1,7 @@
 //! Handlers of `RoomRecordService`. An imported record passes the same checks as the request that could have made it.
 
+use std::sync::Arc;
+
 use conclave_auth::root_key::NONCE_BYTES;
 use conclave_auth::{Claims, SecretIdentity};
 use conclave_proto::messages::encode_required_message;
@@ -61,7 +63,7 @@ impl Handler for v1::ReadRoomRecordsRequest {
 }
 
 impl Unary for v1::FindStagingRoomRequest {
-    async fn serve(self, serving: &Serving, claims: Claims) -> Result<v1::FindStagingRoomResponse, Fault> {
+    async fn serve(self, serving: &Serving, claims: Arc<Claims>) -> Result<v1::FindStagingRoomResponse, Fault> {
         scope::check(&claims, Self::METHOD.scope, scope::Resource::Room)?;
         let (room, Room) = handler::resolve(&claims, &self)?;
         let (shard, slot) = serving.shard_of(&claims, &room)?;
@@ -103,7 +105,7 @@ impl Handler for v1::WriteRoomRecordsRequest {
 }
 
 impl Unary for v1::ScanProjectRoomsRequest {
-    async fn serve(self, serving: &Serving, claims: Claims) -> Result<v1::ScanProjectRoomsResponse, Fault> {
+    async fn serve(self, serving: &Serving, claims: Arc<Claims>) -> Result<v1::ScanProjectRoomsResponse, Fault> {
         scope::check(&claims, Self::METHOD.scope, scope::Resource::Room)?;
         let shard = serving.shard(ShardId::from_resource_name(&self.parent)?)?;
         shard.read_barrier().await?;

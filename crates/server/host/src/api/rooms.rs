@@ -1,5 +1,7 @@
 //! Handlers of `RoomService`.
 
+use std::sync::Arc;
+
 use conclave_auth::Claims;
 use conclave_proto::methods::Call;
 use conclave_proto::page::RoomsPage;
@@ -21,7 +23,7 @@ use crate::wall_times::convert_response;
 use crate::{fields, rooms, scope};
 
 impl Unary for v1::CreateRoomRequest {
-    async fn serve(self, serving: &Serving, claims: Claims) -> Result<v1::CreateRoomResponse, Fault> {
+    async fn serve(self, serving: &Serving, claims: Arc<Claims>) -> Result<v1::CreateRoomResponse, Fault> {
         let (room, Room) = handler::resolve(&claims, &self)?;
         scope::check_room_access(&claims, &room)?;
         let v1::CreateRoomRequest { metadata, annotations, request_id, .. } = self;
@@ -41,7 +43,7 @@ impl Unary for v1::CreateRoomRequest {
 }
 
 impl Unary for v1::ListRoomsRequest {
-    async fn serve(self, serving: &Serving, claims: Claims) -> Result<v1::ListRoomsResponse, Fault> {
+    async fn serve(self, serving: &Serving, claims: Arc<Claims>) -> Result<v1::ListRoomsResponse, Fault> {
         scope::check(&claims, Self::METHOD.scope, scope::Resource::Room)?;
         if !self.parent.is_empty() {
             return Err(Fault::field_invalid("parent", "must be empty: rooms belong to the token's project"));
@@ -79,7 +81,7 @@ impl Handler for v1::UpdateRoomRequest {
 }
 
 impl Unary for v1::DeleteRoomRequest {
-    async fn serve(self, serving: &Serving, claims: Claims) -> Result<v1::DeleteRoomResponse, Fault> {
+    async fn serve(self, serving: &Serving, claims: Arc<Claims>) -> Result<v1::DeleteRoomResponse, Fault> {
         let (name, Room) = handler::resolve(&claims, &self)?;
         let revision = match Context::locate(serving, claims.clone().into(), name.clone()).await {
             Ok(ctx) => {

@@ -1,7 +1,6 @@
 //! Implements `SessionService`.
 
 use std::pin::Pin;
-use std::sync::Arc;
 
 use conclave_admission::{Flow, SessionTickets};
 use conclave_proto::limits;
@@ -27,7 +26,7 @@ impl SessionService for PublicApi {
         &self,
         request: Request<Streaming<ReceivedFrame>>,
     ) -> Result<Response<Self::ConnectStream>, Status> {
-        let claims = Arc::new(self.serving.claims(request.metadata())?);
+        let claims = self.serving.claims(request.metadata())?;
         let mut inbound = request.into_inner();
         let first = inbound.message().await.map_err(|status| faults::inbound(&status))?;
         let Some(ReceivedFrame { body: Some(ReceivedBody::Asked(first)), .. }) = first else {

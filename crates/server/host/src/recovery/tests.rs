@@ -22,7 +22,7 @@ fn token() -> ClusterToken {
     "the token of the tests".parse().unwrap()
 }
 
-fn table() -> ClusterTable {
+pub(crate) fn table() -> ClusterTable {
     let shard =
         Placement { epoch: Epoch(1), state: GroupState::Active, replicas: vec![], preferred_leader: ReplicaId(1) };
     let unplaced = ClusterTable {

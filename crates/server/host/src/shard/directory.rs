@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use conclave_room::read::{directory_entries, parse_directory_key};
-use conclave_types::{ProjectId, ShardId, Slot};
+use conclave_room::read::directory_entries;
+use conclave_types::{ProjectId, Slot};
 use parking_lot::Mutex;
 
 use super::{Shard, broken};
@@ -23,14 +23,7 @@ pub struct ProjectSlots {
 }
 
 impl ProjectSlots {
-    /// Notes a key that the state machine is about to write.
-    pub fn note_key(&self, shard_id: ShardId, key: &[u8]) {
-        if let Some((slot, project, _)) = parse_directory_key(shard_id, key) {
-            self.insert(project, slot);
-        }
-    }
-
-    fn insert(&self, project: ProjectId, slot: Slot) {
+    pub fn insert(&self, project: ProjectId, slot: Slot) {
         self.slots.lock().entry(project).or_default().insert(slot);
     }
 }

@@ -30,6 +30,7 @@ use crate::history::queue_writes::{QueueWrites, Recorder};
 use crate::queues::counts::{CumulativeQueueCounts, QueueOperationKind, Tally};
 use crate::shard::directory::ProjectSlots;
 use crate::shard::leadership::LeaderState;
+use crate::shard::room_names::RoomNames;
 use crate::shard::tables::EngineTables;
 
 /// State shared between the state machine and the rest of its shard.
@@ -43,6 +44,7 @@ pub struct SharedShardState {
     /// Edited documents for which a version has yet to be saved automatically.
     pub edited: Edited,
     pub project_slots: ProjectSlots,
+    pub room_names: RoomNames,
     /// Running totals of queue item counts. They cover only the time in which this replica was the leader.
     pub queues: CumulativeQueueCounts,
     pub queue_writes: QueueWrites,
@@ -61,6 +63,7 @@ impl Default for SharedShardState {
             marks: Marks::default(),
             edited: Edited::default(),
             project_slots: ProjectSlots::default(),
+            room_names: RoomNames::default(),
             queues: CumulativeQueueCounts::default(),
             queue_writes: QueueWrites::default(),
             snapshots_installed: AtomicU64::new(0),
@@ -174,7 +177,10 @@ impl StateMachine for ShardMachine {
         self.changed_deadline = self.changed_deadline.into_iter().chain(deadline).min();
         writes.reserve(changed.iter().map(|(key, value)| (key.len(), value.as_ref().map_or(0, Bytes::len))));
         for (key, value) in changed {
-            self.signals.project_slots.note_key(self.shard, &key);
+            if let Some((slot, project, room)) = conclave_room::read::parse_directory_key(self.shard, &key) {
+                self.signals.project_slots.insert(project.clone(), slot);
+                self.signals.room_names.begin_change(&(project, room));
+            }
             match value {
                 Some(value) => writes.put_without_copying(Family::State, key, value),
                 None => writes.delete(Family::State, key),
@@ -185,6 +191,7 @@ impl StateMachine for ShardMachine {
 
     fn written(&mut self) {
         let (effects, tally) = (std::mem::take(&mut self.effects), std::mem::take(&mut self.tally));
+        self.signals.room_names.end_changes();
         self.signals.marks.mark(&effects);
         self.signals.edited.note(&effects);
         let leading = self.signals.leading.read().clone();
@@ -204,6 +211,7 @@ impl StateMachine for ShardMachine {
         self.recorder.restart(&self.signals.queue_writes);
         self.tally = Tally::default();
         self.warm = Warm::default();
+        self.signals.room_names.clear();
         self.signals.snapshots_installed.fetch_add(1, Ordering::SeqCst);
         self.signals.marks.request_scan_for_leftover_data();
         Ok(())

@@ -34,7 +34,7 @@ const OUTBOUND: usize = 4_096;
 
 #[derive(Clone)]
 pub struct Caller {
-    channel: Channel,
+    pub channel: Channel,
     secret: [u8; 32],
     claims: Claims,
     /// Clock for signing claims. It uses the true time, even if the hosts' clocks are skewed.

@@ -6,6 +6,7 @@
 
 mod awareness;
 mod broken;
+mod bundles;
 mod calls;
 mod claims;
 mod cluster;
