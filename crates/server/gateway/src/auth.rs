@@ -4,6 +4,7 @@ mod admit;
 mod caller;
 mod file_urls;
 mod room_keys;
+mod signatures;
 mod tethers;
 
 use std::sync::Arc;
@@ -47,6 +48,7 @@ impl Authority {
             token: meta.cluster_token().clone(),
             room_keys: Default::default(),
             tethers: Default::default(),
+            signatures: Default::default(),
         });
         Authority {
             core,

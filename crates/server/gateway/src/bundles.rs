@@ -1,8 +1,9 @@
 //! Sends the small unary writes for one host together, because an HTTP/2 stream costs more than such a write.
 //!
-//! Only the transport is shared. Each write has its own claims, turn, answer and retries. A bundle lasts for one call,
-//! so it fails and drains like any other.
+//! Only the transport is shared. Each write has its own claims, turn, answer and retries. A stream takes bundles only
+//! for a moment, so it fails and drains like any other call.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Poll;
@@ -13,20 +14,23 @@ use conclave_proto::internal::v1::{BundledAnswer, BundledCall, CallBundleRequest
 use http::{HeaderMap, HeaderName, HeaderValue};
 use parking_lot::Mutex;
 use prost::Message;
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 use tonic::Code;
+use tonic::body::Body;
 
 use crate::frames::{Deframer, PREFIX_BYTES, framed};
 use crate::pool::HostConnections;
 use crate::retry::Failure;
 use crate::retry_loop::Failed;
 use crate::unary::MAX_ANSWER_BYTES;
-use crate::wire::{self, Read};
+use crate::wire::{self, Part, Read};
 
-const PATH: &str = "/conclave.internal.v1.BundleService/CallBundle";
-/// Number of writes in flight to a host from which further ones are bundled. Fewer would mostly travel alone.
-const BUSY_WRITES: usize = 8;
+const PATH: &str = "/conclave.internal.v1.BundleService/CallBundles";
+/// Number of writes in flight to a host from which a stream is opened for them.
+const BUSY_WRITES: usize = 4;
+/// Time for which a stream takes writes. A host that stops must wait for its end.
+const OPEN_FOR: Duration = Duration::from_millis(250);
 /// Number of writes in flight from which a bundle waits for more. The wait is then a small part of their latency.
 const CROWDED_WRITES: usize = 32;
 const CROWDED_WAIT: Duration = Duration::from_millis(1);
@@ -39,11 +43,15 @@ const UNSUPPORTED_FOR: Duration = Duration::from_secs(60);
 /// Receives the response of a write, or `None` if the write has not run and must be sent alone.
 type Waiter = oneshot::Sender<Option<Result<Bytes, Failed>>>;
 
+/// The writes that a stream has sent, by their positions in it.
+type Unanswered = Mutex<BTreeMap<u32, Waiter>>;
+
 /// The writes to one host.
 #[derive(Debug, Default)]
 pub struct Bundler {
     in_flight: AtomicUsize,
-    waiting: Mutex<Vec<Waiting>>,
+    /// The queue of the newest stream. Each queued write is in flight, so the gateway's limit on calls bounds it.
+    queue: Mutex<Option<mpsc::UnboundedSender<Waiting>>>,
     unsupported_at: Mutex<Option<Instant>>,
 }
 
@@ -71,24 +79,27 @@ impl Write {
         claims: impl FnOnce() -> Option<HeaderValue>,
         request: &Bytes,
     ) -> Option<Result<Bytes, Failed>> {
-        let bundler = &self.0.bundler;
         let space = MAX_WRITE_BYTES.checked_sub(request.len())?;
-        if bundler.in_flight.load(Ordering::Relaxed) < BUSY_WRITES
-            || bundler.unsupported_at.lock().is_some_and(|at| at.elapsed() < UNSUPPORTED_FOR)
-        {
-            return None;
-        }
         let claims = claims().filter(|claims| claims.len() <= space)?;
+        let queue = self.join_or_open_stream()?;
         let (waiter, answer) = oneshot::channel();
-        let starts_bundle = {
-            let mut waiting = bundler.waiting.lock();
-            waiting.push(Waiting { path, claims, request: request.slice(PREFIX_BYTES..), waiter });
-            waiting.len() % MAX_WRITES == 1
-        };
-        if starts_bundle {
-            tokio::spawn(send_next_bundle(self.0.clone()));
-        }
+        queue.send(Waiting { path, claims, request: request.slice(PREFIX_BYTES..), waiter }).ok()?;
         answer.await.unwrap_or_else(|_| Some(Err(Failed::cut())))
+    }
+
+    fn join_or_open_stream(&self) -> Option<mpsc::UnboundedSender<Waiting>> {
+        let bundler = &self.0.bundler;
+        let mut queue = bundler.queue.lock();
+        queue.take_if(|queue| queue.is_closed());
+        if queue.is_none()
+            && bundler.in_flight.load(Ordering::Relaxed) >= BUSY_WRITES
+            && bundler.unsupported_at.lock().is_none_or(|at| at.elapsed() >= UNSUPPORTED_FOR)
+        {
+            let (sender, writes) = mpsc::unbounded_channel();
+            tokio::spawn(run_stream(self.0.clone(), Unsent { first: None, writes }));
+            *queue = Some(sender);
+        }
+        queue.clone()
     }
 }
 
@@ -98,13 +109,59 @@ impl Drop for Write {
     }
 }
 
-async fn send_next_bundle(host: Arc<HostConnections>) {
-    if host.bundler.in_flight.load(Ordering::Relaxed) >= CROWDED_WRITES {
-        tokio::time::sleep(CROWDED_WAIT).await;
+/// The writes that wait for a stream's next bundle.
+struct Unsent {
+    first: Option<Waiting>,
+    writes: mpsc::UnboundedReceiver<Waiting>,
+}
+
+impl Unsent {
+    /// Sends bundles until the stream breaks. Cancel-safe.
+    async fn feed(&mut self, bundler: &Bundler, parts: &mpsc::Sender<Part>, unanswered: &Unanswered) -> Option<()> {
+        let mut indexes = 0..;
+        loop {
+            self.first = Some(self.writes.recv().await?);
+            if bundler.in_flight.load(Ordering::Relaxed) >= CROWDED_WRITES && self.writes.len() < MAX_WRITES {
+                tokio::time::sleep(CROWDED_WAIT).await;
+            }
+            tokio::task::yield_now().await;
+            let space = parts.reserve().await.ok()?;
+            let writes = self.first.take().into_iter().chain(std::iter::from_fn(|| self.writes.try_recv().ok()));
+            let (bundle, waiters) = pack(writes.filter(|write| !write.waiter.is_closed()).take(MAX_WRITES));
+            unanswered.lock().extend(waiters.into_iter().zip(&mut indexes).map(|(waiter, index)| (index, waiter)));
+            space.send(Part::Data(framed(&bundle)));
+        }
     }
-    tokio::task::yield_now().await;
-    let (bundle, mut waiters) = pack(&mut host.bundler.waiting.lock());
-    let failure = match exchange(&host, &bundle, &mut waiters).await {
+
+    /// Takes no further write, and lets the remaining ones travel alone. Cancel-safe.
+    async fn close(&mut self) {
+        self.writes.close();
+        // The callers may have stopped waiting.
+        let _ = self.first.take().map(|write| write.waiter.send(None));
+        while let Some(write) = self.writes.recv().await {
+            let _ = write.waiter.send(None);
+        }
+    }
+}
+
+async fn run_stream(host: Arc<HostConnections>, mut unsent: Unsent) {
+    let (parts, body) = wire::written();
+    let unanswered = Unanswered::default();
+    let send = async {
+        let _ = tokio::time::timeout(OPEN_FOR, unsent.feed(&host.bundler, &parts, &unanswered)).await;
+        unsent.close().await;
+        tokio::select! {
+            biased;
+            _ = parts.send(Part::End) => wait_until_abandoned(&unanswered).await,
+            () = wait_until_abandoned(&unanswered) => {}
+        }
+    };
+    let ended = tokio::select! {
+        biased;
+        ended = exchange(&host, body, &unanswered) => ended,
+        () = send => Ok(Exchange::Ended),
+    };
+    let failure = match ended {
         Ok(Exchange::Unsupported) => {
             *host.bundler.unsupported_at.lock() = Some(Instant::now());
             None
@@ -112,52 +169,44 @@ async fn send_next_bundle(host: Arc<HostConnections>) {
         Ok(Exchange::Ended) => Some(Failure::Cut),
         Err(failure) => Some(failure),
     };
-    for waiter in waiters.into_iter().flatten() {
+    unsent.close().await;
+    for waiter in unanswered.into_inner().into_values() {
         // The caller may have stopped waiting.
         let _ = waiter.send(failure.clone().map(|failure| Err(failure.into())));
     }
 }
 
-fn pack(waiting: &mut Vec<Waiting>) -> (CallBundleRequest, Vec<Option<Waiter>>) {
+fn pack(writes: impl Iterator<Item = Waiting>) -> (CallBundleRequest, Vec<Waiter>) {
     let (mut bundle, mut waiters) = (CallBundleRequest::default(), Vec::new());
-    let writes = waiting.drain(..waiting.len().min(MAX_WRITES)).filter(|write| !write.waiter.is_closed());
     for Waiting { path, claims, request, waiter } in writes {
         if bundle.claims.last().is_none_or(|last| last != claims.as_bytes()) {
             bundle.claims.push(Bytes::copy_from_slice(claims.as_bytes()));
         }
         bundle.calls.push(BundledCall { path: path.into(), claims_index: bundle.claims.len() as u32 - 1, request });
-        waiters.push(Some(waiter));
+        waiters.push(waiter);
     }
     (bundle, waiters)
 }
 
 enum Exchange {
     Ended,
-    /// The host is older than version 0.3.0, and has run none of the writes.
+    /// The host is older than version 0.4.0, and has run none of the writes.
     Unsupported,
 }
 
-/// Sends a bundle, and passes on each answer that arrives.
-async fn exchange(
-    host: &HostConnections,
-    bundle: &CallBundleRequest,
-    waiters: &mut [Option<Waiter>],
-) -> Result<Exchange, Failure> {
-    if waiters.is_empty() {
-        return Ok(Exchange::Ended);
-    }
-    let call = host.call(wire::request(PATH, wire::single(framed(bundle))));
-    let (response, _guard) = unless_abandoned(waiters, call).await??;
+/// Opens a stream, and passes on each answer that arrives.
+async fn exchange(host: &HostConnections, bundles: Body, unanswered: &Unanswered) -> Result<Exchange, Failure> {
+    let (response, _guard) = host.call(wire::request(PATH, bundles)).await?;
     let is_unknown = wire::status_of(response.headers()).is_some_and(|status| status.code() == Code::Unimplemented);
     if is_unknown || response.status() == http::StatusCode::NOT_FOUND {
         return Ok(Exchange::Unsupported);
     }
     let (mut body, mut deframer) = (response.into_body(), Deframer::new(MAX_ANSWER_BYTES));
-    while let Read::Data(bytes) = unless_abandoned(waiters, wire::read(&mut body)).await? {
+    while let Read::Data(bytes) = wire::read(&mut body).await {
         let run = deframer.push(bytes).map_err(|_| Failure::Cut)?;
         for message in run.messages() {
             for answer in CallBundleResponse::decode(run.payload_bytes(message)).map_err(|_| Failure::Cut)?.answers {
-                let waiter = waiters.get_mut(answer.call_index as usize).and_then(Option::take).ok_or(Failure::Cut)?;
+                let waiter = unanswered.lock().remove(&answer.call_index).ok_or(Failure::Cut)?;
                 // The caller may have stopped waiting.
                 let _ = waiter.send(Some(unpack(answer)));
             }
@@ -166,18 +215,14 @@ async fn exchange(
     Ok(Exchange::Ended)
 }
 
-/// Gives up `work` once some writes are unanswered and nobody waits for any of them. That cancels them on the host.
-async fn unless_abandoned<T>(waiters: &mut [Option<Waiter>], work: impl Future<Output = T>) -> Result<T, Failure> {
-    let is_any_unanswered = waiters.iter().any(Option::is_some);
-    let abandoned = std::future::poll_fn(|context| {
-        let are_all_gone = waiters.iter_mut().flatten().all(|waiter| waiter.poll_closed(context).is_ready());
-        if are_all_gone { Poll::Ready(()) } else { Poll::Pending }
-    });
-    tokio::select! {
-        biased;
-        done = work => Ok(done),
-        () = abandoned, if is_any_unanswered => Err(Failure::Cut),
-    }
+/// Returns once some writes are unanswered and no caller waits for any of them. Dropping the stream then cancels them on
+/// the host. Must run in the task that removes the answered writes.
+fn wait_until_abandoned(unanswered: &Unanswered) -> impl Future<Output = ()> {
+    std::future::poll_fn(|context| {
+        let mut waiters = unanswered.lock();
+        let are_all_gone = waiters.values_mut().all(|waiter| waiter.poll_closed(context).is_ready());
+        if are_all_gone && !waiters.is_empty() { Poll::Ready(()) } else { Poll::Pending }
+    })
 }
 
 fn unpack(answer: BundledAnswer) -> Result<Bytes, Failed> {

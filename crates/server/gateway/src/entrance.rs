@@ -60,11 +60,11 @@ const OVERLOADED_FOR: Duration = Duration::from_millis(250);
 pub struct Entrance {
     core: Arc<Core>,
     authority: Arc<Authority>,
-    guarded: HttpService,
+    guarded: Arc<HttpService>,
     /// `guarded`, wrapped for gRPC-Web. `guarded` serves the API calls, with load shedding and authentication.
-    web: HttpService,
+    web: Arc<HttpService>,
     mounts: Arc<Mounts>,
-    beside: Routes,
+    beside: Arc<Routes>,
 }
 
 impl Entrance {
@@ -76,7 +76,14 @@ impl Entrance {
         beside: Routes,
     ) -> Self {
         let web = HttpService::new(with_grpc_web_and_cors(guarded.clone()));
-        Entrance { core, authority, guarded, web, mounts: Arc::new(mounts), beside }
+        Entrance {
+            core,
+            authority,
+            guarded: guarded.into(),
+            web: web.into(),
+            mounts: mounts.into(),
+            beside: beside.into(),
+        }
     }
 }
 
@@ -95,9 +102,9 @@ impl Service<Request<Body>> for Entrance {
             Box::pin(mounted.clone().oneshot(request))
         } else if request.uri().path().starts_with("/conclave.v1.") {
             let calls = if is_native_grpc_request(&request) { &self.guarded } else { &self.web };
-            Box::pin(calls.clone().oneshot(request))
+            Box::pin(HttpService::clone(calls).oneshot(request))
         } else if let Some(method) = socket_calls::method_at(request.uri().path()) {
-            Box::pin(ready(Ok(socket_calls::accept(&self.core, self.guarded.clone(), method, request))))
+            Box::pin(ready(Ok(socket_calls::accept(&self.core, (*self.guarded).clone(), method, request))))
         } else if let Some(mounted) = self.mounts.find(request.uri().path()) {
             Box::pin(mounted.clone().oneshot(request))
         } else if websocket::is_editor_endpoint(request.uri().path()) {
@@ -107,7 +114,7 @@ impl Service<Request<Body>> for Entrance {
             let answer = page::response(&Figures::of(&*self.core));
             Box::pin(ready(Ok(answer.map(Body::new))))
         } else if request.headers().get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(GRPC)) {
-            Box::pin(self.beside.clone().oneshot(request))
+            Box::pin(Routes::clone(&self.beside).oneshot(request))
         } else {
             Box::pin(ready(Ok(not_found())))
         }

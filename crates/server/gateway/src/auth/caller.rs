@@ -18,18 +18,20 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::room_keys::RoomKeysInUse;
+use super::signatures::Signatures;
 use super::tethers::TetherChecks;
 use crate::wire::Onward;
 
 /// Longest single sleep. A credential may be valid for longer than a timer can run.
 const MAX_SLEEP_MS: u64 = 30 * 24 * 60 * 60 * 1_000;
 
-/// The sources from which a call in progress learns that its credential was revoked.
+/// The sources from which a call in progress learns that its credential was revoked, and what signs its claims.
 pub(super) struct Revocations {
     pub table: TableWatch,
     pub token: ClusterToken,
     pub room_keys: RoomKeysInUse,
     pub tethers: TetherChecks,
+    pub signatures: Signatures,
 }
 
 /// A verified caller.
@@ -78,6 +80,7 @@ impl Caller {
             token,
             room_keys: Default::default(),
             tethers: Default::default(),
+            signatures: Default::default(),
         };
         Caller::new(Arc::new(Identity::new(claims, credential)), [0; 32], clock, revocations.into())
     }
@@ -205,7 +208,7 @@ impl Caller {
 
 impl ClaimsSigner {
     /// Returns the header that passes the caller's claims to a host, with the gateway's signature. A host accepts the
-    /// signature for only one minute, so the gateway signs the claims again for each retry.
+    /// signature for only one minute, so each retry asks for the header again.
     pub fn header(&self) -> (HeaderName, HeaderValue) {
         let Shared { secret, identity, clock, .. } = &*self.0;
         // The cluster token may have changed since the caller was verified.
@@ -213,7 +216,7 @@ impl ClaimsSigner {
             Some(table) if table.secret.bytes() == secret => self.0.revocations.token.claims_key(table),
             _ => *secret,
         };
-        let text = conclave_auth::claims_header_value(&key, &identity.lock().claims, clock.wall());
-        (HeaderName::from_static(CLAIMS_HEADER), HeaderValue::try_from(text).expect("base64 is a header value"))
+        let value = self.0.revocations.signatures.header(key, &identity.lock().claims, clock.wall());
+        (HeaderName::from_static(CLAIMS_HEADER), value)
     }
 }

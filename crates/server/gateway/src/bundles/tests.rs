@@ -1,23 +1,26 @@
 use std::convert::Infallible;
 
 use futures::future::join_all;
+use http_body_util::BodyExt;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use tonic::Status;
-use tonic::body::Body;
 
 use super::*;
 use crate::frames::prefixed;
 use crate::pool::Pool;
-use crate::unary::collect;
 
-/// Sends `count` writes at once to a host that answers each bundle with `answer`. Write number `n` is the byte `n`.
-async fn send(count: u8, answer: fn(CallBundleRequest) -> http::Response<Body>) -> Vec<Option<Result<Bytes, Failed>>> {
+/// Sends `count` writes at once to a host that answers a whole stream with `answer`. Write number `n` is the byte `n`.
+async fn send(
+    count: u8,
+    answer: fn(Vec<CallBundleRequest>) -> http::Response<Body>,
+) -> Vec<Option<Result<Bytes, Failed>>> {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let host = Pool::new(Default::default()).host(&listener.local_addr().unwrap().to_string().into()).unwrap();
     tokio::spawn(async move {
         let serve = hyper::service::service_fn(move |request: http::Request<hyper::body::Incoming>| async move {
-            let bundle = collect(Body::new(request.into_body())).await.unwrap();
-            Ok::<_, Infallible>(answer(CallBundleRequest::decode(bundle.single()).unwrap()))
+            let run = Deframer::new(MAX_ANSWER_BYTES).push(request.collect().await.unwrap().to_bytes()).unwrap();
+            let bundles = run.messages().map(|message| CallBundleRequest::decode(run.payload(message)).unwrap());
+            Ok::<_, Infallible>(answer(bundles.collect()))
         });
         while let Ok((socket, _)) = listener.accept().await {
             let server = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
@@ -33,14 +36,16 @@ async fn send(count: u8, answer: fn(CallBundleRequest) -> http::Response<Body>) 
 }
 
 /// Answers each call with its claims and its request, in reverse order.
-fn echo(bundle: CallBundleRequest) -> http::Response<Body> {
-    assert!((2..=MAX_WRITES).contains(&bundle.calls.len()));
-    let answer = |(index, call): (usize, &BundledCall)| BundledAnswer {
-        call_index: index as u32,
-        response: [&bundle.claims[call.claims_index as usize][..], &call.request].concat().into(),
-        ..Default::default()
-    };
-    wire::answered(framed(&CallBundleResponse { answers: bundle.calls.iter().enumerate().rev().map(answer).collect() }))
+fn echo(bundles: Vec<CallBundleRequest>) -> http::Response<Body> {
+    let mut answers = Vec::new();
+    for CallBundleRequest { claims, calls } in bundles {
+        assert!((2..=MAX_WRITES).contains(&calls.len()));
+        for call in calls {
+            let response = [&claims[call.claims_index as usize][..], &call.request].concat().into();
+            answers.insert(0, BundledAnswer { call_index: answers.len() as u32, response, ..Default::default() });
+        }
+    }
+    wire::answered(framed(&CallBundleResponse { answers }))
 }
 
 #[tokio::test]
@@ -58,11 +63,26 @@ async fn few_writes_and_writes_to_an_old_host_travel_alone() {
 
 #[tokio::test]
 async fn writes_without_an_answer_may_have_taken_effect() {
-    let answers = send(20, |mut bundle| {
-        bundle.calls.truncate(5);
-        echo(bundle)
+    let answers = send(20, |mut bundles| {
+        bundles[0].calls.truncate(5);
+        echo(bundles)
     });
     let failures: Vec<_> =
         answers.await.into_iter().map(|answer| answer.unwrap().err().map(|failed| failed.failure)).collect();
     assert_eq!(failures, [vec![None; 5], vec![Some(Failure::Cut); 15]].concat());
+}
+
+#[tokio::test]
+async fn stream_to_a_silent_host_ends_when_its_callers_have_gone() {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let host = Pool::new(Default::default()).host(&listener.local_addr().unwrap().to_string().into()).unwrap();
+    let (queue, writes) = mpsc::unbounded_channel();
+    let (waiter, answer) = oneshot::channel();
+    queue.send(Waiting { path: "/write", claims: 0.into(), request: Bytes::new(), waiter }).unwrap();
+    let stream = tokio::spawn(run_stream(host, Unsent { first: None, writes }));
+    queue.closed().await;
+    assert!(!stream.is_finished());
+    drop(answer);
+    // The pings would end the connection only after eight seconds.
+    tokio::time::timeout(Duration::from_secs(4), stream).await.unwrap().unwrap();
 }
