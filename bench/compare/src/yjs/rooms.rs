@@ -12,15 +12,17 @@ use super::client::{Address, Client};
 use super::sites::{self, Kit, Site};
 use super::update::{TYPED, typed};
 use super::work::System;
-use crate::rooms::{Peer, ROOMS, compare, round};
+use crate::rooms::{Load, Peer, ROOMS, compare, round};
+
+const LOAD: Load = Load::spread(1.5);
 
 pub async fn run() -> Result<Vec<Row>> {
     let kit = Kit::find()?;
     let theirs = async || {
         let server = sites::Peer::hocuspocus(&kit).await?;
-        type_in_all(|room| server.address(&format!("r{room}"))).await
+        Ok(vec![type_in_all(|room| server.address(&format!("r{room}"))).await?])
     };
-    let ours = async |cluster: &Cluster, tenant: &Tenant| {
+    let ours = async |cluster: &Cluster, tenant: &Tenant, _| {
         let address = |room| Address {
             base: format!("ws://{}/yjs/r{room}", cluster.gateway_address()),
             document: "notes".into(),
@@ -31,7 +33,7 @@ pub async fn run() -> Result<Vec<Row>> {
     };
     let system = System::Hocuspocus;
     let peer = Peer { name: system.name(), version: system.version(&kit), fsync: system.fsync() };
-    compare("document update to another client", peer, theirs, ours).await
+    compare("document update to another client", peer, &[LOAD], theirs, ours).await
 }
 
 async fn type_in_all(address: impl Fn(usize) -> Address) -> Result<Tally> {
@@ -39,7 +41,7 @@ async fn type_in_all(address: impl Fn(usize) -> Address) -> Result<Tally> {
     for address in (0..ROOMS).map(address) {
         pairs.push(Mutex::new((Client::open(&address).await?.into_writer(), Client::open(&address).await?)));
     }
-    round(async |room| {
+    round(LOAD, async |_, room| {
         let (writer, reader) = &mut *pairs[room].lock().await;
         let clock = reader.held().clock;
         writer.feed(&typed(clock / TYPED)).await?;
