@@ -1,7 +1,8 @@
 """Checks a gateway's HTTP API with requests that schemathesis generates from its OpenAPI document.
 
 The suite `http_api` runs this on a cluster of its own.
-The two arguments are the numbers of valid and of invalid requests per operation.
+The first two arguments are the numbers of valid and of invalid requests per operation.
+With n as the third, only every nth operation gets invalid requests, which are slow to generate.
 Every run generates the same requests.
 """
 
@@ -23,7 +24,7 @@ from schemathesis.specs.openapi.checks import (
 )
 
 ADDRESS = os.environ["CONCLAVE_ADDRESS"]
-VALID_EXAMPLES, INVALID_EXAMPLES = map(int, sys.argv[1:])
+VALID_EXAMPLES, INVALID_EXAMPLES, INVALID_STRIDE = map(int, sys.argv[1:])
 CHECKS = [not_a_server_error, status_code_conformance, content_type_conformance, response_schema_conformance]
 # The names of existing resources. With generated names alone, hardly any request would get past a 404.
 NAMES = {"project": "default", "queue": "jobs", "path": "notes", "key": "count", "secret": "password", "item": "1"}
@@ -140,8 +141,9 @@ def main():
         if operation.method.upper() == "DELETE" or operation.path.endswith((":purge", ":rename", "{path}:move")):
             needed = [content for kind, content in SLOW_CONTENT.items() if kind in operation.path]
             create_room(room := f"room-{number}", needed)
-        for mode in schemathesis.GenerationMode:
-            check(operation, mode, room)
+        check(operation, schemathesis.GenerationMode.POSITIVE, room)
+        if number % INVALID_STRIDE == 0:
+            check(operation, schemathesis.GenerationMode.NEGATIVE, room)
     print(f"{len(operations)} operations, {len(succeeded)} with a success; statuses: {dict(sorted(statuses.items()))}")
     assert not failures, "\n".join(failures.values())
     assert len(succeeded) > len(operations) / 2, "too few requests succeed to check the schemas of the answers"

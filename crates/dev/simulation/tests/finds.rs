@@ -12,6 +12,9 @@ fn assert_seed_passes(seed: u64) {
 }
 
 fn assert_seed_passes_with(seed: u64, flags: &[&str]) {
+    if std::env::var_os("CONCLAVE_FULL").is_none() {
+        return eprintln!("full form only: simulation: seed {seed}, which once found a bug");
+    }
     let seed = seed.to_string();
     let output = Command::new(env!("CARGO_BIN_EXE_conclave-simulation")).args(["--seed", &seed]).args(flags).output();
     let output = output.expect("the simulation is built with its tests");
