@@ -7,6 +7,9 @@
 //!   per log entry.
 //! - The grouping of queue items into shared records (packs). Only items from the same log entry share a record.
 //! - Document data that is local to a replica. A replica may compact or clean up this data between batches.
+//!
+//! Different request ids get different log entries. In one entry they would share a timer, which a limited `Advance`
+//! fires as a whole.
 
 use std::collections::BTreeMap;
 
@@ -317,7 +320,11 @@ fn run(
             alone.push(if acts_alone { &step.4 } else { &Local::Nothing });
         }
         let batch = batches.last_mut().unwrap();
-        if batch.is_empty() || step.1 > 0 || ends_entry(step) {
+        let shares_timer = |earlier: &Command| match (&earlier.origin, &step.0.origin) {
+            (one @ Origin::Request { .. }, other @ Origin::Request { .. }) => one != other,
+            _ => false,
+        };
+        if batch.last().is_none_or(|entry| entry.1.iter().any(shares_timer)) || step.1 > 0 || ends_entry(step) {
             batch.push((now, Vec::new()));
         }
         let commands = &mut batch.last_mut().unwrap().1;
