@@ -37,6 +37,8 @@ const CROWDED_WAIT: Duration = Duration::from_millis(1);
 /// Limit on a write and its claims. A larger one would delay the others, and copying it would cost what is saved.
 const MAX_WRITE_BYTES: usize = 4 << 10;
 const MAX_WRITES: usize = 64;
+/// Number of writes that may wait for a stream. Further ones travel alone.
+const MAX_UNSENT: usize = 4_096;
 /// Time for which a host that does not know bundles gets none. It may be upgraded meanwhile.
 const UNSUPPORTED_FOR: Duration = Duration::from_secs(60);
 
@@ -50,8 +52,8 @@ type Unanswered = Mutex<BTreeMap<u32, Waiter>>;
 #[derive(Debug, Default)]
 pub struct Bundler {
     in_flight: AtomicUsize,
-    /// The queue of the newest stream. Each queued write is in flight, so the gateway's limit on calls bounds it.
-    queue: Mutex<Option<mpsc::UnboundedSender<Waiting>>>,
+    /// The queue of the newest stream.
+    queue: Mutex<Option<mpsc::Sender<Waiting>>>,
     unsupported_at: Mutex<Option<Instant>>,
 }
 
@@ -83,11 +85,11 @@ impl Write {
         let claims = claims().filter(|claims| claims.len() <= space)?;
         let queue = self.join_or_open_stream()?;
         let (waiter, answer) = oneshot::channel();
-        queue.send(Waiting { path, claims, request: request.slice(PREFIX_BYTES..), waiter }).ok()?;
+        queue.try_send(Waiting { path, claims, request: request.slice(PREFIX_BYTES..), waiter }).ok()?;
         answer.await.unwrap_or_else(|_| Some(Err(Failed::cut())))
     }
 
-    fn join_or_open_stream(&self) -> Option<mpsc::UnboundedSender<Waiting>> {
+    fn join_or_open_stream(&self) -> Option<mpsc::Sender<Waiting>> {
         let bundler = &self.0.bundler;
         let mut queue = bundler.queue.lock();
         queue.take_if(|queue| queue.is_closed());
@@ -95,7 +97,7 @@ impl Write {
             && bundler.in_flight.load(Ordering::Relaxed) >= BUSY_WRITES
             && bundler.unsupported_at.lock().is_none_or(|at| at.elapsed() >= UNSUPPORTED_FOR)
         {
-            let (sender, writes) = mpsc::unbounded_channel();
+            let (sender, writes) = mpsc::channel(MAX_UNSENT);
             tokio::spawn(run_stream(self.0.clone(), Unsent { first: None, writes }));
             *queue = Some(sender);
         }
@@ -112,7 +114,7 @@ impl Drop for Write {
 /// The writes that wait for a stream's next bundle.
 struct Unsent {
     first: Option<Waiting>,
-    writes: mpsc::UnboundedReceiver<Waiting>,
+    writes: mpsc::Receiver<Waiting>,
 }
 
 impl Unsent {

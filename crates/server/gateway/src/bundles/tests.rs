@@ -76,9 +76,9 @@ async fn writes_without_an_answer_may_have_taken_effect() {
 async fn stream_to_a_silent_host_ends_when_its_callers_have_gone() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let host = Pool::new(Default::default()).host(&listener.local_addr().unwrap().to_string().into()).unwrap();
-    let (queue, writes) = mpsc::unbounded_channel();
+    let (queue, writes) = mpsc::channel(1);
     let (waiter, answer) = oneshot::channel();
-    queue.send(Waiting { path: "/write", claims: 0.into(), request: Bytes::new(), waiter }).unwrap();
+    queue.try_send(Waiting { path: "/write", claims: 0.into(), request: Bytes::new(), waiter }).unwrap();
     let stream = tokio::spawn(run_stream(host, Unsent { first: None, writes }));
     queue.closed().await;
     assert!(!stream.is_finished());
