@@ -83,7 +83,7 @@ impl Handler for v1::UpdateRoomRequest {
 impl Unary for v1::DeleteRoomRequest {
     async fn serve(self, serving: &Serving, claims: Arc<Claims>) -> Result<v1::DeleteRoomResponse, Fault> {
         let (name, Room) = handler::resolve(&claims, &self)?;
-        let revision = match Context::locate(serving, claims.clone().into(), name.clone()).await {
+        let revision = match Context::locate(serving, claims.clone(), name.clone()).await {
             Ok(ctx) => {
                 let operation = DeleteRoom { room: ctx.room, expected_etag: rooms::etag(ctx.room, &self.etag)? };
                 match propose(&ctx.shard, &ctx.leading, &claims, &self.request_id, operation.into()).await? {
