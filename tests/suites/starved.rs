@@ -1,6 +1,7 @@
-//! Tests hosts that have a tenth of a core each, and ten times the load that they can serve.
+//! Tests hosts that have a tenth of a core each, and up to ten times the load that they can serve.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
@@ -13,6 +14,7 @@ use conclave_tests::neighbours::Tenant;
 use conclave_tests::scale::small_or_full;
 use conclave_tests::status::fetch_host_status;
 use futures::future::try_join_all;
+use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, interval};
 
@@ -25,6 +27,8 @@ const CLIENTS: usize = 256;
 const MANY_CLIENTS: usize = 2_048;
 /// Lowest load that fills a gateway within the small form's time.
 const MIN_OFFERED_PER_SECOND: f64 = 1_000.0;
+/// Twice what a gateway takes. More would only pile up in this process, on a machine too slow to send them.
+const MAX_UNANSWERED: usize = 8_192;
 const DEADLINE: Duration = Duration::from_secs(30);
 /// Every period of this length must have a successful write.
 const PERIOD_SECONDS: u64 = 5;
@@ -92,14 +96,19 @@ async fn offer(
 ) -> Result<JoinSet<Result<Duration, ClientError>>> {
     let connections = try_join_all((0..32).map(|_| cluster.connect(&tenant.key))).await?;
     let (began, mut ticks, mut calls) = (Instant::now(), interval(SECOND.div_f64(per_second)), JoinSet::new());
+    let places = Arc::new(Semaphore::new(MAX_UNANSWERED));
     while began.elapsed() < length {
         ticks.tick().await;
+        let place = places.clone().acquire_owned().await?;
         let number = calls.len();
         let mut request = tonic::Request::new(put(number, number.to_string()));
         request.set_timeout(DEADLINE);
         request.metadata_mut().insert("authorization", format!("Bearer {}", tenant.key).parse()?);
         let mut service = StateServiceClient::new(connections[number % connections.len()].channel());
-        calls.spawn(async move { Ok(service.put_entry(request).await.map(|_| began.elapsed())?) });
+        calls.spawn(async move {
+            let _place = place;
+            Ok(service.put_entry(request).await.map(|_| began.elapsed())?)
+        });
     }
     Ok(calls)
 }
