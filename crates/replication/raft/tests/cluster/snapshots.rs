@@ -3,16 +3,18 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use conclave_proto::internal::v1::RaftSnapshotPart;
 use conclave_raft::limits::MAX_SNAPSHOT_SENDS;
 use conclave_raft::{PeerCall, RaftOptions};
-use conclave_storage::MemoryEngine;
+use conclave_storage::{DiskSpace, MemoryEngine};
 use conclave_types::{GroupId, ReplicaId};
 use parking_lot::Mutex;
 use prost::Message;
 
-use crate::harness::{Cluster, options_for_stable_leader, propose};
+use crate::harness::{Cluster, GROUP, options_for_stable_leader, propose};
 
 const SNAPSHOT_PART: u32 = 5;
 
@@ -245,6 +247,33 @@ async fn host_that_needs_snapshots_of_several_groups_receives_all_of_them() {
     let has_all = |group| cluster.applied_payloads_of(3, group) == cluster.applied_payloads_of(1, group);
     cluster.until("all snapshots are installed", || groups.iter().copied().all(has_all)).await;
     assert!(cluster.network.calls(SNAPSHOT_PART) >= 8, "each group sent several parts");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn snapshot_is_refused_until_the_disk_has_space_for_it() {
+    let options = RaftOptions { snapshot_part_timeout: Duration::from_secs(2), ..options_for_stable_leader() };
+    let (mut cluster, engine) = cluster_whose_third_host_needs_snapshots(&[GROUP], options).await;
+    let transfers = Arc::new(AtomicUsize::new(0));
+    let counter = transfers.clone();
+    cluster.network.intercept(Some(Box::new(move |call| {
+        if call.kind != SNAPSHOT_PART {
+            return Some(call);
+        }
+        let mut part = RaftSnapshotPart::decode(call.body.clone()).expect("a snapshot part");
+        if part.sequence == 0 {
+            counter.fetch_add(1, Ordering::SeqCst);
+            // The memory engine estimates no sizes.
+            part.expected_bytes = 8 << 30;
+        }
+        Some(PeerCall { body: part.encode_to_vec().into(), ..call })
+    })));
+    engine.set_disk_space(DiskSpace { free_bytes: 7 << 30, reserve_bytes: 1 << 20 });
+    cluster.open(3, engine.clone()).await;
+    transfers.store(0, Ordering::SeqCst);
+    cluster.until("repeated transfers", || transfers.load(Ordering::SeqCst) >= 3).await;
+    assert!(cluster.ledger(3).is_empty());
+    engine.set_disk_space(DiskSpace { free_bytes: 9 << 30, reserve_bytes: 1 << 20 });
+    cluster.until("the snapshot", || cluster.ledger(3) == cluster.ledger(1)).await;
 }
 
 /// Record of the snapshot parts that hosts have sent, whether or not the receiver accepted them.
