@@ -128,7 +128,7 @@ impl Client {
     }
 
     /// Opens a server stream.
-    pub(crate) async fn stream<R: Call>(&self, request: R) -> Result<Streaming<R::Response>, Status> {
+    pub async fn stream<R: Call>(&self, request: R) -> Result<Streaming<R::Response>, Status> {
         let (path, codec) = (PathAndQuery::from_static(R::METHOD.path), MessageCodec::default());
         Ok(self.ready().await?.server_streaming(self.request(request), path, codec).await?.into_inner())
     }

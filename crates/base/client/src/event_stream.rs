@@ -186,6 +186,8 @@ macro_rules! stream_requests {
 conclave_proto::for_each_stream!(stream_requests);
 
 impl Resumable for FollowMessagesRequest {}
+impl Resumable for FollowStreamRequest {}
+impl Resumable for WatchJobRequest {}
 impl Resumable for WatchRoomRequest {}
 impl Resumable for WatchFilesRequest {}
 /// The server sends the initial list of entries in parts. If the connection is lost before the last part, the resumed

@@ -121,11 +121,12 @@ fn check(method: &Method, descriptor: &MethodDescriptor) -> Result<(), &'static 
         ),
         (method.at_most_once.is_none() || kind == "RECEIVE", "only a receive may have FIELD_ROLE_AT_MOST_ONCE"),
         (
-            descriptor.is_server_streaming() == matches!(kind, "STREAM" | "SESSION" | "CALL_STREAM" | "SERVICE_WATCH"),
+            descriptor.is_server_streaming()
+                == matches!(kind, "STREAM" | "SESSION" | "CALL_STREAM" | "SERVICE_WATCH" | "POOL_STREAM"),
             "it must return a stream if, and only if, it has KIND_STREAM",
         ),
         (
-            matches!(kind, "STREAM" | "SERVICE_WATCH") == (resume != "UNSPECIFIED"),
+            matches!(kind, "STREAM" | "SERVICE_WATCH" | "POOL_STREAM") == (resume != "UNSPECIFIED"),
             "streams, and only they, need `resume`",
         ),
         (

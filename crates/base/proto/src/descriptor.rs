@@ -249,6 +249,7 @@ fn proto_comment_of_each_method_names_the_scope_that_the_method_needs() {
                     Scope::SyncRead | Scope::SyncWrite => "sync".to_owned(),
                     Scope::StateRead | Scope::StateWrite => "state".to_owned(),
                     Scope::FilesRead | Scope::FilesWrite => "files".to_owned(),
+                    Scope::StreamsRead | Scope::StreamsWrite => "streams".to_owned(),
                     Scope::ManageRead | Scope::ManageWrite => "manage".to_owned(),
                     Scope::SecretsRead | Scope::SecretsWrite => "secrets".to_owned(),
                     scope => scope.as_str_name().trim_start_matches("SCOPE_").to_lowercase().replace('_', "."),
@@ -258,7 +259,12 @@ fn proto_comment_of_each_method_names_the_scope_that_the_method_needs() {
                 assert!(comment.contains(&format!("`{scope}`")), "{} needs `{scope}`: {comment}", method.name());
                 let needs_write_access = matches!(
                     rules.scope,
-                    Scope::SyncWrite | Scope::StateWrite | Scope::SecretsWrite | Scope::ManageWrite | Scope::FilesWrite
+                    Scope::SyncWrite
+                        | Scope::StateWrite
+                        | Scope::SecretsWrite
+                        | Scope::ManageWrite
+                        | Scope::FilesWrite
+                        | Scope::StreamsWrite
                 );
                 let names_write_access = comment.contains("not read-only") || comment.contains("write access");
                 assert_eq!(names_write_access, needs_write_access, "{}", method.name());

@@ -226,9 +226,9 @@ mod tests {
 
     /// An unknown varint field (number 9), as a later version might send.
     const UNKNOWN_FIELD: [u8; 2] = [0x48, 0x07];
-    /// An unknown varint field (number 15) for `Subscribe`. `UNKNOWN_FIELD` cannot be used there, because `Subscribe`
+    /// An unknown varint field (number 127) for `Subscribe`. `UNKNOWN_FIELD` cannot be used there, because `Subscribe`
     /// defines field 9.
-    const UNKNOWN_SUBSCRIBE_FIELD: [u8; 2] = [0x78, 0x07];
+    const UNKNOWN_SUBSCRIBE_FIELD: [u8; 3] = [0xf8, 0x07, 0x07];
 
     fn client_frame_with_body(body: client_frame::Body) -> v1::ClientFrame {
         v1::ClientFrame { sequence: 5, acknowledged: 4, subscription: 3, body: Some(body) }

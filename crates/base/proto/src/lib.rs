@@ -14,6 +14,7 @@ pub mod limits;
 pub mod messages;
 pub mod methods;
 pub mod page;
+pub mod pools;
 pub mod received;
 pub mod resource;
 pub mod status;

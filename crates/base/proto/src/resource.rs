@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use conclave_types::{
-    DocumentPath, EntryKey, FilePath, NameError, ParticipantName, QueueName, RoomKeyNumber, RoomName,
+    DocumentPath, EntryKey, FilePath, JobId, NameError, ParticipantName, QueueName, RoomKeyNumber, RoomName, StreamPath,
 };
 
 /// `rooms/{room}`.
@@ -80,6 +80,8 @@ pub enum SubscribedResource {
     Document(RoomName, DocumentPath),
     /// `rooms/{room}/queues/{queue}`.
     Queue(RoomName, QueueName),
+    Stream(RoomName, StreamPath),
+    Job(RoomName, JobId),
 }
 
 /// Error for an invalid resource name.
@@ -100,11 +102,25 @@ const SECRET_FORM: &str = "rooms/{room}/secrets/{secret}";
 const ROOM_KEY_FORM: &str = "rooms/{room}/keys/{number}";
 const PARTICIPANT_FORM: &str = "rooms/{room}/participants/{participant}";
 const SUBSCRIBED_FORM: &str = "rooms/{room}, alone or followed by /messages, /ephemeral, /participants, /state, \
-     /documents/{path} or /queues/{queue}";
+     /documents/{path}, /streams/{path}, /jobs/{job} or /queues/{queue}";
 
 /// Returns the room part of a resource name, which is all that routing needs.
 pub fn parse_room_from_resource_name(resource: &str) -> Result<RoomName, ResourceError> {
     Ok(split_room_from_resource_name(resource, "rooms/{room} or a resource of a room")?.0)
+}
+
+pub fn parse_stream(name: &str) -> Result<(RoomName, StreamPath), ResourceError> {
+    let (room, path) = split_room_and_child_name(name, "streams/", "rooms/{room}/streams/{path}")?;
+    Ok((room, path.parse()?))
+}
+
+pub fn parse_job(name: &str) -> Result<(RoomName, JobId), ResourceError> {
+    let (room, job) = split_room_and_child_name(name, "jobs/", "rooms/{room}/jobs/{job}")?;
+    Ok((room, job.parse()?))
+}
+
+pub fn parse_pool(name: &str) -> Result<QueueName, ResourceError> {
+    Ok(name.strip_prefix("pools/").ok_or(ResourceError::Form { expected: "pools/{queue}" })?.parse()?)
 }
 
 impl FromStr for RoomPath {
@@ -195,10 +211,12 @@ impl FromStr for SubscribedResource {
             Some("ephemeral") => Ok(SubscribedResource::Ephemeral(room)),
             Some("participants") => Ok(SubscribedResource::Participants(room)),
             Some("state") => Ok(SubscribedResource::State(room)),
-            Some(rest) => match (rest.strip_prefix("documents/"), rest.strip_prefix("queues/")) {
-                (Some(path), _) => Ok(SubscribedResource::Document(room, path.parse()?)),
-                (None, Some(queue)) => Ok(SubscribedResource::Queue(room, queue.parse()?)),
-                (None, None) => Err(ResourceError::Form { expected: SUBSCRIBED_FORM }),
+            Some(rest) => match rest.split_once('/') {
+                Some(("documents", path)) => Ok(SubscribedResource::Document(room, path.parse()?)),
+                Some(("queues", queue)) => Ok(SubscribedResource::Queue(room, queue.parse()?)),
+                Some(("streams", path)) => Ok(SubscribedResource::Stream(room, path.parse()?)),
+                Some(("jobs", job)) => Ok(SubscribedResource::Job(room, job.parse()?)),
+                _ => Err(ResourceError::Form { expected: SUBSCRIBED_FORM }),
             },
         }
     }
@@ -214,6 +232,8 @@ impl SubscribedResource {
             | SubscribedResource::Participants(room)
             | SubscribedResource::State(room)
             | SubscribedResource::Document(room, _)
+            | SubscribedResource::Stream(room, _)
+            | SubscribedResource::Job(room, _)
             | SubscribedResource::Queue(room, _) => room,
         }
     }
@@ -300,6 +320,8 @@ impl fmt::Display for SubscribedResource {
             SubscribedResource::Participants(room) => write!(f, "rooms/{room}/participants"),
             SubscribedResource::State(room) => write!(f, "rooms/{room}/state"),
             SubscribedResource::Document(room, path) => write!(f, "rooms/{room}/documents/{path}"),
+            SubscribedResource::Stream(room, path) => write!(f, "rooms/{room}/streams/{path}"),
+            SubscribedResource::Job(room, job) => write!(f, "rooms/{room}/jobs/{job}"),
             SubscribedResource::Queue(room, queue) => write!(f, "rooms/{room}/queues/{queue}"),
         }
     }

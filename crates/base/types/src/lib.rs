@@ -7,6 +7,7 @@ pub mod clock;
 pub mod document;
 pub mod file;
 pub mod ids;
+pub mod job;
 pub mod level;
 pub mod limits;
 pub mod mail;
@@ -24,9 +25,10 @@ pub use ids::{
     AttachmentNumber, ClusterUuid, DeliveryId, Epoch, Generation, GroupId, NodeUuid, ReplicaId, RoomKeyNumber,
     RoomNumber, RoomUid, SessionId, ShardId, Slot,
 };
+pub use job::{JobAttempt, JobId};
 pub use level::FeatureLevel;
 pub use names::{
-    DocumentPath, EntryKey, FilePath, KeyPrefix, NameError, ParticipantName, ProjectId, QueueName, RoomName,
+    DocumentPath, EntryKey, FilePath, KeyPrefix, NameError, ParticipantName, ProjectId, QueueName, RoomName, StreamPath,
 };
 pub use position::{Revision, Sequence, Timestamp};
 pub use selector::KeySelector;

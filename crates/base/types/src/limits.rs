@@ -34,6 +34,8 @@ pub const MAX_REQUEST_ID_BYTES: usize = 64;
 pub const ACK_RETENTION_MS: u64 = 10 * 60 * 1_000;
 /// Lease duration of a delivery if the receiver does not specify one.
 pub const DEFAULT_LEASE_MS: u64 = 30_000;
+/// Default number of deliveries that a streaming consumer may hold.
+pub const DEFAULT_WINDOW: u32 = 64;
 /// Shortest and longest lease a receiver may ask for.
 pub const LEASE_RANGE_MS: std::ops::RangeInclusive<u64> = 1_000..=12 * 60 * 60 * 1_000;
 /// Longest wait of one receive.

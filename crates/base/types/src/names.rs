@@ -86,6 +86,13 @@ name!(
     "must be 1 to 512 bytes of UTF-8 without control characters: segments between single slashes, none of them . or .."
 );
 name!(
+    /// A stream's path inside its room.
+    StreamPath,
+    "stream",
+    is_canonical_document_path,
+    "must be 1 to 512 bytes of UTF-8 without control characters: segments between single slashes, none of them . or .."
+);
+name!(
     /// A file's path inside its room. Files and documents share one tree of paths.
     FilePath,
     "path",

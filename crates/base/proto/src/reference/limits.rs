@@ -6,6 +6,7 @@ mod files;
 
 use std::ops::RangeInclusive;
 
+use conclave_types::job::*;
 use conclave_types::limits::*;
 
 use super::{head, row};
@@ -79,13 +80,14 @@ pub fn page() -> String {
     page
 }
 
-fn groups() -> [(&'static str, Vec<Limit>); 14] {
+fn groups() -> [(&'static str, Vec<Limit>); 15] {
     [
         ("Sessions", sessions()),
         ("Calls", calls()),
         ("Rooms", rooms()),
         ("Queues", queues()),
         ("Items", items()),
+        ("Jobs and streams", jobs_and_streams()),
         ("Documents", documents()),
         ("State", state()),
         ("Files", files::limits()),
@@ -174,6 +176,22 @@ fn rooms() -> Vec<Limit> {
     ]
 }
 
+fn jobs_and_streams() -> Vec<Limit> {
+    let size = |what, constant, most: usize| limit(what, constant, to(bytes(most as u64)));
+    vec![
+        size("result of a job or of a step", "MAX_RESULT_BYTES", MAX_RESULT_BYTES),
+        size("progress of a job", "MAX_PROGRESS_BYTES", MAX_PROGRESS_BYTES),
+        size("name of a step", "MAX_STEP_NAME_BYTES", MAX_STEP_NAME_BYTES),
+        size("one append, or one JSON value of a stream", "MAX_APPEND_BYTES", MAX_APPEND_BYTES),
+        limit("`keep_result`, and a stream's `ttl`", "KEEP_RANGE_MS", range(KEEP_RANGE_MS, time))
+            .refused(ErrorReason::FieldInvalid),
+        limit("open streams of a job", "MAX_JOB_STREAMS", to(count(MAX_JOB_STREAMS as u64)))
+            .refused(ErrorReason::RecordLimit),
+        limit("streams of a room, and its jobs, each", "MAX_ROOM_OUTPUT_BYTES", to(bytes(MAX_ROOM_OUTPUT_BYTES)))
+            .refused(ErrorReason::RecordLimit),
+    ]
+}
+
 fn queues() -> Vec<Limit> {
     let setting = |limit: Limit| limit.refused(ErrorReason::FieldInvalid);
     let in_flight = (*MAX_IN_FLIGHT_RANGE.start()).into()..=(*MAX_IN_FLIGHT_RANGE.end()).into();
@@ -209,6 +227,8 @@ fn queues() -> Vec<Limit> {
         ))
         .default(time(DEFAULT_DEDUPLICATION_WINDOW_MS))
         .with_reporting_api_field("Queue.settings.deduplication_window"),
+        setting(limit("window of a consumer", "DEFAULT_WINDOW", to(count(1_000))))
+            .default(count(DEFAULT_WINDOW.into())),
         setting(limit("wait of one receive", "MAX_RECEIVE_WAIT_MS", to(time(MAX_RECEIVE_WAIT_MS))))
             .default("none".to_owned()),
         setting(limit("items that one call purges", "MAX_PURGE_ITEMS", to(count(MAX_PURGE_ITEMS.into()))))
@@ -437,7 +457,7 @@ mod tests {
     fn every_limit_constant_is_on_the_limits_page() {
         let package = std::env::var("CARGO_MANIFEST_DIR").expect("the folder of the package");
         let read = |file| std::fs::read_to_string(format!("{package}/../types/src/{file}")).expect("the constants");
-        let source = ["limits.rs", "file.rs"].map(read).concat();
+        let source = ["limits.rs", "file.rs", "job.rs"].map(read).concat();
         let declared = source.lines().filter_map(|line| line.strip_prefix("pub const ")?.split(':').next());
         let declared: BTreeSet<&str> = declared.collect();
         let groups = groups();
