@@ -55,6 +55,8 @@ pub struct Rights {
     pub state: PathRights,
     /// Access to files, by their paths.
     pub files: PathRights,
+    /// Access to streams, by their paths.
+    pub streams: PathRights,
     /// Access to the records of native services, by the services' names, such as `runs`. Only gateways check it.
     pub manage: PathRights,
     /// Access to SQLite databases, by their names.

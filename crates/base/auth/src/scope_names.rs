@@ -15,12 +15,13 @@ pub const SCOPES: &str = "admin, read, rooms.read, rooms.write, rooms.list, queu
                           files=PATH, files.read=PATH, calls.call, calls.call=TOOLKIT, calls.serve, manage, \
                           manage=SERVICE, manage.read=SERVICE, models, models=MODEL, sql, sql=NAME, sql.read=NAME, \
                           tables, tables=NAME, tables.read=NAME, memory, memory=NAME, memory.read=NAME, secrets, \
-                          secrets=NAME, secrets.read=NAME, keys, usage, mesh, mesh.watch";
+                          secrets=NAME, secrets.read=NAME, streams, streams=PATH, streams.read=PATH, \
+                          keys, usage, mesh, mesh.watch";
 
 /// The scope that stands for [`READING_SCOPES`].
 const READ: &str = "read";
 
-const READING_SCOPES: [&str; 12] = [
+const READING_SCOPES: [&str; 13] = [
     "rooms.read",
     "rooms.list",
     "queues.read",
@@ -30,6 +31,7 @@ const READING_SCOPES: [&str; 12] = [
     "sync.read=*",
     "state.read=*",
     "files.read=*",
+    "streams.read=*",
     "sql.read=*",
     "tables.read=*",
     "memory.read=*",
@@ -174,11 +176,12 @@ impl Rights {
         ]
     }
 
-    fn path_rights_by_scope_name(&mut self) -> [(&'static str, &mut PathRights); 10] {
+    fn path_rights_by_scope_name(&mut self) -> [(&'static str, &mut PathRights); 11] {
         [
             ("sync", &mut self.sync),
             ("state", &mut self.state),
             ("files", &mut self.files),
+            ("streams", &mut self.streams),
             ("manage", &mut self.manage),
             ("sql", &mut self.sql),
             ("tables", &mut self.tables),

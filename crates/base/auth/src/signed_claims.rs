@@ -102,6 +102,7 @@ fn to_wire(claims: &Claims, now: Timestamp) -> wire::Claims {
         sync,
         state,
         files,
+        streams,
         manage: _,
         sql: _,
         tables: _,
@@ -137,6 +138,7 @@ fn to_wire(claims: &Claims, now: Timestamp) -> wire::Claims {
             sync: path_rights_to_wire(sync),
             state: path_rights_to_wire(state),
             files: path_rights_to_wire(files),
+            streams: path_rights_to_wire(streams),
             calls_call: path_rights_to_wire(&calls.call),
             calls_serve: calls.serve,
             secrets: path_rights_to_wire(secrets),
@@ -204,6 +206,7 @@ fn from_wire(message: wire::Claims) -> Option<Claims> {
             sync: path_rights_from_wire(rights.sync),
             state: path_rights_from_wire(rights.state),
             files: path_rights_from_wire(rights.files),
+            streams: path_rights_from_wire(rights.streams),
             manage: PathRights::None,
             sql: PathRights::None,
             tables: PathRights::None,
@@ -273,8 +276,15 @@ mod tests {
                     GrantedPath { pattern: "locks/main".into(), read_only: true },
                     GrantedPath { pattern: "locks/*".into(), read_only: false },
                 ]),
-                ..Rights::from_scopes(&["files.read=in/*", "calls.call=math", "calls.serve", "secrets=db/*", "keys"])
-                    .expect("scopes")
+                ..Rights::from_scopes(&[
+                    "files.read=in/*",
+                    "streams.read=a/*",
+                    "calls.call=math",
+                    "calls.serve",
+                    "secrets=db/*",
+                    "keys",
+                ])
+                .expect("scopes")
             },
             expires: NOW.plus_ms(3_600_000),
         }

@@ -29,6 +29,18 @@ impl Claims {
         self.rights.admin || self.rights.files.grants_any_path()
     }
 
+    pub fn may_read_stream(&self, path: &str) -> bool {
+        self.rights.admin || self.rights.streams.access(path).is_some()
+    }
+
+    pub fn may_write_stream(&self, path: &str) -> bool {
+        self.rights.admin || self.rights.streams.access(path) == Some(Access::Edit)
+    }
+
+    pub fn may_read_any_stream(&self) -> bool {
+        self.rights.admin || self.rights.streams.grants_any_path()
+    }
+
     /// True if the claims allow reading the records of a native service, such as `runs`.
     pub fn may_read_records(&self, service: &str) -> bool {
         self.rights.admin || self.rights.manage.access(service).is_some()

@@ -23,6 +23,20 @@ pub enum AccessibleRooms {
 }
 
 impl AccessibleRooms {
+    /// Returns `wanted` without the rooms that are excluded here, or `None` if it is wider than these rooms.
+    pub fn narrow(&self, wanted: AccessibleRooms) -> Option<AccessibleRooms> {
+        let is_covered = match (self, &wanted) {
+            (_, AccessibleRooms::System) => false,
+            (AccessibleRooms::All | AccessibleRooms::System, _) => true,
+            (_, AccessibleRooms::One(room)) => self.include(room.as_str()),
+            (AccessibleRooms::Matching { prefix: own, .. }, AccessibleRooms::Matching { prefix, .. }) => {
+                prefix.starts_with(own)
+            }
+            _ => false,
+        };
+        is_covered.then(|| wanted.without(self.excluded()))
+    }
+
     /// Returns the rooms without those in `names`. Leaves a single room as it is.
     #[must_use]
     pub fn without(self, names: impl IntoIterator<Item = String>) -> AccessibleRooms {

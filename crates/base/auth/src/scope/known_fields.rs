@@ -16,6 +16,7 @@ const SECTIONS: &[(&str, &[&str])] = &[
     ("state", &["paths"]),
     ("admin", &["config"]),
     ("files", &["paths"]),
+    ("streams", &["paths"]),
     ("manage", &["paths"]),
     ("sql", &["paths"]),
     ("tables", &["paths"]),

@@ -16,6 +16,8 @@ pub(super) struct ScopeSectionsAddedLater {
     #[serde(skip_serializing_if = "Option::is_none", default)]
     files: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none", default)]
+    streams: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none", default)]
     manage: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none", default)]
     sql: Option<Value>,
@@ -109,6 +111,7 @@ impl ScopeSectionsAddedLater {
         let is_granted = |section: &Option<Value>| *section == Some(json!({}));
         Rights {
             files,
+            streams: paths(&self.streams),
             manage: paths(&self.manage),
             sql: paths(&self.sql),
             tables: paths(&self.tables),
@@ -135,6 +138,7 @@ impl ScopeSectionsAddedLater {
         let calls = ToolkitCallsGrantSection { call: call.unwrap_or(Some(Vec::new())), serve: rights.calls.serve };
         ScopeSectionsAddedLater {
             files: paths(&rights.files),
+            streams: paths(&rights.streams),
             manage: paths(&rights.manage),
             sql: paths(&rights.sql),
             tables: paths(&rights.tables),
