@@ -17,7 +17,7 @@ use prost::Message;
 
 pub use parse::parse;
 
-use crate::{entries, files, items};
+use crate::{entries, files, items, output};
 
 /// Fails only if a stored item or message is damaged.
 pub fn record(room: RoomUid, archived: Archived) -> Result<v1::ArchiveRecord, Malformed> {
@@ -57,6 +57,12 @@ pub fn record(room: RoomUid, archived: Archived) -> Result<v1::ArchiveRecord, Ma
             (path.to_string(), Kind::Document(document))
         }
         Archived::File(path, stored, data) => (path.to_string(), Kind::File(file(room, &path, *stored, data))),
+        Archived::Job(id, job) => (String::new(), Kind::Job(output::job(&id, job)?)),
+        Archived::JobResult(id, step, result) => {
+            (id.to_string(), Kind::JobResult(v1::ArchivedJobResult { step, result: Some(output::value(result)?) }))
+        }
+        Archived::Stream(path, stream) => (String::new(), Kind::Stream(output::stream(&path, stream))),
+        Archived::StreamData(path, data) => (path.to_string(), Kind::StreamData(data)),
         Archived::Secret(name, description, value) => {
             let secret = v1::ArchivedSecret {
                 value: value.0,

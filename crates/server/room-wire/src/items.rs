@@ -55,9 +55,10 @@ pub fn item_options(
     if ttl_ms == Some(0) {
         return Err(invalid("time_to_live", "must be 1 millisecond to 366 days"));
     }
+    let keep_result_ms = item.keep_result.map(|time| crate::output::keep_ms(&name("keep_result"), time)).transpose()?;
     let given = |text: &str| (!text.is_empty()).then(|| Bytes::copy_from_slice(text.as_bytes()));
     let (group, message_id) = (given(&item.group), given(&item.message_id));
-    let options = ItemOptions { priority, not_before, ttl_ms, group, message_id };
+    let options = ItemOptions { priority, not_before, ttl_ms, group, message_id, keep_result_ms };
     Ok((options != ItemOptions::default()).then_some(options))
 }
 
@@ -77,6 +78,7 @@ pub fn delivery(item: DeliveredItem, clock: Timestamp) -> Result<v1::Delivery, M
         priority: item.priority.into(),
         group: text(item.group)?,
         message_id: sent.message_id,
+        keeps_result: sent.keep_result.is_some(),
         dead_letter: item.dead.map(dead_letter).transpose()?,
     })
 }

@@ -11,5 +11,6 @@ pub mod archive;
 pub mod entries;
 pub mod files;
 pub mod items;
+pub mod output;
 pub mod refusal;
 pub mod results;

@@ -96,6 +96,7 @@ pub fn refused(refusal: Refusal) -> ApiError {
             (ErrorReason::KeyNotFound, "the room has no such invite, or the invite has ended: ask for a new one")
         }
         Refusal::InviteUsed => (ErrorReason::InviteUsed, "the invite was already exchanged: ask for a new one"),
+        Refusal::Output(refusal) => return crate::output::refused(refusal),
         Refusal::File(refusal) => return crate::files::refused(refusal),
         Refusal::Superseded => (ErrorReason::Superseded, "a newer attachment of this session exists"),
         Refusal::SessionExpired => {

@@ -22,7 +22,7 @@ use crate::room::purge::purge;
 use crate::session::expire as session;
 use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
-use crate::{Outcome, TableError, request};
+use crate::{Outcome, TableError, job, request, stream};
 
 /// Maximum total size of the queue items that one command reads or writes. One write batch must hold all changes of a
 /// log entry, and this limit keeps that batch small.
@@ -128,6 +128,9 @@ fn handle(
         | Due::Trim(room)
         | Due::Entries(room)
         | Due::Content(room, _)
+        | Due::Job(room, _)
+        | Due::Stream(room, _)
+        | Due::Pieces(room, ..)
         | Due::Dropped(room, _)
             if state.active_room(room)?.is_none() =>
         {
@@ -150,6 +153,11 @@ fn handle(
             session::expire(state, deadline, room, id, budget)
         }
         Due::Content(room, id) => expire_content(state, deadline, room, id, budget),
+        Due::Job(room, id) => job::expire::expire(state, deadline, room, id, budget),
+        Due::Stream(room, path) => stream::delete::expire(state, deadline, room, &path, budget),
+        Due::Pieces(room, content, from) => {
+            stream::delete::remove_pieces(state, deadline, room, (content, from), budget)
+        }
         Due::Trim(room) => trim(state, deadline, room, budget),
         Due::Entries(room) => remove_expired_entries(state, deadline, room, budget),
         Due::Dropped(room, document) => delete_batch_of_clocks_and_versions(state, deadline, room, document, budget),

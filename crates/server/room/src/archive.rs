@@ -11,14 +11,16 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
-use conclave_types::{DocumentPath, EntryKey, FilePath, ParticipantName, QueueName, Revision, Timestamp};
+use conclave_types::{
+    DocumentPath, EntryKey, FilePath, JobId, ParticipantName, QueueName, Revision, StreamPath, Timestamp,
+};
 
 pub use export::{Cursor, Exported, PIECE_BYTES};
 
 use crate::read::ItemView;
 use crate::{
-    EncryptedSecret, Entry, File, FileLimits, MessageRetention, QueueSettings, SecretDescription, StateLimits,
-    VersionView,
+    EncryptedSecret, Entry, File, FileLimits, Job, MessageRetention, QueueSettings, SecretDescription, StateLimits,
+    Stream, VersionView,
 };
 
 /// One record of a room. The content of documents and of large files travels as ordinary updates and uploads.
@@ -39,6 +41,11 @@ pub enum Archived {
     /// A file with its content, or with the id of the upload that holds the content.
     File(FilePath, Box<File>, Bytes),
     Secret(EntryKey, SecretDescription, EncryptedSecret),
+    Job(JobId, Job),
+    /// A step's name and result. The job's own result has an empty name.
+    JobResult(JobId, String, Bytes),
+    Stream(StreamPath, Stream),
+    StreamData(StreamPath, Bytes),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

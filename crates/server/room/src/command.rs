@@ -208,6 +208,8 @@ pub struct ItemOptions {
     pub group: Option<Bytes>,
     /// Deduplication id: a second send with the same id is detected as a duplicate.
     pub message_id: Option<Bytes>,
+    /// Gives the item a job's record, which outlasts it by this time.
+    pub keep_result_ms: Option<u64>,
 }
 
 /// Earliest time of an item's first delivery.

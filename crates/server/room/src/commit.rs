@@ -66,6 +66,9 @@ impl Commit {
                 | Operation::FinishUpload(_)
                 | Operation::MoveFile(_)
                 | Operation::DeleteFile(_)
+                | Operation::AppendToStream(_)
+                | Operation::CloseStream(_)
+                | Operation::UpdateJob(_)
         )
     }
 }

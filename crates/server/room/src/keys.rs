@@ -57,6 +57,11 @@
 //! 91  file                path                 94  change of a file    revision:u64
 //! 92  upload              content:u64          95  part of a file      content:u64 index:u64
 //!
+//! a0  sizes of jobs and streams
+//! a1  job                 esc(queue) item:u64  a3  stream              path
+//! a2  result of a job     esc(queue) item:u64 step
+//!                                              a4  piece of a stream   content:u64 end offset:u64
+//!
 //! kind 0  local header    kind 1  base chunk  index:u32    kind 2  update  revision:u64
 //! kind 3  version archive chunk  upto:u64 index:u32
 //! ```
@@ -83,6 +88,7 @@ mod floors;
 mod local;
 mod messages;
 mod outbox;
+mod output;
 mod queues;
 mod room_keys;
 mod secrets;
@@ -167,6 +173,11 @@ pub(crate) enum Tag {
     RetiredContent = 0x93,
     FileChange = 0x94,
     FilePart = 0x95,
+    OutputSizes = 0xa0,
+    Job = 0xa1,
+    JobResult = 0xa2,
+    Stream = 0xa3,
+    StreamPiece = 0xa4,
 }
 
 /// Builds the storage keys of one shard.

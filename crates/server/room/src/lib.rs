@@ -34,6 +34,12 @@ pub(crate) mod entry;
 
 pub(crate) mod file;
 
+pub(crate) mod job;
+
+pub(crate) mod stream;
+
+pub(crate) mod output;
+
 pub(crate) mod commit;
 
 pub(crate) mod secret;
@@ -85,6 +91,7 @@ pub use file::refusal::{FileQuota, FileRefusal, PathHolder, UploadMismatch};
 pub use file::upload::Upload;
 pub use file::write::{FileCondition, FileWrite};
 pub use file::{File, FileAttributes, FileContent, Home, object_prefix};
+pub use job::Job;
 pub use jump::{ClockOutOfRange, Jump};
 pub use local::DocumentCompactionState;
 pub use next_advance::{earliest_changed_deadline, next_advance};
@@ -94,6 +101,7 @@ pub use outbox::update::PresenceChange;
 pub use outcome::{
     Applied, CancelResult, Change, ChangeKind, DeliveredItem, DeliveryResult, Effect, Endings, Outcome, Refusal,
 };
+pub use output::{Conclusion, OutputRefusal};
 pub use queue::{
     Backlog, DeadLetter, DeadLetterReason, Failure, FailureKind, Overflow, QueueSettings, QueueState, QueueTotals,
     SettingsPatch,
@@ -108,4 +116,5 @@ pub use room_key::create::InviteSettings;
 pub use room_key::{RoomKey, RoomKeyFormat, RoomKeyState};
 pub use secret::{EncryptedSecret, SecretDescription};
 pub use state::Warm;
+pub use stream::Stream;
 pub use tables::{Pairs, ReverseReads, TableError, TableReads, Tables};

@@ -47,5 +47,12 @@ pub fn earliest_changed_deadline(shard: ShardId, writes: &Writes) -> Result<Opti
 }
 
 fn is_cleanup(due: &Due) -> bool {
-    matches!(due, Due::Request(_) | Due::Content(..) | Due::Queue(QueueTimer::Acked | QueueTimer::Deduplication, ..))
+    matches!(
+        due,
+        Due::Request(_)
+            | Due::Content(..)
+            | Due::Job(..)
+            | Due::Pieces(..)
+            | Due::Queue(QueueTimer::Acked | QueueTimer::Deduplication, ..)
+    )
 }

@@ -107,6 +107,11 @@ operations! {
     UpdateOutbox in outbox::update = None,
     DeleteEntries in entry::delete_prefix = Some(70),
     ImportRecords in archive::import = Some(120),
+    AppendToStream in stream::append = Some(38),
+    CloseStream in stream::close = Some(39),
+    DeleteStream in stream::delete = Some(40),
+    UpdateJob in job::update = Some(41),
+    CancelJob in job::cancel = Some(42),
     Advance in advance = None,
 }
 
@@ -116,7 +121,7 @@ impl Operation {
     pub fn room(&self) -> Option<RoomUid> {
         match self.target() {
             Target::Shard | Target::NewRoom(..) => None,
-            Target::Room(room) | Target::Child(room, _) | Target::RoomKey(room, _) => Some(room),
+            Target::Room(room) | Target::Child(room, _) | Target::RoomKey(room, _) | Target::Job(room, _) => Some(room),
         }
     }
 

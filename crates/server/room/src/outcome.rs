@@ -6,8 +6,8 @@
 
 use bytes::Bytes;
 use conclave_types::{
-    AttachmentNumber, DeliveryId, DocumentNumber, DocumentPath, EntryKey, ParticipantName, QueueName, Revision,
-    RoomKeyNumber, RoomUid, SessionId, Timestamp,
+    AttachmentNumber, DeliveryId, DocumentNumber, DocumentPath, EntryKey, JobId, ParticipantName, QueueName, Revision,
+    RoomKeyNumber, RoomUid, SessionId, StreamPath, Timestamp,
 };
 
 use crate::commit::{Committed, ConditionOrWriteIndex};
@@ -15,7 +15,7 @@ use crate::entry::Entry;
 use crate::entry::changes::EntryChange;
 use crate::queue::DeadLetter;
 use crate::room_key::RoomKeyFormat;
-use crate::{File, FileChange, FileRefusal, Upload};
+use crate::{File, FileChange, FileRefusal, OutputRefusal, Upload};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
@@ -172,6 +172,12 @@ pub enum Outcome {
         received_bytes: u64,
         duplicate: bool,
     },
+    /// `start` and `end` are the stream's offsets.
+    Appended {
+        revision: Revision,
+        start: u64,
+        end: u64,
+    },
     Committed(Committed),
     /// The commit had no effect, because one of its conditions or writes was refused.
     CommitRefused {
@@ -308,6 +314,7 @@ pub enum Refusal {
     InviteNotFound,
     InviteUsed,
     File(FileRefusal),
+    Output(OutputRefusal),
     Superseded,
     SessionExpired,
     /// Another participant or room owns this session.
@@ -343,6 +350,10 @@ pub enum Effect {
     RoomDeleted { room: RoomUid },
     /// The shard's outbox has events that no worker holds.
     OutboxReady,
+    /// The stream's readers must read it again.
+    StreamChanged { room: RoomUid, path: StreamPath },
+    /// The job's watchers must read it again.
+    JobChanged { room: RoomUid, job: JobId },
 }
 
 /// A change that is sent to the watchers of a room.

@@ -8,6 +8,7 @@ mod entries;
 mod files;
 mod history;
 mod items;
+mod jobs;
 mod message_pages;
 mod messages;
 mod outbox;
@@ -19,6 +20,7 @@ mod rooms;
 mod secrets;
 mod sessions;
 mod sizes;
+mod streams;
 mod versions;
 
 use conclave_types::{RoomUid, ShardId, Timestamp};
@@ -36,6 +38,7 @@ pub use entries::*;
 pub use files::*;
 pub use history::*;
 pub use items::*;
+pub use jobs::*;
 pub use message_pages::*;
 pub use messages::*;
 pub use outbox::*;
@@ -47,6 +50,7 @@ pub use rooms::*;
 pub use secrets::*;
 pub use sessions::*;
 pub use sizes::*;
+pub use streams::*;
 pub use versions::*;
 
 /// Returns the shard's clock: the highest timestamp of any applied log entry, or 0 before the first entry.

@@ -52,6 +52,7 @@ impl StoredRequestTarget {
             Target::NewRoom(slot, name) => (slot, 0, Bytes::copy_from_slice(name.as_bytes())),
             Target::Room(room) => (room.slot, room.number.0, Bytes::new()),
             Target::Child(room, name) => (room.slot, room.number.0, Bytes::copy_from_slice(name)),
+            Target::Job(room, job) => (room.slot, room.number.0, job.to_string().into()),
             Target::RoomKey(room, key) => (room.slot, room.number.0, Bytes::copy_from_slice(&key.0.to_be_bytes())),
         };
         Some(StoredRequestTarget { kind, slot: slot.0.into(), room, name })

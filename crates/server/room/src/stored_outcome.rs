@@ -49,6 +49,7 @@ const FILE_WRITTEN: u8 = 30;
 const FILE_DELETED: u8 = 31;
 const UPLOAD_CREATED: u8 = 32;
 const PART_STORED: u8 = 33;
+const APPENDED: u8 = 34;
 const ENTRIES_DELETED: u8 = 90;
 
 /// Encodes an outcome for storage. Fails for the outcomes of leasing items, resuming a session and running timers.
@@ -156,6 +157,11 @@ pub(crate) fn write(outcome: &Outcome, writer: &mut Writer) -> Result<(), TableE
             write_kind_and_revision(writer, PART_STORED, *revision);
             writer.varint(*received_bytes);
             writer.u8((*duplicate).into());
+        }
+        Outcome::Appended { revision, start, end } => {
+            write_kind_and_revision(writer, APPENDED, *revision);
+            writer.varint(*start);
+            writer.varint(*end);
         }
         Outcome::Committed(committed) => {
             writer.u8(COMMITTED);
@@ -284,6 +290,7 @@ fn read_non_commit_outcome(kind: u8, reader: &mut Reader) -> Result<Outcome, Tab
             received_bytes: reader.varint()?,
             duplicate: reader.flag()?,
         },
+        APPENDED => Outcome::Appended { revision: reader.revision()?, start: reader.varint()?, end: reader.varint()? },
         REFUSED => Outcome::Refused(read_refusal(reader)?),
         _ => return Err(reader.damaged("unknown kind")),
     })

@@ -15,6 +15,7 @@ mod message_pages;
 mod messages;
 mod next_advance;
 mod outbox;
+mod output;
 mod queues;
 mod requests;
 mod room_keys;

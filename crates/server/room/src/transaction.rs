@@ -1,6 +1,6 @@
 //! Defines the trait that every operation implements. An operation is one transaction over the shard's state.
 
-use conclave_types::{RoomKeyNumber, RoomName, RoomUid, Slot};
+use conclave_types::{JobId, RoomKeyNumber, RoomName, RoomUid, Slot};
 
 use crate::state::State;
 use crate::{ConditionOrWriteIndex, Outcome, Refusal, TableError};
@@ -32,6 +32,7 @@ pub(crate) enum Target<'a> {
     /// hash, and a new room key by the name of its participant.
     Child(RoomUid, &'a [u8]),
     RoomKey(RoomUid, RoomKeyNumber),
+    Job(RoomUid, &'a JobId),
 }
 
 /// The reason why an operation ended early. `?` converts both a refusal and a storage error into this type.

@@ -10,12 +10,12 @@ use conclave_proto::wire::Malformed;
 use conclave_room::archive::{Archived, ArchivedMessage, ArchivedMessageId, ArchivedQueue, RoomSettings};
 use conclave_room::read::{ItemStatus, ItemView};
 use conclave_room::{
-    DeadLetter, DeadLetterReason, EncryptedSecret, Entry, Failure, FailureKind, File, FileAttributes, FileContent,
-    FileLimits, Home, MessageRetention, Overflow, QueueSettings, QueueState, SecretDescription, StateLimits,
-    VersionView,
+    Conclusion, DeadLetter, DeadLetterReason, EncryptedSecret, Entry, Failure, FailureKind, File, FileAttributes,
+    FileContent, FileLimits, Home, Job, MessageRetention, Overflow, QueueSettings, QueueState, SecretDescription,
+    StateLimits, Stream, VersionView,
 };
 use conclave_types::file::FILE_PART_BYTES;
-use conclave_types::{Revision, Timestamp};
+use conclave_types::{JobAttempt, Revision, Timestamp};
 use prost::Message;
 
 /// Start of the year 10000, which the API's JSON cannot express.
@@ -62,6 +62,12 @@ pub fn parse(record: v1::ArchiveRecord) -> Parsed<Archived> {
             };
             Archived::Secret(name(owner)?, description, EncryptedSecret(secret.value))
         }
+        Some(Kind::Job(stored)) => Archived::Job(name(&stored.id)?, job(stored)?),
+        Some(Kind::JobResult(v1::ArchivedJobResult { step, result })) => {
+            Archived::JobResult(name(owner)?, step, result.unwrap_or_default().encode_to_vec().into())
+        }
+        Some(Kind::Stream(stored)) => Archived::Stream(name(&stored.path)?, stream(stored)?),
+        Some(Kind::StreamData(data)) => Archived::StreamData(name(owner)?, data),
         Some(Kind::Update(_) | Kind::Content(_)) | None => return Err(Malformed("its kind is unknown")),
     })
 }
@@ -156,6 +162,43 @@ fn item(item: v1::QueueItem) -> Parsed<ItemView> {
         due: optional_time(item.ready_time)?,
         held: None,
         dead: item.dead_letter.map(dead_letter).transpose()?,
+    })
+}
+
+fn job(job: v1::Job) -> Parsed<Job> {
+    Ok(Job {
+        conclusion: match job.state() {
+            v1::JobState::Waiting | v1::JobState::Running => None,
+            v1::JobState::Complete => Some(Conclusion::Complete),
+            v1::JobState::Failed => Some(Conclusion::Failed(job.error)),
+            v1::JobState::Cancelled => Some(Conclusion::Cancelled),
+            v1::JobState::Unspecified => return Err(Malformed("its state is unknown")),
+        },
+        progress: job.progress.map(|progress| progress.encode_to_vec().into()),
+        expire_time: optional_time(job.expire_time)?,
+        ..Job::new(name(&job.sender)?, ms(job.keep_result).unwrap_or(0))
+    })
+}
+
+fn stream(stream: v1::Stream) -> Parsed<Stream> {
+    let attempt = |writer: v1::JobAttempt| name(&writer.job).map(|job| JobAttempt { job, number: writer.attempt });
+    Ok(Stream {
+        conclusion: match stream.state() {
+            v1::StreamState::Open => None,
+            v1::StreamState::Complete => Some(Conclusion::Complete),
+            v1::StreamState::Failed => Some(Conclusion::Failed(stream.error)),
+            v1::StreamState::Cancelled => Some(Conclusion::Cancelled),
+            v1::StreamState::Unspecified => return Err(Malformed("its state is unknown")),
+        },
+        content_type: stream.content_type,
+        content: Revision(0),
+        start: stream.start_offset,
+        end: stream.end_offset,
+        writer: stream.writer.map(attempt).transpose()?,
+        ttl_ms: ms(stream.ttl),
+        create_time: time(stream.create_time)?,
+        update_time: time(stream.update_time)?,
+        timer: None,
     })
 }
 

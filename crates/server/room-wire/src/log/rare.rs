@@ -8,17 +8,18 @@ mod archive;
 mod entries;
 mod files;
 mod outbox;
+mod output;
 mod room_keys;
 mod secrets;
 
 use conclave_proto::internal::v1 as wire;
 use conclave_proto::wire::{Fields, Malformed};
 use conclave_room::operation::{
-    AddToEntry, CancelItems, CreateDocument, CreateRoomKey, CreateUpload, CreateVersion, DeleteDocument, DeleteEntries,
-    DeleteEntry, DeleteFile, DeleteQueue, DeleteSecret, DeleteUpload, DeleteVersion, FinishUpload, ImportRecords,
-    KeepFileVersion, MoveFile, MoveItems, PurgeItems, PutEntry, PutFile, PutSecret, RecordStreamEventCommand,
-    RedeemInvite, RedriveItems, RenameDocument, RevokeRoomKey, UpdateFileLimits, UpdateOutbox, UpdateStateLimits,
-    UploadPart,
+    AddToEntry, AppendToStream, CancelItems, CancelJob, CloseStream, CreateDocument, CreateRoomKey, CreateUpload,
+    CreateVersion, DeleteDocument, DeleteEntries, DeleteEntry, DeleteFile, DeleteQueue, DeleteSecret, DeleteStream,
+    DeleteUpload, DeleteVersion, FinishUpload, ImportRecords, KeepFileVersion, MoveFile, MoveItems, PurgeItems,
+    PutEntry, PutFile, PutSecret, RecordStreamEventCommand, RedeemInvite, RedriveItems, RenameDocument, RevokeRoomKey,
+    UpdateFileLimits, UpdateJob, UpdateOutbox, UpdateStateLimits, UploadPart,
 };
 use conclave_room::{ConsumerStreamEvent, Operation};
 use conclave_types::Revision;
@@ -92,6 +93,11 @@ rare_operations! {
     52 => DeleteFile,
     53 => UpdateFileLimits,
     54 => KeepFileVersion,
+    55 => AppendToStream,
+    56 => CloseStream,
+    57 => DeleteStream,
+    58 => UpdateJob,
+    59 => CancelJob,
     90 => UpdateOutbox,
     120 => ImportRecords,
 }

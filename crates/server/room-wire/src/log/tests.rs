@@ -2,6 +2,7 @@
 
 mod commits;
 mod files;
+mod output;
 mod secrets_and_room_keys;
 mod strategies;
 

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use conclave_types::file::FILE_PART_BYTES;
+use conclave_types::job::MAX_APPEND_BYTES;
 use conclave_types::{ContentId, DocumentPath, FilePath, Revision, RoomUid, ShardId};
 
 use super::{Archived, ArchivedMessage, RoomSettings};
@@ -9,7 +10,7 @@ use crate::codec::{Record, damaged};
 use crate::document::DocumentMetadata;
 use crate::keys::{Keys, Tag, smallest_greater_key};
 use crate::message::{MessageLogSummary, MessageRecord};
-use crate::read::{self, FilesView};
+use crate::read::{self, FilesView, StreamView};
 use crate::room_key::RoomKeyCounts;
 use crate::state::load;
 use crate::{
@@ -21,7 +22,7 @@ use crate::{
 pub const PIECE_BYTES: u64 = 2 << 20;
 
 /// The tags whose keys an export visits, in order.
-const VISITED: [Tag; 8] = [
+const VISITED: [Tag; 11] = [
     Tag::Header,
     // Files come early, because the objects of a replaced file are removed while the snapshot still names them.
     Tag::File,
@@ -31,6 +32,9 @@ const VISITED: [Tag; 8] = [
     Tag::MessageIdRecord,
     Tag::DocumentMetadata,
     Tag::SecretDescription,
+    Tag::Job,
+    Tag::JobResult,
+    Tag::Stream,
 ];
 
 /// The result of a step.
@@ -102,6 +106,18 @@ impl Cursor {
                 let secret = read::secret(reads, self.keys.shard_id(), self.room, &name)?;
                 secret.map(|(description, value)| Archived::Secret(name, description, value))
             }
+            Tag::Job => {
+                let (id, _) = self.keys.parse_job(key)?;
+                let job = read::job(reads, self.keys.shard_id(), self.room, &id)?;
+                // An import derives both fields from the records that follow.
+                job.map(|job| Archived::Job(id, crate::Job { streams: Default::default(), result_attempt: 0, ..job }))
+            }
+            Tag::JobResult => {
+                let (id, step) = self.keys.parse_job(key)?;
+                let result = read::job_result(reads, self.keys.shard_id(), self.room, &id, &step)?;
+                result.map(|result| Archived::JobResult(id, step, result))
+            }
+            Tag::Stream => return self.stream(reads, key),
             Tag::MessageIdRecord => self.message_id(reads, key, value)?,
             Tag::QueueHeader => return self.queue(reads, key, value),
             Tag::DocumentMetadata => return self.document(reads, key, value),
@@ -109,9 +125,10 @@ impl Cursor {
             // Read together with one of the tags above.
             Tag::Labels | Tag::SkippedRevisions | Tag::MessageLogSummary | Tag::StateHeader | Tag::FilesHeader => None,
             Tag::Item | Tag::Pack | Tag::Bodies | Tag::Ready | Tag::InFlightRecord | Tag::Delayed => None,
-            Tag::DocumentVersion | Tag::SecretValue | Tag::FilePart | Tag::RoomKeyCounts => None,
+            Tag::DocumentVersion | Tag::SecretValue | Tag::FilePart | Tag::RoomKeyCounts | Tag::StreamPiece => None,
             // Indexes and counters, which an import computes.
             Tag::QueueDirectory | Tag::DelayedUntil | Tag::ForgetMessage | Tag::Expiry | Tag::Grouped => None,
+            Tag::OutputSizes => None,
             Tag::ItemGroup | Tag::DocumentDirectory | Tag::YjsClientClock | Tag::EntryExpiry | Tag::SecretCount => None,
             // Past changes. Watchers of the new room get a gap instead.
             Tag::CommitSummary | Tag::Commit | Tag::DocumentChange | Tag::PathChangeSummary => None,
@@ -142,6 +159,21 @@ impl Cursor {
             trimmed_to: log.trimmed_to,
             last_key: keys.created,
         })))
+    }
+
+    /// Reads the stream's record at position 0, and otherwise the data from the offset `position - 1` on.
+    fn stream(&self, reads: &dyn TableReads, key: &[u8]) -> Result<Step, TableError> {
+        let path = self.keys.parse_stream(key)?;
+        let view = StreamView::open(reads, self.keys.shard_id(), self.room, &path)?
+            .ok_or_else(|| damaged("stream", "missing"))?;
+        let (next, record) = match self.position.checked_sub(1) {
+            None => (view.stream.start, Archived::Stream(path, view.stream.clone())),
+            Some(offset) => {
+                let (data, _) = view.read(offset, MAX_APPEND_BYTES / 4)?;
+                (offset + data.len() as u64, Archived::StreamData(path, data.into()))
+            }
+        };
+        Ok((vec![Exported::Record(record)], (next < view.stream.end).then_some(next + 1)))
     }
 
     /// Reads the version with the index `position`, or after the last version the present document.

@@ -7,7 +7,7 @@
 //! The leader has checked each record against the API's limits. This module refuses records that contradict each other,
 //! so that no sequence of records can break an invariant.
 
-use conclave_types::{DocumentPath, Revision, RoomKeyNumber, RoomName, RoomUid, Timestamp};
+use conclave_types::{DocumentPath, FeatureLevel, Revision, RoomKeyNumber, RoomName, RoomUid, Timestamp};
 
 use super::{Archived, RoomSettings};
 use crate::codec::{Record, damaged};
@@ -23,7 +23,7 @@ use crate::state::{State, load};
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{
     FilesHeader, Outcome, Refusal, SkippedRevisions, StateHeader, TableError, TableReads, Tables, VersionView, entry,
-    file, message, queue, secret,
+    file, job, message, queue, secret, stream,
 };
 
 /// Distance by which archived numbers may be ahead of the clock: 12 days. Later rooms in the slot start above these
@@ -57,6 +57,10 @@ impl Apply for ImportRecords {
             }
             Archived::Secret(name, _, value) => name.as_bytes().len() + value.0.len(),
             Archived::Version(path, _) | Archived::Document { path, .. } => path.as_bytes().len(),
+            Archived::Job(_, job) => RECORD_BYTES + job.progress.as_ref().map_or(0, |progress| progress.len()),
+            Archived::JobResult(_, step, result) => step.len() + result.len(),
+            Archived::Stream(path, _) => RECORD_BYTES + path.as_bytes().len(),
+            Archived::StreamData(path, data) => path.as_bytes().len() + data.len(),
             Archived::Queue(..) | Archived::MessageId(..) => 0,
         };
         self.records.iter().map(|record| RECORD_BYTES + bytes(record)).sum()
@@ -74,6 +78,10 @@ impl Apply for ImportRecords {
             require(revision_of(&record).is_none_or(|revision| archived.contains(&revision)))?;
             match record {
                 Archived::Room(settings) => archived.end = begin(state, room, *settings)?,
+                Archived::Job(id, record) => job::import::job(state, room, &id, record)?,
+                Archived::JobResult(id, step, result) => job::import::result(state, room, &id, &step, result)?,
+                Archived::Stream(path, record) => stream::import::stream(state, room, &path, record)?,
+                Archived::StreamData(path, data) => stream::import::data(state, room, &path, data)?,
                 Archived::Entry(key, entry) => entry::import::entry(state, room, &key, entry)?,
                 Archived::Message(message) => message::import::message(state, room, message)?,
                 Archived::Queue(name, queue) => queue::import::queue(state, room, &name, queue)?,
@@ -125,6 +133,10 @@ fn revision_of(record: &Archived) -> Option<Revision> {
         Archived::Room(_)
         | Archived::Queue(..)
         | Archived::MessageId(..)
+        | Archived::Job(..)
+        | Archived::JobResult(..)
+        | Archived::Stream(..)
+        | Archived::StreamData(..)
         | Archived::Version(..)
         | Archived::Document { .. } => None,
     }
@@ -201,7 +213,9 @@ fn publish(state: &mut State<'_>, room: RoomUid, name: RoomName) -> Result<(), A
     header.revision = header.revision.max(floor.revision).next();
     header.etag = header.revision.0;
     header.update_time = state.clock();
-    header.last_item = microseconds(state.clock()).max(floor.item).max(state.highest_item_number(room)?);
+    // At level 4, the header has the highest number of an imported job.
+    let of_jobs = if state.level >= FeatureLevel(4) { header.last_item } else { 0 };
+    header.last_item = microseconds(state.clock()).max(floor.item).max(of_jobs).max(state.highest_item_number(room)?);
     state.set_room(room, Some(header));
     queue::import::skip_item_numbers(state, room, &header)?;
     Ok(outbox::record(state, room, OutboxChange::RoomCreated)?)

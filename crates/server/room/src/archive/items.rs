@@ -74,7 +74,7 @@ impl Cursor {
         let missing = || damaged(Bodies::NAME, "missing for a pack");
         let bodies: Bodies = load(reads, &self.keys.bodies(self.room, queue, self.position))?.ok_or_else(missing)?;
         let view = |place: u32| {
-            let Item { sender, send_time, revision, priority, expires, group, dead, item } =
+            let Item { sender, send_time, revision, priority, expires, group, dead, item, .. } =
                 bodies.item(place).ok_or_else(missing)?;
             Ok(ItemView {
                 number: self.position + u64::from(place),

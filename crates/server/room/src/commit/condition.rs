@@ -86,7 +86,7 @@ fn require(holds: bool, refusal: Refusal) -> Result<(), ApplyError> {
 
 /// Refuses the commit if it refers to a queue delivery whose lease has ended. The refusal names the first such
 /// delivery. A worker that has lost its lease therefore cannot commit.
-pub(super) fn require_current_deliveries(results: &[DeliveryResult]) -> Result<(), Refusal> {
+pub(crate) fn require_current_deliveries(results: &[DeliveryResult]) -> Result<(), Refusal> {
     (0..).zip(results).try_for_each(|(index, result)| match result {
         DeliveryResult::Done => Ok(()),
         DeliveryResult::AlreadyDone => Err(Refusal::DeliveryAlreadyDone { index }),

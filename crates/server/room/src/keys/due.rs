@@ -1,8 +1,10 @@
 //! Builds the keys of the timer index (the due index), which lists all timers of a shard by deadline.
 
-use conclave_types::{ContentId, DocumentNumber, RoomNumber, RoomUid, SessionId, Slot, Timestamp};
+use conclave_types::{
+    ContentId, DocumentNumber, JobId, Revision, RoomNumber, RoomUid, SessionId, Slot, StreamPath, Timestamp,
+};
 
-use super::{CLASS_DUE, Keys, QueueNumber, take};
+use super::{CLASS_DUE, Keys, QueueNumber, name, take};
 use crate::TableError;
 use crate::codec::damaged;
 
@@ -29,6 +31,12 @@ pub(crate) enum Due {
     /// Records of deleted or renamed documents may have expired. The bytes are the project and room name, encoded as in
     /// the keys of those records.
     Former(Vec<u8>),
+    /// The record of a job has expired.
+    Job(RoomUid, JobId),
+    /// A stream may have expired.
+    Stream(RoomUid, StreamPath),
+    /// The pieces of a stream's former content have to be removed, from an offset on.
+    Pieces(RoomUid, Revision, u64),
 }
 
 /// The kinds of timer that a queue has.
@@ -78,6 +86,9 @@ const DUE_DEDUPLICATION: u8 = 10;
 const DUE_FORMER: u8 = 11;
 const DUE_ENTRIES: u8 = 12;
 const DUE_CONTENT: u8 = 13;
+const DUE_JOB: u8 = 14;
+const DUE_STREAM: u8 = 15;
+const DUE_PIECES: u8 = 16;
 
 impl Keys {
     pub fn due(&self, deadline: Timestamp, due: &Due) -> Vec<u8> {
@@ -89,6 +100,9 @@ impl Keys {
             Due::Entries(room) => (DUE_ENTRIES, *room),
             Due::Content(room, _) => (DUE_CONTENT, *room),
             Due::Dropped(room, _) => (DUE_DROPPED, *room),
+            Due::Job(room, _) => (DUE_JOB, *room),
+            Due::Stream(room, _) => (DUE_STREAM, *room),
+            Due::Pieces(room, ..) => (DUE_PIECES, *room),
             Due::Request(_) => (DUE_REQUEST, NO_ROOM),
             Due::Former(_) => (DUE_FORMER, NO_ROOM),
         };
@@ -101,6 +115,9 @@ impl Keys {
             Due::Session(_, session) => key.extend_from_slice(&session.0),
             Due::Dropped(_, document) => key.extend_from_slice(&document.0.to_be_bytes()),
             Due::Content(_, id) => key.extend_from_slice(&id.0.to_be_bytes()),
+            Due::Job(_, job) => key.extend_from_slice(job.to_string().as_bytes()),
+            Due::Stream(_, path) => key.extend_from_slice(path.as_bytes()),
+            Due::Pieces(_, content, from) => key.extend([content.0, *from].into_iter().flat_map(u64::to_be_bytes)),
             Due::Purge(_) | Due::Trim(_) | Due::Entries(_) => {}
             Due::Request(rest) | Due::Former(rest) => key.extend_from_slice(rest),
         }
@@ -133,6 +150,12 @@ impl Keys {
             DUE_ENTRIES => Due::Entries(room),
             DUE_CONTENT => Due::Content(room, ContentId(u64::from_be_bytes(take(&mut rest).ok_or_else(broken)?))),
             DUE_DROPPED => Due::Dropped(room, DocumentNumber(u32::from_be_bytes(take(&mut rest).ok_or_else(broken)?))),
+            DUE_JOB => Due::Job(room, name(std::mem::take(&mut rest).to_vec()).ok_or_else(broken)?),
+            DUE_STREAM => Due::Stream(room, name(std::mem::take(&mut rest).to_vec()).ok_or_else(broken)?),
+            DUE_PIECES => {
+                let mut number = || take(&mut rest).map(u64::from_be_bytes).ok_or_else(broken);
+                Due::Pieces(room, Revision(number()?), number()?)
+            }
             DUE_REQUEST => Due::Request(std::mem::take(&mut rest).to_vec()),
             DUE_FORMER => Due::Former(std::mem::take(&mut rest).to_vec()),
             kind => {

@@ -12,7 +12,7 @@ use super::pack::{FIRST_ATTEMPT, PackItemSet};
 use super::{DeliveryHistory, DisconnectMark, InFlightRecord, Packed, Queue};
 use crate::state::{State, load};
 use crate::transaction::{Apply, ApplyError, Target};
-use crate::{DeliveryResult, Outcome, Receiver, Refusal, TableError, Tables};
+use crate::{Conclusion, DeliveryResult, Outcome, Receiver, Refusal, TableError, Tables, job};
 
 /// Acknowledges deliveries, which removes their items.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -194,7 +194,7 @@ fn check_delivery(state: &mut State<'_>, queue: &Queue, delivery: DeliveryId) ->
 /// - The cached records of in-flight (leased) items.
 /// - The item's pack: a record that the item may share with other items.
 /// - The stored record of this item's own lease.
-fn held(state: &mut State<'_>, queue: &Queue, item: u64) -> Result<Option<Held>, TableError> {
+pub(crate) fn held(state: &mut State<'_>, queue: &Queue, item: u64) -> Result<Option<Held>, TableError> {
     let (room, number) = (queue.room, queue.number);
     if let Some(in_flight) = state.cached_in_flight(room, number, item) {
         return Ok(Some(Held::Alone(in_flight)));
@@ -261,6 +261,9 @@ fn settle(state: &mut State<'_>, queue: &mut Queue, item: u64, in_flight: &InFli
     state.set_in_flight_record(room, number, item, None);
     if in_flight.has_options {
         let record = queue.item(state, item)?;
+        if record.is_tracked {
+            job::conclude(state, room, &queue.job_id(item), Conclusion::Complete, Some(in_flight.attempt()))?;
+        }
         return queue.remove(state, item, &record);
     }
     state.overlay.delete(state.keys.item(room, number, item));

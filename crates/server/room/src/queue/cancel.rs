@@ -8,7 +8,7 @@ use super::Queue;
 use super::place::Left;
 use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
-use crate::{CancelResult, Outcome};
+use crate::{CancelResult, Conclusion, Outcome, job};
 
 /// Removes items that are not leased.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,6 +43,9 @@ impl Apply for CancelItems {
             results.push(match queue.leave(state, *number, &item)? {
                 Left::InFlight => CancelResult::InFlight,
                 Left::Waiting(_) => {
+                    if item.is_tracked {
+                        job::conclude(state, room, &queue.job_id(*number), Conclusion::Cancelled, None)?;
+                    }
                     queue.remove(state, *number, &item)?;
                     cancelled += 1;
                     by_time.entry(item.send_time).or_default().insert(*number);

@@ -7,10 +7,10 @@
 use conclave_types::{QueueName, Revision};
 
 use super::{DeadLetter, DeadLetterReason, DeliveryHistory, Item, Queue, QueueHeader, QueueStatus};
-use crate::TableError;
 use crate::codec::damaged;
 use crate::outbox::{self, OutboxChange};
 use crate::state::State;
+use crate::{Conclusion, TableError, job};
 
 /// Suffix of the default name of a dead-letter queue.
 const SUFFIX: &str = ".dead";
@@ -29,6 +29,12 @@ impl Queue {
         mut dead_letters: Queue,
         revision: Revision,
     ) -> Result<(), TableError> {
+        if item.is_tracked {
+            let cause =
+                history.failures.last().map(|failure| failure.reason.as_str()).filter(|cause| !cause.is_empty());
+            let failed = Conclusion::Failed(cause.unwrap_or("the item became a dead letter").into());
+            job::conclude(state, self.room, &self.job_id(number), failed, None)?;
+        }
         self.remove(state, number, &item)?;
         self.header.totals.dead += 1;
         state.endings.dead_lettered += 1;
@@ -47,6 +53,7 @@ impl Queue {
             expires: retention.map(|expiries| state.clock().plus_ms(expiries)),
             group: None,
             dead: Some(dead),
+            is_tracked: false,
             ..item
         };
         dead_letters.header.last_item += 1;

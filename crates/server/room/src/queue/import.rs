@@ -15,7 +15,7 @@ use crate::read::ItemView;
 use crate::room::RoomHeader;
 use crate::state::State;
 use crate::transaction::ApplyError;
-use crate::{Refusal, TableError, TableReads};
+use crate::{Job, Refusal, TableError, TableReads};
 
 pub(crate) fn queue(
     state: &mut State<'_>,
@@ -46,9 +46,10 @@ pub(crate) fn item(state: &mut State<'_>, room: RoomUid, name: &QueueName, view:
     let mut queue = Queue::find(state, room, name)?;
     // A group finds its next item by looking at higher numbers.
     require(number > queue.header.last_item && is_plausible(number, state.clock()))?;
+    require(Job::find(state, room, &queue.job_id(number))?.is_none())?;
     require(usize::from(priority) < queue.header.levels.len() && attempts < u32::MAX / 2)?;
     require(dead.as_ref().is_none_or(|dead| group.is_none() && dead.failures.len() <= MAX_FAILURES))?;
-    let item = Item { sender, send_time, revision, priority, expires, group, dead, item };
+    let item = Item { sender, send_time, revision, priority, expires, group, dead, is_tracked: false, item };
     if item.is_over(state.clock()) {
         return Ok(());
     }
@@ -91,6 +92,8 @@ pub(crate) fn skip_item_numbers(state: &mut State<'_>, room: RoomUid, header: &R
     for number in 1..=header.queues {
         let mut queue = Queue::open(state, room, QueueNumber(number))?;
         queue.header.last_item = header.last_item;
+        // Pools have ignored the room while it had no public name.
+        queue.wake();
         queue.store_without_increasing_revision(state);
     }
     Ok(())

@@ -22,15 +22,17 @@ pub(crate) struct Item {
     pub group: Option<Bytes>,
     /// Origin and failure history, if the item is a dead letter.
     pub dead: Option<DeadLetter>,
+    /// True if the item has a [job's record](crate::job).
+    pub is_tracked: bool,
     pub item: Bytes,
 }
 
 impl Item {
     /// True if the item has one of these options: a priority, an expiry time or a group. The options are part of the
     /// item's index keys. So code that removes such an item must first read the item's record, to know which index keys
-    /// to delete.
+    /// to delete. The same goes for a tracked item.
     pub fn has_options(&self) -> bool {
-        self.priority != 0 || self.expires.is_some() || self.group.is_some()
+        self.priority != 0 || self.expires.is_some() || self.group.is_some() || self.is_tracked
     }
 
     pub fn is_over(&self, clock: Timestamp) -> bool {
@@ -41,6 +43,7 @@ impl Item {
 const HAS_EXPIRY: u8 = 1;
 const HAS_GROUP: u8 = 2;
 const HAS_DEAD_LETTER: u8 = 4;
+const IS_TRACKED: u8 = 8;
 
 impl Record for Item {
     const NAME: &'static str = "item";
@@ -56,7 +59,8 @@ impl Record for Item {
         let flag = |is_there: bool, flag: u8| if is_there { flag } else { 0 };
         writer.u8(flag(self.expires.is_some(), HAS_EXPIRY)
             | flag(self.group.is_some(), HAS_GROUP)
-            | flag(self.dead.is_some(), HAS_DEAD_LETTER));
+            | flag(self.dead.is_some(), HAS_DEAD_LETTER)
+            | flag(self.is_tracked, IS_TRACKED));
         self.expires.iter().for_each(|expires| writer.time(*expires));
         self.group.iter().for_each(|group| writer.bytes(group));
         self.dead.iter().for_each(|dead| dead.write(writer));
@@ -66,7 +70,7 @@ impl Record for Item {
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
         let (sender, send_time, revision) = (reader.participant()?, reader.time()?, reader.revision()?);
         let (priority, flags) = (reader.u8()?, reader.u8()?);
-        if flags >= HAS_DEAD_LETTER << 1 {
+        if flags >= IS_TRACKED << 1 {
             return Err(reader.damaged("unknown flag"));
         }
         let has = |flag: u8| flags & flag != 0;
@@ -78,6 +82,7 @@ impl Record for Item {
             expires: has(HAS_EXPIRY).then(|| reader.time()).transpose()?,
             group: has(HAS_GROUP).then(|| reader.bytes()).transpose()?,
             dead: has(HAS_DEAD_LETTER).then(|| DeadLetter::read(reader)).transpose()?,
+            is_tracked: has(IS_TRACKED),
             item: reader.rest(),
         })
     }
@@ -301,6 +306,7 @@ mod tests {
             expires: None,
             group: None,
             dead: None,
+            is_tracked: false,
             item: Bytes::from_static(b"body"),
         };
         assert_eq!(&item.encode()[..], b"\x03\x03ann\x01\x02\x00\x00body");

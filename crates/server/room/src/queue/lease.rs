@@ -208,6 +208,7 @@ impl LeaseItems {
                 if self.take {
                     queue.remove(state, ready_item.number, record)?;
                 } else {
+                    queue.announce_job(state, ready_item.number, record);
                     let history = DeliveryHistory { attempts: attempt, ..ready_item.history };
                     let in_flight = self.in_flight(&lease, record, history);
                     state.set_in_flight_record(self.room, queue.number, ready_item.number, Some(Arc::new(in_flight)));

@@ -226,7 +226,7 @@ impl Queue {
             Some(dead) => (dead.group, kept_to),
             None => (item.group, item.expires.into_iter().chain(kept_to).min()),
         };
-        let item = Item { revision, expires, group, dead: None, ..item };
+        let item = Item { revision, expires, group, dead: None, is_tracked: false, ..item };
         self.header.last_item += 1;
         self.header.totals.sent += 1;
         self.place(state, self.header.last_item, item, None)

@@ -115,6 +115,7 @@ impl Queue {
                 };
                 return self.dead_letter(state, number, item, history, reason, dead_letters, revision);
             }
+            self.announce_job(state, number, &item);
             priority = item.priority;
         }
         let backoff_ms = self.header.settings.backoff(history.tries());
@@ -146,6 +147,7 @@ impl Queue {
                 state.endings.expiries += 1;
                 return self.remove(state, number, &item);
             }
+            self.announce_job(state, number, &item);
             priority = item.priority;
         }
         self.requeue(state, number, priority, wait_ms, &history)

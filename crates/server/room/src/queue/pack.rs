@@ -294,6 +294,7 @@ impl Bodies {
             expires: None,
             group: None,
             dead: None,
+            is_tracked: false,
             item: item.clone(),
         })
     }

@@ -15,7 +15,7 @@ use crate::advance::Budget;
 use crate::codec::{Record, damaged};
 use crate::keys::{Keys, QueueTimer};
 use crate::state::{State, load};
-use crate::{TableError, TableReads, Tables};
+use crate::{Conclusion, TableError, TableReads, Tables, job};
 
 /// A ready item.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -147,6 +147,17 @@ impl Queue {
     /// Deletes an item's record. The caller must first remove the item from its state (ready, delayed, leased or
     /// waiting in a group). If the item was first in its group, the next item of the group becomes ready.
     pub fn remove(&mut self, state: &mut State<'_>, number: u64, item: &Item) -> Result<(), TableError> {
+        if item.is_tracked {
+            // A caller that knows a better cause has concluded the job already.
+            let cause = if item.is_over(state.clock()) { "has expired" } else { "was purged, dropped, taken or moved" };
+            job::conclude(
+                state,
+                self.room,
+                &self.job_id(number),
+                Conclusion::Failed(format!("the item {cause}")),
+                None,
+            )?;
+        }
         state.overlay.delete(state.keys.item(self.room, self.number, number));
         self.header.subtract_item_bytes(item.item.len() as u64)?;
         if let Some(expires) = item.expires {

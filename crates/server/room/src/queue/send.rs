@@ -10,7 +10,7 @@ use crate::advance::Budget;
 use crate::command::{EarliestDelivery, ItemOptions};
 use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
-use crate::{Outcome, Refusal, TableError};
+use crate::{Job, Outcome, Refusal, TableError};
 
 /// Maximum number of items that one command may drop to make space in a full queue.
 pub(crate) const MAX_DROPS: usize = 1_024;
@@ -77,7 +77,11 @@ impl SendItems {
         let revision = state.next_revision(room)?;
         let first_item = queue.header.last_item + 1;
         for (index, item) in (0..).zip(items).filter(|(index, _)| is_new(index)) {
-            queue.append(state, &sender, revision, item, options.remove(&index).unwrap_or_default())?;
+            let options = options.remove(&index).unwrap_or_default();
+            if let Some(keep_ms) = options.keep_result_ms {
+                Job::new(sender.clone(), keep_ms).begin(state, room, &queue.job_id(queue.header.last_item + 1))?;
+            }
+            queue.append(state, &sender, revision, item, options)?;
         }
         queue.store_at_revision(state, revision)?;
         Ok(Outcome::Sent { first_item, revision, duplicates })
@@ -187,7 +191,7 @@ impl Queue {
         }
         let asks_nothing =
             options.priority == 0 && options.group.is_none() && options.not_before == EarliestDelivery::Now;
-        if asks_nothing && lives_ms.is_none() {
+        if asks_nothing && lives_ms.is_none() && options.keep_result_ms.is_none() {
             self.pack(state, sender, revision, &item);
             return Ok(());
         }
@@ -207,6 +211,7 @@ impl Queue {
             expires: lives_ms.map(|expiries| born.plus_ms(expiries)),
             group: options.group,
             dead: None,
+            is_tracked: options.keep_result_ms.is_some(),
             item,
         };
         self.place(state, number, record, not_before)

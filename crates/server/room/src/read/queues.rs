@@ -3,7 +3,7 @@
 mod by_number;
 mod overview;
 
-use conclave_types::{QueueName, Revision, RoomUid, ShardId, Timestamp};
+use conclave_types::{DeliveryId, QueueName, Revision, RoomUid, ShardId, Timestamp};
 
 use super::items::oldest_undelivered_item_without_options;
 use super::named;
@@ -12,9 +12,9 @@ use crate::keys::{Keys, QueueNumber};
 use crate::queue::consumer::ConsumerRecord;
 use crate::queue::dead_letter::dead_letter_queue_name;
 use crate::queue::header::METER_MS;
-use crate::queue::{Item, QueueHeader, QueueStatus};
+use crate::queue::{InFlightRecord, Item, QueueHeader, QueueStatus};
 use crate::state::load;
-use crate::{QueueSettings, QueueState, QueueTotals, TableError, TableReads};
+use crate::{FailureKind, QueueSettings, QueueState, QueueTotals, TableError, TableReads};
 
 pub use by_number::*;
 pub use overview::*;
@@ -137,6 +137,25 @@ pub fn queue_stats(
         dead_letters: dead_letters.map_or(0, |view| view.ready + view.leased + view.delayed + view.grouped),
         dead_letter_queue,
     }))
+}
+
+/// Returns the number of leases in a row that an item has lost before this delivery, or 0 if the delivery has ended.
+pub fn lost_leases(
+    reads: &dyn TableReads,
+    shard: ShardId,
+    room: RoomUid,
+    name: &QueueName,
+    id: DeliveryId,
+) -> Result<usize, TableError> {
+    let keys = Keys::new(shard);
+    let Some((queue, _)) = find(reads, &keys, room, name)? else { return Ok(0) };
+    let lease = load::<InFlightRecord>(reads, &keys.in_flight(room, queue, id.item))?;
+    let failures =
+        lease.iter().filter(|lease| lease.history.attempts == id.attempt).flat_map(|lease| &lease.history.failures);
+    Ok(failures
+        .rev()
+        .take_while(|failure| !matches!(failure.kind, FailureKind::Nacked | FailureKind::Rejected))
+        .count())
 }
 
 /// Returns the number of leases that a consumer holds on a queue.

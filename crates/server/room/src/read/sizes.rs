@@ -6,6 +6,7 @@ use super::{document_versions, list_documents, list_queues, local_header, secret
 use crate::codec::Record;
 use crate::keys::Keys;
 use crate::message::MessageLogSummary;
+use crate::output::OutputSizes;
 use crate::state::load;
 use crate::{EncryptedSecret, FilesHeader, StateHeader, TableError, TableReads};
 
@@ -15,12 +16,29 @@ const STEP: usize = 256;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct RoomSize {
     pub state_bytes: u64,
+    /// Includes the records and results of jobs.
     pub queue_bytes: u64,
     pub message_bytes: u64,
     /// Depends on how far this replica has compacted the documents.
     pub document_bytes: u64,
     pub file_bytes: u64,
     pub secret_bytes: u64,
+    pub stream_bytes: u64,
+}
+
+impl RoomSize {
+    pub fn total(self) -> u64 {
+        let RoomSize {
+            state_bytes,
+            queue_bytes,
+            message_bytes,
+            document_bytes,
+            file_bytes,
+            secret_bytes,
+            stream_bytes,
+        } = self;
+        state_bytes + queue_bytes + message_bytes + document_bytes + file_bytes + secret_bytes + stream_bytes
+    }
 }
 
 /// Returns the project's room that follows `after`, which may be a system room. Skips other projects by seeking.
@@ -51,9 +69,11 @@ pub fn next_room_of_project(
 pub fn room_size(reads: &dyn TableReads, shard: ShardId, room: RoomUid) -> Result<RoomSize, TableError> {
     let keys = Keys::new(shard);
     let files = FilesHeader::load(reads, &keys, room)?;
+    let output: OutputSizes = load(reads, &keys.output_sizes(room))?.unwrap_or_default();
     Ok(RoomSize {
         state_bytes: StateHeader::load(reads, &keys, room)?.map_or(0, |state| state.bytes),
-        queue_bytes: queue_bytes(reads, shard, room)?,
+        queue_bytes: queue_bytes(reads, shard, room)? + output.jobs,
+        stream_bytes: output.streams,
         message_bytes: load::<MessageLogSummary>(reads, &keys.message_log(room))?.map_or(0, |log| log.bytes),
         document_bytes: document_bytes(reads, shard, room)?,
         file_bytes: files.embedded_bytes + files.object_bytes,

@@ -20,7 +20,7 @@ use crate::message::MessageLogSummary;
 use crate::queue::{Backlog, QueueHeader};
 use crate::session::SessionRecord;
 use crate::state::State;
-use crate::{TableError, TableReads, Tables};
+use crate::{Job, Stream, TableError, TableReads, Tables};
 
 /// Maximum number of keys that one `Advance` command (a run of due timers) deletes from one deleted room. This is three
 /// quarters of the number of records that the command may usually change, which leaves a quarter for other timers.
@@ -141,6 +141,14 @@ fn timers_referenced_by_record(
     if tag == Tag::StateHeader as u8 {
         let timer = StateHeader::decode(value)?.timer;
         return Ok(timer.map(|timer| (timer.deadline, Due::Entries(room))).into_iter().collect());
+    }
+    if tag == Tag::Job as u8 {
+        let due = Due::Job(room, keys.parse_job(key)?.0);
+        return Ok(Vec::from_iter(Job::decode(value)?.expire_time.map(|at| (at, due))));
+    }
+    if tag == Tag::Stream as u8 {
+        let due = Due::Stream(room, keys.parse_stream(key)?);
+        return Ok(Vec::from_iter(Stream::decode(value)?.timer.map(|at| (at, due))));
     }
     if tag == Tag::DeletedDocumentMarker as u8 {
         let dropped = DeletedDocumentMarker::decode(value)?;

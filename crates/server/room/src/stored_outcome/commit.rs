@@ -38,6 +38,8 @@ fn toggle_absolute_and_relative_revision(mut outcome: Outcome, last: Revision) -
     | Outcome::FileDeleted { revision, .. }
     | Outcome::Sent { revision, .. }
     | Outcome::Settled { revision, .. }
+    | Outcome::Appended { revision, .. }
+    | Outcome::RoomUpdated { revision }
     | Outcome::Posted { revision }
     | Outcome::Pushed { revision }) = &mut outcome
     else {

@@ -2,7 +2,7 @@
 //! never change or reuse a code.
 
 use crate::codec::{Reader, Writer};
-use crate::{FileRefusal, Refusal, TableError};
+use crate::{FileRefusal, OutputRefusal, Refusal, TableError};
 
 const DELIVERY_UNKNOWN: u8 = 6;
 
@@ -47,6 +47,7 @@ pub(super) fn write_refusal(refusal: Refusal, writer: &mut Writer) {
         Refusal::InviteNotFound => 37,
         Refusal::InviteUsed => 38,
         Refusal::File(_) => 39,
+        Refusal::Output(_) => 40,
         Refusal::ArchiveInconsistent => 120,
     });
     match refusal {
@@ -61,6 +62,7 @@ pub(super) fn write_refusal(refusal: Refusal, writer: &mut Writer) {
         | Refusal::RevisionAhead { revision } => writer.revision(revision),
         Refusal::TooManyEntries { limit } | Refusal::StateTooLarge { limit } => writer.varint(limit),
         Refusal::File(refusal) => refusal.write(writer),
+        Refusal::Output(refusal) => refusal.write(writer),
         _ => {}
     }
 }
@@ -106,6 +108,7 @@ pub(super) fn read_refusal(reader: &mut Reader) -> Result<Refusal, TableError> {
         37 => Refusal::InviteNotFound,
         38 => Refusal::InviteUsed,
         39 => Refusal::File(FileRefusal::read(reader)?),
+        40 => Refusal::Output(OutputRefusal::read(reader)?),
         120 => Refusal::ArchiveInconsistent,
         _ => return Err(reader.damaged("unknown refusal")),
     })

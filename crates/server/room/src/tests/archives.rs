@@ -18,6 +18,7 @@ fn history() -> impl Strategy<Value = Vec<Operation>> {
         2 => (1..5usize).prop_map(|count| send(&vec!["body"; count])),
         2 => (1..4u32).prop_map(lease),
         2 => state_operation(),
+        5 => super::output::output_operation(),
         1 => document_operation(),
         1 => Just(post("hello")),
     ];
@@ -58,6 +59,9 @@ fn comparable(shard: &Shard) -> Vec<Archived> {
             item.place = ItemStatus::Ready;
             item.held = None;
             item.due = item.due.filter(|due| due.0 > shard.now);
+        }
+        if let Archived::Stream(_, stream) = record {
+            (stream.content, stream.timer) = Default::default();
         }
         !matches!(record, Archived::Room(_) | Archived::Version(..))
     });

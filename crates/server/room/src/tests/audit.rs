@@ -2,6 +2,7 @@
 
 mod commits;
 mod entries;
+mod output;
 mod queues;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -73,6 +74,7 @@ pub(super) fn audit(tables: &MemoryTables) {
         tables.audit(&keys, *queue, seen_clock);
     }
     for (room, header) in &seen.active {
+        output::audit(tables, &keys, *room);
         audit_queues(&seen, *room, header);
         audit_documents(&seen, *room, header);
         audit_message_log(&seen, *room, header, seen_clock);
@@ -141,7 +143,8 @@ fn audit_timers(seen: &Seen, keys: &Keys, due_from: Timestamp) {
         let (_, due) = keys.parse_timer_key(key).unwrap();
         match due {
             Due::Request(ids) => requests += Keys::split_request_ids(&ids).unwrap().len(),
-            Due::Purge(room) => assert!(seen.rooms.contains(&room)),
+            Due::Pieces(..) => {}
+            Due::Purge(room) | Due::Job(room, _) | Due::Stream(room, _) => assert!(seen.rooms.contains(&room)),
             _ => assert!(owned.contains(&(*deadline, key.clone())), "a due entry without an owner: {due:?}"),
         }
     }

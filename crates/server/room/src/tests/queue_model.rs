@@ -89,6 +89,7 @@ fn options(scenario: Scenario) -> impl Strategy<Value = ItemOptions> {
     let message_id = prop::option::weighted(0.2, select(vec!["m", "n", "o"]).prop_map(Bytes::from));
     (priority, not_before, ttl_ms, group, message_id).prop_map(|(priority, not_before, ttl_ms, group, message_id)| {
         ItemOptions {
+            keep_result_ms: None,
             priority,
             // Never delay an item that belongs to a group. The delay would block all later items of the group.
             not_before: if group.is_some() { EarliestDelivery::Now } else { not_before },

@@ -61,6 +61,7 @@ fn command() -> impl Strategy<Value = Command> {
         12 => in_random_room(queue_operation_strategy()),
         8 => in_random_room(document_operation()),
         8 => in_random_room(state_operation()),
+        8 => super::output::output_operation(),
         4 => in_random_room((0..9usize).prop_map(|bytes| post(&"m".repeat(bytes)))),
         1 => (room(), 0..5u64, prop::option::of(1..3_000u64)).prop_map(|(room, max_messages, max_age_ms)| {
             let retention = Some(MessageRetention { max_messages, max_age_ms, ..MessageRetention::default() });
@@ -84,6 +85,7 @@ pub(super) fn queue_operation_strategy() -> impl Strategy<Value = Operation> {
             ttl_ms,
             group: [Some("g".into()), None, None][usize::from(group)].clone(),
             message_id: [Some("m".into()), None, None][usize::from(message)].clone(),
+            keep_result_ms: None,
         },
     );
     let patch = (0..3u32, 0..4u64, 1..9u64, any::<bool>(), any::<bool>()).prop_map(

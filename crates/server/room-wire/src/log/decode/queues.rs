@@ -25,6 +25,7 @@ impl Decoder<'_> {
                 (5, value) => options.ttl_ms = Some(value.uint()?),
                 (6, value) => options.group = Some(self.shared(value)?),
                 (7, value) => options.message_id = Some(self.shared(value)?),
+                (8, value) => options.keep_result_ms = Some(value.uint()?),
                 (number, _) => return Err(unknown("ItemOptions", number)),
             }
         }

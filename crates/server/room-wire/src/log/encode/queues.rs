@@ -17,6 +17,7 @@ pub(super) fn item_options(out: &mut Vec<u8>, index: u32, options: &ItemOptions)
         encode_optional_uint(out, 5, options.ttl_ms);
         options.group.iter().for_each(|group| element(out, 6, group));
         options.message_id.iter().for_each(|message| element(out, 7, message));
+        encode_optional_uint(out, 8, options.keep_result_ms);
     });
 }
 

@@ -169,8 +169,9 @@ fn item_options() -> impl Strategy<Value = ItemOptions> {
         any::<u64>().prop_map(|ms| EarliestDelivery::At(Timestamp(ms))),
     ];
     let text = || option::of(vec(any::<u8>(), 0..40).prop_map(Bytes::from));
-    (0..=9u8, not_before, any::<Option<u64>>(), text(), text()).prop_map(
-        |(priority, not_before, ttl_ms, group, message_id)| ItemOptions {
+    (0..=9u8, not_before, any::<[Option<u64>; 2]>(), text(), text()).prop_map(
+        |(priority, not_before, [ttl_ms, keep_result_ms], group, message_id)| ItemOptions {
+            keep_result_ms,
             priority,
             not_before,
             ttl_ms,
@@ -363,6 +364,7 @@ fn any_operation_on_secrets() -> impl Strategy<Value = Operation> {
         (uid(), name(), participant(), payload(), version()).prop_map(|(room, name, writer, value, if_version)| {
             PutSecret { room, name, writer, value: EncryptedSecret(value), if_version }.into()
         }),
+        prop::sample::select(super::output::operations().to_vec()),
         (uid(), name(), version()).prop_map(|(room, name, if_version)| DeleteSecret { room, name, if_version }.into()),
     ]
 }

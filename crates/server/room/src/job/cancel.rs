@@ -1,0 +1,68 @@
+//! Cancels a job. A leased item loses its lease, which fences every later write of its worker.
+
+use conclave_types::{JobId, ParticipantName, RoomUid};
+
+use super::Job;
+use crate::operation::CancelItems;
+use crate::queue::Queue;
+use crate::queue::ack::held;
+use crate::state::State;
+use crate::transaction::{Apply, ApplyError, Target};
+use crate::{CancelResult, Outcome, OutputRefusal, Refusal, TableError};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CancelJob {
+    pub room: RoomUid,
+    pub job: JobId,
+    /// Set if the caller may cancel only its own jobs.
+    pub if_sender: Option<ParticipantName>,
+    /// True to delete the job's record too.
+    pub forget: bool,
+}
+
+impl Apply for CancelJob {
+    fn target(&self) -> Target<'_> {
+        Target::Job(self.room, &self.job)
+    }
+
+    fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
+        let CancelJob { room, job: id, if_sender, forget } = self;
+        state.active_room(room)?.ok_or(Refusal::RoomNotFound)?;
+        let (sender, result) = match take_back(state, room, &id)? {
+            Some(sender) => {
+                CancelItems { room, queue: id.queue.clone(), items: vec![id.item] }.apply(state)?;
+                (sender, CancelResult::Cancelled)
+            }
+            None => {
+                let ended = Job::find(state, room, &id)?.filter(|job| !job.is_expired_at(state.clock()));
+                (ended.ok_or(OutputRefusal::JobNotFound)?.sender, CancelResult::Gone)
+            }
+        };
+        if if_sender.is_some_and(|caller| caller != sender) {
+            return Err(OutputRefusal::JobNotFound.into());
+        }
+        if forget && let Some(mut job) = Job::find(state, room, &id)? {
+            job.expire_at(state, room, &id, state.clock());
+            state.next_revision(room)?;
+        }
+        Ok(Outcome::ItemsCancelled { results: vec![result], revision: state.revision(room)? })
+    }
+}
+
+/// Makes an item wait in a record of its own. Returns its sender, or `None` if the item is gone.
+fn take_back(state: &mut State<'_>, room: RoomUid, id: &JobId) -> Result<Option<ParticipantName>, TableError> {
+    let Some(number) = state.queue_number(room, &id.queue)? else { return Ok(None) };
+    let mut queue = Queue::open(state, room, number)?;
+    if id.item > queue.header.last_item {
+        return Ok(None);
+    }
+    if let Some(held) = held(state, &queue, id.item)? {
+        let history = queue.end_lease(state, id.item, held)?.history;
+        queue.header.totals.failed += 1;
+        queue.mark_item_ready(state, id.item, queue.item(state, id.item)?.priority, &history)?;
+    }
+    queue.move_undelivered_item_to_own_record(state, id.item)?;
+    let sender = queue.find_item(state, id.item)?.map(|item| item.sender);
+    queue.store_without_increasing_revision(state);
+    Ok(sender)
+}

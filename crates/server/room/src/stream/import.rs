@@ -1,0 +1,40 @@
+//! Imports archived streams. They keep their offsets, but get new revisions: a reader with an old one starts anew.
+
+use bytes::Bytes;
+use conclave_types::{RoomUid, StreamPath};
+
+use super::{Piece, Stream};
+use crate::archive::import::{is_plausible, require};
+use crate::output::Output;
+use crate::state::State;
+use crate::transaction::ApplyError;
+use crate::{Conclusion, Job};
+
+pub(crate) fn stream(
+    state: &mut State<'_>,
+    room: RoomUid,
+    path: &StreamPath,
+    archived: Stream,
+) -> Result<(), ApplyError> {
+    require(Stream::find(state, room, path)?.is_none() && is_plausible(archived.start, state.clock()))?;
+    let mut stream = Stream { content: state.next_revision(room)?, end: archived.start, timer: None, ..archived };
+    if let (None, Some(writer)) = (&stream.conclusion, &stream.writer) {
+        match Job::find(state, room, &writer.job)? {
+            Some(Job { conclusion: None, .. }) => stream.join_job(state, room, path)?,
+            _ => stream.conclusion = Some(Conclusion::Failed(String::new()).for_streams()),
+        }
+    }
+    Output::Streams.resize(state, room, 0, stream.size())?;
+    stream.store(state, room, path);
+    Ok(())
+}
+
+/// Skips the data of a stream that has expired during the import.
+pub(crate) fn data(state: &mut State<'_>, room: RoomUid, path: &StreamPath, data: Bytes) -> Result<(), ApplyError> {
+    let Some(mut stream) = Stream::find(state, room, path)? else { return Ok(()) };
+    let (revision, size) = (state.next_revision(room)?, stream.size());
+    stream.push(state, room, Piece { revision, data });
+    Output::Streams.resize(state, room, size, stream.size())?;
+    stream.store(state, room, path);
+    Ok(())
+}
