@@ -19,13 +19,16 @@ mod documents;
 mod events;
 mod files;
 mod history;
+mod jobs;
 mod outbox;
 
 mod archive;
+mod pools;
 mod presence;
 mod queues;
 mod rooms;
 mod state;
+mod streams;
 
 mod group;
 mod shard;

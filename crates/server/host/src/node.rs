@@ -196,6 +196,7 @@ impl Host {
             unopened: RwLock::default(),
             rebuilds: AtomicU64::new(0),
             admission: Arc::default(),
+            pools: Arc::default(),
             backup_pauses: Default::default(),
             token: options.token.clone(),
             known_claims: Default::default(),
@@ -207,7 +208,12 @@ impl Host {
         let parts = Arc::new(ShardParts {
             engine: engine.clone(),
             workers: Arc::new(Workers::new(blocking)),
-            leader_tasks: options.version_interval.map(autosave::task).into_iter().chain([series::task()]).collect(),
+            leader_tasks: options
+                .version_interval
+                .map(autosave::task)
+                .into_iter()
+                .chain([series::task(), serving.pools.clone().leader_task()])
+                .collect(),
             level: ClusterFeatureLevel::of(cluster.table()),
             max_file_bytes: options.max_shard_file_bytes,
             admission: serving.admission.clone(),

@@ -2,7 +2,7 @@
 
 use conclave_auth::Claims;
 use conclave_proto::methods::{Method, Scope};
-use conclave_types::{DocumentPath, EntryKey, FilePath, KeyPrefix, KeySelector, QueueName, RoomName};
+use conclave_types::{DocumentPath, EntryKey, FilePath, KeyPrefix, KeySelector, QueueName, RoomName, StreamPath};
 
 use crate::faults::Fault;
 
@@ -15,6 +15,7 @@ pub enum Resource<'a> {
     Entry(&'a EntryKey),
     File(&'a FilePath),
     Secret(&'a EntryKey),
+    Stream(&'a StreamPath),
 }
 
 /// Checks that the caller's claims grant `scope` for `resource`. Each API method declares its scope in its protobuf
@@ -44,6 +45,10 @@ pub fn check(claims: &Claims, scope: Scope, resource: Resource<'_>) -> Result<()
         (Scope::FilesWrite, Resource::File(path)) => check_may_write_file(claims, path),
         (Scope::SecretsRead, Resource::Secret(name)) => need(claims.may_read_secret(name), "secrets"),
         (Scope::SecretsWrite, Resource::Secret(name)) => need(claims.may_write_secret(name), "secrets, not read-only"),
+        (Scope::StreamsRead, Resource::Stream(path)) => need(claims.may_read_stream(path.as_str()), "streams"),
+        (Scope::StreamsWrite, Resource::Stream(path)) => {
+            need(claims.may_write_stream(path.as_str()), "streams, not read-only")
+        }
         (Scope::Keys, _) => need(claims.may_manage_room_keys(), "keys"),
         (Scope::System, _) => need(claims.rooms == conclave_auth::AccessibleRooms::System, "system"),
         (Scope::CallsCall, _) => need(claims.may_call_any_toolkit(), "calls.call"),
@@ -61,6 +66,8 @@ pub fn check(claims: &Claims, scope: Scope, resource: Resource<'_>) -> Result<()
             | Scope::SecretsRead
             | Scope::SecretsWrite
             | Scope::QueuesSubmit
+            | Scope::StreamsRead
+            | Scope::StreamsWrite
             | Scope::ByRequest
             | Scope::Usage
             | Scope::Project
@@ -81,6 +88,12 @@ pub fn check_method(claims: &Claims, method: &Method, resource: Resource<'_>) ->
     match method.name {
         "ListFiles" | "ListUploads" | "DescribeFiles" | "WatchFiles" => check_may_read_any_file(claims),
         "DescribeState" | "RequestProgress" => check_may_read_any_entry(claims),
+        "ListStreams" => need(claims.may_read_any_stream(), "streams"),
+        // Their handlers limit a caller that may only submit to its own jobs.
+        "GetJob" | "WatchJob" => {
+            check(claims, Scope::QueuesSubmit, resource).or_else(|_| check(claims, Scope::QueuesRead, resource))
+        }
+        "CancelJob" | "DeleteJob" => check(claims, Scope::QueuesSubmit, resource),
         "ListSecrets" => check_may_read_any_secret(claims),
         // Their handlers check each key, write, topic or recipient that the request names.
         "DeleteEntries" | "ListEntries" | "ListEntryChanges" | "ListPastEntries" | "WatchEntries" | "Commit"

@@ -38,6 +38,7 @@ pub struct Serving {
     pub backup_pauses: crate::backup::Pauses,
     pub instruments: Arc<HostInstruments>,
     pub admission: Arc<conclave_admission::Admission>,
+    pub pools: Arc<crate::pools::Pools>,
     pub token: ClusterToken,
     pub known_claims: known_claims::KnownClaims,
     /// Root key from which other secrets are derived, and the revision of the table from which it was computed.

@@ -98,7 +98,9 @@ fn write_result(outcome: Outcome) -> v1::WriteResult {
         Outcome::Sent { first_item, revision, duplicates } => {
             v1::WriteResult { first_item: Some(first_item), duplicates, ..at(revision) }
         }
-        Outcome::EntryPut { revision, .. }
+        Outcome::Appended { revision, end, .. } => v1::WriteResult { end_offset: Some(end), ..at(revision) },
+        Outcome::RoomUpdated { revision }
+        | Outcome::EntryPut { revision, .. }
         | Outcome::FileWritten { revision, .. }
         | Outcome::Settled { revision, .. }
         | Outcome::Posted { revision }

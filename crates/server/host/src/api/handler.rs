@@ -109,12 +109,17 @@ pub fn resolve<T: Target, R: Call>(claims: &Claims, request: &R) -> Result<(Room
 /// Checks that the cluster supports the method (its feature level), and that the caller has the permission (scope) that
 /// the method needs.
 pub fn authorize(ctx: &Context, method: &Method, target: &impl Target) -> Result<(), Fault> {
+    check_level(ctx, method)?;
+    scope::check_method(&ctx.claims, method, target.resource())
+}
+
+pub fn check_level(ctx: &Context, method: &Method) -> Result<(), Fault> {
     // The host must check the feature level itself. A gateway of an older release may not know the method, and forwards
     // the method's frames unchecked.
     if method.feature_level > FeatureLevel::FIRST && method.feature_level > ctx.shard.feature_level() {
         return Err(Fault::not_yet_available(method, &[]));
     }
-    scope::check_method(&ctx.claims, method, target.resource())
+    Ok(())
 }
 
 /// Authorizes and validates a unary call or a session frame, and returns the work to do for it.

@@ -32,18 +32,26 @@ impl Unary for v1::MeasureRoomsRequest {
             let Some((uid, name)) = next else {
                 return Ok(v1::MeasureRoomsResponse { rooms, next_page_token: String::new() });
             };
-            let RoomSize { state_bytes, queue_bytes, message_bytes, document_bytes, file_bytes, secret_bytes } =
-                read::room_size(&tables, shard_id, uid).map_err(broken)?;
+            let size @ RoomSize {
+                state_bytes,
+                queue_bytes,
+                message_bytes,
+                document_bytes,
+                file_bytes,
+                secret_bytes,
+                stream_bytes,
+            } = read::room_size(&tables, shard_id, uid).map_err(broken)?;
             rooms.push(v1::RoomSize {
                 name: format!("rooms/{name}"),
                 uid: uid.to_string(),
-                stored_bytes: state_bytes + queue_bytes + message_bytes + document_bytes + file_bytes + secret_bytes,
+                stored_bytes: size.total(),
                 state_bytes,
                 queue_bytes,
                 message_bytes,
                 document_bytes,
                 file_bytes,
                 table_bytes: 0,
+                stream_bytes,
                 secret_bytes,
             });
             after = Some((uid.slot, name));

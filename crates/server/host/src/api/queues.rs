@@ -2,6 +2,7 @@
 
 mod inspection;
 
+use conclave_proto::methods::Call;
 use conclave_proto::v1;
 use conclave_room::operation::{ConfigureQueue, DeleteQueue};
 use conclave_room::{Configure, Outcome, Receiver};
@@ -9,7 +10,7 @@ use conclave_room_wire::results;
 use conclave_types::QueueName;
 
 use super::context::{Context, Frame};
-use super::handler::{Admission, Admitted, Handler, Opening, StreamHandler, read, write};
+use super::handler::{Admission, Admitted, Handler, Opening, StreamHandler, check_level, read, write};
 use super::target::{Room, Target};
 use crate::events::feed::Subject;
 use crate::faults::Fault;
@@ -75,6 +76,9 @@ impl Handler for v1::SendItemsRequest {
     type Target = QueueName;
 
     async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
+        if self.items.iter().any(|item| item.keep_result.is_some()) {
+            check_level(ctx, &v1::GetJobRequest::METHOD)?;
+        }
         let offset = ctx.leading.time.offset();
         let (sender, now) = (ctx.claims.participant.clone(), || offset.to_wall(ctx.leading.time.stamp()));
         let mut operation = admission::send_items(ctx.room, queue, sender, self, now)?;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use conclave_auth::root_key::NONCE_BYTES;
 use conclave_auth::{Claims, SecretIdentity};
+use conclave_proto::items::MAX_CONTENT_TYPE_BYTES;
 use conclave_proto::messages::encode_required_message;
 use conclave_proto::methods::Call;
 use conclave_proto::v1::archive_record::Kind;
@@ -11,8 +12,9 @@ use conclave_proto::v1::{self, ErrorReason};
 use conclave_room::archive::Archived;
 use conclave_room::operation::ImportRecords;
 use conclave_room::{Configure, Operation, Outcome, Refusal};
-use conclave_room_wire::archive;
 use conclave_room_wire::refusal::refused;
+use conclave_room_wire::{archive, output};
+use conclave_types::job::{MAX_APPEND_BYTES, MAX_PROGRESS_BYTES, MAX_RESULT_BYTES, MAX_STEP_NAME_BYTES};
 use conclave_types::limits::{
     MAX_COMMIT_RECORDS, MAX_GROUP_BYTES, MAX_MESSAGE_ID_BYTES, MAX_PAGE_SIZE, MAX_REASON_BYTES, MAX_SECRET_BYTES,
 };
@@ -29,7 +31,7 @@ use crate::files::requests::check_size;
 use crate::queues::admission;
 use crate::serving::Serving;
 use crate::shard::broken;
-use crate::{files, rooms, scope, state};
+use crate::{files, jobs, rooms, scope, state};
 
 const STAGING_PREFIX: &str = "_system-import-";
 /// Bound on the consumer's name in the history of a dead letter.
@@ -123,6 +125,9 @@ impl Unary for v1::ScanProjectRoomsRequest {
 }
 
 fn admit_record(ctx: &Context, mut record: v1::ArchiveRecord) -> Result<Archived, Fault> {
+    if matches!(record.kind, Some(Kind::Job(_) | Kind::JobResult(_) | Kind::Stream(_) | Kind::StreamData(_))) {
+        handler::check_level(ctx, &v1::GetJobRequest::METHOD)?;
+    }
     let name = record.name.clone();
     let invalid =
         |why: &str| Fault::new(ErrorReason::ArchiveInvalid, format!("the archive has a bad record {name:.128}: {why}"));
@@ -135,6 +140,8 @@ fn admit_record(ctx: &Context, mut record: v1::ArchiveRecord) -> Result<Archived
             value.0 = ctx.root_key.encrypt_secret(identity, random::<NONCE_BYTES>()?, &value.0).into();
         }
         Archived::Entry(_, entry) => entry.expire_time = entry.expire_time.map(|time| offset.to_shard(time)),
+        Archived::Job(_, job) => job.expire_time = job.expire_time.map(|time| offset.to_shard(time)),
+        Archived::Stream(_, stream) => stream.update_time = offset.to_shard(stream.update_time),
         Archived::Item(_, item) => {
             item.due = item.due.map(|time| offset.to_shard(time));
             item.expires = item.expires.map(|time| offset.to_shard(time));
@@ -164,6 +171,10 @@ fn check_limits(ctx: &Context, record: &mut v1::ArchiveRecord) -> Result<(), Fau
             admission::configure(ctx.room, record.name.parse()?, Configure::Create, queue.settings.clone()).map(drop)
         }
         Some(Kind::Item(item)) => {
+            if item.content.as_ref().is_some_and(|content| content.keep_result.is_some()) {
+                // An older replica could not decode the field.
+                handler::check_level(ctx, &v1::GetJobRequest::METHOD)?;
+            }
             let send = v1::SendItemsRequest { items: item.content.iter().cloned().collect(), ..Default::default() };
             admission::send_items(ctx.room, record.name.parse()?, item.sender.parse()?, send, || {
                 ctx.leading.time.stamp()
@@ -186,6 +197,22 @@ fn check_limits(ctx: &Context, record: &mut v1::ArchiveRecord) -> Result<(), Fau
             files::requests::declared_sha256(&file.sha256)?;
             files::requests::attributes(file.content_type, file.metadata).map(drop)
         }
+        Some(Kind::Job(job)) => {
+            job.keep_result.map(|time| output::keep_ms("keep_result", time)).transpose()?;
+            jobs::encode("progress", MAX_PROGRESS_BYTES, job.progress.as_ref())?;
+            check_size("error", MAX_REASON_BYTES, job.error.len())
+        }
+        Some(Kind::JobResult(archived)) => {
+            jobs::encode("result", MAX_RESULT_BYTES, archived.result.as_ref())?;
+            check_size("step", MAX_STEP_NAME_BYTES, archived.step.len())
+        }
+        Some(Kind::Stream(stream)) => {
+            stream.ttl.map(|time| output::keep_ms("ttl", time)).transpose()?;
+            check_size("content_type", MAX_CONTENT_TYPE_BYTES, stream.content_type.len())?;
+            check_size("error", MAX_REASON_BYTES, stream.error.len())
+        }
+        // An export joins appends.
+        Some(Kind::StreamData(data)) => check_size("stream_data", 2 * MAX_APPEND_BYTES, data.len()),
         Some(Kind::Secret(secret)) => check_size("value", MAX_SECRET_BYTES, secret.value.len()),
         Some(Kind::Document(_) | Kind::Update(_) | Kind::Content(_)) | None => Ok(()),
     }

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use conclave_proto::internal::v1::bundle_service_server::BundleServiceServer;
 use conclave_proto::internal::v1::consumer_service_server::ConsumerServiceServer;
 use conclave_proto::internal::v1::directory_service_server::DirectoryServiceServer;
+use conclave_proto::internal::v1::host_pool_service_server::HostPoolServiceServer;
 use conclave_proto::internal::v1::room_key_lookup_service_server::RoomKeyLookupServiceServer;
 use conclave_proto::methods::{Call, Kind};
 use conclave_proto::received::session_service_server::SessionServiceServer;
@@ -35,6 +36,7 @@ pub fn add_services(routes: Routes, serving: Arc<Serving>) -> Routes {
     let sessions = SessionServiceServer::new(api.clone()).max_decoding_message_size(MAX_FRAME_BYTES + ENVELOPE_BYTES);
     add_public_services(routes, &api)
         .add_service(BundleServiceServer::new(Bundles::new(api.clone(), MAX_UNARY_CALLS)))
+        .add_service(Shed::new(HostPoolServiceServer::new(api.clone()), MAX_UNARY_CALLS))
         .add_service(Shed::new(consumers, MAX_UNARY_CALLS))
         .add_service(Shed::new(DirectoryServiceServer::new(api.clone()), MAX_UNARY_CALLS))
         .add_service(Shed::new(RoomKeyLookupServiceServer::new(api), MAX_UNARY_CALLS))

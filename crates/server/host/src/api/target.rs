@@ -2,8 +2,11 @@
 
 use conclave_proto::resource::{
     DocumentResource, EntryPath, FileResource, ParticipantPath, QueuePath, RoomKeyPath, RoomPath, SecretPath,
+    parse_job, parse_stream,
 };
-use conclave_types::{DocumentPath, EntryKey, FilePath, ParticipantName, QueueName, RoomKeyNumber, RoomName};
+use conclave_types::{
+    DocumentPath, EntryKey, FilePath, JobId, ParticipantName, QueueName, RoomKeyNumber, RoomName, StreamPath,
+};
 
 use crate::faults::Fault;
 use crate::scope::Resource;
@@ -99,5 +102,25 @@ impl Target for ParticipantName {
     fn parse(name: &str) -> Result<(RoomName, Self), Fault> {
         let ParticipantPath { room, participant } = name.parse()?;
         Ok((room, participant))
+    }
+}
+
+impl Target for StreamPath {
+    fn parse(name: &str) -> Result<(RoomName, Self), Fault> {
+        Ok(parse_stream(name)?)
+    }
+
+    fn resource(&self) -> Resource<'_> {
+        Resource::Stream(self)
+    }
+}
+
+impl Target for JobId {
+    fn parse(name: &str) -> Result<(RoomName, Self), Fault> {
+        Ok(parse_job(name)?)
+    }
+
+    fn resource(&self) -> Resource<'_> {
+        Resource::Queue(&self.queue)
     }
 }

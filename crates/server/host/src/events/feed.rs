@@ -25,6 +25,7 @@ mod document;
 pub mod element;
 mod ephemeral;
 mod messages;
+mod output;
 mod participants;
 pub mod place;
 mod room;
@@ -35,7 +36,7 @@ mod turns;
 use std::sync::Arc;
 
 use conclave_proto::v1;
-use conclave_types::{Clocks, DocumentPath, KeyPrefix, KeySelector, Revision};
+use conclave_types::{Clocks, DocumentPath, JobId, KeyPrefix, KeySelector, Revision};
 use tokio::sync::Notify;
 
 use crate::faults::Fault;
@@ -46,6 +47,7 @@ use crate::state::reads::commit_time_if_expiry_due;
 use crate::wall_times::convert_events;
 
 pub use element::{Element, ElementBody};
+pub use output::{Follow, IfMissing};
 pub use place::SubscriptionContext;
 pub use room::Topics;
 pub use state::publish_progress_event;
@@ -69,6 +71,8 @@ pub enum Subject {
     },
     /// Deliveries of a queue, for one of its consumers.
     Deliveries(Consume),
+    Stream(Follow),
+    Job(JobId),
     /// Changes of the files under a prefix.
     Files {
         prefix: KeyPrefix,
@@ -96,6 +100,7 @@ enum Kind {
     Document(Box<document::DocumentFeed>),
     Deliveries(Deliveries),
     State(Box<state::StateFeed>),
+    Output(Box<output::OutputFeed>),
 }
 
 /// Opens a feed, which reads one subscription's events after revision `after`. The feed notifies `wake` whenever
@@ -157,6 +162,14 @@ pub async fn open_with_shared_document_permits(
             commit_time_if_expiry_due(at.room_on_leader()).await?;
             Kind::State(Box::new(state::StateFeed::open(at, selector, wants_progress, after, wake)))
         }
+        Subject::Stream(follow) => {
+            at.check_room_had_revision(after).await?;
+            Kind::Output(Box::new(output::OutputFeed::of_stream(at, follow, after, &wake)?))
+        }
+        Subject::Job(id) => {
+            at.check_room_has_reached_revision(Revision(0)).await?;
+            Kind::Output(Box::new(output::OutputFeed::of_job(at, id, &wake)?))
+        }
         Subject::Deliveries(asked) => {
             scope::check_may_receive_from_queue(&at.claims, &asked.queue)?;
             at.check_room_has_reached_revision(Revision(0)).await?;
@@ -177,7 +190,7 @@ impl Feed {
             Kind::Room(feed) => feed.position_at_end(),
             Kind::Participants(feed) => feed.position_at_end(),
             Kind::Document(feed) => feed.position_at_end(),
-            Kind::Messages(_) | Kind::Ephemeral(_) | Kind::Deliveries(_) | Kind::State(_) => None,
+            Kind::Messages(_) | Kind::Ephemeral(_) | Kind::Deliveries(_) | Kind::State(_) | Kind::Output(_) => None,
         }
     }
 
@@ -203,6 +216,7 @@ impl Feed {
             // subscription would delay the session's replies until it has sent its events. Replies need not wait for
             // deliveries, because deliveries are not part of the room's history.
             Kind::Deliveries(feed) => return feed.next(),
+            Kind::Output(feed) => return feed.next(),
         }?;
         self.live |= matches!(&next, Some(Element { body: ElementBody::Live(_), .. }));
         Ok(next)
@@ -223,6 +237,7 @@ impl Feed {
             Kind::Participants(feed) => feed.is_pending(),
             Kind::Document(feed) => feed.is_pending(),
             Kind::State(feed) => feed.is_pending(),
+            Kind::Output(feed) => feed.is_pending(),
             Kind::Deliveries(feed) => feed.is_pending(),
         }
     }
@@ -237,8 +252,14 @@ impl Feed {
             | Kind::Ephemeral(_)
             | Kind::Participants(_)
             | Kind::Deliveries(_)
-            | Kind::State(_) => false,
+            | Kind::State(_)
+            | Kind::Output(_) => false,
         }
+    }
+
+    /// True if the stream or job has ended, and the subscriber has been told.
+    pub fn is_finished(&self) -> bool {
+        matches!(&self.kind, Kind::Output(feed) if feed.is_finished())
     }
 
     pub fn into_deliveries(self) -> Option<Deliveries> {

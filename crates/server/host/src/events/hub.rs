@@ -32,9 +32,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use conclave_admission::MIN_CHARGED_BATCHES;
 use conclave_proto::events::EncodedEvent;
-use conclave_types::{DocumentNumber, DocumentPath, EntryKey, Revision, RoomUid, SessionId};
+use conclave_types::{DocumentNumber, DocumentPath, EntryKey, JobId, Revision, RoomUid, SessionId, StreamPath};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::files::FileSubject;
 
@@ -57,6 +58,18 @@ pub enum Channel {
     Document(DocumentNumber),
     /// Changes of all state entries of the room.
     State,
+    /// One stream or job, by the hash of its name. It has no events: its listeners are only woken.
+    Output(u64),
+}
+
+impl Channel {
+    pub fn of_stream(path: &StreamPath) -> Channel {
+        Channel::Output(xxh3_64_with_seed(path.as_bytes(), 0))
+    }
+
+    pub fn of_job(job: &JobId) -> Channel {
+        Channel::Output(xxh3_64_with_seed(job.queue.as_bytes(), job.item))
+    }
 }
 
 /// The part of a room that an event is about. Listeners that watch only some parts filter events by this value.
@@ -255,6 +268,12 @@ impl Hub {
         self.channels.read().is_empty()
     }
 
+    pub fn wake(&self, room: RoomUid, channel: Channel) {
+        if let Some(state) = self.channels.read().get(&(room, channel)) {
+            wake::idle(&state.members.read());
+        }
+    }
+
     /// Notifies all listeners of a room that it was deleted.
     pub fn end_room(&self, room: RoomUid) {
         let channels = self.channels.read();
@@ -336,6 +355,11 @@ impl ListenerHandle {
     /// True if new events may be available. Takes no lock.
     pub fn is_pending(&self) -> bool {
         self.member.pending.load(Ordering::Acquire)
+    }
+
+    /// Returns whether the listener was woken since the last call. For channels without events.
+    pub fn take_wake_up(&self) -> bool {
+        self.member.pending.swap(false, Ordering::SeqCst)
     }
 
     /// Returns the number of events in the channel's life, if the listener has read them all.

@@ -12,7 +12,7 @@ use conclave_room::operation::{
 use conclave_room::{Configure, Operation, Overflow, QueueState, Receiver, SettingsPatch};
 use conclave_room_wire::items::item_options;
 use conclave_types::limits::{
-    LEASE_RANGE_MS, MAX_BACKOFF_MS, MAX_BATCH_ITEMS, MAX_DEDUPLICATION_WINDOW_MS, MAX_IN_FLIGHT_RANGE,
+    DEFAULT_WINDOW, LEASE_RANGE_MS, MAX_BACKOFF_MS, MAX_BATCH_ITEMS, MAX_DEDUPLICATION_WINDOW_MS, MAX_IN_FLIGHT_RANGE,
     MAX_ITEM_TIME_MS, MAX_MAX_ATTEMPTS, MAX_MAX_ITEMS, MAX_PURGE_ITEMS, MAX_QUEUE_BYTES, MAX_REASON_BYTES,
     MAX_RECEIVE_WAIT_MS,
 };
@@ -20,12 +20,10 @@ use conclave_types::{DeliveryId, NameError, ParticipantName, QueueName, RoomUid,
 use prost_types::Duration as AskedDuration;
 
 use crate::faults::Fault;
-use crate::fields::{check_batch_size, milliseconds};
+use crate::fields::{check_batch_size, is_json, milliseconds};
 use crate::queues::consume::{ClientStreamIdentity, Consume, MAX_WINDOW};
 use crate::queues::receive::Receive;
 
-/// Default number of unacknowledged deliveries that a consumer may hold.
-const DEFAULT_WINDOW: u32 = 64;
 /// Maximum nesting depth of an item's JSON body. Many JSON parsers recurse once per level, so a deeper body could
 /// overflow a consumer's stack.
 const MAX_JSON_DEPTH: usize = 128;
@@ -52,8 +50,7 @@ pub fn send_items(
 /// Checks that a body with a JSON content type is exactly one JSON value within the depth limit. The parsed value is
 /// discarded.
 fn json(item: &v1::NewItem, index: usize) -> Result<(), Fault> {
-    let kind = item.content_type.split(';').next().unwrap_or_default().trim();
-    if !kind.eq_ignore_ascii_case("application/json") && !kind.to_ascii_lowercase().ends_with("+json") {
+    if !is_json(&item.content_type) {
         return Ok(());
     }
     let refused = |why: String| {

@@ -51,7 +51,7 @@ const ELEMENTS: usize = 2;
 const TURN_ITEMS: u32 = 64;
 /// Limits on one batch of resent deliveries, as (deliveries, bytes). A new stream starts by resending the deliveries
 /// that its consumer already holds.
-const HELD_PAGE: (usize, usize) = (128, 512 << 10);
+pub const HELD_PAGE: (usize, usize) = (128, 512 << 10);
 
 /// Parameters of a delivery stream.
 #[derive(Debug, Clone, PartialEq, Eq)]

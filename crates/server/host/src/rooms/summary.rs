@@ -7,7 +7,7 @@ use conclave_auth::Claims;
 use conclave_proto::time::timestamp;
 use conclave_proto::v1;
 use conclave_proto::v1::queue_problem::Kind;
-use conclave_room::read::{self, QueueOverview, RoomSize};
+use conclave_room::read::{self, QueueOverview};
 use conclave_room::{Overflow, QueueState, RoomRecord};
 use conclave_types::{QueueName, RoomUid};
 
@@ -23,9 +23,8 @@ pub async fn summarize(shard: &Shard, claims: &Claims, record: &RoomRecord) -> R
     let (tables, shard_id, room, now) = (shard.snapshot_tables(), shard.id(), record.uid, leading.time.stamp());
     let overview =
         shard.workers().request(move || read::room_overview(&tables, shard_id, room, now)).await?.map_err(broken)?;
-    let RoomSize { state_bytes, queue_bytes, message_bytes, document_bytes, file_bytes, secret_bytes } = overview.size;
     Ok(v1::RoomSummary {
-        stored_bytes: state_bytes + queue_bytes + message_bytes + document_bytes + file_bytes + secret_bytes,
+        stored_bytes: overview.size.total(),
         queue_count: overview.queues.len() as u64,
         document_count: overview.documents,
         entry_count: overview.entries,

@@ -20,7 +20,8 @@ use crate::calls::Calls;
 use crate::documents::awareness::Awareness;
 use crate::documents::paths::Documents;
 use crate::events::changes;
-use crate::events::hub::Hub;
+use crate::events::hub::{Channel, Hub};
+use crate::pools::feed::PoolFeed;
 use crate::presence::Presence;
 use crate::queues::consumers::Consumers;
 use crate::queues::counts::ReceiverCounts;
@@ -58,6 +59,7 @@ pub struct LeaderState {
     pub delivery_streams: AtomicU64,
     pub streams: Streams,
     pub hub: Hub,
+    pub pools: PoolFeed,
     pub presence: Presence,
     pub calls: Arc<Calls>,
     pub awareness: Awareness,
@@ -96,6 +98,7 @@ impl LeaderState {
             delivery_streams: AtomicU64::new(0),
             streams: Streams::default(),
             hub: Hub::default(),
+            pools: PoolFeed::default(),
             presence: Presence::new(time.clone()).reporting_to(calls.clone()),
             calls,
             awareness: Awareness::new(time),
@@ -126,6 +129,7 @@ impl LeaderState {
     /// runs on the thread that applies entries and must be quick. It therefore only wakes other tasks, which do the
     /// actual work.
     pub fn run(&self, effects: Vec<Effect>) {
+        self.pools.note(&effects);
         let mut changed = Vec::new();
         for effect in effects {
             match effect {
@@ -144,6 +148,8 @@ impl LeaderState {
                     changed.push(change);
                 }
                 Effect::SessionAttached { session, attachment, .. } => self.streams.supersede(session, attachment),
+                Effect::StreamChanged { room, path } => self.hub.wake(room, Channel::of_stream(&path)),
+                Effect::JobChanged { room, job } => self.hub.wake(room, Channel::of_job(&job)),
                 Effect::OutboxReady => self.presence.outbox.ready.notify_waiters(),
                 Effect::RoomDeleted { room } => {
                     self.streams.end_room(room);

@@ -55,6 +55,9 @@ impl ConditionOrWritePath {
             commit_write::Kind::FinishUpload(_) => "finish_upload",
             commit_write::Kind::MoveFile(_) => "move_file",
             commit_write::Kind::DeleteFile(_) => "delete_file",
+            commit_write::Kind::AppendToStream(_) => "append_to_stream",
+            commit_write::Kind::CloseStream(_) => "close_stream",
+            commit_write::Kind::UpdateJob(_) => "update_job",
         });
         ConditionOrWritePath { list: "writes", index, kind }
     }

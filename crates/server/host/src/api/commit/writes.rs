@@ -33,8 +33,8 @@ impl AdmittedWrite {
 
 pub(super) async fn admit(ctx: &Context, asked: v1::CommitWrite) -> Result<AdmittedWrite, Fault> {
     let rule = "must set put_entry, add_to_entry, delete_entry, send_items, ack_deliveries, nack_deliveries, \
-                post_message, push_update, put_file, finish_upload, move_file or delete_file: make other writes \
-                in calls of their own";
+                post_message, push_update, put_file, finish_upload, move_file, delete_file, append_to_stream, \
+                close_stream or update_job: make other writes in calls of their own";
     match asked.kind.ok_or_else(|| Fault::field_invalid("kind", rule))? {
         Kind::PutEntry(v1::PutEntryRequest { return_previous: true, .. })
         | Kind::AddToEntry(v1::AddToEntryRequest { return_previous: true, .. })
@@ -53,6 +53,9 @@ pub(super) async fn admit(ctx: &Context, asked: v1::CommitWrite) -> Result<Admit
         Kind::FinishUpload(request) => operation(ctx, request, "name").await,
         Kind::MoveFile(request) => operation(ctx, request, "name").await,
         Kind::DeleteFile(request) => operation(ctx, request, "name").await,
+        Kind::AppendToStream(request) => operation(ctx, request, "name").await,
+        Kind::CloseStream(request) => operation(ctx, request, "name").await,
+        Kind::UpdateJob(request) => operation(ctx, request, "name").await,
         Kind::PushUpdate(request) => {
             let path = resolve_and_authorize_write(ctx, &request, "name")?;
             let (create, update, author) = (request.create, request.update, ctx.claims.participant.clone());

@@ -19,7 +19,7 @@ use crate::api::context::{Context, Frame};
 use crate::api::handler::{self, Admitted, Handler, write};
 use crate::api::queues;
 use crate::api::target::{Room, Target};
-use crate::events::feed::{Subject, Topics};
+use crate::events::feed::{Follow, IfMissing, Subject, Topics};
 use crate::faults::Fault;
 use crate::queues::admission;
 use crate::queues::consume::MAX_WINDOW;
@@ -135,6 +135,15 @@ impl Session {
                 vector: documents::vector(&request.state_vector)?,
                 create: request.create.unwrap_or(true),
             },
+            SubscribedResource::Stream(_, path) => {
+                handler::authorize(&self.ctx, &v1::FollowStreamRequest::METHOD, &path)?;
+                let if_missing = IfMissing::of(&request.job, request.wait)?;
+                Subject::Stream(Follow { path, offset: request.offset, if_missing })
+            }
+            SubscribedResource::Job(_, id) => {
+                handler::authorize(&self.ctx, &v1::WatchJobRequest::METHOD, &id)?;
+                Subject::Job(id)
+            }
             SubscribedResource::Queue(_, queue) => {
                 let create = request.create.unwrap_or(true);
                 // Build the name of a consumer whose client gave none. The name contains the subscription number, which

@@ -48,6 +48,7 @@ pub fn pull(
                         let mark = if marks == Marks::Sent { mark_after(&element, &feed) } else { None };
                         return Some((Ok(element), Some((feed, place, mark))));
                     }
+                    Ok(None) if feed.is_finished() => return None,
                     Ok(None) => tokio::select! {
                         () = leading.ended.cancelled() => {}
                         () = wake.notified() => {}

@@ -1,0 +1,127 @@
+//! Handlers of `JobService`.
+
+use conclave_proto::v1;
+use conclave_room::operation::{CancelJob, UpdateJob};
+use conclave_room::{CancelResult, Outcome};
+use conclave_types::job::{MAX_PROGRESS_BYTES, MAX_RESULT_BYTES, MAX_STEP_NAME_BYTES};
+use conclave_types::{JobAttempt, JobId, QueueName};
+
+use super::context::Context;
+use super::handler::{Admission, Handler, Opening, StreamHandler, read, write};
+use crate::events::feed::Subject;
+use crate::faults::Fault;
+use crate::fields;
+use crate::files::requests::check_size;
+use crate::jobs::{Jobs, encode};
+use crate::page::Page;
+use crate::shard::broken;
+
+impl Handler for v1::GetJobRequest {
+    type Target = JobId;
+
+    async fn admit(self, ctx: &Context, id: JobId) -> Admission<Self> {
+        read(ctx, |ctx| async move {
+            let (tables, revision) = &ctx.linearizable_snapshot().await?;
+            let job = Jobs { tables, shard: ctx.shard.id(), room: ctx.room }.get(&ctx.claims, &id)?;
+            Ok(v1::GetJobResponse { job: Some(job), revision: revision.0 })
+        })
+    }
+}
+
+impl StreamHandler for v1::WatchJobRequest {
+    type Target = JobId;
+
+    fn admit(self, _: &Context, id: JobId, _: String) -> Result<Opening, Fault> {
+        Ok(Opening::of(Subject::Job(id), 0))
+    }
+}
+
+impl Handler for v1::ListJobsRequest {
+    type Target = QueueName;
+
+    async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
+        let size = fields::page_size(self.page_size)?;
+        let item = if self.page_token.is_empty() { Ok(0) } else { self.page_token.parse() };
+        let item = item.map_err(|_| Fault::field_invalid("page_token", "must be one that a list returned"))?;
+        read(ctx, |ctx| async move {
+            let (tables, revision) = &ctx.linearizable_snapshot().await?;
+            let (shard, room, now) = (ctx.shard.id(), ctx.room, ctx.leading.time.stamp());
+            let found =
+                conclave_room::read::jobs(tables, shard, room, &JobId { queue, item }, size + 1).map_err(broken)?;
+            let (jobs, mut page, mut next_page_token) = (Jobs { tables, shard, room }, Page::new(size), String::new());
+            for (index, (id, job)) in found.into_iter().enumerate() {
+                if index == size || !(job.is_expired_at(now) || page.add(jobs.describe(&id, job)?)) {
+                    next_page_token = id.item.to_string();
+                    break;
+                }
+            }
+            Ok(v1::ListJobsResponse { jobs: page.resources, next_page_token, revision: revision.0 })
+        })
+    }
+}
+
+impl Handler for v1::CancelJobRequest {
+    type Target = JobId;
+
+    async fn admit(self, ctx: &Context, id: JobId) -> Admission<Self> {
+        write(cancellation(ctx, id), |_, outcome| match outcome {
+            Outcome::ItemsCancelled { results, revision } => {
+                Ok(v1::CancelJobResponse { cancelled: results == [CancelResult::Cancelled], revision: revision.0 })
+            }
+            other => Err(Self::fault(other)),
+        })
+    }
+}
+
+impl Handler for v1::DeleteJobRequest {
+    type Target = JobId;
+
+    async fn admit(self, ctx: &Context, id: JobId) -> Admission<Self> {
+        write(CancelJob { forget: true, ..cancellation(ctx, id) }, |_, outcome| match outcome {
+            Outcome::ItemsCancelled { revision, .. } => Ok(v1::DeleteJobResponse { revision: revision.0 }),
+            other => Err(Self::fault(other)),
+        })
+    }
+}
+
+impl Handler for v1::UpdateJobRequest {
+    type Target = JobId;
+
+    async fn admit(self, ctx: &Context, job: JobId) -> Admission<Self> {
+        check_size("step", MAX_STEP_NAME_BYTES, self.step.len())?;
+        if self.result.is_none() && (self.progress.is_none() || !self.step.is_empty()) {
+            return Err(Fault::field_invalid("result", "must be set, unless the request has only progress"));
+        }
+        let operation = UpdateJob {
+            room: ctx.room,
+            attempt: JobAttempt { job, number: self.attempt },
+            progress: encode("progress", MAX_PROGRESS_BYTES, self.progress.as_ref())?,
+            result: encode("result", MAX_RESULT_BYTES, self.result.as_ref())?,
+            step: self.step,
+        };
+        write(operation, |_, outcome| match outcome {
+            Outcome::RoomUpdated { revision } => Ok(v1::UpdateJobResponse { revision: revision.0 }),
+            other => Err(Self::fault(other)),
+        })
+    }
+}
+
+impl Handler for v1::GetJobStepRequest {
+    type Target = JobId;
+
+    async fn admit(self, ctx: &Context, id: JobId) -> Admission<Self> {
+        if !(1..=MAX_STEP_NAME_BYTES).contains(&self.step.len()) {
+            return Err(Fault::field_invalid("step", "must be 1 to 128 bytes"));
+        }
+        read(ctx, |ctx| async move {
+            let (tables, revision) = &ctx.linearizable_snapshot().await?;
+            let result = Jobs { tables, shard: ctx.shard.id(), room: ctx.room }.result(&id, &self.step)?;
+            Ok(v1::GetJobStepResponse { result, revision: revision.0 })
+        })
+    }
+}
+
+fn cancellation(ctx: &Context, job: JobId) -> CancelJob {
+    let if_sender = (!ctx.claims.may_send_to_queue(&job.queue)).then(|| ctx.claims.participant.clone());
+    CancelJob { room: ctx.room, job, if_sender, forget: false }
+}

@@ -1,0 +1,81 @@
+//! Implements `HostPoolService`, with which gateways serve `PoolService`.
+
+use conclave_auth::{AccessibleRooms, Claims};
+use conclave_proto::internal::v1::host_pool_service_server::HostPoolService;
+use conclave_proto::internal::v1::{DrawItemsRequest, DrawItemsResponse, SurveyPoolResponse};
+use conclave_proto::methods::Call;
+use conclave_proto::resource::parse_pool;
+use conclave_proto::v1::GetPoolRequest;
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::codegen::BoxStream;
+use tonic::{Request, Response, Status, Streaming};
+
+use super::calls::PublicApi;
+use crate::faults::Fault;
+use crate::pools::Selection;
+use crate::pools::draw::Draw;
+use crate::pools::seat::Seat;
+use crate::queues::admission;
+use crate::queues::consume::{ClientStreamIdentity, default_consumer_name};
+use crate::scope::{self, Resource};
+
+#[tonic::async_trait]
+impl HostPoolService for PublicApi {
+    type DrawItemsStream = BoxStream<DrawItemsResponse>;
+
+    async fn draw_items(
+        &self,
+        request: Request<Streaming<DrawItemsRequest>>,
+    ) -> Result<Response<Self::DrawItemsStream>, Status> {
+        let claims = self.serving.claims(request.metadata())?;
+        let name = self.serving.read_or_generate_stream_name(request.metadata())?;
+        let mut grants = request.into_inner();
+        let start = grants.message().await?.and_then(|first| first.start).unwrap_or_default();
+        let selection = select(&claims, &start, &start.rooms)?;
+        let stream = ClientStreamIdentity { name: name.clone(), is_resumed: true };
+        let unnamed = || default_consumer_name(&claims.participant, &name);
+        let asked = admission::consume(
+            selection.queue.clone(),
+            false,
+            &start.consumer,
+            start.window,
+            start.lease,
+            unnamed,
+            stream,
+        )?;
+        let (responses, body) = mpsc::channel(1);
+        let draw = Draw { seat: Seat::take(self.serving.pools.open(selection).await?), claims, asked, responses };
+        tokio::spawn(async move {
+            if let Err(fault) = draw.run(grants).await {
+                // The gateway may have gone.
+                let _ = draw.responses.try_send(Err(fault.into()));
+            }
+        });
+        Ok(Response::new(Box::pin(ReceiverStream::new(body))))
+    }
+
+    async fn survey_pool(&self, request: Request<GetPoolRequest>) -> Result<Response<SurveyPoolResponse>, Status> {
+        let claims = self.serving.claims(request.metadata())?;
+        let selection = select(&claims, request.get_ref(), &request.get_ref().rooms)?;
+        Ok(Response::new(self.serving.pools.open(selection).await?.survey().await?))
+    }
+}
+
+/// Checks the method's scope, and that the token covers every room of the pattern.
+fn select<R: Call>(claims: &Claims, request: &R, pattern: &str) -> Result<Selection, Fault> {
+    let queue = parse_pool(request.resource())?;
+    scope::check(claims, R::METHOD.scope, Resource::Queue(&queue))?;
+    let rooms = if pattern.is_empty() {
+        claims.rooms.clone()
+    } else {
+        let rule = "must be a room's name, or the start of names followed by *, such as chat-*";
+        let wanted: AccessibleRooms = pattern.parse().map_err(|_| Fault::field_invalid("rooms", rule))?;
+        claims.rooms.narrow(wanted).ok_or_else(|| {
+            let message =
+                format!("rooms is {pattern}, but the token covers only {}: narrow it, or leave it empty", claims.rooms);
+            Fault { message, ..Fault::scope_missing("a grant for these rooms") }.with("field", "rooms")
+        })?
+    };
+    Ok(Selection { project: claims.project.clone(), queue, rooms })
+}

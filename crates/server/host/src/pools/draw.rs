@@ -1,0 +1,174 @@
+//! Leases items for one worker, as its gateway grants them, and reports what the worker holds.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use conclave_auth::Claims;
+use conclave_proto::internal::v1::{DrawItemsRequest, DrawItemsResponse, DrawReport};
+use conclave_proto::v1::{ConsumePoolRequest, ConsumePoolResponse, PoolDelivery};
+use conclave_room::operation::LeaseItems;
+use conclave_room::{DeliveredItem, Receiver, read};
+use conclave_room_wire::items;
+use conclave_telemetry::trace;
+use conclave_types::limits::MAX_BATCH_ITEMS;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use prost::Message;
+use tokio::sync::mpsc;
+use tonic::{Status, Streaming};
+
+use super::feed::Room;
+use super::seat::{OFFER_TIME, Offer, Reservation, Seat};
+use super::suspects::Suspects;
+use crate::faults::{self, Fault};
+use crate::queues::consume::{Consume, HELD_PAGE, MAX_WINDOW};
+use crate::queues::receive::propose_lease;
+use crate::shard::broken;
+use crate::wall_times::convert_response;
+
+/// Size from which a response takes no further delivery.
+const RESPONSE_BYTES: usize = 512 << 10;
+/// Pause after a lease has failed, because the same room may be next again.
+const FAILURE_PAUSE: Duration = Duration::from_millis(20);
+
+pub struct Draw {
+    pub seat: Seat,
+    pub claims: Arc<Claims>,
+    pub asked: Consume,
+    pub responses: mpsc::Sender<Result<DrawItemsResponse, Status>>,
+}
+
+/// Deliveries that wait for the next response.
+#[derive(Default)]
+struct Unsent {
+    deliveries: Vec<PoolDelivery>,
+    bytes: usize,
+}
+
+impl Draw {
+    /// Ends when the gateway has gone, or this host leads no shard.
+    pub async fn run(&self, mut grants: Streaming<DrawItemsRequest>) -> Result<(), Fault> {
+        let (mut unsent, mut reported, mut ends_grant) = (Unsent::default(), None, false);
+        let mut suspects = Suspects::new(self.asked.queue.clone());
+        loop {
+            self.count_leases(&mut unsent, &mut suspects).await?;
+            let (held, offer) = (self.seat.count_held().ok_or_else(Fault::no_leader)? as u32, self.seat.offer());
+            let report = DrawReport {
+                held,
+                has_work: offer == Offer::Made,
+                ends_grant: false,
+                holds_suspect: suspects.is_any_held(),
+            };
+            if reported.replace(report) != Some(report) || ends_grant || unsent.bytes > 0 {
+                self.send(&mut unsent, Some(DrawReport { ends_grant, ..report })).await?;
+            }
+            ends_grant = tokio::select! {
+                biased;
+                request = grants.message() => {
+                    let Ok(Some(request)) = request else { return Ok(()) };
+                    self.use_grant(&request, &mut unsent, &mut suspects).await?;
+                    true
+                }
+                () = self.seat.wake.notified() => false,
+                () = tokio::time::sleep(OFFER_TIME), if offer == Offer::Deferred => false,
+            };
+        }
+    }
+
+    /// Sends nothing while it has reservations, because a gateway that does not read would keep them from others.
+    async fn use_grant(
+        &self,
+        request: &DrawItemsRequest,
+        unsent: &mut Unsent,
+        suspects: &mut Suspects,
+    ) -> Result<(), Fault> {
+        let reservations = self.seat.reserve(request.grant.min(MAX_BATCH_ITEMS as u32).into());
+        let leases: FuturesUnordered<_> = reservations.into_iter().map(|reserved| self.lease(reserved)).collect();
+        let mut leases: Vec<_> = leases.collect().await;
+        futures::future::join_all(
+            leases.iter_mut().map(|(room, leased)| suspects.sift(room, leased, request.allows_suspect)),
+        )
+        .await;
+        for (room, delivered) in leases {
+            self.add(unsent, &room, delivered).await?;
+        }
+        Ok(())
+    }
+
+    async fn lease(&self, mut reserved: Reservation<'_>) -> (Arc<Room>, Vec<DeliveredItem>) {
+        let (room, participant) = (reserved.room.clone(), self.claims.participant.clone());
+        let operation = LeaseItems {
+            room: room.uid,
+            queue: self.asked.queue.clone(),
+            create: false,
+            max_items: reserved.count as u32,
+            lease_ms: self.asked.lease_ms,
+            consumer: self.asked.consumer.clone(),
+            receiver: Receiver::Consumer { participant: participant.clone() },
+            again: false,
+            take: false,
+            window: MAX_WINDOW,
+        };
+        let Ok((delivered, _)) = propose_lease(&room.led.leading, participant, operation.into()).await else {
+            // The room is deleted, or has another leader, which sends what was leased.
+            tokio::time::sleep(FAILURE_PAUSE).await;
+            return (room, Vec::new());
+        };
+        reserved.was_in_vain = delivered.is_empty();
+        (room, delivered)
+    }
+
+    async fn count_leases(&self, unsent: &mut Unsent, suspects: &mut Suspects) -> Result<(), Fault> {
+        let Consume { queue, consumer, .. } = &self.asked;
+        for (room, must_resend) in self.seat.take_uncounted() {
+            let (shard, participant) = (&room.led.shard, &self.claims.participant);
+            let count = read::held_by(&shard.tables(), shard.id(), room.uid, queue, consumer).map_err(broken)?;
+            self.seat.set_count(room.uid, count);
+            let mut next = (must_resend && count > 0).then_some(0);
+            while let Some(after) = next {
+                let held = read::held(
+                    &shard.snapshot_tables(),
+                    shard.id(),
+                    room.uid,
+                    queue,
+                    participant,
+                    consumer,
+                    after,
+                    HELD_PAGE,
+                );
+                let held = held.map_err(broken)?;
+                next = held.last().map(|last| last.delivery.item);
+                suspects.note(&room, &held);
+                self.add(unsent, &room, held).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn add(&self, unsent: &mut Unsent, room: &Room, delivered: Vec<DeliveredItem>) -> Result<(), Fault> {
+        let (time, mut response) = (&room.led.leading.time, ConsumePoolResponse::default());
+        for item in delivered {
+            let delivery = items::delivery(item, time.stamp()).map_err(|why| faults::unreadable(&why))?;
+            trace::delivered(&delivery.headers);
+            response.deliveries.push(PoolDelivery {
+                room: room.name.to_string(),
+                room_uid: room.uid.to_string(),
+                room_id: if self.claims.may_read_rooms() { room.id.clone() } else { String::new() },
+                delivery: Some(delivery),
+            });
+        }
+        for delivery in convert_response::<ConsumePoolRequest>(time.offset(), response).deliveries {
+            unsent.bytes += delivery.encoded_len();
+            unsent.deliveries.push(delivery);
+            if unsent.bytes >= RESPONSE_BYTES {
+                self.send(unsent, None).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn send(&self, unsent: &mut Unsent, report: Option<DrawReport>) -> Result<(), Fault> {
+        let response = DrawItemsResponse { deliveries: std::mem::take(unsent).deliveries, report };
+        self.responses.send(Ok(response)).await.map_err(|_| Fault::draining())
+    }
+}

@@ -1,0 +1,193 @@
+//! Tells pools about the queues of one led shard: by one scan of the project's rooms, and then after each change.
+//!
+//! Changes are noted before the scan begins, so none is missed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use conclave_auth::AccessibleRooms;
+use conclave_room::{Change, ChangeKind, Effect, QueueView, RoomRecord, read};
+use conclave_types::{ProjectId, QueueName, RoomName, RoomUid};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use super::Led;
+use super::pool::Pool;
+use crate::faults::Fault;
+use crate::shard::broken;
+
+/// Number of rooms that are read before changes and other tasks get a turn.
+const SCAN_STEP: usize = 64;
+/// Number of remembered rooms at which all are forgotten.
+const MAX_KNOWN_ROOMS: usize = 1_024;
+
+#[derive(Default)]
+pub struct PoolFeed {
+    fed: Mutex<Fed>,
+    wake: Notify,
+}
+
+#[derive(Default)]
+struct Fed {
+    pools: BTreeMap<QueueName, BTreeMap<ProjectId, Vec<Arc<Pool>>>>,
+    unscanned: Vec<Arc<Pool>>,
+    changed: BTreeSet<(RoomUid, QueueName)>,
+}
+
+/// A room of a led shard.
+pub struct Room {
+    pub led: Arc<Led>,
+    pub uid: RoomUid,
+    pub project: ProjectId,
+    pub name: RoomName,
+    /// The application's id, from which the libraries have derived the name.
+    pub id: String,
+}
+
+impl PoolFeed {
+    pub fn note(&self, effects: &[Effect]) {
+        let Fed { pools, changed, .. } = &mut *self.fed.lock();
+        if pools.is_empty() {
+            return;
+        }
+        for effect in effects {
+            match effect {
+                Effect::QueueReady { room, queue }
+                | Effect::QueueDeleted { room, queue }
+                | Effect::Changed(Change { room, kind: ChangeKind::QueueChanged { queue, .. }, .. })
+                    if pools.contains_key(queue) =>
+                {
+                    changed.insert((*room, queue.clone()));
+                }
+                Effect::RoomDeleted { room } => changed.extend(pools.keys().map(|queue| (*room, queue.clone()))),
+                _ => {}
+            }
+        }
+        if !changed.is_empty() {
+            self.wake.notify_one();
+        }
+    }
+
+    pub fn read_again(&self, room: RoomUid, queue: &QueueName) {
+        self.fed.lock().changed.insert((room, queue.clone()));
+        self.wake.notify_one();
+    }
+}
+
+pub fn connect(led: &Arc<Led>, pool: &Arc<Pool>) {
+    pool.add_shard(led);
+    let mut fed = led.leading.pools.fed.lock();
+    let projects = fed.pools.entry(pool.selection.queue.clone()).or_default();
+    projects.entry(pool.selection.project.clone()).or_default().push(pool.clone());
+    fed.unscanned.push(pool.clone());
+    led.leading.pools.wake.notify_one();
+}
+
+pub fn disconnect(led: &Arc<Led>, pool: &Arc<Pool>) {
+    pool.remove_shard(led);
+    let mut fed = led.leading.pools.fed.lock();
+    fed.unscanned.retain(|other| !Arc::ptr_eq(other, pool));
+    let projects = fed.pools.entry(pool.selection.queue.clone()).or_default();
+    let siblings = projects.entry(pool.selection.project.clone()).or_default();
+    siblings.retain(|other| !Arc::ptr_eq(other, pool));
+    if siblings.is_empty() {
+        projects.remove(&pool.selection.project);
+    }
+    if projects.is_empty() {
+        fed.pools.remove(&pool.selection.queue);
+    }
+}
+
+pub async fn run(led: &Arc<Led>) {
+    let mut reader = Reader { led, known: BTreeMap::new() };
+    loop {
+        led.leading.pools.wake.notified().await;
+        let unscanned = std::mem::take(&mut led.leading.pools.fed.lock().unscanned);
+        for pool in unscanned {
+            match reader.scan(&pool).await {
+                Ok(()) => pool.mark_scanned(led),
+                // The error is logged. Without this shard, the pool's backlog cannot be read.
+                Err(_) => disconnect(led, &pool),
+            }
+        }
+        reader.pass_on_changes();
+    }
+}
+
+struct Reader<'a> {
+    led: &'a Arc<Led>,
+    known: BTreeMap<RoomUid, Arc<Room>>,
+}
+
+impl Reader<'_> {
+    async fn scan(&mut self, pool: &Pool) -> Result<(), Fault> {
+        let (shard, selection) = (&self.led.shard, &pool.selection);
+        let slots = match &selection.rooms {
+            AccessibleRooms::One(room) => vec![conclave_placement::slot(&selection.project, room)],
+            _ => shard.slots_of(&selection.project).await?,
+        };
+        let mut after = None;
+        loop {
+            let rooms =
+                read::list_rooms(&shard.snapshot_tables(), shard.id(), &selection.project, &slots, after, SCAN_STEP);
+            let rooms = rooms.map_err(broken)?;
+            after = rooms.get(SCAN_STEP - 1).map(|last| (last.uid.slot, last.name.clone()));
+            for record in rooms.into_iter().filter(|record| selection.rooms.include(record.name.as_str())) {
+                if let Some(view) = self.queue(record.uid, &selection.queue) {
+                    pool.update(&self.room(record), view);
+                }
+            }
+            self.pass_on_changes();
+            tokio::task::yield_now().await;
+            if after.is_none() {
+                return Ok(());
+            }
+        }
+    }
+
+    fn pass_on_changes(&mut self) {
+        let fed = &self.led.leading.pools.fed;
+        let changed = std::mem::take(&mut fed.lock().changed);
+        for (uid, queue) in changed {
+            let room = self.find(uid);
+            let pools: Vec<_> = match (fed.lock().pools.get(&queue), &room) {
+                (None, _) => continue,
+                (Some(projects), Some(room)) => projects.get(&room.project).cloned().unwrap_or_default(),
+                (Some(projects), None) => projects.values().flatten().cloned().collect(),
+            };
+            let found = room.filter(|_| !pools.is_empty()).and_then(|room| Some((room, self.queue(uid, &queue)?)));
+            for pool in pools {
+                match &found {
+                    Some((room, view)) if pool.selection.rooms.include(room.name.as_str()) => {
+                        pool.update(room, view.clone())
+                    }
+                    _ => pool.remove(self.led, uid),
+                }
+            }
+        }
+    }
+
+    /// Skips system rooms, whose names can change.
+    fn find(&mut self, uid: RoomUid) -> Option<Arc<Room>> {
+        if let Some(room) = self.known.get(&uid) {
+            return Some(room.clone());
+        }
+        let room = self.room(self.led.shard.room(uid).ok()?.filter(|record| !record.name.is_system())?);
+        if self.known.len() >= MAX_KNOWN_ROOMS {
+            self.known.clear();
+        }
+        Some(self.known.entry(uid).or_insert(room).clone())
+    }
+
+    fn room(&self, RoomRecord { uid, project, name, mut annotations, .. }: RoomRecord) -> Arc<Room> {
+        Arc::new(Room { led: self.led.clone(), uid, project, name, id: annotations.remove("id").unwrap_or_default() })
+    }
+
+    /// Returns a queue that has items. An unreadable one is logged and skipped, so that it stops no other room.
+    fn queue(&self, room: RoomUid, queue: &QueueName) -> Option<QueueView> {
+        let (tables, shard) = (self.led.shard.tables(), self.led.shard.id());
+        let view = read::queue(&tables, shard, room, queue).map_err(broken).ok()??;
+        let has_items = view.ready + view.leased + view.delayed + view.grouped > 0;
+        (has_items && read::revision(&tables, shard, room).map_err(broken).ok()?.is_some()).then_some(view)
+    }
+}

@@ -1,0 +1,171 @@
+//! One worker's place in a pool: what it holds, when it is offered work, and which rooms it gets.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use conclave_types::RoomUid;
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+use super::feed::Room;
+use super::pool::{Member, Pool, PoolState};
+
+/// Time for which an offer keeps an item from being offered to further workers. A full worker leaves it unanswered.
+pub const OFFER_TIME: Duration = Duration::from_millis(10);
+
+#[derive(Default)]
+pub(super) struct SeatState {
+    pub wake: Arc<Notify>,
+    pub held: BTreeMap<RoomUid, Held>,
+    /// The rooms of `held` that have changed.
+    uncounted: BTreeSet<RoomUid>,
+    offered: Option<Instant>,
+}
+
+#[derive(Default)]
+pub(super) struct Held {
+    count: u64,
+    /// True if the leases may be from an earlier stream or leader.
+    must_resend: bool,
+    /// The version at which the room gave this worker nothing, because of the leases that it holds.
+    refused_at: Option<u64>,
+}
+
+pub struct Seat {
+    pool: Arc<Pool>,
+    number: u64,
+    pub wake: Arc<Notify>,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Offer {
+    Made,
+    /// Other workers have been offered all that there is.
+    Deferred,
+    Nothing,
+}
+
+/// Items of one room that no other worker tries to lease meanwhile.
+pub struct Reservation<'a> {
+    seat: &'a Seat,
+    pub room: Arc<Room>,
+    pub count: u64,
+    version: u64,
+    /// Set it if the lease has brought nothing.
+    pub was_in_vain: bool,
+}
+
+impl SeatState {
+    pub fn note_change(&mut self, member: &Member, has_unknown_leases: bool) {
+        if has_unknown_leases {
+            self.held.entry(member.room.uid).or_default().must_resend = true;
+        }
+        let must_count = self.held.contains_key(&member.room.uid) && self.uncounted.insert(member.room.uid);
+        if must_count || (member.unreserved() > 0 && self.offered.is_none()) {
+            self.wake.notify_one();
+        }
+    }
+
+    fn may_take(&self, member: &Member) -> u64 {
+        let is_refused = self.held.get(&member.room.uid).is_some_and(|held| held.refused_at == Some(member.version));
+        if is_refused { 0 } else { member.unreserved() }
+    }
+}
+
+impl Seat {
+    pub fn take(pool: Arc<Pool>) -> Seat {
+        let mut state = pool.state.lock();
+        let mut seat = SeatState::default();
+        state.members.values().for_each(|member| seat.note_change(member, member.view.leased > 0));
+        state.counter += 1;
+        let (number, wake) = (state.counter, seat.wake.clone());
+        state.seats.insert(number, seat);
+        drop(state);
+        Seat { pool, number, wake }
+    }
+
+    /// Returns the rooms in which to count the worker's leases, each with whether to send them again.
+    pub fn take_uncounted(&self) -> Vec<(Arc<Room>, bool)> {
+        let PoolState { members, seats, .. } = &mut *self.pool.state.lock();
+        let SeatState { held, uncounted, .. } = seats.entry(self.number).or_default();
+        let check = |uid| Some((members.get(&uid)?.room.clone(), std::mem::take(&mut held.get_mut(&uid)?.must_resend)));
+        std::mem::take(uncounted).into_iter().filter_map(check).collect()
+    }
+
+    pub fn set_count(&self, room: RoomUid, count: u64) {
+        let mut state = self.pool.state.lock();
+        let held = &mut state.seats.entry(self.number).or_default().held;
+        match held.get_mut(&room) {
+            Some(held) if count > 0 || held.must_resend => held.count = count,
+            _ => drop(held.remove(&room)),
+        }
+    }
+
+    /// Returns `None` if this host leads no shard.
+    pub fn count_held(&self) -> Option<u64> {
+        let state = self.pool.state.lock();
+        let seat = state.seats.get(&self.number).filter(|_| !state.shards.is_empty())?;
+        Some(seat.held.values().map(|held| held.count).sum())
+    }
+
+    /// An offer stands until [`Self::reserve`]. One new item thus costs one offer, however many workers are idle.
+    pub fn offer(&self) -> Offer {
+        let PoolState { members, turns, seats, .. } = &mut *self.pool.state.lock();
+        let now = Instant::now();
+        let recent = seats.values().filter(|seat| seat.offered.is_some_and(|time| now < time + OFFER_TIME)).count();
+        let seat = seats.entry(self.number).or_default();
+        let counts = turns.iter().filter_map(|(room, _)| members.get(room)).map(|member| seat.may_take(member));
+        match counts.filter(|count| *count > 0).take(recent + 1).sum::<u64>() {
+            _ if seat.offered.is_some() => Offer::Made,
+            0 => Offer::Nothing,
+            items if items <= recent as u64 => Offer::Deferred,
+            _ => {
+                seat.offered = Some(now);
+                Offer::Made
+            }
+        }
+    }
+
+    /// Divides a grant among the rooms whose turn it is. A room with more items goes to the end.
+    pub fn reserve(&self, mut grant: u64) -> Vec<Reservation<'_>> {
+        let PoolState { members, turns, seats, .. } = &mut *self.pool.state.lock();
+        let (seat, mut reservations) = (seats.entry(self.number).or_default(), Vec::new());
+        seat.offered = None;
+        for rooms_left in (1..=turns.len() as u64).rev() {
+            let Some((uid, number)) = turns.pop_front_if(|_| grant > 0) else { break };
+            let Some(member) = members.get_mut(&uid).filter(|member| member.number == number) else { continue };
+            let count = seat.may_take(member).min(grant.div_ceil(rooms_left));
+            grant -= count;
+            member.reserved += count;
+            member.has_turn = member.unreserved() > 0;
+            turns.extend(member.has_turn.then_some((uid, number)));
+            if count > 0 {
+                let (room, version) = (member.room.clone(), member.version);
+                reservations.push(Reservation { seat: self, room, count, version, was_in_vain: false });
+            }
+        }
+        reservations
+    }
+}
+
+impl Drop for Seat {
+    fn drop(&mut self) {
+        self.pool.state.lock().seats.remove(&self.number);
+    }
+}
+
+impl Drop for Reservation<'_> {
+    fn drop(&mut self) {
+        let (pool, uid) = (&self.seat.pool, self.room.uid);
+        let mut state = pool.state.lock();
+        let Some(member) = state.members.get_mut(&uid) else { return };
+        // Until the feed has read the queue again, the items count as gone.
+        member.reserved = member.reserved.saturating_sub(self.count);
+        member.available = member.available.saturating_sub(self.count);
+        member.room.led.leading.pools.read_again(uid, &pool.selection.queue);
+        let seat = state.seats.entry(self.seat.number).or_default();
+        seat.held.entry(uid).or_default().refused_at = self.was_in_vain.then_some(self.version);
+        seat.uncounted.insert(uid);
+    }
+}
