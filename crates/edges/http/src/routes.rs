@@ -91,7 +91,7 @@ impl Route {
 
     /// True for a stream whose responses are deliveries, which must not be dropped.
     pub fn leases_items(&self) -> bool {
-        self.descriptor.name() == "ConsumeItems"
+        self.method.resume == Resume::AsConsumer
     }
 
     /// True for a stream that can continue after a revision.

@@ -42,19 +42,22 @@ pub fn open(core: &Arc<Core>, caller: Caller, method: &'static Method, headers: 
     let client = Client { parts, refuse: Some(refuse) };
     match method.kind {
         Kind::ServiceWatch => core.streams.spawn(Box::pin(watch(core.clone(), caller, method, headers, body, client))),
+        Kind::PoolStream => {
+            core.streams.spawn(Box::pin(crate::worker_pools::consume(core.clone(), caller, headers, body, client)))
+        }
         _ => core.streams.spawn(serve(core.clone(), caller, method, headers, body, client)),
     };
     Reply::Pending(PendingStream { refused, body: response_body })
 }
 
 /// The response to the client. Its headers are sent with the first message.
-struct Client {
-    parts: mpsc::Sender<Part>,
+pub struct Client {
+    pub parts: mpsc::Sender<Part>,
     refuse: Option<oneshot::Sender<Status>>,
 }
 
 impl Client {
-    async fn send(&mut self, message: impl Message) -> Result<(), Status> {
+    pub async fn send(&mut self, message: impl Message) -> Result<(), Status> {
         self.send_framed(framed(&message)).await
     }
 
@@ -63,7 +66,7 @@ impl Client {
         self.parts.send(Part::Data(message)).await.map_err(|_| client_gone())
     }
 
-    async fn end(self, status: Status) {
+    pub async fn end(self, status: Status) {
         // Sending fails only if the client has disconnected.
         let _ = match self.refuse {
             Some(refuse) => refuse.send(status).is_ok(),
@@ -174,6 +177,6 @@ async fn read_request(method: &Method, body: Body) -> Result<(String, ToolCall, 
     Ok((parent, ToolCall { toolkit, tool, provider, metadata, timeout, wait }, input.unwrap_or_default()))
 }
 
-fn client_gone() -> Status {
+pub fn client_gone() -> Status {
     Status::cancelled("the client has gone")
 }

@@ -176,7 +176,7 @@ async fn handle(core: Arc<Core>, authority: &Arc<Authority>, request: Request<Bo
     match method.kind {
         Kind::Session => return session::connect(&core, Some(authority.clone()), caller, &parts.headers, body).into(),
         Kind::Stream => return stream::open(&core, caller, method, &parts.headers, body),
-        Kind::Call | Kind::CallStream | Kind::ServiceWatch => {
+        Kind::Call | Kind::CallStream | Kind::ServiceWatch | Kind::PoolStream => {
             return crate::calls::open(&core, caller, method, parts.headers, body);
         }
         _ => {}
@@ -237,10 +237,15 @@ async fn dispatch(
             let page = list_rooms(call, request).await?;
             Ok(wire::answered(framed(&page)))
         }
+        Kind::Pool => Ok(wire::answered(framed(&Box::pin(crate::worker_pools::survey(call, request)).await?))),
         Kind::Limits => Ok(wire::answered(framed(&limits::told()))),
-        Kind::Session | Kind::Stream | Kind::Call | Kind::CallStream | Kind::ServiceWatch | Kind::Unspecified => {
-            Err(ApiError::unimplemented("a stream as a unary call").into())
-        }
+        Kind::Session
+        | Kind::Stream
+        | Kind::Call
+        | Kind::CallStream
+        | Kind::ServiceWatch
+        | Kind::PoolStream
+        | Kind::Unspecified => Err(ApiError::unimplemented("a stream as a unary call").into()),
     }
 }
 

@@ -47,6 +47,7 @@ mod testing;
 mod unary;
 mod websocket;
 mod wire;
+mod worker_pools;
 
 pub use files::FileObjects;
 pub use gateway::Gateway;

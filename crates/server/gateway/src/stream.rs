@@ -26,7 +26,7 @@ mod audience;
 mod element;
 mod forward;
 mod shared;
-mod upstream;
+pub mod upstream;
 mod watch_key;
 
 use std::sync::Arc;

@@ -38,12 +38,15 @@ pub fn adds_data(method: &Method, request: &[u8]) -> bool {
             | Write::AddToEntry(_)
             | Write::SendItems(_)
             | Write::PostMessage(_)
+            | Write::AppendToStream(_)
+            | Write::UpdateJob(_)
             | Write::PutFile(_) => true,
             Write::DeleteEntry(_)
             | Write::AckDeliveries(_)
             | Write::NackDeliveries(_)
             | Write::FinishUpload(_)
             | Write::MoveFile(_)
+            | Write::CloseStream(_)
             | Write::DeleteFile(_) => false,
         }),
         "ExecuteSql" => ExecuteSqlRequest::decode(request)

@@ -1,0 +1,124 @@
+//! Divides a worker's window among hosts. Only a host that has work gets a grant, and it returns the rest at once.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use conclave_proto::internal::v1::DrawReport;
+
+/// Bounds the items that a host has in memory for one worker.
+const MAX_GRANT: u32 = 64;
+
+pub struct Credit {
+    window: u32,
+    hosts: BTreeMap<Arc<str>, Share>,
+    grants: u64,
+}
+
+#[derive(Default)]
+struct Share {
+    is_heard: bool,
+    has_work: bool,
+    held: u32,
+    granted: u32,
+    holds_suspect: bool,
+    /// True if the last grant could bring a suspect, of which a worker has at most one.
+    allows_suspect: bool,
+    /// The host with the oldest grant is next.
+    last_grant: u64,
+}
+
+impl Credit {
+    pub fn new(window: u32) -> Credit {
+        Credit { window, hosts: BTreeMap::new(), grants: 0 }
+    }
+
+    pub fn set_hosts<'a>(&mut self, hosts: impl Iterator<Item = &'a Arc<str>>) {
+        self.hosts = hosts.map(|host| (host.clone(), self.hosts.remove(host).unwrap_or_default())).collect();
+    }
+
+    pub fn has_heard_all(&self) -> bool {
+        !self.hosts.is_empty() && self.hosts.values().all(|share| share.is_heard)
+    }
+
+    pub fn report(&mut self, host: &str, DrawReport { held, has_work, ends_grant, holds_suspect }: DrawReport) {
+        if let Some(share) = self.hosts.get_mut(host) {
+            let granted = if ends_grant { 0 } else { share.granted };
+            *share = Share { is_heard: true, has_work, held, granted, holds_suspect, ..*share };
+        }
+    }
+
+    /// Frees a host's share. The next leaders of its shards report their leases.
+    pub fn lose(&mut self, host: &str) {
+        self.report(host, DrawReport { ends_grant: true, ..Default::default() });
+    }
+
+    pub fn allows_suspect(&self, host: &str) -> bool {
+        self.hosts.get(host).is_some_and(|share| share.allows_suspect)
+    }
+
+    pub fn grant(&mut self) -> Vec<(Arc<str>, u32)> {
+        let mut free = self.window.saturating_sub(self.hosts.values().map(|share| share.held + share.granted).sum());
+        let mut allows_suspect =
+            !self.hosts.values().any(|share| share.holds_suspect || (share.allows_suspect && share.granted > 0));
+        let mut asking: Vec<_> =
+            self.hosts.iter_mut().filter(|(_, share)| share.has_work && share.granted == 0).collect();
+        asking.sort_by_key(|(_, share)| share.last_grant);
+        asking.truncate(free as usize);
+        let mut grants = Vec::new();
+        for (hosts_left, (host, share)) in (1..=asking.len() as u32).rev().zip(asking) {
+            self.grants += 1;
+            (share.granted, share.last_grant) = (free.div_ceil(hosts_left).min(MAX_GRANT), self.grants);
+            share.allows_suspect = std::mem::take(&mut allows_suspect);
+            free -= share.granted;
+            grants.push((host.clone(), share.granted));
+        }
+        grants
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn credit(window: u32) -> Credit {
+        let mut credit = Credit::new(window);
+        credit.set_hosts(["a".into(), "b".into(), "idle".into()].iter());
+        for host in ["a", "b"] {
+            credit.report(host, DrawReport { held: 0, has_work: true, ends_grant: false, holds_suspect: false });
+        }
+        credit
+    }
+
+    #[test]
+    fn one_host_at_a_time_may_bring_a_suspect() {
+        let mut credit = credit(10);
+        for (allowed, holds_suspect) in [([true, false], true), ([false, false], false), ([true, false], false)] {
+            credit.grant();
+            assert_eq!(["a", "b"].map(|host| credit.allows_suspect(host)), allowed);
+            credit.report("a", DrawReport { held: 1, has_work: true, ends_grant: true, holds_suspect });
+        }
+    }
+
+    #[test]
+    fn hosts_take_turns_with_a_window_of_one() {
+        let mut credit = credit(1);
+        for host in ["a", "b", "a", "b"] {
+            assert_eq!(credit.grant(), [(host.into(), 1)]);
+            credit.report(host, DrawReport { held: 1, has_work: true, ends_grant: true, holds_suspect: false });
+            assert_eq!(credit.grant(), []);
+            credit.report(host, DrawReport { held: 0, has_work: true, ends_grant: false, holds_suspect: false });
+        }
+    }
+
+    #[test]
+    fn credit_of_a_host_that_is_empty_or_lost_goes_to_one_with_work() {
+        let mut credit = credit(10);
+        assert_eq!(credit.grant(), [("a".into(), 5), ("b".into(), 5)]);
+        credit.report("a", DrawReport { held: 1, has_work: false, ends_grant: true, holds_suspect: false });
+        credit.report("b", DrawReport { held: 5, has_work: true, ends_grant: true, holds_suspect: false });
+        assert_eq!(credit.grant(), [("b".into(), 4)]);
+        credit.lose("b");
+        credit.report("a", DrawReport { held: 1, has_work: true, ends_grant: false, holds_suspect: false });
+        assert_eq!(credit.grant(), [("a".into(), 9)]);
+    }
+}
