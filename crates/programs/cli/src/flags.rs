@@ -16,6 +16,7 @@ mod duration;
 mod events;
 mod files;
 mod history;
+mod jobs;
 mod mail;
 mod mailboxes;
 mod memory;
@@ -41,6 +42,7 @@ mod secrets;
 pub mod services;
 mod sql;
 mod state;
+mod streams;
 mod sync;
 pub mod table;
 mod table_server;
@@ -63,6 +65,7 @@ pub use duration::{parse as parse_duration, written as written_duration};
 pub use events::{FollowArgs, StopConditionArgs};
 pub use files::{FileChoice, FileLimitsArgs, FilesCommand, Place, PutFilesArgs, SyncFilesArgs};
 pub use history::{HistoryCommand, ListEventsArgs};
+pub use jobs::{JobArgs, JobsCommand, PoolsCommand};
 pub use mail::MailFlags;
 pub use mailboxes::{MailboxArgs, MailboxesCommand, SendMailArgs};
 pub use memory::{ForgetArgs, IngestArgs, MemoryArgs, MemoryCommand};
@@ -93,6 +96,7 @@ pub use state::{
     AddToEntryArgs, AddToEntryOutputField, DeleteEntryArgs, EntryArgs, EntryOutputField, EntryWriteArgs, GetEntryArgs,
     KeySelectionArgs, ListEntriesArgs, PutEntryArgs, StateCommand, StateLimitsArgs, ValueSourceArgs, WriteOutputField,
 };
+pub use streams::{AppendArgs, ReadStreamArgs, StreamArgs, StreamsCommand};
 pub use sync::{DocumentArgs, RestoreTargetArgs, SyncCommand};
 pub use table::TableCommand;
 pub use table_server::{EngineFlags, TableServerFlags};
@@ -127,6 +131,14 @@ pub enum Command {
         client: ClientFlags,
         #[command(subcommand)]
         command: RoomsCommand,
+    },
+    /// Inspect the queues of one name in many rooms
+    #[command(alias = "pool")]
+    Pools {
+        #[command(flatten)]
+        client: ClientFlags,
+        #[command(subcommand)]
+        command: PoolsCommand,
     },
     /// Use a room's queues, messages, documents, state, participants, tools, secrets and keys
     Room {

@@ -76,6 +76,7 @@ async fn run(command: Command) -> Result<()> {
             let (node, engines) = config::load_table_server(&flags, &config::process_environment())?;
             roles::run_table_server(node, engines).await
         }
+        Command::Pools { client, command } => verbs::pools::run(&client, command).await,
         Command::Rooms { client, command } => verbs::run_rooms_command(&client, command).await,
         Command::Room { client, command } => verbs::run_room(&client, command).await,
         Command::Runs { client, command } => verbs::runs::run(&client, command).await,

@@ -7,6 +7,7 @@ pub mod model_usage;
 pub mod node;
 pub mod operator;
 pub mod parc;
+pub mod pools;
 pub mod projects;
 pub mod providers;
 pub mod recover;
@@ -32,6 +33,7 @@ mod events;
 mod failure;
 pub mod files;
 mod history;
+mod jobs;
 mod memory;
 mod messaging;
 mod notices;
@@ -45,6 +47,7 @@ mod secrets;
 mod service_records;
 mod sql;
 mod state;
+mod streams;
 mod table;
 mod tools;
 
@@ -64,6 +67,8 @@ pub async fn run_room(flags: &ClientFlags, command: RoomCommand) -> Result<()> {
     let output = flags.output;
     match command {
         RoomCommand::Queue { command } => queue::run(&flags.connect().await?, output, command).await,
+        RoomCommand::Jobs { command } => jobs::run(&flags.connect().await?, output, command).await,
+        RoomCommand::Streams { command } => streams::run(&flags.connect().await?, output, command).await,
         RoomCommand::Messaging { command } => messaging::run(&flags.connect().await?, output, command).await,
         RoomCommand::Sync { command } => documents::run(&flags.connect().await?, output, command).await,
         RoomCommand::State { command } => state::run(&flags.connect().await?, output, command).await,

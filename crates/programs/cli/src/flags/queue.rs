@@ -155,6 +155,9 @@ pub struct SendArgs {
     /// Time after which an unacknowledged item expires, 1ms to 8784h (366 days) [default: the queue's retention]
     #[arg(long, value_parser = duration::within(1..=MAX_ITEM_TIME_MS))]
     pub ttl: Option<Duration>,
+    /// Make each item a job for `conclave room jobs`, and keep its result for this time, 1s to 8784h
+    #[arg(long, value_name = "TIME", value_parser = duration::within(conclave_types::job::KEEP_RANGE_MS))]
+    pub keep_result: Option<Duration>,
     /// Group name, at most 128 bytes; items of one group are delivered one at a time
     #[arg(long, value_parser = text_parser_with_max_bytes(MAX_GROUP_BYTES))]
     pub group: Option<String>,

@@ -15,6 +15,18 @@ pub enum RoomCommand {
         #[command(subcommand)]
         command: QueueCommand,
     },
+    /// Follow and cancel the items that were sent with --keep-result
+    #[command(alias = "job")]
+    Jobs {
+        #[command(subcommand)]
+        command: super::JobsCommand,
+    },
+    /// Write and follow data that only grows, such as a model's answers
+    #[command(alias = "stream")]
+    Streams {
+        #[command(subcommand)]
+        command: super::StreamsCommand,
+    },
     /// Post and follow durable messages; send and receive ephemeral messages
     Messaging {
         #[command(subcommand)]

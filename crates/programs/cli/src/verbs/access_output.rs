@@ -63,6 +63,11 @@ pub fn optional(text: &str) -> Value {
     if text.is_empty() { Value::Null } else { json!(text) }
 }
 
+/// Shortens the name of an enum's value, such as `JOB_STATE_RUNNING`, to its last word.
+pub fn word(name: &str) -> String {
+    name.rsplit('_').next().unwrap_or_default().to_lowercase()
+}
+
 /// Returns the last segment of a resource name, which is the id that commands take.
 pub fn id(resource_name: &str) -> &str {
     resource_name.rsplit('/').next().unwrap_or_default()

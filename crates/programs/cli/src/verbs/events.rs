@@ -178,6 +178,9 @@ fn contents(kind: Kind) -> (&'static str, String, Value) {
             let fields = json!({"document": document, "source": source, "body": text, "encoding": encoding});
             ("document_awareness", summary, fields)
         }
+        // These are no events of a room, and have commands of their own.
+        Kind::StreamPiece(_) => ("stream_piece", String::new(), json!({})),
+        Kind::Job(job) => ("job", job.id, json!({})),
         Kind::QueueChange(v1::QueueChange { queue, ready_count, leased_count, deleted }) => {
             let summary = match deleted {
                 true => format!("{queue}  deleted"),

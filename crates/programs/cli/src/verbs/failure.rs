@@ -41,7 +41,13 @@ pub fn explain(error: &anyhow::Error) -> String {
 pub fn exit_status(error: &anyhow::Error) -> u8 {
     match reason_of(error) {
         Some(ErrorReason::ConditionFailed) => 3,
-        Some(ErrorReason::EntryNotFound | ErrorReason::SecretNotFound | ErrorReason::FileNotFound) => 4,
+        Some(
+            ErrorReason::EntryNotFound
+            | ErrorReason::SecretNotFound
+            | ErrorReason::FileNotFound
+            | ErrorReason::StreamNotFound
+            | ErrorReason::JobNotFound,
+        ) => 4,
         _ => 1,
     }
 }
@@ -102,6 +108,9 @@ fn remedy(reason: ErrorReason) -> Option<&'static str> {
         ErrorReason::CallTimeout => "check whether the tool did its work, and raise --timeout",
         ErrorReason::InviteUsed => "ask for a new invite",
         ErrorReason::RoomKeyLimit => "revoke keys with `conclave room keys revoke`",
+        ErrorReason::StreamNotFound => "look for the path in `conclave room streams list`",
+        ErrorReason::StreamClosed => "use another path, or first run `conclave room streams delete`",
+        ErrorReason::JobNotFound => "send the item with a long enough --keep-result",
         ErrorReason::SecretNotFound => "look for the name in `conclave room secrets list`",
         ErrorReason::SecretLimit => "delete secrets with `conclave room secrets delete`",
         ErrorReason::RoomNotFound => "create the room with `conclave rooms create`",

@@ -144,13 +144,18 @@ async fn list_rooms(client: &Client, parent: String, output: Output) -> Result<(
     rooms.sort_by_key(|room| Reverse(room.stored_bytes));
     let records = rooms.iter().map(|room| {
         let parts = [room.stored_bytes, room.state_bytes, room.queue_bytes, room.message_bytes];
-        let numbers =
-            parts.into_iter().chain([room.document_bytes, room.file_bytes, room.table_bytes, room.secret_bytes]);
+        let numbers = parts.into_iter().chain([
+            room.document_bytes,
+            room.file_bytes,
+            room.table_bytes,
+            room.secret_bytes,
+            room.stream_bytes,
+        ]);
         record(&[room.name.trim_start_matches("rooms/")], numbers)
     });
     access_output::list(
         output,
-        &["room", "stored_bytes", "state", "queues", "messages", "documents", "files", "tables", "secrets"],
+        &["room", "stored_bytes", "state", "queues", "messages", "documents", "files", "tables", "secrets", "streams"],
         records,
     )
 }

@@ -8,6 +8,7 @@ mod conditions;
 pub(in crate::verbs) mod decode;
 mod field;
 mod files;
+mod streams;
 mod writes;
 
 use anyhow::Result;

@@ -36,6 +36,9 @@ fn write_result_to_json(write: &v1::CommitWrite, result: &v1::WriteResult) -> Va
     if let Some(sum) = result.sum {
         fields["sum"] = json!(sum);
     }
+    if let Some(end) = result.end_offset {
+        fields["end_offset"] = json!(end);
+    }
     if let Some(deleted) = result.deleted {
         fields["deleted"] = json!(deleted);
     }
@@ -51,6 +54,7 @@ fn write_result_to_json(write: &v1::CommitWrite, result: &v1::WriteResult) -> Va
 fn summary(result: &v1::WriteResult) -> Option<String> {
     match result {
         v1::WriteResult { sum: Some(sum), .. } => Some(format!("sum {sum}")),
+        v1::WriteResult { end_offset: Some(end), .. } => Some(format!("ends at {end}")),
         v1::WriteResult { deleted: Some(true), .. } => Some("deleted".to_owned()),
         v1::WriteResult { deleted: Some(false), .. } => Some("was absent".to_owned()),
         v1::WriteResult { first_item: Some(item), duplicates, .. } => Some(match duplicates.len() {
@@ -76,6 +80,9 @@ fn kind_and_name(write: &v1::CommitWrite) -> (&'static str, Option<&str>) {
         Some(Kind::FinishUpload(finish)) => ("finish_upload", &finish.name),
         Some(Kind::MoveFile(moved)) => ("move_file", &moved.name),
         Some(Kind::DeleteFile(delete)) => ("delete_file", &delete.name),
+        Some(Kind::AppendToStream(append)) => ("append_to_stream", &append.name),
+        Some(Kind::CloseStream(close)) => ("close_stream", &close.name),
+        Some(Kind::UpdateJob(update)) => ("update_job", &update.name),
         None => return ("unknown", None),
     };
     (kind, Some(name.as_str()).filter(|name| !name.is_empty()))

@@ -48,6 +48,7 @@ fn items(send: SendArgs) -> Result<Vec<v1::NewItem>> {
         delay: send.delay.map(TryInto::try_into).transpose()?,
         deliver_time: send.at,
         time_to_live: send.ttl.map(TryInto::try_into).transpose()?,
+        keep_result: send.keep_result.map(TryInto::try_into).transpose()?,
         group: send.group.unwrap_or_default(),
         ..Default::default()
     };

@@ -81,6 +81,19 @@ fn example_in_help_has_every_kind_of_write() {
             ..Default::default()
         }),
         Write::SendItems(v1::SendItemsRequest { parent: "queues/reviews".into(), items, ..Default::default() }),
+        Write::AppendToStream(v1::AppendToStreamRequest {
+            name: "streams/answer".into(),
+            data: "Done.".into(),
+            writer: Some(v1::JobAttempt { job: "jobs-12".into(), attempt: 1 }),
+            ..Default::default()
+        }),
+        Write::CloseStream(v1::CloseStreamRequest { name: "streams/log".into(), ..Default::default() }),
+        Write::UpdateJob(v1::UpdateJobRequest {
+            name: "jobs/jobs-12".into(),
+            attempt: 1,
+            result: Some(v1::JobValue { data: "42".into(), content_type: "application/json".into() }),
+            ..Default::default()
+        }),
         Write::AckDeliveries(v1::AckDeliveriesRequest {
             parent: "queues/jobs".into(),
             deliveries: id(12, 1),
@@ -133,6 +146,7 @@ fn snake_case_names_and_quoted_numbers_are_accepted() {
     let item = json!({
         "body": "/wA=", "content_type": "image/png", "headers": {"my_header": "b"}, "priority": "9", "delay": "1.5s",
         "deliver_time": "2030-01-31T09:00:00Z", "time_to_live": "2h", "group": "g", "message_id": "m",
+        "keep_result": "1m",
     });
     let expected = v1::NewItem {
         body: vec![0xff, 0].into(),
@@ -144,6 +158,7 @@ fn snake_case_names_and_quoted_numbers_are_accepted() {
         time_to_live: seconds(7_200),
         group: "g".into(),
         message_id: "m".into(),
+        keep_result: seconds(60),
     };
     assert_eq!(parse_item(item), expected);
 }

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::conditions::entry_condition;
 use super::field::Field;
-use super::files;
+use super::{files, streams};
 use crate::verbs::payload::{self, Content};
 
 pub fn write(write: &Field<'_>) -> Result<v1::CommitWrite> {
@@ -25,6 +25,9 @@ pub fn write(write: &Field<'_>) -> Result<v1::CommitWrite> {
         ("finishUpload", files::finish_upload),
         ("moveFile", files::move_file),
         ("deleteFile", files::delete),
+        ("appendToStream", streams::append),
+        ("closeStream", streams::close),
+        ("updateJob", streams::update_job),
     ])?;
     Ok(v1::CommitWrite { kind: Some(kind) })
 }
@@ -73,7 +76,7 @@ fn send_items(send: &Field<'_>) -> Result<Kind> {
 }
 
 fn parse_new_item(item: &Field<'_>) -> Result<v1::NewItem> {
-    let [text, json, body, content_type, headers, priority, delay, deliver_time, time_to_live, group, message_id] =
+    let [text, json, body, content_type, headers, priority, delay, deliver_time, time_to_live, group, message_id, keep] =
         item.fields([
             "text",
             "json",
@@ -86,6 +89,7 @@ fn parse_new_item(item: &Field<'_>) -> Result<v1::NewItem> {
             "timeToLive",
             "group",
             "messageId",
+            "keepResult",
         ])?;
     let content = content(&text, &json, &body)?;
     Ok(v1::NewItem {
@@ -98,6 +102,7 @@ fn parse_new_item(item: &Field<'_>) -> Result<v1::NewItem> {
         time_to_live: time_to_live.parse_if_set(Field::duration)?,
         group: group.or_default()?,
         message_id: message_id.or_default()?,
+        keep_result: keep.parse_if_set(Field::duration)?,
     })
 }
 

@@ -30,6 +30,7 @@ fn dead() -> v1::DeadLetter {
 
 fn delivery() -> v1::Delivery {
     v1::Delivery {
+        keeps_result: false,
         id: Some(v1::DeliveryId { item: 12, attempt: 2 }),
         body: "{\"a\":\n1}".into(),
         content_type: "application/json".into(),
