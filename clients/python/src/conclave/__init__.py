@@ -9,21 +9,26 @@ from conclave.errors import (
     ConclaveError,
     ConditionFailed,
     HistoryGap,
+    JobCancelled,
+    JobFailed,
     LockLost,
     OutcomeUnknown,
     Reject,
     Retry,
     SignedOut,
+    StreamFailed,
 )
+from conclave.jobs import Job, JobHandle, JobStatus
 from conclave.lock import Lock
 from conclave.memory import Memory, Recalled
 from conclave.messages import Message
+from conclave.pool import Pool
 from conclave.queues import Queue
 from conclave.room import Room
 from conclave.state import Entry
+from conclave.streams import Piece, Stream
 from conclave.tokens import sign_token
 from conclave.transaction import Transaction
-from conclave.worker import Job
 
 __all__ = [
     "Client",
@@ -33,12 +38,18 @@ __all__ = [
     "Entry",
     "HistoryGap",
     "Job",
+    "JobCancelled",
+    "JobFailed",
+    "JobHandle",
+    "JobStatus",
     "Lock",
     "LockLost",
     "Memory",
     "Message",
     "OutcomeUnknown",
     "Payload",
+    "Piece",
+    "Pool",
     "Queue",
     "Recalled",
     "Reject",
@@ -47,6 +58,8 @@ __all__ = [
     "SignedOut",
     "SqlResult",
     "Statement",
+    "Stream",
+    "StreamFailed",
     "Transaction",
     "connect",
     "errors",

@@ -42,6 +42,8 @@ MAX_PAUSE_SECONDS = 1.0
 NEW_CLUSTER_SECONDS = 10.0
 
 _Rules = v1.MethodRules
+#: Resumable streams that have an end.
+_ENDING = (v1.FollowStreamRequest, v1.WatchJobRequest, v1.ConsumePoolRequest)
 _IN_DOUBT = (errors.Unreachable, errors.OutcomeUnknown, errors.Internal)
 
 
@@ -129,7 +131,7 @@ class Connection:
                         if rules.resume == _Rules.RESUME_AFTER_REVISION_WITHOUT_CREATE:
                             request.create = False
                         yield element
-                if not rules.resume:
+                if not rules.resume or isinstance(request, _ENDING):
                     return
                 raise _status.lost("the stream has ended")
             except errors.ConclaveError as error:

@@ -4,15 +4,19 @@ import asyncio
 import math
 import threading
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable, Iterator
 from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import dataclass
+from typing import TypeVar
 
 from conclave import _loops, errors, v1
 from conclave._connection import log
 from conclave._generated.raw import Raw
+from conclave._sources import Held, Place
 from conclave._values import duration
+
+E = TypeVar("E")
 
 MAX_BATCH_ITEMS = 128
 MIN_LEASE_SECONDS = 1.0
@@ -24,10 +28,19 @@ BLOCKED_SECONDS = 0.2
 
 @dataclass(slots=True, eq=False)
 class Lease:
+    place: Place
     delivery: v1.Delivery
     renew_time: float = 0
     #: Counted from the room's reply, so the lease has certainly ended by then.
     end_time: float = 0
+
+    @property
+    def key(self) -> tuple[str, int]:
+        return self.place.path, self.delivery.id.item
+
+    @property
+    def held(self) -> Held:
+        return self.place.path, self.delivery.id
 
     def prolong(self, seconds: float) -> None:
         now = time.monotonic()
@@ -36,7 +49,7 @@ class Lease:
 
 
 class Leases:
-    """The held deliveries of one queue. Calls `on_lost` for each lease that ends before it is removed.
+    """The held deliveries of one worker. Calls `on_lost` for each lease that ends before it is removed.
 
     `list_held` asks the room for all deliveries of the worker, including those that it has not read yet.
     """
@@ -47,9 +60,9 @@ class Leases:
         queue: str,
         seconds: float | None,
         on_lost: Callable[[Lease], None],
-        list_held: Callable[[], Awaitable[list[v1.DeliveryId]]],
+        list_held: Callable[[], Awaitable[list[Held]]],
     ) -> None:
-        self.by_item: dict[int, Lease] = {}
+        self.by_item: dict[tuple[str, int], Lease] = {}
         self._raw = raw
         self._queue = queue
         # Reading the queue's own setting would need another scope, but its deliveries show it.
@@ -61,9 +74,9 @@ class Leases:
         self._keeping: Future[None] | None = None
         self._switching = threading.Lock()
 
-    def add(self, delivery: v1.Delivery) -> Lease | None:
+    def add(self, place: Place, delivery: v1.Delivery) -> Lease | None:
         """Returns `None` for a delivery that a resumed stream repeats."""
-        item = delivery.id.item
+        item = place.path, delivery.id.item
         if earlier := self.by_item.get(item):
             if earlier.delivery.id.attempt >= delivery.id.attempt:
                 return None
@@ -71,7 +84,7 @@ class Leases:
         remaining = delivery.lease_remaining
         seconds = remaining.seconds + remaining.nanos / 1e9
         self._seconds = max(self._seconds, round(seconds))
-        lease = Lease(delivery)
+        lease = Lease(place, delivery)
         lease.prolong(seconds)
         with self._switching:
             self.by_item[item] = lease
@@ -81,7 +94,7 @@ class Leases:
         return lease
 
     def remove(self, lease: Lease) -> bool:
-        item = lease.delivery.id.item
+        item = lease.key
         return self.by_item.get(item) is lease and self.by_item.pop(item) is lease
 
     def lose(self, lease: Lease) -> None:
@@ -106,8 +119,8 @@ class Leases:
                     if lease.end_time < now:
                         self._report_loss(lease)
                 due = [lease for lease in leases if lease.renew_time < now]
-                for start in range(0, len(due), MAX_BATCH_ITEMS):
-                    renewals.create_task(self._renew(due[start : start + MAX_BATCH_ITEMS]))
+                for queue, batch in by_queue((lease.place.path, lease) for lease in due):
+                    renewals.create_task(self._renew(queue, batch))
                 if due and now > max(self._loop_seen + BLOCKED_SECONDS, next_search):
                     if not next_search:
                         log.warning("the event loop of %s is blocked, which delays its other tasks", self._queue)
@@ -117,20 +130,25 @@ class Leases:
 
     async def _renew_unread(self) -> None:
         with suppress(errors.ConclaveError):
-            unread = [Lease(v1.Delivery(id=id)) for id in await self._list_held() if id.item not in self.by_item]
-            for start in range(0, len(unread), MAX_BATCH_ITEMS):
-                await self._renew(unread[start : start + MAX_BATCH_ITEMS])
+            held = await self._list_held()
+            for queue, ids in by_queue((queue, id) for queue, id in held if (queue, id.item) not in self.by_item):
+                lease = duration(self._seconds)
+                await self._raw.extend_leases(v1.ExtendLeasesRequest(parent=queue, deliveries=ids, lease=lease))
 
-    async def _renew(self, leases: list[Lease]) -> None:
+    async def _renew(self, queue: str, leases: list[Lease]) -> None:
         seconds = self._seconds
         for lease in leases:
             lease.renew_time = math.inf
         ids = [lease.delivery.id for lease in leases]
-        request = v1.ExtendLeasesRequest(parent=self._queue, deliveries=ids, lease=duration(seconds))
+        request = v1.ExtendLeasesRequest(parent=queue, deliveries=ids, lease=duration(seconds))
         try:
             response = await self._raw.extend_leases(request)
+        except (errors.RoomNotFound, errors.QueueNotFound):
+            for lease in leases:
+                self._report_loss(lease)
+            return
         except errors.ConclaveError as error:
-            log.warning("cannot renew leases of %s: %s", self._queue, error)
+            log.warning("cannot renew leases of %s: %s", queue, error)
             for lease in leases:
                 lease.renew_time = time.monotonic() + MIN_LEASE_SECONDS
             return
@@ -143,3 +161,13 @@ class Leases:
     def _report_loss(self, lease: Lease) -> None:
         lease.renew_time = lease.end_time = math.inf
         self._loop.call_soon_threadsafe(self.lose, lease)
+
+
+def by_queue(pairs: Iterable[tuple[str, E]]) -> Iterator[tuple[str, list[E]]]:
+    """Yields batches that each fit one request."""
+    queues: dict[str, list[E]] = {}
+    for queue, element in pairs:
+        queues.setdefault(queue, []).append(element)
+    for queue, elements in queues.items():
+        for start in range(0, len(elements), MAX_BATCH_ITEMS):
+            yield queue, elements[start : start + MAX_BATCH_ITEMS]

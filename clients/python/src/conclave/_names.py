@@ -43,3 +43,8 @@ def _hashed(text: str, kept: int, digits: int) -> str:
 
 def _hash(text: str) -> str:
     return hashlib.sha256(text.encode()).hexdigest()
+
+
+def room_pattern(rooms: str) -> str:
+    """Returns the API's form of a room's id, or of a pattern such as `Org:42/*`."""
+    return f"{name_prefix(rooms[:-1])}*" if rooms.endswith("*") else rooms and room_name(rooms)

@@ -12,6 +12,8 @@ from conclave._generated.raw import Raw
 from conclave._names import ID_ANNOTATION, name_prefix
 from conclave._pages import pages
 from conclave._transport.base import Options
+from conclave._values import T
+from conclave.pool import Pool
 from conclave.room import Room
 
 DEFAULT_ADDRESS = "http://127.0.0.1:7080"
@@ -56,6 +58,10 @@ class Client:
         async for page in pages(self.raw.list_rooms, v1.ListRoomsRequest(name_prefix=prefix)):
             for room in page.rooms:
                 yield room
+
+    def queue(self, name: str, type: type[T] | None = None, *, rooms: str = "") -> Pool[T]:
+        """Returns the queues of this name in `rooms`, such as `chat-*`. Default: all rooms of the token."""
+        return Pool(self._connection, name, type, rooms)
 
     async def close(self) -> None:
         """Saves the open documents, leaves all rooms, and ends running calls with `Closed`."""

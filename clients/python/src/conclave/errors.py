@@ -42,6 +42,18 @@ class HistoryGap(ConclaveError):
         self.resume_after = resume_after
 
 
+class JobFailed(ConclaveError):
+    """The job became a dead letter, expired, or was removed from its queue."""
+
+
+class JobCancelled(ConclaveError):
+    """The job was cancelled, which also ends its streams."""
+
+
+class StreamFailed(ConclaveError):
+    """The stream was closed with an error, or its job has failed."""
+
+
 class WrongType(ConclaveError, ValueError):
     """A value does not fit the type that the program asked for."""
 

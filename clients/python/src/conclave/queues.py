@@ -3,6 +3,7 @@
 import asyncio
 import functools
 from collections.abc import AsyncGenerator, Iterable
+from contextlib import aclosing
 from itertools import count, islice
 from typing import TYPE_CHECKING, Generic, Unpack
 
@@ -11,11 +12,15 @@ from conclave._batches import Batches
 from conclave._generated.raw import Raw
 from conclave._leases import MAX_BATCH_ITEMS
 from conclave._pages import pages
-from conclave._values import T
+from conclave._sources import Held, Place
+from conclave._values import T, duration
+from conclave.jobs import Job, JobHandle
 from conclave.worker import Handler, Worker, WorkOptions
 
 if TYPE_CHECKING:
     from conclave.room import Room
+
+KEEP_RESULT_SECONDS = 86_400
 
 
 class Queue(Generic[T]):
@@ -26,12 +31,19 @@ class Queue(Generic[T]):
         #: `rooms/ROOM/queues/NAME`, for requests of `raw`.
         self.path = f"{room.path}/queues/{name}"
         self._room = room
+        self._raw = room.raw
         self._type = type
 
     async def send(self, value: T, **options: Unpack[_writes.SendOptions]) -> int | None:
         """Sends an item and returns its number, or `None` for a duplicate. Concurrent sends share requests."""
         item = _writes.item(value, options)
         return await self._sends().add(item, 1, item.ByteSize())
+
+    async def submit(self, value: T, **options: Unpack[_writes.SendOptions]) -> JobHandle:
+        """Sends an item, and returns a handle for its result. A duplicate gets the handle of the earlier item."""
+        item = _writes.item(value, {"keep_result": KEEP_RESULT_SECONDS, **options})
+        sent = await self._raw.send_items(v1.SendItemsRequest(parent=self.path, items=[item]))
+        return JobHandle(self._room, f"{self.name}-{sent.first_item}")
 
     async def send_many(self, values: Iterable[T], **options: Unpack[_writes.SendOptions]) -> list[int | None]:
         """Sends items in order. After an error, some of them may have been sent."""
@@ -52,7 +64,7 @@ class Queue(Generic[T]):
         during that time cancels the handlers.
         """
         with _sigterm.handled():
-            await Worker(self, handler, **options).run(stop or asyncio.Event())
+            await Worker(self, handler, Job, **options).run(stop or asyncio.Event())
 
     async def configure(self, settings: v1.QueueSettings) -> v1.Queue:
         """Creates the queue with these settings, or changes those that are set."""
@@ -71,6 +83,12 @@ class Queue(Generic[T]):
             for item in page.items:
                 yield item
 
+    async def jobs(self) -> AsyncGenerator[v1.Job, None]:
+        """Lists the submitted jobs, until their results expire."""
+        async for page in pages(self._raw.list_jobs, v1.ListJobsRequest(parent=self.path)):
+            for job in page.jobs:
+                yield job
+
     async def cancel(self, item: int) -> bool:
         """Removes an item, unless it is leased or gone. Returns whether it was removed."""
         response = await self._room.raw.cancel_items(v1.CancelItemsRequest(parent=self.path, items=[item]))
@@ -88,6 +106,25 @@ class Queue(Generic[T]):
     async def delete(self) -> None:
         """Deletes the queue, which must be empty."""
         await self._room.raw.delete_queue(v1.DeleteQueueRequest(name=self.path))
+
+    async def _consume(
+        self, consumer: str, window: int, lease: float | None
+    ) -> AsyncGenerator[list[tuple[Place, v1.Delivery]], None]:
+        place = Place(self._raw, self._room.path, await self._room.uid(), self.name, lambda: self._room)
+        request = v1.ConsumeItemsRequest(parent=self.path, consumer=consumer, window=window, lease=duration(lease))
+        async with aclosing(self._raw.consume_items(request)) as responses:
+            async for response in responses:
+                yield [(place, event.delivery) for event in response.event_batch.events]
+
+    async def _list_held(self, consumer: str) -> list[Held]:
+        return [
+            (self.path, v1.DeliveryId(item=item.item, attempt=item.attempts))
+            async for item in self.items(v1.ItemState.ITEM_STATE_LEASED)
+            if item.consumer == consumer
+        ]
+
+    async def _leave(self, place: Place) -> None:
+        """The room stays open, because the program owns it."""
 
     def _sends(self) -> Batches[v1.NewItem, int | None]:
         key = (asyncio.get_running_loop(), self.name)

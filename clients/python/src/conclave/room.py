@@ -14,15 +14,18 @@ from conclave._names import room_name
 from conclave._pages import pages
 from conclave._session import Session
 from conclave._values import T
+from conclave._writes import TEXT
 from conclave.database import Database
 from conclave.documents import Documents
 from conclave.files import Files
+from conclave.jobs import JobHandle
 from conclave.lock import DEFAULT_TTL_SECONDS, Lock
 from conclave.memory import Memory
 from conclave.messages import Messages
 from conclave.presence import Presence
 from conclave.queues import Queue
 from conclave.state import State
+from conclave.streams import Stream
 from conclave.tables import Tables
 from conclave.tools import Tools
 from conclave.transaction import Transaction
@@ -62,6 +65,20 @@ class Room:
         async for page in pages(self.raw.list_queues, v1.ListQueuesRequest(parent=self.path)):
             for queue in page.queues:
                 yield queue
+
+    def job(self, id: str) -> JobHandle:
+        """Returns the handle of a job from `Queue.submit`."""
+        return JobHandle(self, id)
+
+    def stream(self, path: str, content_type: str = TEXT) -> Stream:
+        """Returns a stream. Writers append any values to one of `application/json`, and else text or bytes."""
+        return Stream(self, path, content_type)
+
+    async def streams(self, prefix: str = "") -> AsyncGenerator[v1.Stream, None]:
+        """Lists the streams with their states and offsets."""
+        async for page in pages(self.raw.list_streams, v1.ListStreamsRequest(parent=self.path, prefix=prefix)):
+            for stream in page.streams:
+                yield stream
 
     def lock(self, name: str, *, ttl: float = DEFAULT_TTL_SECONDS, wait: float | None = None) -> Lock:
         """Returns a lock for `async with`, which raises `TimeoutError` if the lock is not free in `wait` seconds."""

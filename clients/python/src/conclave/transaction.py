@@ -42,6 +42,9 @@ class Transaction:
     def queue(self, name: str) -> "QueueWrites":
         return QueueWrites(self, name)
 
+    def stream(self, path: str, content_type: str = _writes.TEXT) -> "StreamWrites":
+        return StreamWrites(self, path, content_type)
+
     def fence(self, lock: Fence) -> None:
         """Makes the commit fail with `LockLost` unless this lock of the same room is still held."""
         if not lock.token:
@@ -90,6 +93,24 @@ class QueueWrites(_Writes):
     def send(self, value: object, **options: Unpack[_writes.SendOptions]) -> None:
         request = v1.SendItemsRequest(parent=self._path, items=[_writes.item(value, options)])
         self._write(v1.CommitWrite(send_items=request))
+
+
+class StreamWrites(_Writes):
+    """The writes of `Stream`. For a stream that belongs to a job, pass that job."""
+
+    def __init__(self, tx: Transaction, path: str, content_type: str) -> None:
+        super().__init__(tx)
+        self._name = f"streams/{path}"
+        self._type = content_type
+
+    def append(self, value: object, *, job: _writes.Attempt | None = None) -> None:
+        data, writer = _writes.stream_data(value, self._type), _writes.fence(job)
+        request = v1.AppendToStreamRequest(name=self._name, data=data, content_type=self._type, writer=writer)
+        self._write(v1.CommitWrite(append_to_stream=request))
+
+    def close(self, error: str = "", *, job: _writes.Attempt | None = None) -> None:
+        request = v1.CloseStreamRequest(name=self._name, error=error, writer=_writes.fence(job))
+        self._write(v1.CommitWrite(close_stream=request))
 
 
 class MessageWrites(_Writes):

@@ -1,4 +1,4 @@
-"""Runs a handler for the items of a queue.
+"""Runs a handler for the items of a queue or a pool.
 
 A delivery waits for a free slot, runs in a task of its own, and is then settled by a commit or a nack.
 Invariant: the writes of a job are in the same commit as its ack, which the room refuses once the lease has ended.
@@ -10,58 +10,34 @@ import inspect
 import math
 import os
 import random
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import aclosing, suppress
-from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Generic, TypedDict
+from typing import Any, Generic, TypedDict
 
-from conclave import _loops, _sigterm, _tasks, _tracing, errors, v1
-from conclave._batches import Batches, is_refusal
+from conclave import _loops, _sigterm, _tasks, _tracing, _writes, errors, v1
+from conclave._batches import is_refusal
 from conclave._connection import ANSWER_SECONDS, log
-from conclave._leases import MAX_BATCH_ITEMS, Lease, Leases
+from conclave._leases import Lease, Leases, by_queue
+from conclave._sources import Held, Source
 from conclave._status import shorten
 from conclave._values import T, adapter, decode, duration
+from conclave.jobs import Job as Job  # noqa: PLC0414
+from conclave.streams import WRITER_FAILED
 from conclave.transaction import Transaction
-
-if TYPE_CHECKING:
-    from conclave.queues import Queue
 
 MAX_WINDOW = 1000
 MAX_REASON_BYTES = 256
-#: A commit has 128 writes, and one of them is the ack.
-MAX_JOB_WRITES = 127
-MAX_COMMITS_IN_FLIGHT = 4
 #: The pause after a first failure. It doubles up to the queue's `max_backoff`, which is at most 12 hours.
 FIRST_RETRY_SECONDS = 1.0
 MAX_DOUBLINGS = 16
 #: With the handover, this fits the ten seconds after which Docker kills a process.
 DRAIN_SECONDS = 8.0
 HANDOVER_SECONDS = 1.5
+#: Time after which a job with a handle is watched for its cancellation. Shorter jobs are spared that call.
+WATCH_AFTER_SECONDS = 0.2
 
-
-@dataclass(slots=True)
-class Job(Generic[T]):
-    """One attempt to process an item."""
-
-    data: T
-    #: The same in every attempt, and different for every item: an idempotency key for effects outside the room.
-    key: str
-    delivery: v1.Delivery = field(repr=False)
-    #: True once the handler's writes can no longer be committed. A long blocking handler should check it.
-    is_cancelled: bool = False
-
-    @property
-    def attempt(self) -> int:
-        """Number of this delivery, from 1."""
-        return self.delivery.id.attempt
-
-    @property
-    def headers(self) -> Mapping[str, str]:
-        return self.delivery.headers
-
-
-Handler = Callable[[Job[T], Transaction], Awaitable[object] | None]
+Handler = Callable[[Job[T], Transaction], object]
 
 
 class WorkOptions(TypedDict, total=False):
@@ -80,13 +56,16 @@ class WorkOptions(TypedDict, total=False):
     #: Seconds that running jobs get after SIGTERM, before they go to another worker; default 8.
     #: If it is given, it also applies after `stop` and a cancellation.
     drain: float
+    #: Seconds after which a handler is cancelled, and its attempt fails.
+    timeout: float
 
 
 class Worker(Generic[T]):
     def __init__(
         self,
-        queue: "Queue[T]",
+        queue: Source,
         handler: Handler[T],
+        job_class: type[Job[T]],
         *,
         concurrency: int = 1,
         prefetch: int = 0,
@@ -94,35 +73,35 @@ class Worker(Generic[T]):
         limit: float = math.inf,
         consumer: str = "",
         drain: float | None = None,
+        timeout: float | None = None,
     ) -> None:
         if concurrency < 1 or limit < 1 or prefetch < 0 or concurrency + prefetch > MAX_WINDOW:
             raise ValueError(
                 f"concurrency and limit must be at least 1, and concurrency + prefetch at most {MAX_WINDOW}"
             )
+        if timeout is not None and not timeout > 0:
+            raise ValueError("timeout must be a positive number of seconds")
         if queue._type is not None:
             # A type that cannot be checked must fail here, and not once for each item.
             kind: Any = queue._type
             adapter(kind)
         self._queue = queue
-        self._raw = queue._room.raw
+        self._raw = queue._raw
         self._handler = handler
         self._free_slots = concurrency
         self._jobs_left = limit
-        self._request = v1.ConsumeItemsRequest(
-            parent=queue.path,
-            consumer=consumer or f"python-{os.urandom(8).hex()}",
-            window=int(min(concurrency + prefetch, limit)),
-            lease=duration(lease),
-        )
-        self._leases = Leases(self._raw, queue.path, lease, self._abandon, self._list_held)
-        self._commits = Batches(self._commit, MAX_JOB_WRITES, MAX_COMMITS_IN_FLIGHT)
+        self._job_class = job_class
+        self._timeout = timeout
+        self._consumer = consumer or f"python-{os.urandom(8).hex()}"
+        self._window = int(min(concurrency + prefetch, limit))
+        self._lease_seconds = lease
+        self._leases = Leases(self._raw, queue.path, lease, self._abandon, lambda: queue._list_held(self._consumer))
         self._waiting: dict[Lease, None] = {}
         self._started: dict[Lease, asyncio.Task[None]] = {}
         self._handling: dict[Lease, Job[T]] = {}
         self._stop = asyncio.Event()
         self._is_exhausted = asyncio.Event()
         self._context = contextvars.copy_context()
-        self._key_prefix = ""
         self._drain_seconds = drain
         self._loop = asyncio.get_running_loop()
         self._other_loop = _loops.for_renewals()
@@ -151,13 +130,12 @@ class Worker(Generic[T]):
         leases = self._leases.by_item.copy().values()
         async with asyncio.timeout(HANDOVER_SECONDS):
             # If the loop is blocked, its stream is still open, and would get the items back without the delay.
-            await self._release([lease.delivery.id for lease in leases], HANDOVER_SECONDS)
+            await self._release([lease.held for lease in leases], HANDOVER_SECONDS)
             for lease in leases:
                 self._loop.call_soon_threadsafe(self._leases.lose, lease)
             await asyncio.wait([ended], timeout=HANDOVER_SECONDS / 3)
 
     async def _work(self) -> None:
-        self._key_prefix = f"{await self._queue._room.uid()}/{self._queue.name}/"
         consuming = asyncio.create_task(self._consume())
         ends = [consuming, asyncio.create_task(self._stop.wait()), asyncio.create_task(self._is_exhausted.wait())]
         try:
@@ -188,10 +166,10 @@ class Worker(Generic[T]):
         await _tasks.cancel(*self._started.values())
 
     async def _consume(self) -> None:
-        async with aclosing(self._raw.consume_items(self._request)) as stream:
-            async for response in stream:
-                for event in response.event_batch.events:
-                    if lease := self._leases.add(event.delivery):
+        async with aclosing(self._queue._consume(self._consumer, self._window, self._lease_seconds)) as batches:
+            async for batch in batches:
+                for place, delivery in batch:
+                    if lease := self._leases.add(place, delivery):
                         self._waiting[lease] = None
                 self._start_jobs()
 
@@ -210,18 +188,22 @@ class Worker(Generic[T]):
     def _abandon(self, lease: Lease) -> None:
         self._waiting.pop(lease, None)
         if job := self._handling.get(lease):
-            log.warning("job %s has lost its lease", job.key)
+            log.warning("job %s has lost its lease, or was cancelled", job.key)
             job.is_cancelled = True
             self._started[lease].cancel()
 
     async def _process(self, lease: Lease) -> None:
+        lease.place.running += 1
         try:
-            await self._settle(lease.delivery.id, await self._handle(lease))
+            await self._settle(lease, await self._handle(lease))
         except Exception as error:  # noqa: BLE001 - the queue delivers the item again if it is not settled
-            log.warning("cannot settle item %d of %s: %s", lease.delivery.id.item, self._queue.path, error)
+            log.warning("cannot settle item %d of %s: %s", lease.delivery.id.item, lease.place.path, error)
         finally:
             self._leases.remove(lease)
             del self._started[lease]
+            lease.place.running -= 1
+            if not lease.place.running:
+                await self._queue._leave(lease.place)
 
     async def _handle(self, lease: Lease) -> Transaction | Exception:
         delivery = lease.delivery
@@ -230,11 +212,18 @@ class Worker(Generic[T]):
                 data = decode(delivery.body, delivery.content_type, self._queue._type)
             except errors.WrongType as error:
                 return errors.Reject(error.message)
-            job = self._handling[lease] = Job(data, f"{self._key_prefix}{delivery.id.item}", delivery)
+            key = f"{lease.place.key_prefix}{delivery.id.item}"
+            job = self._handling[lease] = self._job_class(data, key, delivery, _place=lease.place)
             _tracing.adopt(delivery.headers)
             tx = Transaction()
-            if inspect.isawaitable(result := self._handler(job, tx)):
-                await result
+            result = await self._call(job, tx, lease)
+            for path in job._broken_streams:
+                tx.stream(path).close(WRITER_FAILED, job=job)
+            if delivery.keeps_result and result is not None:
+                update = v1.UpdateJobRequest(
+                    name=f"jobs/{job.id}", attempt=job.attempt, result=_writes.job_value(result)
+                )
+                tx.writes.append(v1.CommitWrite(update_job=update))
             return tx
         except asyncio.CancelledError as error:
             if self._started[lease].cancelling():
@@ -247,35 +236,52 @@ class Worker(Generic[T]):
             self._free_slots += 1
             self._start_jobs()
 
-    async def _settle(self, delivery: v1.DeliveryId, outcome: Transaction | Exception) -> None:
+    async def _call(self, job: Job[T], tx: Transaction, lease: Lease) -> object:
+        deadline = self._timeout and self._loop.time() + self._timeout
+        watching = asyncio.create_task(self._watch(job, lease)) if job.delivery.keeps_result else None
+        try:
+            async with asyncio.timeout_at(deadline):
+                result = self._handler(job, tx)
+                return await result if inspect.isawaitable(result) else result
+        finally:
+            if watching:
+                watching.cancel()
+            # The handler may have blocked the loop, or swallowed its cancellation.
+            if deadline and self._loop.time() >= deadline and not job.is_cancelled:
+                job.is_cancelled = True
+                raise TimeoutError(f"the handler has taken more than {self._timeout:g} seconds")
+
+    async def _watch(self, job: Job[T], lease: Lease) -> None:
+        await asyncio.sleep(WATCH_AFTER_SECONDS)
+        with suppress(errors.ConclaveError):
+            async for _ in self._raw.watch_job(v1.WatchJobRequest(name=job._name())):
+                pass
+        # Whatever has ended the watch, the renewal finds out whether the lease lasts.
+        lease.renew_time = 0
+
+    async def _settle(self, lease: Lease, outcome: Transaction | Exception) -> None:
+        place, delivery = lease.place, lease.delivery.id
         if isinstance(outcome, Exception):
-            return await self._nack(delivery, outcome)
+            return await self._nack(place.path, delivery, outcome)
         try:
             if outcome.conditions:
                 # Conditions are checked before all writes of a commit, so they would miss those of other jobs.
-                await self._commit([(delivery, outcome)])
+                await place.commit([(delivery, outcome)])
             else:
                 size = sum(write.ByteSize() for write in outcome.writes)
-                await self._commits.add((delivery, outcome), len(outcome.writes) or 1, size)
+                await place.commits.add((delivery, outcome), len(outcome.writes) or 1, size)
         except errors.ConclaveError as error:
             if "delivery" in error.metadata or not is_refusal(error):
                 raise
-            await self._nack(delivery, error)
+            await self._nack(place.path, delivery, error)
 
-    async def _commit(self, jobs: list[tuple[v1.DeliveryId, Transaction]]) -> list[None]:
-        ack = v1.AckDeliveriesRequest(parent=self._queue.path, deliveries=[delivery for delivery, _ in jobs])
-        writes = [*(write for _, tx in jobs for write in tx.writes), v1.CommitWrite(ack_deliveries=ack)]
-        conditions = [condition for _, tx in jobs for condition in tx.conditions]
-        await self._raw.commit(v1.CommitRequest(parent=self._queue._room.path, conditions=conditions, writes=writes))
-        return [None] * len(jobs)
-
-    async def _nack(self, delivery: v1.DeliveryId, error: Exception) -> None:
+    async def _nack(self, queue: str, delivery: v1.DeliveryId, error: Exception) -> None:
         reason = shorten(str(error) or type(error).__name__, MAX_REASON_BYTES)
         trace = None if isinstance(error, (errors.Reject, errors.Retry)) else error
-        log.warning("item %d of %s has failed: %r", delivery.item, self._queue.path, reason, exc_info=trace)
+        log.warning("item %d of %s has failed: %r", delivery.item, queue, reason, exc_info=trace)
         spread = random.uniform(0.75, 1.25)
         request = v1.NackDeliveriesRequest(
-            parent=self._queue.path,
+            parent=queue,
             deliveries=[delivery],
             reason=reason,
             reject=isinstance(error, errors.Reject),
@@ -286,26 +292,22 @@ class Worker(Generic[T]):
 
     async def _release_waiting(self) -> None:
         """Hands back the deliveries that have not started. If that fails, their leases expire."""
-        started = {(lease.delivery.id.item, lease.delivery.id.attempt) for lease in self._started}
-        ids = [lease.delivery.id for lease in self._waiting if self._leases.remove(lease)]
+        started = {(*lease.key, lease.delivery.id.attempt) for lease in self._started}
+        held = [lease.held for lease in self._waiting if self._leases.remove(lease)]
         with suppress(errors.ConclaveError, TimeoutError):
             async with asyncio.timeout(ANSWER_SECONDS):
                 while True:
-                    await self._release(ids)
+                    await self._release(held)
                     # The room goes on leasing items to the stream until it learns that the stream has ended.
-                    ids = [id for id in await self._list_held() if (id.item, id.attempt) not in started]
-                    if not ids:
+                    held = await self._queue._list_held(self._consumer)
+                    held = [(queue, id) for queue, id in held if (queue, id.item, id.attempt) not in started]
+                    if not held:
                         return
 
-    async def _release(self, ids: list[v1.DeliveryId], delay: float | None = None) -> None:
-        for start in range(0, len(ids), MAX_BATCH_ITEMS):
-            request = v1.NackDeliveriesRequest(parent=self._queue.path, release=True, delay=duration(delay))
-            request.deliveries.extend(ids[start : start + MAX_BATCH_ITEMS])
-            await self._raw.nack_deliveries(request)
+    async def _release(self, held: list[Held], delay: float | None = None) -> None:
+        async def release(queue: str, ids: list[v1.DeliveryId]) -> None:
+            request = v1.NackDeliveriesRequest(parent=queue, deliveries=ids, release=True, delay=duration(delay))
+            with suppress(errors.RoomNotFound):
+                await self._raw.nack_deliveries(request)
 
-    async def _list_held(self) -> list[v1.DeliveryId]:
-        return [
-            v1.DeliveryId(item=item.item, attempt=item.attempts)
-            async for item in self._queue.items(v1.ItemState.ITEM_STATE_LEASED)
-            if item.consumer == self._request.consumer
-        ]
+        await asyncio.gather(*(release(queue, ids) for queue, ids in by_queue(held)))

@@ -9,9 +9,11 @@ from conclave._credential import Token
 from conclave._generated.blocking_raw import Raw
 from conclave._transport.base import Options
 from conclave._values import T
+from conclave._writes import TEXT
 from conclave.blocking import parts
 from conclave.blocking._loop import Blocking, listing, on_loop, run, waiting
-from conclave.blocking.queues import Queue
+from conclave.blocking.jobs import JobHandle, Stream
+from conclave.blocking.queues import Pool, Queue
 from conclave.blocking.sql import Database, Memory, Tables
 from conclave.lock import DEFAULT_TTL_SECONDS
 
@@ -38,6 +40,9 @@ class Client(Blocking[conclave.Client]):
     def room(self, name: str, *, create: bool = False) -> "Room":
         return Room(run(self._inner.room(name, create=create)))
 
+    def queue(self, name: str, type: type[T] | None = None, *, rooms: str = "") -> Pool[T]:
+        return Pool(self._inner.queue(name, type, rooms=rooms))
+
     def __enter__(self) -> Self:
         return self
 
@@ -49,6 +54,7 @@ class Room(Blocking[conclave.Room]):
     """See `conclave.Room`."""
 
     queues = listing(conclave.Room.queues)
+    streams = listing(conclave.Room.streams)
     databases = listing(conclave.Room.databases)
     memories = listing(conclave.Room.memories)
     commit = waiting(conclave.Room.commit)
@@ -73,6 +79,12 @@ class Room(Blocking[conclave.Room]):
 
     def queue(self, name: str, type: type[T] | None = None) -> Queue[T]:
         return Queue(on_loop(lambda: self._inner.queue(name, type)))
+
+    def job(self, id: str) -> JobHandle:
+        return JobHandle(self._inner.job(id))
+
+    def stream(self, path: str, content_type: str = TEXT) -> Stream:
+        return Stream(self._inner.stream(path, content_type))
 
     def lock(self, name: str, *, ttl: float = DEFAULT_TTL_SECONDS, wait: float | None = None) -> parts.Lock:
         return parts.Lock(self._inner.lock(name, ttl=ttl, wait=wait))

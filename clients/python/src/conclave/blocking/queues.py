@@ -1,4 +1,4 @@
-"""The blocking queue, whose handlers run in threads."""
+"""The blocking queue and pool, whose handlers run in threads."""
 
 import asyncio
 import inspect
@@ -6,44 +6,23 @@ import threading
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from itertools import islice
-from typing import Unpack
+from typing import Any, Generic, Unpack
 
-from conclave import _sigterm, _tasks, queues
+from conclave import _sigterm, _tasks, pool, queues
 from conclave._leases import MAX_BATCH_ITEMS
+from conclave._sources import Source
 from conclave._values import T
 from conclave._writes import SendOptions
 from conclave.blocking._loop import Blocking, listing, run, waiting
+from conclave.blocking.jobs import Job, JobHandle
 from conclave.transaction import Transaction
-from conclave.worker import Job, WorkOptions
+from conclave.worker import Worker, WorkOptions
 
 STOP_CHECK_SECONDS = 0.05
 
 
-class Queue(Blocking[queues.Queue[T]]):
-    """See `conclave.Queue`."""
-
-    configure = waiting(queues.Queue.configure)
-    describe = waiting(queues.Queue.describe)
-    items = listing(queues.Queue.items)
-    cancel = waiting(queues.Queue.cancel)
-    purge = waiting(queues.Queue.purge)
-    delete = waiting(queues.Queue.delete)
-
-    def __init__(self, inner: queues.Queue[T]) -> None:
-        super().__init__(inner)
-        self.name = inner.name
-        self.path = inner.path
-
-    def send(self, value: T, **options: Unpack[SendOptions]) -> int | None:
-        return run(self._inner.send(value, **options))
-
-    def send_many(self, values: Iterable[T], **options: Unpack[SendOptions]) -> list[int | None]:
-        # The iterable may block, so this thread reads it.
-        numbers: list[int | None] = []
-        rest = iter(values)
-        while batch := list(islice(rest, MAX_BATCH_ITEMS)):
-            numbers += run(self._inner.send_many(batch, **options))
-        return numbers
+class _Working(Generic[T]):
+    _source: Source
 
     def work(
         self,
@@ -62,11 +41,12 @@ class Queue(Blocking[queues.Queue[T]]):
             if stop and stop.is_set():
                 stopping.set()
 
-        async def handle(job: Job[T], tx: Transaction) -> None:
+        async def handle(job: Any, tx: Transaction) -> object:
             result = await _tasks.in_thread(threads, lambda: handler(job, tx))
             check_stop()
             if inspect.isawaitable(result):
                 raise TypeError("the blocking handler has returned an awaitable")
+            return result
 
         async def watch_stop() -> None:
             # A threading.Event has no callbacks.
@@ -77,7 +57,7 @@ class Queue(Blocking[queues.Queue[T]]):
         async def work() -> None:
             watching = asyncio.create_task(watch_stop())
             try:
-                await self._inner.work(handle, stop=stopping, **options)
+                await Worker(self._source, handle, Job, **options).run(stopping)
             finally:
                 watching.cancel()
 
@@ -86,3 +66,47 @@ class Queue(Blocking[queues.Queue[T]]):
                 run(work())
         finally:
             threads.shutdown(wait=False)
+
+
+class Queue(Blocking[queues.Queue[T]], _Working[T]):
+    """See `conclave.Queue`."""
+
+    configure = waiting(queues.Queue.configure)
+    describe = waiting(queues.Queue.describe)
+    items = listing(queues.Queue.items)
+    jobs = listing(queues.Queue.jobs)
+    cancel = waiting(queues.Queue.cancel)
+    purge = waiting(queues.Queue.purge)
+    delete = waiting(queues.Queue.delete)
+
+    def __init__(self, inner: queues.Queue[T]) -> None:
+        super().__init__(inner)
+        self.name = inner.name
+        self.path = inner.path
+        self._source = inner
+
+    def send(self, value: T, **options: Unpack[SendOptions]) -> int | None:
+        return run(self._inner.send(value, **options))
+
+    def send_many(self, values: Iterable[T], **options: Unpack[SendOptions]) -> list[int | None]:
+        # The iterable may block, so this thread reads it.
+        numbers: list[int | None] = []
+        rest = iter(values)
+        while batch := list(islice(rest, MAX_BATCH_ITEMS)):
+            numbers += run(self._inner.send_many(batch, **options))
+        return numbers
+
+    def submit(self, value: T, **options: Unpack[SendOptions]) -> JobHandle:
+        return JobHandle(run(self._inner.submit(value, **options)))
+
+
+class Pool(Blocking[pool.Pool[T]], _Working[T]):
+    """See `conclave.Pool`."""
+
+    describe = waiting(pool.Pool.describe)
+
+    def __init__(self, inner: pool.Pool[T]) -> None:
+        super().__init__(inner)
+        self.name = inner.name
+        self.path = inner.path
+        self._source = inner

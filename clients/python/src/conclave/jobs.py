@@ -1,0 +1,139 @@
+"""A job, as its handler sees it and as its sender does."""
+
+import inspect
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
+from contextlib import aclosing
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Generic
+
+from typing_extensions import TypeVar
+
+from conclave import _writes, errors, v1
+from conclave._values import T, decode
+
+if TYPE_CHECKING:
+    from conclave._sources import Place
+    from conclave.room import Room
+
+R = TypeVar("R", default=Any)
+
+
+@dataclass(slots=True)
+class Job(Generic[T]):
+    """One attempt to process an item."""
+
+    data: T
+    #: The same in every attempt, and different for every item: an idempotency key for effects outside the room.
+    key: str
+    delivery: v1.Delivery = field(repr=False)
+    #: True once the handler's writes can no longer be committed. A long blocking handler should check it.
+    is_cancelled: bool = False
+    _place: "Place | None" = field(default=None, repr=False, compare=False)
+    # Streams whose writers have failed. They must not become complete with the job.
+    _broken_streams: set[str] = field(default_factory=set, repr=False, compare=False)
+
+    @property
+    def id(self) -> str:
+        """Unique in the room, and equal to the id of the sender's handle."""
+        return self.key.partition("/")[2].replace("/", "-")
+
+    @property
+    def room(self) -> "Room":
+        return self._room()
+
+    @property
+    def attempt(self) -> int:
+        """Number of this delivery, from 1."""
+        return self.delivery.id.attempt
+
+    @property
+    def headers(self) -> Mapping[str, str]:
+        return self.delivery.headers
+
+    async def progress(self, value: object) -> None:
+        """Shows the sender a value of up to 4 KiB."""
+        request = v1.UpdateJobRequest(name=self._name(), attempt=self.attempt, progress=_writes.job_value(value))
+        await self._room().raw.update_job(request)
+
+    async def step(
+        self, name: str, function: Callable[[], Awaitable[object] | object], type: type[R] | None = None
+    ) -> R:
+        """Calls `function`, unless the job has a result for this name. Returns the stored form, checked as `type`."""
+        raw = self._room().raw
+        found = await raw.get_job_step(v1.GetJobStepRequest(name=self._name(), step=name))
+        if found.HasField("result"):
+            return decode(found.result.data, found.result.content_type, type)
+        returned = function()
+        result = _writes.job_value(await returned if inspect.isawaitable(returned) else returned)
+        value = decode(result.data, result.content_type, type)
+        await raw.update_job(v1.UpdateJobRequest(name=self._name(), attempt=self.attempt, step=name, result=result))
+        return value
+
+    def _room(self) -> "Room":
+        if self._place is None:
+            raise RuntimeError("this job does not come from a worker")
+        return self._place.room
+
+    def _name(self) -> str:
+        return f"{self._room().path}/jobs/{self.id}"
+
+
+@dataclass(frozen=True, slots=True)
+class JobStatus:
+    #: `waiting`, `running`, `complete`, `failed` or `cancelled`.
+    state: str
+    attempt: int
+    progress: Any
+    result: Any
+    error: str
+
+
+class JobHandle:
+    """A job that was submitted. `Room.job` returns a handle for its id, also in another process."""
+
+    def __init__(self, room: "Room", id: str) -> None:
+        self.id = id
+        self._raw = room.raw
+        self._name = f"{room.path}/jobs/{id}"
+
+    async def result(self, type: type[R] | None = None) -> R:
+        """Waits for what the handler returns. Raises `JobFailed` or `JobCancelled`."""
+        job = v1.Job()
+        async for latest in self._watch():
+            job = latest
+        if job.state == v1.JobState.JOB_STATE_CANCELLED:
+            raise errors.JobCancelled(f"the job {self.id} was cancelled")
+        if job.state != v1.JobState.JOB_STATE_COMPLETE:
+            raise errors.JobFailed(f"the job {self.id} has failed: {job.error}")
+        result = job.result if job.HasField("result") else _writes.job_value(None)
+        return decode(result.data, result.content_type, type)
+
+    async def status(self) -> JobStatus:
+        return _status((await self._raw.get_job(v1.GetJobRequest(name=self._name))).job)
+
+    async def watch(self) -> AsyncGenerator[JobStatus, None]:
+        """Yields the status and its changes, until the job has ended."""
+        async with aclosing(self._watch()) as jobs:
+            async for job in jobs:
+                yield _status(job)
+
+    async def cancel(self) -> bool:
+        """Stops the job, which then commits nothing. Returns false if it had ended."""
+        return (await self._raw.cancel_job(v1.CancelJobRequest(name=self._name))).cancelled
+
+    async def delete(self) -> None:
+        """Cancels the job, or deletes its result."""
+        await self._raw.delete_job(v1.DeleteJobRequest(name=self._name))
+
+    async def _watch(self) -> AsyncGenerator[v1.Job, None]:
+        async with aclosing(self._raw.watch_job(v1.WatchJobRequest(name=self._name))) as responses:
+            async for response in responses:
+                for event in response.event_batch.events:
+                    yield event.job
+
+
+def _status(job: v1.Job) -> JobStatus:
+    progress = decode(job.progress.data, job.progress.content_type) if job.HasField("progress") else None
+    result = decode(job.result.data, job.result.content_type) if job.HasField("result") else None
+    state = v1.JobState.Name(job.state).removeprefix("JOB_STATE_").lower()
+    return JobStatus(state, job.attempt, progress, result, job.error)

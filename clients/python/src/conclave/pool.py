@@ -1,0 +1,79 @@
+"""The queues of one name in many rooms."""
+
+import asyncio
+import functools
+from collections.abc import AsyncGenerator
+from contextlib import aclosing, suppress
+from typing import Generic, Unpack
+from weakref import WeakValueDictionary
+
+from conclave import _sigterm, errors, v1
+from conclave._connection import Connection
+from conclave._generated.raw import Raw
+from conclave._names import room_name, room_pattern
+from conclave._sources import Held, Place
+from conclave._values import T, duration
+from conclave.jobs import Job
+from conclave.room import Room
+from conclave.worker import Handler, Worker, WorkOptions
+
+
+class Pool(Generic[T]):
+    """A handle from `Client.queue`."""
+
+    def __init__(self, connection: Connection, name: str, type: type[T] | None, rooms: str) -> None:
+        self.name = name
+        #: `pools/NAME`, for requests of `raw`.
+        self.path = f"pools/{name}"
+        self._connection = connection
+        self._raw = Raw(connection)
+        self._type = type
+        self._rooms = room_pattern(rooms)
+
+    async def work(
+        self, handler: Handler[T], *, stop: asyncio.Event | None = None, **options: Unpack[WorkOptions]
+    ) -> None:
+        """Like `Queue.work`, in all the rooms. Each transaction belongs to `job.room`."""
+        with _sigterm.handled():
+            await Worker(self, handler, Job, **options).run(stop or asyncio.Event())
+
+    async def describe(self) -> v1.GetPoolResponse:
+        """Returns the backlog, and the age of its oldest item."""
+        return await self._raw.get_pool(v1.GetPoolRequest(name=self.path, rooms=self._rooms))
+
+    async def _consume(
+        self, consumer: str, window: int, lease: float | None
+    ) -> AsyncGenerator[list[tuple[Place, v1.Delivery]], None]:
+        places: WeakValueDictionary[str, Place] = WeakValueDictionary()
+
+        def place(of: v1.PoolDelivery) -> Place:
+            if (found := places.get(of.room_uid)) is None:
+                open_room = functools.partial(self._open_room, of.room, of.room_id)
+                found = places[of.room_uid] = Place(self._raw, f"rooms/{of.room}", of.room_uid, self.name, open_room)
+            return found
+
+        request = v1.ConsumePoolRequest(
+            name=self.path, rooms=self._rooms, consumer=consumer, window=window, lease=duration(lease)
+        )
+        async with aclosing(self._raw.consume_pool(request)) as responses:
+            async for response in responses:
+                yield [(place(one), one.delivery) for one in response.deliveries]
+
+    def _open_room(self, name: str, id: str) -> Room:
+        # Whoever may change a room can annotate it with the id of another.
+        with suppress(errors.FieldInvalid):
+            name = id if room_name(id) == name else name
+        return Room(self._connection, name)
+
+    async def _list_held(self, consumer: str) -> list[Held]:
+        request = v1.ConsumePoolRequest(name=self.path, rooms=self._rooms, consumer=consumer, held_only=True)
+        return [
+            (f"rooms/{held.room}/queues/{self.name}", held.delivery.id)
+            async for response in self._raw.consume_pool(request)
+            for held in response.deliveries
+        ]
+
+    async def _leave(self, place: Place) -> None:
+        room, place.opened = place.opened, None
+        if room:
+            await room.close()

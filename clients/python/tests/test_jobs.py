@@ -1,0 +1,182 @@
+"""Tests pools, the control of jobs, and streams."""
+
+import asyncio
+import contextlib
+import threading
+
+import pytest
+
+import conclave
+from conclave import errors, v1
+
+
+@contextlib.asynccontextmanager
+async def working(queue, handler, **options):
+    stop = asyncio.Event()
+    task = asyncio.create_task(queue.work(handler, stop=stop, drain=5, **options))
+    try:
+        yield
+    finally:
+        stop.set()
+        await task
+
+
+async def text_of(pieces):
+    text = ""
+    async for piece in pieces:
+        text = ("" if piece.restarted else text) + piece.text
+    return text
+
+
+async def test_pool_commits_in_each_room_of_its_pattern_and_in_no_other(client, room):
+    rooms = [await client.room(f"{room.name}/Chat {number}", create=True) for number in range(12)]
+    await room.queue("q").send(0)
+    handles = [await each.queue("q").submit(number) for number, each in enumerate(rooms[:6])]
+    pool = client.queue("q", int, rooms=f"{room.name}/*")
+    backlog = await pool.describe()
+    assert (backlog.total.ready_count, backlog.room_count, backlog.rooms[0].room) == (6, 6, rooms[0].name)
+
+    def handle(job, tx):
+        tx.state.add("sum", job.data)
+        return [job.room.id, job.id]
+
+    async with working(pool, handle, concurrency=2):
+        handles += [await each.queue("q").submit(number) for number, each in enumerate(rooms[6:], 6)]
+        for number, (each, job) in enumerate(zip(rooms, handles, strict=True)):
+            assert await job.result() == [each.id, job.id]
+            assert await each.state.get("sum") == number
+    assert (await room.queue("q").describe()).ready_count == 1
+
+
+async def test_backlog_delays_no_other_room_and_a_stopped_worker_holds_nothing(client, room):
+    await room.queue("q").send_many(range(1000))
+    other = await client.room(f"{room.name}-b", create=True)
+    await other.queue("q").send("other")
+    seen = []
+    await client.queue("q", rooms=f"{room.name}*").work(lambda job, tx: seen.append(job.data), limit=2, prefetch=1)
+    assert set(seen) == {0, "other"}
+    queue = await room.queue("q").describe()
+    assert (queue.ready_count, queue.leased_count) == (999, 0)
+
+
+@pytest.mark.parametrize(("resume", "whole"), [(False, "2"), (True, "12")])
+async def test_retry_keeps_its_steps_and_restarts_or_continues_its_stream(room, resume, whole):
+    calls, was_read = [], asyncio.Event()
+
+    async def handle(job, tx):
+        plan = await job.step("plan", lambda: calls.append(1) or ("a", 1))
+        async with job.room.stream("answer").writer(job, resume=resume) as out:
+            await out.append(str(job.attempt))
+            await job.progress(0.5)
+            await was_read.wait()
+            if job.attempt == 1:
+                raise conclave.Retry("again", 0)
+        return [plan, out.length]
+
+    job = await room.queue("q").submit(None)
+    async with working(room.queue("q"), handle):
+        pieces = room.stream("answer").follow(job=job.id)
+        first = await anext(pieces)
+        was_read.set()
+        rest = [piece async for piece in pieces]
+    assert (first.text, rest[0].restarted, rest[-1].text, rest[-1].attempt) == ("1", not resume, "2", 2)
+    assert (await anext(room.stream("answer").follow(offset=first.offset))).restarted is not resume
+    assert (await room.stream("answer").read()).text == whole
+    assert await job.status() == conclave.JobStatus("complete", 0, 0.5, [["a", 1], len(whole)], "")
+    assert calls == [1]
+
+
+async def test_cancellation_reaches_the_handler_and_its_readers_and_fences_the_commit(client, room):
+    was_cancelled = asyncio.Event()
+
+    async def handle(job, tx):
+        async with job.room.stream("answer").writer(job) as out:
+            await out.append("half")
+        with contextlib.suppress(asyncio.CancelledError):
+            await asyncio.Event().wait()
+        was_cancelled.set()
+        tx.state.put("done", True)
+
+    job = await room.queue("q").submit(None)
+    async with working(client.queue("q", rooms=room.name), handle, lease=3600):
+        pieces = room.stream("answer").follow(job=job.id)
+        assert (await anext(pieces)).text == "half"
+        assert (await job.status()).state == "running"
+        with pytest.raises(errors.ConditionFailed, match="belongs to a job"):
+            await room.stream("answer").append("unfenced")
+        assert [await job.cancel(), await job.cancel()] == [True, False]
+        await was_cancelled.wait()
+    for waiting in (anext(pieces), job.result()):
+        with pytest.raises(conclave.JobCancelled):
+            await waiting
+    assert await room.state.get("done") is None
+    assert [listed.id async for listed in room.queue("q").jobs()] == [job.id]
+    await job.delete()
+    with pytest.raises(errors.JobNotFound):
+        await job.status()
+
+
+async def test_job_that_runs_out_of_time_fails_a_reader_of_its_missing_stream(room):
+    await room.queue("q").configure(v1.QueueSettings(max_attempts=1))
+    job = await room.queue("q").submit(None)
+    async with working(room.queue("q"), lambda job, tx: asyncio.Event().wait(), timeout=0.1):
+        with pytest.raises(conclave.StreamFailed):
+            await text_of(room.stream("answer").follow(job=job.id))
+    with pytest.raises(conclave.JobFailed, match="more than 0.1 seconds"):
+        await job.result()
+
+
+async def test_stream_of_a_failed_writer_is_not_complete_with_its_job(room):
+    async def handle(job, tx):
+        with contextlib.suppress(KeyError):
+            async with job.room.stream("answer").writer(job):
+                raise KeyError
+
+    await room.queue("q").send(None)
+    await room.queue("q").work(handle, limit=1)
+    with pytest.raises(conclave.StreamFailed):
+        await text_of(room.stream("answer").follow())
+
+
+async def test_split_character_arrives_whole_also_after_a_resume(room):
+    stream, data = room.stream("a"), "a🙂".encode()
+    await stream.append(data[:3])
+    request = v1.FollowStreamRequest(name=f"{room.path}/streams/a")
+    first = await anext(room.raw.follow_stream(request))
+    async with room.transaction() as tx:
+        tx.stream("a").append(data[3:])
+        tx.stream("a").close()
+    request.after_revision = first.revision
+    responses = [first, *[response async for response in room.raw.follow_stream(request)]]
+    assert [response.event_batch.events[0].stream_piece.data.decode() for response in responses] == ["a", "🙂"]
+    with pytest.raises(errors.StreamClosed):
+        await stream.append("late")
+    with pytest.raises(errors.FieldInvalid, match="end at 5"):
+        await text_of(stream.follow(offset=6))
+    await stream.delete()
+    with pytest.raises(errors.StreamNotFound):
+        await stream.read()
+
+
+async def test_writer_joins_small_values_and_splits_large_texts(room):
+    before = (await room.describe()).revision
+    async with room.stream("values", "application/json").writer() as out:
+        for number in range(2000):
+            await out.append({"n": number})
+    assert (await room.describe()).revision - before < 1000
+    assert (await room.stream("values").read()).values == [{"n": number} for number in range(2000)]
+    async with room.stream("text").writer() as out:
+        await out.append("€" * 300_000)
+    assert await text_of(room.stream("text").follow()) == (await room.stream("text").read()).text == "€" * 300_000
+    assert [stream.path async for stream in room.streams()] == ["text", "values"]
+
+
+def test_blocking_handler_has_its_room_steps_and_streams(blocking_client, blocking_room):
+    def handle(job, tx):
+        with job.room.stream(job.id).writer(job) as out:
+            out.append("hello")
+        return job.step("thread", threading.get_ident) == threading.get_ident()
+
+    job = blocking_room.queue("q").submit(None)
+    blocking_client.queue("q", rooms=blocking_room.name).work(handle, limit=1)
+    assert (job.result(), blocking_room.stream(job.id).read().text) == (True, "hello")
