@@ -6,9 +6,10 @@ import { ignoring } from "./errors.js";
 import type * as api from "./generated/api.js";
 import { FieldInvalid, RoomExists, RoomNotFound } from "./generated/errors.js";
 import { namePrefix, roomName } from "./names.js";
+import { Pool, type PoolOptions } from "./pool.js";
 import type { OnShutdown } from "./queue/worker.js";
 import { type Raw, pages, rawMethods } from "./raw.js";
-import { Room } from "./room.js";
+import { Room, type RoomContext } from "./room.js";
 import { Session } from "./session.js";
 import { Teams } from "./teams.js";
 import type { Transport } from "./transport.js";
@@ -43,6 +44,7 @@ export class Client {
     #connection: Connection;
     /** The rooms that have a stream, oldest first. */
     #rooms = new Map<Session, Room>();
+    #workers: RoomContext["dependents"] = new Set();
     #openedCount = 0;
     #transport: Transport;
     #roomToken: ConnectOptions["roomToken"];
@@ -94,8 +96,21 @@ export class Client {
         for await (const page of pages(this.raw.listRooms, filter)) yield* page.rooms;
     }
 
-    /** Closes all rooms, and then the connection. */
+    /** Returns the queues of this name in many rooms. It uses `token`, and not `roomToken`. */
+    queue<T = unknown>(name: string, options: PoolOptions<T> = {}): Pool<T> {
+        const [connection, raw, onShutdown] = [this.#connection, this.raw, this.#onShutdown];
+        const room = (id: string, uid: string) =>
+            new Room(id, new Session(connection, `rooms/${roomName(id)}`, uid), raw, onShutdown);
+        return new Pool(
+            { raw, room, onShutdown, dependents: this.#workers, closing: connection.closing },
+            name,
+            options,
+        );
+    }
+
+    /** Stops the workers of pools, and closes all rooms and then the connection. */
     async close(): Promise<void> {
+        if (this.#workers.size > 0) await Promise.allSettled(Array.from(this.#workers, (worker) => worker.close()));
         await Promise.all(Array.from(this.#rooms.values(), (room) => room.close()));
         this.#connection.close();
         this.#transport.close();

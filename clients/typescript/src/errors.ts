@@ -72,6 +72,30 @@ export class LeaseLost extends ConclaveError {
     override readonly name = "LeaseLost";
 }
 
+/** The job became a dead letter, expired, or was removed from its queue. */
+export class JobFailed extends ConclaveError {
+    static override readonly kind: string = "conclave.JobFailed";
+    override readonly name = "JobFailed";
+}
+
+/** The job was cancelled, which also ends its streams. */
+export class JobCancelled extends ConclaveError {
+    static override readonly kind: string = "conclave.JobCancelled";
+    override readonly name = "JobCancelled";
+}
+
+/** The reason of a job's `signal` once `timeoutMs` has passed. */
+export class JobTimedOut extends ConclaveError {
+    static override readonly kind: string = "conclave.JobTimedOut";
+    override readonly name = "JobTimedOut";
+}
+
+/** The stream was closed with an error, or its job has failed. */
+export class StreamFailed extends ConclaveError {
+    static override readonly kind: string = "conclave.StreamFailed";
+    override readonly name = "StreamFailed";
+}
+
 /** A reader has missed events. To accept the loss, read on with `after: gap.toRevision`. */
 export class HistoryGap extends ConclaveError {
     static override readonly kind: string = "conclave.HistoryGap";

@@ -124,6 +124,28 @@ export class Files {
         return (await this.#ctx.raw.deleteFile({ name: this.#name(path), condition: fileCondition(options) })).deleted;
     }
 
+    /** Yields the files under a prefix, at once and after changes. Each turn lists them again. */
+    async *listings(prefix = "", { signal }: Abortable = {}): AsyncGenerator<File[], void> {
+        const { raw, parent } = this.#ctx;
+        let listed = 0n;
+        const list = async (): Promise<File[]> => {
+            const all = [];
+            for await (const page of pages(raw.listFiles, { parent, prefix })) all.push(page);
+            listed = present(all[0]).revision;
+            return all.flatMap((page) => page.files);
+        };
+        for (;;) {
+            yield await list();
+            try {
+                for await (const { revision } of this.watch(prefix, { after: listed, signal }))
+                    if (revision > listed) yield await list();
+                return;
+            } catch (error) {
+                if (!(error instanceof HistoryGap)) throw error;
+            }
+        }
+    }
+
     /** Yields the changes under a prefix after a revision, by default from now on. Throws `HistoryGap`. */
     async *watch(prefix = "", { after, signal }: { after?: bigint } & Abortable = {}): AsyncGenerator<FileEvent, void> {
         const { raw, session, parent } = this.#ctx;

@@ -28,6 +28,11 @@ export function namePrefix(prefix: string): string {
     throw new FieldInvalid(`the prefix "${prefix}" ${rule}`, { metadata: { field: "prefix", rule } });
 }
 
+/** Returns the API's form of a room's id, or of a pattern such as `Org:42/*`. */
+export function roomPattern(rooms: string): string {
+    return rooms.endsWith("*") ? `${namePrefix(rooms.slice(0, -1))}*` : rooms && roomName(rooms);
+}
+
 /** True if the text leads to the room of another id. */
 export function isAlias(id: string): boolean {
     return NAME.test(id) && /^rooms\/|0z0[0-9a-f]{32,}$/.test(id);

@@ -2,13 +2,16 @@
 
 import { ignoring } from "./errors.js";
 import {
+    type Job as ApiJob,
     type Queue as ApiQueue,
     ItemState,
     type QueueItem,
     QueueSettings_State as QueueState,
 } from "./generated/api.js";
 import { QueueNotFound, QueueExists } from "./generated/errors.js";
+import { JobHandle } from "./queue/handle.js";
 import type { SendOptions } from "./queue/send.js";
+import { queueSource } from "./queue/source.js";
 import { type Handler, type WorkOptions, Worker } from "./queue/worker.js";
 import { pages, present } from "./raw.js";
 import type { RoomContext } from "./room.js";
@@ -16,6 +19,7 @@ import { type Schema, decode, duration } from "./values.js";
 
 /** Number of items that `sendMany` has in flight. */
 const SEND_WINDOW = 2048;
+const KEEP_RESULT_MS = 86_400_000;
 const STATES = {
     ready: ItemState.READY,
     leased: ItemState.LEASED,
@@ -56,6 +60,15 @@ export class Queue<T> {
         return this.#ctx.sender.send(this.#path, data, options);
     }
 
+    /** Sends an item, and returns a handle for its result. A duplicate gets the handle of the earlier item. */
+    async submit<Result = unknown, Progress = unknown>(
+        data: T,
+        options?: SendOptions,
+    ): Promise<JobHandle<Result, Progress>> {
+        const item = await this.send(data, { ...options, keepResultMs: options?.keepResultMs ?? KEEP_RESULT_MS });
+        return new JobHandle(this.#ctx, `${this.name}-${item}`);
+    }
+
     /** Sends any number of items in order. After an error, some may have been sent. */
     async sendMany(all: Iterable<T>, options?: Omit<SendOptions, "messageId">): Promise<void> {
         const chunk: T[] = [];
@@ -71,7 +84,7 @@ export class Queue<T> {
      * Returning commits the transaction with the ack. Throwing nacks the item, and `Reject` dead-letters it.
      */
     async work(handler: Handler<T>, options: WorkOptions = {}): Promise<void> {
-        await new Worker(this.#ctx, this.name, this.#schema, handler, options).run();
+        await new Worker(queueSource(this.#ctx, this.name), this.#schema, handler, options).run();
     }
 
     /** Creates the queue, or changes its settings. */
@@ -103,6 +116,11 @@ export class Queue<T> {
                 yield { ...item, data: decode(body, contentType) as T };
             }
         }
+    }
+
+    /** Lists the submitted jobs, until their results expire. */
+    async *jobs(): AsyncGenerator<ApiJob, void> {
+        for await (const page of pages(this.#ctx.raw.listJobs, { parent: this.#path })) yield* page.jobs;
     }
 
     /** Discards the items that are not leased, and returns their number. */

@@ -5,11 +5,16 @@ import { type DependencyList, useCallback, useEffect, useMemo, useState } from "
 
 import type { SharedDocument } from "./document.js";
 import { Closed, HistoryGap, ignoring } from "./errors.js";
+import type { File } from "./generated/api.js";
+import { JobNotFound, StreamNotFound } from "./generated/errors.js";
 import type { Message } from "./messages.js";
 import type { Participant } from "./presence.js";
+import type { JobStatus } from "./queue/handle.js";
 import { type Change, Drafts, type Shown } from "./react/drafts.js";
 import { useRoom } from "./react/provider.js";
 import type { Status } from "./session.js";
+import type { FollowOptions, Piece, StreamStatus } from "./stream.js";
+import { isJson } from "./stream/writer.js";
 import { type Labels, compareKeys } from "./values.js";
 import { onAbort } from "./waiting.js";
 
@@ -124,6 +129,73 @@ export function useMessages<T = unknown>(count = 100): readonly Message<T>[] {
         }
     }
     return useLatest(watch, [messages, count]) ?? NONE;
+}
+
+/** Returns the files under a prefix. */
+export function useFiles(prefix = ""): readonly File[] {
+    const { files } = useRoom();
+    return useLatest((signal) => files.listings(prefix, { signal }), [files, prefix]) ?? NONE;
+}
+
+export interface StreamView<T> {
+    text: string;
+    /** Empty unless the stream holds JSON. */
+    values: readonly T[];
+    state: "waiting" | "missing" | StreamStatus;
+    error: string;
+}
+
+const NO_STREAM: StreamView<never> = { text: "", values: NONE, state: "waiting", error: "" };
+
+/** Returns all that a stream has. When a job starts the stream anew, so does the text. */
+export function useStream<T = unknown>(
+    path: string,
+    { job, wait }: Pick<FollowOptions, "job" | "wait"> = {},
+): StreamView<T> {
+    const room = useRoom();
+    async function* watch(signal: AbortSignal): AsyncGenerator<StreamView<T>> {
+        const stream = room.stream<T>(path);
+        let view: StreamView<T> = NO_STREAM;
+        try {
+            // A page with many finished answers then opens no socket for them.
+            const first = await stream.read({ signal }).catch(ignoring(StreamNotFound));
+            if (first) yield (view = extend(view, first));
+            if (first && first.state !== "open") return;
+            for await (const piece of stream.follow({ offset: first?.offset, job, wait, signal })) {
+                yield (view = extend(piece.restarted ? NO_STREAM : view, piece));
+                if (piece.state !== "open") return;
+            }
+        } catch (error) {
+            ignoring(StreamNotFound)(error);
+            yield { ...NO_STREAM, state: "missing" };
+        }
+    }
+    return useLatest(watch, [room, path, job, wait]) ?? NO_STREAM;
+}
+
+function extend<T>({ text, values }: StreamView<T>, piece: Piece<T>): StreamView<T> {
+    const { state, error } = piece;
+    return {
+        text: text + piece.text,
+        values: isJson(piece.contentType) ? [...values, ...piece.values] : NONE,
+        state,
+        error,
+    };
+}
+
+/** Returns a submitted job's status: `undefined` while it loads or without an id, and `null` once it has expired. */
+export function useJob<Result = unknown, Progress = unknown>(
+    id: string | undefined,
+): JobStatus<Result, Progress> | null | undefined {
+    const room = useRoom();
+    async function* watch(signal: AbortSignal) {
+        try {
+            if (id) yield* room.job<Result, Progress>(id).watch({ signal });
+        } catch (error) {
+            yield ignoring(JobNotFound)(error) ?? null;
+        }
+    }
+    return useLatest(watch, [room, id]);
 }
 
 /** Keeps a document open while the component is mounted. Returns `undefined` while it loads. */

@@ -9,11 +9,14 @@ import { Memory } from "./memory.js";
 import { Messages } from "./messages.js";
 import { Presence } from "./presence.js";
 import { Queue } from "./queue.js";
+import { JobHandle } from "./queue/handle.js";
 import { Sender } from "./queue/send.js";
 import type { OnShutdown } from "./queue/worker.js";
 import { type Raw, pages } from "./raw.js";
 import type { Session, Status } from "./session.js";
 import { State } from "./state.js";
+import { Stream } from "./stream.js";
+import { TEXT_TYPE } from "./stream/writer.js";
 import { Tables } from "./tables.js";
 import { Tools } from "./tools.js";
 import { type Fenced, Transaction } from "./transaction.js";
@@ -27,6 +30,7 @@ export interface RoomContext {
     session: Session;
     raw: Raw;
     sender: Sender;
+    room(): Room;
     onShutdown?: OnShutdown;
     /** Workers, documents and toolkits, which close before the session does. */
     dependents: Set<{ close(): Promise<void> }>;
@@ -51,6 +55,7 @@ export class Room {
             session,
             raw,
             sender: new Sender(session),
+            room: () => this,
             onShutdown,
             dependents: new Set(),
         };
@@ -91,6 +96,21 @@ export class Room {
 
     async *queues(): AsyncGenerator<api.Queue, void> {
         for await (const page of pages(this.#ctx.raw.listQueues, { parent: this.#ctx.parent })) yield* page.queues;
+    }
+
+    /** Returns the handle of a job from `Queue.submit`. */
+    job<Result = unknown, Progress = unknown>(id: string): JobHandle<Result, Progress> {
+        return new JobHandle(this.#ctx, id);
+    }
+
+    /** Returns a stream. Writers append any values to one of `application/json`, and else text or bytes. */
+    stream<T = unknown>(path: string, contentType = TEXT_TYPE): Stream<T> {
+        return new Stream(this.#ctx, path, contentType);
+    }
+
+    async *streams(prefix = ""): AsyncGenerator<api.Stream, void> {
+        const { raw, parent } = this.#ctx;
+        for await (const page of pages(raw.listStreams, { parent, prefix })) yield* page.streams;
     }
 
     /** Applies all writes that `build` makes, or none. */

@@ -29,6 +29,8 @@ const PING_INTERVAL_MS = 3000;
 const MAX_UNANSWERED_PINGS = 7;
 /** Time for the last replies, and then for the stream's end. */
 const CLOSE_TIMEOUT_MS = 5000;
+/** The limit on a frame until the first Welcome. */
+const ASSUMED_FRAME_BYTES = (3 << 20) + (64 << 10);
 
 export type Status = "connecting" | "connected" | "closed";
 
@@ -57,7 +59,6 @@ export class Session {
     status: Status = "connecting";
     /** True while an idle session does without its stream. */
     isResting = false;
-    roomUid = "";
     limits = create(LimitsSchema);
     /** The participant to attach on each new stream. */
     participant?: RequestOf<"attachParticipant">;
@@ -80,11 +81,13 @@ export class Session {
     #isLeaving = false;
     #ended = new AbortController();
 
-    /** Starts to connect to `rooms/{room}`. */
+    /** Starts to connect to `rooms/{room}`. If its uid is known, the session rests until its first use. */
     constructor(
         readonly connection: Connection,
         readonly room: string,
+        public roomUid = "",
     ) {
+        this.isResting = roomUid !== "";
         this.#retries = new Retries(connection);
 
         this.#run().catch((error) => this.#end(error));
@@ -94,7 +97,7 @@ export class Session {
         this.#wake();
         this.flushBatch?.();
         const body = encodeBody(name, value);
-        const limit = this.limits.maxFrameBytes - HEADER_BYTES;
+        const limit = (this.limits.maxFrameBytes || ASSUMED_FRAME_BYTES) - HEADER_BYTES;
         if (body.length > limit) {
             const message = `the request has ${body.length} bytes, and the limit is ${limit}: store large data as a file`;
             throw new TooLarge(message, { metadata: { field: name, limit: String(limit) } });
@@ -208,7 +211,8 @@ export class Session {
     }
 
     async #run(): Promise<never> {
-        this.#holdToken();
+        if (this.isResting) await this.changed.until(() => !this.isResting);
+        else this.#holdToken();
         for (;;) {
             const error: unknown = await this.#attach().catch((error: unknown) => error);
             if (this.#isLeaving || this.status === "closed") throw new Closed(`${this.room} is closed`);

@@ -13,6 +13,8 @@ const MAX_LOG_CHARACTERS = 4096;
 export interface TestCluster {
     address: string;
     token: string;
+    /** For `signToken`. */
+    apiKey: string;
     client: Client;
     /** Closes the client, stops the cluster and removes its data. */
     stop(): Promise<void>;
@@ -31,20 +33,25 @@ export async function startCluster({ binary = process.env.CONCLAVE_BIN ?? "concl
 
     const timer = setTimeout(kill, START_TIMEOUT_MS);
     try {
-        const { address, token } = await new Promise<{ address: string; token: string }>((resolve, reject) => {
-            let address = "";
-            createInterface(server.stdout).on("line", (line) => {
-                const [name, value = ""] = line.trim().split(/\s+/);
-                if (name === "address") address = value;
-                if (name === "token") resolve({ address, token: value });
-            });
-            void exited.then(() => reject(new ConnectionFailed(`\`${binary} dev\` did not start: ${log}`)));
-        });
+        const { address, token, owner } = await new Promise<Record<"address" | "token" | "owner", string>>(
+            (resolve, reject) => {
+                let [address, token] = ["", ""];
+                createInterface(server.stdout).on("line", (line) => {
+                    const [name, value = ""] = line.trim().split(/\s+/);
+                    if (name === "address") address = value;
+                    if (name === "token") token = value;
+                    const owner = /\/console\/\S*#token=(\S+)/.exec(line)?.[1];
+                    if (owner) resolve({ address, token, owner });
+                });
+                void exited.then(() => reject(new ConnectionFailed(`\`${binary} dev\` did not start: ${log}`)));
+            },
+        );
         const client = connect({ address, token, tls: {} });
         while (!(await hasAllFeatures(client))) await sleep(20);
         return {
             address,
             token,
+            apiKey: await createKey(address, owner),
             client,
             stop: () =>
                 client
@@ -60,9 +67,14 @@ export async function startCluster({ binary = process.env.CONCLAVE_BIN ?? "concl
     }
 }
 
+async function createKey(address: string, token: string): Promise<string> {
+    const owner = connect({ address, token, tls: {} });
+    return (await owner.raw.createApiKey({ parent: "projects/default" }).finally(() => owner.close())).key;
+}
+
 /** A new cluster needs a moment to raise its feature level. */
 async function hasAllFeatures(client: Client): Promise<boolean> {
-    const error = await client.raw.listMessages({ parent: "rooms/absent" }).then(
+    const error = await client.raw.listStreams({ parent: "rooms/absent" }).then(
         () => undefined,
         (error: unknown) => error,
     );

@@ -14,12 +14,19 @@ import { ConditionFailed, OtherRoom } from "./generated/errors.js";
 import type { Lock } from "./lock.js";
 import { type MessageOptions, newMessage } from "./messages.js";
 import { MAX_BATCH_ITEMS, type SendOptions, newItem } from "./queue/send.js";
-import type { RoomContext } from "./room.js";
+import type { Session } from "./session.js";
 import { type PutOptions, type WriteOptions, addRequest, deleteRequest, putRequest } from "./state/entries.js";
+import { type Attempt, TEXT_TYPE, fenceOf, streamData } from "./stream/writer.js";
 import { utf8 } from "./values.js";
 
 export type Write = NonNullable<MessageInitShape<typeof CommitWriteSchema>["kind"]>;
 type Condition = NonNullable<MessageInitShape<typeof CommitConditionSchema>["kind"]>;
+
+/** A room, and a session or its stand-in. */
+export interface Committer {
+    parent: string;
+    session: Pick<Session, "request" | "roomUid" | "status">;
+}
 
 export interface Fenced {
     /** The write happens only while this lock is held, and otherwise throws `LockLost`. */
@@ -28,7 +35,7 @@ export interface Fenced {
 
 /** Writes to one room that take effect together or not at all. Nothing is sent until the function returns. */
 export class Transaction {
-    #ctx: RoomContext;
+    #ctx: Committer;
     #writes: Write[] = [];
     #conditions: Condition[] = [];
     /** The locks by the path that an error gives to their condition. */
@@ -36,7 +43,7 @@ export class Transaction {
     #isSealed = false;
 
     /** @internal */
-    constructor(ctx: RoomContext) {
+    constructor(ctx: Committer) {
         this.#ctx = ctx;
     }
 
@@ -74,6 +81,20 @@ export class Transaction {
         return {
             post: (data: unknown, options: MessageOptions = {}): void =>
                 this.write({ case: "postMessage", value: { message: newMessage(data, options) } }),
+        };
+    }
+
+    /** For a stream that belongs to a job, pass that job. */
+    stream(path: string, contentType = TEXT_TYPE) {
+        const name = `streams/${path}`;
+        return {
+            append: (value: unknown, { job }: { job?: Attempt } = {}): void =>
+                this.write({
+                    case: "appendToStream",
+                    value: { name, data: streamData(value, contentType), contentType, writer: fenceOf(job) },
+                }),
+            close: ({ error, job }: { error?: string; job?: Attempt } = {}): void =>
+                this.write({ case: "closeStream", value: { name, error, writer: fenceOf(job) } }),
         };
     }
 

@@ -3,6 +3,7 @@
 import { connect } from "conclave-client";
 
 import files from "./checks/files.mjs";
+import jobs from "./checks/jobs.mjs";
 import live from "./checks/live.mjs";
 import outages from "./checks/outages.mjs";
 import queues from "./checks/queues.mjs";
@@ -12,7 +13,7 @@ import state from "./checks/state.mjs";
 import { newName } from "./checks/support.mjs";
 import tokens from "./checks/tokens.mjs";
 
-export const checks = { ...tokens, ...outages, ...queues, ...state, ...live, ...files, ...sql, ...raw };
+export const checks = { ...tokens, ...outages, ...queues, ...jobs, ...state, ...live, ...files, ...sql, ...raw };
 
 /** Runs a check in a new room. `room` is connected through a relay that `line` controls, and `other` directly. */
 export async function runCheck(name, rig) {
@@ -25,7 +26,16 @@ export async function runCheck(name, rig) {
     try {
         const [room, other] = [await open(), await open(settings)];
         const line = (mode) => rig("set", address, mode);
-        await checks[name]({ room, other, open, line, rig, raw: clients[0].raw, parent: `rooms/${roomName}` });
+        await checks[name]({
+            room,
+            other,
+            open,
+            line,
+            rig,
+            client: clients[0],
+            raw: clients[0].raw,
+            parent: `rooms/${roomName}`,
+        });
     } finally {
         await Promise.all(clients.map((client) => client.close()));
     }

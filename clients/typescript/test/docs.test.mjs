@@ -10,7 +10,8 @@ import { connect } from "conclave-client";
 
 import { newName, until } from "./checks/support.mjs";
 
-execFileSync("../node_modules/.bin/tsc", ["--project", "examples"], { stdio: ["ignore", 2, 2] });
+for (const project of ["examples", "chat"])
+    execFileSync("../node_modules/.bin/tsc", ["--project", project], { stdio: ["ignore", 2, 2] });
 
 for (const file of readdirSync("examples").filter((file) => /\d\.ts$/.test(file))) {
     test(`${file} prints what its comments say`, { timeout: 90_000 }, async (t) => {

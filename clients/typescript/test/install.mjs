@@ -34,6 +34,8 @@ run(installed, "tar", "--extract", "--strip-components=1", "--file", join(folder
 
 cpSync(join(root, "package.json"), join(folder, "root.json"));
 cpSync(join(root, LIBRARY, "test"), app, { recursive: true });
+for (const path of ["src", "tsconfig.json"])
+    cpSync(join(root, "clients/examples/chat", path), join(app, "chat", path), { recursive: true });
 writeFileSync(join(app, "package.json"), JSON.stringify({ type: "module" }));
 const pages = readdirSync(join(root, "docs")).filter((file) => file.endsWith(".md"));
 for (const page of ["README.md", `${LIBRARY}/README.md`, ...pages.map((file) => `docs/${file}`)]) {

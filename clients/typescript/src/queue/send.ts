@@ -24,21 +24,27 @@ export interface SendOptions {
     /** A second item with this id is skipped, within the queue's deduplication window. */
     messageId?: string;
     headers?: Labels;
+    /** Time for which the result is kept after the job's end. `submit` has a default of one day. */
+    keepResultMs?: number;
 }
 
-export function newItem(data: unknown, { priority, delayMs, at, ttlMs, group, messageId, headers }: SendOptions = {}) {
+export function newItem(
+    data: unknown,
+    { priority, delayMs, at, ttlMs, group, messageId, headers, keepResultMs }: SendOptions = {},
+) {
     // In Node 20, adding fields after a spread costs more than encoding the item.
     const { body, contentType } = encode(data);
     const delay = duration(delayMs);
     const deliverTime = at && timestampFromDate(at);
     const timeToLive = duration(ttlMs);
+    const keepResult = duration(keepResultMs);
     headers = withTrace(headers);
-    return { body, contentType, delay, deliverTime, timeToLive, priority, group, messageId, headers };
+    return { body, contentType, delay, deliverTime, timeToLive, priority, group, messageId, headers, keepResult };
 }
 
 /** Returns the options that the items of a batch must share, so that the server refuses them for all or none. */
-function sharedOptions({ priority, delayMs, at, ttlMs, group }: SendOptions): string {
-    return [priority, delayMs, at?.getTime(), ttlMs, group].join();
+function sharedOptions({ priority, delayMs, at, ttlMs, group, keepResultMs }: SendOptions): string {
+    return [priority, delayMs, at?.getTime(), ttlMs, group, keepResultMs].join();
 }
 
 interface Waiting {

@@ -1,19 +1,18 @@
-// Runs a handler for each item of a queue.
+// Runs a handler for each item of a queue or a pool.
 //
 //   delivered ──► waiting ──► running ──► returned: its writes and the ack, in one commit
 //                    │           ├──────► threw: nack, or dead letter after `Reject`
 //       stop: released           └──────► lease lost: nothing is written
 
-import { Closed, Reject, ignoring, messageOf } from "../errors.js";
-import { type Event, ItemState } from "../generated/api.js";
-import { pages } from "../raw.js";
-import type { RoomContext } from "../room.js";
+import { Closed, JobCancelled, JobTimedOut, Reject, ignoring, messageOf } from "../errors.js";
+import { type Delivery, JobState } from "../generated/api.js";
 import { inTrace } from "../trace.js";
 import { Transaction } from "../transaction.js";
-import { type Labels, type Schema, check, date, decode, duration, randomId, requireInteger } from "../values.js";
+import { type Schema, check, decode, duration, randomId, requireInteger } from "../values.js";
 import { type Abortable, Condition, onAbort, sleep } from "../waiting.js";
+import { type Job, LeasedJob } from "./job.js";
 import { type Lease, Leases } from "./leases.js";
-import { MAX_BATCH_ITEMS } from "./send.js";
+import type { Place, Source } from "./source.js";
 
 const MAX_WINDOW = 1000;
 const MAX_REASON_BYTES = 256;
@@ -23,26 +22,14 @@ const MAX_DOUBLINGS = 16;
 /** With the handover, this fits the ten seconds after which Docker kills a process. */
 const DRAIN_MS = 8000;
 const HANDOVER_MS = 1500;
+/** Time after which a job with a handle is watched for its cancellation. Shorter jobs are spared that call. */
+const WATCH_AFTER_MS = 200;
+const MAX_TIMER_MS = 2 ** 31 - 1;
 
 /** Stops a worker within a bounded time, because its process is about to end. */
 export type Drain = () => Promise<void>;
 /** Registers a drain until the returned function is called. */
 export type OnShutdown = (drain: Drain) => () => void;
-
-export interface Job<T> {
-    readonly data: T;
-    /** The same in each attempt. Use it as the idempotency key of effects outside the room. */
-    readonly key: string;
-    /** The item's position in its queue. */
-    readonly item: bigint;
-    /** 1 in the first attempt. */
-    readonly attempt: number;
-    readonly headers: Labels;
-    readonly sender: string;
-    readonly sendTime: Date;
-    /** Aborted with `LeaseLost` when the job's result can no longer count. */
-    readonly signal: AbortSignal;
-}
 
 export type Handler<T> = (job: Job<T>, tx: Transaction) => unknown;
 
@@ -57,6 +44,8 @@ export interface WorkOptions extends Abortable {
     leaseMs?: number;
     /** Time that running jobs get after SIGTERM, by default 8 s. If it is given, it applies to every stop. */
     drainMs?: number;
+    /** Time after which an attempt fails and its signal is aborted, whether or not the handler returns. */
+    timeoutMs?: number;
     /** Name in statistics and dead letters, which must differ between workers. Default: a random one. */
     name?: string;
     /** Called for each failed attempt. Default: `console.error`. */
@@ -64,7 +53,6 @@ export interface WorkOptions extends Abortable {
 }
 
 export class Worker<T> {
-    #parent: string;
     #concurrency: number;
     #leases: Leases;
     #waiting: Lease[] = [];
@@ -75,15 +63,14 @@ export class Worker<T> {
     #changed = new Condition();
 
     constructor(
-        private readonly ctx: RoomContext,
-        private readonly queue: string,
+        private readonly source: Source,
         private readonly schema: Schema<T> | undefined,
         private readonly handler: Handler<T>,
         private readonly options: WorkOptions,
     ) {
-        this.#parent = `${ctx.parent}/queues/${queue}`;
+        requireInteger("timeoutMs", options.timeoutMs ?? 1, 1, MAX_TIMER_MS);
         this.#concurrency = requireInteger("concurrency", options.concurrency ?? 1, 1, MAX_WINDOW);
-        this.#leases = new Leases(ctx.session, this.#parent, options.leaseMs);
+        this.#leases = new Leases(options.leaseMs);
     }
 
     async run(): Promise<void> {
@@ -94,16 +81,15 @@ export class Worker<T> {
                 return working;
             },
         };
-        const observer = { ended: () => this.#leases.loseAll() };
+        const stopObserving = this.source.onClose(() => this.#leases.loseAll());
         const stopListening = onAbort(this.options.signal, () => this.#stop());
-        this.ctx.dependents.add(dependent);
-        this.ctx.session.observers.add(observer);
-        const unregister = this.ctx.onShutdown?.(() => this.#drain(working));
+        this.source.dependents.add(dependent);
+        const unregister = this.source.onShutdown?.(() => this.#drain(working));
         await working.finally(() => {
             unregister?.();
             stopListening();
-            this.ctx.dependents.delete(dependent);
-            this.ctx.session.observers.delete(observer);
+            this.source.dependents.delete(dependent);
+            stopObserving();
         });
         // The program must not go on as if its work were done.
         if (this.#isDraining) await new Promise(() => {});
@@ -125,12 +111,11 @@ export class Worker<T> {
     }
 
     async #work(): Promise<void> {
-        const { session } = this.ctx;
         const { prefetch = 0, leaseMs, name: consumer = `worker-${randomId(6)}` } = this.options;
         const window = this.#concurrency + requireInteger("prefetch", prefetch, 0, MAX_WINDOW - this.#concurrency);
-        const unsubscribe = session.subscribe({
-            request: () => ({ resource: this.#parent, window, lease: duration(leaseMs), consumer }),
-            events: (events) => this.#accept(events),
+        const unsubscribe = this.source.consume({
+            request: { window, lease: duration(leaseMs), consumer },
+            accept: (deliveries) => this.#accept(deliveries),
             ended: (error) => {
                 this.#failure = error;
                 this.#stop();
@@ -143,20 +128,8 @@ export class Worker<T> {
         if (this.options.drainMs === undefined) await this.#changed.until(isIdle);
         else await this.#changed.atMost(this.options.drainMs, isIdle).then(() => this.#handOver());
         if (this.#failure) ignoring(Closed)(this.#failure);
-        else if (session.status === "connected") await this.#releaseUndelivered(consumer).catch(() => {});
-    }
-
-    /** Releases the items that were on their way when the subscription ended. If this fails, their leases expire. */
-    async #releaseUndelivered(consumer: string): Promise<void> {
-        const { session } = this.ctx;
-        const parent = this.#parent;
-        const list = (page: { pageToken?: string }) =>
-            session.request("listItems", { parent, state: ItemState.LEASED, pageSize: MAX_BATCH_ITEMS, ...page });
-        for await (const { items } of pages(list, {})) {
-            const own = items.filter((item) => item.consumer === consumer);
-            const deliveries = own.map(({ item, attempts }) => ({ item, attempt: attempts }));
-            if (own.length > 0) await session.request("nackDeliveries", { parent, deliveries, release: true });
-        }
+        // Items may have been on their way. If this fails, their leases expire.
+        else await this.source.release(consumer).catch(() => {});
     }
 
     #stop(): void {
@@ -164,12 +137,13 @@ export class Worker<T> {
         this.#changed.notify();
     }
 
-    #accept(events: Event[]): void {
+    #accept(deliveries: [Place, Delivery][]): void {
         for (const lease of this.#waiting) if (lease.lost) void this.#nack(lease, { release: true });
         this.#waiting = this.#waiting.filter((lease) => !lease.lost);
-        for (const { kind } of events) {
-            const lease = kind.case === "delivery" && this.#leases.hold(kind.value);
+        for (const [place, delivery] of deliveries) {
+            const lease = this.#leases.hold(place, delivery);
             if (lease) this.#waiting.push(lease);
+            else place.leave?.();
         }
         this.#startJobs();
     }
@@ -189,24 +163,46 @@ export class Worker<T> {
         if (lease.lost) return this.#nack(lease, { release: true });
         const { item, attempt } = lease.id;
         const { headers, body, contentType } = lease.delivery;
-        const key = `${this.ctx.session.roomUid}/${this.queue}/${item}`;
-        const tx = new Transaction(this.ctx);
+        const { place } = lease;
+        const key = `${place.session.roomUid}/${place.queue}/${item}`;
+        const tx = new Transaction(place);
         try {
             const value = decode(body, contentType);
             const data = this.schema ? await check(this.schema, value).catch(rejectMisfit) : (value as T);
             const job = new LeasedJob(lease, key, data);
-            await inTrace(headers, () => this.handler(job, tx));
+            const run = () => inTrace(headers, () => this.handler(job, tx));
+            const isSupervised = lease.delivery.keepsResult || this.options.timeoutMs;
+            const result = await (isSupervised ? this.#supervise(job, lease, run) : run());
             // The handler may have returned early because of its signal.
             if (lease.lost) throw lease.lost;
+            job.finish(tx, result);
             if (tx.seal())
-                await tx.commit({ case: "ackDeliveries", value: { parent: this.#parent, deliveries: [lease.id] } });
+                await tx.commit({ case: "ackDeliveries", value: { parent: place.path, deliveries: [lease.id] } });
             else await this.#leases.ack(lease);
             this.#leases.drop(lease);
         } catch (error) {
             tx.seal();
             await this.#nack(lease, { reject: error instanceof Reject, reason: messageOf(error, MAX_REASON_BYTES) });
+            if ((lease.lost as unknown) instanceof JobCancelled) return;
             if (this.options.onError) this.options.onError(error, { key, item, attempt });
-            else console.error(`attempt ${attempt} at item ${item} of ${this.#parent} failed:`, error);
+            else console.error(`attempt ${attempt} at item ${item} of ${place.path} failed:`, error);
+        }
+    }
+
+    /** Aborts the job's signal when it is cancelled or out of time. */
+    async #supervise(job: LeasedJob<T>, lease: Lease, run: () => unknown): Promise<unknown> {
+        const { timeoutMs } = this.options;
+        const ended = new AbortController();
+        // If the watch fails, the next renewal notices a cancellation.
+        if (lease.delivery.keepsResult) watchForCancellation(job, lease, ended.signal).catch(() => {});
+        const expire = async (ms: number) => {
+            await sleep(ms, ended.signal);
+            throw lease.lose(new JobTimedOut(`the handler has taken more than ${ms} ms`));
+        };
+        try {
+            return await Promise.race([run(), ...(timeoutMs ? [expire(timeoutMs)] : [])]);
+        } finally {
+            ended.abort();
         }
     }
 
@@ -215,35 +211,17 @@ export class Worker<T> {
         this.#leases.drop(lease);
         const pauseMs = FIRST_RETRY_MS * 2 ** Math.min(lease.id.attempt - 1, MAX_DOUBLINGS);
         const defaultDelay = duration(pauseMs * (0.75 + Math.random() / 2));
-        const request = { parent: this.#parent, deliveries: [lease.id], defaultDelay, ...how };
-        await this.ctx.session.request("nackDeliveries", request).catch(() => {});
+        const request = { parent: lease.place.path, deliveries: [lease.id], defaultDelay, ...how };
+        await lease.place.session.request("nackDeliveries", request).catch(() => {});
     }
 }
 
-/** A class, because an object literal with a getter is slow to create and to collect. */
-class LeasedJob<T> implements Job<T> {
-    readonly item: bigint;
-    readonly attempt: number;
-    readonly headers: Labels;
-    readonly sender: string;
-    readonly sendTime: Date;
-    #lease: Lease;
-
-    constructor(
-        lease: Lease,
-        readonly key: string,
-        readonly data: T,
-    ) {
-        this.item = lease.id.item;
-        this.attempt = lease.id.attempt;
-        this.headers = lease.delivery.headers;
-        this.sender = lease.delivery.sender;
-        this.sendTime = date(lease.delivery.sendTime);
-        this.#lease = lease;
-    }
-
-    get signal(): AbortSignal {
-        return this.#lease.signal;
+async function watchForCancellation(job: LeasedJob<unknown>, lease: Lease, signal: AbortSignal): Promise<void> {
+    await sleep(WATCH_AFTER_MS, signal);
+    for await (const { body } of lease.place.raw.watchJob({ name: job.resource }, { signal })) {
+        const kind = body.case === "eventBatch" ? body.value.events[0]?.kind : undefined;
+        if (kind?.case === "job" && kind.value.state === JobState.CANCELLED)
+            lease.lose(new JobCancelled(`the job ${job.id} was cancelled`));
     }
 }
 

@@ -1,0 +1,123 @@
+// The queues of one name in many rooms. Jobs are settled by single calls, so a room needs no session.
+
+import { Closed } from "./errors.js";
+import type { GetPoolResponse, PoolDelivery } from "./generated/api.js";
+import { roomName, roomPattern } from "./names.js";
+import type { Consumer, Place, Source } from "./queue/source.js";
+import { type Handler, type WorkOptions, Worker } from "./queue/worker.js";
+import { present } from "./raw.js";
+import type { Room, RoomContext } from "./room.js";
+import type { Schema } from "./values.js";
+import { onAbort } from "./waiting.js";
+
+/** Time that a stopped worker takes to look for what it still holds. */
+const RELEASE_MS = 5000;
+
+export interface PoolOptions<T> {
+    /** A room's id, or a pattern such as `chat-*`. Default: all rooms of the token. */
+    rooms?: string;
+    schema?: Schema<T>;
+}
+
+export interface PoolContext extends Pick<RoomContext, "raw" | "dependents" | "onShutdown"> {
+    closing: AbortSignal;
+    /** Returns a room that connects at its first use. */
+    room(id: string, uid: string): Room;
+}
+
+export class Pool<T> {
+    readonly name: string;
+    #ctx: PoolContext;
+    #selection: { name: string; rooms: string };
+    #schema?: Schema<T>;
+    /** The rooms in which workers have deliveries, by uid. */
+    #places = new Map<string, { place: Place; deliveries: number; room?: Room }>();
+
+    /** @internal */
+    constructor(ctx: PoolContext, name: string, { rooms = "", schema }: PoolOptions<T>) {
+        this.name = name;
+        this.#ctx = ctx;
+        this.#selection = { name: `pools/${name}`, rooms: roomPattern(rooms) };
+        this.#schema = schema;
+    }
+
+    /** Like `Queue.work`, in all the rooms. Each transaction belongs to `job.room`, which is open while its job runs. */
+    async work(handler: Handler<T>, options: WorkOptions = {}): Promise<void> {
+        const source: Source = {
+            ...this.#ctx,
+            consume: (consumer) => {
+                const stopped = new AbortController();
+                this.#consume(consumer, stopped.signal).catch(
+                    (error) => stopped.signal.aborted || consumer.ended(error),
+                );
+                return () => stopped.abort();
+            },
+            onClose: (listener) => onAbort(this.#ctx.closing, listener),
+            release: (consumer) => this.#release(consumer),
+        };
+        await new Worker(source, this.#schema, handler, options).run();
+    }
+
+    /** Returns the backlog, and the age of its oldest item. */
+    describe(): Promise<GetPoolResponse> {
+        return this.#ctx.raw.getPool(this.#selection);
+    }
+
+    async #consume({ request, accept }: Consumer, signal: AbortSignal): Promise<never> {
+        for await (const { deliveries } of this.#ctx.raw.consumePool({ ...this.#selection, ...request }, { signal })) {
+            signal.throwIfAborted();
+            accept(deliveries.map((one) => [this.#enter(one), present(one.delivery)]));
+        }
+        throw new Closed("the client is closed");
+    }
+
+    #enter(delivery: PoolDelivery): Place {
+        const { roomUid } = delivery;
+        const known = this.#places.get(roomUid);
+        if (known) {
+            known.deliveries++;
+            return known.place;
+        }
+        const { raw } = this.#ctx;
+        const parent = `rooms/${delivery.room}`;
+        const request = (name: "commit", value: never): Promise<unknown> => raw[name](value);
+        const place: Place = {
+            parent,
+            raw,
+            queue: this.name,
+            path: `${parent}/queues/${this.name}`,
+            // Without a stream, only the clock tells that a lease has ended in an outage.
+            session: { roomUid, status: "connecting", request: request as Place["session"]["request"] },
+            room: () => (entry.room ??= this.#ctx.room(idOf(delivery), roomUid)),
+            leave: () => {
+                if (--entry.deliveries > 0) return;
+                this.#places.delete(roomUid);
+                void entry.room?.close();
+            },
+        };
+        const entry = { place, deliveries: 1, room: undefined as Room | undefined };
+        this.#places.set(roomUid, entry);
+        return place;
+    }
+
+    async #release(consumer: string): Promise<void> {
+        const { raw } = this.#ctx;
+        const options = { signal: AbortSignal.timeout(RELEASE_MS) };
+        const release = ({ room, delivery }: PoolDelivery) =>
+            raw.nackDeliveries(
+                { parent: `rooms/${room}/queues/${this.name}`, deliveries: [present(delivery?.id)], release: true },
+                options,
+            );
+        for await (const held of raw.consumePool({ ...this.#selection, consumer, heldOnly: true }, options))
+            await Promise.allSettled(held.deliveries.map(release));
+    }
+}
+
+/** Whoever may change a room can annotate it with the id of another. */
+function idOf({ room, roomId }: PoolDelivery): string {
+    try {
+        return roomId && roomName(roomId) === room ? roomId : room;
+    } catch {
+        return room;
+    }
+}

@@ -1,0 +1,117 @@
+import { FieldInvalid, JobCancelled, JobFailed, JobNotFound, StreamClosed, StreamFailed } from "conclave-client";
+
+import { all, equal, fails, next, range, until } from "./support.mjs";
+
+const QUIET = { onError() {} };
+const aborted = ({ signal }) =>
+    new Promise((resolve) => signal.addEventListener("abort", () => resolve(signal.reason)));
+const textOf = (pieces) => pieces.reduce((text, piece) => (piece.restarted ? "" : text) + piece.text, "");
+
+export default {
+    async "a pool commits in each job's room, also across a lost connection"({ client, other, line }) {
+        const rooms = await Promise.all(range(3).map((n) => client.room(`${other.name}/Chat ${n}`, { create: true })));
+        const pool = client.queue("jobs", { rooms: `${other.name}/*` });
+        const handles = await Promise.all(rooms.map((room, n) => room.queue("jobs").submit(n)));
+        equal((await pool.describe()).total.readyCount, 3n);
+        const stop = new AbortController();
+        const handler = async (job, tx) => {
+            if (job.data === 1) await line("up");
+            tx.state.add("sum", job.data + 1);
+            return [job.room.id, job.id, await job.room.state.add("runs")].join();
+        };
+        const working = pool.work(handler, { concurrency: 2, signal: stop.signal });
+        for (const [n, room] of rooms.entries())
+            equal([await handles[n].result(), await room.state.get("sum")], [`${room.id},${handles[n].id},1`, n + 1]);
+        stop.abort();
+        await working;
+    },
+
+    async "a retry keeps its steps, and starts its stream anew or continues it"({ room, other }) {
+        await room.queue("jobs").configure({ maxBackoffMs: 0 });
+        let paid = 0;
+        void room.queue("jobs").work(async (job) => {
+            const price = await job.step("pay", () => ++paid);
+            await room.stream(job.id).write((out) => out.append(`${job.attempt};`), { job, resume: job.data });
+            if (job.attempt === 1) throw new Error("once");
+            return price;
+        }, QUIET);
+        for (const [resume, ...expected] of [
+            [false, "2;", 1],
+            [true, "1;2;", 2],
+        ]) {
+            const handle = await other.queue("jobs").submit(resume);
+            equal(
+                [textOf(await all(other.stream(handle.id).follow({ job: handle.id }))), await handle.result()],
+                expected,
+            );
+        }
+    },
+
+    async "a cancellation reaches the handler and the readers, and fences the commit"({ room, other }) {
+        const handle = await other.queue("jobs").submit(1);
+        let reason;
+        void room.queue("jobs").work(async (job, tx) => {
+            const stopped = aborted(job);
+            await room.stream("a").write((out) => out.append("part"), { job });
+            await job.progress({ done: 1 }).catch(() => {});
+            tx.state.put("late", 1);
+            reason = await stopped;
+        }, QUIET);
+        for await (const { progress } of handle.watch()) if (progress?.done) break;
+        equal([await handle.cancel(), await handle.cancel()], [true, false]);
+        await fails(handle.result(), JobCancelled);
+        await fails(all(other.stream("a").follow()), JobCancelled);
+        await until(() => reason instanceof JobCancelled);
+        await room.close();
+        equal([await other.state.get("late"), (await other.stream("a").read()).text], [undefined, "part"]);
+        await handle.delete();
+        await fails(handle.status(), JobNotFound);
+    },
+
+    async "a job that hangs fails at its time limit, and its reader learns it"({ room }) {
+        await room.queue("jobs").configure({ maxAttempts: 1 });
+        const handle = await room.queue("jobs").submit(1);
+        void room.queue("jobs").work(() => new Promise(() => {}), { timeoutMs: 10, ...QUIET });
+        await fails(all(room.stream("a").follow({ job: handle.id })), StreamFailed);
+        await fails(handle.result(), JobFailed, /time/i);
+    },
+
+    async "a writer joins appends and halves of characters, and no outage repeats a piece"({
+        room,
+        line,
+        raw,
+        parent,
+    }) {
+        const text = "\ufeffa😀é".repeat(500);
+        const read = all(room.stream("a").follow({ wait: true }));
+        await room.stream("a").write(async (out) => {
+            for (const index of range(text.length)) {
+                await out.append(text[index]);
+                if (index % 1000 === 2) await line("up");
+            }
+        });
+        equal(textOf(await read), text);
+        equal((await raw.getRoom({ name: parent })).room.revision < 20n, true);
+        await fails(room.stream("a").append("more"), StreamClosed);
+    },
+
+    async "a stream holds values, and is part of a commit"({ room }) {
+        await fails(room.stream("a").append({ a: 1 }), FieldInvalid, /application\/json/);
+        await room.stream("a", "application/json").append({ line: "a\nb" });
+        await room.commit((tx) => {
+            tx.stream("a", "application/json").append([2]);
+            tx.stream("a").close();
+        });
+        const { values, state } = await room.stream("a").read();
+        equal([values, state, await all(room.streams(), "path")], [[{ line: "a\nb" }, [2]], "complete", ["a"]]);
+    },
+
+    async "listings follow the files"({ room, other }) {
+        const listings = room.files.listings("in/");
+        equal(await next(listings), []);
+        await other.files.write("in/a", "1");
+        equal(await all(await next(listings), "path"), ["in/a"]);
+        await other.files.move("in/a", "out/a");
+        equal(await next(listings), []);
+    },
+};
