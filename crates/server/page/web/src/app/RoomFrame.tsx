@@ -31,6 +31,7 @@ const SCREENS = new Map<string, ComponentType>([
     ["queues", later(() => import("../screens/queues/Queues"))],
     ["state", later(() => import("../screens/state/State"))],
     ["messages", later(() => import("../screens/messages/Messages"))],
+    ["streams", later(() => import("../screens/jobs/Streams"))],
     ["files", later(() => import("../screens/files/Files"))],
     ["tables", later(() => import("../screens/tables/Tables"))],
     ["schedules", later(() => import("../screens/schedules/Schedules"))],

@@ -28,6 +28,7 @@ const ROOM_TABS: Record<string, string[]> = {
     Queues: ["queues.list"],
     State: ["state.read"],
     Messages: ["messaging.read"],
+    Streams: ["streams.read"],
     Files: ["files.read"],
     Tables: ["tables.read", "sql.read"],
     Schedules: ["manage.read=schedules"],

@@ -292,6 +292,7 @@ function largestPart(room: RoomSize): string {
         documents: room.documentBytes,
         files: room.fileBytes,
         tables: room.tableBytes,
+        streams: room.streamBytes,
     };
     return Object.entries(parts).reduce((largest, part) => (part[1] > largest[1] ? part : largest))[0];
 }

@@ -37,9 +37,9 @@ export const NO_END = { id: "", label: "Until revoked" };
 
 const PRESETS = Object.entries({
     "Read only":
-        "rooms.read rooms.list queues.list queues.read messaging.read messaging.list state.read=* sync.read=* files.read=*",
+        "rooms.read rooms.list queues.list queues.read messaging.read messaging.list state.read=* sync.read=* files.read=* streams.read=*",
     "Read and write":
-        "rooms.read rooms.list queues.list queues.send queues.receive messaging.read messaging.list messaging.send messaging.broadcast state sync files",
+        "rooms.read rooms.list queues.list queues.send queues.receive messaging.read messaging.list messaging.send messaging.broadcast state sync files streams",
     Admin: "admin",
 }).map(([label, scopes]) => ({ label, id: scopes.replaceAll(" ", "\n") }));
 
