@@ -15,7 +15,8 @@ export { startProxy };
 /** Text that must stay text. If it became markup, the page would break its content policy and fail the test. */
 export const MARKUP = `<img src=x onerror=alert(1)> <b>bold</b> [link](javascript:alert(1))`;
 
-export const { library, api, Y } = await import(process.env.CONSOLE_LIBRARY ?? (await buildLibrary(temporaryFolder())));
+export const LIBRARY = process.env.CONSOLE_LIBRARY ?? (await buildLibrary(temporaryFolder()));
+export const { library, api, Y } = await import(LIBRARY);
 
 /** The cluster that all files share. */
 export const [cluster] = await Promise.all([startCluster(), browser()]);

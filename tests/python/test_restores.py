@@ -52,6 +52,21 @@ def test_room_gets_its_addresses_back_paused_and_its_files_beyond_their_limit(pl
     until("the webhook", lambda: "after" in str(platform.outside.bodies.get("/audit")))
 
 
+def test_room_gets_its_streams_back_and_its_job_goes_on_in_the_pool(tenant, sh):
+    tenant("POST rooms/lab/queues/prompts/items", {"items": [{"keepResult": "3600s"}]})
+    tenant("POST rooms/lab/queues/prompts:receive", {})
+    tenant("PATCH rooms/lab/jobs/prompts-1", {"attempt": 1, "step": "plan", "result": {"text": "paid"}})
+    tenant("POST rooms/lab/streams/answer", {"text": "half", "writer": {"job": "prompts-1", "attempt": 1}})
+    sh("conclave backup create; conclave rooms delete lab")
+    sh(f"conclave backup restore-room --project {tenant.name} --room lab --to lab")
+
+    assert sh("conclave room streams get lab answer").strip() == "half"
+    assert "paid" in str(tenant("GET rooms/lab/jobs/prompts-1:step?step=plan&values=text"))
+    until("the job in its pool", lambda: sh.json("conclave pools get prompts")["ready"] == 1)
+    sh("conclave room jobs cancel lab prompts-1")
+    assert tenant("GET rooms/lab/streams/answer")["stream"]["state"] == "STREAM_STATE_CANCELLED"
+
+
 def test_import_counts_the_same_bytes_as_the_quota(tenant, sh):
     for number in range(30):
         tenant(f"PUT rooms/lab/files/{number}", b"x" * 100)

@@ -30,7 +30,7 @@ const OTHER_ROOM: &str = "elsewhere";
 /// Every scope that a participant token can have, except `admin`, which would include most of the others.
 const ALL_SCOPES: &str = "rooms.read rooms.write rooms.list queues.send queues.receive queues.list messaging.broadcast \
                           messaging.send messaging.read messaging.list sync state files calls.call calls.serve secrets \
-                          manage sql tables memory keys";
+                          manage sql tables memory keys streams";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[expect(clippy::print_stdout, reason = "the matrix is a result that people read")]
@@ -197,6 +197,8 @@ impl Credentials {
             Scope::SyncWrite => ("sync", Some("sync.read=*")),
             Scope::FilesRead => ("files", None),
             Scope::FilesWrite => ("files", Some("files.read=*")),
+            Scope::StreamsRead => ("streams", None),
+            Scope::StreamsWrite => ("streams", Some("streams.read=*")),
             Scope::StateRead => ("state", None),
             Scope::StateWrite => ("state", Some("state.read=*")),
             // The scope `admin` includes neither the scope `secrets` nor the scope `keys`.

@@ -137,7 +137,7 @@ impl Outcome {
         for (kind, outcomes) in &tally.operations {
             self.operations.insert((*kind).to_owned(), [outcomes.ok, outcomes.refused, outcomes.unknown]);
         }
-        for event in Tally::state_and_commit_event_names().chain(Tally::FILE_EVENTS) {
+        for event in Tally::state_and_commit_event_names().chain(Tally::FILE_EVENTS).chain(Tally::JOB_EVENTS) {
             self.state_events.insert(event.to_owned(), tally.sights.get(event).copied().unwrap_or_default());
         }
         self.history = Some(history);

@@ -22,6 +22,7 @@ mod evidence;
 mod files;
 mod followers;
 mod groups;
+mod jobs;
 mod leases;
 mod linearizable;
 mod once;
@@ -64,7 +65,7 @@ pub enum Verdict {
 type Check = fn(&History, usize) -> Vec<String>;
 
 /// All invariants, with their names and check functions.
-pub const INVARIANTS: [(&str, Check); 32] = [
+pub const INVARIANTS: [(&str, Check); 35] = [
     ("revisions agree with real time", order::check_real_time_order),
     ("one revision for each change", order::unique),
     ("acknowledged messages are in the log", acknowledged::messages),
@@ -109,6 +110,9 @@ pub const INVARIANTS: [(&str, Check); 32] = [
     ("each change of a file comes from one write", |history, room| files::run(history, room, files::check_writes)),
     ("listings show the latest files", |history, room| files::run(history, room, files::check_listings)),
     ("files keep their bytes", |history, room| files::run(history, room, |files| files.corruptions.clone())),
+    ("each job of a pool ends once", |history, room| jobs::run(history, room, jobs::ends_once)),
+    ("a stream has each acknowledged append once", |history, room| jobs::run(history, room, jobs::keeps_appends)),
+    ("readers get the text of their stream", |history, room| jobs::run(history, room, jobs::readers_agree)),
 ];
 
 /// Checks a run's history. `demand` is the minimum activity required for the run to pass.

@@ -6,6 +6,7 @@
 
 mod commit;
 mod file;
+mod job;
 mod queue;
 mod rare_call;
 mod state;
@@ -23,6 +24,7 @@ pub use commit::{
     FinalCommitRoomState, Listing, ReceivedEventBatch, WatchMethod, WorkerDelivery, result_key,
 };
 pub use file::{FileChange, FileHistory, FileListing, FileOutcome, FileWrite};
+pub use job::{Conclusion, JobEnding, JobHistory, JobRecord, StreamPart};
 pub use queue::{
     Consumption, DeadLetter, DeadLetterReason, Failure, ItemOptions, QueueRules, Received, StreamDelivery, numbered,
 };
@@ -59,6 +61,8 @@ pub struct History {
     pub commits: CommitHistory,
     #[serde(default)]
     pub files: FileHistory,
+    #[serde(default)]
+    pub jobs: JobHistory,
     pub faults: Vec<Fault>,
     /// The final state of each room.
     pub endings: Vec<Ending>,
@@ -286,6 +290,7 @@ impl History {
             watches: Vec::new(),
             commits: CommitHistory::default(),
             files: FileHistory::default(),
+            jobs: JobHistory::new(),
             faults: Vec::new(),
             endings: Vec::new(),
         }

@@ -1,5 +1,5 @@
 //! The workload that every fault test runs. Several rooms each get clients that write, consume queue items, edit
-//! documents, read, subscribe to messages and use key-value state. Two more rooms get the clients of commits and files.
+//! documents, read, subscribe to messages and use key-value state. Further rooms get commits, files and jobs.
 //!
 //! Each of these clients is an *actor*: a task that a timer wakes at a fixed interval. One wake-up is called a *turn*.
 //! On each turn the actor makes one request or a small burst of requests, and records the outcome. A request without a
@@ -19,6 +19,7 @@ mod editor;
 mod ending;
 pub mod expiries;
 mod files;
+mod jobs;
 mod listeners;
 mod poster;
 mod queues;
@@ -124,6 +125,9 @@ impl Workload {
         if workload.load.has_files {
             create(first, files::ROOM).await?;
         }
+        for room in jobs::ROOMS {
+            create(first, room).await?;
+        }
         commits::create_room_and_queue(first).await?;
         for room in &workload.load.rooms {
             queues::create_queue_with_few_attempts(first, &format!("rooms/{room}")).await?;
@@ -140,6 +144,7 @@ impl Workload {
             workload.start_state_actors(room, &stopped);
         }
         commits::start_actors(&mut workload);
+        jobs::start_actors(&mut workload);
         if workload.load.has_files {
             files::start_actors(&mut workload);
         }

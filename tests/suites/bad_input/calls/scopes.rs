@@ -45,6 +45,7 @@ pub fn everything() -> Rights {
         sync: PathRights::All,
         state: PathRights::All,
         files: PathRights::All,
+        streams: PathRights::All,
         manage: PathRights::All,
         sql: PathRights::All,
         tables: PathRights::All,

@@ -129,7 +129,7 @@ impl Summary {
             let kinds = Kind::ALL.iter().filter(|kind| !self.faults.contains_key(kind.name()));
             missing.extend(kinds.map(|kind| format!("no fault of kind {:?}", kind.name())));
             let file_events = Tally::FILE_EVENTS.into_iter().filter(|_| options.has_files);
-            for event in Tally::state_and_commit_event_names().chain(file_events) {
+            for event in Tally::state_and_commit_event_names().chain(file_events).chain(Tally::JOB_EVENTS) {
                 if self.state_events.get(event).copied().unwrap_or_default() == 0 {
                     missing.push(format!("no {event}"));
                 }
@@ -207,6 +207,7 @@ mod tests {
         let operations = operations().map(|kind| (kind.to_owned(), [1, 0, 0])).collect();
         let state_events = Tally::state_and_commit_event_names()
             .chain(Tally::FILE_EVENTS)
+            .chain(Tally::JOB_EVENTS)
             .map(|event| (event.to_owned(), 1))
             .collect();
         Outcome { finding, operations, state_events, ..Outcome::new(&plan) }

@@ -1,6 +1,7 @@
 //! Calls the HTTP API, whose JSON is shorter to write than the messages.
 
 use anyhow::{Result, ensure};
+use conclave_auth::{NewTokenContents, Rights, Role};
 use http::Request;
 use serde_json::{Value, json};
 
@@ -59,6 +60,11 @@ impl TestCluster {
 
     pub(super) async fn status(&self, credential: &str, path: &str) -> Result<u16> {
         Ok(self.ask(credential, &format!("GET {path}"), Value::Null).await?.0)
+    }
+
+    pub(super) fn scoped_token(&self, participant: &str, rooms: &str, scopes: &[&str]) -> Result<String> {
+        let (participant, rooms, rights) = (participant.parse()?, rooms.parse()?, Rights::from_scopes(scopes)?);
+        self.token(PROJECT, &NewTokenContents { participant, role: Role::User, rooms, rights, lifetime: crate::DAY })
     }
 
     pub(super) async fn admin_token(&self, participant: &str, room: &str) -> Result<String> {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use super::commits::counts;
-use crate::history::{Answer, Call, ChangeKind, DeadLetterReason, History, Operation, Outcome, RareOutcome};
+use crate::history::{Answer, Call, ChangeKind, DeadLetterReason, History, JobRecord, Operation, Outcome, RareOutcome};
 
 /// Outcome counts for one kind of operation.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -147,6 +147,9 @@ impl Tally {
     /// occur.
     pub const COMMIT_EVENTS: [&str; 7] = counts::EVENTS;
 
+    pub const JOB_EVENTS: [&str; 4] =
+        ["job committed in a pool", "cancelled job", "restarted stream", "stream read to its end"];
+
     /// Names of the events with files that the checker counts.
     pub const FILE_EVENTS: [&str; 2] = ["acknowledged change of a file", "verified download"];
 
@@ -179,6 +182,14 @@ impl Tally {
         tally.sights.extend(counts::EVENTS.into_iter().zip(counts::events(&history.commits)));
         let file_events = [history.files.acknowledged().count() as u64, history.files.downloads];
         tally.sights.extend(Tally::FILE_EVENTS.into_iter().zip(file_events));
+        let job_events: [fn(&&JobRecord) -> bool; 4] = [
+            |job| !job.commits.is_empty(),
+            |job| job.was_cancelled,
+            |job| job.appends.iter().any(|append| append.start > 0),
+            |job| job.readings.iter().any(|read| read.state.is_some()),
+        ];
+        let job_events = job_events.map(|has_happened| history.jobs.values().filter(has_happened).count() as u64);
+        tally.sights.extend(Tally::JOB_EVENTS.into_iter().zip(job_events));
         for fault in &history.faults {
             *tally.faults.entry(fault.kind.clone()).or_default() += 1;
         }

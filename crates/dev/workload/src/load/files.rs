@@ -35,7 +35,7 @@ pub fn start_actors(workload: &mut Workload) {
 }
 
 /// Ends an actor in the middle of a transfer, whose calls together could outlast the time limit for stopping.
-async fn until_stopped(stopped: impl Future<Output = ()>, work: impl Future<Output = ()>) {
+pub async fn until_stopped(stopped: impl Future<Output = ()>, work: impl Future<Output = ()>) {
     tokio::select! {
         biased;
         () = stopped => {}
@@ -54,7 +54,7 @@ async fn prepare_room(actor: &mut Actor) {
     }
 }
 
-async fn call<R: Call>(actor: &Actor, request: R) -> Result<R::Response, ClientError> {
+pub async fn call<R: Call>(actor: &Actor, request: R) -> Result<R::Response, ClientError> {
     match timeout(ANSWER_WITHIN, Box::pin(actor.client.call(request))).await {
         Ok(result) => result,
         Err(_) => Err(Status::deadline_exceeded("no answer in time").into()),

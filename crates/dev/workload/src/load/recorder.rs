@@ -14,7 +14,7 @@ use super::MAX_OPERATIONS;
 use crate::checks::Tally;
 use crate::history::{
     Call, CommitHistory, Consumption, Fault, FileHistory, History, InfrequentCall, InfrequentOperationRecord,
-    Operation, Outcome, QueueRules, RareOutcome, StreamDelivery, Watch,
+    JobRecord, Operation, Outcome, QueueRules, RareOutcome, StreamDelivery, Watch,
 };
 
 pub struct Recorder {
@@ -136,6 +136,14 @@ impl Recorder {
     /// Like [`Self::with_commit_history`], for the record of files.
     pub fn with_file_history<T>(&self, update: impl FnOnce(&mut FileHistory) -> T) -> T {
         update(&mut self.lock().files)
+    }
+
+    pub fn with_job<T>(&self, name: &str, update: impl FnOnce(&mut JobRecord) -> T) -> T {
+        update(self.lock().jobs.entry(name.to_owned()).or_default())
+    }
+
+    pub fn job_names(&self) -> Vec<String> {
+        self.lock().jobs.keys().cloned().collect()
     }
 
     /// Records the invocation of one of the less frequent operations.

@@ -1,0 +1,70 @@
+// A pool of three processes, while rooms come and go, every kind of process is killed, and shards change their groups.
+
+import { fileURLToPath } from "node:url";
+
+import { LIBRARY, Node, after, assert, project, smallOrFull, startCluster, test, until } from "./rig.mjs";
+
+const ROOMS = smallOrFull(120, 10_000);
+const SHARDS = smallOrFull(6, 128);
+const ROOMS_PER_FAULT = smallOrFull(24, 250);
+const cluster = await startCluster({ shards: SHARDS });
+const { raw, key } = await project("default", cluster);
+const command = [process.execPath, fileURLToPath(new URL("pools/worker.mjs", import.meta.url)), LIBRARY];
+const env = { CONCLAVE_ADDRESS: cluster.address, CONCLAVE_TOKEN: key };
+const workers = [0, 1, 2].map(() => new Node(command, { env }).start());
+after(() => Promise.all([cluster.stop(), ...workers.map((worker) => worker.kill())]));
+
+const isDeleted = (room) => room % 10 === 3;
+const restart = (node) => node.kill().then(() => node.start());
+const FAULTS = [
+    (round) => until(() => cluster.sh(`conclave regroup isolate ${round % SHARDS}`)),
+    (round) => restart(workers[round % 3]),
+    async (round) => restart(await cluster.leaderOf(`chat-${round}`)),
+    () => restart(cluster.gateway),
+    (round) => until(() => cluster.sh(`conclave regroup rejoin ${round % SHARDS}`)),
+];
+
+async function inEachRoom(visit) {
+    const rooms = Array(ROOMS).keys();
+    const run = async () => {
+        for (const room of rooms) await visit(`rooms/chat-${room}`, room);
+    };
+    await Promise.all(Array.from({ length: 8 }, run));
+}
+
+test("each job in a remaining room commits exactly once", async () => {
+    await Promise.all(workers.map((worker) => worker.says(/ready/)));
+    let faults = Promise.resolve();
+    await inEachRoom(async (name, room) => {
+        await raw.createRoom({ name });
+        const item = { body: Buffer.from(name), contentType: "text/plain" };
+        await raw.sendItems({ parent: `${name}/queues/jobs`, items: [item, item] });
+        if (isDeleted(room)) await raw.deleteRoom({ name });
+        const turn = room / ROOMS_PER_FAULT - 0.5;
+        if (!Number.isInteger(turn)) return;
+        assert.ok(
+            workers.every(({ log }) => !/^Node\.js v/m.test(log)),
+            "a worker has crashed",
+        );
+        await (faults = faults.then(() => FAULTS[turn % FAULTS.length](Math.floor(turn / FAULTS.length))));
+    });
+    await until(async () => (await raw.getPool({ name: "pools/jobs" })).roomCount === 0n, smallOrFull(90_000, 600_000));
+    await inEachRoom(async (parent, room) => {
+        if (isDeleted(room)) return;
+        const { entries } = await raw.listEntries({ parent });
+        assert.deepEqual(
+            entries.map(({ value }) => String(Buffer.from(value))),
+            ["1", "1"],
+            parent,
+        );
+        for (const job of ["jobs-1", "jobs-2"])
+            assert.equal(
+                String(Buffer.from((await raw.readStream({ name: `${parent}/streams/${job}` })).piece.data)),
+                parent,
+            );
+    });
+    for (const { process, log } of workers) assert.ok(process && /^job$/m.test(log), log.slice(-1000));
+    console.log(
+        `${ROOMS} rooms, ${ROOMS / ROOMS_PER_FAULT} faults, attempts: ${workers.map(({ log }) => log.match(/^job$/gm).length)}`,
+    );
+});
