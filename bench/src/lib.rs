@@ -9,6 +9,7 @@
 pub mod availability;
 pub mod backup;
 pub mod bench;
+pub mod chat;
 pub mod commit;
 pub mod curves;
 pub mod disk_probe;

@@ -16,7 +16,7 @@ use conclave_bench::bench::Bench;
 use conclave_bench::fan_out::Lane;
 use conclave_bench::report::Row;
 use conclave_bench::{
-    RESULTS, availability, commit, curves, document, fan_out, idle, jobs, mesh, moves, open_loop, parc, receive,
+    RESULTS, availability, chat, commit, curves, document, fan_out, idle, jobs, mesh, moves, open_loop, parc, receive,
     report, restart, send, stop, summary, sustained, tls, waiting, wipe,
 };
 
@@ -46,6 +46,7 @@ cargo xtask bench [what]
   commit [cost] [typing]
              commits of 1, 8 and 64 writes beside single writes; commits into a document in which ten editors type
   tls        `send` at window 256 with and without TLS, in turns; the time to verify a token
+  chat       latency of streamed answers, and the CPU of a pool over idle rooms; both, or one of: streams idle
   mesh [--meshworks 1000] [--agents 10] [--seconds 30]
              agents that wait over MCP on one gateway: its memory and processor, and the time to wake one of them
   parc [--waits 1000] [--entries 10000] [--seconds 25]
@@ -105,6 +106,7 @@ async fn run(what: &str) -> Result<()> {
         "sustained",
         "tls",
         "mesh",
+        "chat",
         "parc",
         "jobs",
         "backup",
@@ -118,6 +120,9 @@ async fn run(what: &str) -> Result<()> {
     }
     if what == "commit" {
         return publish(what, &commit::run(&std::env::args().skip(2).collect::<Vec<_>>()).await?);
+    }
+    if what == "chat" {
+        return publish(what, &chat::run(&std::env::args().skip(2).collect::<Vec<_>>()).await?);
     }
     if what == "mesh" {
         return publish(what, &mesh::run(&std::env::args().skip(2).collect::<Vec<_>>()).await?);

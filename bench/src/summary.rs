@@ -11,7 +11,7 @@ use crate::report::Row;
 
 /// Names and titles of the benchmarks in the summary, in order. The benchmark `all` runs several others, such as
 /// `send`, and those have no entry of their own.
-const RUNS: [(&str, &str); 28] = [
+const RUNS: [(&str, &str); 29] = [
     ("all", "A cluster of three hosts and a gateway"),
     ("curves", "Over load, listeners, documents and rooms"),
     ("nats", "Queues beside NATS JetStream"),
@@ -26,6 +26,7 @@ const RUNS: [(&str, &str); 28] = [
     ("files", "Files beside the object store of NATS"),
     ("tables", "Tables beside LanceDB, and memories on LoCoMo"),
     ("libraries", "Client libraries beside BullMQ and nats-py"),
+    ("chat", "Streams and idle pools"),
     ("commit", "Commits"),
     ("tls", "TLS and token verification"),
     ("mesh", "Agents that wait over MCP"),

@@ -27,7 +27,8 @@ const CONCURRENCY: u32 = 64;
 const ROUNDS: usize = 5;
 /// Durability label of the result rows.
 const FSYNC: &str = "always";
-const LANGUAGES: [(&str, Install); 2] = [("typescript", typescript::pair), ("python", python::pair)];
+const LANGUAGES: [(&str, Install); 3] =
+    [("typescript", typescript::pair), ("python", python::pair), ("pool", typescript::pool)];
 
 /// Installs the programs of one language in an empty folder.
 type Install = fn(&Path) -> Result<Pair>;
@@ -52,11 +53,11 @@ struct Turn {
     version: String,
 }
 
-/// Measures the given languages or, if none is given, both.
+/// Measures the given languages or, if none is given, all.
 pub async fn run(groups: &[String]) -> Result<Vec<Row>> {
     for group in groups {
         let is_known = LANGUAGES.iter().any(|(language, _)| *language == group.as_str());
-        ensure!(is_known, "there is no `{group}`; there are typescript, python");
+        ensure!(is_known, "there is no `{group}`; there are typescript, python, pool");
     }
     let mut rows = Vec::new();
     for (language, install) in LANGUAGES {

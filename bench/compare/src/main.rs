@@ -47,7 +47,7 @@ cargo xtask bench rabbitmq   ours beside a quorum queue of RabbitMQ
 cargo xtask bench yjs        ours beside Hocuspocus and y-websocket; of all works those of the groups that are named
 cargo xtask bench etcd       key-value state beside etcd; all groups, or those named: put cas get watch increment size
 cargo xtask bench calls      calls beside NATS request-reply, and idle SDK connections; both, or one of: rate idle
-cargo xtask bench libraries  workers beside BullMQ and nats-py; both, or one of: typescript python
+cargo xtask bench libraries  workers beside BullMQ and nats-py; all, or one of: typescript python pool
 cargo xtask bench tables     tables beside LanceDB, and the recall of memories; both, or one of: lancedb locomo
 cargo xtask bench files      files beside the object store of NATS, and beside small writes; or one of: rate latency
 cargo xtask bench etcd rooms writes over 1,000 rooms with default settings; also `nats rooms` and `yjs rooms`

@@ -12,6 +12,14 @@ use super::{Pair, Rival};
 const BULLMQ: &str = "CONCLAVE_BULLMQ";
 
 pub fn pair(folder: &Path) -> Result<Pair> {
+    install(folder, "ours.mjs")
+}
+
+pub fn pool(folder: &Path) -> Result<Pair> {
+    install(folder, "pool.mjs")
+}
+
+fn install(folder: &Path, ours: &str) -> Result<Pair> {
     let bullmq = std::env::var(BULLMQ).context("start this with `cargo xtask bench libraries`")?;
     let root = checkout::root();
     let status = Command::new("node").arg(root.join("clients/typescript/test/install.mjs")).arg(folder).status()?;
@@ -21,6 +29,6 @@ pub fn pair(folder: &Path) -> Result<Pair> {
         std::fs::copy(root.join("bench/compare/bullmq").join(program), packages.join(program))?;
         Ok(vec!["node".to_owned(), packages.join(program).display().to_string()])
     };
-    let (ours, theirs) = (command("ours.mjs", &folder.join("app"))?, command("theirs.mjs", Path::new(&bullmq))?);
+    let (ours, theirs) = (command(ours, &folder.join("app"))?, command("theirs.mjs", Path::new(&bullmq))?);
     Ok(Pair { ours, theirs, rival: Rival::BullMq })
 }
