@@ -118,7 +118,7 @@ pub(crate) fn conclude(
 ) -> Result<(), TableError> {
     let Some(mut job) = Job::find(state, room, id)?.filter(|job| job.conclusion.is_none()) else { return Ok(()) };
     for path in std::mem::take(&mut job.streams) {
-        stream::close::conclude(state, room, &path, conclusion.for_streams())?;
+        stream::close::end_with_job(state, room, &path, &conclusion, acked_attempt)?;
     }
     job.result_attempt = acked_attempt.filter(|acked| *acked == job.result_attempt).unwrap_or(0);
     job.conclusion = Some(conclusion);

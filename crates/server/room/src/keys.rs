@@ -61,6 +61,7 @@
 //! a1  job                 esc(queue) item:u64  a3  stream              path
 //! a2  result of a job     esc(queue) item:u64 step
 //!                                              a4  piece of a stream   content:u64 end offset:u64
+//!                                              a5  deleted stream      path
 //!
 //! kind 0  local header    kind 1  base chunk  index:u32    kind 2  update  revision:u64
 //! kind 3  version archive chunk  upto:u64 index:u32
@@ -178,6 +179,7 @@ pub(crate) enum Tag {
     JobResult = 0xa2,
     Stream = 0xa3,
     StreamPiece = 0xa4,
+    DeletedStream = 0xa5,
 }
 
 /// Builds the storage keys of one shard.

@@ -6,6 +6,7 @@
 pub(crate) mod append;
 pub(crate) mod close;
 pub(crate) mod delete;
+pub(crate) mod deleted;
 pub(crate) mod import;
 
 use bytes::Bytes;

@@ -128,7 +128,7 @@ impl Cursor {
             Tag::DocumentVersion | Tag::SecretValue | Tag::FilePart | Tag::RoomKeyCounts | Tag::StreamPiece => None,
             // Indexes and counters, which an import computes.
             Tag::QueueDirectory | Tag::DelayedUntil | Tag::ForgetMessage | Tag::Expiry | Tag::Grouped => None,
-            Tag::OutputSizes => None,
+            Tag::OutputSizes | Tag::DeletedStream => None,
             Tag::ItemGroup | Tag::DocumentDirectory | Tag::YjsClientClock | Tag::EntryExpiry | Tag::SecretCount => None,
             // Past changes. Watchers of the new room get a gap instead.
             Tag::CommitSummary | Tag::Commit | Tag::DocumentChange | Tag::PathChangeSummary => None,

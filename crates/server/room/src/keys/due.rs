@@ -33,7 +33,7 @@ pub(crate) enum Due {
     Former(Vec<u8>),
     /// The record of a job has expired.
     Job(RoomUid, JobId),
-    /// A stream may have expired.
+    /// A stream, or the record of its deletion, may have expired.
     Stream(RoomUid, StreamPath),
     /// The pieces of a stream's former content have to be removed, from an offset on.
     Pieces(RoomUid, Revision, u64),

@@ -39,6 +39,10 @@ impl Keys {
         [&self.room(room, Tag::Stream, 0), path.as_bytes()].concat()
     }
 
+    pub fn deleted_stream(&self, room: RoomUid, path: &StreamPath) -> Vec<u8> {
+        [&self.room(room, Tag::DeletedStream, 0), path.as_bytes()].concat()
+    }
+
     pub fn streams_under(&self, room: RoomUid, prefix: &str) -> Range<Vec<u8>> {
         let start = [&self.room(room, Tag::Stream, 0), prefix.as_bytes()].concat();
         start.clone()..[&start[..], &[0xff]].concat()

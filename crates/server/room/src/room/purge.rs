@@ -20,6 +20,7 @@ use crate::message::MessageLogSummary;
 use crate::queue::{Backlog, QueueHeader};
 use crate::session::SessionRecord;
 use crate::state::State;
+use crate::stream::deleted::DeletedStream;
 use crate::{Job, Stream, TableError, TableReads, Tables};
 
 /// Maximum number of keys that one `Advance` command (a run of due timers) deletes from one deleted room. This is three
@@ -149,6 +150,9 @@ fn timers_referenced_by_record(
     if tag == Tag::Stream as u8 {
         let due = Due::Stream(room, keys.parse_stream(key)?);
         return Ok(Vec::from_iter(Stream::decode(value)?.timer.map(|at| (at, due))));
+    }
+    if tag == Tag::DeletedStream as u8 {
+        return Ok(vec![(DeletedStream::decode(value)?.expire_time, Due::Stream(room, keys.parse_stream(key)?))]);
     }
     if tag == Tag::DeletedDocumentMarker as u8 {
         let dropped = DeletedDocumentMarker::decode(value)?;

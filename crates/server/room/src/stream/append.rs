@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use conclave_types::{JobAttempt, RoomUid, StreamPath};
 
-use super::{Piece, Stream};
+use super::{Piece, Stream, deleted};
 use crate::output::Output;
 use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
@@ -36,12 +36,13 @@ impl Apply for AppendToStream {
         self.check(found.as_ref())?;
         let AppendToStream { room, path, content_type, data, writer, restart, ttl_ms, .. } = self;
         let (revision, size) = (state.next_revision(room)?, found.as_ref().map_or(0, Stream::size));
-        let mut stream = found.unwrap_or(Stream {
-            content_type,
-            content: revision,
-            create_time: state.clock(),
-            ..Stream::default()
-        });
+        let mut stream = match found {
+            Some(stream) => stream,
+            None => {
+                let (start, create_time) = (deleted::forget(state, room, &path)?, state.clock());
+                Stream { content_type, content: revision, start, end: start, create_time, ..Stream::default() }
+            }
+        };
         if restart && stream.end > stream.start {
             stream.discard_pieces(state, room);
             // One offset is skipped, so that a reader at the former end also lies before the new start.

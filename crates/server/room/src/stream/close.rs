@@ -31,7 +31,7 @@ impl Apply for CloseStream {
             Some(_) => return Err(OutputRefusal::StreamClosed.into()),
             None => {
                 stream.leave_job(state, room, &path)?;
-                conclude(state, room, &path, conclusion)?;
+                conclude(state, room, &path, stream, conclusion);
                 state.next_revision(room)?
             }
         };
@@ -39,14 +39,25 @@ impl Apply for CloseStream {
     }
 }
 
-pub(crate) fn conclude(
+/// Ends a stream whose job has ended. An attempt that has failed may have left only a part of the data.
+pub(crate) fn end_with_job(
     state: &mut State<'_>,
     room: RoomUid,
     path: &StreamPath,
-    conclusion: Conclusion,
+    of_job: &Conclusion,
+    acked_attempt: Option<u32>,
 ) -> Result<(), TableError> {
-    if let Some(stream) = Stream::find(state, room, path)? {
-        Stream { conclusion: Some(conclusion), update_time: state.clock(), ..stream }.store(state, room, path);
-    }
+    let Some(stream) = Stream::find(state, room, path)? else { return Ok(()) };
+    let conclusion = match of_job {
+        Conclusion::Complete if stream.writer.as_ref().map(|writer| writer.number) != acked_attempt => {
+            Conclusion::Failed("only a failed attempt of the job has written the stream".into())
+        }
+        other => other.for_streams(),
+    };
+    conclude(state, room, path, stream, conclusion);
     Ok(())
+}
+
+fn conclude(state: &mut State<'_>, room: RoomUid, path: &StreamPath, stream: Stream, conclusion: Conclusion) {
+    Stream { conclusion: Some(conclusion), update_time: state.clock(), ..stream }.store(state, room, path);
 }

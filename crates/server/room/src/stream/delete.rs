@@ -2,7 +2,7 @@
 
 use conclave_types::{Revision, RoomUid, StreamPath, Timestamp};
 
-use super::Stream;
+use super::{Stream, deleted};
 use crate::advance::Budget;
 use crate::keys::{Due, Keys};
 use crate::output::Output;
@@ -38,7 +38,9 @@ pub(crate) fn expire(
 ) -> Result<(), TableError> {
     budget.spend(1);
     state.unschedule(deadline, &Due::Stream(room, path.clone()));
-    let Some(mut stream) = Stream::find(state, room, path)? else { return Ok(()) };
+    let Some(mut stream) = Stream::find(state, room, path)? else {
+        return deleted::forget(state, room, path).map(drop);
+    };
     if stream.expire_time().is_some_and(|time| time <= state.clock()) {
         return delete(state, room, path, stream).map(drop);
     }
@@ -78,6 +80,7 @@ fn delete(state: &mut State<'_>, room: RoomUid, path: &StreamPath, mut stream: S
     stream.discard_pieces(state, room);
     Output::Streams.release(state, room, stream.size())?;
     state.overlay.delete(state.keys.stream(room, path));
+    deleted::remember(state, room, path, stream.end);
     state.emit(Effect::StreamChanged { room, path: path.clone() });
     state.next_revision(room)
 }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use conclave_types::{RoomUid, StreamPath};
 
-use super::{Piece, Stream};
+use super::{Piece, Stream, deleted};
 use crate::archive::import::{is_plausible, require};
 use crate::output::Output;
 use crate::state::State;
@@ -17,6 +17,7 @@ pub(crate) fn stream(
     archived: Stream,
 ) -> Result<(), ApplyError> {
     require(Stream::find(state, room, path)?.is_none() && is_plausible(archived.start, state.clock()))?;
+    deleted::forget(state, room, path)?;
     let mut stream = Stream { content: state.next_revision(room)?, end: archived.start, timer: None, ..archived };
     if let (None, Some(writer)) = (&stream.conclusion, &stream.writer) {
         match Job::find(state, room, &writer.job)? {

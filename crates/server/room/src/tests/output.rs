@@ -10,6 +10,7 @@ use crate::codec::Record;
 use crate::keys::{Keys, Tag};
 use crate::operation::{AppendToStream, CancelJob, CloseStream, DeleteStream, UpdateJob};
 use crate::read::{self, StreamView};
+use crate::stream::deleted::KEPT_MS;
 use crate::{Conclusion, ItemOptions, Job, Operation, Outcome, Stream};
 
 fn id(item: u64) -> JobId {
@@ -90,10 +91,10 @@ proptest! {
             audit(&shard.tables);
         }
         shard.entry(if is_deleted { vec![delete_room().into()] } else { (1..5).map(|item| cancel_job(item, false).into()).collect() });
-        for _ in 0..3 {
+        for _ in 0..4 {
             shard.advance();
             prop_assert!(!is_deleted || shard.next_due().is_none());
-            shard.wait(2 * MINUTE);
+            shard.wait(KEPT_MS);
         }
         prop_assert_eq!(leftovers(&shard), 0);
     }
@@ -136,6 +137,31 @@ fn step_outlasts_its_attempt_but_a_result_does_not() {
 }
 
 #[test]
+fn stream_is_complete_only_if_the_acknowledged_attempt_has_opened_it() {
+    for is_opened in [false, true] {
+        let mut shard = Shard::with_room();
+        let write = |data, number| Operation::from(append("a", data, Some(attempt(1, number))));
+        let first = [submit(), lease(1), write("half", 1), nack(&[(1, 1)], None), lease(1)];
+        let second = is_opened.then(|| write("", 2)).into_iter().chain([ack(&[(1, 2)])]);
+        shard.entry(first.into_iter().chain(second).map(Into::into).collect());
+        assert_eq!(view(&shard).unwrap().stream.conclusion.unwrap() == Conclusion::Complete, is_opened);
+    }
+}
+
+#[test]
+fn stream_starts_beyond_the_end_of_one_that_was_deleted_within_a_day() {
+    let mut shard = Shard::with_room();
+    for (wait, start) in [(0, 0), (KEPT_MS - 1, 4), (KEPT_MS - 1, 8), (KEPT_MS, 0)] {
+        shard.wait(wait);
+        shard.advance();
+        shard.run(Operation::from(append("a", "abc", None)));
+        let created = view(&shard).unwrap();
+        assert_eq!((created.stream.start, created.read(start, 9).unwrap().0), (start, b"abc".to_vec()));
+        shard.run(Operation::from(DeleteStream { room: ROOM, path: "a".parse().unwrap() }));
+    }
+}
+
+#[test]
 fn reader_resumes_at_any_revision_at_a_small_cost() {
     let mut shard = Shard::with_room();
     let appends = (0..1_000).flat_map(|_| ["a", "b"]).map(|path| Operation::from(append(path, "abc", None)).into());
@@ -149,7 +175,7 @@ fn reader_resumes_at_any_revision_at_a_small_cost() {
     }
     shard.run(Operation::from(DeleteStream { room: ROOM, path: "b".parse().unwrap() }));
     assert!(shard.advance() > 1);
-    assert_eq!(leftovers(&shard), 1_001);
+    assert_eq!(leftovers(&shard), 1_002);
 }
 
 #[test]
