@@ -95,6 +95,14 @@ impl TestCluster {
         Ok(owner)
     }
 
+    /// Runs `work` while no write becomes durable.
+    pub async fn with_paused_disk<T>(&self, work: impl Future<Output = T>) -> T {
+        self.host.are_syncs_paused.send_replace(true);
+        let result = work.await;
+        self.host.are_syncs_paused.send_replace(false);
+        result
+    }
+
     /// Returns a client with [`Self::owner_token`].
     pub fn owner(&self, project: &str) -> Result<Client> {
         self.gateways[0].client(&self.owner_token(project)?)

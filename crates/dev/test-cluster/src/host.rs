@@ -10,6 +10,7 @@ use conclave_raft::Step;
 use conclave_storage::MemoryEngine;
 use conclave_types::Clock;
 use tempfile::TempDir;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::network;
@@ -22,6 +23,8 @@ const SHARDS: u16 = 2;
 pub struct MemoryHost {
     /// A network in which every address leads to the host.
     pub network: Network,
+    /// While this is true, no write becomes durable.
+    pub are_syncs_paused: watch::Sender<bool>,
     host: Host,
     _log_tasks: JoinSet<()>,
     /// Holds the host's identity.
@@ -40,16 +43,28 @@ impl MemoryHost {
             blocking: Blocking::Inline,
         };
         let mut log_tasks = JoinSet::new();
+        let (are_syncs_paused, paused) = watch::channel(false);
         let starting = Host::start(options(token, network.clone()), resources, |mut writer, mut syncer| {
             log_tasks.spawn(async move { while matches!(writer.step().await, Step::Done) {} });
-            log_tasks.spawn(async move { while matches!(syncer.step().await, Step::Done) {} });
+            log_tasks.spawn(pausable(paused, async move { while matches!(syncer.step().await, Step::Done) {} }));
         });
         let host = Box::pin(starting).await?;
-        Ok(MemoryHost { network, host, _log_tasks: log_tasks, _folder: folder })
+        Ok(MemoryHost { network, are_syncs_paused, host, _log_tasks: log_tasks, _folder: folder })
     }
 
     pub fn table(&self) -> Result<Arc<ClusterTable>> {
         self.host.table().borrow().clone().context("the cluster has no table yet")
+    }
+}
+
+async fn pausable(mut paused: watch::Receiver<bool>, work: impl Future<Output = ()>) {
+    let mut work = std::pin::pin!(work);
+    while paused.wait_for(|is_paused| !is_paused).await.is_ok() {
+        tokio::select! {
+            biased;
+            _ = paused.changed() => {}
+            () = &mut work => return,
+        }
     }
 }
 

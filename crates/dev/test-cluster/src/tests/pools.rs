@@ -1,4 +1,5 @@
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use anyhow::Result;
 use conclave_client::Client;
@@ -9,6 +10,8 @@ use tokio::time::timeout;
 use tonic::Streaming;
 
 use crate::{MINUTE, TestCluster};
+
+const MOMENT: Duration = Duration::from_millis(50);
 
 struct Worker(Streaming<ConsumePoolResponse>);
 
@@ -29,8 +32,8 @@ impl Worker {
     /// Returns all that comes until the cluster rests, as `ROOM ITEM.ATTEMPT`.
     async fn got(&mut self) -> Result<Vec<String>> {
         let mut all = Vec::new();
-        while let Ok(response) = timeout(MINUTE / 30, self.0.message()).await {
-            for PoolDelivery { room, delivery, .. } in response?.unwrap().deliveries {
+        while let Some(response) = timeout(MINUTE / 30, self.0.message()).await.unwrap_or(Ok(None))? {
+            for PoolDelivery { room, delivery, .. } in response.deliveries {
                 let id = delivery.unwrap().id.unwrap();
                 all.push(format!("{room} {}.{}", id.item, id.attempt));
             }
@@ -132,6 +135,32 @@ async fn window_spans_rooms_and_gateways_and_is_freed_by_a_deleted_room() -> Res
     drop(worker);
     crate::advance(11 * MINUTE).await;
     assert_eq!(Worker::start(&second, "v", "", 9).await?.got().await?, ["b 1.2", "c 1.2"]);
+    Ok(())
+}
+
+#[tokio::test]
+async fn worker_that_reconnects_gets_the_lease_that_was_being_written() -> Result<()> {
+    let cluster = TestCluster::start().await?;
+    let owner = cluster.add_room("a").await?;
+    for (item, held_only) in [(1, false), (2, true)] {
+        send(&owner, "a", 1).await?;
+        let reconnect = async {
+            let first = Worker::start(&owner, "w", "", 9).await?;
+            crate::run_for(MOMENT).await;
+            drop(first);
+            let (name, consumer, client) = ("pools/q".into(), "w".into(), owner.clone());
+            let request = ConsumePoolRequest { name, consumer, held_only, ..Default::default() };
+            let second = tokio::spawn(async move { client.stream(request).await });
+            crate::run_for(MOMENT).await;
+            anyhow::Ok(second)
+        };
+        let mut second = Worker(cluster.with_paused_disk(reconnect).await?.await??);
+        let expected = format!("a {item}.1");
+        assert_eq!(second.got().await?, [expected.as_str()]);
+        ack(&owner, &expected).await?;
+        drop(second);
+        crate::run_for(MOMENT).await;
+    }
     Ok(())
 }
 

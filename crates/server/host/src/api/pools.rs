@@ -45,7 +45,8 @@ impl HostPoolService for PublicApi {
             stream,
         )?;
         let (responses, body) = mpsc::channel(1);
-        let draw = Draw { seat: Seat::take(self.serving.pools.open(selection).await?), claims, asked, responses };
+        let seat = Seat::take(self.serving.pools.open(selection).await?, asked.consumer.clone());
+        let draw = Draw { seat, claims, asked, responses };
         tokio::spawn(async move {
             if let Err(fault) = draw.run(grants).await {
                 // The gateway may have gone.

@@ -50,6 +50,7 @@ impl Draw {
     pub async fn run(&self, mut grants: Streaming<DrawItemsRequest>) -> Result<(), Fault> {
         let (mut unsent, mut reported, mut ends_grant) = (Unsent::default(), None, false);
         let mut suspects = Suspects::new(self.asked.queue.clone());
+        self.seat.wait_for_earlier_leases().await;
         loop {
             self.count_leases(&mut unsent, &mut suspects).await?;
             let (held, offer) = (self.seat.count_held().ok_or_else(Fault::no_leader)? as u32, self.seat.offer());

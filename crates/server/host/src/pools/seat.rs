@@ -21,6 +21,11 @@ pub(super) struct SeatState {
     /// The rooms of `held` that have changed.
     uncounted: BTreeSet<RoomUid>,
     offered: Option<Instant>,
+    consumer: String,
+    /// Number of this seat's reservations.
+    reservations: usize,
+    /// Number of reservations that the consumer's earlier seats had when this one was taken, and still have.
+    awaited: usize,
 }
 
 #[derive(Default)]
@@ -74,15 +79,24 @@ impl SeatState {
 }
 
 impl Seat {
-    pub fn take(pool: Arc<Pool>) -> Seat {
+    pub fn take(pool: Arc<Pool>, consumer: String) -> Seat {
         let mut state = pool.state.lock();
-        let mut seat = SeatState::default();
+        let earlier = state.seats.values().filter(|seat| seat.consumer == consumer);
+        let mut seat =
+            SeatState { awaited: earlier.map(|seat| seat.reservations).sum(), consumer, ..SeatState::default() };
         state.members.values().for_each(|member| seat.note_change(member, member.view.leased > 0));
         state.counter += 1;
         let (number, wake) = (state.counter, seat.wake.clone());
         state.seats.insert(number, seat);
         drop(state);
         Seat { pool, number, wake }
+    }
+
+    /// Waits for the leases that are being written for the consumer's earlier streams, so that it gets them too.
+    pub async fn wait_for_earlier_leases(&self) {
+        while self.pool.state.lock().seats.get(&self.number).is_some_and(|seat| seat.awaited > 0) {
+            self.wake.notified().await;
+        }
     }
 
     /// Returns the rooms in which to count the worker's leases, each with whether to send them again.
@@ -145,6 +159,7 @@ impl Seat {
                 reservations.push(Reservation { seat: self, room, count, version, was_in_vain: false });
             }
         }
+        seat.reservations += reservations.len();
         reservations
     }
 }
@@ -158,13 +173,20 @@ impl Drop for Seat {
 impl Drop for Reservation<'_> {
     fn drop(&mut self) {
         let (pool, uid) = (&self.seat.pool, self.room.uid);
-        let mut state = pool.state.lock();
-        let Some(member) = state.members.get_mut(&uid) else { return };
+        let PoolState { members, seats, .. } = &mut *pool.state.lock();
+        let (member, mut own_and_later) = (members.get_mut(&uid), seats.range_mut(self.seat.number..));
+        let Some((_, seat)) = own_and_later.next() else { return };
+        seat.reservations -= 1;
+        for (_, later) in own_and_later.filter(|(_, later)| later.consumer == seat.consumer) {
+            later.awaited = later.awaited.saturating_sub(1);
+            member.iter().for_each(|member| later.note_change(member, true));
+            later.wake.notify_one();
+        }
+        let Some(member) = member else { return };
         // Until the feed has read the queue again, the items count as gone.
         member.reserved = member.reserved.saturating_sub(self.count);
         member.available = member.available.saturating_sub(self.count);
         member.room.led.leading.pools.read_again(uid, &pool.selection.queue);
-        let seat = state.seats.entry(self.seat.number).or_default();
         seat.held.entry(uid).or_default().refused_at = self.was_in_vain.then_some(self.version);
         seat.uncounted.insert(uid);
     }
