@@ -86,6 +86,68 @@ async def test_retry_keeps_its_steps_and_restarts_or_continues_its_stream(room, 
     assert calls == [1]
 
 
+@pytest.mark.parametrize("is_writer_inside", [False, True])
+async def test_retry_repeats_the_appends_of_its_finished_steps_and_no_others(room, is_writer_inside):
+    calls = []
+
+    async def handle(job, tx):
+        stream = job.room.stream("answer")
+
+        async def write(out, word):
+            calls.append(word)
+            async with stream.writer(job) if is_writer_inside else contextlib.nullcontext(out) as writer:
+                await writer.append(word)
+                if word == "c" and job.attempt == 1:
+                    raise conclave.Retry("again", 0)
+            return word
+
+        async with contextlib.nullcontext() if is_writer_inside else stream.writer(job) as out:
+            first = await job.step("a", lambda: write(out, "a"))
+            written = asyncio.Event()
+            beside = asyncio.create_task(job.step("beside", written.wait))
+            await write(out, "b")
+            written.set()
+            await beside
+            await job.step("c", lambda: write(out, "c"))
+        return first
+
+    job = await room.queue("q").submit(None)
+    await room.queue("q").work(handle, limit=2)
+    assert (await job.result(), await text_of(room.stream("answer").follow())) == ("a", "abc")
+    assert "".join(calls) == "abcbc"
+
+
+async def test_step_is_refused_if_its_name_is_taken_or_its_appends_are_too_large(room):
+    async def handle(job, tx):
+        with pytest.raises(ZeroDivisionError):
+            await job.step("page", lambda: 1 / 0)
+        await job.step("page", lambda: 1)
+        with pytest.raises(errors.FieldInvalid, match="two steps"):
+            await job.step("page", lambda: 2)
+        async with job.room.stream("a").writer(job) as out:
+            with pytest.raises(errors.TooLarge, match="outside the step"):
+                await job.step("large", lambda: out.append("a" * 300_000))
+        tx.files.write("report", "é")
+        reports.extend(asyncio.create_task(job.progress(number)) for number in range(50))
+        await asyncio.sleep(0)
+
+    reports = []
+    job = await room.queue("q").submit(None)
+    await room.queue("q").work(handle, limit=1)
+    await asyncio.gather(*reports)
+    assert await job.status() == conclave.JobStatus("complete", 0, 49, None, "")
+    assert await room.files.read("report") == "é".encode()
+
+
+async def test_reader_at_an_offset_of_a_deleted_stream_learns_of_the_restart(room):
+    stream = room.stream("a")
+    offset = await stream.append("old")
+    await stream.delete()
+    await stream.append("new content")
+    piece = await anext(stream.follow(offset=offset))
+    assert (piece.restarted, piece.text) == (True, "new content")
+
+
 async def test_cancellation_reaches_the_handler_and_its_readers_and_fences_the_commit(client, room):
     was_cancelled = asyncio.Event()
 
@@ -174,9 +236,22 @@ async def test_writer_joins_small_values_and_splits_large_texts(room):
 def test_blocking_handler_has_its_room_steps_and_streams(blocking_client, blocking_room):
     def handle(job, tx):
         with job.room.stream(job.id).writer(job) as out:
-            out.append("hello")
+            job.step("greet", lambda: out.append(f"hello {job.attempt}"))
+        if job.attempt == 1:
+            raise conclave.Retry("again", 0)
         return job.step("thread", threading.get_ident) == threading.get_ident()
 
     job = blocking_room.queue("q").submit(None)
-    blocking_client.queue("q", rooms=blocking_room.name).work(handle, limit=1)
-    assert (job.result(), blocking_room.stream(job.id).read().text) == (True, "hello")
+    blocking_client.queue("q", rooms=blocking_room.name).work(handle, limit=2)
+    assert (job.result(), blocking_room.stream(job.id).read().text) == (True, "hello 1")
+
+
+def test_blocking_handler_that_is_out_of_time_fails_no_other_job(blocking_room):
+    queue, released = blocking_room.queue("q"), threading.Event()
+    queue.configure(v1.QueueSettings(max_attempts=1))
+    stuck, other = queue.submit(True), queue.submit(False)
+    try:
+        queue.work(lambda job, tx: job.data and released.wait(), limit=2, timeout=2)
+    finally:
+        released.set()
+    assert [stuck.status().state, other.status().state] == ["failed", "complete"]

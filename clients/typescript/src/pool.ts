@@ -2,7 +2,7 @@
 
 import { Closed } from "./errors.js";
 import type { GetPoolResponse, PoolDelivery } from "./generated/api.js";
-import { roomName, roomPattern } from "./names.js";
+import { isAlias, roomName, roomPattern } from "./names.js";
 import type { Consumer, Place, Source } from "./queue/source.js";
 import { type Handler, type WorkOptions, Worker } from "./queue/worker.js";
 import { present } from "./raw.js";
@@ -30,6 +30,7 @@ export class Pool<T> {
     #ctx: PoolContext;
     #selection: { name: string; rooms: string };
     #schema?: Schema<T>;
+    #hasWarned = false;
     /** The rooms in which workers have deliveries, by uid. */
     #places = new Map<string, { place: Place; deliveries: number; room?: Room }>();
 
@@ -88,7 +89,7 @@ export class Pool<T> {
             path: `${parent}/queues/${this.name}`,
             // Without a stream, only the clock tells that a lease has ended in an outage.
             session: { roomUid, status: "connecting", request: request as Place["session"]["request"] },
-            room: () => (entry.room ??= this.#ctx.room(idOf(delivery), roomUid)),
+            room: () => (entry.room ??= this.#open(delivery)),
             leave: () => {
                 if (--entry.deliveries > 0) return;
                 this.#places.delete(roomUid);
@@ -98,6 +99,14 @@ export class Pool<T> {
         const entry = { place, deliveries: 1, room: undefined as Room | undefined };
         this.#places.set(roomUid, entry);
         return place;
+    }
+
+    #open(delivery: PoolDelivery): Room {
+        if (!delivery.roomId && isAlias(delivery.room) && !this.#hasWarned) {
+            this.#hasWarned = true;
+            console.warn(`job.room.id is the derived name ${delivery.room}: the worker needs rooms.read to get the id`);
+        }
+        return this.#ctx.room(idOf(delivery), delivery.roomUid);
     }
 
     async #release(consumer: string): Promise<void> {

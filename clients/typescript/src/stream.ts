@@ -90,21 +90,36 @@ export class Stream<T = unknown> {
         const { raw, session } = this.#ctx;
         if (job && job.room.uid !== session.roomUid)
             throw new OtherRoom("a job fences only the streams of its own room");
+        const { path } = this;
+        const output = (job as LeasedJob<unknown> | undefined)?.output;
         const common = { name: this.#name, contentType: this.#contentType, writer: fenceOf(job) };
-        const opened = await raw.appendToStream({ ...common, restart: job && !resume, ttl: duration(ttlMs) });
+        const opening = { contentType: this.#contentType, restart: !!job && !resume, ttl: duration(ttlMs) };
+        const continues = opening.restart && output?.written.has(path);
+        const followsGap = continues && output?.broken.has(path);
+        const opened = await raw.appendToStream({ ...common, ...opening, restart: opening.restart && !continues });
         const send = (data: Uint8Array, ifEndOffset: bigint) => raw.appendToStream({ ...common, data, ifEndOffset });
-        const out = new StreamWriter(opened, this.#contentType, send);
-        const unfinished = job && ((job as LeasedJob<unknown>).unfinishedStreams ??= new Set()).add(this.path);
+        const out = new StreamWriter(opened, this.#contentType, send, (data) =>
+            output?.noteAppend(path, opening, data),
+        );
+        if (opening.restart && !continues) output?.noteRestart(path);
+        output?.noteAppend(path, opening);
+        output?.broken.add(path);
+        output?.openWriters.set(path, out);
         try {
             const result = await produce(out);
             await out.finish();
-            if (unfinished) unfinished.delete(this.path);
-            else await this.close();
+            if (!output) await this.close();
+            else if (!followsGap) {
+                output.written.add(path);
+                output.broken.delete(path);
+            }
             return result;
         } catch (error) {
             await out.finish().catch(() => {});
             if (!job) await this.close({ error: WRITER_FAILED }).catch(() => {});
             throw error;
+        } finally {
+            output?.openWriters.delete(path);
         }
     }
 

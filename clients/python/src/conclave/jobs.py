@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Generic
 from typing_extensions import TypeVar
 
 from conclave import _writes, errors, v1
+from conclave._output import Output, Step, enclosing_steps, unpack
 from conclave._values import T, decode
 
 if TYPE_CHECKING:
@@ -29,8 +30,7 @@ class Job(Generic[T]):
     #: True once the handler's writes can no longer be committed. A long blocking handler should check it.
     is_cancelled: bool = False
     _place: "Place | None" = field(default=None, repr=False, compare=False)
-    # Streams whose writers have failed. They must not become complete with the job.
-    _broken_streams: set[str] = field(default_factory=set, repr=False, compare=False)
+    _used_output: Output | None = field(default=None, repr=False, compare=False)
 
     @property
     def id(self) -> str:
@@ -51,23 +51,60 @@ class Job(Generic[T]):
         return self.delivery.headers
 
     async def progress(self, value: object) -> None:
-        """Shows the sender a value of up to 4 KiB."""
-        request = v1.UpdateJobRequest(name=self._name(), attempt=self.attempt, progress=_writes.job_value(value))
-        await self._room().raw.update_job(request)
+        """Shows the sender a value of up to 4 KiB. Of concurrent calls, the last one counts."""
+        output = self._output
+        progress = output.newest_progress = _writes.job_value(value)
+        async with output.reporting:
+            if output.newest_progress is progress:
+                request = v1.UpdateJobRequest(name=self._name(), attempt=self.attempt, progress=progress)
+                await self._room().raw.update_job(request)
 
     async def step(
         self, name: str, function: Callable[[], Awaitable[object] | object], type: type[R] | None = None
     ) -> R:
-        """Calls `function`, unless the job has a result for this name. Returns the stored form, checked as `type`."""
-        raw = self._room().raw
-        found = await raw.get_job_step(v1.GetJobStepRequest(name=self._name(), step=name))
-        if found.HasField("result"):
-            return decode(found.result.data, found.result.content_type, type)
-        returned = function()
-        result = _writes.job_value(await returned if inspect.isawaitable(returned) else returned)
+        """Calls `function`, unless an earlier attempt has finished this step. Returns the stored form, as `type`."""
+        names = self._output.step_names
+        if name in names:
+            raise errors.FieldInvalid(f"the job has two steps named {name!r}: add a number to the name", field="step")
+        names.add(name)
+        try:
+            found = await self._room().raw.get_job_step(v1.GetJobStepRequest(name=self._name(), step=name))
+            if not found.HasField("result"):
+                return await self._run_step(name, function, type)
+            appends, result = unpack(found.result)
+            for append in appends:
+                await self._repeat(append)
+            return decode(result.data, result.content_type, type)
+        except BaseException:
+            names.discard(name)
+            raise
+
+    async def _run_step(self, name: str, function: Callable[[], object], type: type[R] | None) -> R:
+        step = Step(self._output)
+        token = enclosing_steps.set((*enclosing_steps.get(), step))
+        try:
+            returned = function()
+            result = _writes.job_value(await returned if inspect.isawaitable(returned) else returned)
+        finally:
+            enclosing_steps.reset(token)
         value = decode(result.data, result.content_type, type)
-        await raw.update_job(v1.UpdateJobRequest(name=self._name(), attempt=self.attempt, step=name, result=result))
+        stored = await step.value_to_store(result)
+        request = v1.UpdateJobRequest(name=self._name(), attempt=self.attempt, step=name, result=stored)
+        await self._room().raw.update_job(request)
         return value
+
+    async def _repeat(self, append: v1.AppendToStreamRequest) -> None:
+        path = append.name.removeprefix("streams/")
+        if writer := self._output.open_writers.get(path):
+            return await writer._push(append.data)
+        ttl = append.ttl.ToTimedelta().total_seconds() if append.HasField("ttl") else None
+        async with self._room().stream(path, append.content_type).writer(self, resume=not append.restart, ttl=ttl) as out:
+            await out._push(append.data)
+
+    @property
+    def _output(self) -> Output:
+        self._used_output = self._used_output or Output()
+        return self._used_output
 
     def _room(self) -> "Room":
         if self._place is None:

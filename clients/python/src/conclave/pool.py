@@ -8,9 +8,9 @@ from typing import Generic, Unpack
 from weakref import WeakValueDictionary
 
 from conclave import _sigterm, errors, v1
-from conclave._connection import Connection
+from conclave._connection import Connection, log
 from conclave._generated.raw import Raw
-from conclave._names import room_name, room_pattern
+from conclave._names import is_alias, room_name, room_pattern
 from conclave._sources import Held, Place
 from conclave._values import T, duration
 from conclave.jobs import Job
@@ -29,6 +29,7 @@ class Pool(Generic[T]):
         self._raw = Raw(connection)
         self._type = type
         self._rooms = room_pattern(rooms)
+        self._has_warned = False
 
     async def work(
         self, handler: Handler[T], *, stop: asyncio.Event | None = None, **options: Unpack[WorkOptions]
@@ -60,6 +61,9 @@ class Pool(Generic[T]):
                 yield [(place(one), one.delivery) for one in response.deliveries]
 
     def _open_room(self, name: str, id: str) -> Room:
+        if not id and is_alias(name) and not self._has_warned:
+            self._has_warned = True
+            log.warning("job.room.id is the derived name %s: the worker needs `rooms.read` to get the id", name)
         # Whoever may change a room can annotate it with the id of another.
         with suppress(errors.FieldInvalid):
             name = id if room_name(id) == name else name

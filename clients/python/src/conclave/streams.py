@@ -54,12 +54,12 @@ class Stream:
     def writer(self, job: Job[Any] | None = None, *, resume: bool = False, ttl: float | None = None) -> "Writer":
         """Returns a writer for `async with`. The stream ends with `job`, or else with the block.
 
-        A job starts the stream anew, unless `resume` is set. The stream is deleted `ttl` seconds after its last change.
+        Each attempt starts the stream anew, unless `resume` is set. It is deleted `ttl` seconds after its last change.
         """
         if job and job._room().name != self._room.name:
             raise errors.OtherRoom("a job fences only the streams of its own room")
-        first = v1.AppendToStreamRequest(restart=bool(job) and not resume, ttl=duration(ttl))
-        return Writer(self, job, first)
+        opening = v1.AppendToStreamRequest(content_type=self._type, restart=bool(job) and not resume, ttl=duration(ttl))
+        return Writer(self, job, opening)
 
     async def append(self, value: object, *, ttl: float | None = None) -> int:
         """Appends up to 256 KiB, and returns the new end's offset."""
@@ -110,12 +110,13 @@ class Stream:
 class Writer:
     """Has one request in flight, and joins what is appended meanwhile."""
 
-    def __init__(self, stream: Stream, job: Job[Any] | None, first: v1.AppendToStreamRequest) -> None:
+    def __init__(self, stream: Stream, job: Job[Any] | None, opening: v1.AppendToStreamRequest) -> None:
         #: The stream's size in bytes, including what is not sent yet.
         self.length = 0
         self._stream = stream
         self._job = job
-        self._first = first
+        self._opening = opening
+        self._follows_a_gap = False
         self._end: int | None = None
         self._is_open = False
         self._unsent: deque[bytes] = deque()
@@ -126,8 +127,11 @@ class Writer:
         """Returns before the value is durable, unless much is unsent. Raises the error of an earlier append."""
         if not self._is_open:
             raise errors.Closed("the writer is not open; use it inside its `with` block")
-        data = _writes.stream_data(value, self._stream._type)
-        step = len(data) if _writes.is_json(self._stream._type) else MAX_APPEND_BYTES
+        await self._push(_writes.stream_data(value, self._stream._type))
+
+    async def _push(self, data: bytes) -> None:
+        self._note_in_steps(data)
+        step = max(len(data), 1) if _writes.is_json(self._stream._type) else MAX_APPEND_BYTES
         self._unsent.extend(data[start : start + step] for start in range(0, len(data), step))
         self._unsent_bytes += len(data)
         self.length += len(data)
@@ -142,15 +146,26 @@ class Writer:
             await asyncio.shield(self._sending)
 
     async def __aenter__(self) -> Self:
-        opened = await self._send(self._first)
+        path, output = self._stream.path, self._job and self._job._output
+        first = v1.AppendToStreamRequest()
+        first.CopyFrom(self._opening)
+        if output and first.restart and path in output.written:
+            first.restart, self._follows_a_gap = False, path in output.broken
+        opened = await self._send(first)
         self.length = opened.end_offset - opened.start_offset
         self._is_open = True
-        if self._job:
-            self._job._broken_streams.add(self._stream.path)
+        if output:
+            output.broken.add(path)
+            output.open_writers[path] = self
+            for step in output.running_steps() if first.restart else []:
+                step.appends.pop(path, None)
+            self._note_in_steps(b"")
         return self
 
     async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
         self._is_open = False
+        if self._job:
+            self._job._output.open_writers.pop(self._stream.path, None)
         if kind:
             return await self._give_up()
         try:
@@ -158,10 +173,18 @@ class Writer:
         except BaseException:
             await self._give_up()
             raise
-        if self._job:
-            self._job._broken_streams.discard(self._stream.path)
-        else:
+        if not self._job:
             await self._stream.close()
+        elif not self._follows_a_gap:
+            self._job._output.broken.discard(self._stream.path)
+            self._job._output.written.add(self._stream.path)
+
+    def _note_in_steps(self, data: bytes) -> None:
+        for step in self._job._output.running_steps() if self._job else []:
+            _, kept = step.appends.setdefault(self._stream.path, (self._opening, bytearray()))
+            # A resumed stream keeps its data by itself.
+            if self._opening.restart:
+                kept += data
 
     async def _give_up(self) -> None:
         try:

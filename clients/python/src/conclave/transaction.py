@@ -131,8 +131,9 @@ class DocumentWrites(_Writes):
 class FileWrites(_Writes):
     """The writes of `Files`."""
 
-    def write(self, path: str, data: bytes, *, content_type: str = "", if_revision: int | None = None) -> None:
+    def write(self, path: str, data: bytes | str, *, content_type: str = "", if_revision: int | None = None) -> None:
         """Writes up to 256 KiB. For more, use `Upload.finish_in`."""
+        data = data.encode() if isinstance(data, str) else data
         condition = _writes.file_condition(if_revision)
         request = v1.PutFileRequest(name=f"files/{path}", data=data, content_type=content_type, condition=condition)
         self._write(v1.CommitWrite(put_file=request))

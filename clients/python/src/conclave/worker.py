@@ -217,8 +217,11 @@ class Worker(Generic[T]):
             _tracing.adopt(delivery.headers)
             tx = Transaction()
             result = await self._call(job, tx, lease)
-            for path in job._broken_streams:
-                tx.stream(path).close(WRITER_FAILED, job=job)
+            if output := job._used_output:
+                # Progress that the handler has not awaited comes before the job's end.
+                async with output.reporting:
+                    for path in output.broken:
+                        tx.stream(path).close(WRITER_FAILED, job=job)
             if delivery.keeps_result and result is not None:
                 update = v1.UpdateJobRequest(
                     name=f"jobs/{job.id}", attempt=job.attempt, result=_writes.job_value(result)

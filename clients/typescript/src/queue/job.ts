@@ -1,10 +1,15 @@
 // A job, as its handler sees it.
 
+import { durationMs } from "@bufbuild/protobuf/wkt";
+
+import type { AppendToStreamRequest } from "../generated/api.js";
+import { FieldInvalid } from "../generated/errors.js";
 import type { Room } from "../room.js";
 import { WRITER_FAILED } from "../stream/writer.js";
 import type { Transaction } from "../transaction.js";
 import { type Labels, date, decode, encode } from "../values.js";
 import type { Lease } from "./leases.js";
+import { Output, type Value, unpack } from "./output.js";
 
 export interface Job<T> {
     readonly data: T;
@@ -22,9 +27,9 @@ export interface Job<T> {
     readonly sendTime: Date;
     /** Aborted with `LeaseLost`, `JobCancelled` or `JobTimedOut` when the job's result can no longer count. */
     readonly signal: AbortSignal;
-    /** Shows the sender a value of up to 4 KiB. */
+    /** Shows the sender a value of up to 4 KiB. It need not be awaited, and the last call counts. */
     progress(value: unknown): Promise<void>;
-    /** Calls `work`, unless the job has a result for this name. Returns the stored form, so a date becomes text. */
+    /** Calls `work`, unless an earlier attempt has finished this step. Returns the stored form: a date becomes text. */
     step<R>(name: string, work: () => R | Promise<R>): Promise<R>;
 }
 
@@ -35,9 +40,11 @@ export class LeasedJob<T> implements Job<T> {
     readonly headers: Labels;
     readonly sender: string;
     readonly sendTime: Date;
-    /** Streams whose writers have not returned. They must not become complete with the job. */
-    unfinishedStreams?: Set<string>;
+    /** Settles after the newest progress is stored. It never rejects. */
+    reported?: Promise<void>;
     #lease: Lease;
+    #output?: Output;
+    #unreported?: { progress: Value; stored: Promise<void> };
 
     constructor(
         lease: Lease,
@@ -68,29 +75,63 @@ export class LeasedJob<T> implements Job<T> {
         return `${this.#lease.place.parent}/jobs/${this.id}`;
     }
 
-    async progress(value: unknown): Promise<void> {
-        await this.#lease.place.raw.updateJob({
-            name: this.resource,
-            attempt: this.attempt,
-            progress: jobValue(value),
-        });
+    get output(): Output {
+        return (this.#output ??= new Output());
+    }
+
+    progress(value: unknown): Promise<void> {
+        const progress = jobValue(value);
+        if (this.#unreported) return Object.assign(this.#unreported, { progress }).stored;
+        const store = async () => {
+            await this.reported;
+            this.#unreported = undefined;
+            await this.#lease.place.raw.updateJob({
+                name: this.resource,
+                attempt: this.attempt,
+                progress: next.progress,
+            });
+        };
+        const next: { progress: Value; stored: Promise<void> } = { progress, stored: store() };
+        this.#unreported = next;
+        this.reported = next.stored.catch(() => {});
+        return next.stored;
     }
 
     async step<R>(step: string, work: () => R | Promise<R>): Promise<R> {
-        const { raw } = this.#lease.place;
-        let result: ReturnType<typeof jobValue> | undefined = (await raw.getJobStep({ name: this.resource, step }))
-            .result;
-        if (!result) {
-            this.signal.throwIfAborted();
-            result = jobValue((await work()) ?? null);
-            await raw.updateJob({ name: this.resource, attempt: this.attempt, step, result });
+        const { stepNames } = this.output;
+        if (stepNames.has(step))
+            throw new FieldInvalid(`the job has two steps named "${step}": add a number to the name`);
+        stepNames.add(step);
+        try {
+            const { result: stored } = await this.#lease.place.raw.getJobStep({ name: this.resource, step });
+            const { data, contentType } = await (stored ? this.#repeat(...unpack(stored)) : this.#run(step, work));
+            return decode(data, contentType) as R;
+        } catch (error) {
+            stepNames.delete(step);
+            throw error;
         }
-        return decode(result.data, result.contentType) as R;
+    }
+
+    async #run(step: string, work: () => unknown): Promise<Value> {
+        this.signal.throwIfAborted();
+        const [result, stored] = await this.output.runStep(async () => jobValue((await work()) ?? null));
+        await this.#lease.place.raw.updateJob({ name: this.resource, attempt: this.attempt, step, result: stored });
+        return result;
+    }
+
+    async #repeat(appends: AppendToStreamRequest[], result: Value): Promise<Value> {
+        for (const { name, contentType, data, restart, ttl } of appends) {
+            const path = name.slice("streams/".length);
+            const options = { job: this, resume: !restart, ttlMs: ttl && durationMs(ttl) };
+            const open = this.output.openWriters.get(path);
+            await (open?.push(data) ?? this.room.stream(path, contentType).write((out) => out.push(data), options));
+        }
+        return result;
     }
 
     /** Adds the writes that follow those of the handler. */
     finish(tx: Transaction, result: unknown): void {
-        for (const path of this.unfinishedStreams ?? []) tx.stream(path).close({ error: WRITER_FAILED, job: this });
+        for (const path of this.#output?.broken ?? []) tx.stream(path).close({ error: WRITER_FAILED, job: this });
         if (this.#lease.delivery.keepsResult && result !== undefined)
             tx.write({
                 case: "updateJob",
@@ -99,7 +140,7 @@ export class LeasedJob<T> implements Job<T> {
     }
 }
 
-function jobValue(value: unknown): { data: Uint8Array; contentType: string } {
+function jobValue(value: unknown): Value {
     const { body, contentType } = encode(value);
     return { data: body, contentType };
 }

@@ -173,6 +173,7 @@ export class Worker<T> {
             const run = () => inTrace(headers, () => this.handler(job, tx));
             const isSupervised = lease.delivery.keepsResult || this.options.timeoutMs;
             const result = await (isSupervised ? this.#supervise(job, lease, run) : run());
+            if (job.reported) await job.reported;
             // The handler may have returned early because of its signal.
             if (lease.lost) throw lease.lost;
             job.finish(tx, result);

@@ -42,6 +42,7 @@ export class StreamWriter {
     /** The stream's size in bytes, including what is not sent yet. */
     length: number;
     #send: (data: Uint8Array, end: bigint) => Promise<AppendToStreamResponse>;
+    #onData?: (data: Uint8Array) => void;
     #contentType: string;
     #end: bigint;
     #unsent = new Fifo<Uint8Array>();
@@ -57,24 +58,30 @@ export class StreamWriter {
         opened: AppendToStreamResponse,
         contentType: string,
         send: (data: Uint8Array, end: bigint) => Promise<AppendToStreamResponse>,
+        onData?: (data: Uint8Array) => void,
     ) {
         this.length = Number(opened.endOffset - opened.startOffset);
         this.#end = opened.endOffset;
         this.#contentType = contentType;
         this.#send = send;
+        this.#onData = onData;
     }
 
     /** Returns before the value is durable, unless much is unsent. Throws the error of an earlier append. */
     append(value: unknown): Promise<void> {
         if (this.#failure) throw this.#failure.error;
-        const isWhole = isJson(this.#contentType);
-        if (typeof value === "string" && !isWhole) {
+        if (typeof value === "string" && !isJson(this.#contentType)) {
             const text = this.#half + value;
             this.#half = /[\ud800-\udbff]/.test(text.slice(-1)) ? text.slice(-1) : "";
             value = text.slice(0, text.length - this.#half.length);
         }
-        const data = streamData(value, this.#contentType);
-        const step = isWhole ? data.length : MAX_APPEND_BYTES;
+        return this.push(streamData(value, this.#contentType));
+    }
+
+    /** @internal */
+    push(data: Uint8Array): Promise<void> {
+        this.#onData?.(data);
+        const step = isJson(this.#contentType) ? data.length : MAX_APPEND_BYTES;
         for (let start = 0; start < data.length; start += step) this.#unsent.push(data.subarray(start, start + step));
         this.#unsentBytes += data.length;
         this.length += data.length;

@@ -1,4 +1,5 @@
-import { FieldInvalid, JobCancelled, JobFailed, JobNotFound, StreamClosed, StreamFailed } from "conclave-client";
+import { ConditionFailed, FieldInvalid, StreamClosed, StreamFailed } from "conclave-client";
+import { JobCancelled, JobFailed, JobNotFound } from "conclave-client";
 
 import { all, equal, fails, next, range, until } from "./support.mjs";
 
@@ -45,6 +46,41 @@ export default {
                 expected,
             );
         }
+    },
+
+    async "a retry repeats the appends of its finished steps, and a step's name is unique"({ room }) {
+        await room.queue("jobs").configure({ maxBackoffMs: 0 });
+        let calls;
+        void room.queue("jobs").work(async (job) => {
+            const write = (produce) => room.stream(job.id).write(produce, { job });
+            const run = async (append) => {
+                const say = (word) => append(word, (calls += word));
+                await job.step("a", () => say("a"));
+                await say("b");
+                await job.step("c", () => say("c").then(() => job.attempt > 1 || Promise.reject(new Error("once"))));
+                await fails(job.step("a", Date.now), FieldInvalid, /two steps/);
+            };
+            if (job.data === "inside") await run((word) => write((out) => out.append(word)));
+            else await write((out) => run((word) => out.append(word)));
+        }, QUIET);
+        for (const writer of ["inside", "outside"]) {
+            calls = "";
+            const { id } = await room.queue("jobs").submit(writer);
+            equal([textOf(await all(room.stream(id).follow({ job: id }))), calls], ["abc", "abcbc"]);
+        }
+    },
+
+    async "progress need not be awaited, and its last value counts"({ room }) {
+        const handle = await room.queue("jobs").submit(1);
+        let ended;
+        void room.queue("jobs").work((job) => {
+            for (const number of range(50)) job.progress(number);
+            ended = job;
+        });
+        await handle.result();
+        ended.progress("ignored");
+        await fails(ended.progress("late"), ConditionFailed);
+        equal((await handle.status()).progress, 49);
     },
 
     async "a cancellation reaches the handler and the readers, and fences the commit"({ room, other }) {

@@ -1,9 +1,11 @@
 """The blocking forms of jobs and streams."""
 
+import functools
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Self
 
 from conclave import jobs, streams
+from conclave._output import Step, enclosing_steps
 from conclave._values import T
 from conclave.blocking._loop import Blocking, iterating, on_loop, run, run_calling_back, waiting
 from conclave.jobs import R
@@ -26,7 +28,17 @@ class Job(jobs.Job[T]):
 
     def step(self, name: str, function: Callable[[], object], type: type[R] | None = None) -> R:  # type: ignore[override]
         step = super().step
-        return run_calling_back(lambda in_caller: step(name, lambda: in_caller(function), type))
+
+        def within(steps: tuple[Step, ...]) -> object:
+            token = enclosing_steps.set(steps)
+            try:
+                return function()
+            finally:
+                enclosing_steps.reset(token)
+
+        return run_calling_back(
+            lambda in_caller: step(name, lambda: in_caller(functools.partial(within, enclosing_steps.get())), type)
+        )
 
 
 class JobHandle(Blocking[jobs.JobHandle]):

@@ -2,6 +2,7 @@
 
 import asyncio
 import inspect
+import sys
 import threading
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
@@ -34,7 +35,9 @@ class _Working(Generic[T]):
         """Runs until `stop` is set or Ctrl-C. A lost lease sets `job.is_cancelled`, and discards the job's writes."""
         if inspect.iscoroutinefunction(handler):
             raise TypeError("the handler is asynchronous; use `conclave.connect`, or remove `async`")
-        threads = ThreadPoolExecutor(max(1, options.get("concurrency", 1)), "conclave-job")
+        # A handler that is out of time keeps its thread. The next job must not use up its own time in waiting for that.
+        most_threads = sys.maxsize if options.get("timeout") else max(1, options.get("concurrency", 1))
+        threads = ThreadPoolExecutor(most_threads, "conclave-job")
         stopping = asyncio.Event()
 
         def check_stop() -> None:
