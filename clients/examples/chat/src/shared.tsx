@@ -14,7 +14,10 @@ export function Notes(): ReactNode {
         };
         area.oninput = () => {
             const { index, remove, insert } = diff(text.toString(), area.value);
-            text.applyDelta([{ retain: index }, { delete: remove }, { insert }]);
+            text.doc?.transact(() => {
+                text.delete(index, remove);
+                text.insert(index, insert);
+            });
         };
         show();
         text.observe(show);
