@@ -94,6 +94,10 @@ async fn deliver(
                     Some(response.deliveries).filter(|deliveries| !deliveries.is_empty() || last_sent.is_none())
                 }
                 News::Lost(Some(status)) if is_final(&status) => return Err(status),
+                // Only a worker that is alive calls again.
+                News::Lost(Some(status)) if reason_of(&status) == Some(ErrorReason::ConditionFailed) => {
+                    return Err(ApiError::new(ErrorReason::Draining, "a lease of this worker has ended: call again").into());
+                }
                 News::Lost(_) => {
                     credit.lose(&host);
                     None

@@ -165,6 +165,20 @@ async fn worker_that_reconnects_gets_the_lease_that_was_being_written() -> Resul
 }
 
 #[tokio::test]
+async fn worker_that_lets_a_lease_expire_gets_no_more_until_it_calls_again() -> Result<()> {
+    let cluster = TestCluster::start().await?;
+    let owner = cluster.add_room("a").await?;
+    let (name, lease) = ("pools/q".into(), Some(duration_of_ms(5_000)));
+    let mut frozen = Worker(owner.stream(ConsumePoolRequest { name, lease, ..Default::default() }).await?);
+    send(&owner, "a", 1).await?;
+    assert_eq!(frozen.got().await?, ["a 1.1"]);
+    crate::run_for(MINUTE / 2).await;
+    assert_eq!(Worker::start(&owner, "w", "", 1).await?.got().await?, ["a 1.2"]);
+    assert_eq!(frozen.0.message().await.unwrap_err().code(), tonic::Code::Unavailable);
+    Ok(())
+}
+
+#[tokio::test]
 async fn only_pools_with_workers_count_towards_the_limit() -> Result<()> {
     let cluster = TestCluster::start().await?;
     let owner = cluster.add_room("a").await?;

@@ -49,8 +49,9 @@ impl HostPoolService for PublicApi {
         let draw = Draw { seat, claims, asked, responses };
         tokio::spawn(async move {
             if let Err(fault) = draw.run(grants).await {
+                drop(draw.seat);
                 // The gateway may have gone.
-                let _ = draw.responses.try_send(Err(fault.into()));
+                let _ = draw.responses.send(Err(fault.into())).await;
             }
         });
         Ok(Response::new(Box::pin(ReceiverStream::new(body))))

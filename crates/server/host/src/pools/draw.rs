@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use conclave_auth::Claims;
 use conclave_proto::internal::v1::{DrawItemsRequest, DrawItemsResponse, DrawReport};
-use conclave_proto::v1::{ConsumePoolRequest, ConsumePoolResponse, PoolDelivery};
+use conclave_proto::v1::{ConsumePoolRequest, ConsumePoolResponse, ErrorReason, PoolDelivery};
 use conclave_room::operation::LeaseItems;
 use conclave_room::{DeliveredItem, Receiver, read};
 use conclave_room_wire::items;
@@ -46,7 +46,7 @@ struct Unsent {
 }
 
 impl Draw {
-    /// Ends when the gateway has gone, or this host leads no shard.
+    /// Ends when the gateway has gone, this host leads no shard, or the worker has let a lease expire.
     pub async fn run(&self, mut grants: Streaming<DrawItemsRequest>) -> Result<(), Fault> {
         let (mut unsent, mut reported, mut ends_grant) = (Unsent::default(), None, false);
         let mut suspects = Suspects::new(self.asked.queue.clone());
@@ -124,7 +124,10 @@ impl Draw {
         for (room, must_resend) in self.seat.take_uncounted() {
             let (shard, participant) = (&room.led.shard, &self.claims.participant);
             let count = read::held_by(&shard.tables(), shard.id(), room.uid, queue, consumer).map_err(broken)?;
-            self.seat.set_count(room.uid, count);
+            if self.seat.set_count(room.uid, count) {
+                // A frozen worker would use up the attempts of every item that it gets.
+                return Err(Fault::new(ErrorReason::ConditionFailed, "the worker has let a lease expire"));
+            }
             let mut next = (must_resend && count > 0).then_some(0);
             while let Some(after) = next {
                 let held = read::held(
@@ -150,6 +153,8 @@ impl Draw {
         let (time, mut response) = (&room.led.leading.time, ConsumePoolResponse::default());
         for item in delivered {
             let delivery = items::delivery(item, time.stamp()).map_err(|why| faults::unreadable(&why))?;
+            let remaining = delivery.lease_remaining.and_then(|remaining| remaining.try_into().ok());
+            self.seat.note_lease(room.uid, remaining.unwrap_or_default());
             trace::delivered(&delivery.headers);
             response.deliveries.push(PoolDelivery {
                 room: room.name.to_string(),

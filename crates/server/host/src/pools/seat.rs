@@ -35,6 +35,10 @@ pub(super) struct Held {
     must_resend: bool,
     /// The version at which the room gave this worker nothing, because of the leases that it holds.
     refused_at: Option<u64>,
+    /// Shortly before the first lease can end that the worker has got since it last settled one, and the latest.
+    deadlines: Option<(Instant, Instant)>,
+    /// The queue's number of failed deliveries at the last count.
+    failed: u64,
 }
 
 pub struct Seat {
@@ -107,13 +111,31 @@ impl Seat {
         std::mem::take(uncounted).into_iter().filter_map(check).collect()
     }
 
-    pub fn set_count(&self, room: RoomUid, count: u64) {
+    pub fn note_lease(&self, room: RoomUid, remaining: Duration) {
         let mut state = self.pool.state.lock();
-        let held = &mut state.seats.entry(self.number).or_default().held;
-        match held.get_mut(&room) {
-            Some(held) if count > 0 || held.must_resend => held.count = count,
-            _ => drop(held.remove(&room)),
+        if let Some(held) = state.seats.entry(self.number).or_default().held.get_mut(&room) {
+            let deadline = Instant::now() + remaining * 3 / 4;
+            held.deadlines = Some((held.deadlines.map_or(deadline, |(first, _)| first), deadline));
         }
+    }
+
+    /// Returns true if the worker may have let a lease expire. A nack of a long job looks the same.
+    #[must_use]
+    pub fn set_count(&self, room: RoomUid, count: u64) -> bool {
+        let PoolState { members, seats, .. } = &mut *self.pool.state.lock();
+        let rooms = &mut seats.entry(self.number).or_default().held;
+        let Some(held) = rooms.get_mut(&room) else { return false };
+        let failed = members.get(&room).map_or(0, |member| member.view.totals.failed);
+        let has_failure = std::mem::replace(&mut held.failed, failed) < failed;
+        let has_fewer = count < std::mem::replace(&mut held.count, count);
+        let is_overdue = held.deadlines.is_some_and(|(first, _)| first <= Instant::now());
+        if has_fewer {
+            held.deadlines = held.deadlines.map(|(_, latest)| (latest, latest));
+        }
+        if count == 0 && !held.must_resend {
+            rooms.remove(&room);
+        }
+        has_fewer && has_failure && is_overdue
     }
 
     /// Returns `None` if this host leads no shard.
