@@ -57,7 +57,7 @@ test("each job in a remaining room commits exactly once", async () => {
             ["1", "1"],
             parent,
         );
-        for (const job of ["jobs-1", "jobs-2"])
+        for (const { key: job } of entries)
             assert.equal(
                 String(Buffer.from((await raw.readStream({ name: `${parent}/streams/${job}` })).piece.data)),
                 parent,
