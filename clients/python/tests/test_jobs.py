@@ -117,16 +117,34 @@ async def test_retry_repeats_the_appends_of_its_finished_steps_and_no_others(roo
     assert "".join(calls) == "abcbc"
 
 
-async def test_step_is_refused_if_its_name_is_taken_or_its_appends_are_too_large(room):
+async def test_step_runs_again_if_it_cannot_keep_its_appends(room):
+    async def handle(job, tx):
+        tokens = asyncio.Queue()
+
+        async def pump():
+            await out.append(await tokens.get())
+
+        async with job.room.stream("a").writer(job) as out:
+            pumping = asyncio.create_task(pump())
+            await job.step("pump", lambda: tokens.put_nowait("a") or pumping)
+            await job.step("large", lambda: out.append("b" * 300_000))
+        if job.attempt == 1:
+            raise conclave.Retry("again", 0)
+
+    await room.queue("q").submit(None)
+    await room.queue("q").work(handle, limit=2)
+    assert await text_of(room.stream("a").follow()) == "a" + "b" * 300_000
+
+
+async def test_misused_steps_are_refused_and_the_last_progress_counts(room):
     async def handle(job, tx):
         with pytest.raises(ZeroDivisionError):
             await job.step("page", lambda: 1 / 0)
         await job.step("page", lambda: 1)
         with pytest.raises(errors.FieldInvalid, match="two steps"):
             await job.step("page", lambda: 2)
-        async with job.room.stream("a").writer(job) as out:
-            with pytest.raises(errors.TooLarge, match="outside the step"):
-                await job.step("large", lambda: out.append("a" * 300_000))
+        with pytest.raises(conclave.Reject, match="after the step"):
+            await job.step("put", lambda: tx.state.put("lost", 1))
         tx.files.write("report", "é")
         reports.extend(asyncio.create_task(job.progress(number)) for number in range(50))
         await asyncio.sleep(0)

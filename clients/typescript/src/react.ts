@@ -147,13 +147,14 @@ export interface StreamView<T> {
 
 const NO_STREAM: StreamView<never> = { text: "", values: NONE, state: "waiting", error: "" };
 
-/** Returns all that a stream has. When a job starts the stream anew, so does the text. */
+/** Returns all that a stream has. When a job starts the stream anew, so does the text. Without a path, it waits. */
 export function useStream<T = unknown>(
-    path: string,
+    path: string | undefined,
     { job, wait }: Pick<FollowOptions, "job" | "wait"> = {},
 ): StreamView<T> {
     const room = useRoom();
     async function* watch(signal: AbortSignal): AsyncGenerator<StreamView<T>> {
+        if (path === undefined) return;
         const stream = room.stream<T>(path);
         let view: StreamView<T> = NO_STREAM;
         try {

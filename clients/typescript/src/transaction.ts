@@ -2,7 +2,7 @@
 
 import { type MessageInitShape, create } from "@bufbuild/protobuf";
 
-import { Closed } from "./errors.js";
+import { Closed, Reject } from "./errors.js";
 import { type FileOptions, type StagedFile, fileCondition, fileFields } from "./files/upload.js";
 import {
     type CommitConditionSchema,
@@ -35,6 +35,8 @@ export interface Fenced {
 
 /** Writes to one room that take effect together or not at all. Nothing is sent until the function returns. */
 export class Transaction {
+    /** @internal */
+    job?: { isInStep: boolean };
     #ctx: Committer;
     #writes: Write[] = [];
     #conditions: Condition[] = [];
@@ -142,6 +144,8 @@ export class Transaction {
     /** Adds any `CommitWrite` of the API. */
     write(write: Write): void {
         this.#checkIsOpen();
+        if (this.job?.isInStep)
+            throw new Reject("a retry would skip this write with its step: use `tx` after the step");
         this.#writes.push(write);
     }
 

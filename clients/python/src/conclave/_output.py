@@ -1,6 +1,7 @@
 """What one attempt of a job has written to its streams, and which step wrote it.
 
 A retry starts a stream anew, but skips its finished steps. So a step keeps its appends, and the retry repeats them.
+A step that cannot keep them is not stored, and runs again.
 """
 
 import asyncio
@@ -8,7 +9,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from conclave import errors, v1
+from conclave import v1
 
 if TYPE_CHECKING:
     from conclave.streams import Writer
@@ -21,6 +22,7 @@ MAX_STEP_BYTES = 256 << 10
 @dataclass(slots=True, eq=False)
 class Output:
     step_names: set[str] = field(default_factory=set)
+    running: set["Step"] = field(default_factory=set)
     open_writers: dict[str, "Writer"] = field(default_factory=dict)
     #: Streams that a writer has finished. Further writers continue them.
     written: set[str] = field(default_factory=set)
@@ -29,17 +31,23 @@ class Output:
     newest_progress: v1.JobValue | None = None
     reporting: asyncio.Lock = field(default_factory=asyncio.Lock)
 
-    def running_steps(self) -> list["Step"]:
-        return [step for step in enclosing_steps.get() if step.output is self]
+    def enclosing(self) -> list["Step"]:
+        return [step for step in enclosing_steps.get() if step in self.running]
 
 
 @dataclass(slots=True, eq=False)
 class Step:
     output: Output
+    #: The streams whose writers were open when the step began.
+    reachable: set[str]
+    #: True if one of them got data from outside all steps, which may have come from a callback of this step.
+    is_unclear: bool = False
     #: By path: the request that opens the stream again, and the data.
     appends: dict[str, tuple[v1.AppendToStreamRequest, bytearray]] = field(default_factory=dict)
 
-    async def value_to_store(self, result: v1.JobValue) -> v1.JobValue:
+    async def value_to_store(self, result: v1.JobValue) -> v1.JobValue | None:
+        if self.is_unclear:
+            return None
         if not self.appends:
             return result
         commit = v1.CommitRequest()
@@ -50,10 +58,7 @@ class Step:
             append.name, append.data = f"streams/{path}", bytes(data)
         commit.writes.add(update_job=v1.UpdateJobRequest(result=result))
         if commit.ByteSize() > MAX_STEP_BYTES:
-            raise errors.TooLarge(
-                "a step keeps 256 KiB, with all that it appends to the job's streams: "
-                "append outside the step, or use `resume`"
-            )
+            return None
         return v1.JobValue(data=commit.SerializeToString(), content_type=STEP_WITH_APPENDS)
 
 

@@ -80,17 +80,19 @@ class Job(Generic[T]):
             raise
 
     async def _run_step(self, name: str, function: Callable[[], object], type: type[R] | None) -> R:
-        step = Step(self._output)
+        step = Step(self._output, set(self._output.open_writers))
+        step.output.running.add(step)
         token = enclosing_steps.set((*enclosing_steps.get(), step))
         try:
             returned = function()
             result = _writes.job_value(await returned if inspect.isawaitable(returned) else returned)
         finally:
             enclosing_steps.reset(token)
+            step.output.running.discard(step)
         value = decode(result.data, result.content_type, type)
-        stored = await step.value_to_store(result)
-        request = v1.UpdateJobRequest(name=self._name(), attempt=self.attempt, step=name, result=stored)
-        await self._room().raw.update_job(request)
+        if (stored := await step.value_to_store(result)) is not None:
+            request = v1.UpdateJobRequest(name=self._name(), attempt=self.attempt, step=name, result=stored)
+            await self._room().raw.update_job(request)
         return value
 
     async def _repeat(self, append: v1.AppendToStreamRequest) -> None:
@@ -100,6 +102,9 @@ class Job(Generic[T]):
         ttl = append.ttl.ToTimedelta().total_seconds() if append.HasField("ttl") else None
         async with self._room().stream(path, append.content_type).writer(self, resume=not append.restart, ttl=ttl) as out:
             await out._push(append.data)
+
+    def _is_in_step(self) -> bool:
+        return bool(self._used_output and self._used_output.enclosing())
 
     @property
     def _output(self) -> Output:

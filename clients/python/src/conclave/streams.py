@@ -157,7 +157,7 @@ class Writer:
         if output:
             output.broken.add(path)
             output.open_writers[path] = self
-            for step in output.running_steps() if first.restart else []:
+            for step in output.enclosing() if first.restart else []:
                 step.appends.pop(path, None)
             self._note_in_steps(b"")
         return self
@@ -180,11 +180,16 @@ class Writer:
             self._job._output.written.add(self._stream.path)
 
     def _note_in_steps(self, data: bytes) -> None:
-        for step in self._job._output.running_steps() if self._job else []:
-            _, kept = step.appends.setdefault(self._stream.path, (self._opening, bytearray()))
-            # A resumed stream keeps its data by itself.
-            if self._opening.restart:
-                kept += data
+        if not self._job:
+            return
+        path, output = self._stream.path, self._job._output
+        # A resumed stream keeps its data by itself.
+        data = data if self._opening.restart else b""
+        for step in (steps := output.enclosing()):
+            step.appends.setdefault(path, (self._opening, bytearray()))[1].extend(data)
+        if data and not steps:
+            for step in output.running.copy():
+                step.is_unclear |= path in step.reachable
 
     async def _give_up(self) -> None:
         try:

@@ -1,9 +1,9 @@
 """Collects the writes of a commit. Nothing here makes a call, so the blocking API uses the same classes."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Protocol, Unpack
 
-from conclave import _writes, v1
+from conclave import _writes, errors, v1
 from conclave._values import duration
 
 
@@ -22,6 +22,7 @@ class Transaction:
         self.writes: list[v1.CommitWrite] = []
         # Names of locks, by the field that an error names for their condition.
         self._fences: dict[str, str] = {}
+        self._is_in_step: Callable[[], bool] = bool
 
     @property
     def state(self) -> "StateWrites":
@@ -56,8 +57,13 @@ class Transaction:
 
 class _Writes:
     def __init__(self, tx: Transaction) -> None:
-        self._write = tx.writes.append
+        self._tx = tx
         self._require = tx.conditions.append
+
+    def _write(self, write: v1.CommitWrite) -> None:
+        if self._tx._is_in_step():
+            raise errors.Reject("a retry would skip this write with its step: use `tx` after the step")
+        self._tx.writes.append(write)
 
 
 class StateWrites(_Writes):

@@ -216,6 +216,7 @@ class Worker(Generic[T]):
             job = self._handling[lease] = self._job_class(data, key, delivery, _place=lease.place)
             _tracing.adopt(delivery.headers)
             tx = Transaction()
+            tx._is_in_step = job._is_in_step
             result = await self._call(job, tx, lease)
             if output := job._used_output:
                 # Progress that the handler has not awaited comes before the job's end.

@@ -79,6 +79,10 @@ export class LeasedJob<T> implements Job<T> {
         return (this.#output ??= new Output());
     }
 
+    get isInStep(): boolean {
+        return this.#output?.isInStep ?? false;
+    }
+
     progress(value: unknown): Promise<void> {
         const progress = jobValue(value);
         if (this.#unreported) return Object.assign(this.#unreported, { progress }).stored;
@@ -115,7 +119,8 @@ export class LeasedJob<T> implements Job<T> {
     async #run(step: string, work: () => unknown): Promise<Value> {
         this.signal.throwIfAborted();
         const [result, stored] = await this.output.runStep(async () => jobValue((await work()) ?? null));
-        await this.#lease.place.raw.updateJob({ name: this.resource, attempt: this.attempt, step, result: stored });
+        if (stored)
+            await this.#lease.place.raw.updateJob({ name: this.resource, attempt: this.attempt, step, result: stored });
         return result;
     }
 

@@ -1,12 +1,12 @@
 // What one attempt of a job has written to its streams, and which step wrote it.
 //
 // A retry starts a stream anew, but skips its finished steps. So a step keeps its appends, and the retry repeats them.
+// A step that cannot keep them is not stored, and runs again.
 
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import type { Duration } from "@bufbuild/protobuf/wkt";
 
 import { type AppendToStreamRequest, CommitRequestSchema } from "../generated/api.js";
-import { TooLarge } from "../generated/errors.js";
 import { present } from "../raw.js";
 import type { StreamWriter } from "../stream/writer.js";
 import { concat } from "../values.js";
@@ -27,8 +27,14 @@ export interface Opening {
     ttl?: Duration;
 }
 
-/** The appends of a running step, by path. */
-type Step = Map<string, { opening: Opening; parts: Uint8Array[] }>;
+interface Step {
+    /** By path. */
+    appends: Map<string, { opening: Opening; parts: Uint8Array[] }>;
+    /** The streams whose writers were open when the step began. */
+    reachable: Set<string>;
+    /** True if one of them got data from outside all steps, which may have come from a callback of this step. */
+    isUnclear: boolean;
+}
 
 interface StepStorage {
     run<R>(steps: Step[], work: () => R): R;
@@ -51,29 +57,37 @@ export class Output {
     readonly broken = new Set<string>();
     #running = new Set<Step>();
 
-    /** Runs a step, and returns its result and the value to store. */
-    async runStep(work: () => Promise<Value>): Promise<[Value, Value]> {
-        const step: Step = new Map();
+    get isInStep(): boolean {
+        return this.#running.size > 0 && this.#runningSteps().length > 0;
+    }
+
+    /** Runs a step, and returns its result and the value to store, if it can be stored. */
+    async runStep(work: () => Promise<Value>): Promise<[Value, Value | undefined]> {
+        const step: Step = { appends: new Map(), reachable: new Set(this.openWriters.keys()), isUnclear: false };
         this.#running.add(step);
         try {
             const result = await (enclosingSteps?.run([...this.#runningSteps(), step], work) ?? work());
-            for (const path of step.keys()) await this.openWriters.get(path)?.flush();
-            return [result, step.size > 0 ? pack(step, result) : result];
+            for (const path of step.appends.keys()) await this.openWriters.get(path)?.flush();
+            if (step.isUnclear) return [result, undefined];
+            return [result, step.appends.size > 0 ? pack(step, result) : result];
         } finally {
             this.#running.delete(step);
         }
     }
 
     noteRestart(path: string): void {
-        for (const step of this.#runningSteps()) step.delete(path);
+        for (const step of this.#runningSteps()) step.appends.delete(path);
     }
 
     noteAppend(path: string, opening: Opening, data?: Uint8Array): void {
-        for (const step of this.#runningSteps()) {
-            const append = step.get(path) ?? { opening, parts: [] };
+        const steps = this.#runningSteps();
+        for (const { appends } of steps) {
+            const append = appends.get(path) ?? { opening, parts: [] };
             if (data && opening.restart) append.parts.push(data);
-            step.set(path, append);
+            appends.set(path, append);
         }
+        if (steps.length > 0 || !data?.length || !opening.restart) return;
+        for (const step of this.#running) step.isUnclear ||= step.reachable.has(path);
     }
 
     #runningSteps(): Step[] {
@@ -92,15 +106,11 @@ export function unpack(stored: Value): [AppendToStreamRequest[], Value] {
     ];
 }
 
-function pack(step: Step, result: Value): Value {
-    const appends = Array.from(step, ([path, { opening, parts }]) => ({
+function pack(step: Step, result: Value): Value | undefined {
+    const appends = Array.from(step.appends, ([path, { opening, parts }]) => ({
         kind: { case: "appendToStream" as const, value: { ...opening, name: `streams/${path}`, data: concat(parts) } },
     }));
     const writes = [...appends, { kind: { case: "updateJob" as const, value: { result } } }];
     const data = toBinary(CommitRequestSchema, create(CommitRequestSchema, { writes }));
-    if (data.length > MAX_STEP_BYTES)
-        throw new TooLarge(
-            "a step keeps 256 KiB, with all that it appends to the job's streams: append outside the step, or use `resume`",
-        );
-    return { data, contentType: STEP_WITH_APPENDS };
+    return data.length > MAX_STEP_BYTES ? undefined : { data, contentType: STEP_WITH_APPENDS };
 }

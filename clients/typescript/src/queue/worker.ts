@@ -169,7 +169,7 @@ export class Worker<T> {
         try {
             const value = decode(body, contentType);
             const data = this.schema ? await check(this.schema, value).catch(rejectMisfit) : (value as T);
-            const job = new LeasedJob(lease, key, data);
+            const job = (tx.job = new LeasedJob(lease, key, data));
             const run = () => inTrace(headers, () => this.handler(job, tx));
             const isSupervised = lease.delivery.keepsResult || this.options.timeoutMs;
             const result = await (isSupervised ? this.#supervise(job, lease, run) : run());

@@ -70,6 +70,24 @@ export default {
         }
     },
 
+    async "a step runs again if it cannot keep its appends, and may not use the transaction"({ room }) {
+        await room.queue("jobs").configure({ maxBackoffMs: 0 });
+        void room.queue("jobs").work(async (job, tx) => {
+            if (job.data === "tx") return job.step("a", () => tx.state.put("a", 1));
+            const produce = async (out) => {
+                let emit;
+                const pumped = new Promise((resolve) => (emit = resolve)).then((text) => out.append(text));
+                await job.step("pump", () => (emit("a"), pumped));
+                await job.step("large", () => out.append("b".repeat(job.data)));
+            };
+            await room.stream(job.id).write(produce, { job });
+            if (job.attempt === 1) throw new Error("once");
+        }, QUIET);
+        const { id } = await room.queue("jobs").submit(300_000);
+        equal(textOf(await all(room.stream(id).follow({ job: id }))) === `a${"b".repeat(300_000)}`, true);
+        await fails((await room.queue("jobs").submit("tx")).result(), JobFailed, /after the step/);
+    },
+
     async "progress need not be awaited, and its last value counts"({ room }) {
         const handle = await room.queue("jobs").submit(1);
         let ended;
