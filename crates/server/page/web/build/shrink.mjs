@@ -9,6 +9,7 @@ const CHARACTERS = Array.from({ length: 0xd800 }, (_, code) => String.fromCharCo
 /** The weights in use. Code needs no ligatures either. */
 const TEXT_FONT = { variationAxes: { wght: { min: 400, max: 600 } } };
 const CODE_FONT = { variationAxes: { wght: 400 }, noLayoutClosure: true };
+const NO_WORKER = `export class Worker { run() { throw new Error("the console runs no jobs"); } }`;
 
 export const shrink = {
     name: "shrink",
@@ -17,6 +18,8 @@ export const shrink = {
             const options = path.includes("jetbrains-mono") ? CODE_FONT : TEXT_FONT;
             return { contents: await require("subset-font")(readFileSync(path), CHARACTERS, options), loader: "file" };
         });
+        // Every queue of the library refers to its worker, so the bundler cannot leave that out by itself.
+        onLoad({ filter: /\/queue\/worker\.ts$/ }, () => ({ contents: NO_WORKER }));
         // The protos' descriptors compress far better as plain bytes than in base64.
         onLoad({ filter: /_pb\.ts$/ }, ({ path }) => {
             const plain = (_, base64) => `fileDesc(btoa(${JSON.stringify(atob(base64))})`;
