@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url";
 import { LIBRARY, Node, after, assert, project, smallOrFull, startCluster, test, until } from "./rig.mjs";
 
 const ROOMS = smallOrFull(120, 10_000);
-const SHARDS = smallOrFull(6, 128);
+const SHARDS = smallOrFull(8, 128);
 const ROOMS_PER_FAULT = smallOrFull(24, 250);
 const cluster = await startCluster({ shards: SHARDS });
 const { raw, key } = await project("default", cluster);
