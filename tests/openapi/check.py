@@ -29,12 +29,15 @@ CHECKS = [not_a_server_error, status_code_conformance, content_type_conformance,
 # The names of existing resources. With generated names alone, hardly any request would get past a 404.
 NAMES = {"project": "default", "queue": "jobs", "path": "notes", "key": "count", "secret": "password", "item": "1"}
 NAMES |= {"database": "shop", "table": "orders", "memory": "facts", "schedule": "yearly", "webhook": "github"}
+NAMES |= {"job": "prompts-1"}
 OPERATOR_PATHS = ("/v1/projects", "/v1/cluster", "/v1/hosts", "/v1/backup")
 CONTENT = [
     ("POST", "", {"metadata": {"team": "a"}}),
     ("PUT", "/state/count", {"json": 1, "ttl": "3600s", "headers": {"a": "b"}}),
     ("PUT", "/secrets/password", {"value": "/wA="}),
     ("POST", "/queues/jobs/items", {"items": [{"text": "a"}, {"json": [1]}]}),
+    ("POST", "/queues/prompts/items", {"items": [{"text": "a", "keepResult": "3600s"}]}),
+    ("POST", "/streams/notes", {"text": "a"}),
     ("POST", "/messages", {"message": {"type": "chat", "text": "hello"}}),
     ("POST", "/documents/notes:edit", {"root": "text", "edits": [{"insert": "hello"}]}),
     ("POST", "/documents/notes:versions", {"label": "first"}),
