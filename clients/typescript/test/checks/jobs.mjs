@@ -127,7 +127,7 @@ export default {
         const handle = await room.queue("jobs").submit(1);
         void room.queue("jobs").work(() => new Promise(() => {}), { timeoutMs: 10, ...QUIET });
         await fails(all(room.stream("a").follow({ job: handle.id })), StreamFailed);
-        await fails(handle.result(), JobFailed, /time/i);
+        await fails(handle.result(), JobFailed, /more than 10 ms/);
     },
 
     async "a writer joins appends and halves of characters, and no outage repeats a piece"({
