@@ -48,6 +48,8 @@ pub async fn serve(site: &mut Site, released: &Release, old: usize) -> Result<()
         new_client.create_room(v1::CreateRoomRequest { name: room.clone(), ..Default::default() }).await?;
         let mut refusals = call_methods_added_after_release(&new_client, &room, released.level).await;
         refusals.extend(try_newly_added_streaming_methods(&new_client, &room, released.level).await);
+        let pool = v1::ConsumePoolRequest { name: "pools/jobs".into(), ..Default::default() };
+        refusals.push(("ConsumePool", new_client.stream(pool).await.err().map(ClientError::from)));
         refusals.extend(send_frames_old_release_lacks(&new_client, &room, released.level).await?);
         if released.level < v1::RegisterToolkitRequest::METHOD.feature_level {
             refusals.extend(try_tools(&new_client, &room).await?);
@@ -116,6 +118,7 @@ fn minimal_request_if_method_is_new<R: Call>(room: &str, level: FeatureLevel) ->
     // level is checked.
     let resource = match R::METHOD.path {
         path if path.contains("QueueService") => format!("{room}/queues/jobs"),
+        path if path.contains("StreamService") && path.ends_with("Stream") => format!("{room}/streams/answer"),
         path if path.contains("Document") => format!("{room}/documents/notes"),
         path if path.contains("StateService") && path.ends_with("Entry") => format!("{room}/state/game/phase"),
         _ => room.to_owned(),
