@@ -25,12 +25,11 @@ SKIPPED = 77
 INDEPENDENT = {"models", "operations"}
 # Pages whose shell examples another test runs.
 OTHER_TESTS = {
-    *["commits", "files", "http", "memory", "quickstart", "sql", "state", "table-files"],  # suites/quickstart.rs
-    *["calls", "meshagent-tools"],  # clients/python/tests/test_docs.py, which can offer their tools
+    *["commits", "files", "http", "memory", "quickstart", "state", "table-files", "tables"],  # suites/quickstart.rs
+    "calls",  # clients/python/tests/test_docs.py, which can offer its tools
     "kubernetes",  # cargo xtask kube
-    "containers",  # tests/containers/test_commands.py
-    "cluster-token",  # tests/python/test_cluster_token.py
     "backup",  # tests/backup/disaster.py
+    *["commands", "options"],  # generated references, whose blocks are not examples
 }
 
 

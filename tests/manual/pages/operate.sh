@@ -2,43 +2,6 @@
 # Checks the pages for operators. See ../pages.sh.
 # shellcheck disable=SC2016,SC2034,SC2154
 
-page_access() {
-    example 1
-    example 2
-    example 5
-    example 6
-    example 7
-    example 8 NUMBER '"$(field ".[0].number" room keys list lab)"'
-    example 9
-    conclave token inspect --token "$GUEST_KEY" | grep guest
-    example 3 KEY_ID "$(field '.[0].id' keys list --project shop)"
-    example 4
-    eventually conclave rooms list --token "$NEW_KEY"
-    prints backend ada bot
-}
-
-page_quotas() {
-    example 1
-    prints 5368709120
-    conclave quota delete
-    conclave quota delete --room '*'
-    conclave quota delete --participant '*'
-}
-
-page_usage() {
-    example 1
-    example 2
-    prints connection_seconds CreateRoom
-}
-
-page_alerts() {
-    needs promtool
-    cp "$here"/../../deploy/alerts/rules.yaml rules.yaml
-    promtool check config 1.yaml
-    printf 'groups:\n- name: own\n  rules:\n  - record: job:conclave_hosts:expected\n    %s\n' "$(< 2.yaml)" > own.yaml
-    promtool check rules own.yaml
-}
-
 # Checks that a gateway accepts a configuration file. The doctor's other findings depend on the machine.
 gateway_accepts() {
     { conclave doctor gateway --config "$1" || true; } | tee -a printed | grep -E 'ok +configuration'
@@ -46,15 +9,6 @@ gateway_accepts() {
 
 page_configuration() {
     gateway_accepts 1.toml
-}
-
-page_identity_providers() {
-    sed "s|https://login.example.com|$WEB|" 1.toml > login.toml
-    TOKEN=$(conclave token create --name leaver)
-    example 1
-    example 2
-    prints realms/acme sso:ada
-    conclave revocations | grep sso:ada
 }
 
 # Makes the certificates that the pages expect under /etc/conclave, in the current folder. All nodes share one.
@@ -132,21 +86,6 @@ start_node() {
 
 page_table_servers() {
     start_node 'table server is serving'
-}
-
-page_telemetry() {
-    needs promtool
-    promtool check config 1.yaml
-}
-
-page_tls() {
-    serve example 1 --tls '--tls --hosts 1 --shards 1 --listen 127.0.0.1:0'
-    eventually prints 'address +https://'
-    stop
-    example 2
-    openssl verify -CAfile ca.crt -verify_ip 10.0.0.1 tls.crt
-    sed -E 's|/etc/conclave/\w+/||' 1.toml 2.toml > gateway.toml
-    gateway_accepts gateway.toml
 }
 
 page_workers() {
