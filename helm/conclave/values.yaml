@@ -30,7 +30,7 @@ clusterToken:
   existingSecret: ""
   # Key of the token in the Secret.
   key: token
-  # Secret with the token to which the cluster is changing, under the same key. docs/cluster-token.md has the steps.
+  # Secret with the token to which the cluster is changing, under the same key. docs/tls.md has the steps.
   nextSecret: ""
   # The token, for a Secret that the chart creates. If neither value nor existingSecret is set, a random token is
   # generated at installation and kept.

@@ -1,4 +1,4 @@
-"""Changes the token of a cluster under load, with the commands of docs/cluster-token.md."""
+"""Changes the token of a cluster under load, with the commands of docs/tls.md."""
 
 import re
 import threading
@@ -9,8 +9,9 @@ from pathlib import Path
 
 from harness import until
 
-PAGE = (Path(__file__).resolve().parents[2] / "docs/cluster-token.md").read_text("utf-8")
-MAKE, SWITCH, REVOKE = re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)
+PAGE = (Path(__file__).resolve().parents[2] / "docs/tls.md").read_text("utf-8")
+SECTION = PAGE.partition("## Change the cluster token")[2]
+MAKE, SWITCH, REVOKE = re.findall(r"```sh\n(.*?)```", SECTION, re.DOTALL)
 BOTH = "--cluster-token-file old-token --next-token-file next-token"
 NEW = "--cluster-token-file next-token"
 
