@@ -1,4 +1,4 @@
-// Writes the documents that docs/schemas.md checks and searches.
+// Writes the documents that docs/documents.md checks and searches.
 
 import { readFileSync } from 'node:fs'
 import { setTimeout as passed } from 'node:timers/promises'

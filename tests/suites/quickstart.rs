@@ -232,7 +232,7 @@ async fn commands_in_the_commit_docs_print_the_documented_output() -> Result<()>
 
 #[tokio::test]
 async fn commands_in_the_sql_docs_print_the_documented_output() -> Result<()> {
-    within(run_doc_commands_with_tables(&["docs/sql.md"])).await
+    within(run_doc_commands_with_tables(&["docs/tables.md"])).await
 }
 
 #[tokio::test]
@@ -369,7 +369,7 @@ async fn doctor_reports_a_wrong_token_and_a_port_in_use() -> Result<()> {
 fn the_docs_summary_lists_every_page() -> Result<()> {
     let docs = checkout::root().join("docs");
     let summary = std::fs::read_to_string(docs.join("SUMMARY.md"))?;
-    for folder in ["", "adr/", "design/"] {
+    for folder in ["", "adr/", "api/", "design/"] {
         for entry in std::fs::read_dir(docs.join(folder))? {
             let name = entry?.file_name().to_string_lossy().into_owned();
             let is_page = name.ends_with(".md") && name != "SUMMARY.md";

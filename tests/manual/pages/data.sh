@@ -4,6 +4,8 @@
 
 page_archives() {
     example 1
+    prints 'paid -> invoiced' 'order/status +paid$'
+    example 2
     prints lab-copy lab-fork
 }
 
@@ -11,6 +13,15 @@ page_documents() {
     example 1
     prints plan
     conclave room sync show studio notes | grep 'A program writes, too.'
+
+    cp 1.json board.json
+    example 2
+    conclave room sync show studio .schemas/board.json | grep root_tag_ref
+    sed 's/board/article/g' board.json > article.json
+    ln -s "$EDITORS/node_modules" .
+    node --input-type=module < "$here/boards.mjs"
+    example 3
+    prints Milk
 }
 
 page_editors() {
@@ -18,33 +29,15 @@ page_editors() {
     node --input-type=module < "$here/editors.mjs"
 }
 
-page_history() {
-    example 1
-    prints 'paid -> invoiced' 'order/status +paid$'
-}
+page_queues() {
+    conclave rooms create cafe
+    example 1 ' lab ' ' cafe '
+    prints 'orders +1.1 +acked'
 
-page_listing() {
-    conclave rooms create team-gold --annotation tier=gold
-    conclave room messaging post studio --type chat --text 'good morning'
-    example 1
-    example 2
-    prints team-gold 'good morning'
-}
-
-page_schemas() {
-    cp 1.json board.json
-    example 1
-    conclave room sync show studio .schemas/board.json | grep root_tag_ref
-    sed 's/board/article/g' board.json > article.json
-    ln -s "$EDITORS/node_modules" .
-    node --input-type=module < "$here/boards.mjs"
-    example 2
-    example 3
-    prints Milk
-}
-
-page_secrets() {
-    echo hunter2 > password.txt
-    example 1 lab vault
-    cmp password.txt copy.txt
+    conclave room queue send cafe orders 'cold tea'
+    conclave room queue receive cafe orders
+    conclave room queue nack cafe orders 2.1 --reject --reason timeout
+    example 2 ' lab ' ' cafe '
+    prints rejected:timeout
+    conclave room queue peek cafe orders | grep 'cold tea'
 }

@@ -1,4 +1,4 @@
-//! Runs the commands of `docs/access.md` and `docs/secrets.md`.
+//! Runs the commands of `docs/access.md` and `docs/state.md`.
 
 use std::net::TcpListener;
 
