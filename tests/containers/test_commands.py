@@ -153,7 +153,8 @@ class Containers(unittest.TestCase):
         forward.communicate()
 
     def test_example_of_the_manual_serves_its_page(self):
-        example = (Path(__file__).parents[2] / "docs/containers.md").read_text("utf-8").split("```")[1]
+        blocks = (Path(__file__).parents[2] / "docs/services.md").read_text("utf-8").split("```")[1::2]
+        [example] = [block for block in blocks if "room container run" in block]
         *lines, last = example.replace("conclave ", "").replace(" lab", " manual").splitlines()[1:]
         for line in lines:
             cli(line, given="exit\n")

@@ -70,8 +70,9 @@ def test_commands_of_the_pages_on_tools_call_tools(blocking_room, tmp_path):
         blocking_room.tools.offer(toolkit, [tool])
     (tmp_path / "big.png").write_bytes(b"\xff-\x00-")
     (tmp_path / "conclave").symlink_to(os.environ["CONCLAVE_BIN"])
-    for page, room, results in [("calls", "lab", ["42", "TEA", "COFFEE"]), ("meshagent-tools", "my-room", ["42"])]:
-        [code] = re.findall(r"(?s)```sh\n(.*?)```", (DOCS / f"{page}.md").read_text("utf-8"))
+    for page, room, results in [("calls", "lab", ["42", "TEA", "COFFEE"]), ("meshagent", "my-room", ["42"])]:
+        blocks = re.findall(r"(?s)```sh\n(.*?)```", (DOCS / f"{page}.md").read_text("utf-8"))
+        [code] = [block for block in blocks if "room tools call" in block]
         command = ["sh", "-ec", f"PATH=$PWD\n{code.replace(room, blocking_room.name)}"]
         printed = subprocess.check_output(command, cwd=tmp_path, text=True, timeout=EXAMPLE_SECONDS)
         assert printed.replace('"', "").splitlines()[-len(results) :] == results

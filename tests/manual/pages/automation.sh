@@ -51,6 +51,7 @@ page_mcp() {
     conclave mesh go backend --mesh shop
     example 1
     prints '"result".*backend'
+    python3 "$here/mcp_tools.py"
 }
 
 # The script's first line names the folder in which it was installed, which has been renamed since.
@@ -59,6 +60,7 @@ meshagent() {
 }
 
 page_meshagent() {
+    left_out 2 'clients/python/tests/test_docs.py runs it, and offers its tool'
     if [[ -z $FULL ]]; then
         left_out 1 'runs only in the full form, because each command takes seconds to start'
         return
@@ -89,34 +91,21 @@ page_parc() {
     example 1
     wait $!
     prints '"triggered": ?true'
-}
-
-page_parc_import() {
     # The cluster is its own other server, so the copy needs another id.
     token=$(curl "$CONCLAVE_ADDRESS/parc/rooms" -d '{"id": "original"}' | jq -r .token)
-    example 1 room_… "$token" my-room 'original --as copy' https://parc.example.com "$CONCLAVE_ADDRESS/parc"
-    prints room_
-}
-
-page_runs() {
-    example 1 ID '"$(field ".[0].id" runs list my-room)"'
-    prints run.started
-}
-
-page_routes() {
-    example 1
-    prints 'Fresh bread' 'two loaves'
+    example 2 room_… "$token" my-room 'original --as copy' https://parc.example.com "$CONCLAVE_ADDRESS/parc"
+    conclave rooms list | grep copy
 }
 
 page_services() {
-    example 1
+    example 1 ID '"$(field ".[0].id" runs list my-room)"'
+    prints run.started
     example 2
+    example 3
     prints 'clerk +true' greeter-plain
-}
-
-page_schedules() {
-    example 1
-    conclave room queue receive lab jobs --wait 30s | grep report
+    left_out 4 'needs a container engine; tests/containers/test_commands.py runs it'
+    example 5
+    prints 'Fresh bread' 'two loaves'
 }
 
 first_delivery() {
@@ -124,10 +113,12 @@ first_delivery() {
     eventually field '.[0].id' webhooks deliveries audit
 }
 
-page_webhooks() {
-    example 1 https://example.com "$WEB" DELIVERY '"${delivery:=$(first_delivery)}"'
+page_schedules() {
+    example 1
+    conclave room queue receive lab jobs --wait 30s | grep report
+    example 2 https://example.com "$WEB" DELIVERY '"${delivery:=$(first_delivery)}"'
     conclave token create --name agent --room lab > agent.token
-    example 2 https://example.com "$WEB"
-    example 3
+    example 3 https://example.com "$WEB"
+    example 4
     prints whsec_ pushes
 }

@@ -1,4 +1,4 @@
-//! Runs the programs in the manual's pages about MeshAgent.
+//! Runs the programs in the manual's page about MeshAgent.
 
 use anyhow::{Context, Result, ensure};
 use conclave_tests::checkout;
@@ -24,9 +24,8 @@ asyncio.run(main())
 #[test]
 fn examples_of_the_manual_sign_a_token_use_a_queue_and_offer_a_tool() {
     with_sdks(1, async |fixture| {
-        let [python, signer] = examples("meshagent.md", "python")?;
+        let [python, signer, toolkit] = examples("meshagent.md", "python")?;
         let [typescript] = examples("meshagent.md", "typescript")?;
-        let [toolkit] = examples("meshagent-tools.md", "python")?;
         let tool = CALL_THE_TOOL.replace("EXAMPLE", &toolkit.replace('\n', "\n        "));
         let token = run(fixture, Sdk::NewestPython, &signer, "").await?;
         for (sdk, code, expected) in [
