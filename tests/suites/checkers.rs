@@ -1,7 +1,7 @@
 //! Tests the checker that verifies a history (the recorded requests and responses of a test load). The checker must
 //! accept the history of a run without faults, and must reject each deliberately falsified copy of that history.
 //!
-//! Also checks that every guarantee in `docs/guarantees.md` names an existing test.
+//! Also checks that `docs/design/guarantees.md` names existing tests for every guarantee in `docs/guarantees.md`.
 
 mod falsify;
 mod falsify_commits;
@@ -101,11 +101,16 @@ fn a_history_is_the_same_after_writing_and_reading_it() -> Result<()> {
     Ok(())
 }
 
-/// Every table row in `docs/guarantees.md` must name existing tests, in the form `file`: `test`.
+/// Every promise in `docs/guarantees.md` must have a table row in `docs/design/guarantees.md`, and every row must name
+/// existing tests, in the form `file`: `test`.
 #[test]
 fn every_documented_guarantee_names_existing_tests() -> Result<()> {
     let root = checkout::root();
-    let promises = std::fs::read_to_string(root.join("docs/guarantees.md"))?;
+    let promises = std::fs::read_to_string(root.join("docs/design/guarantees.md"))?;
+    let page = std::fs::read_to_string(root.join("docs/guarantees.md"))?;
+    for (name, _) in page.lines().filter_map(|line| line.strip_prefix("- **")?.split_once(".**")) {
+        ensure!(promises.contains(&format!("\n| {name} | ")), "the promise `{name}` has no row of tests");
+    }
     let names_file = |row: &str| row.contains(".rs`") || row.contains(".py`");
     let rows: Vec<&str> = promises.lines().filter(|line| line.starts_with("| ") && names_file(line)).collect();
     ensure!(rows.len() >= 20, "the promises are gone: {} rows", rows.len());

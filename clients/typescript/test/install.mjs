@@ -41,6 +41,8 @@ const pages = readdirSync(join(root, "docs")).filter((file) => file.endsWith(".m
 for (const page of ["README.md", `${LIBRARY}/README.md`, ...pages.map((file) => `docs/${file}`)]) {
     const blocks = [...readFileSync(join(root, page), "utf8").matchAll(/^```(tsx?)\n(.*?)^```/gms)];
     for (const [index, [, language, code]] of blocks.entries()) {
-        writeFileSync(join(app, "examples", `${page.replace(/\W/g, "-")}-${index + 1}.${language}`), code);
+        // page.mjs imports the React example, so its name must not depend on its position in the page.
+        const number = language === "tsx" ? "" : `-${index + 1}`;
+        writeFileSync(join(app, "examples", `${page.replace(/\W/g, "-")}${number}.${language}`), code, { flag: "wx" });
     }
 }

@@ -6,7 +6,7 @@ import { Component, StrictMode, createElement as element } from "react";
 import { createRoot } from "react-dom/client";
 
 import { runCheck } from "./checks.mjs";
-import { Game } from "./examples/docs-react-md-1.tsx";
+import { Game } from "./examples/docs-typescript-md.tsx";
 
 function Summary() {
     return element("output", null, `${useStatus()} ${useEntries("game/")?.size} ${useDocument("notes")?.path}`);
