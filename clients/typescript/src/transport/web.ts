@@ -1,4 +1,4 @@
-// Calls as a browser makes them: gRPC-Web for short calls, and a WebSocket for each long one (docs/websocket.md).
+// Calls as a browser makes them: gRPC-Web for short calls, and a WebSocket for each long one (docs/resume.md).
 
 import { type CallHead, type Transport, type Wire, type WireListener, unreachable } from "../transport.js";
 import { concat, utf8 } from "../values.js";

@@ -1,4 +1,4 @@
-"""gRPC-Web for short calls, and a WebSocket for each other call (docs/websocket.md)."""
+"""gRPC-Web for short calls, and a WebSocket for each other call (docs/resume.md)."""
 
 import asyncio
 import base64
