@@ -1,4 +1,4 @@
-# Runs three hosts, a gateway and a worker on one machine, for trying Conclave out. See README.md in this folder.
+# Runs three hosts, a gateway, a worker and a table server on one machine, for a trial. See README.md in this folder.
 name: conclave
 
 x-node: &node

@@ -147,7 +147,7 @@ backup:
     limits:
       memory: 1Gi
 
-# Domains that lead to rooms; see docs/routes.md.
+# Domains that lead to rooms; see docs/services.md.
 routes:
   # Host names or wildcards that routes may have, each as NAME or NAME=PROJECT; !NAME stays the gateway's own.
   domains: []
@@ -331,7 +331,7 @@ tables:
     limits:
       memory: 4Gi
 
-# Lets rooms run services and containers, as pods in a namespace of their own (docs/container-back-ends.md). Their
+# Lets rooms run services and containers, as pods in a namespace of their own (docs/kubernetes.md). Their
 # limits are config.containers.memory_mib and cpu_millis.
 containers:
   enabled: false

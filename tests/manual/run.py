@@ -22,13 +22,12 @@ PAGE_SECONDS = 60
 # Exit status of a page that lacks a program.
 SKIPPED = 77
 # Pages that have a cluster of their own, and so can run beside the others.
-INDEPENDENT = {"models", "operations"}
+INDEPENDENT = {"hosts", "models", "operations"}
 # Pages whose shell examples another test runs.
 OTHER_TESTS = {
     *["commits", "files", "http", "memory", "quickstart", "state", "table-files", "tables"],  # suites/quickstart.rs
     "calls",  # clients/python/tests/test_docs.py, which can offer its tools
     "kubernetes",  # cargo xtask kube
-    "backup",  # tests/backup/disaster.py
     *["commands", "options"],  # generated references, whose blocks are not examples
 }
 
