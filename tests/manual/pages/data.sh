@@ -32,7 +32,7 @@ page_editors() {
 page_queues() {
     conclave rooms create cafe
     example 1 ' lab ' ' cafe '
-    prints 'orders +1.1 +acked'
+    prints '^1.1 +acked'
 
     conclave room queue send cafe orders 'cold tea'
     conclave room queue receive cafe orders
