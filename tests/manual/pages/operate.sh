@@ -41,7 +41,7 @@ page_operations() {
 
     : > printed
     example 5
-    prints '^tea +350$' tick
+    prints '^tea +350$' '"schedule":"clock".* tick$' '^Backup .* is intact'
     conclave backup list --repository trial-backup --backup latest | grep trial
 
     sed '1a hosts = ["127.0.1.1:7100"]' 2.toml > outgoing.toml
