@@ -13,6 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import peers
+import words
 
 HERE = Path(__file__).absolute().parent
 DOCS = HERE.parent.parent / "docs"
@@ -105,6 +106,7 @@ def main(root):
 
 
 if __name__ == "__main__":
+    words.check()
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as temporary:
         failed = main(Path(temporary))
     sys.exit(f"the examples of these pages fail: {failed}" if failed else 0)
