@@ -1,4 +1,4 @@
-// A team at one revision, computed from its records by the gateway's rules (docs/mcp.md).
+// A team at one revision, computed from its records by the gateway's rules (docs/agents.md).
 
 import type { AgentStatus, TeamAgent, TeamChange, TeamMessage, TeamRecord, TeamTask } from "./types.js";
 

@@ -1,4 +1,4 @@
-// The JSON of the management API for teams (docs/mcp.md). Times are in RFC 3339.
+// The JSON of the management API for teams (docs/agents.md). Times are in RFC 3339.
 
 export type Membership = "owner" | "person" | "guest" | "spectator";
 export type AgentStatus = "working" | "waiting" | "idle" | "online" | "offline";

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! An operation with an unknown outcome may have taken effect at any time after its invocation, or never. Every check
-//! allows for both possibilities. The invariants have the same names as in `docs/guarantees.md`.
+//! allows for both possibilities.
 
 mod acknowledged;
 #[cfg(test)]

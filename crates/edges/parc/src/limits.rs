@@ -1,4 +1,4 @@
-//! The edge's bounds. `docs/parc.md` lists those that clients can meet.
+//! The edge's bounds. `docs/limits.md` lists those that clients can meet.
 
 use std::time::Duration;
 
