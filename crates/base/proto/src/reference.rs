@@ -10,6 +10,8 @@ mod errors;
 mod limits;
 mod package;
 
+use std::path::PathBuf;
+
 use package::Package;
 
 /// Formats one row of a Markdown table.
@@ -22,12 +24,21 @@ fn head<const N: usize>(titles: [&str; N]) -> String {
     row(titles) + &row(["---"; N])
 }
 
-/// Fails if the page in `docs/` differs from `page`. `CONCLAVE_REWRITE=1` overwrites the file instead.
-fn compare(name: &str, page: &str) {
+/// Returns the root folder of the repository.
+fn checkout() -> PathBuf {
     // Read the variable at run time instead of with `env!`. Checkouts may share a target folder, so a path compiled
     // into this test could point to another checkout.
-    let path = std::env::var("CARGO_MANIFEST_DIR").expect("the folder of the package") + "/../../../docs/" + name;
-    if std::env::var_os("CONCLAVE_REWRITE").is_some() {
+    PathBuf::from(std::env::var("CARGO_MANIFEST_DIR").expect("the folder of the package")).join("../../..")
+}
+
+fn is_rewriting() -> bool {
+    std::env::var_os("CONCLAVE_REWRITE").is_some()
+}
+
+/// Fails if the page in `docs/` differs from `page`. `CONCLAVE_REWRITE=1` overwrites the file instead.
+fn compare(name: &str, page: &str) {
+    let path = checkout().join("docs").join(name);
+    if is_rewriting() {
         std::fs::write(&path, page).expect("the page can be written");
     }
     let committed = std::fs::read_to_string(&path).unwrap_or_default();
@@ -46,6 +57,17 @@ fn limits_page_is_up_to_date() {
 }
 
 #[test]
-fn api_page_is_up_to_date() {
-    compare("api.md", &api::page(&Package::public()));
+fn every_api_page_is_up_to_date() {
+    let pages = api::pages(&Package::public());
+    for (name, page) in &pages {
+        compare(name, page);
+    }
+    for file in std::fs::read_dir(checkout().join("docs/api")).expect("the folder of the pages") {
+        let file = file.expect("the folder can be read");
+        let name = format!("api/{}", file.file_name().display());
+        if name.ends_with(".md") && !pages.contains_key(&name) {
+            assert!(is_rewriting(), "docs/{name} belongs to no service: `cargo xtask fix` deletes it");
+            std::fs::remove_file(file.path()).expect("the page can be deleted");
+        }
+    }
 }
