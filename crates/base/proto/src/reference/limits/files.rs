@@ -2,7 +2,8 @@
 
 use conclave_types::file::*;
 
-use super::{Limit, bytes, count, limit, range, time, to};
+use super::units::{bytes, count, range, time, to};
+use super::{Limit, limit};
 use crate::v1::ErrorReason;
 
 pub(super) fn limits() -> Vec<Limit> {
