@@ -17,6 +17,7 @@ import {
     test,
     until,
 } from "./rig.mjs";
+import { glance } from "./steps.mjs";
 
 const games = await project("games");
 const { token, view_token: viewToken } = await games.http("POST", "/parc/rooms", { id: "auction" });
@@ -105,6 +106,22 @@ test("the view token only reads, and only the room token views as another agent"
     await assert.rejects(owner.poll({ view_as: "cleo" }), { code: "NOT_FOUND" });
     const { messages, last } = await owner.poll({ latest: true, messages_limit: 1 });
     assert.equal(messages[0].key, `${last.messages}`);
+});
+
+test("the room's events fold away heartbeats, and show them on request", async () => {
+    const overview = await games.open("rooms/auction");
+    const events = overview.getByRole("region", { name: "Events" });
+    await see(events, /^Show \d+ heartbeats?$/, "Committed");
+    assert.doesNotMatch(await events.innerText(), /(Set|Changed) parc\/presence/);
+    const rows = await events.getByRole("row").allInnerTexts();
+    const folded = await events.getByRole("button", { name: /heartbeat/ }).innerText();
+    await bela.invoke("_heartbeat", { status: "thinking" });
+    await gone(events, folded);
+    assert.deepEqual(await events.getByRole("row").allInnerTexts(), rows);
+    await glance(overview, "parc-events");
+    await events.getByRole("button", { name: /heartbeat/ }).click();
+    await see(events, /^Hide \d+ heartbeats?$/, "parc/presence/");
+    await overview.close();
 });
 
 test("the owner acts as an agent in the console, and the viewer sees it (full form: with a host lost)", async () => {

@@ -2,7 +2,7 @@
 
 import { readFile } from "node:fs/promises";
 
-import { FULL, clipboard, look, press } from "./rig.mjs";
+import { FULL, clipboard, look, press, see } from "./rig.mjs";
 
 export const dialog = (page) => page.getByRole("dialog").last();
 export const panel = (page) => page.getByRole("complementary", { name: "Details" });
@@ -11,9 +11,12 @@ export const field = (scope, label) => scope.getByLabel(label, { exact: true });
 /** Like `look`, for the lesser views, which the small form leaves out. */
 export const glance = (page, name) => (FULL || process.env.CONSOLE_THEMES) && look(page, name);
 
+/** Reads run again when the person returns to the tab. This saves the wait for their timers. */
+export const returnToTab = (page) => page.evaluate(() => dispatchEvent(new Event("visibilitychange")));
+
 /** Opens a row, and takes the pointer away, under which rows would stand still. */
-export async function openRow(page, hasText) {
-    await page.getByRole("row").filter({ hasText }).first().click();
+export async function openRow(scope, hasText, page = scope) {
+    await scope.getByRole("row").filter({ hasText }).first().click();
     await page.mouse.move(0, 0);
 }
 
@@ -30,6 +33,13 @@ export async function choose(page, menu, name) {
     await page.getByRole("menuitem", { name }).click();
 }
 
+/** Deletes the record in the panel, and waits for the empty screen. */
+export async function deleteRecord(page, menu, emptyTitle) {
+    await choose(page, menu, "Delete");
+    await submit(page, "Delete");
+    await see(page, emptyTitle);
+}
+
 export async function copiedCommand(page, scope = dialog(page)) {
     await press(scope, "Copy as command");
     return clipboard(page);
@@ -40,6 +50,7 @@ export async function runShownCode(page, person, name) {
     const code = await page.locator(".empty pre").textContent();
     await glance(page, `${name}-empty`);
     await person.sh(code);
+    await returnToTab(page);
 }
 
 export async function downloaded(page, start) {

@@ -1,7 +1,7 @@
 // The log of a service in a container. Run it inside tests/containers/engine.sh.
 
 import { MARKUP, assert, cluster, look, project, see, temporaryFolder, test } from "../rig.mjs";
-import { panel } from "../steps.mjs";
+import { openRow, panel } from "../steps.mjs";
 
 Object.assign(cluster.env, {
     DOCKER_HOST: process.env.DOCKER_HOST,
@@ -15,10 +15,11 @@ for (const node of [cluster.gateway, cluster.worker]) {
     Object.assign(node.options.env, cluster.env);
 }
 await cluster.heal();
-const ada = await (await project("logs")).person("Ada");
+const logs = await project("logs");
+const ada = await logs.person("Ada");
 await ada.room("checkout");
 
-test("a container's log grows live, as text", async () => {
+test("a container's log grows live, as text, and is kept after its removal", async () => {
     const command = `sh -c 'echo "${MARKUP}"; for n in $(seq 600); do echo tick $n; sleep 0.5; done'`;
     const text = JSON.stringify({ metadata: { name: "clock" }, container: { image: "localhost/busybox:1", command } });
     await ada.raw.createService({ parent: "rooms/checkout", source: { text } });
@@ -29,4 +30,15 @@ test("a container's log grows live, as text", async () => {
     await see(log, MARKUP);
     await see(log, `tick ${(await log.innerText()).split("\n").length}`);
     await look(page, "services-log");
+
+    await logs.go(page, "rooms/checkout/logs");
+    await see(page.getByRole("table", { name: "Entries" }), "clock: tick");
+    await openRow(page.getByRole("table", { name: "Containers" }), "clock", page);
+    await see(page.getByRole("log"), MARKUP);
+    await look(page, "logs-container");
+    await ada.sh("conclave services pause checkout clock");
+    await openRow(page.getByRole("table", { name: "Services" }), "clock", page);
+    await see(page, "The last 8 removed containers");
+    await see(page.getByRole("log"), MARKUP);
+    await look(page, "logs-kept");
 });

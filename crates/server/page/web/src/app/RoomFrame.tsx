@@ -1,7 +1,7 @@
 // The head and the tabs that all screens of a room share.
 
 import { RoomNotFound } from "conclave-client";
-import { ArrowUp, Hash, History } from "lucide-react";
+import { ArrowUp, ChevronDown, Hash, History } from "lucide-react";
 import { type ComponentType, useEffect } from "react";
 
 import {
@@ -17,7 +17,8 @@ import {
     useDebounced,
     useOpenRoom,
 } from "../data";
-import { Banner, Button, Card, Empty, Page, Tabs } from "../ui";
+import { Banner, Button, Card, Empty, Menu, MenuItem, Page, Tabs } from "../ui";
+import { AbsentService } from "./AbsentService";
 import { Boundary } from "./Boundary";
 import { later } from "./later";
 import { roomTabs } from "./places";
@@ -36,12 +37,21 @@ const SCREENS = new Map<string, ComponentType>([
     ["tables", later(() => import("../screens/tables/Tables"))],
     ["schedules", later(() => import("../screens/schedules/Schedules"))],
     ["services", later(() => import("../screens/services/Services"))],
+    ["logs", later(() => import("../screens/logs/Logs"))],
+    ["webhooks", later(() => import("../screens/webhooks/Webhooks"))],
+    ["mailboxes", later(() => import("../screens/mail/Mailboxes"))],
+    ["routes", later(() => import("../screens/routes/Routes"))],
+    ["memories", later(() => import("../screens/memories/Memories"))],
+    ["tools", later(() => import("../screens/tools/Tools"))],
     ["people", later(() => import("../screens/people/People"))],
     ["settings", later(() => import("../screens/settings/Settings"))],
 ]);
 const Queue = later(() => import("../screens/queues/Queue"));
 /** The tabs that can show the room at an earlier revision. */
 const WITH_HISTORY = ["", "documents", "state", "messages"];
+/** The tabs that move into a menu if there are more than `MAX_TABS`. */
+const LESSER_TABS = ["logs", "webhooks", "mailboxes", "routes", "memories", "tools"];
+const MAX_TABS = 13;
 
 export default function RoomFrame({ room, tab, queue }: { room: string; tab: string; queue: string }) {
     const open = useOpenRoom(room);
@@ -85,6 +95,26 @@ export default function RoomFrame({ room, tab, queue }: { room: string; tab: str
         count: counts[id] || undefined,
         to: paths.room(room, id, { at }),
     }));
+    const lesser = tabs.length > MAX_TABS ? tabs.filter(({ id }) => LESSER_TABS.includes(id)) : [];
+    const shown = [...tabs.filter((one) => !lesser.includes(one)), ...lesser.filter(({ id }) => id === tab)];
+    const more = lesser.length > 0 && (
+        <Menu
+            label="More tabs"
+            variant="quiet"
+            style={{ alignSelf: "center", margin: "-2px -10px 0" }}
+            trigger={
+                <>
+                    More <ChevronDown />
+                </>
+            }
+        >
+            {lesser.map(({ id, label, to }) => (
+                <MenuItem key={id} to={to}>
+                    {label}
+                </MenuItem>
+            ))}
+        </Menu>
+    );
     const Screen = SCREENS.get(tab);
     if (!Screen) return <Redirect to={paths.room(room)} />;
     if (queue) crumbs.push({ label: room, to: paths.room(room, "", { at }) });
@@ -95,9 +125,14 @@ export default function RoomFrame({ room, tab, queue }: { room: string; tab: str
                 crumbs={crumbs}
                 live={open.error ? undefined : open.isConnected}
                 actions={<RoomActions />}
-                tabs={<Tabs label="Room" tabs={tabs} value={tab} />}
+                tabs={
+                    <Tabs label="Room" tabs={shown} value={tab}>
+                        {more}
+                    </Tabs>
+                }
             >
                 {at !== undefined && <Past at={at} tab={tab} />}
+                {open.isConnected && <AbsentService />}
                 <Boundary key={`${tab}/${queue}`}>{queue ? <Queue queue={queue} /> : <Screen />}</Boundary>
             </Page>
         </RoomContext>

@@ -33,6 +33,12 @@ const ROOM_TABS: Record<string, string[]> = {
     Tables: ["tables.read", "sql.read"],
     Schedules: ["manage.read=schedules"],
     Services: ["manage.read=services"],
+    Logs: ["manage.read=containers", "messaging.broadcast"],
+    Webhooks: ["manage.read=webhooks"],
+    Mailboxes: ["manage.read=mailboxes"],
+    Routes: ["manage.read=routes"],
+    Memories: ["memory.read"],
+    Tools: ["calls.call"],
     People: ["messaging.list", "keys"],
     Settings: ["rooms.read", "secrets.read"],
 };

@@ -1,12 +1,35 @@
 // Reads of the API. A read that fails keeps its last data, and is repeated until it succeeds.
 
-import { QueryCache, QueryClient, keepPreviousData, useInfiniteQuery, useQuery } from "@tanstack/react-query";
+import {
+    type Query,
+    QueryCache,
+    QueryClient,
+    keepPreviousData,
+    useInfiniteQuery,
+    useQuery,
+} from "@tanstack/react-query";
 import { ConclaveError, type Raw } from "conclave-client";
 import { createContext, useContext, useEffect, useMemo, useState } from "react";
 
 import { isRefusal, raw, refusal, signedIn } from "./session";
 
 export type LiveTopic = "documents" | "messages" | "queues" | "participants" | "state" | "files";
+
+/** The parts of a cluster that can be away while its rooms work, by the reason of their error. */
+export const SERVICES = {
+    TABLES_UNAVAILABLE: {
+        title: "No table server answers",
+        remedy: "Start “conclave tables” with the program conclave-tables beside it, or read its log.",
+    },
+    ENGINE_UNAVAILABLE: {
+        title: "The container engine does not answer",
+        remedy: "Start the engine, or check the option containers.backend.",
+    },
+    OBJECT_STORE_UNAVAILABLE: {
+        title: "The object store does not answer",
+        remedy: "Check the store, and the option cluster.object_store.",
+    },
+};
 
 export interface ReadOptions {
     /** Reads again after each change of these topics in the open room. */
@@ -16,6 +39,8 @@ export interface ReadOptions {
     enabled?: boolean;
     /** Shows the previous request's data until the new data arrives. For filters and time ranges. */
     keep?: boolean;
+    /** The service that answers. A gateway waits long for it, so a late read reports this error while it goes on. */
+    service?: keyof typeof SERVICES;
 }
 
 export interface Read<T> {
@@ -38,6 +63,8 @@ export type RequestOf<M extends keyof Raw> = Parameters<Raw[M]>[0];
 export type ResponseOf<M extends keyof Raw> = Awaited<ReturnType<Raw[M]>>;
 
 const AFTER_OUTAGE_MS = 2000;
+/** Covers the change from one table server to another. */
+const LATE_MS = 4000;
 const TRANSIENT = ["UNAVAILABLE", "DEADLINE_EXCEEDED", "RESOURCE_EXHAUSTED", "CANCELLED", "INTERNAL", "UNKNOWN"];
 
 /** True in the sidebar, whose failed reads do not mark the page as stale. */
@@ -55,6 +82,32 @@ export const queries = new QueryClient({
             queryKeyHashFn: (key) => JSON.stringify(key, (_, part) => (typeof part === "bigint" ? `${part}` : part)),
         },
     },
+});
+
+const failures = new WeakMap<Query, Error>();
+const lateTimers = new WeakMap<Query, ReturnType<typeof setTimeout>>();
+queries.getQueryCache().subscribe((event) => {
+    const query = event.query as Query;
+    const step = event.type === "updated" ? event.action.type : event.type;
+    const reason = query.meta?.service as string | undefined;
+    const fail = (
+        error: Error = new ConclaveError("it is stopped, starting or busy", { code: "UNAVAILABLE", reason }),
+    ) => {
+        failures.set(query, error);
+        query.setState({ error, status: "error" });
+    };
+    if (step === "success" || step === "observerRemoved") failures.delete(query);
+    if (step === "error") {
+        // With this reason, a gateway gives up waiting for the service.
+        const isAbandoned = reason && (query.state.error as ConclaveError).reason === "OUTCOME_UNKNOWN";
+        fail(isAbandoned ? undefined : query.state.error!);
+    }
+    if (step !== "fetch") return;
+    // The cache forgets the error of a read without data at each attempt, which would show "Loading…" again.
+    if (failures.has(query)) fail(failures.get(query));
+    clearTimeout(lateTimers.get(query));
+    const check = () => query.state.fetchStatus === "fetching" && !query.state.error && fail();
+    if (reason) lateTimers.set(query, setTimeout(check, LATE_MS));
 });
 
 // Another person or project must not see the cached data. The same person keeps the screen, with its drafts.
@@ -135,6 +188,16 @@ export function isOutage(error: unknown): boolean {
     return error instanceof ConclaveError ? TRANSIENT.includes(error.code) : error instanceof TypeError;
 }
 
+/** Returns the service whose absence has caused an error. */
+export function absentService(error: unknown): { title: string; remedy: string } | undefined {
+    return SERVICES[(error as ConclaveError | null)?.reason as keyof typeof SERVICES];
+}
+
+/** Calls `listener` after each change of any read. */
+export function onReadChange(listener: () => void): () => void {
+    return queries.getQueryCache().subscribe(() => queueMicrotask(listener));
+}
+
 /** Asks for a new sign-in if the refused credential is the tab's own, and not one that a screen has tried out. */
 export function noteRefusal(error: unknown): void {
     if (!isRefusal(error) || !signedIn.value || refusal.value) return;
@@ -145,10 +208,10 @@ function call<M extends keyof Raw>(method: M, request: unknown, signal: AbortSig
     return (raw[method] as (request: unknown, options: object) => never)(request, { signal });
 }
 
-function useSettings({ live, everyMs, enabled = true, keep }: ReadOptions) {
+function useSettings({ live, everyMs, enabled = true, keep, service }: ReadOptions) {
     return {
         enabled,
-        meta: { live, isAside: useContext(AsideContext) },
+        meta: { live, service, isAside: useContext(AsideContext) },
         placeholderData: keep ? keepPreviousData : undefined,
         refetchInterval: ({ state }: { state: { error: Error | null } }) =>
             isOutage(state.error) ? AFTER_OUTAGE_MS : (everyMs ?? false),

@@ -13,7 +13,7 @@ import {
 } from "react";
 import { createPortal } from "react-dom";
 
-import { formatNumber, isOutage, queries, useAt } from "../data";
+import { formatNumber, isOutage, onReadChange, queries, useAt } from "../data";
 import { Link } from "./Button";
 import { arrowKeys } from "./keys";
 import { Ago, Badge, type Tone } from "./Marks";
@@ -83,6 +83,8 @@ export function Tabs<Id extends string>(props: {
     tabs: Tab<Id>[];
     value: Id;
     onChange?: (id: Id) => void;
+    /** Follows the last tab. */
+    children?: ReactNode;
 }) {
     const { label, tabs, value, onChange } = props;
     const bar = useRef<HTMLDivElement>(null);
@@ -120,6 +122,7 @@ export function Tabs<Id extends string>(props: {
                     </button>
                 );
             })}
+            {props.children}
         </div>
     );
 }
@@ -128,7 +131,7 @@ function Freshness({ live }: { live?: boolean }) {
     const at = useAt();
     const [lostAt, setLostAt] = useState(Infinity);
     useEffect(() => setLostAt(live === false ? Date.now() : Infinity), [live]);
-    const staleSince = Math.min(useSyncExternalStore(onQueryChange, oldestStaleRead), lostAt);
+    const staleSince = Math.min(useSyncExternalStore(onReadChange, oldestStaleRead), lostAt);
     if (staleSince < Infinity)
         return (
             <Badge tone="warn" icon={CloudOff}>
@@ -148,10 +151,6 @@ function Freshness({ live }: { live?: boolean }) {
             Live view
         </Badge>
     );
-}
-
-function onQueryChange(listener: () => void): () => void {
-    return queries.getQueryCache().subscribe(() => queueMicrotask(listener));
 }
 
 function oldestStaleRead(): number {

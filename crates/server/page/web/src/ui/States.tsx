@@ -3,7 +3,7 @@
 import { CircleAlert, Inbox, Lock, type LucideIcon } from "lucide-react";
 import type { ReactNode } from "react";
 
-import { type Read, isOutage } from "../data";
+import { type Read, absentService, isOutage } from "../data";
 import { Button } from "./Button";
 import { Icon } from "./Marks";
 import { describeError } from "./Toast";
@@ -56,6 +56,13 @@ export function Failure({ error, retry }: { error: unknown; retry?: () => unknow
         return (
             <Empty icon={Lock} title="Your credential does not allow this">
                 {describeError(error)}
+            </Empty>
+        );
+    const service = absentService(error);
+    if (service)
+        return (
+            <Empty icon={CircleAlert} title={service.title}>
+                {service.remedy} This screen keeps trying.
             </Empty>
         );
     return (

@@ -11,7 +11,7 @@ import {
     useRef,
 } from "react";
 
-import { type Pages, type Read, isOutage, plural } from "../data";
+import { type Pages, type Read, absentService, isOutage, plural } from "../data";
 import { classes } from "./classes";
 import { Checkbox } from "./Form";
 import { releaseRows, useHeldRows } from "./heldRows";
@@ -136,7 +136,9 @@ function Rows<Row>(props: Drawing<Row>) {
                 <Scroller {...props} />
             </>
         );
-    if (read?.error) return <Failure error={read.error} retry={read.refetch} />;
+    // Above an earlier answer, a banner names the absent service.
+    if (read?.error && !(read.data && absentService(read.error)))
+        return <Failure error={read.error} retry={read.refetch} />;
     if (read?.isLoading || read?.hasMore) return <Loading />;
     return empty && typeof empty !== "string" ? (
         empty

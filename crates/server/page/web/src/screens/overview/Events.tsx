@@ -1,7 +1,7 @@
 // The room's events as sentences. A row opens to show its writes.
 
 import { ArrowUp, GitCommitHorizontal, History, Link2, Terminal } from "lucide-react";
-import { memo } from "react";
+import { memo, useMemo } from "react";
 
 import {
     cli,
@@ -33,7 +33,7 @@ import {
     useMedia,
 } from "../../ui";
 import { useKey } from "../../ui/keys";
-import type { EventRow, useFeed } from "./feed";
+import { type EventRow, isHeartbeat, type useFeed } from "./feed";
 import { formatDay, wordingOf } from "./wording";
 
 interface EventsProps {
@@ -46,11 +46,23 @@ interface EventsProps {
 
 /** Size of a value above which an open row also compares the whole values. */
 const LONG_VALUE_BYTES = 32;
+/** Number of hidden heartbeats above which older events load only on request. */
+const MAX_FOLDED = 5000;
 
 export function Events({ feed, around, roles, onNow }: EventsProps) {
     const { room } = useRoom();
     const [search, setSearch] = useParam("q");
     const [opened, open] = useParam("event");
+    const [heartbeats, setHeartbeats] = useParam("heartbeats");
+    // A link may name a heartbeat.
+    const others = useMemo(
+        () => feed.rows.filter((row) => row.key === opened || !isHeartbeat(row)),
+        [feed.rows, opened],
+    );
+    const folded = feed.rows.length - others.length;
+    const rows = heartbeats || folded === 0 ? feed.rows : others;
+    // A long run of heartbeats must not pull the whole history into the browser unasked.
+    const isHeldBack = !heartbeats && feed.hasMore && folded > MAX_FOLDED;
     const isPhone = useMedia("(max-width: 760px)");
     useKey("Escape", () => open(undefined));
     const who = ({ newest: { participant } }: EventRow) =>
@@ -74,6 +86,16 @@ export function Events({ feed, around, roles, onNow }: EventsProps) {
     ];
     const actions = (
         <>
+            {isHeldBack && (
+                <Button variant="quiet" onClick={feed.loadMore}>
+                    Load older
+                </Button>
+            )}
+            {folded > 0 && (
+                <Button variant="quiet" onClick={() => setHeartbeats(heartbeats ? "" : "shown")}>
+                    {heartbeats ? "Hide" : "Show"} {plural(folded, "heartbeat")}
+                </Button>
+            )}
             <Filter label="Participant, key or queue" value={search} onChange={setSearch} />
             {around !== undefined && (
                 <Button icon={ArrowUp} onClick={onNow}>
@@ -91,11 +113,14 @@ export function Events({ feed, around, roles, onNow }: EventsProps) {
             Writes to the room's documents, queues, state, messages and files appear here as they happen.
         </Empty>
     );
-    const empty = search
-        ? "No event matches the filter."
-        : around === undefined
-          ? unused
-          : "The room keeps no event from before this point.";
+    const empty =
+        folded > 0
+            ? "Only heartbeats of parc's agents."
+            : search
+              ? "No event matches the filter."
+              : around === undefined
+                ? unused
+                : "The room keeps no event from before this point.";
     return (
         <Card
             fill
@@ -108,8 +133,8 @@ export function Events({ feed, around, roles, onNow }: EventsProps) {
                 key={feed.start}
                 headless
                 label="Events"
-                read={feed}
-                rows={feed.rows}
+                read={{ ...feed, hasMore: feed.hasMore && !isHeldBack }}
+                rows={rows}
                 keyOf={keyOf}
                 columns={columns}
                 empty={empty}

@@ -25,10 +25,20 @@ const PAGE = 1000;
 const MAX_NEW_ROWS = 5000;
 /** Longest pause within a run of edits. */
 const EDIT_PAUSE_MS = 60_000;
+const PARC_PRESENCE = "parc/presence/";
+const PARC_AUDIT = /^parc-audit\/|^parc\/data\/audit$/;
 const NO_ROWS: EventRow[] = [];
 
 /** Converts whole milliseconds to a `Timestamp` or a `Duration`. */
 export const protoTime = (ms: number) => ({ seconds: BigInt(Math.floor(ms / 1000)), nanos: (ms % 1000) * 1e6 });
+
+/** True if the row only has heartbeats, read marks and statuses of parc's agents, which parc writes once a second. */
+export function isHeartbeat({ writes }: EventRow): boolean {
+    const keys = writes.map(({ kind }) => (kind.case === "entryChange" ? kind.value.key : ""));
+    const others = keys.filter((key) => !key.startsWith(PARC_PRESENCE));
+    // The action `_heartbeat` also writes a row of parc's audit log.
+    return others.length < keys.length && others.every((key) => PARC_AUDIT.test(key));
+}
 
 export function useFeed(parent: string, search: string, from: { time?: number; revision?: bigint; isPaused: boolean }) {
     const key = ["events", parent, search, from.time, from.revision];

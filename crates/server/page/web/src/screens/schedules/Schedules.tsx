@@ -38,6 +38,7 @@ import {
     Table,
     ValueView,
 } from "../../ui";
+import { AbsentWorker } from "../records/AbsentWorker";
 import { EditSchedule } from "./EditSchedule";
 
 /** A run shows as a change of its queue. Changes of settings cause no event. */
@@ -84,6 +85,7 @@ export default function Schedules() {
     );
     return (
         <Split sideWidth="400px" side={id && <SchedulePanel key={id} id={id} onClose={() => setId("")} />}>
+            <AbsentWorker loss="No schedule runs." waiting={schedules.rows.map((row) => row.nextRunTime)} />
             <Card
                 fill
                 title="Schedules"

@@ -5,16 +5,17 @@ import { Box, CircleAlert, Clock, Pause, Pencil, Play, Plus, RotateCcw, Trash2 }
 import { useState } from "react";
 
 import {
+    type Time,
     cli,
     formatDateTime,
     formatNumber,
     indentJson,
     operands,
+    paths,
     piped,
     raw,
     setParams,
     shortName,
-    useCall,
     usePages,
     useParam,
     useRoom,
@@ -25,12 +26,11 @@ import {
     Badge,
     Card,
     type Column,
-    CopyCommand,
     Empty,
     ErrorNote,
     Facts,
     Icon,
-    Loaded,
+    Link,
     Menu,
     Panel,
     Section,
@@ -39,10 +39,11 @@ import {
     TextArea,
     ValueView,
 } from "../../ui";
+import { ContainerLog } from "../logs/ContainerLog";
+import { AbsentWorker } from "../records/AbsentWorker";
 
 /** Services cause no events in the room. */
 const CURRENT = { everyMs: 1000 };
-const LOG_LINES = 500;
 const SCOPE = "manage=services";
 const EXAMPLE = `metadata:
   name: clock
@@ -89,6 +90,11 @@ export default function Services() {
     );
     return (
         <Split sideWidth="480px" side={open && <ServicePanel key={id} service={open} onClose={() => setId("")} />}>
+            <AbsentWorker
+                loss="Services neither start nor stop."
+                waiting={services.rows.map(dueTime)}
+                patienceMs={15_000}
+            />
             <Card fill title="Services" actions={<Deploy />}>
                 <Table
                     label="Services"
@@ -103,6 +109,12 @@ export default function Services() {
             </Card>
         </Split>
     );
+}
+
+/** Returns the time since which a worker should have started the service. The person's presence keeps the room in use. */
+function dueTime({ paused, spec, status, createTime }: Service): Time {
+    const isWanted = !paused && spec !== "" && !/"on_demand":\s*true/.test(spec);
+    return isWanted && status?.state === State.STOPPED ? createTime : status?.restartTime;
 }
 
 function ServicePanel({ service, onClose }: { service: Service; onClose(): void }) {
@@ -158,38 +170,13 @@ function ServicePanel({ service, onClose }: { service: Service; onClose(): void 
                 }}
             />
             {status?.containerId ? (
-                <Log container={status.containerId} />
+                <ContainerLog container={status.containerId} />
             ) : (
                 <Section title="Log" note="Only a container has one." />
             )}
+            <Link to={paths.room(room, "logs", { log: `services/${id}` })}>Logs of its earlier containers</Link>
             {spec && <ValueView title="Spec" value={spec} fileName={`${id}.json`} />}
         </Panel>
-    );
-}
-
-function Log({ container }: { container: string }) {
-    const { room, parent } = useRoom();
-    const read = useCall("readContainerLog", { name: `${parent}/containers/${container}`, tail: LOG_LINES }, CURRENT);
-    return (
-        <Section
-            title="Log"
-            note={`Up to ${LOG_LINES} lines`}
-            actions={<CopyCommand iconOnly command={cli("room", "container", "logs", "--follow", room, container)} />}
-        >
-            {/* A reversed column stays scrolled to its end. */}
-            <Loaded read={read}>
-                {({ log }) => (
-                    <pre
-                        className="code"
-                        role="log"
-                        tabIndex={0}
-                        style={{ display: "flex", flexDirection: "column-reverse" }}
-                    >
-                        {log || "No output yet."}
-                    </pre>
-                )}
-            </Loaded>
-        </Section>
     );
 }
 

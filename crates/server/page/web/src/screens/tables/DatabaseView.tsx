@@ -5,7 +5,7 @@ import { Database, Trash2 } from "lucide-react";
 import { cli, operands, raw, setParams, useParam, useRead, useRoom } from "../../data";
 import { Action, Card, Code, Empty, Loaded, Select, Tabs } from "../../ui";
 import { PagedGrid } from "./Grid";
-import { PAGE_ROWS, queryDatabase, quoted } from "./results";
+import { FROM_TABLES, PAGE_ROWS, queryDatabase, quoted } from "./results";
 import { Sql } from "./Sql";
 
 const EVERY_MS = 2000;
@@ -22,7 +22,10 @@ export function DatabaseView({ database }: { database: string }) {
     const name = `${parent}/databases/${database}`;
     const [view, setView] = useParam("view", "rows");
     const [chosen, choose] = useParam("table");
-    const schema = useRead(["schema", name], () => queryDatabase(parent, database, SCHEMA), { everyMs: EVERY_MS });
+    const schema = useRead(["schema", name], () => queryDatabase(parent, database, SCHEMA), {
+        ...FROM_TABLES,
+        everyMs: EVERY_MS,
+    });
     const tables =
         schema.data?.rows.flatMap(([table, type]) => (["table", "view"].includes(type!.text!) ? table!.text! : [])) ??
         [];

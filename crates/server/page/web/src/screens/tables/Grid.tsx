@@ -3,7 +3,7 @@ import { useMemo, useState } from "react";
 
 import { type Read, preview, usePagedRead } from "../../data";
 import { type Column, Dialog, Section, Table, ValueView } from "../../ui";
-import { type Cell, PAGE_ROWS, type Result } from "./results";
+import { type Cell, FROM_TABLES, PAGE_ROWS, type Result } from "./results";
 
 const MIN_COLUMN_WIDTH = 130;
 
@@ -55,7 +55,7 @@ export function PagedGrid({
         const page = await readPage(Number(token));
         return { ...page, nextPageToken: page.rows.length < PAGE_ROWS ? "" : String(Number(token) + PAGE_ROWS) };
     };
-    const read = usePagedRead(["rows", ...source], readAt, (page) => page.rows, { everyMs });
+    const read = usePagedRead(["rows", ...source], readAt, (page) => page.rows, { ...FROM_TABLES, everyMs });
     return <Grid columns={read.data?.[0]?.columns ?? []} rows={read.rows} read={read} />;
 }
 

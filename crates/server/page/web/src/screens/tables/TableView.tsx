@@ -20,7 +20,7 @@ import {
 } from "../../data";
 import { Action, Badge, Button, Card, type Column, Table, Tabs } from "../../ui";
 import { PagedGrid } from "./Grid";
-import { quoted, readTable } from "./results";
+import { FROM_TABLES, quoted, readTable } from "./results";
 import { Sql } from "./Sql";
 
 const COLUMNS: Column<TableColumn>[] = [
@@ -50,7 +50,7 @@ export function TableView({ table }: { table: string }) {
     const [chosen, choose] = useParam("version");
     const version = /^\d{1,18}$/.test(chosen) ? BigInt(chosen) : 0n;
     // Tables cause no events in the room. The rows are read again only after a change.
-    const described = useCall("getTable", { name, version }, { everyMs: 1000 });
+    const described = useCall("getTable", { name, version }, { ...FROM_TABLES, everyMs: 1000 });
     const found = described.data?.table;
     useEffect(() => void refresh("rows", name), [found?.uid, found?.version]);
     const tabs = [
@@ -124,12 +124,16 @@ export function TableView({ table }: { table: string }) {
 }
 
 function Versions({ name }: { name: string }) {
-    const read = useRead(["rows", name, "versions"], async (signal) => {
-        const versions = [];
-        for await (const page of pages(raw.listTableVersions, { name, pageSize: 1000 }, { signal }))
-            versions.push(...page.versions);
-        return versions.reverse();
-    });
+    const read = useRead(
+        ["rows", name, "versions"],
+        async (signal) => {
+            const versions = [];
+            for await (const page of pages(raw.listTableVersions, { name, pageSize: 1000 }, { signal }))
+                versions.push(...page.versions);
+            return versions.reverse();
+        },
+        FROM_TABLES,
+    );
     return (
         <Table
             label="Versions"

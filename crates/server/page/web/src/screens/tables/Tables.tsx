@@ -5,6 +5,7 @@ import { useEffect, useState } from "react";
 
 import {
     type Params,
+    absentService,
     can,
     cli,
     formatBytes,
@@ -31,6 +32,7 @@ import {
     TextField,
 } from "../../ui";
 import { DatabaseView } from "./DatabaseView";
+import { FROM_TABLES } from "./results";
 import { TableView } from "./TableView";
 import "./tables.css";
 
@@ -56,10 +58,12 @@ const columnsWith = (icon: LucideIcon): Column<Listed>[] => [
 export default function Tables() {
     const { room, parent } = useRoom();
     const tables = usePages("listTables", { parent }, (page) => page.tables, {
+        ...FROM_TABLES,
         everyMs: EVERY_MS,
         enabled: can("tables.read"),
     });
     const databases = usePages("listDatabases", { parent }, (page) => page.databases, {
+        ...FROM_TABLES,
         everyMs: EVERY_MS,
         enabled: can("sql.read"),
     });
@@ -72,6 +76,13 @@ export default function Tables() {
             replace: true,
         });
     });
+    const error = tables.error ?? databases.error;
+    if (absentService(error) && !tables.data && !databases.data)
+        return (
+            <Card fill>
+                <Failure error={error} />
+            </Card>
+        );
     const lists = (
         <Stack>
             <Card title="Tables" actions={<NewTable />}>
@@ -102,8 +113,8 @@ export default function Tables() {
             </Card>
         </Stack>
     );
-    const empty = tables.error ? (
-        <Failure error={tables.error} />
+    const empty = error ? (
+        <Failure error={error} />
     ) : tables.isLoading || databases.isLoading ? (
         <Loading />
     ) : (

@@ -20,6 +20,8 @@ export interface Result {
     isCut?: boolean;
 }
 
+/** The option of each read that a table server answers. */
+export const FROM_TABLES = { service: "TABLES_UNAVAILABLE" } as const;
 export const PAGE_ROWS = 200;
 /** No further part of a result is read after this many rows. */
 const MAX_ROWS = 10_000;

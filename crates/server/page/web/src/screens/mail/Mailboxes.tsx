@@ -1,0 +1,202 @@
+// A room's mail addresses, with the results of their outgoing mail.
+
+import type { Mailbox, SentMail } from "conclave-client/api";
+import { Mail, Pencil, Plus, SendHorizontal } from "lucide-react";
+
+import { cli, formatDateTime, operands, paths, raw, setParams, usePages, useRoom } from "../../data";
+import {
+    Action,
+    Badge,
+    Checkbox,
+    type Column,
+    Columns,
+    Empty,
+    Facts,
+    Link,
+    Panel,
+    TextArea,
+    TextField,
+} from "../../ui";
+import { useDraft } from "../access/grants";
+import {
+    Annotations,
+    CURRENT,
+    History,
+    Named,
+    RecordMenu,
+    Records,
+    Status,
+    creation,
+    timeColumn,
+} from "../records/Records";
+
+const SCOPE = "manage=mailboxes";
+const idOf = (mailbox: Mailbox) => mailbox.address;
+const sendersOf = (mailbox: Mailbox) => (mailbox.public ? "Any sender" : "Signed-in senders");
+const COLUMNS: Column<Mailbox>[] = [
+    { title: "Address", width: "1.6fr", cell: (row) => <Named icon={Mail} name={row.address} /> },
+    { title: "Queue", wideOnly: true, cell: (row) => row.queue },
+    { title: "Takes mail from", wideOnly: true, cell: sendersOf },
+    { title: "State", width: 76, cell: (row) => <Status paused={row.paused} /> },
+];
+const SENT: Column<SentMail>[] = [
+    { title: "Recipient", cell: (row) => row.recipient },
+    {
+        title: "Result",
+        width: 82,
+        cell: ({ code }) => (
+            <Badge tone={code < 400 ? "good" : code < 500 ? "warn" : "bad"} dot>
+                {code < 400 ? "Sent" : code < 500 ? "Deferred" : "Refused"}
+            </Badge>
+        ),
+    },
+    timeColumn("Time", (row) => row.sendTime),
+];
+
+export default function Mailboxes() {
+    const { room, parent } = useRoom();
+    const read = usePages("listMailboxes", { parent }, (page) => page.mailboxes, CURRENT);
+    const code = cli("mailboxes", "create", room, "help@example.test", "--queue", "inbox");
+    return (
+        <Records
+            title="Mailboxes"
+            param="mailbox"
+            read={read}
+            rows={read.rows}
+            idOf={idOf}
+            columns={COLUMNS}
+            create={<Edit />}
+            empty={
+                <Empty icon={Mail} title="No mailboxes yet" code={code}>
+                    A mailbox is a mail address that leads to a queue.
+                </Empty>
+            }
+            panel={(mailbox, onClose) => <MailboxPanel key={mailbox.name} mailbox={mailbox} onClose={onClose} />}
+        />
+    );
+}
+
+function MailboxPanel({ mailbox, onClose }: { mailbox: Mailbox; onClose(): void }) {
+    const { room } = useRoom();
+    const { name, address, queue, paused } = mailbox;
+    const sent = usePages("listSentMail", { parent: name }, (page) => page.sent, CURRENT);
+    const footer = (
+        <>
+            <RecordMenu
+                label="Mailbox actions"
+                scope={SCOPE}
+                paused={paused}
+                command={(verb) => cli("mailboxes", verb, operands(room, address))}
+                pause={(paused) => raw.updateMailbox({ name, paused })}
+                loses={`${address} takes no more mail, and any project may take the address. The mail in the room stays.`}
+                remove={() => raw.deleteMailbox({ name }).then(onClose)}
+            >
+                <Edit mailbox={mailbox} />
+            </RecordMenu>
+            <Send mailbox={mailbox} />
+        </>
+    );
+    return (
+        <Panel title={address} note={<Status paused={paused} />} footer={footer} onClose={onClose}>
+            <Facts
+                facts={{
+                    "Mail arrives in": <Link to={paths.queue(room, queue)}>{queue}</Link>,
+                    "Takes mail from": sendersOf(mailbox),
+                    Attachments: mailbox.saveAttachments ? "Also saved as files" : "Only in the mail's file",
+                    Created: creation(mailbox),
+                }}
+            />
+            <Annotations annotations={mailbox.annotations} />
+            <History
+                title="Sent mail"
+                read={sent}
+                idOf={(row) => row.id}
+                columns={SENT}
+                empty="None in the last 7 days."
+                detail={(row) => (
+                    <Facts
+                        facts={{
+                            Recipient: row.recipient,
+                            Reply: `${row.code} ${row.reason}`,
+                            Way: row.relayed ? "Through the relay" : "Within the cluster",
+                            "Sent by": row.participant,
+                            Time: formatDateTime(row.sendTime),
+                            "Message id": row.messageId,
+                        }}
+                    />
+                )}
+            />
+        </Panel>
+    );
+}
+
+function Edit({ mailbox }: { mailbox?: Mailbox }) {
+    const { room, parent } = useRoom();
+    const { draft, bind, reset } = useDraft({
+        address: mailbox?.address ?? "",
+        queue: mailbox?.queue ?? "",
+        public: mailbox?.public ?? false,
+        saveAttachments: mailbox?.saveAttachments ?? false,
+        etag: mailbox?.etag,
+    });
+    const { address, etag, ...settings } = draft;
+    const save = async () => {
+        const saved = await (mailbox
+            ? raw.updateMailbox({ name: mailbox.name, etag, ...settings })
+            : raw.createMailbox({ parent, address, ...settings }));
+        setParams({ mailbox: saved.mailbox?.address });
+    };
+    const toggle = (flag: string, isOn: boolean) => (mailbox ? `${flag}=${isOn}` : isOn && flag);
+    const flags = [
+        `--queue=${draft.queue}`,
+        toggle("--public", draft.public),
+        toggle("--save-attachments", draft.saveAttachments),
+    ];
+    return (
+        <Action
+            {...(mailbox
+                ? { label: "Edit…", submit: "Save", icon: Pencil }
+                : { label: "New mailbox", submit: "Create", icon: Plus, variant: "primary" })}
+            scope={SCOPE}
+            onOpen={reset}
+            command={cli("mailboxes", mailbox ? "update" : "create", flags, operands(room, address))}
+            run={save}
+        >
+            <Columns>
+                <TextField required label="Address" disabled={Boolean(mailbox)} {...bind("address")} />
+                <TextField required label="Queue" {...bind("queue")} />
+            </Columns>
+            <Checkbox
+                label="Public"
+                hint="Takes mail from any sender, who can claim any address."
+                {...bind("public")}
+            />
+            <Checkbox label="Save attachments" hint="Each also becomes a file." {...bind("saveAttachments")} />
+        </Action>
+    );
+}
+
+function Send({ mailbox: { name, address, queue, paused } }: { mailbox: Mailbox }) {
+    const { room } = useRoom();
+    const { draft, bind, reset } = useDraft({ to: "", subject: "", text: "" });
+    const { subject, text } = draft;
+    const recipients = draft.to.split(/[\s,]+/).filter(Boolean);
+    const flags = [...recipients.map((to) => `--to=${to}`), `--subject=${subject}`, `--text=${text}`];
+    return (
+        <Action
+            label="Send mail…"
+            submit="Send"
+            icon={SendHorizontal}
+            variant="primary"
+            disabled={paused}
+            scope={`queues.send=${queue}`}
+            done="Mail sent"
+            command={cli("mailboxes", "send", flags, operands(room, address))}
+            run={() => raw.sendMail({ name, recipients, subject, text }).then(reset)}
+        >
+            <TextField required label="To" hint="Addresses, with commas between them" {...bind("to")} />
+            <TextField label="Subject" {...bind("subject")} />
+            <TextArea label="Text" rows={8} {...bind("text")} />
+        </Action>
+    );
+}

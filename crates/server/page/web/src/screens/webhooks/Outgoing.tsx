@@ -1,0 +1,201 @@
+// The webhooks that get a room's events: its own, and those of the whole project.
+
+import type { Webhook } from "conclave-client/api";
+import { Pencil, Plus, Webhook as WebhookIcon } from "lucide-react";
+import { type ReactNode, useMemo } from "react";
+
+import { caller, cli, formatDateTime, raw, setParams, shortName, usePages, useParam, useRoom } from "../../data";
+import { Action, Badge, Checkbox, type Column, Empty, ErrorNote, Facts, Panel, TextField } from "../../ui";
+import { useDraft } from "../access/grants";
+import { AbsentWorker } from "../records/AbsentWorker";
+import { Annotations, CURRENT, Named, RecordMenu, Records, Status, creation, useNewSecret } from "../records/Records";
+import { Deliveries, SCOPE, useDeliveries, webhookCli } from "./Deliveries";
+
+/** Longer than the default of `worker.webhook_timeout`, for which a running attempt looks overdue. */
+const PATIENCE_MS = 20_000;
+const isOfProject = ({ name }: Webhook) => name.startsWith("rooms/-/");
+const idOf = (webhook: Webhook) => (isOfProject(webhook) ? "-/" : "") + shortName(webhook.name);
+const statusOf = (row: Webhook) => <Status paused={row.settings?.paused} isFailing={Boolean(row.failingSinceTime)} />;
+const COLUMNS: Column<Webhook>[] = [
+    {
+        title: "Webhook",
+        cell: (row) => (
+            <Named icon={WebhookIcon} name={shortName(row.name)}>
+                {isOfProject(row) && <Badge>Project</Badge>}
+            </Named>
+        ),
+    },
+    { title: "URL", className: "mono muted", wideOnly: true, cell: (row) => row.settings?.url },
+    { title: "Events", width: "0.7fr", wideOnly: true, cell: (row) => row.settings?.events.join(", ") },
+    { title: "State", width: 76, cell: statusOf },
+];
+
+export function Outgoing({ tabs }: { tabs: ReactNode }) {
+    const { room, parent } = useRoom();
+    const own = usePages("listWebhooks", { parent }, (page) => page.webhooks, CURRENT);
+    // One page holds all webhooks of a project.
+    const all = usePages("listWebhooks", { parent: "rooms/-", pageSize: 1000 }, (page) => page.webhooks, {
+        ...CURRENT,
+        enabled: !caller.room,
+    });
+    const rows = useMemo(() => [...all.rows.filter(isOfProject), ...own.rows], [all.rows, own.rows]);
+    const [id] = useParam("webhook");
+    const deliveries = useDeliveries(rows.find((row) => idOf(row) === id)?.name);
+    const code = cli(
+        "webhooks",
+        "create",
+        "audit",
+        "--room",
+        room,
+        "--url",
+        "https://example.com/hook",
+        "--events",
+        "file.*",
+    );
+    return (
+        <Records
+            title="Outgoing webhooks"
+            tabs={tabs}
+            param="webhook"
+            read={own}
+            rows={rows}
+            idOf={idOf}
+            columns={COLUMNS}
+            create={<Create />}
+            notice={
+                <AbsentWorker
+                    loss="No event is sent."
+                    waiting={deliveries.rows.map((row) => row.nextAttemptTime)}
+                    patienceMs={PATIENCE_MS}
+                />
+            }
+            empty={
+                <Empty icon={WebhookIcon} title="No outgoing webhooks yet" code={code}>
+                    An outgoing webhook posts the room's events to a web server.
+                </Empty>
+            }
+            panel={(webhook, onClose) => (
+                <WebhookPanel key={webhook.uid} webhook={webhook} onClose={onClose}>
+                    <Deliveries webhook={webhook} read={deliveries} />
+                </WebhookPanel>
+            )}
+        />
+    );
+}
+
+function WebhookPanel({ webhook, onClose, children }: { webhook: Webhook; onClose(): void; children: ReactNode }) {
+    const { name, failingSinceTime, previousSecretExpireTime } = webhook;
+    const settings = webhook.settings!;
+    const footer = (
+        <RecordMenu
+            label="Webhook actions"
+            scope={SCOPE}
+            paused={settings.paused}
+            command={(verb) => webhookCli(verb, name)}
+            pause={(paused) => raw.updateWebhook({ name, settings: { paused }, updateMask: { paths: ["paused"] } })}
+            loses={`${shortName(name)} ends${isOfProject(webhook) ? " for all rooms" : ""}. Its secret and its deliveries are lost.`}
+            remove={() => raw.deleteWebhook({ name }).then(onClose)}
+        >
+            <Edit webhook={webhook} />
+        </RecordMenu>
+    );
+    return (
+        <Panel title={shortName(name)} note={statusOf(webhook)} footer={footer} onClose={onClose}>
+            <ErrorNote error={webhook.pauseReason} />
+            <Facts
+                facts={{
+                    URL: <span className="mono">{settings.url}</span>,
+                    Events: settings.events.join(", "),
+                    Rooms: isOfProject(webhook) && "All of the project",
+                    "Limited by scopes": webhook.scopes.join(", "),
+                    Format: settings.meshagent && "MeshAgent",
+                    Authorization: webhook.sendsAuthorization && "Sent, and never shown",
+                    "Old secret ends": previousSecretExpireTime && formatDateTime(previousSecretExpireTime),
+                    "Failing since": failingSinceTime && formatDateTime(failingSinceTime),
+                    Created: creation(webhook),
+                }}
+            />
+            <Annotations annotations={settings.annotations} />
+            {children}
+        </Panel>
+    );
+}
+
+function Create() {
+    const { room } = useRoom();
+    const { draft, bind, reset } = useDraft({ id: "", url: "", events: "", isForAll: false });
+    const [dialog, showSecret] = useNewSecret("The receiver verifies each request with it.");
+    const name = `rooms/${draft.isForAll ? "-" : room}/webhooks/${draft.id}`;
+    const settings = { url: draft.url, events: typesOf(draft.events) };
+    const create = async () => {
+        const { webhook, secret } = await raw.createWebhook({ name, settings });
+        setParams({ webhook: idOf(webhook!) });
+        showSecret(secret);
+    };
+    return (
+        <>
+            <Action
+                label="New webhook"
+                submit="Create"
+                icon={Plus}
+                variant="primary"
+                scope={SCOPE}
+                onOpen={reset}
+                command={webhookCli("create", name, [`--url=${settings.url}`, `--events=${settings.events}`])}
+                run={create}
+            >
+                <TextField required label="Name" {...bind("id")} />
+                <TextField {...URL_FIELD} {...bind("url")} />
+                <TextField {...EVENTS_FIELD} {...bind("events")} />
+                {!caller.room && <Checkbox label="For all rooms of the project" {...bind("isForAll")} />}
+            </Action>
+            {dialog}
+        </>
+    );
+}
+
+const URL_FIELD = { label: "URL", type: "url", mono: true, required: true, placeholder: "https://example.com/hook" };
+const EVENTS_FIELD = {
+    label: "Events",
+    mono: true,
+    required: true,
+    hint: "With commas between them, such as room.*, run.*, participant.*, file.*, item.dead_lettered",
+};
+const typesOf = (text: string) => text.split(/[\s,]+/).filter(Boolean);
+
+function Edit({ webhook: { name, settings: old, sendsAuthorization, etag } }: { webhook: Webhook }) {
+    const first = { url: old!.url, events: old!.events.join(", "), authorization: "", etag };
+    const { draft, bind, reset } = useDraft(first);
+    const settings = { url: draft.url, events: typesOf(draft.events) };
+    // The header must be given again with a new URL.
+    const isMoved = draft.url !== first.url;
+    const authorization = isMoved && sendsAuthorization ? draft.authorization : undefined;
+    const flags = [
+        isMoved && `--url=${settings.url}`,
+        `--events=${settings.events}`,
+        authorization !== undefined && (authorization ? "--authorization-file=-" : "--no-authorization"),
+    ];
+    const updateMask = { paths: isMoved ? ["url", "events"] : ["events"] };
+    return (
+        <Action
+            label="Edit…"
+            submit="Save"
+            icon={Pencil}
+            scope={SCOPE}
+            onOpen={reset}
+            command={webhookCli("update", name, flags)}
+            run={() => raw.updateWebhook({ name, settings, updateMask, authorization, etag: draft.etag }).then(reset)}
+        >
+            <TextField {...URL_FIELD} {...bind("url")} />
+            <TextField {...EVENTS_FIELD} {...bind("events")} />
+            {authorization !== undefined && (
+                <TextField
+                    type="password"
+                    label="Authorization"
+                    hint="The header for the new URL; empty for none. The copied command reads it from standard input."
+                    {...bind("authorization")}
+                />
+            )}
+        </Action>
+    );
+}
