@@ -203,7 +203,7 @@ pub fn process_environment() -> Vec<(String, String)> {
 
 /// Loads the configuration of `conclave host`.
 pub fn load_host(flags: &HostFlags, environment: &[(String, String)]) -> Result<HostConfig, ConfigError> {
-    let layers = Layers::gather(flags.common.config.as_deref(), environment, flags.given())?;
+    let layers = Layers::gather(flags.config.as_deref(), environment, flags.given())?;
     let listen = layers.required(&options::HOST_LISTEN, parse::address)?;
     let insecure = layers.required(&options::HOST_INSECURE, parse::boolean)?;
     let node_tls = NodeTlsConfig::from_layers(&layers)?;
@@ -257,7 +257,7 @@ pub fn load_host(flags: &HostFlags, environment: &[(String, String)]) -> Result<
 
 /// Loads the configuration of `conclave gateway`.
 pub fn load_gateway(flags: &GatewayFlags, environment: &[(String, String)]) -> Result<GatewayConfig, ConfigError> {
-    let layers = Layers::gather(flags.common.config.as_deref(), environment, flags.given())?;
+    let layers = Layers::gather(flags.config.as_deref(), environment, flags.given())?;
     let listen = layers.required(&options::GATEWAY_LISTEN, parse::address)?;
     let insecure = layers.required(&options::GATEWAY_INSECURE, parse::boolean)?;
     let tls = GatewayTlsConfig::from_layers(&layers)?;

@@ -174,7 +174,7 @@ mod tests {
             panic!("another command")
         };
         assert_eq!(arguments.output, Output::Json);
-        assert!(matches!(arguments.role, DoctorRole::Host(flags) if flags.data.as_deref() == Some("here")));
+        assert!(matches!(arguments.role, DoctorRole::Host(flags) if flags.sets(&config::options::HOST_DATA)));
     }
 
     #[test]

@@ -1,6 +1,6 @@
-//! Defines the command line of `conclave`.
+//! Defines the command line of `conclave`. [`crate::grammar`] adds aliases, and gives the common flags their names.
 //!
-//! The flags of `host` and `gateway` are kept as strings here. [`crate::config`] parses these strings together with the
+//! The flags of the servers are kept as strings here. [`crate::config`] parses these strings together with the
 //! configuration file and the environment variables, so all three sources share the same validation and error messages.
 //! Client commands do not use [`crate::config`], so clap parses their flags directly.
 
@@ -10,6 +10,7 @@ mod client;
 pub mod cluster_token;
 mod commit;
 mod containers;
+mod context;
 mod credential;
 mod dev;
 mod duration;
@@ -17,12 +18,10 @@ mod events;
 mod files;
 mod history;
 mod jobs;
-mod mail;
 mod mailboxes;
 mod memory;
 mod mesh;
 mod messaging;
-mod models;
 mod moment;
 mod node;
 mod operator;
@@ -45,12 +44,10 @@ mod state;
 mod streams;
 mod sync;
 pub mod table;
-mod table_server;
 mod token;
 mod tools;
 mod usage;
 pub mod webhooks;
-mod worker;
 
 use clap::{Parser, Subcommand};
 
@@ -58,7 +55,8 @@ use crate::doctor::DoctorArgs;
 pub use archives::ArchivesCommand;
 pub use client::{ClientFlags, Labels, Output, Payload, Retention, RoomsCommand, WatchTopic};
 pub use commit::CommitArgs;
-pub use containers::{ContainerArgs, ContainerCommand, ContainerFlags, ImageCommand, RunContainerArgs, TagArgs};
+pub use containers::{ContainerArgs, ContainerCommand, ImageCommand, RunContainerArgs, TagArgs};
+pub use context::{ConsoleArgs, ContextChange, ContextCommand};
 pub use credential::{CredentialArgs, SecretText};
 pub use dev::DevFlags;
 pub use duration::{parse as parse_duration, written as written_duration};
@@ -66,12 +64,10 @@ pub use events::{FollowArgs, StopConditionArgs};
 pub use files::{FileChoice, FileLimitsArgs, FilesCommand, Place, PutFilesArgs, SyncFilesArgs};
 pub use history::{HistoryCommand, ListEventsArgs};
 pub use jobs::{JobArgs, JobsCommand, PoolsCommand};
-pub use mail::MailFlags;
 pub use mailboxes::{MailboxArgs, MailboxesCommand, SendMailArgs};
 pub use memory::{ForgetArgs, IngestArgs, MemoryArgs, MemoryCommand};
 pub use mesh::MeshFlags;
 pub use messaging::{MessageArgs, MessagingCommand};
-pub use models::ModelFlags;
 pub use moment::moment as parse_timestamp;
 pub use node::{NodeCommand, NodesArgs};
 pub use operator::{LeaderArgs, OperatorFlags, StatusArgs};
@@ -86,7 +82,10 @@ pub use queue::{
     QueueState, ReceiveArgs, SearchItemsArgs, SendArgs, Settings, SettingsArgs, StatsArgs, TailArgs,
 };
 pub use recover::RecoverArgs;
-pub use roles::{GatewayFlags, HostAndGatewayFlags, HostFlags};
+pub use roles::{
+    ContainerFlags, EngineFlags, GatewayFlags, HostFlags, JobsFlags, MailFlags, ModelFlags, TableServerFlags,
+    WorkerFlags,
+};
 pub use room::RoomCommand;
 pub use room_keys::{CreateRoomKeyArgs, RoomKeysCommand};
 pub use runs::{RunArgs, RunsCommand};
@@ -99,15 +98,13 @@ pub use state::{
 pub use streams::{AppendArgs, ReadStreamArgs, StreamArgs, StreamsCommand};
 pub use sync::{DocumentArgs, RestoreTargetArgs, SyncCommand};
 pub use table::TableCommand;
-pub use table_server::{EngineFlags, TableServerFlags};
 pub use token::{CreateToken, InspectToken, RestoreToken, RevokeToken, TokenCommand};
 pub use tools::{CallToolArgs, ToolsCommand};
 pub use usage::{AuditFilter, QuotaCommand, QuotaSubject, UsageCommand};
-pub use worker::{JobsFlags, WorkerFlags};
 
 /// A self-hosted cluster of rooms.
 #[derive(Debug, Parser)]
-#[command(name = "conclave", disable_version_flag = true)]
+#[command(name = "conclave", version)]
 pub struct Cli {
     #[command(subcommand)]
     pub command: Command,
@@ -117,13 +114,25 @@ pub struct Cli {
 pub enum Command {
     /// Run a complete development cluster with a gateway in this process, on loopback
     Dev(DevFlags),
+    /// Print a link that opens the console, with the credential in it
+    Console(ConsoleArgs),
+    /// Keep the addresses and credentials of clusters under names, and choose one
+    Context {
+        #[command(subcommand)]
+        command: ContextCommand,
+    },
+    /// Print a script that completes commands and flags in a shell
+    Completions {
+        /// Shell that reads the script
+        shell: clap_complete::Shell,
+    },
     /// Run a host, which stores replicas of rooms
     Host(Box<HostFlags>),
     /// Run a gateway: the stateless edge that clients connect to
     Gateway(Box<GatewayFlags>),
     /// Run a worker, which does background work such as ending room runs; any number can run
     Worker(Box<WorkerFlags>),
-    /// Run a table server, which serves the rooms' databases, tables and memories; any number can run
+    /// Run a table server for the rooms' databases, tables and memories; the data is under `conclave room`
     Tables(Box<TableServerFlags>),
     /// Create, list, change and delete rooms
     Rooms {
@@ -140,7 +149,7 @@ pub enum Command {
         #[command(subcommand)]
         command: PoolsCommand,
     },
-    /// Use a room's queues, messages, documents, state, participants, tools, secrets and keys
+    /// Use a room's queues, messages, documents, state, files, databases, tables and more
     Room {
         #[command(flatten)]
         client: ClientFlags,

@@ -4,12 +4,14 @@
 //! engine, clock, threads and runtime. The code is in a library so that tests can call it without starting a process.
 //! Among the other crates, only the test cluster needs the library.
 //!
-//! Start with [`flags`] (command line) and [`config`] (configuration), then [`roles`] and [`verbs`].
+//! Start with [`flags`] and [`grammar`] (command line) and [`config`] (configuration), then [`roles`] and [`verbs`].
 
 pub mod config;
 pub mod container_tool;
+pub mod contexts;
 pub mod doctor;
 pub mod flags;
+pub mod grammar;
 pub mod open_files;
 pub mod roles;
 pub mod verbs;

@@ -4,8 +4,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use clap::Parser;
-use conclave_cli::flags::{Cli, Command};
+use conclave_cli::contexts::{self, Choice, Store};
+use conclave_cli::flags::Command;
+use conclave_cli::grammar::{self, Parsed};
 use conclave_cli::{config, container_tool, doctor, open_files, roles, verbs};
 use conclave_mesh_cli::{MeshArgs, Program};
 
@@ -18,7 +19,16 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(1);
 
 fn main() -> ExitCode {
-    let command = match Cli::parse().command {
+    let parsed = Parsed::new(std::env::args_os().collect()).unwrap_or_else(|error| error.exit());
+    let choice = parsed.given().map_or(Ok(Choice::default()), |given| contexts::choose(&given, Store::of_user()));
+    let Choice { defaults, notice, explanation } = match choice {
+        Ok(choice) => choice,
+        Err(error) => return report(&error, None),
+    };
+    if let Some(notice) = notice {
+        eprintln!("notice: {notice}");
+    }
+    let command = match parsed.finish(&defaults).unwrap_or_else(|error| error.exit()).command {
         Command::Mesh(flags) => return run_mesh(flags.arguments),
         command => command,
     };
@@ -45,11 +55,18 @@ fn main() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         // The reader closed the pipe, as `| head` does, which is not a failure.
         Err(error) if is_broken_pipe(&error) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("{}", verbs::explain(&error));
-            ExitCode::from(verbs::exit_status(&error))
-        }
+        Err(error) => report(&error, explanation),
     }
+}
+
+/// Prints an error, and what the command took from a context unless the error is a normal outcome for a script.
+fn report(error: &anyhow::Error, context: Option<String>) -> ExitCode {
+    eprintln!("{}", verbs::explain(error));
+    let status = verbs::exit_status(error);
+    if let Some(context) = context.filter(|_| status == 1) {
+        eprintln!("notice: {context}");
+    }
+    ExitCode::from(status)
 }
 
 /// Runs `conclave mesh …`, which builds a runtime of its own and reports its own errors.
@@ -76,6 +93,9 @@ async fn run(command: Command) -> Result<()> {
             let (node, engines) = config::load_table_server(&flags, &config::process_environment())?;
             roles::run_table_server(node, engines).await
         }
+        Command::Console(arguments) => verbs::contexts::print_console_link(arguments),
+        Command::Context { command } => verbs::contexts::run(&Store::of_user()?, command),
+        Command::Completions { shell } => verbs::print::bytes(&grammar::completions(shell)),
         Command::Pools { client, command } => verbs::pools::run(&client, command).await,
         Command::Rooms { client, command } => verbs::run_rooms_command(&client, command).await,
         Command::Room { client, command } => verbs::run_room(&client, command).await,

@@ -102,7 +102,7 @@ mod tests {
     use tempfile::TempDir;
 
     use super::*;
-    use crate::config::load_host;
+    use crate::config::{load_host, options};
     use crate::flags::HostFlags;
 
     const TOKEN: &str = "the token of the tests";
@@ -121,12 +121,12 @@ mod tests {
         join: Option<&str>,
         is_cluster_found: bool,
     ) -> Result<Origin, String> {
-        let flags = HostFlags {
-            data: Some(data.path().display().to_string()),
-            initial_hosts: initial_hosts.map(str::to_owned),
-            join: join.map(str::to_owned),
-            ..HostFlags::default()
-        };
+        let mut flags = HostFlags::default().with(&options::HOST_DATA, data.path().display());
+        for (spec, value) in [(&options::CLUSTER_INITIAL_HOSTS, initial_hosts), (&options::HOST_JOIN, join)] {
+            if let Some(value) = value {
+                flags = flags.with(spec, value);
+            }
+        }
         let config = load_host(&flags, &[("CONCLAVE_CLUSTER_TOKEN".to_owned(), TOKEN.to_owned())]).unwrap();
         let used = open_data_folder_if_used(&config).unwrap();
         choose(&config, own, used.as_ref(), is_cluster_found).map_err(|error| error.to_string())

@@ -2,6 +2,7 @@
 
 pub mod api_keys;
 pub mod cluster_token;
+pub mod contexts;
 pub mod mailboxes;
 pub mod model_usage;
 pub mod node;

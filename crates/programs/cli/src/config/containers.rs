@@ -66,10 +66,12 @@ pub(super) fn for_dev(flags: &DevFlags) -> Result<Option<Box<Options>>, ConfigEr
             remedy: "leave out --tls or --containers".into(),
         });
     }
-    if given.container_gateway_url.is_none() {
+    if !given.sets(&options::CONTAINERS_GATEWAY_URL) {
         loaded.gateway_url.clear();
     }
-    if let (BackendOptions::Docker { folder, .. }, None) = (&mut loaded.backend, &given.container_folder) {
+    if let (BackendOptions::Docker { folder, .. }, false) =
+        (&mut loaded.backend, given.sets(&options::CONTAINERS_FOLDER))
+    {
         folder.clear();
     }
     Ok(Some(loaded))

@@ -137,10 +137,7 @@ fn unknown_key_error(section: Section, name: &str, place: Source) -> ConfigError
 
 /// Builds the error for an invalid option value. The error omits the value if the option is a secret.
 fn invalid(spec: &Spec, text: &str, place: Source, rule: Rule) -> ConfigError {
-    let secret = std::ptr::eq(spec, &options::CLUSTER_TOKEN)
-        || std::ptr::eq(spec, &options::GATEWAY_MAIL_RELAY)
-        || options::PROVIDER_SECRETS.into_iter().any(|secret| std::ptr::eq(spec, secret));
-    let value = if secret { "(hidden)".to_owned() } else { format!("{text:?}") };
+    let value = if spec.is_secret() { "(hidden)".to_owned() } else { format!("{text:?}") };
     ConfigError::InvalidValue { field: spec.field(), value, place, rule }
 }
 

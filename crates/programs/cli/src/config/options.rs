@@ -66,6 +66,22 @@ impl Section {
         }
     }
 
+    /// Returns a sentence for the sample configuration and the reference page.
+    pub fn description(self) -> &'static str {
+        match self {
+            Section::Cluster => {
+                "The same on every node, except its certificate. Gateways and workers read the token, TLS and object_store."
+            }
+            Section::Host => "One host: it holds replicas.",
+            Section::Containers => "The engine for containers: the same on all gateways and workers.",
+            Section::Gateway => "One gateway: the stateless node that clients connect to.",
+            Section::Tables => {
+                "One table server. It takes its hosts, probe port, lease and log from the worker's section."
+            }
+            Section::Worker => "One worker: it runs jobs. It also obeys gateway.outgoing_allow.",
+        }
+    }
+
     pub fn named(name: &str) -> Option<Section> {
         Section::ALL.into_iter().find(|section| section.name() == name)
     }
@@ -93,6 +109,8 @@ pub struct Spec {
     pub name: &'static str,
     /// Flag name without the leading hyphens.
     pub flag: &'static str,
+    /// Name of the flag's value in the help.
+    pub value_name: &'static str,
     pub kind: Kind,
     /// Description of the option: its meaning, unit and range.
     pub meaning: &'static str,
@@ -111,6 +129,14 @@ impl Spec {
 
     pub fn variable(&self) -> String {
         format!("{}{}", self.section.variable_prefix(), self.name.to_uppercase())
+    }
+
+    /// True if the value must not appear in messages.
+    pub fn is_secret(&self) -> bool {
+        [&CLUSTER_TOKEN, &GATEWAY_MAIL_RELAY]
+            .into_iter()
+            .chain(PROVIDER_SECRETS)
+            .any(|secret| std::ptr::eq(self, secret))
     }
 }
 

@@ -14,26 +14,13 @@ pub fn sample() -> String {
          # Use it with `conclave host`, `conclave gateway` and `conclave worker`, as `--config FILE`.\n",
     );
     for section in Section::ALL {
-        text.push_str(&format!("\n# {}\n[{}]\n", title(section), section.name()));
+        text.push_str(&format!("\n# {}\n[{}]\n", section.description(), section.name()));
         for spec in options::ALL.iter().copied().filter(|spec| spec.section == section) {
             text.push('\n');
             describe(spec, &mut text);
         }
     }
     text
-}
-
-fn title(section: Section) -> &'static str {
-    match section {
-        Section::Cluster => {
-            "The same on every node, except its certificate. Gateways and workers read the token, TLS and object_store."
-        }
-        Section::Host => "One host: it holds replicas.",
-        Section::Containers => "The engine for containers: the same on all gateways and workers.",
-        Section::Gateway => "One gateway: the stateless node that clients connect to.",
-        Section::Tables => "One table server. It takes its hosts, probe port, lease and log from the worker's section.",
-        Section::Worker => "One worker: it runs jobs. It also obeys gateway.outgoing_allow.",
-    }
 }
 
 fn describe(spec: &Spec, text: &mut String) {

@@ -17,7 +17,7 @@ fn host(file: &str, environment: &[(&str, &str)], flags: HostFlags) -> Result<Ho
     let folder = tempfile::tempdir().unwrap();
     let path = write(folder.path(), "conclave.toml", file);
     let mut flags = flags;
-    flags.common.config = Some(path);
+    flags.config = Some(path);
     load_host(&flags, &[variables(&HOST), variables(environment)].concat())
 }
 
@@ -62,7 +62,7 @@ fn host_config_with_only_a_token_uses_the_defaults() {
 fn flags_win_over_variables_and_variables_over_the_file() {
     let file = "[cluster]\nshards = 2\n\n[host]\nzone = \"file\"\nlog = \"error\"\n";
     let environment = [("CONCLAVE_HOST_ZONE", "variable"), ("CONCLAVE_HOST_LOG", "warn")];
-    let flags = HostFlags { zone: Some("flag".to_owned()), ..HostFlags::default() };
+    let flags = HostFlags::default().with(&options::HOST_ZONE, "flag");
     let config = host(file, &environment, flags).unwrap();
     assert_eq!((config.cluster.shards, config.log.as_str(), config.zone.as_str()), (2, "warn", "flag"));
 }
@@ -131,7 +131,7 @@ fn error_for_an_invalid_value_names_the_field_the_value_its_source_and_the_allow
         "cluster.heartbeat_ms is \"1\", set by the variable CONCLAVE_CLUSTER_HEARTBEAT_MS, but must be milliseconds \
          from 10 to 60000"
     );
-    let flags = HostFlags { project: Some("No".to_owned()), ..HostFlags::default() };
+    let flags = HostFlags::default().with(&options::CLUSTER_PROJECT, "No");
     assert!(
         host_config_error_message("", &[], flags)
             .starts_with("cluster.project is \"No\", set by the flag --project, but must be")
@@ -143,7 +143,7 @@ fn a_file_that_is_not_toml_is_refused_with_its_line() {
     let error = host_config_error_message("[host]\nzone = \n", &[], HostFlags::default());
     assert!(error.starts_with("conclave.toml line 2 is not TOML: "), "{error}");
     let mut flags = HostFlags::default();
-    flags.common.config = Some(PathBuf::from("/nowhere/conclave.toml"));
+    flags.config = Some(PathBuf::from("/nowhere/conclave.toml"));
     let error = load_host(&flags, &variables(&HOST)).unwrap_err().to_string();
     assert!(error.starts_with("cannot read the configuration file /nowhere/conclave.toml: "), "{error}");
 }
@@ -332,10 +332,10 @@ fn sample_config_with_its_options_uncommented_is_valid_for_host_and_gateway() {
     let folder = tempfile::tempdir().unwrap();
     let path = write(folder.path(), "conclave.toml", &chosen.join("\n"));
     let mut flags = HostFlags::default();
-    flags.common.config = Some(path.clone());
+    flags.config = Some(path.clone());
     assert_eq!(load_host(&flags, &[]).unwrap().cluster.token, token("change-me-everywhere"));
     let mut flags = GatewayFlags::default();
-    flags.common.config = Some(path);
+    flags.config = Some(path);
     assert_eq!(load_gateway(&flags, &[]).unwrap().hosts.len(), 3);
 }
 

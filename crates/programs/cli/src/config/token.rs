@@ -153,7 +153,7 @@ mod tests {
 
     /// Returns the token of a host whose environment has one variable.
     fn token_of_host(data: &Path, variable: &str, value: &str) -> ClusterToken {
-        let flags = HostFlags { data: Some(data.display().to_string()), ..HostFlags::default() };
+        let flags = HostFlags::default().with(&crate::config::options::HOST_DATA, data.display());
         load_host(&flags, &[(variable.to_owned(), value.to_owned())]).unwrap().cluster.token
     }
 
@@ -202,7 +202,7 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, utf16(&format!("\u{feff}[cluster]\r\ntoken = '{TOKEN}'\r\n"))).unwrap();
         let mut flags = HostFlags::default();
-        flags.common.config = Some(file.path().to_owned());
+        flags.config = Some(file.path().to_owned());
         assert_eq!(load_host(&flags, &[]).unwrap().cluster.token, TOKEN.parse().unwrap());
     }
 }

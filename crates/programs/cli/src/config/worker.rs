@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     fn load(variables: &[(&str, &str)]) -> Result<WorkerConfig, String> {
-        let flags = WorkerFlags { cluster_token: Some("change-me-everywhere".into()), ..WorkerFlags::default() };
+        let flags = WorkerFlags::default().with(&options::CLUSTER_TOKEN, "change-me-everywhere");
         let variables: Vec<_> =
             variables.iter().map(|(name, value)| (format!("CONCLAVE_{name}"), value.to_string())).collect();
         load_worker(&flags, &variables).map_err(|error| error.to_string())

@@ -89,12 +89,15 @@ mod tests {
     use super::super::finding::Verdict;
     use super::*;
     use crate::config::load_host;
+    use crate::config::options;
     use crate::flags::HostFlags;
     use crate::verbs::node::tests::cluster_table_with_hosts;
 
     fn config(data: &Path, token: &str, founders: Option<&str>) -> HostConfig {
-        let data = data.to_str().expect("a path").to_owned();
-        let flags = HostFlags { data: Some(data), initial_hosts: founders.map(str::to_owned), ..HostFlags::default() };
+        let mut flags = HostFlags::default().with(&options::HOST_DATA, data.display());
+        if let Some(founders) = founders {
+            flags = flags.with(&options::CLUSTER_INITIAL_HOSTS, founders);
+        }
         let environment = [("CONCLAVE_CLUSTER_TOKEN".to_owned(), token.to_owned())];
         load_host(&flags, &environment).expect("a configuration")
     }

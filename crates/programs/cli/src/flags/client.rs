@@ -15,6 +15,8 @@ use conclave_types::text::trim_invisible;
 use super::duration;
 use super::events::FollowArgs;
 
+const NO_TOKEN: &str = "no token: give --token or set CONCLAVE_TOKEN, or store one with `conclave context create`";
+
 /// Connection and output flags shared by all client commands.
 #[derive(Debug, Clone, Args)]
 pub struct ClientFlags {
@@ -41,18 +43,31 @@ pub struct ClientFlags {
 impl ClientFlags {
     /// Connects to the gateway.
     pub async fn connect(&self) -> Result<Client> {
-        let token = self.token.as_deref().context("no token: give --token or set CONCLAVE_TOKEN")?;
+        let token = self.token.as_deref().context(NO_TOKEN)?;
         Ok(Client::connect_over(&self.network()?, &self.address, trim_invisible(token)).await?.with_request_ids())
     }
 
-    /// Returns the means of connecting to the configured address: plain text or TLS. The address's scheme decides
-    /// which. An address without a scheme uses TLS if any TLS file is given.
-    pub fn network(&self) -> Result<Network> {
-        let uses_tls = match self.address.split_once("://") {
+    /// Returns the address with its scheme, and without a slash at its end.
+    pub fn url(&self) -> String {
+        let scheme = match self.uses_tls() {
+            _ if self.address.contains("://") => "",
+            true => "https://",
+            false => "http://",
+        };
+        format!("{scheme}{}", self.address.trim_end_matches('/'))
+    }
+
+    /// The address's scheme decides. An address without a scheme uses TLS if any TLS file is given.
+    fn uses_tls(&self) -> bool {
+        match self.address.split_once("://") {
             Some((scheme, _)) => scheme.eq_ignore_ascii_case("https"),
             None => self.tls_ca.is_some() || self.tls_cert.is_some() || self.tls_key.is_some(),
-        };
-        if !uses_tls {
+        }
+    }
+
+    /// Returns the means of connecting to the configured address: plain text or TLS.
+    pub fn network(&self) -> Result<Network> {
+        if !self.uses_tls() {
             return Ok(Network::System);
         }
         let cert_and_key = match (self.tls_cert.as_deref(), self.tls_key.as_deref()) {

@@ -1,101 +1,10 @@
-//! Flags of the container back end, and of `conclave room container …`.
+//! Flags of `conclave room container …`.
 
 use clap::{Args, Subcommand};
 use conclave_proto::v1::RegistryLogin;
 use conclave_types::RoomName;
 
 use super::client::parse_key_value_pair;
-use super::roles::present;
-use crate::config::options::{self, Spec};
-
-/// Flags shared by `gateway`, `worker` and `dev`.
-#[derive(Debug, Clone, Default, Args)]
-pub struct ContainerFlags {
-    /// Run containers on docker (also Podman; the default if no value follows) or kubernetes
-    #[arg(long, value_name = "BACKEND", num_args = 0..=1, default_missing_value = "docker")]
-    pub containers: Option<String>,
-    /// URL at which containers reach a gateway. With docker, one on loopback is relayed
-    #[arg(long, value_name = "URL")]
-    pub container_gateway_url: Option<String>,
-    /// PEM file with the CA that containers trust for the gateway's URL
-    #[arg(long, value_name = "FILE")]
-    pub container_gateway_ca: Option<String>,
-    /// Address at which containers submit mail. Without it, port 587 of the gateway's URL
-    #[arg(long, value_name = "HOST:PORT")]
-    pub container_smtp: Option<String>,
-    /// Images that run in place of others, each as NAME=IMAGE
-    #[arg(long, value_name = "NAME=IMAGE,…")]
-    pub container_images: Option<String>,
-    /// Maximum memory of one container, in MiB [default: 1024]
-    #[arg(long, value_name = "MIB")]
-    pub container_memory_mib: Option<String>,
-    /// Maximum processor time of one container, in thousandths of a core [default: 1000]
-    #[arg(long, value_name = "NUMBER")]
-    pub container_cpu_millis: Option<String>,
-    /// With docker, the maximum number of processes and threads in one container [default: 512]
-    #[arg(long, value_name = "NUMBER")]
-    pub container_processes: Option<String>,
-    /// With docker, the engine's Unix socket. Without it, that of DOCKER_HOST, Docker or Podman
-    #[arg(long, value_name = "FILE")]
-    pub container_socket: Option<String>,
-    /// With docker, the folder for the content of mounts, which gateways and workers share
-    #[arg(long, value_name = "DIR")]
-    pub container_folder: Option<String>,
-    /// With kubernetes, the namespace of the containers' pods
-    #[arg(long, value_name = "NAME")]
-    pub container_namespace: Option<String>,
-    /// With kubernetes, the image of Conclave that keeps room files in step
-    #[arg(long, value_name = "IMAGE")]
-    pub container_sidecar_image: Option<String>,
-    /// Text that replaces {SERVER_VERSION} in the names of images [default: 0.31.4]
-    #[arg(long, value_name = "TAG")]
-    pub container_server_version: Option<String>,
-    /// Images that projects may fetch, each as NAME, PREFIX/* or either with =PROJECT. Without it, all
-    #[arg(long, value_name = "NAME,…")]
-    pub container_allowed_images: Option<String>,
-    /// Most memory in MiB that a container may ask for. Without it, memory_mib
-    #[arg(long, value_name = "MIB")]
-    pub container_max_memory_mib: Option<String>,
-    /// Most thousandths of a core that a container may ask for. Without it, cpu_millis
-    #[arg(long, value_name = "NUMBER")]
-    pub container_max_cpu_millis: Option<String>,
-    /// With docker, the capabilities of containers: none, or usual for programs that change users [default: none]
-    #[arg(long, value_name = "SET")]
-    pub container_capabilities: Option<String>,
-    /// With kubernetes, the pull secrets of sidecar_image, in Conclave's own namespace
-    #[arg(long, value_name = "NAME,…")]
-    pub container_sidecar_pull_secrets: Option<String>,
-    /// With kubernetes, further fields of each pod as JSON, such as nodeSelector and tolerations
-    #[arg(long, value_name = "JSON")]
-    pub container_pod_spec: Option<String>,
-}
-
-impl ContainerFlags {
-    /// Returns the configuration options that were set on the command line, with their values.
-    pub(crate) fn given(&self) -> Vec<(&'static Spec, String)> {
-        present([
-            (&options::CONTAINERS_BACKEND, &self.containers),
-            (&options::CONTAINERS_GATEWAY_URL, &self.container_gateway_url),
-            (&options::CONTAINERS_GATEWAY_CA, &self.container_gateway_ca),
-            (&options::CONTAINERS_SMTP, &self.container_smtp),
-            (&options::CONTAINERS_IMAGES, &self.container_images),
-            (&options::CONTAINERS_MEMORY_MIB, &self.container_memory_mib),
-            (&options::CONTAINERS_CPU_MILLIS, &self.container_cpu_millis),
-            (&options::CONTAINERS_PROCESSES, &self.container_processes),
-            (&options::CONTAINERS_SOCKET, &self.container_socket),
-            (&options::CONTAINERS_FOLDER, &self.container_folder),
-            (&options::CONTAINERS_NAMESPACE, &self.container_namespace),
-            (&options::CONTAINERS_SIDECAR_IMAGE, &self.container_sidecar_image),
-            (&options::CONTAINERS_SERVER_VERSION, &self.container_server_version),
-            (&options::CONTAINERS_ALLOWED_IMAGES, &self.container_allowed_images),
-            (&options::CONTAINERS_MAX_MEMORY_MIB, &self.container_max_memory_mib),
-            (&options::CONTAINERS_MAX_CPU_MILLIS, &self.container_max_cpu_millis),
-            (&options::CONTAINERS_CAPABILITIES, &self.container_capabilities),
-            (&options::CONTAINERS_SIDECAR_PULL_SECRETS, &self.container_sidecar_pull_secrets),
-            (&options::CONTAINERS_POD_SPEC, &self.container_pod_spec),
-        ])
-    }
-}
 
 #[derive(Debug, Clone, Subcommand)]
 pub enum ContainerCommand {

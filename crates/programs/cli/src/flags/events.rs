@@ -5,7 +5,7 @@ use clap::Args;
 #[derive(Debug, Clone, Args)]
 pub struct FollowArgs {
     /// Show only events after this room revision
-    #[arg(long, visible_alias = "after", value_name = "REVISION", default_value_t = 0)]
+    #[arg(long, alias = "after", value_name = "REVISION", default_value_t = 0)]
     pub after_revision: u64,
     #[command(flatten)]
     pub end: StopConditionArgs,
@@ -15,7 +15,7 @@ pub struct FollowArgs {
 #[derive(Debug, Clone, Args)]
 pub struct StopConditionArgs {
     /// Exit after this many events
-    #[arg(long, visible_alias = "count", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, alias = "count", value_parser = clap::value_parser!(u64).range(1..))]
     pub limit: Option<u64>,
     /// Exit once all existing events have been printed
     #[arg(long)]

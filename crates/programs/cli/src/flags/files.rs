@@ -152,7 +152,7 @@ pub struct SyncFilesArgs {
     /// Keep running; SIGINT or SIGTERM ends the command after a last pass
     #[arg(long, conflicts_with = "dry_run")]
     pub watch: bool,
-    /// Pause between two passes of --watch: 10ms to 1h
+    /// Pause between two passes of --follow: 10ms to 1h
     #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = duration::within(10..=3_600_000))]
     pub interval: Duration,
 }

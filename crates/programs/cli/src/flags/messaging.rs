@@ -34,6 +34,7 @@ pub enum MessagingCommand {
         limit: u32,
     },
     /// Print the room's durable messages, and keep printing new ones
+    #[command(name = "watch", alias = "follow")]
     Follow {
         room: RoomName,
         #[command(flatten)]
@@ -62,10 +63,11 @@ pub enum MessagingCommand {
         #[arg(long = "as", value_name = "PARTICIPANT")]
         participant: Option<String>,
         /// Exit after this many messages
-        #[arg(long, visible_alias = "count", value_parser = clap::value_parser!(u64).range(1..))]
+        #[arg(long, alias = "count", value_parser = clap::value_parser!(u64).range(1..))]
         limit: Option<u64>,
     },
     /// List the participants that are in the room now and can receive messages
+    #[command(name = "recipients", alias = "list")]
     List { room: RoomName },
 }
 

@@ -77,9 +77,7 @@ impl ClusterTokenFlags {
             (None, Some(path)) => Ok(read_token_file(path)?.with_next(self.next_token_file.clone())),
             (None, None) => Err(ConfigError::Missing {
                 field: "the cluster token".to_owned(),
-                remedy:
-                    "give --cluster-token or --cluster-token-file, or paste the `export` that `conclave dev` prints"
-                        .to_owned(),
+                remedy: "give --cluster-token or --cluster-token-file, or use a context that has it".to_owned(),
             }),
         }
     }

@@ -20,7 +20,7 @@ pub use settings::{Overflow, QueueState, Settings, SettingsArgs};
 
 /// Maximum length of a media type.
 const MAX_CONTENT_TYPE_BYTES: usize = 128;
-/// Allowed refresh interval of `stats --watch`.
+/// Allowed refresh interval of `stats --follow`.
 const INTERVAL_RANGE_MS: std::ops::RangeInclusive<u64> = 1_000..=60 * 60 * 1_000;
 
 #[derive(Debug, Clone, Subcommand)]
@@ -108,7 +108,7 @@ pub enum QueueCommand {
     /// Move all items that are now ready for delivery to another queue
     Move(MoveArgs),
     /// Discard all items that now wait for delivery; items that are leased to a consumer are kept
-    #[command(visible_alias = "drain")]
+    #[command(alias = "drain")]
     Purge {
         #[command(flatten)]
         target: QueueArgs,
@@ -175,7 +175,7 @@ pub struct ReceiveArgs {
     #[command(flatten)]
     pub target: QueueArgs,
     /// Maximum number of items to receive, 1 to 128
-    #[arg(long, visible_alias = "max-items", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=128))]
+    #[arg(long, alias = "max-items", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=128))]
     pub max: u32,
     /// Time to wait for the first item, up to 60s
     #[arg(long, default_value = "0s", value_parser = duration::within(0..=MAX_RECEIVE_WAIT_MS))]
@@ -205,7 +205,7 @@ pub struct TailArgs {
     #[arg(long)]
     pub ack: bool,
     /// Exit after this many items
-    #[arg(long, visible_alias = "limit", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     pub max: Option<u64>,
     /// Maximum number of items that --ack holds leased at one time, 1 to 1000
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=1_000), requires = "ack")]
@@ -213,7 +213,7 @@ pub struct TailArgs {
     /// Lease duration of the items that --ack receives, 1s to 12h [default: the queue's]
     #[arg(long, value_parser = duration::within(LEASE_RANGE_MS), requires = "ack")]
     pub lease: Option<Duration>,
-    /// Consumer name under which --ack receives items [default: one of its own; with --max the token's name]
+    /// Consumer name under which --ack receives items [default: one of its own; with --limit the token's name]
     #[arg(long, requires = "ack")]
     pub consumer: Option<ParticipantName>,
 }
@@ -298,7 +298,7 @@ pub struct StatsArgs {
     /// Refresh the statistics until interrupted
     #[arg(long)]
     pub watch: bool,
-    /// Refresh interval with --watch, 1s to 1h
+    /// Refresh interval with --follow, 1s to 1h
     #[arg(long, default_value = "2s", value_parser = duration::within(INTERVAL_RANGE_MS), requires = "watch")]
     pub interval: Duration,
 }

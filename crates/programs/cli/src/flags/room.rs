@@ -33,6 +33,7 @@ pub enum RoomCommand {
         command: MessagingCommand,
     },
     /// Work with the room's shared documents
+    #[command(name = "documents", alias = "sync")]
     Sync {
         #[command(subcommand)]
         command: SyncCommand,

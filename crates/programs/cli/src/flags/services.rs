@@ -16,6 +16,9 @@ pub enum ServicesCommand {
         /// Do not run the service until it is resumed
         #[arg(long)]
         paused: bool,
+        /// Fail instead of replacing a service with the same name
+        #[arg(long)]
+        if_absent: bool,
         /// Address at which an external service reaches Conclave [default: that of --address]
         #[arg(long, value_name = "URL")]
         gateway_url: Option<String>,

@@ -23,6 +23,8 @@ pub enum SqlCommand {
         /// Name of the room
         room: RoomName,
     },
+    /// Print the size of a database
+    Get(DatabaseArgs),
     /// Run SQL as one transaction, and print the rows of its last statement
     Run(RunSqlArgs),
     /// Insert the rows of a file into a table, which is created if it is missing

@@ -55,7 +55,7 @@ pub enum StateCommand {
         #[command(flatten)]
         selection: KeySelectionArgs,
         /// Show only changes after this room revision
-        #[arg(long, visible_alias = "after", value_name = "REVISION", default_value_t = 0)]
+        #[arg(long, alias = "after", value_name = "REVISION", default_value_t = 0)]
         after_revision: u64,
     },
     /// Show the size and the limits of the room's key-value state; if flags give new limits, set them first

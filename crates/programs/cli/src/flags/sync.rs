@@ -1,4 +1,4 @@
-//! Flags of `conclave room sync …`.
+//! Flags of `conclave room documents …`.
 
 use std::path::PathBuf;
 
@@ -14,6 +14,7 @@ pub enum SyncCommand {
     /// List the room's documents
     List { room: RoomName },
     /// Show a document as JSON, or one value of it
+    #[command(name = "get", alias = "show")]
     Show {
         #[command(flatten)]
         target: DocumentArgs,
@@ -39,7 +40,7 @@ pub enum SyncCommand {
     /// Search a document's tags, keys, values and lines of text
     ///
     /// In a document with a schema, the pointers refer to the tree's JSON form, as those of `validate` do. They do not
-    /// work with `show` and `patch`, which address the Yjs root types.
+    /// work with `get` and `patch`, which address the Yjs root types.
     #[command(after_help = "Exit status: 0 if something matches, 2 for invalid arguments, and 1 otherwise.")]
     Grep {
         #[command(flatten)]
@@ -111,7 +112,7 @@ pub enum SyncCommand {
     },
     /// Restore a document's earlier content by applying a new edit
     // The generated usage line would show the version first.
-    #[command(override_usage = "conclave room sync restore [OPTIONS] <ROOM> <DOCUMENT> <VERSION|--time <TIME>>")]
+    #[command(override_usage = "conclave room documents restore [OPTIONS] <ROOM> <DOCUMENT> <VERSION|--time <TIME>>")]
     Restore {
         #[command(flatten)]
         target: DocumentArgs,
@@ -126,6 +127,7 @@ pub enum SyncCommand {
         version: u64,
     },
     /// Print a document's current state, then each Yjs update and awareness (cursor) change
+    #[command(name = "watch", alias = "follow")]
     Follow {
         #[command(flatten)]
         target: DocumentArgs,

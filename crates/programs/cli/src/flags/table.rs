@@ -29,7 +29,7 @@ pub enum TableCommand {
     #[command(flatten)]
     Write(Box<TableWrite>),
     /// Print or export rows: all, or those that a condition, words or a vector select
-    #[command(visible_alias = "export")]
+    #[command(alias = "export")]
     Search(Box<SearchArgs>),
     /// Run one SQL statement over the room's tables
     Query(Box<QueryArgs>),
@@ -94,7 +94,8 @@ pub enum TableWrite {
         #[arg(long, required = true, value_name = "NAME=SQL", value_parser = parse_key_value_pair)]
         set: Vec<(String, String)>,
     },
-    /// Delete the rows that meet a condition
+    /// Delete the rows that meet a condition; `drop` deletes the table
+    #[command(name = "delete-rows", alias = "delete")]
     Delete {
         #[command(flatten)]
         target: TableArgs,

@@ -4,7 +4,7 @@ use super::*;
 use crate::config::options;
 
 fn parse(line: &str) -> Result<Cli, clap::Error> {
-    Cli::try_parse_from(line.split(' '))
+    crate::grammar::Parsed::new(line.split(' ').map(Into::into).collect())?.finish(&[])
 }
 
 #[test]

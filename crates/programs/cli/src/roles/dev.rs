@@ -6,6 +6,7 @@
 //! Later starts must reuse these values, because the cluster recognizes its hosts by them.
 
 mod certificates;
+mod greeting;
 mod tokens;
 
 use std::fs;
@@ -14,7 +15,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context, Result, bail, ensure};
-use conclave_auth::Role;
 use conclave_client::Client;
 use conclave_cluster::{BalanceOptions, ClusterToken, DataFolder, Origin};
 use conclave_demo::Demo;
@@ -34,12 +34,10 @@ use super::{bind, gateway, host, shutdown_signal, start_telemetry, store, worker
 use crate::config::{ClusterConfig, DevConfig, DevDataLocation, LogBounds, RaftTimings, network_to_hosts};
 use crate::verbs::print;
 use certificates::Certificates;
+use greeting::Greeting;
 use tokens::{DEVELOPER, Tokens};
 
 const PLAN: &str = "dev.json";
-/// Room that the console creates and opens. The example commands that `conclave dev` prints create a room with a
-/// different name.
-const PAGE_ROOM: &str = "lobby";
 
 /// Settings of a development cluster that are saved across restarts.
 #[derive(Debug, Serialize, Deserialize)]
@@ -102,9 +100,10 @@ pub async fn run(config: DevConfig) -> Result<()> {
     let welcome = async {
         let tokens = Tokens::of(&hosts[0].host, token, config.project.clone()).await?;
         tables_ready.await;
-        let greeting = greeting(&folder, &plan, &url, &config, &tokens, certificates.as_ref())?;
+        let greeting = Greeting::new(&folder, &plan, &url, &config, &tokens, certificates.as_ref())?;
         let demo = if config.demo { Some(prepare_demo(&url, &tokens, certificates.as_ref()).await?) } else { None };
-        if let Err(error) = print::text(&greeting) {
+        let (text, _context) = greeting.for_standard_output();
+        if let Err(error) = print::text(&text) {
             // The parent process may have closed stdout. The cluster is still useful to clients, so keep running.
             warn!(%error, "the greeting could not be printed");
         }
@@ -243,83 +242,6 @@ async fn prepare_demo(
     let gateway = Client::connect_lazy_over(&tls.map(|tls| tls.network()).unwrap_or_default(), url)?.channel();
     let token = |name: &str, role| tokens.for_participant(name, role);
     Demo { gateway, owner: DEVELOPER, token: &token }.prepare().await.context("cannot start the demo")
-}
-
-/// Builds the getting-started text. The text has a shell `export` line, which includes the host addresses and the
-/// cluster token. Operator commands such as `conclave status` need these two values: the commands call hosts directly,
-/// and hosts do not accept participant tokens.
-fn greeting(
-    folder: &Path,
-    plan: &Plan,
-    address: &str,
-    config: &DevConfig,
-    tokens: &Tokens,
-    certificates: Option<&Certificates>,
-) -> Result<String> {
-    Ok(format!(
-        "Conclave: {hosts} hosts and a gateway, data in {data}
-
-  address  {address}
-  api      {address}/v1
-  mcp      {address}/mcp
-  parc     {address}/parc
-  project  {project}
-  token    {token}
-{ca}
-A shared document, for two browser windows: write in one, and see it in the other.
-
-  {address}/#room={PAGE_ROOM}&token={token}
-
-In other terminals, each after the first line: watch a room, write into its log, and be there.
-`conclave status` shows the hosts.
-
-  export {path}{tls}CONCLAVE_GATEWAY_HOSTS={internal} CONCLAVE_CLUSTER_TOKEN={secret} CONCLAVE_ADDRESS={address} CONCLAVE_TOKEN={token}
-  conclave rooms create my-room && conclave rooms watch my-room
-  conclave room messaging post my-room --text 'hello, room'
-  conclave room participants attach my-room
-
-A MeshAgent program joins that room with these variables.
-
-  {meshagent_ca}MESHAGENT_API_URL={address}/meshagent MESHAGENT_ROOM_URL={sockets}/meshagent MESHAGENT_ROOM=my-room MESHAGENT_TOKEN={token}
-
-Open the console. This link has all rights; the browser does not send the part behind the #.
-
-  {address}/console/{screen}#token={console_token}
-
-Ctrl-C ends the cluster; {end}
-",
-        token = tokens.for_participant(DEVELOPER, Role::User)?,
-        console_token = tokens.for_console()?,
-        screen = if config.demo { format!("p/{}/rooms/{}", config.project, conclave_demo::ROOM) } else { String::new() },
-        hosts = config.hosts,
-        data = if store::KEEPS_DATA { folder.display().to_string() } else { "memory".to_owned() },
-        project = config.project,
-        path = shell_assignment_extending_path(),
-        ca = certificates.map_or(String::new(), |certificates| {
-            format!("  ca       {} (a browser warns until it trusts this CA)\n", certificates.ca().display())
-        }),
-        tls = certificates.map_or(String::new(), Certificates::tls_variables_as_shell_assignments),
-        meshagent_ca = certificates.map_or(String::new(), Certificates::meshagent_variables_as_shell_assignments),
-        sockets = address.replacen("http", "ws", 1),
-        internal = plan.hosts.join(","),
-        secret = plan.cluster_token,
-        end = match config.data {
-            DevDataLocation::Folder(_) => "the data stays.",
-            DevDataLocation::Ephemeral => "nothing survives that: rooms, documents and queues are gone then.",
-        },
-    ))
-}
-
-/// Returns a shell assignment that appends this binary's folder to `PATH`. Returns an empty string if `PATH` already
-/// contains the folder.
-fn shell_assignment_extending_path() -> String {
-    let own = std::env::current_exe().ok();
-    let Some(folder) = own.as_deref().and_then(Path::parent) else { return String::new() };
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    match std::env::split_paths(&path).any(|known| known == folder) {
-        true => String::new(),
-        false => format!("PATH=\"$PATH:{}\" ", folder.display()),
-    }
 }
 
 /// Binds a port below the range from which the operating system assigns ports automatically. Other programs are thus

@@ -12,8 +12,8 @@ use crate::flags::{ClientFlags, CredentialArgs, OperatorFlags, ProjectFlags};
 use crate::system_clock::SystemClock;
 
 const DEFAULT_PROJECT: &str = "projects/default";
-const NO_CREDENTIAL: &str = "no credential: give --api-key or set CONCLAVE_API_KEY, or give the cluster token as in \
-                             the `export` that `conclave dev` prints";
+const NO_CREDENTIAL: &str =
+    "no credential: give --api-key or set CONCLAVE_API_KEY, give the cluster token, or use a context";
 
 /// A connection to a gateway, and the project that the command manages.
 pub struct ProjectClient {

@@ -1,4 +1,4 @@
-//! Implements `conclave room sync …`.
+//! Implements `conclave room documents …`.
 
 mod grep;
 mod validate;

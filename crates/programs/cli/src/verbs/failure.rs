@@ -126,9 +126,9 @@ fn remedy(reason: ErrorReason) -> Option<&'static str> {
             "receive or purge items, or widen --max-items and --max-bytes with `conclave room queue update`"
         }
         ErrorReason::DeliveryUnknown => "give the delivery ids as `conclave room queue receive` printed them",
-        ErrorReason::DocumentNotFound => "look for the path in `conclave room sync list`",
-        ErrorReason::VersionNotFound => "see what there is with `conclave room sync versions`",
-        ErrorReason::VersionLimit => "delete versions with `conclave room sync delete-version`",
+        ErrorReason::DocumentNotFound => "look for the path in `conclave room documents list`",
+        ErrorReason::VersionNotFound => "see what there is with `conclave room documents versions`",
+        ErrorReason::VersionLimit => "delete versions with `conclave room documents delete-version`",
         ErrorReason::PatchTestFailed => "read the document again and patch what it holds now",
         ErrorReason::NeedSync => "open the document and push what its state vector lacks",
         ErrorReason::EntryNotFound => "look for the key in `conclave room state list`",

@@ -82,12 +82,7 @@ pub fn describe_change(change: &v1::FileChange) -> (&'static str, String, Value)
 }
 
 fn print_url(flags: &ClientFlags, signed: &v1::SignFileUrlResponse) -> Result<()> {
-    let scheme = match flags.network()? {
-        _ if flags.address.contains("://") => "",
-        conclave_network::Network::System => "http://",
-        _ => "https://",
-    };
-    let url = format!("{scheme}{}{}", flags.address.trim_end_matches('/'), signed.path);
+    let url = flags.url() + &signed.path;
     match flags.output {
         Output::Table => print::line(&url),
         Output::Json => print::text(&print::document(&json!({"url": url, "expire_time": time(signed.expire_time)}))?),

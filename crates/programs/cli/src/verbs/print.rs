@@ -72,6 +72,12 @@ pub fn bytes(bytes: &[u8]) -> Result<()> {
     Ok(out.flush()?)
 }
 
+/// Quotes a word for a shell, if it has special characters.
+pub fn quote_for_shell(text: &str) -> String {
+    let needs_no_quotes = text.chars().all(|character| character.is_alphanumeric() || "/._-".contains(character));
+    if needs_no_quotes { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
+}
+
 /// Renders names and values, one pair per line.
 pub fn fields(fields: &[(&str, String)]) -> String {
     let width = fields.iter().map(|(name, _)| name.len()).max().unwrap_or_default();

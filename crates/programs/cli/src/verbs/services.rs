@@ -24,14 +24,14 @@ pub async fn run(flags: &ClientFlags, command: ServicesCommand) -> Result<()> {
     let client = flags.connect().await?;
     let output = flags.output;
     match command {
-        ServicesCommand::Deploy { source, paused, gateway_url } => {
+        ServicesCommand::Deploy { source, paused, if_absent, gateway_url } => {
             let gateway_url = gateway_url.map_or_else(|| own_url(flags), Ok)?;
             let (parent, source) = read_source(source)?;
             let request = v1::CreateServiceRequest {
                 parent,
                 source: Some(source),
                 paused,
-                replace: true,
+                replace: !if_absent,
                 gateway_url,
                 ..Default::default()
             };

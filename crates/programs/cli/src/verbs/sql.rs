@@ -27,6 +27,10 @@ pub async fn run(client: &Client, output: Output, command: SqlCommand) -> Result
             access_output::one(output, &COLUMNS, record(client.call(request).await?.database.unwrap_or_default()))
         }
         SqlCommand::List { room } => list(client, output, rooms::name(&room)).await,
+        SqlCommand::Get(target) => {
+            let database = client.call(v1::GetDatabaseRequest { name: name(&target) }).await?.database;
+            access_output::one(output, &COLUMNS, record(database.unwrap_or_default()))
+        }
         SqlCommand::Run(arguments) => statements::run(client, output, arguments).await,
         SqlCommand::Import { target, table, file, format, replace } => {
             let format = format.map_or_else(|| format_of(&file), Ok)?;

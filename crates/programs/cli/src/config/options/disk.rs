@@ -6,6 +6,7 @@ pub static CLUSTER_DISK_RESERVE_MIB: Spec = Spec {
     section: Section::Cluster,
     name: "disk_reserve_mib",
     flag: "disk-reserve-mib",
+    value_name: "MIB",
     kind: Kind::Integer,
     meaning: "Disk space that a host keeps free by refusing new data; MiB, 0 for none. If unset, up to 1024 by disk size.",
     default: None,

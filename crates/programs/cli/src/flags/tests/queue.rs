@@ -109,7 +109,7 @@ fn invalid_queue_arguments_are_rejected_with_a_message_that_states_the_rule() {
         ("peek my-room jobs --max 100001", "1..=100000"),
         ("get-item my-room jobs", "required"),
         ("get-item my-room jobs 0", "0 is not in"),
-        ("stats my-room jobs --interval 5s", "--watch"),
+        ("stats my-room jobs --interval 5s", "--follow"),
         ("stats my-room jobs --watch --interval 500ms", "must be 1s to 1h"),
         ("create my-room jobs --state open", "active, paused, closed"),
         ("create my-room jobs --lease 0s", "must be 1s to 12h"),

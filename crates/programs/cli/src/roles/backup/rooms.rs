@@ -22,9 +22,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::restore::{fill, token_of, unless_stopped};
 use super::{Connection, lines_of, open, report, stop_on_signal};
-use crate::config::{HostConfig, load_host, read_token_file};
+use crate::config::{HostConfig, load_host, options, read_token_file};
+use crate::flags::HostFlags;
 use crate::flags::backup::{CopyFlags, RestoreRoomArgs};
-use crate::flags::{HostAndGatewayFlags, HostFlags};
 use crate::roles::{host, open_objects};
 
 pub const PAUSED: &str = "Restored schedules, services, webhooks, routes and mailboxes are paused.";
@@ -167,9 +167,10 @@ pub fn print_warnings(warnings: &[String]) {
 }
 
 fn temporary_host(data: &Path, listener: &TcpListener, token: ClusterToken) -> Result<HostConfig> {
-    let listen = Some(listener.local_addr()?.to_string());
-    let common = HostAndGatewayFlags { listen, cluster_token: Some("is replaced below".into()), ..Default::default() };
-    let flags = HostFlags { common, data: Some(data.display().to_string()), ..Default::default() };
+    let flags = HostFlags::default()
+        .with(&options::HOST_LISTEN, listener.local_addr()?)
+        .with(&options::CLUSTER_TOKEN, "is replaced below")
+        .with(&options::HOST_DATA, data.display());
     let mut config = load_host(&flags, &[])?;
     config.cluster.token = token;
     config.cluster.disk_reserve_bytes = Some(0);

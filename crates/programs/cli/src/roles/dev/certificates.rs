@@ -12,6 +12,7 @@ use anyhow::{Context, Result};
 use conclave_tls::{Authority, NodeTlsFiles, NodeTlsMode, PlainTextPolicy};
 
 use crate::config::{GatewayTlsConfig, NodeTlsConfig};
+use crate::verbs::print;
 
 /// Names for which the certificates are valid.
 const NAMES: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
@@ -51,6 +52,12 @@ impl Certificates {
         NodeTlsConfig { files: NodeTlsFiles { cert, key, ca }, mode: NodeTlsMode::Require }
     }
 
+    /// Returns the settings of a context that client and operator commands need.
+    pub fn context_settings(&self) -> [(&'static str, PathBuf); 4] {
+        let settings = [("tls_ca", CA), ("node_tls_cert", NODE_CERT), ("node_tls_key", NODE_KEY), ("node_tls_ca", CA)];
+        settings.map(|(key, name)| (key, self.folder.join(name)))
+    }
+
     /// Returns the TLS environment variables that client and operator commands need, as a shell prefix: `NAME=value`
     /// pairs, each followed by a space.
     pub fn tls_variables_as_shell_assignments(&self) -> String {
@@ -88,9 +95,7 @@ fn create(folder: &Path) -> Result<()> {
 }
 
 fn quote_for_shell(path: &Path) -> String {
-    let text = path.display().to_string();
-    let needs_no_quotes = text.chars().all(|character| character.is_alphanumeric() || "/._-".contains(character));
-    if needs_no_quotes { text } else { format!("'{}'", text.replace('\'', r"'\''")) }
+    print::quote_for_shell(&path.display().to_string())
 }
 
 #[cfg(test)]

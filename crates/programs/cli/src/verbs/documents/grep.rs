@@ -1,4 +1,4 @@
-//! Implements `conclave room sync grep`.
+//! Implements `conclave room documents grep`.
 
 use anyhow::{Context, Result, ensure};
 use conclave_client::Client;

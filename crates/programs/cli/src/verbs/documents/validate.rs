@@ -1,4 +1,4 @@
-//! Implements `conclave room sync validate`.
+//! Implements `conclave room documents validate`.
 
 use std::path::Path;
 
@@ -54,7 +54,7 @@ fn parse_schema(bytes: &[u8]) -> Result<Schema> {
     Ok(Schema::from_json(decode::json(text.as_bytes())?)?)
 }
 
-/// Returns the document's XML tree. If it has only other root types, returns those, as `show` prints them.
+/// Returns the document's XML tree. If it has only other root types, returns those, as `get` prints them.
 fn content(snapshot: &Snapshot, schema: &Schema, root: Option<&str>) -> Result<Value> {
     let roots = snapshot.roots_json()?;
     let name = root.unwrap_or(ROOT);

@@ -33,7 +33,7 @@ use super::remote::Remote;
 use crate::flags::{Output, SyncFilesArgs};
 use crate::roles::shutdown_signal;
 
-/// Limit for the pause of `--watch`, which doubles after each failed pass.
+/// Limit for the pause of `--follow`, which doubles after each failed pass.
 const MAX_BACKOFF: Duration = Duration::from_secs(10);
 
 struct Syncer {

@@ -1,8 +1,8 @@
 //! Implements `queue tail --ack`: receives items as they arrive, prints them and acknowledges them.
 //!
-//! Without `--max`, the command reads items from a ConsumeItems stream. With `--max`, the command makes ReceiveItems
-//! calls instead. A stream would prefetch more than `--max` items, and each extra item would use up a delivery attempt
-//! without being printed.
+//! Without `--limit`, the command reads items from a ConsumeItems stream. With `--limit`, the command makes
+//! ReceiveItems calls instead. A stream would prefetch more than `--limit` items, and each extra item would use up a
+//! delivery attempt without being printed.
 
 use std::pin::pin;
 

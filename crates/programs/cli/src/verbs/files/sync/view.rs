@@ -1,4 +1,4 @@
-//! Holds all that a pass compares. Between the passes of `--watch`, only what has changed is read again.
+//! Holds all that a pass compares. Between the passes of `--follow`, only what has changed is read again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
