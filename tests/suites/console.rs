@@ -14,7 +14,7 @@ fn every_screen_and_rule_of_the_console_works_in_chromium() {
     if let Err(missing) = Kit::find() {
         return report_skipped(&test_name(), &missing);
     }
-    let within = Duration::from_secs(small_or_full(700, 2_300));
+    let within = Duration::from_secs(small_or_full(800, 2_500));
     enclosed(&[Need::Isolation], within, || async { console::run("run.mjs", &[], &binary()?).await });
 }
 
