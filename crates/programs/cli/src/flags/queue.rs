@@ -213,7 +213,8 @@ pub struct TailArgs {
     /// Lease duration of the items that --ack receives, 1s to 12h [default: the queue's]
     #[arg(long, value_parser = duration::within(LEASE_RANGE_MS), requires = "ack")]
     pub lease: Option<Duration>,
-    /// Consumer name under which --ack receives items [default: one of its own; with --limit the token's name]
+    /// Consumer name under which --ack receives items; --max is another name of --limit
+    /// [default: one of its own; with --max the token's name]
     #[arg(long, requires = "ack")]
     pub consumer: Option<ParticipantName>,
 }
