@@ -99,7 +99,7 @@ export function OtherProject({ name }: { name: string }) {
         return () => clearTimeout(timer);
     }, [name]);
     if (account && !error) return <Loading />;
-    const command = cli("keys", "create", "--project", name, "--operator", "--expires", `${VISIT_HOURS}h`);
+    const command = cli("keys", "create", "--project", name, "--operator", "--ttl", `${VISIT_HOURS}h`);
     const actions = (
         <>
             <Button onClick={() => setSigningIn(true)}>Sign in</Button>

@@ -123,7 +123,7 @@ function CreateKey({ onKey }: { onKey: OnKey }) {
             command={projectCli(
                 "keys create",
                 `--display-name=${displayName}`,
-                hours !== "" && `--expires=${hours}h`,
+                hours !== "" && `--ttl=${hours}h`,
                 operator && "--operator",
                 isMeshAgent && "--format=meshagent",
             )}

@@ -105,7 +105,7 @@ export function useGrant(lifetimes: typeof LIFETIMES, firstHours: string) {
         return [
             `--name=${participant}`,
             `--role=${role}`,
-            hours !== "" && `--expires=${hours}h`,
+            hours !== "" && `--ttl=${hours}h`,
             ...scopes.map((scope) => `--scope=${scope}`),
         ];
     };

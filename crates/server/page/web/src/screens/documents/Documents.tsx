@@ -104,7 +104,7 @@ function DocumentList({ selected }: { selected: string }) {
                 variant={isAside ? undefined : "primary"}
                 scope="sync"
                 onOpen={() => setPath("")}
-                command={cli("room", "sync", "create", operands(room, path))}
+                command={cli("room", "documents", "create", operands(room, path))}
                 run={create}
             >
                 <TextField required label="Path" placeholder="notes" value={path} onChange={setPath} />
@@ -118,7 +118,7 @@ function DocumentList({ selected }: { selected: string }) {
             <Empty
                 icon={FileText}
                 title="No documents yet"
-                code={cli("room", "sync", "insert", room, "notes", "Hello")}
+                code={cli("room", "documents", "insert", room, "notes", "Hello")}
             >
                 People and programs edit a document at the same time.
             </Empty>

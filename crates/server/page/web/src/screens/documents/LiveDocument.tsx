@@ -199,7 +199,7 @@ function DocumentMenu({ path }: { path: string }) {
                 label="Rename…"
                 icon={Pencil}
                 scope={`sync=${path}`}
-                command={cli("room", "sync", "rename", operands(room, path, newPath))}
+                command={cli("room", "documents", "rename", operands(room, path, newPath))}
                 run={() => raw.renameDocument({ name, newName: `${parent}/documents/${newPath}` })}
             >
                 <TextField required label="New path" value={newPath} onChange={setNewPath} />
@@ -209,7 +209,7 @@ function DocumentMenu({ path }: { path: string }) {
                 icon={Trash2}
                 scope={`sync=${path}`}
                 loses={`${path} is lost, with all its versions.`}
-                command={cli("room", "sync", "delete", operands(room, path))}
+                command={cli("room", "documents", "delete", operands(room, path))}
                 run={() => raw.deleteDocument({ name }).then(() => setParams({ path: "", create: "" }))}
             />
         </Menu>

@@ -47,7 +47,7 @@ export function Versions({ path }: { path: string }) {
             icon={Plus}
             scope={`sync=${path}`}
             onOpen={() => setLabel("")}
-            command={cli("room", "sync", "save", operands(room, path, label))}
+            command={cli("room", "documents", "save", operands(room, path, label))}
             run={() => raw.createDocumentVersion({ name, label })}
         >
             <TextField label="Label" value={label} onChange={setLabel} />
@@ -80,7 +80,7 @@ function Comparison({ path, version, onClose }: { path: string; version: bigint;
     const present = useSnapshot(name);
     const shared = (verb: string) => ({
         scope: `sync=${path}`,
-        command: cli("room", "sync", verb, operands(room, path, version)),
+        command: cli("room", "documents", verb, operands(room, path, version)),
     });
     const footer = (
         <>
