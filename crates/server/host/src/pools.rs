@@ -4,6 +4,7 @@
 
 pub mod draw;
 pub mod feed;
+mod pace;
 pub mod pool;
 pub mod seat;
 mod suspects;

@@ -79,6 +79,37 @@ async fn item_is_among_the_next_two_beside_100_000_of_another_room() -> Result<(
 }
 
 #[tokio::test]
+async fn rooms_get_longer_turns_only_after_short_jobs() -> Result<()> {
+    let cluster = TestCluster::start().await?;
+    let owner = cluster.add_room("first").await?;
+    let longer = ["a 1.1", "a 2.1", "a 3.1"];
+    for (job_time, expected) in [(Duration::ZERO, longer), (MINUTE, ["a 1.1", "b 1.1", "c 1.1"])] {
+        for room in ["a", "b", "c"] {
+            cluster.add_room(room).await?;
+        }
+        send(&owner, "first", 3).await?;
+        let mut worker = Worker::start(&owner, "w", "", 3).await?;
+        let mut deliveries = Vec::new();
+        while deliveries.len() < 3 {
+            let response = worker.0.message().await?.unwrap();
+            deliveries.extend(response.deliveries.into_iter().map(|one| one.delivery.unwrap().id.unwrap()));
+        }
+        for room in ["a", "b", "c"] {
+            send(&owner, room, 9).await?;
+        }
+        crate::advance(job_time).await;
+        let parent = "rooms/first/queues/q".into();
+        owner.call(AckDeliveriesRequest { parent, deliveries, ..Default::default() }).await?;
+        assert_eq!(worker.got().await?, expected);
+        drop(worker);
+        for room in ["a", "b", "c"] {
+            cluster.must(&format!("DELETE rooms/{room}"), Value::Null).await?;
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn pool_has_only_the_rooms_of_its_project_pattern_and_token() -> Result<()> {
     let cluster = TestCluster::start().await?;
     let other = cluster.add_project("other").await?;

@@ -9,6 +9,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::feed::Room;
+use super::pace::Pace;
 use super::pool::{Member, Pool, PoolState};
 
 /// Time for which an offer keeps an item from being offered to further workers. A full worker leaves it unanswered.
@@ -26,6 +27,7 @@ pub(super) struct SeatState {
     reservations: usize,
     /// Number of reservations that the consumer's earlier seats had when this one was taken, and still have.
     awaited: usize,
+    pace: Pace,
 }
 
 #[derive(Default)]
@@ -39,6 +41,8 @@ pub(super) struct Held {
     deadlines: Option<(Instant, Instant)>,
     /// The queue's number of failed deliveries at the last count.
     failed: u64,
+    /// The first delivery since the worker last held nothing in this room.
+    delivered: Option<Instant>,
 }
 
 pub struct Seat {
@@ -114,6 +118,7 @@ impl Seat {
     pub fn note_lease(&self, room: RoomUid, remaining: Duration) {
         let mut state = self.pool.state.lock();
         if let Some(held) = state.seats.entry(self.number).or_default().held.get_mut(&room) {
+            held.delivered.get_or_insert_with(Instant::now);
             let deadline = Instant::now() + remaining * 3 / 4;
             held.deadlines = Some((held.deadlines.map_or(deadline, |(first, _)| first), deadline));
         }
@@ -123,7 +128,7 @@ impl Seat {
     #[must_use]
     pub fn set_count(&self, room: RoomUid, count: u64) -> bool {
         let PoolState { members, seats, .. } = &mut *self.pool.state.lock();
-        let rooms = &mut seats.entry(self.number).or_default().held;
+        let SeatState { held: rooms, pace, .. } = seats.entry(self.number).or_default();
         let Some(held) = rooms.get_mut(&room) else { return false };
         let failed = members.get(&room).map_or(0, |member| member.view.totals.failed);
         let has_failure = std::mem::replace(&mut held.failed, failed) < failed;
@@ -133,6 +138,7 @@ impl Seat {
             held.deadlines = held.deadlines.map(|(_, latest)| (latest, latest));
         }
         if count == 0 && !held.must_resend {
+            held.delivered.into_iter().for_each(|delivered| pace.note_settled(delivered));
             rooms.remove(&room);
         }
         has_fewer && has_failure && is_overdue
@@ -168,10 +174,11 @@ impl Seat {
         let PoolState { members, turns, seats, .. } = &mut *self.pool.state.lock();
         let (seat, mut reservations) = (seats.entry(self.number).or_default(), Vec::new());
         seat.offered = None;
+        let turn = seat.pace.items_per_turn(seat.held.values().filter_map(|held| held.delivered));
         for rooms_left in (1..=turns.len() as u64).rev() {
             let Some((uid, number)) = turns.pop_front_if(|_| grant > 0) else { break };
             let Some(member) = members.get_mut(&uid).filter(|member| member.number == number) else { continue };
-            let count = seat.may_take(member).min(grant.div_ceil(rooms_left));
+            let count = seat.may_take(member).min(grant.div_ceil(rooms_left).max(turn)).min(grant);
             grant -= count;
             member.reserved += count;
             member.has_turn = member.unreserved() > 0;
