@@ -79,34 +79,36 @@ async fn item_is_among_the_next_two_beside_100_000_of_another_room() -> Result<(
 }
 
 #[tokio::test]
-async fn rooms_get_longer_turns_only_after_short_jobs() -> Result<()> {
+async fn room_gets_a_longer_turn_after_short_jobs() -> Result<()> {
+    assert_eq!(deliveries_after_jobs_of(Duration::ZERO).await?, ["a 1.1", "a 2.1", "a 3.1"]);
+    Ok(())
+}
+
+#[tokio::test]
+async fn rooms_get_one_item_each_after_long_jobs() -> Result<()> {
+    assert_eq!(deliveries_after_jobs_of(MINUTE).await?, ["a 1.1", "b 1.1", "c 1.1"]);
+    Ok(())
+}
+
+/// Returns what a worker gets from three rooms with a backlog, once it has settled its window of three.
+async fn deliveries_after_jobs_of(job_time: Duration) -> Result<Vec<String>> {
     let cluster = TestCluster::start().await?;
     let owner = cluster.add_room("first").await?;
-    let longer = ["a 1.1", "a 2.1", "a 3.1"];
-    for (job_time, expected) in [(Duration::ZERO, longer), (MINUTE, ["a 1.1", "b 1.1", "c 1.1"])] {
-        for room in ["a", "b", "c"] {
-            cluster.add_room(room).await?;
-        }
-        send(&owner, "first", 3).await?;
-        let mut worker = Worker::start(&owner, "w", "", 3).await?;
-        let mut deliveries = Vec::new();
-        while deliveries.len() < 3 {
-            let response = worker.0.message().await?.unwrap();
-            deliveries.extend(response.deliveries.into_iter().map(|one| one.delivery.unwrap().id.unwrap()));
-        }
-        for room in ["a", "b", "c"] {
-            send(&owner, room, 9).await?;
-        }
-        crate::advance(job_time).await;
-        let parent = "rooms/first/queues/q".into();
-        owner.call(AckDeliveriesRequest { parent, deliveries, ..Default::default() }).await?;
-        assert_eq!(worker.got().await?, expected);
-        drop(worker);
-        for room in ["a", "b", "c"] {
-            cluster.must(&format!("DELETE rooms/{room}"), Value::Null).await?;
-        }
+    // Only a room that keeps an item shows the pace of its jobs.
+    cluster.must("POST rooms/first/queues/q/items", json!({"items": [{}, {}, {}, {"delay": "3600s"}]})).await?;
+    let mut worker = Worker::start(&owner, "w", "", 3).await?;
+    let mut deliveries = Vec::new();
+    while deliveries.len() < 3 {
+        let response = worker.0.message().await?.unwrap();
+        deliveries.extend(response.deliveries.into_iter().map(|one| one.delivery.unwrap().id.unwrap()));
     }
-    Ok(())
+    for room in ["a", "b", "c"] {
+        send(&cluster.add_room(room).await?, room, 9).await?;
+    }
+    crate::advance(job_time).await;
+    let parent = "rooms/first/queues/q".into();
+    owner.call(AckDeliveriesRequest { parent, deliveries, ..Default::default() }).await?;
+    worker.got().await
 }
 
 #[tokio::test]
