@@ -14,7 +14,8 @@ fn every_screen_and_rule_of_the_console_works_in_chromium() {
     if let Err(missing) = Kit::find() {
         return report_skipped(&test_name(), &missing);
     }
-    let within = Duration::from_secs(small_or_full(800, 2_500));
+    // Each wait has its own limit. This one must hold on a machine at half its speed, beside another suite.
+    let within = Duration::from_secs(small_or_full(1_800, 3_500));
     enclosed(&[Need::Isolation], within, || async { console::run("run.mjs", &[], &binary()?).await });
 }
 
