@@ -16,6 +16,7 @@ pub mod open_files;
 pub mod roles;
 pub mod verbs;
 
+mod listen;
 mod log_thread;
 mod origin;
 mod system_clock;

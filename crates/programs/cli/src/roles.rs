@@ -69,7 +69,7 @@ pub(crate) fn shutdown_signal() -> impl Future<Output = Result<()>> {
 }
 
 async fn bind(address: &Address) -> Result<TcpListener> {
-    TcpListener::bind(address.to_string())
+    crate::listen::on(address)
         .await
         .with_context(|| format!("cannot listen on {address}: is another process there? Choose another --listen"))
 }

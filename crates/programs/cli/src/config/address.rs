@@ -36,7 +36,7 @@ impl Address {
         self.ip().is_some_and(|ip| ip.is_unspecified())
     }
 
-    fn ip(&self) -> Option<IpAddr> {
+    pub(crate) fn ip(&self) -> Option<IpAddr> {
         self.host.parse().ok()
     }
 }

@@ -7,7 +7,6 @@ use conclave_cluster::ClusterToken;
 use conclave_network::Network;
 use conclave_proto::v1::GetRoomRequest;
 use conclave_tls::TLS_REQUIRED;
-use tokio::net::TcpListener;
 use tokio::time::timeout;
 
 use super::finding::Finding;
@@ -28,7 +27,7 @@ pub enum Port {
 /// Tries to bind the address, and reports whether the address is available. If the address is in use, awaits `is_ours`
 /// to learn whether the listener is a Conclave node.
 pub async fn read(listen: &Address, is_ours: impl Future<Output = bool>) -> Port {
-    match TcpListener::bind(listen.to_string()).await {
+    match crate::listen::on(listen).await {
         Ok(_) => return Port::Free,
         Err(error) if error.kind() != io::ErrorKind::AddrInUse => return Port::Refused(error.to_string()),
         Err(_) => {}
@@ -87,7 +86,7 @@ mod tests {
 
     #[tokio::test]
     async fn check_finds_whether_a_port_is_free_is_ours_belongs_to_another_program_or_cannot_be_bound() {
-        let taken = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let taken = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let listen = Address::loopback(taken.local_addr().expect("an address").port());
         assert_eq!(read(&listen, async { true }).await, Port::Ours);
         assert_eq!(read(&listen, async { false }).await, Port::Foreign);

@@ -23,7 +23,7 @@ const LIVE: &str = "live";
 /// Binds the probe port, if one is configured.
 pub(super) async fn bind(address: Option<&Address>) -> Result<Option<TcpListener>> {
     let Some(address) = address else { return Ok(None) };
-    let listener = TcpListener::bind(address.to_string()).await.with_context(|| {
+    let listener = crate::listen::on(address).await.with_context(|| {
         format!("cannot listen on {address}: is another process there? Choose another --probe-listen")
     })?;
     let address = listener.local_addr()?;

@@ -26,7 +26,7 @@ impl Port {
         // Other mail servers have no client certificate of the operator's CA.
         let tls = files.map(|(cert, key)| ServerTls::from_files(&cert, &key, None)).transpose();
         let tls = tls.context("gateway.smtp_tls_cert and gateway.smtp_tls_key")?;
-        let listener = TcpListener::bind(address.to_string()).await;
+        let listener = crate::listen::on(address).await;
         let listener = listener.with_context(|| format!("cannot listen on {address}. Choose another --smtp-listen"))?;
         Ok(Some(Port { listener, tls, options: config.options.clone() }))
     }
