@@ -6,6 +6,7 @@ mod error;
 mod objects;
 mod settings;
 mod transport;
+mod trust;
 
 pub use error::ObjectError;
 pub use objects::Objects;

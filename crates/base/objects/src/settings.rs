@@ -7,6 +7,7 @@ use object_store::RetryConfig;
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key, Checksum};
 
 use crate::transport::Transport;
+use crate::trust::Trust;
 
 /// Number of times that a failed request is repeated. Callers retry for longer.
 const RETRIES: usize = 2;
@@ -71,7 +72,7 @@ pub fn clients(url: &StoreUrl, environment: &[(String, String)]) -> Result<[Amaz
     let usual = builder
         .with_bucket_name(&url.bucket)
         .with_retry(RetryConfig { max_retries: RETRIES, ..RetryConfig::default() })
-        .with_http_connector(Transport::new()?);
+        .with_http_connector(Transport::new(Trust::new(environment))?);
     let other = usual.clone().with_checksum_algorithm(Checksum::SHA256).with_disable_bulk_delete(true);
     let build = |builder: AmazonS3Builder| builder.build().map_err(|error| OpenError::Refused(error.to_string()));
     Ok([build(usual)?, build(other)?])

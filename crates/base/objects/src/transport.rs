@@ -14,32 +14,33 @@ use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse, HttpResponseBody,
     HttpService,
 };
-use rustls::{ClientConfig, RootCertStore};
+use rustls::ClientConfig;
 
 use crate::OpenError;
+use crate::trust::Trust;
 
 type Pool<C> = Client<HttpsConnector<C>, HttpRequestBody>;
 
-/// A pool of connections. It trusts the system's root certificates, and honours `HTTPS_PROXY` and `NO_PROXY`.
+/// A pool of connections. It honours `HTTPS_PROXY` and `NO_PROXY`.
 #[derive(Clone)]
 pub struct Transport {
     tls: ClientConfig,
+    trust: Trust,
     proxies: Arc<ProxySettings>,
     direct: Pool<Tcp>,
     proxied: std::sync::OnceLock<Pool<Tunnel<Tcp>>>,
 }
 
 impl Transport {
-    pub fn new() -> Result<Transport, OpenError> {
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+    pub fn new(trust: Trust) -> Result<Transport, OpenError> {
         let tls = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
             .with_safe_default_protocol_versions()
             .map_err(|error| OpenError::Refused(error.to_string()))?
-            .with_root_certificates(roots)
+            .with_root_certificates(trust.roots.clone())
             .with_no_client_auth();
         let direct = pool().build(https(&tls, tcp()));
-        Ok(Transport { tls, proxies: Arc::new(ProxySettings::from_environment()), direct, proxied: Default::default() })
+        let proxies = Arc::new(ProxySettings::from_environment());
+        Ok(Transport { tls, trust, proxies, direct, proxied: Default::default() })
     }
 }
 
@@ -54,7 +55,10 @@ impl HttpService for Transport {
             Err(rule) => return Err(HttpError::new_boxed(HttpErrorKind::InvalidRequest, rule.into())),
         };
         // Every request of this crate is safe to repeat, which the kind `Request` allows.
-        let response = response.await.map_err(|error| HttpError::new(HttpErrorKind::Request, error))?;
+        let response = response.await.map_err(|error| match self.trust.explain(&error) {
+            Some(explanation) => HttpError::new_boxed(HttpErrorKind::Request, explanation.into()),
+            None => HttpError::new(HttpErrorKind::Request, error),
+        })?;
         let interrupted = |error| HttpError::new(HttpErrorKind::Interrupted, error);
         Ok(response.map(|body| HttpResponseBody::new(body.map_err(interrupted))))
     }
