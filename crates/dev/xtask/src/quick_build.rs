@@ -23,7 +23,7 @@ pub const ALL_TESTS: [&str; 1] = ["--tests"];
 pub const CLI: &str = "conclave-cli";
 /// Compiler flags that make the simulation deterministic: Tokio accepts a seed, and randomness comes from a function
 /// that the simulation can replace.
-const SIMULATION_FLAGS: [&str; 2] = ["--cfg=tokio_unstable", "--cfg=getrandom_backend=\"linux_getrandom\""];
+pub const SIMULATION_FLAGS: [&str; 2] = ["--cfg=tokio_unstable", "--cfg=getrandom_backend=\"linux_getrandom\""];
 
 /// Wrapper around the compiler that builds test executables without optimisation. A cargo profile cannot do this,
 /// because it gives a crate's library and its tests the same settings. Without optimisation, the compiler would turn

@@ -41,5 +41,9 @@ pub fn write(path: &Path, options: &Options, summary: &Summary) -> Result<()> {
         summary.faults.values().sum::<u64>(),
         speeds.collect::<Vec<_>>().join(", "),
     )?;
+    if !summary.scenario_events.is_empty() {
+        writeln!(file, "\n| event | times |\n|---|---|")?;
+        summary.scenario_events.iter().try_for_each(|(event, count)| writeln!(file, "| {event} | {count} |"))?;
+    }
     Ok(())
 }
