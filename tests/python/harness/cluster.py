@@ -25,6 +25,13 @@ class Cluster:
 
     def start(self, hosts: int = 1, gateways: int = 1, shards: int = 1, **settings: str) -> None:
         """Returns once each gateway serves. `settings` are variables for all nodes and commands."""
+        self.start_hosts(hosts, shards, **settings)
+        for _ in range(gateways):
+            self.add_gateway()
+        self.address = f"http://{self.gateways[0].address}"
+        self.sh.variables |= {"CONCLAVE_ADDRESS": self.address, "CONCLAVE_TOKEN": self.token}
+
+    def start_hosts(self, hosts: int, shards: int, **settings: str) -> None:
         addresses = [free_address() for _ in range(hosts)]
         founders = ",".join(addresses)
         variables = self.sh.variables
@@ -34,13 +41,9 @@ class Cluster:
             flags = f"--listen {address} --data data-{number} --shards {shards} --initial-hosts {founders}"
             self.hosts.append(self.spawn("host", f"conclave host {flags}", address))
         self.token = until("a token", lambda: self.sh.attempt("conclave token create --name owner").stdout.strip())
-        for _ in range(gateways):
-            self.add_gateway()
-        self.address = f"http://{self.gateways[0].address}"
-        variables |= {"CONCLAVE_ADDRESS": self.address, "CONCLAVE_TOKEN": self.token}
 
-    def add_gateway(self, flags: str = "") -> Node:
-        address = free_address()
+    def add_gateway(self, flags: str = "", address: str = "") -> Node:
+        address = address or free_address()
         gateway = self.spawn("gateway", f"conclave gateway --listen {address} {flags}", address)
         self.gateways.append(gateway)
         # A new cluster refuses this method until it has raised its feature level.

@@ -22,6 +22,10 @@ class Socket:
         while self._input.readline().strip():
             pass
 
+    def close(self) -> None:
+        self._input.close()
+        self._socket.close()
+
     def send(self, data: bytes) -> None:
         size = bytes([MASKED | len(data)]) if len(data) < 126 else struct.pack(">BH", MASKED | 126, len(data))
         self._socket.sendall(bytes([BINARY]) + size + bytes(4) + data)
