@@ -24,6 +24,10 @@ commonAnnotations: {}
 nameOverride: ""
 fullnameOverride: ""
 
+# Address on which the pods listen: "[::]" for IPv4 and IPv6, or 0.0.0.0. The default is "[::]", except for image tags
+# before 0.4.0, which cannot use it on a kernel without IPv6.
+listenAddress: ""
+
 # Shared secret with which the nodes authenticate each other, 16 to 1024 bytes.
 clusterToken:
   # Name of an existing Secret. Use this if a tool other than helm applies the manifests.
@@ -106,9 +110,16 @@ config:
 objectStore:
   # s3://BUCKET or s3://BUCKET/PREFIX.
   url: ""
-  # Secret whose keys become variables of gateways and workers, such as AWS_ENDPOINT, AWS_REGION, AWS_ACCESS_KEY_ID and
-  # AWS_SECRET_ACCESS_KEY.
+  # Secret whose keys become variables, such as AWS_ENDPOINT, AWS_REGION, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+  # Like the next three values, it applies to gateways, workers, table servers, backups and the restore.
   secretName: ""
+  # Region of the bucket. It wins over the Secret's, and both win over the region that EKS gives to pods.
+  region: ""
+  # CAs that are trusted for the store besides the public ones, such as {configMap: store-ca} or
+  # {secret: store-ca, key: bundle.pem}. The default key is ca.crt. Pods read the bundle when they start.
+  caBundle: {}
+  # Further variables, such as [{name: HTTPS_PROXY, value: "http://proxy:3128"}].
+  extraEnv: []
 
 # Backups of the whole cluster. They need either `url` or `claimName`.
 backup:
@@ -116,8 +127,14 @@ backup:
   schedule: ""
   # s3://BUCKET or s3://BUCKET/PREFIX.
   url: ""
-  # Secret with the AWS_* variables for `url`, if they differ from those of `objectStore`.
+  # Secret with the AWS_* variables for `url`, if they differ from those of `objectStore`. With it, only `caBundle` is
+  # taken over from there.
   secretName: ""
+  # As in `objectStore`, whose values they override for `url`. Gateways get these four values too if
+  # config.gateway.backup_repository equals `url`.
+  region: ""
+  caBundle: {}
+  extraEnv: []
   # An existing PersistentVolumeClaim. During a restore, all hosts mount it.
   claimName: ""
   # Secret whose entry `key` encrypts the backups.
@@ -164,15 +181,18 @@ mail:
   tlsSecret: ""
   service:
     type: ClusterIP
+    # As in gateways.service.
+    ipFamilyPolicy: ""
+    ipFamilies: []
     annotations: {}
 
 # Hosts store the rooms. They run as a StatefulSet with one volume per host.
 hosts:
-  # Number of hosts, 1 to 64. Three hosts tolerate one host failure and two tolerate none; a single host is for trying
+  # Number of hosts, 1 to 100. Three hosts tolerate one host failure and two tolerate none; a single host is for trying
   # Conclave out. Added hosts receive their share of the shards. Before the number falls, a hook drains the hosts that go.
   count: 3
-  # Number of hosts at the first installation, which never changes. With 0, the chart looks the number up in Kubernetes.
-  # Tools that only render the manifests, such as Argo CD, cannot look it up: set it before you change `count`.
+  # Number of hosts at the first installation, at most 64, which never changes. With 0, the chart looks it up in
+  # Kubernetes. Tools that only render the manifests, such as Argo CD, cannot: set it before you change `count`.
   founders: 0
   scaling:
     # Maximum time for which a hook waits for hosts to be drained. Helm's own --timeout applies too.
@@ -253,6 +273,10 @@ gateways:
     targetCpu: 70
   service:
     type: ClusterIP
+    # By default, the Service has the cluster's first IP family. PreferDualStack adds the other one, also later.
+    ipFamilyPolicy: ""
+    # The families in order, such as [IPv6, IPv4]. The first cannot change once the Service exists.
+    ipFamilies: []
     # Both ports lead to the same listener. `grpc` makes proxies use HTTP/2 to the gateway; `http` is for browsers and
     # editors.
     grpcPort: 7080
@@ -349,6 +373,10 @@ containers:
         - ipBlock:
             cidr: 0.0.0.0/0
             except: [10.0.0.0/8, 100.64.0.0/10, 169.254.0.0/16, 172.16.0.0/12, 192.168.0.0/16]
+  # IPv6 ranges of your pods, Services, nodes and private networks, such as ["2001:db8:12::/48"]. With at least one, these
+  # pods reach the rest of the IPv6 internet, and public IPv4 addresses through NAT64. There is no default, because
+  # private networks often have global IPv6 addresses.
+  privateIpv6Ranges: []
 
 # An Ingress in front of the gateways. With tls.clients, its controller needs annotations to connect to them with TLS.
 ingress:

@@ -226,7 +226,7 @@ spec:
             - name: CONCLAVE_GATEWAY_HOSTS
               value: "conclave-host-0.conclave-hosts:7100,conclave-host-1.conclave-hosts:7100,conclave-host-2.conclave-hosts:7100"
             - name: CONCLAVE_GATEWAY_LISTEN
-              value: 0.0.0.0:7080
+              value: "[::]:7080"
             - name: CONCLAVE_GATEWAY_INSECURE
               value: "true"
           ports:
@@ -347,7 +347,7 @@ spec:
             - name: CONCLAVE_WORKER_HOSTS
               value: "conclave-host-0.conclave-hosts:7100,conclave-host-1.conclave-hosts:7100,conclave-host-2.conclave-hosts:7100"
             - name: CONCLAVE_WORKER_PROBE_LISTEN
-              value: 0.0.0.0:7082
+              value: "[::]:7082"
             - name: CONCLAVE_TABLES_CACHE
               value: /var/cache/conclave
           ports:
@@ -456,7 +456,7 @@ spec:
             - name: CONCLAVE_WORKER_HOSTS
               value: "conclave-host-0.conclave-hosts:7100,conclave-host-1.conclave-hosts:7100,conclave-host-2.conclave-hosts:7100"
             - name: CONCLAVE_WORKER_PROBE_LISTEN
-              value: 0.0.0.0:7082
+              value: "[::]:7082"
           ports:
             - name: worker-probes
               containerPort: 7082
@@ -583,7 +583,7 @@ spec:
             - name: CONCLAVE_HOST_ADVERTISE
               value: $(POD_NAME).conclave-hosts:7100
             - name: CONCLAVE_HOST_LISTEN
-              value: 0.0.0.0:7100
+              value: "[::]:7100"
             - name: CONCLAVE_HOST_INSECURE
               value: "true"
             - name: CONCLAVE_HOST_DATA

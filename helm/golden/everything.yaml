@@ -243,6 +243,10 @@ metadata:
     example.org/owner: platform
 spec:
   type: LoadBalancer
+  ipFamilies:
+  - IPv6
+  - IPv4
+  ipFamilyPolicy: RequireDualStack
   loadBalancerClass: example.org/internal
   loadBalancerSourceRanges:
     - 10.0.0.0/8
@@ -308,6 +312,7 @@ metadata:
     example.org/owner: platform
 spec:
   type: LoadBalancer
+  ipFamilyPolicy: PreferDualStack
   externalTrafficPolicy: Local
   selector:
     app.kubernetes.io/name: rooms
@@ -408,7 +413,7 @@ spec:
               valueFrom:
                 configMapKeyRef: {name: conclave-rooms-hosts, key: contacts}
             - name: CONCLAVE_GATEWAY_LISTEN
-              value: 0.0.0.0:7080
+              value: "[::]:7080"
             - name: CONCLAVE_GATEWAY_INSECURE
               value: "true"
             - name: CONCLAVE_GATEWAY_ROUTE_DOMAINS
@@ -416,7 +421,7 @@ spec:
             - name: CONCLAVE_GATEWAY_MAIL_DOMAINS
               value: "mail.example.org,studio.example.org=studio"
             - name: CONCLAVE_GATEWAY_SMTP_LISTEN
-              value: 0.0.0.0:2525
+              value: "[::]:2525"
             - name: CONCLAVE_GATEWAY_SMTP_TLS_CERT
               value: /etc/conclave-tls/smtp/tls.crt
             - name: CONCLAVE_GATEWAY_SMTP_TLS_KEY
@@ -463,11 +468,26 @@ spec:
               value: "true"
             - name: CONCLAVE_GATEWAY_TOKEN_AUDIENCE
               value: "studio"
+            - name: AWS_REGION
+              value: eu-west-1
+            - name: AWS_CA_BUNDLE
+              value: /etc/conclave-tls/files-store/ca.crt
+            - name: AWS_VIRTUAL_HOSTED_STYLE_REQUEST
+              value: "false"
+            - name: BACKUP_AWS_REGION
+              value: eu-north-1
+            - name: BACKUP_AWS_CA_BUNDLE
+              value: /etc/conclave-tls/backups-store/ca.crt
+            - name: NO_PROXY
+              value: .example.org
             - name: RUST_BACKTRACE
               value: "1"
           envFrom:
             - secretRef:
                 name: object-store
+            - prefix: BACKUP_
+              secretRef:
+                name: backup-store
             - configMapRef:
                 name: collector
           ports:
@@ -515,6 +535,12 @@ spec:
             - name: tls-smtp
               mountPath: /etc/conclave-tls/smtp
               readOnly: true
+            - mountPath: /etc/conclave-tls/files-store
+              name: tls-files-store
+              readOnly: true
+            - mountPath: /etc/conclave-tls/backups-store
+              name: tls-backups-store
+              readOnly: true
             - mountPath: /scripts
               name: scripts
               readOnly: true
@@ -550,6 +576,22 @@ spec:
             items:
               - {key: tls.crt, path: tls.crt}
               - {key: tls.key, path: tls.key}
+        - name: tls-files-store
+          projected:
+            sources:
+            - configMap:
+                items:
+                - key: ca.crt
+                  path: ca.crt
+                name: store-ca
+        - name: tls-backups-store
+          projected:
+            sources:
+            - secret:
+                items:
+                - key: bundle.pem
+                  path: ca.crt
+                name: backup-store-ca
         - configMap:
             name: scripts
           name: scripts
@@ -636,7 +678,7 @@ spec:
               valueFrom:
                 configMapKeyRef: {name: conclave-rooms-hosts, key: contacts}
             - name: CONCLAVE_WORKER_PROBE_LISTEN
-              value: 0.0.0.0:7082
+              value: "[::]:7082"
             - name: CONCLAVE_TABLES_CACHE
               value: /var/cache/conclave
             - name: CONCLAVE_CLUSTER_OBJECT_STORE
@@ -655,6 +697,12 @@ spec:
               value: "debug"
             - name: CONCLAVE_WORKER_LOG_FORMAT
               value: "json"
+            - name: AWS_REGION
+              value: eu-west-1
+            - name: AWS_CA_BUNDLE
+              value: /etc/conclave-tls/files-store/ca.crt
+            - name: AWS_VIRTUAL_HOSTED_STYLE_REQUEST
+              value: "false"
           envFrom:
             - secretRef:
                 name: object-store
@@ -686,6 +734,9 @@ spec:
               readOnly: true
             - name: cache
               mountPath: /var/cache/conclave
+            - mountPath: /etc/conclave-tls/files-store
+              name: tls-files-store
+              readOnly: true
       volumes:
         - name: token
           projected:
@@ -699,6 +750,14 @@ spec:
                   items: [{key: "token", path: next-token}]
         - name: cache
           emptyDir: {}
+        - name: tls-files-store
+          projected:
+            sources:
+            - configMap:
+                items:
+                - key: ca.crt
+                  path: ca.crt
+                name: store-ca
 ---
 # Source: conclave/templates/workers.yaml
 apiVersion: apps/v1
@@ -779,7 +838,7 @@ spec:
               valueFrom:
                 configMapKeyRef: {name: conclave-rooms-hosts, key: contacts}
             - name: CONCLAVE_WORKER_PROBE_LISTEN
-              value: 0.0.0.0:7082
+              value: "[::]:7082"
             - name: CONCLAVE_CLUSTER_OBJECT_STORE
               value: "s3://rooms/files"
             - name: CONCLAVE_GATEWAY_OUTGOING_ALLOW
@@ -798,6 +857,12 @@ spec:
               value: "1m,1h"
             - name: CONCLAVE_WORKER_WEBHOOK_TIMEOUT
               value: "30s"
+            - name: AWS_REGION
+              value: eu-west-1
+            - name: AWS_CA_BUNDLE
+              value: /etc/conclave-tls/files-store/ca.crt
+            - name: AWS_VIRTUAL_HOSTED_STYLE_REQUEST
+              value: "false"
           envFrom:
             - secretRef:
                 name: object-store
@@ -827,6 +892,9 @@ spec:
             - name: token
               mountPath: /etc/conclave
               readOnly: true
+            - mountPath: /etc/conclave-tls/files-store
+              name: tls-files-store
+              readOnly: true
       volumes:
         - name: token
           projected:
@@ -838,6 +906,14 @@ spec:
               - secret:
                   name: "next-token"
                   items: [{key: "token", path: next-token}]
+        - name: tls-files-store
+          projected:
+            sources:
+            - configMap:
+                items:
+                - key: ca.crt
+                  path: ca.crt
+                name: store-ca
 ---
 # Source: conclave/templates/gateways.yaml
 apiVersion: autoscaling/v2
@@ -992,6 +1068,12 @@ spec:
               mountPath: /etc/conclave
               readOnly: true
             - {name: backup-key, mountPath: /etc/conclave-backup, readOnly: true}
+            - mountPath: /etc/conclave-tls/files-store
+              name: tls-files-store
+              readOnly: true
+            - mountPath: /etc/conclave-tls/backups-store
+              name: tls-backups-store
+              readOnly: true
             - {name: data, mountPath: /data}
           args: [backup, restore, --if-needed, --backup, "latest"]
           env:
@@ -1015,6 +1097,18 @@ spec:
               value: /etc/conclave/next-token
             - name: CONCLAVE_CLUSTER_OBJECT_STORE
               value: "s3://rooms/files"
+            - name: AWS_REGION
+              value: eu-west-1
+            - name: AWS_CA_BUNDLE
+              value: /etc/conclave-tls/files-store/ca.crt
+            - name: AWS_VIRTUAL_HOSTED_STYLE_REQUEST
+              value: "false"
+            - name: BACKUP_AWS_REGION
+              value: eu-north-1
+            - name: BACKUP_AWS_CA_BUNDLE
+              value: /etc/conclave-tls/backups-store/ca.crt
+            - name: NO_PROXY
+              value: .example.org
           resources:
             limits:
               memory: 2Gi
@@ -1060,7 +1154,7 @@ spec:
             - name: CONCLAVE_HOST_ADVERTISE
               value: $(POD_NAME).conclave-rooms-hosts:7100
             - name: CONCLAVE_HOST_LISTEN
-              value: 0.0.0.0:7100
+              value: "[::]:7100"
             - name: CONCLAVE_HOST_INSECURE
               value: "true"
             - name: CONCLAVE_HOST_DATA
@@ -1160,6 +1254,22 @@ spec:
                   items: [{key: "token", path: next-token}]
         - name: backup-key
           secret: {secretName: "backup-key", defaultMode: 0440}
+        - name: tls-files-store
+          projected:
+            sources:
+            - configMap:
+                items:
+                - key: ca.crt
+                  path: ca.crt
+                name: store-ca
+        - name: tls-backups-store
+          projected:
+            sources:
+            - secret:
+                items:
+                - key: bundle.pem
+                  path: ca.crt
+                name: backup-store-ca
         - configMap:
             name: scripts
           name: scripts
@@ -1249,6 +1359,12 @@ spec:
                   mountPath: /etc/conclave
                   readOnly: true
                 - {name: backup-key, mountPath: /etc/conclave-backup, readOnly: true}
+                - mountPath: /etc/conclave-tls/files-store
+                  name: tls-files-store
+                  readOnly: true
+                - mountPath: /etc/conclave-tls/backups-store
+                  name: tls-backups-store
+                  readOnly: true
               args: [backup, create, --mib-per-second, "32", --verify, "10"]
               env:
                 - name: CONCLAVE_GATEWAY_HOSTS
@@ -1263,6 +1379,18 @@ spec:
                   value: /etc/conclave/next-token
                 - name: CONCLAVE_CLUSTER_OBJECT_STORE
                   value: "s3://rooms/files"
+                - name: AWS_REGION
+                  value: eu-west-1
+                - name: AWS_CA_BUNDLE
+                  value: /etc/conclave-tls/files-store/ca.crt
+                - name: AWS_VIRTUAL_HOSTED_STYLE_REQUEST
+                  value: "false"
+                - name: BACKUP_AWS_REGION
+                  value: eu-north-1
+                - name: BACKUP_AWS_CA_BUNDLE
+                  value: /etc/conclave-tls/backups-store/ca.crt
+                - name: NO_PROXY
+                  value: .example.org
               resources:
                 limits:
                   memory: 1Gi
@@ -1289,6 +1417,12 @@ spec:
                   mountPath: /etc/conclave
                   readOnly: true
                 - {name: backup-key, mountPath: /etc/conclave-backup, readOnly: true}
+                - mountPath: /etc/conclave-tls/files-store
+                  name: tls-files-store
+                  readOnly: true
+                - mountPath: /etc/conclave-tls/backups-store
+                  name: tls-backups-store
+                  readOnly: true
               args:
                 - backup
                 - prune
@@ -1304,6 +1438,18 @@ spec:
                   value: /etc/conclave/next-token
                 - name: CONCLAVE_CLUSTER_OBJECT_STORE
                   value: "s3://rooms/files"
+                - name: AWS_REGION
+                  value: eu-west-1
+                - name: AWS_CA_BUNDLE
+                  value: /etc/conclave-tls/files-store/ca.crt
+                - name: AWS_VIRTUAL_HOSTED_STYLE_REQUEST
+                  value: "false"
+                - name: BACKUP_AWS_REGION
+                  value: eu-north-1
+                - name: BACKUP_AWS_CA_BUNDLE
+                  value: /etc/conclave-tls/backups-store/ca.crt
+                - name: NO_PROXY
+                  value: .example.org
               resources:
                 limits:
                   memory: 1Gi
@@ -1323,6 +1469,22 @@ spec:
                       items: [{key: "token", path: next-token}]
             - name: backup-key
               secret: {secretName: "backup-key", defaultMode: 0440}
+            - name: tls-files-store
+              projected:
+                sources:
+                - configMap:
+                    items:
+                    - key: ca.crt
+                      path: ca.crt
+                    name: store-ca
+            - name: tls-backups-store
+              projected:
+                sources:
+                - secret:
+                    items:
+                    - key: bundle.pem
+                      path: ca.crt
+                    name: backup-store-ca
 ---
 # Source: conclave/templates/exposure.yaml
 apiVersion: networking.k8s.io/v1

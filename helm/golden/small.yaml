@@ -138,7 +138,7 @@ spec:
               valueFrom:
                 configMapKeyRef: {name: rooms-hosts, key: contacts}
             - name: CONCLAVE_GATEWAY_LISTEN
-              value: 0.0.0.0:7080
+              value: "[::]:7080"
             - name: CONCLAVE_GATEWAY_INSECURE
               value: "true"
           ports:
@@ -252,7 +252,7 @@ spec:
               valueFrom:
                 configMapKeyRef: {name: rooms-hosts, key: contacts}
             - name: CONCLAVE_WORKER_PROBE_LISTEN
-              value: 0.0.0.0:7082
+              value: "[::]:7082"
             - name: CONCLAVE_TABLES_CACHE
               value: /var/cache/conclave
           ports:
@@ -359,7 +359,7 @@ spec:
               valueFrom:
                 configMapKeyRef: {name: rooms-hosts, key: contacts}
             - name: CONCLAVE_WORKER_PROBE_LISTEN
-              value: 0.0.0.0:7082
+              value: "[::]:7082"
           ports:
             - name: worker-probes
               containerPort: 7082
@@ -487,7 +487,7 @@ spec:
             - name: CONCLAVE_HOST_ADVERTISE
               value: $(POD_NAME).rooms-hosts:7100
             - name: CONCLAVE_HOST_LISTEN
-              value: 0.0.0.0:7100
+              value: "[::]:7100"
             - name: CONCLAVE_HOST_INSECURE
               value: "true"
             - name: CONCLAVE_HOST_DATA

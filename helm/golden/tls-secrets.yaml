@@ -226,7 +226,7 @@ spec:
             - name: CONCLAVE_GATEWAY_HOSTS
               value: "conclave-host-0.conclave-hosts:7100,conclave-host-1.conclave-hosts:7100,conclave-host-2.conclave-hosts:7100"
             - name: CONCLAVE_GATEWAY_LISTEN
-              value: 0.0.0.0:7080
+              value: "[::]:7080"
             - name: CONCLAVE_GATEWAY_INSECURE
               value: "true"
             - name: CONCLAVE_CLUSTER_NODE_TLS_CERT
@@ -246,7 +246,7 @@ spec:
             - name: CONCLAVE_GATEWAY_TLS_ACCEPT_PLAIN
               value: "true"
             - name: CONCLAVE_GATEWAY_PROBE_LISTEN
-              value: 0.0.0.0:7081
+              value: "[::]:7081"
           ports:
             - name: clients
               containerPort: 7080
@@ -403,7 +403,7 @@ spec:
             - name: CONCLAVE_WORKER_HOSTS
               value: "conclave-host-0.conclave-hosts:7100,conclave-host-1.conclave-hosts:7100,conclave-host-2.conclave-hosts:7100"
             - name: CONCLAVE_WORKER_PROBE_LISTEN
-              value: 0.0.0.0:7082
+              value: "[::]:7082"
             - name: CONCLAVE_TABLES_CACHE
               value: /var/cache/conclave
             - name: CONCLAVE_CLUSTER_NODE_TLS_CERT
@@ -536,7 +536,7 @@ spec:
             - name: CONCLAVE_WORKER_HOSTS
               value: "conclave-host-0.conclave-hosts:7100,conclave-host-1.conclave-hosts:7100,conclave-host-2.conclave-hosts:7100"
             - name: CONCLAVE_WORKER_PROBE_LISTEN
-              value: 0.0.0.0:7082
+              value: "[::]:7082"
             - name: CONCLAVE_CLUSTER_NODE_TLS_CERT
               value: /etc/conclave-tls/nodes/tls.crt
             - name: CONCLAVE_CLUSTER_NODE_TLS_KEY
@@ -742,7 +742,7 @@ spec:
             - name: CONCLAVE_HOST_ADVERTISE
               value: $(POD_NAME).conclave-hosts:7100
             - name: CONCLAVE_HOST_LISTEN
-              value: 0.0.0.0:7100
+              value: "[::]:7100"
             - name: CONCLAVE_HOST_INSECURE
               value: "true"
             - name: CONCLAVE_CLUSTER_NODE_TLS_CERT
@@ -754,7 +754,7 @@ spec:
             - name: CONCLAVE_CLUSTER_NODE_TLS_MODE
               value: prefer
             - name: CONCLAVE_HOST_PROBE_LISTEN
-              value: 0.0.0.0:7101
+              value: "[::]:7101"
             # For operator commands in this container: the certificate is not valid for their default, 127.0.0.1.
             - name: CONCLAVE_GATEWAY_HOSTS
               value: $(POD_NAME).conclave-hosts:7100

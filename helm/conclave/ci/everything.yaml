@@ -59,9 +59,23 @@ config:
     webhook_retries: 1m,1h
     log: debug
     log_format: json
-mail: {enabled: true, domains: [mail.example.org, studio.example.org=studio], tlsSecret: mail-tls, service: {type: LoadBalancer}}
-objectStore: {url: "s3://rooms/files", secretName: object-store}
-backup: {schedule: "0 */6 * * *", url: "s3://rooms/backups", secretName: backup-store, keySecret: backup-key, maxAgeHours: 8, restore: latest}
+mail: {enabled: true, domains: [mail.example.org, studio.example.org=studio], tlsSecret: mail-tls, service: {type: LoadBalancer, ipFamilyPolicy: PreferDualStack}}
+objectStore:
+  url: s3://rooms/files
+  secretName: object-store
+  region: eu-west-1
+  caBundle: {configMap: store-ca}
+  extraEnv: [{name: AWS_VIRTUAL_HOSTED_STYLE_REQUEST, value: "false"}]
+backup:
+  schedule: "0 */6 * * *"
+  url: s3://rooms/backups
+  secretName: backup-store
+  region: eu-north-1
+  caBundle: {secret: backup-store-ca, key: bundle.pem}
+  extraEnv: [{name: NO_PROXY, value: .example.org}]
+  keySecret: backup-key
+  maxAgeHours: 8
+  restore: latest
 workers: {count: 3, podLabels: {tier: background}}
 hosts:
   count: 5
@@ -101,6 +115,8 @@ gateways:
   autoscaling: {enabled: true, min: 3, max: 30, targetCpu: 60}
   service:
     type: LoadBalancer
+    ipFamilyPolicy: RequireDualStack
+    ipFamilies: [IPv6, IPv4]
     grpcPort: 443
     httpPort: 8080
     httpAppProtocol: kubernetes.io/ws

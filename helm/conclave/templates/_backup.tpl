@@ -19,17 +19,19 @@
 {{- if $nodes.enabled }}
 {{ include "conclave.nodeTlsVariables" $nodes }}
 {{- end }}
+{{- with (include "conclave.stores" (dict "root" . "backups" true) | fromJson).env }}
+{{ toYaml . }}
+{{- end }}
 {{- end -}}
 
 {{/* Returns the common fields of such a container. They end with `volumeMounts`, to which the caller may add. */}}
 {{- define "conclave.backupContainer" -}}
 {{- $backup := .Values.backup -}}
-{{- $own := list -}}
-{{- with $backup.secretName }}{{ $own = list (dict "prefix" "BACKUP_" "secretRef" (dict "name" .)) }}{{ end -}}
+{{- $stores := include "conclave.stores" (dict "root" . "backups" true) | fromJson -}}
 {{ include "conclave.container" . }}
-{{- with include "conclave.envFrom" (dict "Values" .Values "role" (dict "extraEnvFrom" $own)) }}
+{{- with $stores.envFrom }}
 envFrom:
-  {{- . | nindent 2 }}
+  {{- toYaml . | nindent 2 }}
 {{- end }}
 volumeMounts:
   {{- include "conclave.tokenMount" . | nindent 2 }}
@@ -42,6 +44,9 @@ volumeMounts:
   {{- if $backup.keySecret }}
   - {name: backup-key, mountPath: /etc/conclave-backup, readOnly: true}
   {{- end }}
+  {{- with $stores.mounts }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
 {{- end -}}
 
 {{- define "conclave.backupVolumes" -}}
@@ -52,6 +57,9 @@ volumeMounts:
 {{- with .Values.backup.keySecret }}
 - name: backup-key
   secret: {secretName: {{ quote . }}, defaultMode: 0440}
+{{- end }}
+{{- with (include "conclave.stores" (dict "root" . "backups" true) | fromJson).volumes }}
+{{ toYaml . }}
 {{- end }}
 {{- end -}}
 

@@ -67,15 +67,6 @@ securityContext:
 {{- end }}
 {{- end -}}
 
-{{/* Returns the `envFrom` of a `role` that uses the object store, or nothing. */}}
-{{- define "conclave.envFrom" -}}
-{{- $sources := .role.extraEnvFrom | default list -}}
-{{- with (.Values.objectStore | default dict).secretName -}}
-{{- $sources = prepend $sources (dict "secretRef" (dict "name" .)) -}}
-{{- end -}}
-{{- with $sources }}{{ toYaml . }}{{ end -}}
-{{- end -}}
-
 {{- define "conclave.tokenVolume" -}}
 {{- $key := .Values.clusterToken.existingSecret | empty | ternary "token" .Values.clusterToken.key -}}
 - name: token

@@ -36,7 +36,8 @@ Returns, as JSON, what Kubernetes knows about the hosts before this release is a
 {{- if and $given $founders (ne $given $founders) -}}
 {{- fail (printf "hosts.founders: the cluster was founded by %d hosts, and that number cannot change: set hosts.founders to %d or 0" $founders $founders) -}}
 {{- end -}}
-{{- toJson (dict "founders" (coalesce $founders $given $count) "replicas" $replicas "recorded" (int $record.count) "claims" $claims) -}}
+{{- /* At most 64 hosts can found a cluster. The others join it. */ -}}
+{{- toJson (dict "founders" (coalesce $founders $given (min $count 64)) "replicas" $replicas "recorded" (int $record.count) "claims" $claims) -}}
 {{- end -}}
 
 {{/* Returns the addresses of the first `count` hosts. Also takes `root`. The short names work in any namespace. */}}

@@ -98,6 +98,9 @@ spec:
     {{- with $containers.egress }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
+    {{- with $containers.privateIpv6Ranges }}
+    {{- include "conclave.ipv6Internet" . | nindent 4 }}
+    {{- end }}
 {{- /* Policies add up, so these two widen the optional ones of access.yaml. */}}
 {{- if dig "gateways" "enabled" false .Values.networkPolicy }}
 ---

@@ -1,5 +1,9 @@
 {{- $gateways := .Values.gateways }}
 {{- $service := $gateways.service }}
+{{- $url := (.Values.backup | default dict).url }}
+{{- $takesBackups := and (not (empty $url)) (eq (toString $url) (toString .Values.config.gateway.backup_repository)) }}
+{{- $stores := include "conclave.stores" (dict "root" . "role" $gateways "backups" $takesBackups) | fromJson }}
+{{- $everywhere := include "conclave.listenAddress" (dict "Values" .Values "Chart" .Chart "tag" $gateways.tag) }}
 {{- $tls := include "conclave.tls" . | fromJson }}
 {{- $probePort := $tls.clients.enabled | ternary 7081 7080 }}
 {{- $grpcProtocol := $service.grpcAppProtocol | default ($tls.clients.only | ternary "https" "kubernetes.io/h2c") }}
@@ -29,6 +33,9 @@ metadata:
   {{- include "conclave.metadata" (dict "root" . "name" (include "conclave.gateway" .) "component" "gateway" "annotations" $service.annotations) | nindent 2 }}
 spec:
   type: {{ $service.type }}
+  {{- with include "conclave.ipFamilies" $service }}
+  {{- . | nindent 2 }}
+  {{- end }}
   {{- with $service.loadBalancerClass }}
   loadBalancerClass: {{ . }}
   {{- end }}
@@ -117,7 +124,7 @@ spec:
               value: {{ include "conclave.contacts" . | quote }}
               {{- end }}
             - name: CONCLAVE_GATEWAY_LISTEN
-              value: 0.0.0.0:7080
+              value: "{{ $everywhere }}:7080"
             {{- if or (not $tls.clients.only) (has $tls.nodes.mode (list "none" "accept")) }}
             - name: CONCLAVE_GATEWAY_INSECURE
               value: "true"
@@ -139,7 +146,7 @@ spec:
               value: "true"
             {{- end }}
             - name: CONCLAVE_GATEWAY_PROBE_LISTEN
-              value: 0.0.0.0:7081
+              value: "{{ $everywhere }}:7081"
             {{- end }}
             {{- with (.Values.routes | default dict).domains }}
             {{- $own := $.Values.ingress.host | default "" }}
@@ -157,7 +164,7 @@ spec:
             {{- end }}
             {{- if $mail.enabled }}
             - name: CONCLAVE_GATEWAY_SMTP_LISTEN
-              value: 0.0.0.0:2525
+              value: "{{ $everywhere }}:2525"
             {{- if $mail.tlsSecret }}
             - name: CONCLAVE_GATEWAY_SMTP_TLS_CERT
               value: /etc/conclave-tls/smtp/tls.crt
@@ -175,12 +182,12 @@ spec:
             {{- with include "conclave.containerVariables" . }}
             {{- . | nindent 12 }}
             {{- end }}
-            {{- with $gateways.extraEnv }}
+            {{- with $stores.env }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
-          {{- with include "conclave.envFrom" (dict "Values" .Values "role" $gateways) }}
+          {{- with $stores.envFrom }}
           envFrom:
-            {{- . | nindent 12 }}
+            {{- toYaml . | nindent 12 }}
           {{- end }}
           ports:
             - name: clients
@@ -229,7 +236,7 @@ spec:
             {{- range $tlsVolumes }}
             {{- include "conclave.tlsMount" .name | nindent 12 }}
             {{- end }}
-            {{- with $gateways.extraVolumeMounts }}
+            {{- with concat $stores.mounts ($gateways.extraVolumeMounts | default list) }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
         {{- with $gateways.sidecars }}
@@ -240,7 +247,7 @@ spec:
         {{- range $tlsVolumes }}
         {{- include "conclave.tlsVolume" . | nindent 8 }}
         {{- end }}
-        {{- with $gateways.extraVolumes }}
+        {{- with concat $stores.volumes ($gateways.extraVolumes | default list) }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
 {{- if $gateways.autoscaling.enabled }}

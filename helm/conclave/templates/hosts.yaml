@@ -1,5 +1,6 @@
 {{- $hosts := .Values.hosts }}
 {{- $tls := include "conclave.tls" . | fromJson }}
+{{- $everywhere := include "conclave.listenAddress" . }}
 {{- $probePort := $tls.nodes.enabled | ternary "host-probes" "nodes" }}
 {{- /* The next upgrade reads this annotation to detect a change of the source. */}}
 {{- $annotations := $tls.nodes.enabled | ternary (dict "conclave/node-tls-source" $tls.nodes.source) dict }}
@@ -116,7 +117,7 @@ spec:
             - name: CONCLAVE_HOST_ADVERTISE
               value: $(POD_NAME).{{ include "conclave.hosts" . }}:7100
             - name: CONCLAVE_HOST_LISTEN
-              value: 0.0.0.0:7100
+              value: "{{ $everywhere }}:7100"
             {{- if not $tls.nodes.only }}
             - name: CONCLAVE_HOST_INSECURE
               value: "true"
@@ -124,7 +125,7 @@ spec:
             {{- if $tls.nodes.enabled }}
             {{- include "conclave.nodeTlsVariables" $tls.nodes | nindent 12 }}
             - name: CONCLAVE_HOST_PROBE_LISTEN
-              value: 0.0.0.0:7101
+              value: "{{ $everywhere }}:7101"
             # For operator commands in this container: the certificate is not valid for their default, 127.0.0.1.
             - name: CONCLAVE_GATEWAY_HOSTS
               value: $(POD_NAME).{{ include "conclave.hosts" . }}:7100

@@ -14,6 +14,9 @@ metadata:
   {{- include "conclave.metadata" (dict "root" . "name" (printf "%s-mail" (include "conclave.name" .)) "component" "mail" "annotations" $service.annotations) | nindent 2 }}
 spec:
   type: {{ $type }}
+  {{- with include "conclave.ipFamilies" $service }}
+  {{- . | nindent 2 }}
+  {{- end }}
   {{- if ne $type "ClusterIP" }}
   {{- /* Keeps the senders' addresses, because a gateway limits the connections of each. */}}
   externalTrafficPolicy: Local

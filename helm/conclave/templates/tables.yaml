@@ -1,6 +1,8 @@
 {{- /* `helm upgrade --reuse-values` from an earlier chart leaves these values unset. */}}
 {{- $resources := dict "requests" (dict "cpu" "50m" "memory" "256Mi") "limits" (dict "memory" "4Gi") }}
 {{- $tables := .Values.tables | default dict }}
+{{- $stores := include "conclave.stores" (dict "root" . "role" $tables) | fromJson }}
+{{- $everywhere := include "conclave.listenAddress" (dict "Values" .Values "Chart" .Chart "tag" $tables.tag) }}
 {{- $tls := include "conclave.tls" . | fromJson }}
 {{- /* Images before 0.3.0 have no such role. */}}
 {{- if not (regexMatch "^v?0\\.[12]\\." (coalesce $tables.tag .Values.image.tag .Chart.AppVersion)) }}
@@ -54,7 +56,7 @@ spec:
               value: {{ include "conclave.contacts" . | quote }}
               {{- end }}
             - name: CONCLAVE_WORKER_PROBE_LISTEN
-              value: 0.0.0.0:7082
+              value: "{{ $everywhere }}:7082"
             - name: CONCLAVE_TABLES_CACHE
               value: /var/cache/conclave
             {{- if $tls.nodes.enabled }}
@@ -70,12 +72,12 @@ spec:
             {{- with include "conclave.variables" (dict "section" "worker" "options" (pick (.Values.config.worker | default dict) "lease" "log" "log_format")) | trim }}
             {{- . | nindent 12 }}
             {{- end }}
-            {{- with $tables.extraEnv }}
+            {{- with $stores.env }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
-          {{- with include "conclave.envFrom" (dict "Values" .Values "role" $tables) }}
+          {{- with $stores.envFrom }}
           envFrom:
-            {{- . | nindent 12 }}
+            {{- toYaml . | nindent 12 }}
           {{- end }}
           ports:
             - name: worker-probes
@@ -102,7 +104,7 @@ spec:
             {{- if $tls.nodes.enabled }}
             {{- include "conclave.tlsMount" "nodes" | nindent 12 }}
             {{- end }}
-            {{- with $tables.extraVolumeMounts }}
+            {{- with concat $stores.mounts ($tables.extraVolumeMounts | default list) }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
         {{- with $tables.sidecars }}
@@ -116,7 +118,7 @@ spec:
         {{- /* Hosts see a table server as a gateway, so both use one certificate. */}}
         {{- include "conclave.tlsVolume" (dict "name" "nodes" "secret" $tls.nodes.gatewaySecret "caBundle" $tls.nodes.caBundle "keys" (list "tls.crt" "tls.key" "ca.crt")) | nindent 8 }}
         {{- end }}
-        {{- with $tables.extraVolumes }}
+        {{- with concat $stores.volumes ($tables.extraVolumes | default list) }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
 {{- end }}

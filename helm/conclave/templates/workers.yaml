@@ -1,6 +1,8 @@
 {{- /* `helm upgrade --reuse-values` from an earlier chart leaves these values unset. */}}
 {{- $resources := dict "requests" (dict "cpu" "50m" "memory" "64Mi") "limits" (dict "memory" "1Gi") }}
 {{- $workers := .Values.workers | default dict }}
+{{- $stores := include "conclave.stores" (dict "root" . "role" $workers) | fromJson }}
+{{- $everywhere := include "conclave.listenAddress" (dict "Values" .Values "Chart" .Chart "tag" $workers.tag) }}
 {{- $tls := include "conclave.tls" . | fromJson }}
 {{- $containers := include "conclave.containers" . | fromJson }}
 {{- /* Images before 0.3.0 have no such role. */}}
@@ -54,7 +56,7 @@ spec:
               value: {{ include "conclave.contacts" . | quote }}
               {{- end }}
             - name: CONCLAVE_WORKER_PROBE_LISTEN
-              value: 0.0.0.0:7082
+              value: "{{ $everywhere }}:7082"
             {{- if $tls.nodes.enabled }}
             {{- include "conclave.nodeTlsVariables" $tls.nodes | nindent 12 }}
             {{- end }}
@@ -71,12 +73,12 @@ spec:
             {{- with include "conclave.containerVariables" . }}
             {{- . | nindent 12 }}
             {{- end }}
-            {{- with $workers.extraEnv }}
+            {{- with $stores.env }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
-          {{- with include "conclave.envFrom" (dict "Values" .Values "role" $workers) }}
+          {{- with $stores.envFrom }}
           envFrom:
-            {{- . | nindent 12 }}
+            {{- toYaml . | nindent 12 }}
           {{- end }}
           ports:
             - name: worker-probes
@@ -104,7 +106,7 @@ spec:
             {{- if $tls.nodes.enabled }}
             {{- include "conclave.tlsMount" "nodes" | nindent 12 }}
             {{- end }}
-            {{- with $workers.extraVolumeMounts }}
+            {{- with concat $stores.mounts ($workers.extraVolumeMounts | default list) }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
         {{- with $workers.sidecars }}
@@ -119,7 +121,7 @@ spec:
         {{- /* Hosts see a worker as a gateway, so both use one certificate. */}}
         {{- include "conclave.tlsVolume" (dict "name" "nodes" "secret" $tls.nodes.gatewaySecret "caBundle" $tls.nodes.caBundle "keys" (list "tls.crt" "tls.key" "ca.crt")) | nindent 8 }}
         {{- end }}
-        {{- with $workers.extraVolumes }}
+        {{- with concat $stores.volumes ($workers.extraVolumes | default list) }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
 {{- end }}

@@ -76,6 +76,7 @@ fn chart_keeps_the_initial_host_count_if_only_the_configmap_or_the_statefulset_e
         (uninstalled(5), "hosts.count=5", Ok((3, &["conclave-resume-hosts"]))),
         (uninstalled(3), "hosts.count=2", Err("install with hosts.count=3")),
         (uninstalled(0), "hosts.count=1", Ok((1, &[]))),
+        (uninstalled(0), "hosts.count=100", Ok((64, &[]))),
         (claims(3), "hosts.count=5", Err("set hosts.founders")),
         (claims(3), "hosts.count=5,hosts.founders=3", Ok((3, &[]))),
     ] {

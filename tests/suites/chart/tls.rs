@@ -110,7 +110,7 @@ fn probes_and_metric_scrapes_use_the_probe_port_if_the_main_ports_require_tls() 
     for name in ["host", "gateway"] {
         let (container, pod) = role(&manifests, name)?;
         let listen = variable(container, &pod, &format!("CONCLAVE_{}_PROBE_LISTEN", name.to_uppercase()))?;
-        let is_listening = |port: &&Value| listen == Some(format!("0.0.0.0:{}", port["containerPort"]));
+        let is_listening = |port: &&Value| listen == Some(format!("[::]:{}", port["containerPort"]));
         let port = elements(&container["ports"]).find(is_listening).context("the probe port is not declared")?;
         for probe in ["startupProbe", "readinessProbe", "livenessProbe"].map(|probe| &container[probe]) {
             let uses_it = probe["httpGet"]["port"] == port["name"] || probe["grpc"]["port"] == port["containerPort"];

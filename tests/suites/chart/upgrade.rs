@@ -73,6 +73,10 @@ fn chart_renders_with_values_reused_from_the_first_chart_version() -> Result<()>
         "config.worker",
         "tables",
         "config.tables",
+        "listenAddress",
+        "gateways.service.ipFamilyPolicy",
+        "gateways.service.ipFamilies",
+        "backup",
     ];
     let none = later.map(|name| format!("{name}=null")).join(",");
     let values = values("defaults");

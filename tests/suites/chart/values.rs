@@ -11,6 +11,8 @@ fn invalid_chart_values_are_refused_with_their_path() -> Result<()> {
         ("hosts.count=0", "/hosts/count"),
         ("hosts.count=\"three\"", "/hosts/count"),
         ("hosts.count=2.5", "/hosts/count"),
+        ("hosts.count=101", "/hosts/count"),
+        ("backup.caBundle={\"configMap\":\"a\",\"secret\":\"b\"}", "/backup/caBundle"),
         ("hosts.founders=65", "/hosts/founders"),
         ("hosts.scaling.timeout=\"long\"", "/hosts/scaling/timeout"),
         ("config.cluster.replace_after=30", "/config/cluster/replace_after"),

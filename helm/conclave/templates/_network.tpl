@@ -1,0 +1,35 @@
+{{/*
+Returns the address on which a role listens; takes the same fields as "conclave.image". `[::]` serves both IP families,
+but images before 0.4.0 fail with it on a kernel without IPv6.
+*/}}
+{{- define "conclave.listenAddress" -}}
+{{- $isOld := regexMatch "^v?0\\.[123]\\." (coalesce .tag .Values.image.tag .Chart.AppVersion) -}}
+{{- .Values.listenAddress | default ($isOld | ternary "0.0.0.0" "[::]") -}}
+{{- end -}}
+
+{{/* Returns those fields for IP families that the given `service` values set. */}}
+{{- define "conclave.ipFamilies" -}}
+{{- $fields := dict -}}
+{{- range $field, $value := pick . "ipFamilyPolicy" "ipFamilies" -}}
+{{- if $value }}{{ $_ := set $fields $field $value }}{{ end -}}
+{{- end -}}
+{{- with $fields }}{{ toYaml . }}{{ end -}}
+{{- end -}}
+
+{{/* Returns the egress rule for the IPv6 internet without the given ranges. */}}
+{{- define "conclave.ipv6Internet" -}}
+{{- /* Teredo and 6to4 can lead to private IPv4 addresses. */ -}}
+{{- $except := list "2001::/32" "2002::/16" -}}
+{{- range . -}}
+{{- /* Kubernetes refuses an exception outside its block. */ -}}
+{{- if regexMatch "^[23][0-9a-fA-F]{3}:" . }}{{ $except = append $except . }}{{ end -}}
+{{- end -}}
+- to:
+    - ipBlock:
+        cidr: 2000::/3
+        except: {{ toJson $except }}
+    {{- /* NAT64, without the IPv4 ranges that containers.egress excludes by default. */}}
+    - ipBlock:
+        cidr: 64:ff9b::/96
+        except: ["64:ff9b::a00:0/104", "64:ff9b::6440:0/106", "64:ff9b::a9fe:0/112", "64:ff9b::ac10:0/108", "64:ff9b::c0a8:0/112"]
+{{- end -}}
