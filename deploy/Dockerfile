@@ -1,9 +1,8 @@
 # One image for all roles. Build it from the repository root:
 #
-#     docker build --file deploy/Dockerfile --tag conclave:0.4.0 .
+#     DOCKER_BUILDKIT=1 docker build --file deploy/Dockerfile --tag conclave:0.4.0 .
 #
-# Needs BuildKit (the default since Docker 23). On two cores, `conclave` takes about half an hour, because of RocksDB's
-# C++ and link-time optimisation. `conclave-tables` with DataFusion comes on top.
+# README.md in this folder says what the build takes, and how to get the base images without a registry.
 ARG DEBIAN=bookworm
 
 FROM rust:1.95-${DEBIAN} AS build
@@ -17,12 +16,12 @@ ENV CXX=/source/crates/dev/xtask/scripts/c++-for-rocksdb
 # With the cache mounts, a later build compiles only what changed. The caches stay in the builder, not in the image.
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/source/target \
-    cargo build --profile dist --locked --package conclave-cli --bin conclave \
-    && objcopy --strip-debug target/dist/conclave /conclave \
-    && CXX=c++ cargo build --release --locked --package conclave-tables --features=program \
-    && objcopy --strip-debug target/release/conclave-tables /conclave-tables
+    crates/dev/xtask/scripts/licences.sh --package conclave-cli --package conclave-tables >/THIRD-PARTY-LICENSES \
+    && crates/dev/xtask/scripts/source-times.sh \
+    && cargo build --release --locked --package conclave-cli --package conclave-tables \
+    && cp target/release/conclave target/release/conclave-tables LICENSE /
 
-# Besides glibc the binary needs only libstdc++, which this image includes because apt depends on it.
+# Besides glibc the programs need only libstdc++, which this image includes because apt depends on it.
 FROM debian:${DEBIAN}-slim
 # The slim image has no root certificates. Conclave needs them to verify gateways and identity providers.
 RUN apt-get update \
@@ -32,6 +31,7 @@ RUN apt-get update \
 RUN install --directory --owner=65532 --group=65532 --mode=0750 /data
 COPY --from=build /conclave /usr/local/bin/conclave
 COPY --from=build /conclave-tables /usr/local/bin/conclave-tables
+COPY --from=build /LICENSE /THIRD-PARTY-LICENSES /usr/share/doc/conclave/
 ARG VERSION=0.4.0
 LABEL org.opencontainers.image.title="Conclave" \
       org.opencontainers.image.description="A self-hosted cluster of rooms" \
