@@ -21,10 +21,9 @@ x-host: &host
   healthcheck:
     # Healthy once the cluster has formed and this host knows that.
     test: [CMD, conclave, status]
-    interval: 10s
+    interval: 5s
     timeout: 15s
     start_period: 60s
-    start_interval: 1s
 
 x-host-environment: &host-environment
   <<: *cluster
@@ -71,10 +70,9 @@ services:
     healthcheck:
       # Healthy when a read through the gateway reaches the hosts.
       test: [CMD-SHELL, 'CONCLAVE_TOKEN="$$(conclave token create --name health --scope rooms.list --expires 1m)" conclave rooms list >/dev/null']
-      interval: 10s
+      interval: 5s
       timeout: 15s
       start_period: 30s
-      start_interval: 1s
 
   # Any number can run: `docker compose up --scale worker=2`.
   worker:
