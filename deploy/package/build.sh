@@ -1,11 +1,12 @@
 #!/bin/sh
-# Creates a release archive and a Debian package from built binaries: sh build.sh CONCLAVE CONCLAVE_TABLES TARGET FOLDER
-# TARGET is the platform name in the archive's file name. `cargo xtask package` builds the binary first.
+# Creates a release archive and a Debian package: sh build.sh CONCLAVE CONCLAVE_TABLES LICENCES TARGET FOLDER
+# LICENCES is the file with the licences of third-party code. TARGET is the platform name in the archive's file name.
 set -eu
 program=$1
 engine=$2
-target=$3
-folder=$4
+licences=$3
+target=$4
+folder=$5
 here=$(cd "$(dirname "$0")" && pwd)
 version=$("$program" version | sed -n 's/^conclave //p')
 # Debian sorts 1.0.0-rc.1 after 1.0.0, but 1.0.0~rc.1 before it.
@@ -17,21 +18,15 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 trap 'exit 1' HUP INT TERM
 umask 022
-strip --strip-debug -o "$work/conclave" "$program"
-strip --strip-debug -o "$work/conclave-tables" "$engine"
+cp "$program" "$work/conclave"
+cp "$engine" "$work/conclave-tables"
 
 archive=conclave-$version-$target
 mkdir "$work/$archive"
 install -m 755 "$work/conclave" "$work/conclave-tables" "$work/$archive"
 install -m 644 "$here/README.md" "$here/../../LICENSE" "$work/$archive"
+install -m 644 "$licences" "$work/$archive/THIRD-PARTY-LICENSES"
 tar --create --gzip --file "$work/$archive.tar.gz" --directory "$work" --owner=0 --group=0 --sort=name "$archive"
-
-# The package requires at least this machine's library versions, because the binary may use any of their functions.
-version_of() {
-    dpkg-query --show --showformat '${Version}' "$1:$architecture" | sed 's/^[0-9]*://; s/-[^-]*$//'
-}
-libc=$(version_of libc6)
-libstdcxx=$(version_of libstdc++6)
 
 root=$work/root
 install -D -m 755 "$work/conclave" "$root/usr/bin/conclave"
@@ -41,7 +36,12 @@ install -m 644 "$here"/conclave-*.service "$root/usr/lib/systemd/system"
 install -m 644 "$here/conclave.toml" "$root/etc/conclave"
 install -m 644 "$here/README.md" "$root/usr/share/doc/conclave"
 install -m 644 "$here/../../LICENSE" "$root/usr/share/doc/conclave/copyright"
+install -m 644 "$licences" "$root/usr/share/doc/conclave/THIRD-PARTY-LICENSES"
 install -m 644 "$here/../conclave.toml" "$root/usr/share/doc/conclave/every-option.toml"
+# Each library is required in the oldest version that has all functions which the programs call.
+mkdir "$work/debian"
+touch "$work/debian/control"
+libraries=$(cd "$work" && dpkg-shlibdeps --ignore-missing-info --warnings=0 -O "$root"/usr/bin/*)
 installed_kib=$(du --summarize --block-size=1K "$root" | cut -f 1)
 install -m 755 "$here/postinst" "$here/prerm" "$root/DEBIAN"
 echo /etc/conclave/conclave.toml > "$root/DEBIAN/conffiles"
@@ -51,7 +51,7 @@ Version: $debian_version
 Architecture: $architecture
 Maintainer: Conclave maintainers
 Installed-Size: $installed_kib
-Depends: adduser, libc6 (>= $libc), libgcc-s1, libstdc++6 (>= $libstdcxx)
+Depends: adduser, ${libraries#shlibs:Depends=}
 Recommends: ca-certificates
 Section: net
 Priority: optional

@@ -1,10 +1,14 @@
 #!/bin/sh
-# Installs the last commit with `cargo install --git`, and checks the binary: sh install.sh [FLAGS OF CARGO]
+# Installs the last commit with the manual's command, and checks both programs: sh install.sh [FLAGS OF CARGO]
 set -eu
 root=$(cd "$(dirname "$0")/../.." && pwd)
+if ! git -C "$root" diff --quiet HEAD -- Cargo.toml Cargo.lock crates proto; then
+    echo "the sources have changes that are not committed, which cargo would not install" >&2
+    exit 1
+fi
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 trap 'exit 1' HUP INT TERM
 cd "$work"
-cargo install --locked --git "file://$root" --rev "$(git -C "$root" rev-parse HEAD)" --root "$work" conclave-cli "$@"
-CONCLAVE_BIN=$work/bin/conclave node "$root/tests/console/installed.mjs"
+CARGO_INSTALL_ROOT=$work cargo install --locked --git "file://$root" conclave-cli conclave-tables "$@"
+sh "$root/tests/release/programs.sh" "$work/bin"

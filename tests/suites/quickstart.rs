@@ -263,9 +263,9 @@ async fn curl_commands_in_the_http_docs_print_the_documented_output() -> Result<
 
 #[tokio::test]
 async fn the_quick_start_works_with_the_packaged_binary() -> Result<()> {
-    let dpkg = Command::new("dpkg-deb").arg("--version").stdout(Stdio::null()).status().await;
+    let dpkg = Command::new("dpkg-shlibdeps").arg("--version").stdout(Stdio::null()).status().await;
     if let Err(error) = dpkg {
-        let reason = anyhow::Error::from(error).context("dpkg-deb cannot be run");
+        let reason = anyhow::Error::from(error).context("dpkg-shlibdeps cannot be run");
         report_skipped("the_quick_start_works_with_the_packaged_binary", &reason);
         return Ok(());
     }
@@ -273,7 +273,7 @@ async fn the_quick_start_works_with_the_packaged_binary() -> Result<()> {
     let mut pack = Command::new("sh");
     pack.arg(checkout::root().join(PACK)).arg(std::path::absolute(binary()?)?);
     // A small program stands for conclave-tables, whose unoptimised build would take long to compress.
-    pack.arg("/bin/true").arg("test").arg(folder.path());
+    pack.arg("/bin/true").arg(checkout::root().join("LICENSE")).arg("test").arg(folder.path());
     // Compress the package with a fast setting. The compression that real releases use takes 45 s of processor time.
     pack.env("DPKG_DEB_COMPRESSOR_TYPE", "gzip").env("DPKG_DEB_COMPRESSOR_LEVEL", "1");
     let packed = run_and_collect_output_lines(pack, &[]).await.context(PACK)?;
@@ -286,7 +286,8 @@ async fn the_quick_start_works_with_the_packaged_binary() -> Result<()> {
     run_and_collect_output_lines(tar, &[]).await.context("tar")?;
     let mut held: Vec<_> = std::fs::read_dir(&unpacked)?.map(|entry| Ok(entry?.file_name())).collect::<Result<_>>()?;
     held.sort();
-    ensure!(held == ["LICENSE", "README.md", "conclave", "conclave-tables"], "the archive holds {held:?}");
+    let expected = ["LICENSE", "README.md", "THIRD-PARTY-LICENSES", "conclave", "conclave-tables"];
+    ensure!(held == expected, "the archive holds {held:?}");
     let program = unpacked.join("conclave");
     // The README has the first commands of the quick start.
     let page =

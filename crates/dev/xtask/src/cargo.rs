@@ -31,10 +31,6 @@ const SELECTION: [&str; 7] = [
     features::PACKAGE,
 ];
 
-/// Cargo's arguments for the binary that ships. `deploy/Dockerfile` uses the same arguments.
-pub const SHIPPED_BUILD: [&str; 7] =
-    ["--profile", "dist", "--locked", "--package", "conclave-cli", "--bin", "conclave"];
-
 /// Lets the compiler's allocator use huge pages, which saves CPU time in virtual machines.
 const HUGE_PAGES: (&str, &str) = ("MALLOC_CONF", "thp:always,metadata_thp:always");
 
@@ -139,21 +135,6 @@ impl Cargo {
     /// The compiled crates are still shared.
     pub fn separate_output(&self, build: &mut Command, name: &str) {
         build.env("CARGO_BUILD_BUILD_DIR", &self.target).env("CARGO_TARGET_DIR", self.target.join(name));
-    }
-
-    /// Builds the binary `conclave` as it ships, with link-time optimisation, and returns its path.
-    pub fn build_shipped_binary(&self) -> Result<PathBuf> {
-        let mut command = self.command("build");
-        command.args(SHIPPED_BUILD);
-        self.build_and_locate_binary(command, "conclave")
-    }
-
-    /// Returns the binary that `CONCLAVE_BIN` names. If that variable is not set, builds the binary that ships.
-    pub fn named_or_shipped_binary(&self) -> Result<PathBuf> {
-        match std::env::var_os("CONCLAVE_BIN") {
-            Some(path) => PathBuf::from(path).canonicalize().context("CONCLAVE_BIN names no file"),
-            None => self.build_shipped_binary(),
-        }
     }
 
     /// Returns the command that builds the binary `name` in the profile `release`.

@@ -30,12 +30,15 @@ mod packages;
 mod page;
 mod programs;
 mod quick_build;
+mod release;
 mod released;
 mod reports;
 mod scale;
 mod setup;
+mod shipped;
 mod simulation;
 mod sizes;
+mod soak;
 mod space;
 mod steps;
 mod tally;
@@ -89,6 +92,7 @@ Long runs, which `test` leaves out or runs in a small form:
                         fuzz updates, messages, frames and log entries for N minutes and write a report
   agents [editors | direct | conformance]
                         let the real Codex and Gemini CLI finish ten tasks, and run the MCP conformance suite
+  soak [--minutes N]    use every feature on the programs that ship, while roles are killed, and write a report
   kube --cluster FOLDER [--steps A,B] [--keep]
                         start Kubernetes with the scripts in FOLDER, and run the commands of docs/kubernetes.md in it
 
@@ -106,18 +110,20 @@ Benchmarks, packages and tools:
   bench moves           add and replace hosts under load, and report the pause of writes in each move
   bench wipe            empty a host's data folder under load, and report the time until full redundancy
   bench everything      run all benchmarks; about three hours
-  package               build, then make a release archive, a Debian package and the archive of `conclave-mesh`
+  release [STEP…] [--list] [--again] [--image NAME]
+                        make the image, packages, chart and libraries, then test those files; see deploy/README.md
+  package               build without Docker, then make a release archive, a Debian package and the archive of `conclave-mesh`
   package-mesh [--target TRIPLE]
                         build only `conclave-mesh`, without RocksDB, then make its archive and a checksum
   package-kubernetes [--chart-only | --without-docker]
-                        make the packaged chart and the archive of the image; needs Helm, and Docker or Buildah
+                        make the packaged chart and the archive of the image; needs Docker or Buildah
   dashboards            build, then draw the dashboards of a loaded cluster into docs/; needs Python and Prometheus
   page                  rebuild the assets of the console; needs Node
   released [VERSION]    build an optimised binary of that release for benchmarks; the default is 0.1.0
   setup                 install the tools for building, checking and testing; other tasks install what they need
 
 CONCLAVE_FULL=1 makes `test` run the full form of each test: more cases, seeds, faults and versions.
-CONCLAVE_BIN names a binary for `bench` and `kube` to use instead of a new build.
+CONCLAVE_BIN names a binary for `bench`, `kube` and `soak` to use instead of that of `release` or a new build.
 CARGO_TARGET_DIR sets the build directory; the default is ${XDG_CACHE_HOME:-~/.cache}/conclave/target.
 ";
 
@@ -167,9 +173,11 @@ fn run() -> Result<ExitCode> {
             Some(peer) => comparison::run(&prepared(peer.purpose())?, peer, &rest),
             None => bench(&prepared(Purpose::Build)?, &rest),
         },
+        "release" => release::run(&rest),
+        "soak" => soak::run(&rest),
         "package" => pack_release::run(&prepared(Purpose::Build)?),
         "package-mesh" => pack_mesh::run(&prepared(Purpose::Trial)?, &rest),
-        "package-kubernetes" => pack_kubernetes::run(&Cargo::find()?, &rest),
+        "package-kubernetes" => pack_kubernetes::run(&rest),
         "kube" => kube::run(&rest),
         "dashboards" => draw_dashboards(&prepared_quick_build(Purpose::Faults)?),
         "page" => page::run(&Cargo::find()?),

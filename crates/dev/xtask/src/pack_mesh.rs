@@ -67,7 +67,7 @@ pub fn run(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Packs a built binary with the licence, and prints the paths of the archive and the checksum.
+/// Packs a built binary with the licences, and prints the paths of the archive and the checksum.
 pub fn pack(cargo: &Cargo, binary: &Path, target: &str) -> Result<()> {
     let name = format!("{BINARY}-{}-{target}", env!("CARGO_PKG_VERSION"));
     // Create the files in a temporary folder, so that the output folder never holds incomplete files.
@@ -78,6 +78,10 @@ pub fn pack(cargo: &Cargo, binary: &Path, target: &str) -> Result<()> {
     let content = work.join(&name);
     fs::create_dir_all(&content).with_context(|| format!("cannot make {}", content.display()))?;
     fs::copy(cargo.root().join("LICENSE"), content.join("LICENSE")).context("cannot copy the licence")?;
+    // The script needs the tools of GNU.
+    if cfg!(target_os = "linux") {
+        cargo.write_licences(&["--package", PACKAGE, "--target", target], &content)?;
+    }
     let prefix = find_cross_compiler(&host_target()?, target)?.map_or("", |compiler| compiler.prefix);
     let stripped = content.join(binary.file_name().context("the binary has no name")?);
     execute(Command::new(format!("{prefix}strip")).arg("-o").arg(stripped).arg(binary))?;

@@ -1,5 +1,5 @@
-//! `cargo xtask package`: builds the `conclave` binary, then makes a release archive and a Debian package. It also
-//! makes the archive of `conclave-mesh` for this machine ([`pack_mesh`]).
+//! `cargo xtask package`: builds both programs without Docker, then makes a release archive and a Debian package. It
+//! also makes the archive of `conclave-mesh` for this machine ([`pack_mesh`]).
 //!
 //! The shell script `deploy/package/build.sh` defines what the release archive and the Debian package contain. The
 //! `quickstart` test suite runs the same script.
@@ -10,21 +10,22 @@ use anyhow::{Context, Result, ensure};
 
 use crate::cargo::Cargo;
 use crate::long_run::printed;
-use crate::pack_mesh;
+use crate::{pack_mesh, setup};
 
 const SCRIPT: &str = "deploy/package/build.sh";
 
 /// Builds the archives and the Debian package, and prints their paths.
 pub fn run(cargo: &Cargo) -> Result<ExitCode> {
-    let product = cargo.build_shipped_binary()?;
+    setup::only(&["dpkg-dev"])?;
+    let programs = cargo.shipped_programs()?;
     let target = host_target()?;
     let folder = cargo.packages();
     std::fs::create_dir_all(&folder).with_context(|| format!("cannot make {}", folder.display()))?;
     let mut script = Command::new("sh");
-    script.arg(cargo.root().join(SCRIPT)).arg(product).arg(cargo.build_shipped_engine()?);
-    script.arg(&target).arg(folder).stdin(Stdio::null());
+    script.arg(cargo.root().join(SCRIPT)).arg(programs.conclave).arg(programs.tables);
+    script.arg(cargo.write_shipped_licences(&folder)?).arg(&target).arg(folder).stdin(Stdio::null());
     let status = script.status().context("cannot run sh")?;
-    ensure!(status.success(), "{SCRIPT} failed: {status}; it needs dpkg, as Debian has it, and binutils");
+    ensure!(status.success(), "{SCRIPT} failed: {status}; it needs Debian's dpkg-dev");
     pack_mesh::pack(cargo, &cargo.build_binary(pack_mesh::BINARY)?, &target)?;
     Ok(ExitCode::SUCCESS)
 }

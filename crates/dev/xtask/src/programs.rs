@@ -55,6 +55,11 @@ const SEAWEEDFS: Package = Package { name: "seaweedfs", version: "4.18", build: 
 /// Environment variable that gives tests the path of that server's executable.
 pub const SEAWEEDFS_VARIABLE: &str = "CONCLAVE_SEAWEEDFS";
 
+/// Packages the chart of a release.
+const HELM: Package = Package { name: "kubernetes-helm", version: "4.2.0", build: "*" };
+/// Docker's plugin for `deploy/compose.yaml`.
+pub const COMPOSE: Program = Program(Package { name: "docker-compose", version: "5.5.1", build: "*" });
+
 /// The programs that `cargo xtask setup` installs.
 pub const ALL: [&Program; 3] = [&NEXTEST, &CARGO_DENY, &GRPCURL];
 
@@ -62,6 +67,12 @@ pub const ALL: [&Program; 3] = [&NEXTEST, &CARGO_DENY, &GRPCURL];
 pub fn seaweedfs(tools: &Path) -> Result<PathBuf> {
     let installed = SEAWEEDFS.installed(tools).map(|folder| folder.join("bin/weed"));
     installed.or_else(|error| setup::find("weed", &[]).ok_or(error)).context("SeaweedFS cannot be installed")
+}
+
+/// Installs Helm if needed and returns the path of its executable.
+pub fn helm(tools: &Path) -> Result<PathBuf> {
+    let installed = HELM.installed(tools).map(|folder| folder.join("bin/helm"));
+    installed.or_else(|error| setup::find("helm", &[]).ok_or(error)).context("install Helm 3.17 or later")
 }
 
 impl Program {

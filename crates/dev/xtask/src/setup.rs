@@ -27,6 +27,8 @@ pub enum Purpose {
     Etcd,
     /// Packages needed to build Conclave and to run BullMQ on Debian's Redis.
     Redis,
+    /// Packages that only `cargo xtask release` needs.
+    Release,
 }
 
 impl Purpose {
@@ -35,7 +37,7 @@ impl Purpose {
         match other {
             Purpose::Trial => true,
             Purpose::Build => self != Purpose::Trial,
-            Purpose::Faults | Purpose::RabbitMq | Purpose::Etcd | Purpose::Redis => self == other,
+            Purpose::Faults | Purpose::RabbitMq | Purpose::Etcd | Purpose::Redis | Purpose::Release => self == other,
         }
     }
 }
@@ -80,6 +82,8 @@ const NEEDS: &[Need] = &[
     wanted(Purpose::Faults, "Docker", DOCKER, || ["dockerd", "docker"].into_iter().all(is_program_installed)),
     wanted(Purpose::Faults, "Podman", PODMAN, has_podman),
     wanted(Purpose::Faults, "a registry of images", "docker-registry", || is_program_installed("docker-registry")),
+    wanted(Purpose::Faults, "dpkg-shlibdeps", "dpkg-dev", || is_program_installed("dpkg-shlibdeps")),
+    wanted(Purpose::Release, "mmdebstrap", "mmdebstrap", || is_program_installed("mmdebstrap")),
     required(Purpose::RabbitMq, "RabbitMQ", "rabbitmq-server", || is_program_installed("rabbitmq-server")),
     required(Purpose::Etcd, "etcd", "etcd-server", || is_program_installed("etcd")),
     required(Purpose::Redis, "Redis", "redis-server", || is_program_installed("redis-server")),

@@ -8,7 +8,7 @@
 //! | `image.sh CHECKOUT BINARY TAG...` | loads the image `localhost/conclave:TAG` on every node |
 //! | `enter.sh COMMAND...` | runs a command where `kubectl` and `helm` reach the cluster |
 //!
-//! `image.sh` takes the image's other programs from `$CONCLAVE_KUBERNETES/image/build`.
+//! `image.sh` takes the image's other files from `$CONCLAVE_KUBERNETES/image/build`.
 
 use std::ffi::OsStr;
 use std::os::unix::process::CommandExt;
@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::cargo::cache_folder;
+use crate::cargo::{Cargo, cache_folder};
 use crate::{bounded, engine};
 
 const SCRIPTS: [&str; 4] = ["up.sh", "down.sh", "image.sh", "enter.sh"];
@@ -28,14 +28,15 @@ const SCRIPT_LIMIT: Duration = Duration::from_secs(30 * 60);
 /// Time limit for one block of shell commands.
 const COMMAND_LIMIT: Duration = Duration::from_secs(10 * 60);
 
-/// Puts `conclave-tables` where `image.sh` finds it.
-pub fn add_engine_to_image(program: &Path) -> Result<()> {
+/// Puts `conclave-tables` and the licences where `image.sh` finds them.
+pub fn add_files_to_image(cargo: &Cargo) -> Result<()> {
     let folder = cache_folder("CONCLAVE_KUBERNETES", "kubernetes")?.join("image/build");
     std::fs::create_dir_all(&folder).with_context(|| format!("cannot make {}", folder.display()))?;
-    let mut strip = Command::new("objcopy");
-    strip.arg("--strip-debug").arg(program).arg(folder.join(engine::BINARY));
-    ensure!(strip.status().context("cannot run objcopy")?.success(), "cannot copy {}", program.display());
-    Ok(())
+    for (file, name) in [(cargo.named_or_shipped_engine()?, engine::BINARY), (cargo.root().join("LICENSE"), "LICENSE")]
+    {
+        std::fs::copy(&file, folder.join(name)).with_context(|| format!("cannot copy {}", file.display()))?;
+    }
+    cargo.write_shipped_licences(&folder).map(drop)
 }
 
 /// A running Kubernetes cluster. It stops when this value is dropped or when this process ends, unless the user passed
