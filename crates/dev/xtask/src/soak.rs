@@ -1,13 +1,13 @@
 //! `cargo xtask soak`: uses every feature at once on the programs that ship. `tests/soak/main.py` does the work.
 
-use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode, Stdio};
+use std::path::PathBuf;
+use std::process::{Command, ExitCode};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, bail};
 
 use crate::long_run::REPORTS;
 use crate::packages::PYTHON_LIBRARY;
+use crate::programs::{SEAWEEDFS_VARIABLE, seaweedfs};
 use crate::{cargo, checkout, release, setup, shipped};
 
 const DEFAULT_MINUTES: u32 = 60;
@@ -15,18 +15,15 @@ const DEFAULT_MINUTES: u32 = 60;
 pub fn run(arguments: &[String]) -> Result<ExitCode> {
     let minutes = parse_minutes(arguments)?;
     let binary = binary()?;
-    setup::only(&["curl", "jq", "openssl", "iproute2", "iptables", "e2fsprogs", "faketime", "python3-venv"])?;
-    let root = checkout::root()?;
-    let packages = PYTHON_LIBRARY.installed(&root, &cargo::tools_folder()?)?;
-    let python = packages.join("venv/bin/python3");
-    let folder = cargo::tools_folder()?.join("soak-library");
-    install_library(&root, &python, &folder)?;
+    setup::only(&["iproute2", "iptables", "python3-venv", "docker.io", "busybox-static"])?;
+    let (root, tools) = (checkout::root()?, cargo::tools_folder()?);
+    let packages = PYTHON_LIBRARY.installed(&root, &tools)?;
 
-    let mut command = Command::new(python);
+    let mut command = Command::new(packages.join("venv/bin/python3"));
     command.args(["-B", "tests/soak/main.py", "--binary"]).arg(&binary).current_dir(root);
     command.args(["--minutes", &minutes.to_string(), "--report", &format!("{REPORTS}/soak.md")]);
     command.env("CONCLAVE_BIN", binary).env(PYTHON_LIBRARY.variable, packages);
-    command.env("PYTHONPATH", folder.join("site")).env("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1");
+    command.env(SEAWEEDFS_VARIABLE, seaweedfs(&tools)?);
     crate::replace_process(command)
 }
 
@@ -47,15 +44,4 @@ fn binary() -> Result<PathBuf> {
         eprintln!("note: the programs in {} were not compiled from the present sources", programs.display());
     }
     Ok(programs.join("conclave"))
-}
-
-fn install_library(root: &Path, python: &Path, folder: &Path) -> Result<()> {
-    if folder.exists() {
-        fs::remove_dir_all(folder).with_context(|| format!("cannot remove {}", folder.display()))?;
-    }
-    fs::create_dir_all(folder)?;
-    let mut install = Command::new("sh");
-    install.arg(root.join("clients/python/tests/install.sh")).arg(python).arg(folder).stdin(Stdio::null());
-    ensure!(install.status().context("cannot run sh")?.success(), "the Python library does not build");
-    Ok(())
 }
