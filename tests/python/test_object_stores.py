@@ -1,9 +1,10 @@
-"""Files, backups and recoveries with an object store that fails, loses objects or forbids things."""
+"""Files, backups and recoveries with an object store that fails, loses objects, forbids things or has a private CA."""
 
 import base64
 import contextlib
 import hashlib
 import os
+import ssl
 import urllib.request
 
 import pytest
@@ -12,6 +13,24 @@ from harness import Store, until
 MIB = 1 << 20
 FILM = os.urandom(5 * MIB)
 PATH = "/v1/rooms/lab/files/film"
+
+
+class PrivateStore(Store):
+    """Serves TLS with a certificate of a new CA, whose own certificate is the file `NAME.crt`."""
+
+    def __init__(self, sh, name):
+        create = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
+        sh(f"{create} -subj /CN={name} -keyout {name}.key -out {name}.crt")
+        leaf = "-subj /CN=store -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE"
+        sh(f"{create} {leaf} -CA {name}.crt -CAkey {name}.key -keyout store.key -out store.crt")
+        self.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        self.tls.load_cert_chain(sh.folder / "store.crt", sh.folder / "store.key")
+        super().__init__()
+        self.settings |= {"AWS_ENDPOINT_URL": f"https://127.0.0.1:{self.server_port}", "AWS_CA_BUNDLE": f"{name}.crt"}
+
+    def get_request(self):
+        connection, address = super().get_request()
+        return self.tls.wrap_socket(connection, server_side=True, do_handshake_on_connect=False), address
 
 
 @pytest.fixture
@@ -129,3 +148,30 @@ def test_recovered_cluster_has_its_objects_and_only_one_cluster_continues_the_ba
     sh("rm -r data-0; mv former data-0")
     cluster.resume()
     sh.refused("conclave backup create", "the newest backup is of cluster")
+
+
+def test_stores_with_private_cas_work_with_their_bundles_and_a_refused_certificate_is_explained_at_once(cluster):
+    sh, files, vault = cluster.sh, PrivateStore(cluster.sh, "files"), PrivateStore(cluster.sh, "vault")
+    own = {f"BACKUP_{name}": value for name, value in vault.settings.items() if name.startswith("AWS_")}
+    regions = {"AWS_REGION": "near", "AWS_DEFAULT_REGION": "other", "BACKUP_AWS_REGION": "far"}
+    files.refuse = lambda request: None if "/near/s3/" in request.headers["Authorization"] else 400
+    vault.refuse = lambda request: None if "/far/s3/" in request.headers["Authorization"] else 400
+    cluster.start(CONCLAVE_BACKUP_REPOSITORY="s3://vault", **files.settings, **own, **regions)
+    sh("conclave rooms create lab")
+    cluster.put("lab", "film", FILM)
+    sh("conclave backup create")
+    files.objects.clear()
+    cluster.restore()
+    assert cluster.files("lab") == {"film": FILM} and files.under("files/")
+
+    sh("conclave backup allow-effects")
+    for change, remedy in [
+        ("BACKUP_AWS_CA_BUNDLE=", "AWS_CA_BUNDLE to a PEM file"),
+        ("BACKUP_AWS_CA_BUNDLE=files.crt", "add the certificate of the store's CA to files.crt"),
+        ("BACKUP_AWS_CA_BUNDLE=absent.crt", "absent.crt, which cannot be used"),
+        ("AWS_CA_BUNDLE=", "set AWS_CA_BUNDLE to a PEM file"),
+    ]:
+        backup = cluster.spawn("backup", f"env {change} conclave backup create --full")
+        until(remedy, lambda backup=backup, remedy=remedy: remedy in backup.log(), seconds=20)
+        assert "no trusted CA signed the store's certificate" in backup.log()
+        backup.kill()
