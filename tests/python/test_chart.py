@@ -95,7 +95,7 @@ def of_backups(variables):
 @pytest.mark.parametrize(
     ("values", "sees_secrets", "region"),
     [
-        ({"secretName": "files"}, False, "of-the-secret"),
+        ({"secretName": "key-only"}, False, "of-the-cluster"),
         ({"secretName": "files"}, True, "of-the-secret"),
         ({"secretName": "default-region"}, True, "of-the-secret"),
         ({"secretName": "key-only"}, True, "of-the-cluster"),

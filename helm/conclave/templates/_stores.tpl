@@ -39,11 +39,11 @@ Returns, as JSON, the `env`, `envFrom`, `mounts` and `volumes` with which a cont
 {{- $variables = append $variables (dict "name" (print .prefix "AWS_REGION") "value" .values.region) -}}
 {{- else if and .values.secretName (not .prefix) -}}
 {{- /*
-Unless `env` names a region variable, EKS adds both with the cluster's region, and they win over `envFrom`. A Secret that
-is known to have no region relies on that.
+Unless `env` names a region variable, EKS adds both with the cluster's region, and they win over `envFrom`. A Secret without
+a region relies on that, so the Secret must be known to have one.
 */ -}}
 {{- $keys := (lookup "v1" "Secret" $root.Release.Namespace .values.secretName).data | default dict -}}
-{{- if or (not $keys) $keys.AWS_REGION $keys.AWS_DEFAULT_REGION -}}
+{{- if or $keys.AWS_REGION $keys.AWS_DEFAULT_REGION -}}
 {{- $reference := dict "name" .values.secretName "key" "AWS_DEFAULT_REGION" "optional" true -}}
 {{- $variables = append $variables (dict "name" "AWS_DEFAULT_REGION" "valueFrom" (dict "secretKeyRef" $reference)) -}}
 {{- end -}}
