@@ -14,6 +14,7 @@ class Shell:
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
+        self.limit_seconds = LIMIT_SECONDS
         programs = Path(os.environ["CONCLAVE_BIN"]).resolve().parent
         self.variables = {"PATH": f"{programs}:{os.environ['PATH']}", "HOME": str(folder), "TMPDIR": str(folder)}
 
@@ -42,6 +43,6 @@ class Shell:
             stdin=subprocess.DEVNULL,
             capture_output=True,
             encoding="utf-8",
-            timeout=LIMIT_SECONDS,
+            timeout=self.limit_seconds,
             check=False,
         )
