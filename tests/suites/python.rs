@@ -26,18 +26,22 @@ macro_rules! files {
 files!(
     agents,
     billing,
+    chart,
     cluster_token,
     damaged_backups,
     edges,
     grants,
+    ip_families,
     letters,
     lives,
     models,
     object_stores,
     restores,
     roles,
+    soak,
     sync,
     tables,
+    units,
     webhooks
 );
 

@@ -1,0 +1,83 @@
+"""Checks the checkers of the soak test in tests/soak. The full form also runs that test for two minutes."""
+
+import math
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from harness import in_full_form
+
+SOAK = Path(__file__).parents[1] / "soak"
+sys.path.append(str(SOAK))
+from ledger import Ledger, Period
+from levels import DISK, MEMORY, OPEN_FILES, Level
+
+READ = Period(10, 20)
+#: The minutes of the samples in a run of one hour.
+MINUTES = [sample / 6 for sample in range(240)]
+
+
+def ledger(**times):
+    ledger = Ledger()
+    vars(ledger.add("value")).update(times)
+    return ledger
+
+
+@pytest.mark.parametrize(
+    ("times", "found", "problem"),
+    [
+        ({"write_acknowledged": 9}, [], "is lost"),
+        ({"write_acknowledged": 9, "deletion_begun": 21, "deletion_acknowledged": 22}, [], "is lost"),
+        ({"write_acknowledged": 1, "deletion_begun": 8, "deletion_acknowledged": 9}, ["value"], "is back"),
+        ({}, ["value", "value"], "exists 2 times"),
+        ({}, ["other"], "damaged or foreign"),
+    ],
+)
+def test_read_that_contradicts_an_acknowledgement_fails(times, found, problem):
+    with pytest.raises(AssertionError, match=problem):
+        ledger(**times).check(found, READ)
+
+
+@pytest.mark.parametrize(
+    "times",
+    [
+        {},
+        {"write_acknowledged": 11},
+        {"write_acknowledged": 1, "deletion_begun": 2},
+        {"write_acknowledged": 1, "deletion_begun": 19, "deletion_acknowledged": 21},
+    ],
+)
+def test_unknown_or_concurrent_operation_may_have_either_outcome(times):
+    assert [ledger(**times).check(found, READ) for found in ([], ["value"])] == [0, 0]
+
+
+def test_acknowledged_value_counts_as_verified():
+    assert ledger(write_acknowledged=9).check(["value"], READ) == 1
+
+
+@pytest.mark.parametrize(("resource", "start", "per_hour"), [(MEMORY, 40, 15), (OPEN_FILES, 50, 20), (DISK, 100, 75)])
+def test_steady_growth_is_caught(resource, start, per_hour):
+    assert Level.of(resource, [start + per_hour * minute / 60 for minute in MINUTES]).is_growing
+
+
+@pytest.mark.parametrize(
+    "curve",
+    [
+        lambda minute: min(20 * minute, 220),
+        lambda minute: 100 + 16 * (minute % 1.5),
+        lambda minute: 90 + math.sin(minute),
+    ],
+    ids=["warm-up", "sawtooth", "wave"],
+)
+def test_bounded_use_is_level(curve):
+    assert not Level.of(MEMORY, list(map(curve, MINUTES))).is_growing
+
+
+if in_full_form("two minutes of the soak test"):
+
+    def test_short_run_loses_nothing_and_its_backups_restore(tmp_path):
+        options = ["--binary", os.environ["CONCLAVE_BIN"], "--minutes", "2", "--report", tmp_path / "soak.md"]
+        subprocess.run([sys.executable, "-B", SOAK / "main.py", *options], check=True)
+        assert "- verdict: passed" in (tmp_path / "soak.md").read_text()

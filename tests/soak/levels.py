@@ -1,0 +1,47 @@
+"""Decides whether a resource has levelled off. README.md gives the reasons for the tolerances."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from statistics import fmean
+
+#: The share of the time without kills that is not judged.
+WARM_UP_SHARE = 0.3
+#: Sessions and the stored results for retries pile up for ten minutes.
+MIN_WARM_UP_SECONDS = 660
+
+
+@dataclass(frozen=True)
+class Resource:
+    name: str
+    #: The allowed growth is the larger of this share and `amount`.
+    share: float
+    amount: float
+
+
+MEMORY = Resource("memory, MiB", 0.05, 2)
+OPEN_FILES = Resource("open files", 0.05, 4)
+DISK = Resource("disk, MiB", 0.10, 16)
+
+
+@dataclass(frozen=True)
+class Level:
+    """The means of two consecutive periods of equal length."""
+
+    resource: Resource
+    earlier: float
+    later: float
+
+    @classmethod
+    def of(cls, resource: Resource, samples: Sequence[float]) -> "Level":
+        """Takes at least two samples, from the time without kills and at equal intervals."""
+        judged = samples[int(len(samples) * WARM_UP_SHARE) :]
+        half = len(judged) // 2
+        return cls(resource, fmean(judged[:half]), fmean(judged[-half:]))
+
+    @property
+    def allowed_growth(self) -> float:
+        return max(self.earlier * self.resource.share, self.resource.amount)
+
+    @property
+    def is_growing(self) -> bool:
+        return self.later - self.earlier > self.allowed_growth

@@ -1,0 +1,52 @@
+"""Samples the memory, open files and disk of each node, and the size of the object store."""
+
+import os
+from collections import defaultdict
+from contextlib import suppress
+from pathlib import Path
+
+import processes
+from deployment import Deployment
+from levels import DISK, MEMORY, OPEN_FILES, Level, Resource
+
+MIB = 1 << 20
+
+
+class Samples:
+    def __init__(self, deployment: Deployment) -> None:
+        self._deployment = deployment
+        self._series: dict[tuple[str, Resource], list[float]] = defaultdict(list)
+
+    def take(self) -> None:
+        series, deployment = self._series, self._deployment
+        for node in deployment.nodes:
+            self._measure(node.name, [node.process.pid])
+        servers = deployment.table_servers
+        self._measure("table engines", [pid for server in servers for pid in processes.children(server.process.pid)])
+        for owner, folder in deployment.folders.items():
+            series[owner, DISK].append(_disk_bytes(folder) / MIB)
+        for prefix in ("files", "backups"):
+            series[f"{prefix} in the object store", DISK].append(deployment.store.size_bytes(prefix) / MIB)
+
+    def levels(self) -> list[tuple[str, Level]]:
+        judged = [(owner, Level.of(resource, values)) for (owner, resource), values in self._series.items()]
+        return sorted(judged, key=lambda pair: pair[1].resource.name)
+
+    def save(self, file: Path) -> None:
+        """Writes one line of CSV for each series."""
+        with file.open("w") as out:
+            for (owner, resource), values in self._series.items():
+                print(owner, f'"{resource.name}"', *(f"{value:.1f}" for value in values), sep=",", file=out)
+
+    def _measure(self, owner: str, pids: list[int]) -> None:
+        self._series[owner, MEMORY].append(sum(map(processes.memory_bytes, pids)) / MIB)
+        self._series[owner, OPEN_FILES].append(sum(map(processes.open_files, pids)))
+
+
+def _disk_bytes(folder: Path) -> int:
+    blocks = 0
+    for parent, _, names in os.walk(folder):
+        for name in [".", *names]:
+            with suppress(FileNotFoundError):
+                blocks += Path(parent, name).lstat().st_blocks
+    return blocks * 512
