@@ -110,8 +110,8 @@ class Soak:
                 for load in self._results.loads:
                     if load.feature.project.name == project.name:
                         with self._failures.noting(f"{load.name}, {cluster}"):
-                            verifying = load.feature.verify(project, period)
-                            verified[load.feature.name] += await asyncio.wait_for(verifying, STEP_SECONDS)
+                            count = await asyncio.wait_for(load.feature.verify(project, period), STEP_SECONDS)
+                            verified[load.feature.name] += count
 
         await asyncio.gather(*(verify_project(Project(name, key, gateway)) for name, key in self._keys.items()))
 
