@@ -82,6 +82,7 @@ const NEEDS: &[Need] = &[
     wanted(Purpose::Faults, "Docker", DOCKER, || ["dockerd", "docker"].into_iter().all(is_program_installed)),
     wanted(Purpose::Faults, "Podman", PODMAN, has_podman),
     wanted(Purpose::Faults, "a registry of images", "docker-registry", || is_program_installed("docker-registry")),
+    wanted(Purpose::Faults, "systemd", "systemd", || is_program_installed("/usr/lib/systemd/systemd")),
     wanted(Purpose::Faults, "dpkg-shlibdeps", "dpkg-dev", || is_program_installed("dpkg-shlibdeps")),
     wanted(Purpose::Release, "mmdebstrap", "mmdebstrap", || is_program_installed("mmdebstrap")),
     required(Purpose::RabbitMq, "RabbitMQ", "rabbitmq-server", || is_program_installed("rabbitmq-server")),
