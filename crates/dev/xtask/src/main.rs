@@ -81,13 +81,14 @@ Long runs, which `test` leaves out or runs in a small form:
   transfers [--rounds N]
                         move amounts between SQL rows through N rounds of faults, and write a report
   sim [--seeds FROM..TO] [--minutes M] [--seed N] [--mutations] [--expiries N] [--grow] [--copies] [--slow]
-      [--regroup] [--protocol]
+      [--regroup] [--protocol] [--optimised]
                         simulate many seeds and write a report; --seed prints the timeline of one; --mutations counts
                         the seeds that catch each planted bug; --expiries lets leases expire while leaders are killed;
                         --grow grows a cluster from three to five hosts and then replaces the first three;
                         --copies clones a host and resets a disk to an earlier state;
                         --slow delays the network for the whole run; --regroup keeps reassigning shards;
-                        --protocol runs only Raft groups, and gives each reassignment a mishap
+                        --protocol runs only Raft groups, and gives each reassignment a mishap;
+                        --optimised makes a separate, faster build for a long run
   fuzz [--minutes N] [--seed S]
                         fuzz updates, messages, frames and log entries for N minutes and write a report
   agents [editors | direct | conformance]
