@@ -10,7 +10,8 @@ from harness import in_full_form, until
 
 GOLDEN = Path(__file__).absolute().parents[2] / "helm/golden"
 HOST = "rooms-host-0.rooms-hosts"
-IPV4, IPV6 = "192.0.2.5", "2001:db8::5"
+# The IPv6 address is global, as a pod's often is, but of a range that is no longer in use.
+IPV4, IPV6 = "192.0.2.5", "3ffe:1::5"
 # Runs a command as on a kernel without IPv6: a seccomp filter answers `socket(AF_INET6)` with EAFNOSUPPORT.
 WITHOUT_IPV6 = """
 import ctypes, errno, os, socket, struct, sys
@@ -63,14 +64,14 @@ def enter_new_network(cluster, addresses):
     [([IPV6], True), ([IPV6, IPV4], True), ([IPV4], True), ([IPV4], False)],
     ids=["IPv6 only", "both", "IPv6 turned off", "kernel without IPv6"],
 )
-def test_every_listener_answers_at_every_address_of_its_pod(cluster, roles, addresses, kernel_has_ipv6):
+def test_listeners_answer_at_every_address_of_the_pod_but_not_to_webhooks(cluster, roles, addresses, kernel_has_ipv6):
     if IPV4 in addresses and kernel_has_ipv6 and not in_full_form(f"ip_families: {addresses}"):
         return
     sh, inside = cluster.sh, enter_new_network(cluster, addresses)
     if not kernel_has_ipv6:
         inside += f" {sys.executable} -Sc {shlex.quote(WITHOUT_IPV6)}"
         sh.refused(f"{inside} {sys.executable} -Sc 'import socket; socket.socket(socket.AF_INET6)'", "not supported")
-    sh("echo the token of this cluster >token")
+    sh("echo the token of this cluster >token; echo ticket >ticket")
     token_file = {"CONCLAVE_CLUSTER_TOKEN_FILE": "token"}
     for role, given in roles.items():
         words = shlex.join(f"{name}={value}" for name, value in (given | token_file).items())
@@ -86,3 +87,6 @@ def test_every_listener_answers_at_every_address_of_its_pod(cluster, roles, addr
         commands += [f"conclave rooms create room-{number} --address http://{pod}:7080 --token {token.strip()}"]
         for command in commands:
             until(command, lambda command=command: sh.succeeds(f"{inside} {command}"))
+        call = f"webhooks call room-{number} http://{pod}:7101/ready --join-token-file ticket"
+        call = f"{inside} conclave {call} --address http://{pod}:7080 --token {token.strip()} 2>&1"
+        until("the refusal", lambda call=call: "outgoing_allow" in sh.attempt(call).stdout)

@@ -4,6 +4,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use ipnet::IpNet;
 
+/// Length of the prefix that the IPv6 addresses of one site share. It is the default size of a VPC at Amazon.
+const SITE_PREFIX_BITS: u32 = 56;
+
 /// Allows public addresses, and the further ranges that the operator has listed. The default lists none.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AddressRule {
@@ -35,8 +38,25 @@ impl AddressRule {
             IpAddr::V4(address) => is_public_v4(address),
             IpAddr::V6(address) => is_public_v6(address),
         };
-        is_public || self.allowed.iter().any(|range| range.contains(&address))
+        is_public || self.lists(address)
     }
+
+    /// Like [`AddressRule::allows`], for a connection from `source`. Pods and private networks often have global IPv6
+    /// addresses, so those of the source's own site do not count as public.
+    pub(crate) fn allows_from(&self, source: Option<Ipv6Addr>, address: IpAddr) -> bool {
+        match (source, address.to_canonical()) {
+            (Some(source), IpAddr::V6(target)) if is_same_site(source, target) => self.lists(target.into()),
+            _ => self.allows(address),
+        }
+    }
+
+    fn lists(&self, address: IpAddr) -> bool {
+        self.allowed.iter().any(|range| range.contains(&address))
+    }
+}
+
+fn is_same_site(one: Ipv6Addr, other: Ipv6Addr) -> bool {
+    (one.to_bits() ^ other.to_bits()).leading_zeros() >= SITE_PREFIX_BITS
 }
 
 /// Follows IANA's registry of special-purpose addresses.
@@ -86,6 +106,21 @@ mod tests {
             "0.0.0.0 127.9.9.9 10.0.0.1 172.31.0.1 192.168.0.1 169.254.0.1 100.64.0.1 224.0.0.1 255.255.255.255 \
              :: ::1 fe80::1 fd00::1 ff02::1 ::ffff:127.0.0.1 ::10.0.0.1 64:ff9b::a00:1 2002:a00:1:: 2001::1",
         );
+    }
+
+    #[test]
+    fn global_ipv6_address_of_the_own_site_is_allowed_only_if_listed() {
+        let allows = |ranges: &[&str], address: &str| {
+            let source = "3ffe:1:2:300::5".parse().ok();
+            AddressRule::allowing(ranges).unwrap().allows_from(source, address.parse().unwrap())
+        };
+        for own in ["3ffe:1:2:300::5", "3ffe:1:2:3ff::9"] {
+            assert!(!allows(&[], own) && !allows(&["private"], own) && allows(&["3ffe:1:2::/48"], own), "{own}");
+        }
+        for public in ["3ffe:1:2:200::5", "3ffe:1:2:400::5", "11.0.0.1", "::ffff:11.0.0.1"] {
+            assert!(allows(&[], public), "{public}");
+        }
+        assert!(!allows(&[], "fd00::1") && !allows(&[], "10.0.0.1"));
     }
 
     #[test]

@@ -5,7 +5,7 @@ mod tests;
 
 use std::convert::Infallible;
 use std::error::Error;
-use std::net::SocketAddr;
+use std::net::{Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,6 +32,8 @@ const MAX_REQUESTS: usize = 256;
 const CONNECT_TURN: Duration = Duration::from_millis(2_500);
 /// Time for connecting to the only address of its family.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
+/// EAGAIN, ENOMEM, ENFILE, EMFILE, EADDRINUSE and ENOBUFS on Linux.
+const OUT_OF_RESOURCES: [i32; 6] = [11, 12, 23, 24, 98, 105];
 
 type AnyError = Box<dyn Error + Send + Sync>;
 
@@ -141,8 +143,14 @@ impl Outgoing {
         }
         let found = tokio::net::lookup_host((host, port)).await;
         let found = found.map_err(|error| OutgoingError::Failed(format!("cannot resolve {host}: {error}")))?;
-        let (allowed, refused): (Vec<_>, Vec<_>) =
-            found.partition(|address| self.rule.as_ref().is_none_or(|rule| rule.allows(address.ip())));
+        let (mut allowed, mut refused) = (Vec::new(), Vec::new());
+        for address in found {
+            let is_allowed = match &self.rule {
+                Some(rule) => rule.allows_from(ipv6_source_for(address)?, address.ip()),
+                None => true,
+            };
+            if is_allowed { &mut allowed } else { &mut refused }.push(address);
+        }
         // A proxy resolves the name again, and may pick any of its addresses.
         if allowed.is_empty() || (proxy.is_some() && !refused.is_empty()) {
             return Err(OutgoingError::AddressRefused { host: host.into() });
@@ -180,6 +188,21 @@ impl Outgoing {
 impl std::fmt::Debug for Outgoing {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Outgoing").field("rule", &self.rule).finish_non_exhaustive()
+    }
+}
+
+/// Returns the IPv6 address from which this machine would connect to `target`, if it has a route. Sends nothing.
+fn ipv6_source_for(target: SocketAddr) -> Result<Option<Ipv6Addr>, OutgoingError> {
+    if target.ip().to_canonical().is_ipv4() {
+        return Ok(None);
+    }
+    match UdpSocket::bind("[::]:0").and_then(|socket| socket.connect(target).and_then(|()| socket.local_addr())) {
+        Ok(SocketAddr::V6(source)) => Ok(Some(*source.ip())),
+        // The connection might still get a socket, and must not be made unchecked.
+        Err(error) if error.raw_os_error().is_some_and(|code| OUT_OF_RESOURCES.contains(&code)) => {
+            Err(OutgoingError::Failed(error.to_string()))
+        }
+        _ => Ok(None),
     }
 }
 
