@@ -9,7 +9,7 @@ Returns, as JSON, the `env`, `envFrom`, `mounts` and `volumes` with which a cont
 {{- $backup := .backups | default false | ternary ($root.Values.backup | default dict) dict -}}
 {{- $stores := list (dict "name" "files" "prefix" "" "values" $files) -}}
 {{- if or $backup.secretName $backup.region $backup.caBundle $backup.extraEnv -}}
-{{- /* One BACKUP_AWS_* variable hides all AWS_* variables from the repository, so it gets its own copy of them. */ -}}
+{{- /* One BACKUP_AWS_* variable hides the AWS_* variables from the repository, so it gets its own copy of them. */ -}}
 {{- $own := deepCopy ($backup.secretName | empty | ternary $files (pick $files "caBundle")) -}}
 {{- range $field := list "secretName" "region" "caBundle" -}}
 {{- with get $backup $field }}{{ $_ := set $own $field . }}{{ end -}}

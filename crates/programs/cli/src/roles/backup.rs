@@ -5,6 +5,7 @@ mod file;
 mod project;
 mod restore;
 mod rooms;
+mod variables;
 
 use std::io::Read;
 use std::path::Path;
@@ -142,16 +143,12 @@ fn open(flags: &RepositoryFlags) -> Result<Repository> {
     Ok(open_repository(&flags.repository, flags.key_file.as_deref())?.patient(flags.retry_for))
 }
 
-/// If any `BACKUP_AWS_*` variable is set, the repository ignores the `AWS_*` variables of the files' store.
 pub(crate) fn open_repository(location: &Location, key_file: Option<&Path>) -> Result<Repository> {
     let key = match key_file {
         Some(path) => read_key(path).with_context(|| format!("--key-file {}", path.display()))?,
         None => Key::none(),
     };
-    let all = process_environment();
-    let own = all.iter().filter(|(name, _)| name.starts_with("BACKUP_AWS_"));
-    let own: Vec<_> = own.map(|(name, value)| (name.replacen("BACKUP_", "", 1), value.clone())).collect();
-    Repository::new(location, key, if own.is_empty() { &all } else { &own }).context("--repository")
+    Repository::new(location, key, &variables::of_repository(process_environment())).context("--repository")
 }
 
 fn read_key(path: &Path) -> Result<Key> {
