@@ -166,12 +166,11 @@ def test_stores_with_private_cas_work_with_their_bundles_and_a_refused_certifica
 
     sh("conclave backup allow-effects")
     for change, remedy in [
-        ("BACKUP_AWS_CA_BUNDLE=", "AWS_CA_BUNDLE to a PEM file"),
-        ("BACKUP_AWS_CA_BUNDLE=files.crt", "add the certificate of the store's CA to files.crt"),
+        ("BACKUP_AWS_CA_BUNDLE= AWS_CA_BUNDLE=", "set AWS_CA_BUNDLE to a PEM file"),
+        ("BACKUP_AWS_CA_BUNDLE=", "add the certificate of the store's CA to files.crt"),
         ("BACKUP_AWS_CA_BUNDLE=absent.crt", "absent.crt, which cannot be used"),
         ("AWS_CA_BUNDLE=", "set AWS_CA_BUNDLE to a PEM file"),
     ]:
-        backup = cluster.spawn("backup", f"env {change} conclave backup create --full")
-        until(remedy, lambda backup=backup, remedy=remedy: remedy in backup.log(), seconds=20)
-        assert "no trusted CA signed the store's certificate" in backup.log()
-        backup.kill()
+        backup = sh.attempt(f"env {change} conclave backup create --full")
+        assert backup.returncode != 0 and "trying again" not in backup.stderr
+        assert "no trusted CA signed the store's certificate" in backup.stderr and remedy in backup.stderr

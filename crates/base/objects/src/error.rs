@@ -2,6 +2,8 @@
 
 use std::error::Error;
 
+use crate::trust;
+
 /// The reason why a request failed. A failed write may still take effect.
 ///
 /// A text may name the store's address, so it belongs in a log and not in an answer to a client.
@@ -30,6 +32,7 @@ impl From<object_store::Error> for ObjectError {
         let status = text.split_once("status code: ").and_then(|(_, rest)| rest.get(..3)?.parse::<u16>().ok());
         match (error, status) {
             _ if text.contains("NoSuchBucket") => ObjectError::Refused("the bucket does not exist".into()),
+            _ if text.contains(trust::SUBJECT) => ObjectError::Refused(text),
             (object_store::Error::NotFound { .. }, _) => ObjectError::NotFound,
             // Amazon reports a stalled upload with the status 400.
             (_, Some(400..=407 | 410..=428 | 501)) if !text.contains("RequestTimeout") => ObjectError::Refused(text),

@@ -10,6 +10,8 @@ use rustls::{CertificateError, RootCertStore};
 
 /// Names a PEM file of authorities that are trusted besides the system's, and only for the store.
 const BUNDLE: &str = "AWS_CA_BUNDLE";
+/// Part of every explanation. It marks the error, whose type the library does not keep.
+pub const SUBJECT: &str = "the store's certificate";
 
 #[derive(Clone)]
 pub struct Trust {
@@ -38,9 +40,9 @@ impl Trust {
         let Some(rustls::Error::InvalidCertificate(reason)) = refusal else { return None };
         Some(match reason {
             CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-                format!("no trusted CA signed the store's certificate: {}", self.remedy)
+                format!("no trusted CA signed {SUBJECT}: {}", self.remedy)
             }
-            _ => format!("the store's certificate is refused ({reason}): renew it, or correct AWS_ENDPOINT_URL"),
+            _ => format!("{SUBJECT} is refused ({reason}): renew it, or correct AWS_ENDPOINT_URL"),
         })
     }
 }
