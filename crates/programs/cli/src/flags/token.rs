@@ -42,7 +42,7 @@ pub struct CreateToken {
     #[arg(long, default_value_t)]
     pub role: Role,
     /// Scope to grant, such as `queues.send`, `sync=notes/*` or `state.read=config/*`; may be repeated; defaults to
-    /// `admin`, which includes every scope except `secrets` and `keys`
+    /// `admin`, which includes every scope except `secrets`, `keys` and `usage`
     #[arg(long = "scope")]
     pub scopes: Vec<String>,
     /// Lifetime of the token
