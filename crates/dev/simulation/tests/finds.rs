@@ -53,3 +53,10 @@ fn slow_clock_on_one_host_does_not_expire_leases_early() {
 fn clocks_that_are_wrong_one_after_the_other_do_not_move_a_shards_time() {
     assert_seed_passes_with(6066, &[]);
 }
+
+/// Covers a bug in which a gateway's task never slept again once more than 128 writes of one bundle stream had been
+/// abandoned.
+#[test]
+fn many_abandoned_writes_do_not_keep_a_gateway_busy() {
+    assert_seed_passes_with(7279, &["--regroup"]);
+}

@@ -222,7 +222,9 @@ async fn exchange(host: &HostConnections, bundles: Body, unanswered: &Unanswered
 fn wait_until_abandoned(unanswered: &Unanswered) -> impl Future<Output = ()> {
     std::future::poll_fn(|context| {
         let mut waiters = unanswered.lock();
-        let are_all_gone = waiters.values_mut().all(|waiter| waiter.poll_closed(context).is_ready());
+        // Each poll that is ready uses up Tokio's budget, so with many closed waiters the task would yield without end.
+        let are_all_gone =
+            waiters.values_mut().all(|waiter| waiter.is_closed() || waiter.poll_closed(context).is_ready());
         if are_all_gone && !waiters.is_empty() { Poll::Ready(()) } else { Poll::Pending }
     })
 }

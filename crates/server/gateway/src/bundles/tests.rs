@@ -1,5 +1,6 @@
 use std::convert::Infallible;
 
+use futures::FutureExt;
 use futures::future::join_all;
 use http_body_util::BodyExt;
 use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -85,4 +86,10 @@ async fn stream_to_a_silent_host_ends_when_its_callers_have_gone() {
     drop(answer);
     // The pings would end the connection only after eight seconds.
     tokio::time::timeout(Duration::from_secs(4), stream).await.unwrap().unwrap();
+}
+
+#[tokio::test]
+async fn more_abandoned_writes_than_tokios_budget_are_noticed_in_one_poll() {
+    let unanswered = Unanswered::new((0..1_000).map(|index| (index, oneshot::channel().0)).collect());
+    assert_eq!(wait_until_abandoned(&unanswered).now_or_never(), Some(()));
 }
