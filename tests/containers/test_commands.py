@@ -108,7 +108,9 @@ def tearDownModule():
         server.terminate()
         server.communicate(timeout=60)
     log = (FOLDER / "log").read_text()
-    assert "panicked" not in log and "conclave_containers" not in log, log
+    # One test revokes the project storage of a running container, which a worker may notice before its removal.
+    lines = [line for line in log.splitlines() if "project storage that no longer lists the room" not in line]
+    assert not [line for line in lines if "panicked" in line or "conclave_containers" in line], log
     assert not engine.containers(), log
 
 
