@@ -10,13 +10,16 @@ import { cleanups, inFullForm, running, smallOrFull, tests } from "./rig/support
 
 const TEST_MS = smallOrFull(240_000, 900_000);
 const ONLY = new RegExp(process.env.CONSOLE_ONLY ?? "");
+/** Areas that take long. The small form runs them only if they are named. */
+const SLOW = ["absence", "chat", "cluster", "demo", "oidc", "parc", "pools", "teams", "webhooks"];
 const all = readdirSync(new URL(".", import.meta.url)).flatMap((file) => /(.*)\.test\.mjs$/.exec(file)?.[1] ?? []);
 let failures = 0;
 
 process.on("unhandledRejection", (error) => faults.push(`unhandled: ${error?.stack ?? error}`));
 inFullForm("the dark theme, a narrow window, and axe on further forms", "all screens");
 
-for (const area of process.argv.length > 2 ? process.argv.slice(2) : all) {
+const isWanted = (area) => !SLOW.includes(area) || inFullForm("every test", area);
+for (const area of process.argv.length > 2 ? process.argv.slice(2) : all.filter(isWanted)) {
     const isLoaded = await attempt(`${area}: setup`, () => import(`./${area}.test.mjs`));
     for (const { name, run } of tests.splice(0)) {
         if (isLoaded && ONLY.test(name)) await attempt(`${area}: ${name}`, run);
