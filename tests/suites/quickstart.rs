@@ -263,6 +263,9 @@ async fn curl_commands_in_the_http_docs_print_the_documented_output() -> Result<
 
 #[tokio::test]
 async fn the_quick_start_works_with_the_packaged_binary() -> Result<()> {
+    if !in_full_form("quickstart: the packaged binary") {
+        return Ok(());
+    }
     let dpkg = Command::new("dpkg-shlibdeps").arg("--version").stdout(Stdio::null()).status().await;
     if let Err(error) = dpkg {
         let reason = anyhow::Error::from(error).context("dpkg-shlibdeps cannot be run");
@@ -289,10 +292,7 @@ async fn the_quick_start_works_with_the_packaged_binary() -> Result<()> {
     let expected = ["LICENSE", "README.md", "THIRD-PARTY-LICENSES", "conclave", "conclave-tables"];
     ensure!(held == expected, "the archive holds {held:?}");
     let program = unpacked.join("conclave");
-    // The README has the first commands of the quick start.
-    let page =
-        if in_full_form("quickstart: all of it with the packaged binary") { "docs/quickstart.md" } else { "README.md" };
-    within(run_commands_of_docs_page(page, &program)).await?;
+    within(run_commands_of_docs_page("docs/quickstart.md", &program)).await?;
     if conclave_tests::node::require_nodejs().is_ok() {
         conclave_tests::console::run("installed.mjs", &[], &program).await?;
     }

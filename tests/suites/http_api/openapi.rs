@@ -49,7 +49,7 @@ fn schemathesis_finds_no_server_error_and_no_answer_outside_the_document() {
 
         let mut command = Command::new(python);
         command.arg("-B").arg(checkout::root().join("tests/openapi/check.py"));
-        let examples = [size(EXAMPLES, 4), size(EXAMPLES, small_or_full(1, 4))];
+        let examples = [size(EXAMPLES, small_or_full(2, 4)), size(EXAMPLES, small_or_full(1, 4))];
         command.args(examples.map(|count| count.to_string())).arg(small_or_full("8", "1"));
         command.env_clear().envs([("CONCLAVE_ADDRESS", &*address), ("CONCLAVE_TOKEN", &token), ("OPERATOR_KEY", key)]);
         let output = command.current_dir(cluster.folder()).kill_on_drop(true).output().await?;

@@ -97,11 +97,12 @@ fn work_in_idle_time(
     idle::lower_this_thread();
     // One scenario comes first, because a build would lock the build folder while cargo-nextest starts.
     simulation::run_slow_network(sweep, &mut steps)?;
-    checks::of_test_build(build, &small_form::packages(), &mut steps)?;
+    // The release's build ends with one large crate, so it comes before the tests' build, which can use all cores.
     let release = released::UPGRADED_IN_CI;
     if let Err(error) = steps.timed(&format!("building version {}", release.version), || release.quick_binary(build)) {
         eprintln!("{error:#}");
     }
+    checks::of_test_build(build, &small_form::packages(), &mut steps)?;
     drop(building);
     simulation::run(sweep, build.cargo.root(), &mut steps)?;
     Ok(steps)

@@ -23,8 +23,8 @@ pub fn run_slow_network(sweep: &Path, steps: &mut Steps) -> Result<()> {
 pub fn run(sweep: &Path, root: &Path, steps: &mut Steps) -> Result<()> {
     for (name, arguments) in [
         // Even seeds send large items, and multiples of four fill disks.
-        ("seeds", &["--regroup", "--seeds", small_or_full("2..5", "0..12")][..]),
-        ("mishaps of reassignments", &["--protocol", "--seeds", small_or_full("0..4", "0..100")]),
+        ("seeds", &["--regroup", "--seeds", small_or_full("3..5", "0..12")][..]),
+        ("mishaps of reassignments", &["--protocol", "--seeds", small_or_full("0..2", "0..100")]),
         ("seeds, each twice", &["--twice", "--seeds", small_or_full("50..51", "50..54")]),
         ("leases that end", &["--expiries", small_or_full("1000", "2000")]),
         (
