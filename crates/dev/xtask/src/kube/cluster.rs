@@ -8,7 +8,7 @@
 //! | `image.sh CHECKOUT BINARY TAG...` | loads the image `localhost/conclave:TAG` on every node |
 //! | `enter.sh COMMAND...` | runs a command where `kubectl` and `helm` reach the cluster |
 //!
-//! `image.sh` takes the image's other files from `$CONCLAVE_KUBERNETES/image/build`.
+//! `image.sh` finds `conclave-tables` beside BINARY, and the licences in `$CONCLAVE_KUBERNETES/image/build`.
 
 use std::ffi::OsStr;
 use std::os::unix::process::CommandExt;
@@ -28,15 +28,21 @@ const SCRIPT_LIMIT: Duration = Duration::from_secs(30 * 60);
 /// Time limit for one block of shell commands.
 const COMMAND_LIMIT: Duration = Duration::from_secs(10 * 60);
 
-/// Puts `conclave-tables` and the licences where `image.sh` finds them.
-pub fn add_files_to_image(cargo: &Cargo) -> Result<()> {
-    let folder = cache_folder("CONCLAVE_KUBERNETES", "kubernetes")?.join("image/build");
-    std::fs::create_dir_all(&folder).with_context(|| format!("cannot make {}", folder.display()))?;
-    for (file, name) in [(cargo.named_or_shipped_engine()?, engine::BINARY), (cargo.root().join("LICENSE"), "LICENSE")]
-    {
-        std::fs::copy(&file, folder.join(name)).with_context(|| format!("cannot copy {}", file.display()))?;
+/// Puts the files of an image where `image.sh` finds them, and returns the path that stands for `binary`.
+fn stage_image(cargo: &Cargo, binary: &Path) -> Result<PathBuf> {
+    let folder = cache_folder("CONCLAVE_KUBERNETES", "kubernetes")?.join("image");
+    let (programs, others) = (folder.join("programs"), folder.join("build"));
+    // A release without `conclave-tables` gets today's, which its Dockerfile does not copy.
+    for (file, copy) in [
+        (binary.to_owned(), programs.join("conclave")),
+        (cargo.named_or_shipped_engine()?, programs.join(engine::BINARY)),
+        (cargo.root().join("LICENSE"), others.join("LICENSE")),
+    ] {
+        let copied = std::fs::create_dir_all(copy.with_file_name("")).and_then(|()| std::fs::copy(&file, &copy));
+        copied.with_context(|| format!("cannot copy {} to {}", file.display(), copy.display()))?;
     }
-    cargo.write_shipped_licences(&folder).map(drop)
+    cargo.write_shipped_licences(&others)?;
+    Ok(programs.join("conclave"))
 }
 
 /// A running Kubernetes cluster. It stops when this value is dropped or when this process ends, unless the user passed
@@ -80,7 +86,8 @@ impl Cluster {
 
     /// Builds a container image from `binary` and the Dockerfile in `checkout`, and loads the image into the Kubernetes
     /// cluster.
-    pub fn load_image(&self, checkout: &Path, binary: &Path, tag: &str) -> Result<()> {
+    pub fn load_image(&self, cargo: &Cargo, checkout: &Path, binary: &Path, tag: &str) -> Result<()> {
+        let binary = stage_image(cargo, binary)?;
         self.run_script("image.sh", &[checkout.as_os_str(), binary.as_os_str(), tag.as_ref()])
     }
 

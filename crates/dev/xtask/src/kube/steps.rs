@@ -143,9 +143,7 @@ pub fn with_installation_values(commands: &str, tag: &str) -> String {
 
 fn load_image(trial: &Trial) -> Result<()> {
     let cargo = crate::prepared(Purpose::Build)?;
-    let binary = cargo.named_or_shipped_binary()?;
-    super::cluster::add_files_to_image(&cargo)?;
-    trial.cluster.load_image(&checkout::root()?, &binary, NEW_TAG)
+    trial.cluster.load_image(&cargo, &checkout::root()?, &cargo.named_or_shipped_binary()?, NEW_TAG)
 }
 
 fn run_containers(trial: &Trial) -> Result<()> {

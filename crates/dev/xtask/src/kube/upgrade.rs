@@ -7,9 +7,11 @@ use anyhow::{Context, Result, ensure};
 use super::cluster::quoted;
 use super::health::{self, eventually};
 use super::steps::{HOST_PODS, KUBECTL, NEW_TAG, OLD_TAG, Trial};
+use crate::cargo::SUITES;
 use crate::packages::EDITORS;
+use crate::quick_build::Packages;
 use crate::setup::Purpose;
-use crate::{prepared, released};
+use crate::{prepared, prepared_quick_build, released};
 
 const GATEWAY_PODS: &str = "pods --selector app.kubernetes.io/component=gateway";
 /// The program of the package `conclave-tests` that runs a command while clients write.
@@ -25,7 +27,7 @@ enum Gateways {
 pub fn install_released_version(trial: &Trial) -> Result<()> {
     let cargo = prepared(Purpose::Build)?;
     let checkout = released::FIRST.checkout(&cargo)?;
-    trial.cluster.load_image(&checkout, &released::FIRST.optimised_binary(&cargo)?, OLD_TAG)?;
+    trial.cluster.load_image(&cargo, &checkout, &released::FIRST.optimised_binary(&cargo)?, OLD_TAG)?;
     trial.install_from(&checkout, OLD_TAG)?;
     health::check_messages_and_post_another(trial.cluster)
 }
@@ -86,8 +88,10 @@ fn run_while_clients_write(trial: &Trial, name: &str, gateways: Gateways) -> Res
 
 /// Returns the path of [`CLIENTS_PROGRAM`], and the folder with the npm packages of its editors.
 fn build_clients() -> Result<(PathBuf, PathBuf)> {
-    let cargo = prepared(Purpose::Build)?;
-    Ok((cargo.build_binary(CLIENTS_PROGRAM)?, EDITORS.installed(cargo.root(), &cargo.tools())?))
+    let build = prepared_quick_build(Purpose::Build)?;
+    let command = build.test_command(&Packages::one(SUITES), &["--bin", CLIENTS_PROGRAM]);
+    let cargo = &build.cargo;
+    Ok((cargo.build_and_locate_binary(command, CLIENTS_PROGRAM)?, EDITORS.installed(cargo.root(), &cargo.tools())?))
 }
 
 /// Waits until the pods of the three hosts, in order, and the Deployment of the gateways have these image tags.
