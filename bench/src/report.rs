@@ -4,8 +4,10 @@ use std::fmt;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::LazyLock;
 
 use anyhow::Result;
+use conclave_tests::cluster::binary;
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 
@@ -73,7 +75,7 @@ impl Row {
             p50_ms: None,
             p99_ms: None,
             machine: machine(),
-            commit: commit(),
+            commit: COMMIT.clone(),
             target: None,
         }
     }
@@ -153,7 +155,9 @@ pub fn machine() -> String {
     format!("{cores} x {}, {} GiB", model.trim_start_matches(['\t', ' ', ':']), kib / (1 << 20))
 }
 
-fn commit() -> String {
-    let output = Command::new("git").args(["rev-parse", "--short=12", "HEAD"]).output();
-    output.ok().and_then(|output| String::from_utf8(output.stdout).ok()).unwrap_or_default().trim().to_owned()
-}
+/// The commit from which the measured binary was built, which need not be the checkout's.
+static COMMIT: LazyLock<String> = LazyLock::new(|| {
+    let output = binary().ok().and_then(|binary| Command::new(binary).arg("version").output().ok());
+    let text = output.and_then(|output| String::from_utf8(output.stdout).ok()).unwrap_or_default();
+    text.lines().find_map(|line| line.strip_prefix("commit ")).unwrap_or("unknown").to_owned()
+});

@@ -8,11 +8,12 @@ use anyhow::{Context, Result};
 use crate::bounded;
 
 /// All benchmarks in the order in which they run. Those that leave the machine's state unchanged come first.
-const RUNS: [&str; 27] = [
+const RUNS: [&str; 29] = [
     "all",
     "curves",
     "commit",
     "tls",
+    "chat",
     "mesh",
     "parc",
     "jobs",
@@ -29,6 +30,7 @@ const RUNS: [&str; 27] = [
     "calls",
     "files",
     "tables",
+    "libraries",
     "transfer",
     "failover",
     "restart",
