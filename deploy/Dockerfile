@@ -19,6 +19,7 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry \
     crates/dev/xtask/scripts/licences.sh --package conclave-cli --package conclave-tables >/THIRD-PARTY-LICENSES \
     && crates/dev/xtask/scripts/source-times.sh \
     && cargo build --release --locked --package conclave-cli --package conclave-tables \
+        --jobs "$(crates/dev/xtask/scripts/build-jobs.sh)" \
     && cp target/release/conclave target/release/conclave-tables LICENSE /
 
 # Besides glibc the programs need only libstdc++, which this image includes because apt depends on it.

@@ -81,4 +81,19 @@ mod tests {
         let compiler = recipe.lines().find_map(|line| line.strip_prefix("ENV CXX=/source/")).unwrap();
         assert!(Command::new(root.join(compiler)).arg("--version").output().unwrap().status.success());
     }
+
+    #[test]
+    fn build_in_the_image_runs_as_many_jobs_as_cores_and_memory_allow() {
+        let script = checkout::root().unwrap().join("crates/dev/xtask/scripts/build-jobs.sh");
+        let root = std::env::temp_dir().join(format!("conclave-build-jobs-{}", std::process::id()));
+        ["proc", "sys/fs/cgroup"].iter().for_each(|folder| std::fs::create_dir_all(root.join(folder)).unwrap());
+        for (gib, limit, jobs) in [(2, "max", "1"), (16, "max", "5"), (64, "max", "8"), (64, "4294967296", "1")] {
+            std::fs::write(root.join("proc/meminfo"), format!("MemTotal:   {} kB\n", gib << 20)).unwrap();
+            std::fs::write(root.join("sys/fs/cgroup/memory.max"), limit).unwrap();
+            // `nproc` takes the number of cores from this variable.
+            let printed = crate::long_run::printed(Command::new(&script).arg(&root).env("OMP_NUM_THREADS", "8"));
+            assert_eq!(printed.unwrap().trim(), jobs, "{gib} GiB, limit {limit}");
+        }
+        std::fs::remove_dir_all(root).unwrap();
+    }
 }
