@@ -148,6 +148,10 @@ impl Engine for FaultyEngine {
         self.engine.estimate_bytes(family, ranges)
     }
 
+    fn cache_bytes(&self) -> u64 {
+        self.engine.cache_bytes()
+    }
+
     fn stats(&self) -> EngineStats {
         self.engine.stats()
     }

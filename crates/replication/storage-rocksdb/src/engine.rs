@@ -332,6 +332,10 @@ impl Engine for RocksEngine {
         sizes.into_iter().map(|bytes| (bytes as f64 * scale) as u64).collect()
     }
 
+    fn cache_bytes(&self) -> u64 {
+        self.cache.get_usage() as u64
+    }
+
     fn stats(&self) -> EngineStats {
         let file_bytes = |family: &ColumnFamily| self.store_size(family).unwrap_or_default().total_bytes();
         let families = Family::ALL.map(|family| {

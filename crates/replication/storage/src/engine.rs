@@ -148,6 +148,11 @@ pub trait Engine: EngineView + 'static {
         vec![0; ranges.len()]
     }
 
+    /// Returns the memory that cached reads and unflushed writes take.
+    fn cache_bytes(&self) -> u64 {
+        0
+    }
+
     /// Returns the engine's statistics, counted since the engine was opened.
     fn stats(&self) -> EngineStats;
 }

@@ -45,6 +45,7 @@ impl Source for Admin {
             figures.set_with_label(&FILES_EMBEDDED, LabelValue::Number(shard.id().0.into()), shard.led_file_bytes());
         }
         figures.set(&STORE_PRESSURE, (self.engine.pressure() * 100.0).round() as u64);
+        figures.set(&STORE_CACHE, self.engine.cache_bytes());
         if let Some(space) = self.engine.disk_space() {
             figures.set(&DISK_FREE, space.free_bytes);
             figures.set(&DISK_RESERVE, space.reserve_bytes);
@@ -178,7 +179,7 @@ mod tests {
         add_host_status_metrics(&mut figures, &status);
         let backlog = Backlog { ready: 31, leased: 32, delayed: 33, dead: 34 };
         add_queue_metrics(&mut figures, &ShardQueueMetrics { shard: 9, tally, takers, backlog });
-        for metric in [&STORE_PRESSURE, &DISK_FREE, &DISK_RESERVE] {
+        for metric in [&STORE_PRESSURE, &STORE_CACHE, &DISK_FREE, &DISK_RESERVE] {
             figures.set(metric, 0);
         }
         figures.set_with_label(&FILES_EMBEDDED, LabelValue::Number(9), 0);
