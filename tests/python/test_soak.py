@@ -12,7 +12,7 @@ from harness import in_full_form
 SOAK = Path(__file__).parents[1] / "soak"
 sys.path.append(str(SOAK))
 from ledger import Ledger, Period
-from levels import DISK, MEMORY, OPEN_FILES, Level
+from levels import CACHE, DISK, MEMORY, OPEN_FILES, Level
 
 READ = Period(10, 20)
 #: The minutes of the samples in a run of one hour.
@@ -73,6 +73,11 @@ def test_steady_growth_is_caught(resource, start, per_hour):
 )
 def test_bounded_use_is_level(curve):
     assert not Level.of(MEMORY, list(map(curve, MINUTES))).is_growing
+
+
+@pytest.mark.parametrize(("most", "is_growing"), [(192, False), (200, True)])
+def test_cache_may_grow_only_to_its_limit(most, is_growing):
+    assert Level.of(CACHE, [min(8 * minute, most) for minute in MINUTES]).is_growing == is_growing
 
 
 if in_full_form("two minutes of the soak test"):

@@ -16,10 +16,13 @@ class Resource:
     #: The allowed growth is the larger of this share and `amount`.
     share: float
     amount: float
+    #: If set, any growth up to this size is allowed, and none beyond.
+    limit: float | None = None
 
 
 MEMORY = Resource("memory, MiB", 0.05, 2)
 OPEN_FILES = Resource("open files", 0.05, 4)
+CACHE = Resource("cache, MiB", 0, 0, limit=192)
 DISK = Resource("disk, MiB", 0.10, 16)
 
 
@@ -40,6 +43,8 @@ class Level:
 
     @property
     def allowed_growth(self) -> float:
+        if self.resource.limit is not None:
+            return self.resource.limit - self.earlier
         return max(self.earlier * self.resource.share, self.resource.amount)
 
     @property

@@ -70,7 +70,7 @@ class Results:
             f"# soak, {datetime.now(UTC).date()}\n\n"
             f"`cargo xtask soak --minutes {self.minutes:g}`, {time.monotonic() - self._start:.0f} s\n\n"
             f"- commit: {commit}\n"
-            f"- binary: {_output(os.environ['CONCLAVE_BIN'], '--version')}\n"
+            f"- binary: {', '.join(_output(os.environ['CONCLAVE_BIN'], 'version').splitlines()[:2])}\n"
             f"- verdict: {f'failed, {len(self.failures)} failures' if self.failures else 'passed'}"
         )
 

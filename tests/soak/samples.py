@@ -1,13 +1,15 @@
 """Samples the memory, open files and disk of each node, and the size of the object store."""
 
 import os
+import re
 from collections import defaultdict
 from contextlib import suppress
 from pathlib import Path
 
 import processes
 from deployment import Deployment
-from levels import DISK, MEMORY, OPEN_FILES, Level, Resource
+from harness import Node
+from levels import CACHE, DISK, MEMORY, OPEN_FILES, Level, Resource
 
 MIB = 1 << 20
 
@@ -21,6 +23,10 @@ class Samples:
         series, deployment = self._series, self._deployment
         for node in deployment.nodes:
             self._measure(node.name, [node.process.pid])
+        for host in deployment.cluster.hosts:
+            cache = _cache_bytes(host) / MIB
+            series[host.name, CACHE].append(cache)
+            series[host.name, MEMORY][-1] -= cache
         servers = deployment.table_servers
         self._measure("table engines", [pid for server in servers for pid in processes.children(server.process.pid)])
         for owner, folder in deployment.folders.items():
@@ -41,6 +47,11 @@ class Samples:
     def _measure(self, owner: str, pids: list[int]) -> None:
         self._series[owner, MEMORY].append(sum(map(processes.memory_bytes, pids)) / MIB)
         self._series[owner, OPEN_FILES].append(sum(map(processes.open_files, pids)))
+
+
+def _cache_bytes(host: Node) -> int:
+    (value,) = re.findall(rb"^conclave_store_cache_bytes (\d+)$", host.fetch("/metrics")[1], re.MULTILINE)
+    return int(value)
 
 
 def _disk_bytes(folder: Path) -> int:
