@@ -11,6 +11,7 @@ pub mod container_tool;
 pub mod contexts;
 pub mod doctor;
 pub mod flags;
+pub mod free_memory;
 pub mod grammar;
 pub mod open_files;
 pub mod roles;

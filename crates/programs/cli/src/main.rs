@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use conclave_cli::contexts::{self, Choice, Store};
 use conclave_cli::flags::Command;
 use conclave_cli::grammar::{self, Parsed};
-use conclave_cli::{config, container_tool, doctor, open_files, roles, verbs};
+use conclave_cli::{config, container_tool, doctor, free_memory, open_files, roles, verbs};
 use conclave_mesh_cli::{MeshArgs, Program};
 
 /// Replaces glibc's allocator, which took 8% of CPU time in `cargo xtask bench sustained 1KiBx64`. RocksDB's C++ code
@@ -45,6 +45,11 @@ fn main() -> ExitCode {
             | Command::Backup { .. }
     ) {
         open_files::raise_limit();
+    }
+    if matches!(command, Command::Dev(_) | Command::Host(_))
+        && let Err(error) = free_memory::release_regularly().context("cannot start a thread")
+    {
+        return report(&error, None);
     }
     let done = tokio::runtime::Runtime::new().context("no runtime").and_then(|runtime| {
         let done = runtime.block_on(run(command));
