@@ -18,3 +18,11 @@ find "${sources[@]}" -type f | while read -r file; do
     cmp --silent "$file" "$copies/$file" || install -D "$file" "$copies/$file"
     touch --reference "$copies/$file" "$file"
 done
+# A build script that watches a folder also reads the folder's own time, which shows that a file was deleted.
+(cd $copies && find . -type f) | while read -r file; do
+    [ -e "$file" ] || rm "$copies/$file"
+done
+find "${sources[@]}" -type d | while read -r folder; do
+    mkdir -p "$copies/$folder"
+    touch --reference "$copies/$folder" "$folder"
+done

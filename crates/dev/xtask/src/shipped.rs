@@ -83,6 +83,21 @@ mod tests {
     }
 
     #[test]
+    fn second_checkout_in_the_image_has_new_times_only_where_it_differs() {
+        let script = checkout::root().unwrap().join("crates/dev/xtask/scripts/source-times.sh");
+        let root = std::env::temp_dir().join(format!("conclave-source-times-{}", std::process::id()));
+        let commands = r#"mkdir -p "$1" && cd "$1" && mkdir -p crates/edited crates/shrunk proto/same
+            touch crates/edited/a crates/shrunk/a crates/shrunk/b proto/same/a
+            find crates proto -exec touch --date=2001-01-01 {} + && "$0"
+            echo new >crates/edited/a && rm crates/shrunk/b
+            find crates proto -exec touch --date=2003-01-01 {} + && "$0"
+            find crates proto -newermt 2002-01-01 | sort"#;
+        let printed = crate::long_run::printed(Command::new("sh").args(["-ec", commands]).arg(script).arg(&root));
+        assert_eq!(Vec::from_iter(printed.unwrap().lines()), ["crates/edited", "crates/edited/a", "crates/shrunk"]);
+        std::fs::remove_dir_all(root).unwrap();
+    }
+
+    #[test]
     fn build_in_the_image_runs_as_many_jobs_as_cores_and_memory_allow() {
         let script = checkout::root().unwrap().join("crates/dev/xtask/scripts/build-jobs.sh");
         let root = std::env::temp_dir().join(format!("conclave-build-jobs-{}", std::process::id()));
