@@ -241,8 +241,13 @@ impl Cluster {
 
     /// Returns a host's replica of the shard that holds `room`.
     pub fn group(&self, host: usize, room: &str) -> Group {
+        self.find_group(host, room).expect("a replica")
+    }
+
+    /// Like [`Cluster::group`], for a follower: its replica can take up the shard after the table shows it as active.
+    pub fn find_group(&self, host: usize, room: &str) -> Option<Group> {
         let groups = self.running[host].as_ref().expect("a running host").host.groups();
-        groups.into_iter().find(|group| group.record().active.contains_key(&self.shard_of(room))).expect("a replica")
+        groups.into_iter().find(|group| group.record().active.contains_key(&self.shard_of(room)))
     }
 
     pub fn clock(&self, host: usize) -> &TestClock {

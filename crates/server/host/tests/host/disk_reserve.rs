@@ -98,8 +98,9 @@ async fn leader_keeps_the_reserve_of_a_follower_unless_it_is_used_up() {
     for (space, is_refused) in [(SHORT, true), (AMPLE, false), (SHORT, true), (USED_UP, false)] {
         cluster.engine((leader + 1) % 3).set_disk_space(space);
         let has_learned = |host| {
-            let group = cluster.group(host, "lab");
-            !group.status().matched.is_empty() && group.claim_disk_space(0).is_err() == is_refused
+            cluster.find_group(host, "lab").is_some_and(|group| {
+                !group.status().matched.is_empty() && group.claim_disk_space(0).is_err() == is_refused
+            })
         };
         eventually("the leader learns of the follower's disk", || (0..3).any(has_learned)).await;
         let (_, sent) =
