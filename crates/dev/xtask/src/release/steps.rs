@@ -49,6 +49,7 @@ const SOURCES: &[&str] = &[
     ":!crates/dev/xtask/src",
     ":!crates/dev/xtask/scripts/release",
     ":!crates/*README.md",
+    ":(exclude,glob)crates/*/*/tests/**",
 ];
 const CONSOLE_CHECK: &[&str] =
     &["tests/release", "tests/console/installed.mjs", "tests/console/rig", "tests/containers"];
