@@ -3,6 +3,7 @@
 //! The hub has one channel per event source, such as a document or a room's messages. A channel exists while it has
 //! listeners. Each channel keeps its newest events, already encoded, in a ring buffer. A listener holds only a position
 //! in the ring buffer, and reads when its stream has capacity. A slow listener therefore delays no other listener.
+//! Events that every listener has read are released when the next event is published.
 //!
 //! If the ring buffer evicts events that a listener has not read, the hub tells the listener that it fell behind. The
 //! listener reads the missed events from storage instead. Events that are never stored, such as ephemeral messages, are
@@ -17,6 +18,7 @@
 //!
 //! - one append to each channel's ring buffer, regardless of the number of listeners;
 //! - one wake-up per idle listener;
+//! - one comparison per listener, to find the events that all have read;
 //! - one comparison per listener whenever the buffer evicts an event that is not in storage, to see whether the
 //!   listener has lost that event.
 //!
@@ -183,6 +185,14 @@ impl Ring {
         self.first + self.events.len() as u64
     }
 
+    /// Drops the events that all of `members` have read. Nobody needs them, because a new listener starts at the end.
+    fn release_read_events(&mut self, members: &[Arc<Member>]) {
+        let slowest = members.iter().map(|member| member.position.load(Ordering::Relaxed)).min();
+        let read = slowest.map_or(0, |position| position.saturating_sub(self.first));
+        self.bytes -= self.events.drain(..read as usize).map(|event| event.event.len()).sum::<usize>();
+        self.first += read;
+    }
+
     /// Appends an event to the ring buffer, and evicts the oldest events if the buffer is full. Passes each evicted
     /// event and its position to the callback `left`.
     fn push(&mut self, event: Arc<PublishedEvent>, left: impl Fn(u64, &PublishedEvent)) {
@@ -301,6 +311,7 @@ impl Hub {
         let (mut last, mut bytes) = (None, 0);
         {
             let mut ring = state.ring.lock();
+            ring.release_read_events(&members);
             for event in events {
                 bytes += event.event.len();
                 last = Some(event.clone());

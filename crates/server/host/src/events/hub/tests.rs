@@ -44,6 +44,27 @@ fn listener_receives_only_events_published_after_it_joined() {
 }
 
 #[test]
+fn event_is_released_once_every_listener_has_read_it() {
+    let hub = Hub::default();
+    let [mut fast, mut slow] = [(); 2].map(|()| hub.join(ROOM, Channel::Messages, Listener::Anonymous, Arc::default()));
+    let publish = |revision| {
+        let event = event(revision, None, Audience::All);
+        hub.publish(ROOM, Channel::Messages, [event.clone()]);
+        Arc::downgrade(&event)
+    };
+    let first = publish(1);
+    assert_eq!(revisions(&mut fast).1, [1]);
+    publish(2);
+    assert_eq!(revisions(&mut slow), (Taken::Some, vec![1, 2]));
+    publish(3);
+    assert_eq!(first.strong_count(), 0);
+    assert_eq!(revisions(&mut fast), (Taken::Some, vec![2, 3]));
+    assert_eq!(revisions(&mut slow), (Taken::Some, vec![3]));
+    publish(4);
+    assert_eq!(slow.state.ring.lock().bytes, event(4, None, Audience::All).event.len());
+}
+
+#[test]
 fn session_does_not_receive_its_own_events() {
     let hub = Hub::default();
     let session = SessionId([1; 16]);
