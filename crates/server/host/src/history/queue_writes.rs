@@ -11,8 +11,10 @@ use conclave_room::{CancelResult, Command, DeliveryResult, Operation, Origin, Ou
 use conclave_types::{DeliveryId, ParticipantName, QueueName, Revision, RoomUid, Timestamp};
 use parking_lot::Mutex;
 
-/// Maximum number of records of one shard, which then take about half a megabyte.
+/// Maximum number of records of one shard, which then take about 300 KB.
 const MAX_RECORDS: usize = 4_096;
+/// Number of a room's newest records in which a new record looks for equal names, to share their memory.
+const SEARCHED_FOR_NAMES: usize = 32;
 
 #[derive(Debug, Clone)]
 pub struct QueueWrite {
@@ -74,13 +76,21 @@ impl QueueWrites {
 }
 
 impl Rooms {
-    fn push(&mut self, room: RoomUid, write: QueueWrite) {
-        let room = self.rooms.entry(room).or_insert(Room { writes: Vec::new(), kept_after: self.kept_after });
-        room.writes.push(write);
-        self.count += 1;
-        if self.count > MAX_RECORDS {
+    fn push(&mut self, room: RoomUid, mut write: QueueWrite) {
+        // Trimming first keeps a full vector from doubling for one record.
+        if self.count >= MAX_RECORDS {
             self.trim();
         }
+        let room = self.rooms.entry(room).or_insert(Room { writes: Vec::new(), kept_after: self.kept_after });
+        let newest = || room.writes.iter().rev().take(SEARCHED_FOR_NAMES);
+        if let Some(earlier) = newest().find(|earlier| earlier.queue == write.queue) {
+            write.queue.clone_from(&earlier.queue);
+        }
+        if let Some(earlier) = newest().find(|earlier| earlier.participant == write.participant) {
+            write.participant.clone_from(&earlier.participant);
+        }
+        room.writes.push(write);
+        self.count += 1;
     }
 
     fn last_revision(&self, room: RoomUid) -> Revision {
@@ -265,6 +275,15 @@ mod tests {
         let busy = records.after(room(2), Revision(0));
         assert!((MAX_RECORDS / 2..MAX_RECORDS).contains(&busy.len()));
         assert_eq!(records.kept_after(room(2)), Some(busy[0].time.minus_ms(1)));
+    }
+
+    #[test]
+    fn records_of_a_full_room_share_their_names_and_have_no_spare_room() {
+        let records = QueueWrites::default();
+        (1..10_000).for_each(|revision| purge(&records, room(1), revision));
+        let writes = &records.0.lock().rooms[&room(1)].writes;
+        assert_eq!(writes.capacity(), MAX_RECORDS);
+        assert!(writes.iter().all(|write| std::ptr::eq(write.queue.as_str(), writes[0].queue.as_str())));
     }
 
     #[test]
