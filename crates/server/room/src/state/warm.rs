@@ -28,6 +28,9 @@ const MAX_IN_FLIGHT: usize = 2_048;
 /// Maximum number of packs (records shared by several queue items) that stay cached after a batch of log entries. The
 /// limit is enough for 1,000 in-flight items with one item per pack, or for 32,000 with 32 items per pack.
 const MAX_PACKS: usize = 1_024;
+/// Number of batches after which the whole cache is cleared. Otherwise the records of deleted documents, ended sessions
+/// and past editors would fill the cache of every shard up to its limit.
+const MAX_BATCHES: usize = 1_024;
 
 /// Decoded records that stay cached after a shard has applied a batch of log entries. The default value is empty.
 ///
@@ -51,7 +54,8 @@ impl Warm {
         if records.packs.len() > MAX_PACKS {
             records.packs.clear();
         }
-        if records.len() > MAX_RECORDS + MAX_IN_FLIGHT + MAX_PACKS {
+        records.batches += 1;
+        if records.len() > MAX_RECORDS + MAX_IN_FLIGHT + MAX_PACKS || records.batches >= MAX_BATCHES {
             records.clear();
         }
         Warm { shard: Some(shard), records }
@@ -78,6 +82,8 @@ pub(super) struct Records {
     /// Packs (records shared by several queue items), keyed by the number of each pack's first item. This cache is
     /// write-through: each change to a pack also goes to the current batch's pending writes at once.
     pub packs: Cache<(RoomUid, QueueNumber, u64), Arc<Pack>>,
+    /// Number of batches that have finished since the caches were last cleared.
+    batches: usize,
 }
 
 impl Records {
@@ -114,9 +120,30 @@ impl Records {
     /// Clears all caches. All changed records must have been written before this call.
     pub fn clear(&mut self) {
         self.all().into_iter().for_each(Undo::clear);
+        self.batches = 0;
     }
 
     fn len(&mut self) -> usize {
         self.all().iter().map(|cache| cache.len()).sum()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use conclave_types::{RoomNumber, Slot};
+
+    use super::*;
+
+    #[test]
+    fn record_that_no_batch_uses_leaves_the_cache_in_time() {
+        let finish_batch = |records, _| Warm::of(ShardHeader::NEW, records).records;
+        let mut records = Records::default();
+        for _ in 0..2 {
+            records.rooms.follow(RoomUid { slot: Slot(1), number: RoomNumber(1) }, None);
+            records = (1..MAX_BATCHES).fold(records, finish_batch);
+            assert_eq!(records.len(), 1);
+            records = finish_batch(records, MAX_BATCHES);
+            assert_eq!(records.len(), 0);
+        }
     }
 }
