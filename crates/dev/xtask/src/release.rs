@@ -1,6 +1,6 @@
 //! `cargo xtask release`: makes the files of a release, and then tests those files.
 //!
-//! [`steps`] lists the steps, [`progress`] decides which of them must run, and [`work`] runs one.
+//! [`steps`] lists the steps, [`mod@progress`] decides which of them must run, and [`work`] runs one.
 
 mod progress;
 mod steps;

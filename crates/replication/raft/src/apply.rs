@@ -1,4 +1,4 @@
-//! Implements openraft's state machine on top of the caller's [`StateMachine`].
+//! Implements openraft's state machine on top of the caller's [`crate::StateMachine`].
 //!
 //! Committed entries are applied in batches. A batch's writes, the applied index and the membership form one atomic
 //! write, so they stay consistent after a crash. This atomic write is not synced. If a crash loses the write, the

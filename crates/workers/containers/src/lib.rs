@@ -4,7 +4,7 @@
 //! The engine is the only record of a container: its [`name`] and labels tie it to a room and a room run. Every gateway
 //! and worker talks to the engine itself, and a [`lease`] keeps two of them from changing one container at once.
 //!
-//! Start with [`Containers`], then read [`service`], [`run`] and [`cleanup`].
+//! Start with [`Containers`], then read [`mod@service`], [`run`] and [`cleanup`].
 
 mod engine;
 mod error;
