@@ -34,6 +34,7 @@ struct Writer {
 impl Sessions {
     /// Opens the sessions, spread evenly over `gateways`, and lets them write.
     pub async fn start(gateways: &[String], token: &str, rooms: &Rooms) -> Result<Sessions> {
+        log_why_streams_are_lost();
         let addresses = gateways.iter().cycle().take(CONNECTIONS);
         let clients = try_join_all(addresses.map(|address| Client::connect(address, token))).await?;
         let names: Vec<String> = (0..CLIENTS).map(|number| rooms.name(number)).collect();
@@ -90,6 +91,13 @@ impl Writer {
             }
         }
     }
+}
+
+/// Prints the library's log, because a session counts its reconnects but does not keep their causes.
+fn log_why_streams_are_lost() {
+    let log = tracing_subscriber::fmt().with_env_filter("conclave_client::session=debug").with_writer(std::io::stderr);
+    // This fails only if an earlier call has installed the log.
+    let _ = log.try_init();
 }
 
 fn queue(rooms: &Rooms, session: usize) -> String {
