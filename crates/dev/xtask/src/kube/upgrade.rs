@@ -17,13 +17,6 @@ const GATEWAY_PODS: &str = "pods --selector app.kubernetes.io/component=gateway"
 /// The program of the package `conclave-tests` that runs a command while clients write.
 const CLIENTS_PROGRAM: &str = "with-many-clients";
 
-/// The effect of a command block on the gateways' pods.
-#[derive(Clone, Copy)]
-enum Gateways {
-    Kept,
-    Replaced,
-}
-
 pub fn install_released_version(trial: &Trial) -> Result<()> {
     let cargo = prepared(Purpose::Build)?;
     let checkout = released::FIRST.checkout(&cargo)?;
@@ -33,7 +26,7 @@ pub fn install_released_version(trial: &Trial) -> Result<()> {
 }
 
 pub fn upgrade_one_host(trial: &Trial) -> Result<()> {
-    run_while_clients_write(trial, "upgrade-one-host", Gateways::Kept)?;
+    run_while_clients_write(trial, "upgrade-one-host")?;
     wait_for_image_tags(trial, [OLD_TAG, OLD_TAG, NEW_TAG], OLD_TAG)?;
     health::check_messages_and_post_another(trial.cluster)
 }
@@ -51,25 +44,23 @@ pub fn restart_old_pods(trial: &Trial) -> Result<()> {
 }
 
 pub fn roll_back(trial: &Trial) -> Result<()> {
-    run_while_clients_write(trial, "rollback", Gateways::Kept)?;
+    run_while_clients_write(trial, "rollback")?;
     wait_for_image_tags(trial, [OLD_TAG; 3], OLD_TAG)?;
     health::check_messages_and_post_another(trial.cluster)
 }
 
 pub fn upgrade_everything(trial: &Trial) -> Result<()> {
     upgrade_one_host(trial)?;
-    run_while_clients_write(trial, "finish-upgrade", Gateways::Replaced)?;
+    run_while_clients_write(trial, "finish-upgrade")?;
     wait_for_image_tags(trial, [NEW_TAG; 3], NEW_TAG)
 }
 
 /// Runs the command block `name` from `docs/kubernetes.md` while clients write. Fails if a call fails, a write is lost,
-/// or a client reconnects more than once for each replaced gateway.
-fn run_while_clients_write(trial: &Trial, name: &str, gateways: Gateways) -> Result<()> {
+/// or a client reconnects more than once for each gateway. Every block replaces the gateways' pods, because it changes
+/// their image or their chart.
+fn run_while_clients_write(trial: &Trial, name: &str) -> Result<()> {
     let (program, editors) = build_clients()?;
-    let replaced = match gateways {
-        Gateways::Kept => Vec::new(),
-        Gateways::Replaced => trial.list(GATEWAY_PODS, "pod/{.metadata.name}")?,
-    };
+    let replaced = trial.list(GATEWAY_PODS, "pod/{.metadata.name}")?;
     let mut commands = trial.print_documented_code_block(name)?;
     // An old gateway keeps its clients for a while after the rollout is complete.
     commands.extend(replaced.iter().map(|pod| format!("\n{KUBECTL} wait --for=delete --timeout=5m {pod}")));
