@@ -14,6 +14,7 @@ use crate::setup::Purpose;
 use crate::{prepared, prepared_quick_build, released};
 
 const GATEWAY_PODS: &str = "pods --selector app.kubernetes.io/component=gateway";
+const GATEWAY_DEPLOYMENT: &str = "deployments --selector app.kubernetes.io/component=gateway";
 /// The program of the package `conclave-tests` that runs a command while clients write.
 const CLIENTS_PROGRAM: &str = "with-many-clients";
 
@@ -91,7 +92,7 @@ fn wait_for_image_tags(trial: &Trial, hosts: [&str; 3], gateways: &str) -> Resul
         hosts.into_iter().chain([gateways]).map(|tag| format!("localhost/conclave:{tag}")).collect();
     eventually(|| {
         let mut images = trial.list(HOST_PODS, "{.spec.containers[0].image}")?;
-        images.extend(trial.list("deployments", "{.spec.template.spec.containers[0].image}")?);
+        images.extend(trial.list(GATEWAY_DEPLOYMENT, "{.spec.template.spec.containers[0].image}")?);
         ensure!(images == expected, "the images are {images:?}, not {expected:?}");
         Ok(())
     })
