@@ -40,6 +40,21 @@ fn helm_upgrade_refuses_changes_to_immutable_settings() -> Result<()> {
 }
 
 #[test]
+fn helm_upgrade_leaves_a_mutable_token_mutable_so_that_a_rollback_is_accepted() -> Result<()> {
+    let Some(kit) = kit("helm_upgrade_leaves_a_mutable_token_mutable_so_that_a_rollback_is_accepted") else {
+        return Ok(());
+    };
+    let mut old = kit.manifests(&[])?;
+    for manifest in old.iter_mut().filter_map(|manifest| manifest.as_object_mut()) {
+        manifest.remove("immutable");
+    }
+    let new = kit.parse(&Installed::holding(kit, &old)?.upgrade(kit, &[])?)?;
+    let token = "conclave-cluster-token";
+    ensure!(named(&new, "Secret", token)? == named(&old, "Secret", token)?, "the upgrade changes the token's secret");
+    Ok(())
+}
+
+#[test]
 fn chart_renders_with_values_reused_from_the_first_chart_version() -> Result<()> {
     let Some(kit) = kit("chart_renders_with_values_reused_from_the_first_chart_version") else { return Ok(()) };
     // Helm values that were added to the chart after its first release. `helm upgrade --reuse-values` leaves them
