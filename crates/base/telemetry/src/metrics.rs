@@ -196,7 +196,7 @@ section! { STORE "Store of a host":
     STORE_TABLES "conclave.store.tables" Gauge, Bytes, BY_FAMILY,
         "Bytes of live tables on disk.";
     STORE_CACHE "conclave.store.cache" Gauge, Bytes, &[],
-        "Memory of cached reads and unflushed writes. It grows to 192 MiB, even if the data does not.";
+        "Memory of cached reads and unflushed writes. It can grow to 192 MiB, even if the data does not.";
     DISK_FREE "conclave.disk.free" Gauge, Bytes, &[],
         "Free space on the disk of the data folder.";
     DISK_RESERVE "conclave.disk.reserve" Gauge, Bytes, &[],

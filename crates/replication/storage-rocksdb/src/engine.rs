@@ -28,7 +28,7 @@ use conclave_storage::{
 };
 use parking_lot::Mutex;
 use rocksdb::properties::{CURRENT_SUPER_VERSION_NUMBER, NUM_DELETES_ACTIVE_MEM_TABLE};
-use rocksdb::{Cache, ColumnFamily, DB, FlushOptions, ReadOptions, WriteOptions};
+use rocksdb::{ColumnFamily, DB, FlushOptions, ReadOptions, WriteOptions};
 
 use self::blob_scrub::BlobScrub;
 use self::compaction::CompactionSettings;
@@ -38,6 +38,7 @@ use self::reads::RocksSnapshotView;
 use self::space::SpaceState;
 use crate::RocksOptions;
 use crate::blob_files;
+use crate::caches::Caches;
 use crate::errors::{convert_open_error, failed};
 use crate::manifest::{self, Manifest};
 use crate::staging::{RocksStaging, StagingFolder};
@@ -56,7 +57,7 @@ const BATCH_OVERHEAD_BYTES: usize = 12;
 pub struct RocksEngine {
     pub(crate) db: DB,
     pub(crate) options: RocksOptions,
-    pub(crate) cache: Cache,
+    pub(crate) caches: Caches,
     pub(crate) staging: StagingFolder,
     wal: Wal,
     /// Write options that disable RocksDB's own WAL.
@@ -113,9 +114,9 @@ impl RocksEngine {
             .map_err(|error| EngineError::Open(format!("cannot create {}: {error}", folder.display())))?;
         let options = options.fitted_to_disk(space::measure_disk(folder).map_or(u64::MAX, |disk| disk.disk_bytes));
         let record = SyncedPositionFile::open(folder)?;
-        let cache = Cache::new_lru_cache(options.block_cache_bytes);
-        let database = options.database(&cache);
-        let families = Family::ALL.map(|family| options.family(family, &cache));
+        let caches = Caches::new(&options);
+        let database = options.database(&caches.blocks);
+        let families = Family::ALL.map(|family| options.family(family, &caches));
         let families = families.into_iter().chain([options.last_wal_record_column_family()]);
         let db =
             DB::open_cf_descriptors(&database, folder, families).map_err(|error| convert_open_error(folder, &error))?;
@@ -139,7 +140,7 @@ impl RocksEngine {
             db,
             compaction: Mutex::new(CompactionSettings::new(&options)),
             options,
-            cache,
+            caches,
             staging,
             wal: found.begin(records)?,
             write_options,
@@ -333,7 +334,7 @@ impl Engine for RocksEngine {
     }
 
     fn cache_bytes(&self) -> u64 {
-        self.cache.get_usage() as u64
+        self.caches.used_bytes()
     }
 
     fn stats(&self) -> EngineStats {

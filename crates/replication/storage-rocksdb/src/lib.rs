@@ -4,6 +4,7 @@
 //! Only this crate uses RocksDB. Only crates that run or measure real processes depend on this crate. This crate must
 //! not know what the keys mean. Start with [`engine`]. The other modules:
 //! - [`options`] sizes the database.
+//! - `caches` holds what was read.
 //! - `errors` decides which errors mean corrupt or missing data.
 //! - `wal` is the write-ahead log.
 //! - `synced_sequence` and `manifest` detect the loss of synced writes.
@@ -15,6 +16,7 @@
 
 mod blob_files;
 mod blob_records;
+mod caches;
 pub mod engine;
 mod errors;
 mod manifest;

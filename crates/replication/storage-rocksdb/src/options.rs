@@ -11,6 +11,8 @@ use rocksdb::{
     DEFAULT_COLUMN_FAMILY_NAME, Env, LogLevel, Options, SliceTransform, WriteBufferManager,
 };
 
+use crate::caches::Caches;
+
 const KIB: usize = 1024;
 const MIB: usize = 1024 * KIB;
 const GIB: u64 = 1024 * MIB as u64;
@@ -48,6 +50,10 @@ const SEGMENTS_PER_DISK: u64 = 128;
 /// Size below which a disk has no space to spare for preallocation, which takes 4 MiB for each manifest alone.
 const MIN_PREALLOCATED_DISK_BYTES: u64 = 2 * GIB;
 
+/// Without this, the blocks of files that compactions replaced would fill the cache of even the smallest store. RocksDB
+/// stops its search of a file when it expects under 5% of the blocks to be cached.
+const DROP_BLOCKS_OF_REPLACED_FILES: &str = "uncache_aggressiveness=300";
+
 /// Refill period of the rate limiter for flushes and compactions, in microseconds.
 const RATE_LIMITER_REFILL_US: i64 = 10_000;
 
@@ -55,8 +61,10 @@ const RATE_LIMITER_REFILL_US: i64 = 10_000;
 #[derive(Debug, Clone)]
 pub struct RocksOptions {
     /// Size of the block cache that all column families share. Index blocks, filter blocks and memtables count toward
-    /// this size. Default 192 MiB.
+    /// this size. Default 160 MiB.
     pub block_cache_bytes: usize,
+    /// Size of the cache for the values in blob files. Default 32 MiB.
+    pub blob_cache_bytes: usize,
     /// Size limit of a WAL segment. At this size, the engine starts the next segment and flushes the memtables. Default
     /// 16 MiB.
     ///
@@ -125,7 +133,8 @@ pub struct RocksOptions {
 impl Default for RocksOptions {
     fn default() -> Self {
         RocksOptions {
-            block_cache_bytes: 192 * MIB,
+            block_cache_bytes: 160 * MIB,
+            blob_cache_bytes: 32 * MIB,
             segment_size_bytes: 16 * MIB as u64,
             min_segment_age: Duration::from_millis(500),
             l0_compaction_trigger: 8,
@@ -201,8 +210,8 @@ impl RocksOptions {
         options
     }
 
-    pub(crate) fn family(&self, family: Family, cache: &Cache) -> ColumnFamilyDescriptor {
-        ColumnFamilyDescriptor::new(family.name(), self.column_family_options(family, cache))
+    pub(crate) fn family(&self, family: Family, caches: &Caches) -> ColumnFamilyDescriptor {
+        ColumnFamilyDescriptor::new(family.name(), self.column_family_options(family, caches))
     }
 
     /// Returns the column family that stores the last WAL record number; see `engine::progress`.
@@ -215,18 +224,19 @@ impl RocksOptions {
 
     /// Returns the options of a column family. They apply to the SST files that RocksDB writes, and to the SST files
     /// that the engine builds for ingestion.
-    pub(crate) fn column_family_options(&self, family: Family, cache: &Cache) -> Options {
-        let mut options = Options::default();
+    pub(crate) fn column_family_options(&self, family: Family, caches: &Caches) -> Options {
+        let mut options =
+            Options::default().get_options_from_string(DROP_BLOCKS_OF_REPLACED_FILES).expect("RocksDB has this option");
         // Use LZ4 even for the bottom level. In a small store that level holds most of the data, and compressing it
         // with zstd used a tenth of a busy host's CPU.
         options.set_compression_type(DBCompressionType::Lz4);
         options.set_bottommost_compression_type(DBCompressionType::Lz4);
         options.set_level_zero_file_num_compaction_trigger(self.l0_compaction_trigger);
-        let mut tables = tables(cache);
+        let mut tables = tables(&caches.blocks);
         // Only the `State` family needs bloom filters. Reads of the `Log` and `Node` families are scans that start at
         // known keys.
         if family == Family::State {
-            self.configure_state_family(&mut options, cache);
+            self.configure_state_family(&mut options, &caches.blobs);
             tables.set_bloom_filter(10.0, false);
         }
         disable_stalls_and_auto_flushes(&mut options);
@@ -234,7 +244,7 @@ impl RocksOptions {
         options
     }
 
-    fn configure_state_family(&self, options: &mut Options, cache: &Cache) {
+    fn configure_state_family(&self, options: &mut Options, blob_cache: &Cache) {
         options.set_level_zero_file_num_compaction_trigger(self.state_l0_compaction_trigger);
         options.set_prefix_extractor(SliceTransform::create_fixed_prefix(self.state_prefix_bytes));
         options.set_memtable_prefix_bloom_ratio(MEMTABLE_FILTER_BYTES as f64 / UNREACHED_BYTES as f64);
@@ -244,7 +254,7 @@ impl RocksOptions {
         options.set_min_blob_size(BLOCK_BYTES as u64);
         options.set_blob_file_size(BLOB_FILE_BYTES);
         options.set_blob_compression_type(DBCompressionType::Lz4);
-        options.set_blob_cache(cache);
+        options.set_blob_cache(blob_cache);
     }
 }
 

@@ -245,7 +245,7 @@ impl Files {
 
     fn open(&mut self, engine: &RocksEngine, from: &[u8]) -> Result<(), EngineError> {
         let path = self.folder.join(format!("{:06}.sst", self.closed.len()));
-        let mut options = engine.options.column_family_options(self.family, &engine.cache);
+        let mut options = engine.options.column_family_options(self.family, &engine.caches);
         // Sync incrementally, so that the file's final sync is short.
         options.set_bytes_per_sync(engine.options.bytes_per_sync);
         let writer = SstWriterWithOptions::new(options, |options| SstFileWriter::create(options));

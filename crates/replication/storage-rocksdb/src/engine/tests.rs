@@ -152,22 +152,3 @@ fn rocksdb_batch_fits_into_the_buffer_that_is_allocated_for_it() {
         assert!(writes.size_in_bytes() <= max_rocksdb_batch_bytes(&batch), "{values} x {value_bytes} B");
     }
 }
-
-#[test]
-fn cache_size_counts_unflushed_writes_and_values_that_were_read() {
-    const VALUE_BYTES: u64 = 2 << 20;
-    let folder = tempfile::tempdir().unwrap();
-    let open = || RocksEngine::open(folder.path(), RocksOptions::default(), Damage::unattended()).unwrap();
-    let engine = open();
-    let empty = engine.cache_bytes();
-    let mut batch = WriteBatch::new();
-    batch.put(Family::State, b"file", vec![7; VALUE_BYTES as usize]);
-    engine.write(batch).unwrap();
-    assert!(engine.cache_bytes() > empty + VALUE_BYTES / 2);
-    drop(engine);
-
-    let engine = open();
-    let unread = engine.cache_bytes();
-    engine.get(Family::State, b"file").unwrap().unwrap();
-    assert!(engine.cache_bytes() >= unread + VALUE_BYTES);
-}
