@@ -36,6 +36,7 @@ const HUGE_PAGES: (&str, &str) = ("MALLOC_CONF", "thp:always,metadata_thp:always
 
 /// The package that benchmarks Conclave against other systems.
 pub const COMPARISON: &str = "conclave-bench-compare";
+pub const BENCHMARKS: &str = "conclave-bench";
 /// The package of the test suites that start the `conclave` binary.
 pub const SUITES: &str = "conclave-tests";
 /// The test executable of the package [`SUITES`].
@@ -160,11 +161,12 @@ impl Cargo {
         self.artifacts(build, name)?.binary(name)
     }
 
-    /// Builds the benchmark that compares Conclave with other systems, and returns the path of its binary.
-    pub fn build_comparison_benchmark(&self) -> Result<PathBuf> {
+    /// Builds the load generator [`BENCHMARKS`] or [`COMPARISON`], and returns its path. Both packages are always
+    /// selected, so that their dependencies get the same features and are compiled once.
+    pub fn build_load_generator(&self, name: &str) -> Result<PathBuf> {
         let mut command = self.command("build");
-        command.args(["--release", "--locked", "-p", COMPARISON]);
-        self.build_and_locate_binary(command, COMPARISON)
+        command.args(["--release", "--locked", "-p", BENCHMARKS, "-p", COMPARISON, "--bin", name]);
+        self.build_and_locate_binary(command, name)
     }
 
     /// Runs a build and returns the executables that it produced.

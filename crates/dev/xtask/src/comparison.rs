@@ -10,7 +10,7 @@ use std::process::{Command, ExitCode, Stdio};
 
 use anyhow::{Context, Result, bail};
 
-use crate::cargo::Cargo;
+use crate::cargo::{COMPARISON, Cargo};
 use crate::packages::{self, LANCEDB, YJS_SERVERS};
 use crate::setup::{self, Purpose};
 use crate::{ONE_WORKER, engine, replace_process};
@@ -75,7 +75,7 @@ pub fn run(cargo: &Cargo, peer: Peer, arguments: &[String]) -> Result<ExitCode> 
         Peer::Etcd => Some((ETCD_VARIABLE, etcd_server()?)),
     };
     let product = cargo.named_or_shipped_binary()?;
-    let mut command = Command::new(cargo.build_comparison_benchmark()?);
+    let mut command = Command::new(cargo.build_load_generator(COMPARISON)?);
     command.args(arguments).env("CONCLAVE_BIN", product).envs([ONE_WORKER]).envs(brought).current_dir(cargo.root());
     if peer == Peer::Libraries {
         for pins in [&packages::TYPESCRIPT_LIBRARY, &packages::BULLMQ, &packages::PYTHON_LIBRARY] {

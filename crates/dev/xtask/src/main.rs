@@ -256,7 +256,7 @@ fn run_in_memory_cluster(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode
 
 fn bench(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     let product = cargo.named_or_shipped_binary()?;
-    let generator = cargo.build_binary("conclave-bench")?;
+    let generator = cargo.build_load_generator(cargo::BENCHMARKS)?;
     let mut command = Command::new(generator);
     command.args(arguments).env("CONCLAVE_BIN", product).envs([ONE_WORKER]).current_dir(cargo.root());
     replace_process(command)
