@@ -1,4 +1,4 @@
-//! Returns the memory that RocksDB has freed to the system.
+//! Returns the memory that a server has freed to the system, from both glibc and the [`allocator`].
 //!
 //! RocksDB allocates from glibc, which has an arena for each thread. An arena keeps the gaps that evicted blocks of the
 //! store's cache leave, and no other arena can use them. Each arena also keeps several MiB of free memory at its end.
@@ -7,6 +7,8 @@
 use std::io;
 use std::thread;
 use std::time::Duration;
+
+use crate::allocator;
 
 /// A release locks each arena briefly, and memory that is used again afterwards costs page faults.
 const RELEASE_EVERY: Duration = Duration::from_secs(5);
@@ -18,6 +20,7 @@ pub fn release_regularly() -> io::Result<()> {
     let repeat = || {
         loop {
             thread::sleep(RELEASE_EVERY);
+            allocator::request_empty_pages();
             release();
         }
     };

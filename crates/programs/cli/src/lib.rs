@@ -6,6 +6,7 @@
 //!
 //! Start with [`flags`] and [`grammar`] (command line) and [`config`] (configuration), then [`roles`] and [`verbs`].
 
+pub mod allocator;
 pub mod config;
 pub mod container_tool;
 pub mod contexts;

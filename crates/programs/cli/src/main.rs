@@ -4,6 +4,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use conclave_cli::allocator::Allocator;
 use conclave_cli::contexts::{self, Choice, Store};
 use conclave_cli::flags::Command;
 use conclave_cli::grammar::{self, Parsed};
@@ -13,7 +14,7 @@ use conclave_mesh_cli::{MeshArgs, Program};
 /// Replaces glibc's allocator, which took 8% of CPU time in `cargo xtask bench sustained 1KiBx64`. RocksDB's C++ code
 /// still uses glibc's allocator.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: Allocator = Allocator;
 
 /// Time that remaining tasks get to finish after the command completes.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(1);
@@ -46,8 +47,10 @@ fn main() -> ExitCode {
     ) {
         open_files::raise_limit();
     }
-    if matches!(command, Command::Dev(_) | Command::Host(_))
-        && let Err(error) = free_memory::release_regularly().context("cannot start a thread")
+    if matches!(
+        command,
+        Command::Dev(_) | Command::Host(_) | Command::Gateway(_) | Command::Worker(_) | Command::Tables(_)
+    ) && let Err(error) = free_memory::release_regularly().context("cannot start a thread")
     {
         return report(&error, None);
     }
