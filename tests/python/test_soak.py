@@ -75,6 +75,13 @@ def test_bounded_use_is_level(curve):
     assert not Level.of(MEMORY, list(map(curve, MINUTES))).is_growing
 
 
+@pytest.mark.parametrize(("growth", "peak", "is_growing"), [(2, -1, False), (3, 100, True)])
+def test_one_peak_of_memory_neither_fakes_nor_hides_growth(growth, peak, is_growing):
+    samples = [50] * 156 + [50 + growth] * 84
+    samples[peak] += 90
+    assert Level.of(MEMORY, samples).is_growing == is_growing
+
+
 @pytest.mark.parametrize(("most", "is_growing"), [(192, False), (200, True)])
 def test_cache_may_grow_only_to_its_limit(most, is_growing):
     assert Level.of(CACHE, [min(8 * minute, most) for minute in MINUTES]).is_growing == is_growing

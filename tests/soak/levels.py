@@ -1,8 +1,8 @@
 """Decides whether a resource has levelled off. README.md gives the reasons for the tolerances."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from statistics import fmean
+from statistics import fmean, median
 
 #: The share of the time without kills that is not judged.
 WARM_UP_SHARE = 0.3
@@ -18,9 +18,10 @@ class Resource:
     amount: float
     #: If set, any growth up to this size is allowed, and none beyond.
     limit: float | None = None
+    average: Callable[[Sequence[float]], float] = fmean
 
 
-MEMORY = Resource("memory, MiB", 0.05, 2)
+MEMORY = Resource("memory, MiB", 0.05, 2, average=median)
 OPEN_FILES = Resource("open files", 0.05, 4)
 CACHE = Resource("cache, MiB", 0, 0, limit=192)
 DISK = Resource("disk, MiB", 0.10, 16)
@@ -28,7 +29,7 @@ DISK = Resource("disk, MiB", 0.10, 16)
 
 @dataclass(frozen=True)
 class Level:
-    """The means of two consecutive periods of equal length."""
+    """The averages of two consecutive periods of equal length."""
 
     resource: Resource
     earlier: float
@@ -39,7 +40,7 @@ class Level:
         """Takes at least two samples, from the time without kills and at equal intervals."""
         judged = samples[int(len(samples) * WARM_UP_SHARE) :]
         half = len(judged) // 2
-        return cls(resource, fmean(judged[:half]), fmean(judged[-half:]))
+        return cls(resource, resource.average(judged[:half]), resource.average(judged[-half:]))
 
     @property
     def allowed_growth(self) -> float:

@@ -95,7 +95,7 @@ class Results:
 
     def _levels(self) -> str:
         minutes = self.calm_seconds * (1 - WARM_UP_SHARE) / 120
-        text = f"These are the means of the last two periods of {minutes:.1f} minutes without kills."
+        text = f"These are the averages of the last two periods of {minutes:.1f} minutes without kills."
         if not self._judges_levels():
             text += "\nThe run was too short for them to count in the verdict."
         rows = []
