@@ -38,9 +38,13 @@ const ECHO: &str = "document update to another client";
 const ECHO_PER_SECOND: u32 = 200;
 const ECHO_P50_MS: f64 = 5.0;
 
+fn whole_trace() -> Result<trace::Trace> {
+    trace::load_at_most(TRACE, STAND_IN_EDITS, usize::MAX)
+}
+
 /// Loads the recorded editing trace, and converts it to the Yjs updates that an editor would have sent.
 pub fn updates() -> Result<Arc<Vec<Bytes>>> {
-    let trace = trace::load(TRACE, STAND_IN_EDITS)?;
+    let trace = whole_trace()?;
     let mut replica = Replica::new(YjsClient(1));
     let updates = trace.transactions.iter().map(|transaction| edit(&mut replica, &transaction.patches));
     Ok(Arc::new(updates.collect::<Result<_>>()?))
@@ -223,4 +227,15 @@ async fn hear(mut subscription: Subscription, mut dues: mpsc::Receiver<Instant>,
         tally.done(due, Instant::now());
     }
     Ok(tally)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paper_is_not_cut_to_the_size_of_the_small_form() {
+        let edits = whole_trace().unwrap().transactions.len();
+        assert!(edits >= 259_778, "{edits} edits");
+    }
 }

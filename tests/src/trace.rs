@@ -110,15 +110,20 @@ fn split_between_two_authors(trace: Trace) -> ConcurrentEditingTrace {
     ConcurrentEditingTrace { end: trace.end, authors }
 }
 
-/// Loads the trace `name`. If `CONCLAVE_TRACES` is not set, generates a trace with `stand_in_edits` edits instead.
+/// Loads the trace `name` for a test. In the small form, a long recorded trace is cut short.
 pub fn load(name: &str, stand_in_edits: usize) -> Result<Trace> {
+    load_at_most(name, stand_in_edits, small_or_full(SMALL_FORM_EDITS, usize::MAX))
+}
+
+/// Loads the first `limit` edits of the trace `name`. If `CONCLAVE_TRACES` is not set, generates a trace with
+/// `stand_in_edits` edits instead.
+pub fn load_at_most(name: &str, stand_in_edits: usize, limit: usize) -> Result<Trace> {
     let Some(path) = trace_file_path(name) else {
         eprintln!("CONCLAVE_TRACES is not set: a generated trace of {stand_in_edits} edits stands in for {name}");
         return Ok(generate(0x5eed, stand_in_edits));
     };
     let mut trace: Trace = serde_json::from_str(&read(&path)?)?;
     ensure!(trace.end.is_ascii(), "positions count characters; this test takes ASCII traces only");
-    let limit = small_or_full(SMALL_FORM_EDITS, usize::MAX);
     if trace.transactions.len() > limit {
         trace.transactions.truncate(limit);
         let mut text = Text::default();
