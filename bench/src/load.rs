@@ -158,6 +158,10 @@ impl Items {
     pub fn new(session: Session, room: &str, queue: &str, payload: Payload) -> Items {
         Items { session, request: request(room, queue, 1), bodies: Bodies::of(payload) }
     }
+
+    pub fn switch_to_queue(&mut self, room: &str, queue: &str) {
+        self.request = request(room, queue, 1);
+    }
 }
 
 impl Sender for Items {

@@ -73,6 +73,8 @@ impl MeasuredCluster {
     }
 
     async fn run_one_measurement_period(&mut self, length: Duration) -> Result<()> {
+        // On a fast machine, the items of all periods would exceed the limit of one queue.
+        self.items.switch_to_queue(ROOM, &format!("items-{}", self.rates.len()));
         let from = Instant::now() + WARM_UP;
         let tally = Tally::new(Span { from, until: from + length }, Progress::default());
         let tally = closed(&mut self.items, WINDOW, tally).await?;
