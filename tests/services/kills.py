@@ -6,6 +6,8 @@ import engine
 from cluster import lasting, until
 
 ROUNDS = 6 if "CONCLAVE_FULL" in os.environ else 0
+# The parts of `containers.folder` that belong to Conclave's processes, and to no container.
+OWN_FOLDERS = ("helpers/", "mounts/locks/", "mounts/toolbox/")
 
 
 def kill_at_the_next_change(cluster, cause):
@@ -28,6 +30,19 @@ def each_runs_once(cluster):
     until("each service runs once", settled, 0.3)
 
 
+def wait_until_files_are_gone(cluster, allowed):
+    (root,) = (cluster.folder / "containers").iterdir()
+
+    def left():
+        paths = [os.path.relpath(os.path.join(folder, name), root) for folder, _, names in os.walk(root) for name in names]
+        return [path for path in paths if not path.startswith(allowed)]
+
+    try:
+        until("no file is left", lambda: not left())
+    except AssertionError as error:
+        raise AssertionError(left()) from error
+
+
 def killed_workers_leave_each_service_once_and_then_nothing(cluster):
     for run in cluster.active_runs("-"):
         cluster.post(f"-/runs/{run['id']}:end")
@@ -46,11 +61,15 @@ def killed_workers_leave_each_service_once_and_then_nothing(cluster):
         each_runs_once(cluster)
     kill_at_the_next_change(cluster, lambda: cluster.end_run("kills"))
     until("no container is left", lambda: not engine.containers(), 0.3)
-    if ROUNDS:
-        # Files without a container are found by a check that runs once a minute.
-        until("no file is left", lambda: not [files for _, _, files in os.walk(cluster.folder / "containers") if files])
-    else:
-        print("full form only: services: repeated kills, after which no file is left")
     for name in ("own", "shared"):
         cluster.wait_for("kills", name, "STOPPED")
     cluster.cli("services delete - shared")
+    if ROUNDS:
+        # Files without a container are found by a check that runs once a minute.
+        wait_until_files_are_gone(cluster, (*OWN_FOLDERS, "copies/"))
+        # The copies for the next start go with their rooms.
+        for room in cluster.cli("rooms list"):
+            cluster.raw("DELETE", room["name"].removeprefix("rooms/"))
+        wait_until_files_are_gone(cluster, OWN_FOLDERS)
+    else:
+        print("full form only: services: repeated kills, after which no file is left")
