@@ -3,6 +3,7 @@
 
 mod lenient;
 mod request_lines;
+mod unread;
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -23,6 +24,7 @@ use tonic::body::Body;
 use tower::{Service, ServiceExt};
 
 use self::lenient::LenientQueries;
+use self::unread::discard_if_unread;
 use crate::pool::{CONNECTION_WINDOW_BYTES, STREAM_WINDOW_BYTES};
 
 /// Maximum number of concurrent HTTP/2 streams per client connection, shared by sessions, server streams and waiting
@@ -80,7 +82,7 @@ pub async fn serve<S>(
             if is_from_official_grpc_library(request.headers()) {
                 noted.store(true, Ordering::Relaxed);
             }
-            Peer::of_request(address, request.headers()).scope(S::clone(&service).oneshot(request.map(Body::new)))
+            Peer::of_request(address, request.headers()).scope(S::clone(&service).oneshot(discard_if_unread(request)))
         });
         let heard = Arc::new(AtomicUsize::new(0));
         let counted = heard.clone();
