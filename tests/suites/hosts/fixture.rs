@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use conclave_cluster::ClusterTable;
 use conclave_tests::cluster::Cluster;
 use conclave_tests::ledger::Ledger;
@@ -45,7 +45,7 @@ pub async fn with_cluster(
         fixture.close().await
     });
     let result = timeout(TEST_WITHIN, run).await.context("the test took too long").and_then(|result| result);
-    result.with_context(|| cluster.last_lines(LAST_LINES))
+    result.map_err(|error| anyhow!("{error:#}\n{}", cluster.last_lines(LAST_LINES)))
 }
 
 impl<'a> Fixture<'a> {

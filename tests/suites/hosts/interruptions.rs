@@ -18,15 +18,17 @@ const SHARDS: u16 = 4;
 /// they throttle the transfer of that snapshot.
 const SLOW_COPIES: [(&str, &str); 2] =
     [("CONCLAVE_HOST_KEEP_LOG_ENTRIES", "10"), ("CONCLAVE_CLUSTER_COPY_MIB_PER_SECOND", "1")];
-/// Number of items written to each shard. They total 1.5 MiB, which is enough to trigger a purge of the Raft log. The
-/// purge forces a new replica to get a snapshot.
+/// Number of items written to each shard. They total at least 1.5 MiB, which is enough to trigger a purge of the Raft
+/// log. The purge forces a new replica to get a snapshot.
 const ITEMS_PER_SHARD: usize = 48;
 const ITEM_BYTES: usize = 32 << 10;
+/// With these items a copy takes 12 seconds, so that a drain comes before its end also on a busy machine.
+const LARGE_ITEM_BYTES: usize = 256 << 10;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn moves_finish_despite_killed_hosts_and_are_undone_if_the_receiving_host_is_drained() -> Result<()> {
+async fn moves_finish_despite_killed_hosts() -> Result<()> {
     with_cluster(3, SHARDS, &SLOW_COPIES, async |fixture| {
-        fill_shards(fixture).await?;
+        fill_shards(fixture, ITEM_BYTES).await?;
 
         let newcomer = fixture.cluster.add_host(&[]).await?;
         wait_for_shard_being_copied(fixture).await?;
@@ -38,8 +40,7 @@ async fn moves_finish_despite_killed_hosts_and_are_undone_if_the_receiving_host_
         let sender = shard_leader(fixture, wait_for_shard_being_copied(fixture).await?).await?;
         kill_and_restart(fixture, sender).await.context("the sending host was killed")?;
         fixture.run_node_command("drain", newcomer).await?;
-
-        check_interrupted_move_is_cancelled(fixture, newcomer).await.context("the receiving host was drained")?;
+        fixture.cluster.wait_until_replica_moves_finish().await?;
 
         let metadata_leader = metadata_leader(fixture).await?;
         fixture.run_node_command("resume", newcomer).await?;
@@ -51,12 +52,33 @@ async fn moves_finish_despite_killed_hosts_and_are_undone_if_the_receiving_host_
     .await
 }
 
+/// The shard must end up with its old replica ids. If the move had instead finished and a second move had undone it,
+/// one replica would have a new id. Two shards keep their groups whatever the number of hosts.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn move_is_undone_if_the_receiving_host_is_drained() -> Result<()> {
+    with_cluster(3, 2, &SLOW_COPIES, async |fixture| {
+        fill_shards(fixture, LARGE_ITEM_BYTES).await?;
+        let before = fixture.cluster.table().await?;
+
+        let newcomer = fixture.cluster.add_host(&[]).await?;
+        let shard = wait_for_shard_being_copied(fixture).await?;
+        fixture.run_node_command("drain", newcomer).await?;
+        fixture.wait_for_host(newcomer, "a drained host without replicas", |record| record["replicas"] == 0).await?;
+        fixture.cluster.wait_until_replica_moves_finish().await?;
+
+        let (before, after) = (replica_ids(&before, shard), replica_ids(&*fixture.cluster.table().await?, shard));
+        ensure!(before == after, "shard {} had the replicas {before:?}, and now has {after:?}", shard.0);
+        Ok(())
+    })
+    .await
+}
+
 /// Sends queue items with incompressible bodies to every shard.
-async fn fill_shards(fixture: &mut Fixture<'_>) -> Result<()> {
+async fn fill_shards(fixture: &mut Fixture<'_>, item_bytes: usize) -> Result<()> {
     let mut dice = Dice::new(1);
     for queue in &mut fixture.queues {
         for _ in 0..ITEMS_PER_SHARD {
-            let body: Bytes = (0..ITEM_BYTES).map(|_| dice.roll(256) as u8).collect();
+            let body: Bytes = (0..item_bytes).map(|_| dice.roll(256) as u8).collect();
             queue.send_item_until_acknowledged(body).await?;
         }
     }
@@ -78,22 +100,6 @@ async fn kill_and_restart(fixture: &mut Fixture<'_>, host: usize) -> Result<()> 
     fixture.cluster.kill_host(host)?;
     fixture.cluster.start_host(host)?;
     fixture.write_to_all_shards().await
-}
-
-/// Checks that an unfinished replica move is cancelled. The test lets a drained host take replicas again, and drains it
-/// once more while the first shard is being copied to it. That shard must end up with its old replica ids. If the move
-/// had instead finished and a second move had undone it, one replica would have a new id.
-async fn check_interrupted_move_is_cancelled(fixture: &Fixture<'_>, host: usize) -> Result<()> {
-    fixture.cluster.wait_until_replica_moves_finish().await?;
-    let before = fixture.cluster.table().await?;
-    fixture.run_node_command("resume", host).await?;
-    let shard = wait_for_shard_being_copied(fixture).await?;
-    fixture.run_node_command("drain", host).await?;
-    fixture.wait_for_host(host, "a drained host without replicas", |record| record["replicas"] == 0).await?;
-    fixture.cluster.wait_until_replica_moves_finish().await?;
-    let (before, after) = (replica_ids(&before, shard), replica_ids(&*fixture.cluster.table().await?, shard));
-    ensure!(before == after, "shard {} had the replicas {before:?}, and now has {after:?}", shard.0);
-    Ok(())
 }
 
 fn replica_ids(table: &ClusterTable, shard: ShardId) -> BTreeSet<ReplicaId> {
