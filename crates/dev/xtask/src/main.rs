@@ -16,6 +16,7 @@ mod deny;
 mod engine;
 mod everything;
 mod features;
+mod install;
 mod kube;
 mod layering;
 mod leash;
@@ -61,6 +62,7 @@ cargo xtask <task>
 
   dev [args]            build, then start three hosts and a gateway on loopback; arguments go to `conclave dev`
   try [args]            build without RocksDB, and start `conclave dev` in memory; data is lost at exit
+  install [--root DIR]  build both optimised programs, and copy them to DIR/bin; the default is ~/.cargo/bin
   test                  run the checks and tests of CI; the last line is `N passed, N failed`
   test -p CRATE [args]  build and test only that crate; arguments such as a test's name go to cargo-nextest
   test <args>           build all crates, and run the tests that these arguments of cargo-nextest select
@@ -146,6 +148,7 @@ fn run() -> Result<ExitCode> {
         "bench" if rest.iter().any(|argument| argument == "--help" || argument == "-h") => print_usage(),
         "dev" => dev(&prepared_quick_build(Purpose::Build)?, &rest),
         "try" => run_in_memory_cluster(&prepared(Purpose::Trial)?, &rest),
+        "install" => install::run(&rest),
         "test" if rest.is_empty() => run_steps(Purpose::Faults, test_run::everything),
         "test" => run_selected_tests(released::UPGRADED_IN_CI, &rest),
         "upgrade" => {

@@ -6,10 +6,13 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, ensure};
 
 use crate::cargo::Cargo;
+use crate::long_run::printed;
 use crate::{engine, release};
 
 /// Cargo's arguments for the programs that ship. `deploy/Dockerfile` uses the same arguments.
 const BUILD: [&str; 6] = ["--release", "--locked", "--package", "conclave-cli", "--package", engine::BINARY];
+/// Prints how many crates fit into the memory at once.
+const JOBS: &str = "crates/dev/xtask/scripts/build-jobs.sh";
 /// Name of the file with the licences of third-party code.
 pub const LICENCES: &str = "THIRD-PARTY-LICENSES";
 
@@ -27,6 +30,9 @@ impl Cargo {
         }
         let mut command = self.command("build");
         command.args(BUILD);
+        if std::env::var_os("CARGO_BUILD_JOBS").is_none() && cfg!(target_os = "linux") {
+            command.arg("--jobs").arg(printed(&mut self.with_environment(self.root().join(JOBS)))?);
+        }
         let artifacts = self.artifacts(command, "conclave")?;
         Ok(Programs { conclave: artifacts.binary("conclave")?, tables: artifacts.binary(engine::BINARY)? })
     }
@@ -99,7 +105,7 @@ mod tests {
 
     #[test]
     fn build_in_the_image_runs_as_many_jobs_as_cores_and_memory_allow() {
-        let script = checkout::root().unwrap().join("crates/dev/xtask/scripts/build-jobs.sh");
+        let script = checkout::root().unwrap().join(JOBS);
         let root = std::env::temp_dir().join(format!("conclave-build-jobs-{}", std::process::id()));
         ["proc", "sys/fs/cgroup"].iter().for_each(|folder| std::fs::create_dir_all(root.join(folder)).unwrap());
         for (gib, limit, jobs) in [(2, "max", "1"), (16, "max", "5"), (64, "max", "8"), (64, "4294967296", "1")] {

@@ -166,9 +166,9 @@ pub const STEPS: &[Step] = &[
     suites("kit-meshagent-cli", "runs MeshAgent's command line", "^meshagent::command_line::"),
     Step {
         name: "try-install",
-        summary: "only if named: compiles again with `cargo install --git`, and tries the console and SQL",
+        summary: "only if named: installs from a clone with `cargo xtask install`, and tries the console and SQL",
         after: &[],
-        inputs: SOURCES,
+        inputs: &[".cargo", "Cargo.*", "crates", "proto"],
         work: Work::Script("tests/console/install.sh", &[Tool::Debian(&["gcc", "g++", "libclang-dev", "nodejs"])]),
         is_optional: true,
     },
