@@ -37,7 +37,7 @@ fn manifest(cargo: &Cargo) -> Result<String> {
 }
 
 /// Returns the tables of a manifest that has every third-party dependency of the workspace, with all features used.
-pub fn dependency_tables(metadata: &Value) -> String {
+fn dependency_tables(metadata: &Value) -> String {
     let own = list(&metadata["packages"]).filter(|package| package["name"] != PACKAGE);
     let mut tables: BTreeMap<String, BTreeMap<&str, Vec<&Value>>> = BTreeMap::new();
     for dependency in own.flat_map(|package| list(&package["dependencies"])).filter(|used| used["source"].is_string()) {

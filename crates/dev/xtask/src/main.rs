@@ -53,7 +53,6 @@ use anyhow::{Context, Result, bail};
 
 use crate::cargo::Cargo;
 use crate::quick_build::QuickBuild;
-use crate::released::Release;
 use crate::setup::Purpose;
 use crate::steps::{Skips, Steps};
 
@@ -72,7 +71,6 @@ cargo xtask <task>
 
 Long runs, which `test` leaves out or runs in a small form:
 
-  upgrade [VERSION]     run the suite `upgrade` from that release; the default is 0.1.0, and `test` uses 0.2.0
   power [--cuts N]      cut the power of loaded hosts N times and write a report
   damage [--damages N]  damage the files of hosts N times and write a report
   mutations             plant seven bugs, one at a time, and check that the suites catch each
@@ -122,7 +120,6 @@ Benchmarks, packages and tools:
                         make the packaged chart and the archive of the image; needs Docker or Buildah
   dashboards            build, then draw the dashboards of a loaded cluster into docs/; needs Python and Prometheus
   page                  rebuild the assets of the console; needs Node
-  released [VERSION]    build an optimised binary of that release for benchmarks; the default is 0.1.0
   setup                 install the tools for building, checking and testing; other tasks install what they need
 
 CONCLAVE_FULL=1 makes `test` run the full form of each test: more cases, seeds, faults and versions.
@@ -150,11 +147,7 @@ fn run() -> Result<ExitCode> {
         "try" => run_in_memory_cluster(&prepared(Purpose::Trial)?, &rest),
         "install" => install::run(&rest),
         "test" if rest.is_empty() => run_steps(Purpose::Faults, test_run::everything),
-        "test" => run_selected_tests(released::UPGRADED_IN_CI, &rest),
-        "upgrade" => {
-            let suite = ["--package=tests", "--filterset=test(/^upgrade::/)"].map(str::to_owned);
-            run_selected_tests(Release::named(&rest)?, &suite)
-        }
+        "test" => run_steps(Purpose::Build, |build, steps| test_run::selection(build, steps, &rest)),
         needs::TASK => needs::provide(&rest),
         "features" => features::rewrite(&Cargo::find()?).map(|()| ExitCode::SUCCESS),
         leash::TASK => leash::run(&rest),
@@ -185,7 +178,6 @@ fn run() -> Result<ExitCode> {
         "kube" => kube::run(&rest),
         "dashboards" => draw_dashboards(&prepared_quick_build(Purpose::Faults)?),
         "page" => page::run(&Cargo::find()?),
-        "released" => released::run(&prepared(Purpose::Build)?, &rest),
         "setup" => install_programs(&prepared(Purpose::Faults)?),
         "" | "help" | "--help" | "-h" => print_usage(),
         unknown => bail!("there is no task `{unknown}`\n\n{USAGE}"),
@@ -206,10 +198,6 @@ fn prepared(purpose: Purpose) -> Result<Cargo> {
 
 fn prepared_quick_build(purpose: Purpose) -> Result<QuickBuild> {
     QuickBuild::set_up(prepared(purpose)?)
-}
-
-fn run_selected_tests(release: &Release, arguments: &[String]) -> Result<ExitCode> {
-    run_steps(Purpose::Build, |build, steps| test_run::selection(build, steps, release, arguments))
 }
 
 /// Runs a task that consists of counted steps, and prints their summary even if the task ends early.

@@ -14,13 +14,10 @@ use crate::cargo::{self, Cargo};
 use crate::packages::{self, Pins};
 use crate::programs::{GRPCURL, GRPCURL_VARIABLE, SEAWEEDFS_VARIABLE, seaweedfs};
 use crate::quick_build::QuickBuild;
-use crate::released::Release;
-use crate::{checkout, clients, setup};
+use crate::{checkout, clients, released, setup};
 
 /// Name of the internal task that calls [`provide`]. It is not meant to be typed by users.
 pub const TASK: &str = "provide";
-/// Environment variable with the version from which the suite `upgrade` starts.
-pub const RELEASE_VARIABLE: &str = "CONCLAVE_UPGRADE_FROM";
 
 /// Environment variables that tell tests where their dependencies are.
 type Variables = Vec<(&'static str, String)>;
@@ -91,10 +88,8 @@ impl Need<'_> {
             Need::SeaweedFs => vec![at(SEAWEEDFS_VARIABLE, seaweedfs(tools)?)],
             Need::ExampleClients => vec![at(clients::VARIABLE, clients::built(root, tools)?)],
             Need::Release => {
-                let release = Release::named(&[std::env::var(RELEASE_VARIABLE).context(RELEASE_VARIABLE)?])?;
-                let binary = release.quick_binary(&QuickBuild::set_up(Cargo::find()?)?)?;
-                let level = release.feature_level.to_string();
-                vec![at("CONCLAVE_RELEASED_BIN", binary), ("CONCLAVE_RELEASED_LEVEL", level)]
+                let programs = released::quick_programs(&QuickBuild::set_up(Cargo::find()?)?)?;
+                vec![at("CONCLAVE_RELEASED_BIN", programs.conclave)]
             }
             Need::System(_) => Vec::new(),
         })

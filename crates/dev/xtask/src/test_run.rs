@@ -18,7 +18,6 @@ use anyhow::{Context, Result, ensure};
 
 use crate::cargo::SUITES;
 use crate::quick_build::{ALL_TESTS, QuickBuild};
-use crate::released::{self, Release};
 use crate::scale::small_or_full;
 use crate::steps::Steps;
 use crate::tally::Tally;
@@ -51,7 +50,7 @@ pub fn everything(build: &QuickBuild, steps: &mut Steps) -> Result<()> {
     let sweep = artifacts.binary("conclave-sweep")?;
     let tests = |targets: &[&str]| -> Result<Command> {
         let mut command = build.nextest(&small_form::packages(), targets)?;
-        command.env("CONCLAVE_BIN", &conclave).env(needs::RELEASE_VARIABLE, released::UPGRADED_IN_CI.version);
+        command.env("CONCLAVE_BIN", &conclave);
         Ok(command)
     };
     let idle_steps = steps.parallel("in idle time: ");
@@ -73,11 +72,11 @@ pub fn everything(build: &QuickBuild, steps: &mut Steps) -> Result<()> {
     small_form::report_unbuilt(build.cargo.root(), steps)
 }
 
-/// Builds the packages that `arguments` name, and runs cargo-nextest. The suite `upgrade` starts from `release`.
-pub fn selection(build: &QuickBuild, steps: &mut Steps, release: &Release, arguments: &[String]) -> Result<()> {
+/// Builds the packages that `arguments` name, and runs cargo-nextest.
+pub fn selection(build: &QuickBuild, steps: &mut Steps, arguments: &[String]) -> Result<()> {
     let Selection { packages, nextest_arguments } = Selection::parse(arguments)?;
     let mut command = build.nextest(&packages, &ALL_TESTS)?;
-    command.args(nextest_arguments).env(needs::RELEASE_VARIABLE, release.version);
+    command.args(nextest_arguments);
     steps.timed("building", || {
         if packages.include(SUITES) {
             command.env("CONCLAVE_BIN", build.build_for_tests(&PROGRAMS)?.binary("conclave")?);
@@ -97,11 +96,6 @@ fn work_in_idle_time(
     idle::lower_this_thread();
     // One scenario comes first, because a build would lock the build folder while cargo-nextest starts.
     simulation::run_slow_network(sweep, &mut steps)?;
-    // The release's build ends with one large crate, so it comes before the tests' build, which can use all cores.
-    let release = released::UPGRADED_IN_CI;
-    if let Err(error) = steps.timed(&format!("building version {}", release.version), || release.quick_binary(build)) {
-        eprintln!("{error:#}");
-    }
     checks::of_test_build(build, &small_form::packages(), &mut steps)?;
     drop(building);
     simulation::run(sweep, build.cargo.root(), &mut steps)?;

@@ -19,6 +19,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 
 use crate::cargo::{Cargo, cache_folder};
+use crate::shipped::Programs;
 use crate::{bounded, engine};
 
 const SCRIPTS: [&str; 4] = ["up.sh", "down.sh", "image.sh", "enter.sh"];
@@ -28,14 +29,13 @@ const SCRIPT_LIMIT: Duration = Duration::from_secs(30 * 60);
 /// Time limit for one block of shell commands.
 const COMMAND_LIMIT: Duration = Duration::from_secs(10 * 60);
 
-/// Puts the files of an image where `image.sh` finds them, and returns the path that stands for `binary`.
-fn stage_image(cargo: &Cargo, binary: &Path) -> Result<PathBuf> {
+/// Puts the files of an image where `image.sh` finds them, and returns the path that stands for `conclave`.
+fn stage_image(cargo: &Cargo, built: &Programs) -> Result<PathBuf> {
     let folder = cache_folder("CONCLAVE_KUBERNETES", "kubernetes")?.join("image");
     let (programs, others) = (folder.join("programs"), folder.join("build"));
-    // A release without `conclave-tables` gets today's, which its Dockerfile does not copy.
     for (file, copy) in [
-        (binary.to_owned(), programs.join("conclave")),
-        (cargo.named_or_shipped_engine()?, programs.join(engine::BINARY)),
+        (built.conclave.clone(), programs.join("conclave")),
+        (built.tables.clone(), programs.join(engine::BINARY)),
         (cargo.root().join("LICENSE"), others.join("LICENSE")),
     ] {
         let copied = std::fs::create_dir_all(copy.with_file_name("")).and_then(|()| std::fs::copy(&file, &copy));
@@ -86,8 +86,8 @@ impl Cluster {
 
     /// Builds a container image from `binary` and the Dockerfile in `checkout`, and loads the image into the Kubernetes
     /// cluster.
-    pub fn load_image(&self, cargo: &Cargo, checkout: &Path, binary: &Path, tag: &str) -> Result<()> {
-        let binary = stage_image(cargo, binary)?;
+    pub fn load_image(&self, cargo: &Cargo, checkout: &Path, programs: &Programs, tag: &str) -> Result<()> {
+        let binary = stage_image(cargo, programs)?;
         self.run_script("image.sh", &[checkout.as_os_str(), binary.as_os_str(), tag.as_ref()])
     }
 

@@ -11,11 +11,12 @@ use super::page::Page;
 use super::upgrade;
 use crate::checkout;
 use crate::setup::Purpose;
+use crate::shipped::Programs;
 
 /// The image tag that `docs/kubernetes.md` uses for the released version.
-pub const OLD_TAG: &str = "0.1.0";
+pub const OLD_TAG: &str = crate::released::VERSION;
 /// The image tag that `docs/kubernetes.md` uses for the current version.
-pub const NEW_TAG: &str = "0.4.0";
+pub const NEW_TAG: &str = env!("CARGO_PKG_VERSION");
 /// Values that are added to each `helm install`, so that the steps are quick on a small machine.
 const QUICK_VALUES: &str = "hosts.minReadySeconds=2,hosts.resources.requests.cpu=50m,\
     hosts.resources.requests.memory=128Mi,gateways.resources.requests.cpu=50m,gateways.drainSeconds=1";
@@ -143,7 +144,8 @@ pub fn with_installation_values(commands: &str, tag: &str) -> String {
 
 fn load_image(trial: &Trial) -> Result<()> {
     let cargo = crate::prepared(Purpose::Build)?;
-    trial.cluster.load_image(&cargo, &checkout::root()?, &cargo.named_or_shipped_binary()?, NEW_TAG)
+    let programs = Programs { conclave: cargo.named_or_shipped_binary()?, tables: cargo.named_or_shipped_engine()? };
+    trial.cluster.load_image(&cargo, &checkout::root()?, &programs, NEW_TAG)
 }
 
 fn run_containers(trial: &Trial) -> Result<()> {

@@ -20,8 +20,8 @@ const CLIENTS_PROGRAM: &str = "with-many-clients";
 
 pub fn install_released_version(trial: &Trial) -> Result<()> {
     let cargo = prepared(Purpose::Build)?;
-    let checkout = released::FIRST.checkout(&cargo)?;
-    trial.cluster.load_image(&cargo, &checkout, &released::FIRST.optimised_binary(&cargo)?, OLD_TAG)?;
+    let checkout = released::checkout(&cargo)?;
+    trial.cluster.load_image(&cargo, &checkout, &released::optimised_programs(&cargo)?, OLD_TAG)?;
     trial.install_from(&checkout, OLD_TAG)?;
     health::check_messages_and_post_another(trial.cluster)
 }
