@@ -1,6 +1,6 @@
 # One image for all roles. Build it from the repository root:
 #
-#     DOCKER_BUILDKIT=1 docker build --file deploy/Dockerfile --tag conclave:0.4.0 .
+#     DOCKER_BUILDKIT=1 docker build --file deploy/Dockerfile --tag conclave:0.5.0 .
 #
 # README.md in this folder says what the build takes, and how to get the base images without a registry.
 ARG DEBIAN=bookworm
@@ -33,7 +33,7 @@ RUN install --directory --owner=65532 --group=65532 --mode=0750 /data
 COPY --from=build /conclave /usr/local/bin/conclave
 COPY --from=build /conclave-tables /usr/local/bin/conclave-tables
 COPY --from=build /LICENSE /THIRD-PARTY-LICENSES /usr/share/doc/conclave/
-ARG VERSION=0.4.0
+ARG VERSION=0.5.0
 LABEL org.opencontainers.image.title="Conclave" \
       org.opencontainers.image.description="A self-hosted cluster of rooms" \
       org.opencontainers.image.version="${VERSION}" \

@@ -2,7 +2,7 @@
 name: conclave
 
 x-node: &node
-  image: conclave:0.4.0
+  image: conclave:0.5.0
   # With an init process, a stop signal also terminates a node that is still starting.
   init: true
   read_only: true

@@ -7,9 +7,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: host
 spec:
   podSelector:
@@ -35,9 +35,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: gateway
 spec:
   maxUnavailable: 1
@@ -55,9 +55,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: host
 spec:
   # A shard has three replicas, however many hosts there are.
@@ -76,9 +76,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
   annotations:
     helm.sh/resource-policy: keep
 type: Opaque
@@ -94,9 +94,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: host
   annotations:
     helm.sh/resource-policy: keep
@@ -112,9 +112,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: gateway
 spec:
   type: ClusterIP
@@ -140,9 +140,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: host
 spec:
   clusterIP: None
@@ -165,9 +165,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: gateway
 spec:
   replicas: 2
@@ -212,7 +212,7 @@ spec:
               app.kubernetes.io/component: gateway
       containers:
         - name: gateway
-          image: "conclave:0.4.0"
+          image: "conclave:0.5.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -286,9 +286,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: tables
 spec:
   replicas: 2
@@ -333,7 +333,7 @@ spec:
               app.kubernetes.io/component: tables
       containers:
         - name: tables
-          image: "conclave:0.4.0"
+          image: "conclave:0.5.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -397,9 +397,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: worker
 spec:
   replicas: 2
@@ -442,7 +442,7 @@ spec:
               app.kubernetes.io/component: worker
       containers:
         - name: worker
-          image: "conclave:0.4.0"
+          image: "conclave:0.5.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -500,9 +500,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: host
 spec:
   serviceName: conclave-hosts
@@ -563,7 +563,7 @@ spec:
               app.kubernetes.io/component: host
       containers:
         - name: host
-          image: "conclave:0.4.0"
+          image: "conclave:0.5.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -655,9 +655,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: test
   annotations:
     helm.sh/hook: test
@@ -677,7 +677,7 @@ spec:
   restartPolicy: Never
   containers:
     - name: test
-      image: "conclave:0.4.0"
+      image: "conclave:0.5.0"
       imagePullPolicy: IfNotPresent
       securityContext:
         allowPrivilegeEscalation: false
@@ -728,9 +728,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: scaling
   annotations:
     helm.sh/hook: pre-rollback
@@ -762,7 +762,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: scaling
-          image: "conclave:0.4.0"
+          image: "conclave:0.5.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -847,9 +847,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: scaling
   annotations:
     helm.sh/hook: post-rollback
@@ -881,7 +881,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: scaling
-          image: "conclave:0.4.0"
+          image: "conclave:0.5.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

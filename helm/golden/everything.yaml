@@ -7,9 +7,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0-rc.1"
+    app.kubernetes.io/version: "0.5.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: host
     example.org/cost: shared
   annotations:
@@ -41,9 +41,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0-rc.1"
+    app.kubernetes.io/version: "0.5.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: gateway
     example.org/cost: shared
   annotations:
@@ -83,9 +83,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0-rc.1"
+    app.kubernetes.io/version: "0.5.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     example.org/cost: shared
   annotations:
     example.org/owner: platform
@@ -127,9 +127,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0-rc.1"
+    app.kubernetes.io/version: "0.5.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: gateway
     example.org/cost: shared
   annotations:
@@ -150,9 +150,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0-rc.1"
+    app.kubernetes.io/version: "0.5.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: host
     example.org/cost: shared
   annotations:
@@ -174,9 +174,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0-rc.1"
+    app.kubernetes.io/version: "0.5.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     example.org/cost: shared
   annotations:
     example.org/owner: platform
@@ -191,9 +191,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0-rc.1"
+    app.kubernetes.io/version: "0.5.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     example.org/cost: shared
   annotations:
     example.org/owner: platform
@@ -211,9 +211,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0-rc.1"
+    app.kubernetes.io/version: "0.5.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: host
     example.org/cost: shared
   annotations:
@@ -233,9 +233,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0-rc.1"
+    app.kubernetes.io/version: "0.5.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: gateway
     example.org/cost: shared
   annotations:
@@ -275,9 +275,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0-rc.1"
+    app.kubernetes.io/version: "0.5.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: host
     example.org/cost: shared
   annotations:
@@ -303,9 +303,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0-rc.1"
+    app.kubernetes.io/version: "0.5.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: mail
     example.org/cost: shared
   annotations:
@@ -334,9 +334,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0-rc.1"
+    app.kubernetes.io/version: "0.5.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: gateway
     example.org/cost: shared
   annotations:
@@ -396,7 +396,7 @@ spec:
               app.kubernetes.io/component: gateway
       containers:
         - name: gateway
-          image: "registry.example/conclave:0.4.0"
+          image: "registry.example/conclave:0.5.0"
           imagePullPolicy: Always
           securityContext:
             allowPrivilegeEscalation: false
@@ -607,9 +607,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0-rc.1"
+    app.kubernetes.io/version: "0.5.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: tables
     example.org/cost: shared
   annotations:
@@ -767,9 +767,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0-rc.1"
+    app.kubernetes.io/version: "0.5.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: worker
     example.org/cost: shared
   annotations:
@@ -923,9 +923,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0-rc.1"
+    app.kubernetes.io/version: "0.5.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: gateway
     example.org/cost: shared
   annotations:
@@ -961,9 +961,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0-rc.1"
+    app.kubernetes.io/version: "0.5.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: host
     example.org/cost: shared
   annotations:
@@ -1295,9 +1295,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0-rc.1"
+    app.kubernetes.io/version: "0.5.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: backup
     example.org/cost: shared
   annotations:
@@ -1494,9 +1494,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0-rc.1"
+    app.kubernetes.io/version: "0.5.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: gateway
     example.org/cost: shared
   annotations:
@@ -1551,9 +1551,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0-rc.1"
+    app.kubernetes.io/version: "0.5.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: gateway
     example.org/cost: shared
   annotations:
@@ -1595,9 +1595,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0-rc.1"
+    app.kubernetes.io/version: "0.5.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     example.org/cost: shared
     release: prometheus
   annotations:
@@ -1635,9 +1635,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0-rc.1"
+    app.kubernetes.io/version: "0.5.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     example.org/cost: shared
     release: prometheus
   annotations:
@@ -1909,9 +1909,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0-rc.1"
+    app.kubernetes.io/version: "0.5.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: scaling
     example.org/cost: shared
   annotations:
@@ -1942,9 +1942,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0-rc.1"
+    app.kubernetes.io/version: "0.5.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: scaling
     example.org/cost: shared
   annotations:
@@ -1961,9 +1961,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0-rc.1"
+    app.kubernetes.io/version: "0.5.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: test
     example.org/cost: shared
   annotations:
@@ -2043,9 +2043,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0-rc.1"
+    app.kubernetes.io/version: "0.5.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: scaling
     example.org/cost: shared
   annotations:
@@ -2177,9 +2177,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0-rc.1"
+    app.kubernetes.io/version: "0.5.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: scaling
     example.org/cost: shared
   annotations:
@@ -2292,9 +2292,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0-rc.1"
+    app.kubernetes.io/version: "0.5.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: scaling
     example.org/cost: shared
   annotations:
@@ -2428,9 +2428,9 @@ metadata:
   labels:
     app.kubernetes.io/name: rooms
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0-rc.1"
+    app.kubernetes.io/version: "0.5.0-rc.1"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: scaling
     example.org/cost: shared
   annotations:

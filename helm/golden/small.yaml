@@ -7,9 +7,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: host
   annotations:
     helm.sh/resource-policy: keep
@@ -26,9 +26,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: gateway
 spec:
   type: ClusterIP
@@ -54,9 +54,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: host
 spec:
   clusterIP: None
@@ -79,9 +79,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: gateway
 spec:
   replicas: 1
@@ -123,7 +123,7 @@ spec:
               app.kubernetes.io/component: gateway
       containers:
         - name: gateway
-          image: "conclave:0.4.0"
+          image: "conclave:0.5.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -193,9 +193,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: tables
 spec:
   replicas: 1
@@ -237,7 +237,7 @@ spec:
               app.kubernetes.io/component: tables
       containers:
         - name: tables
-          image: "conclave:0.4.0"
+          image: "conclave:0.5.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -302,9 +302,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: worker
 spec:
   replicas: 1
@@ -344,7 +344,7 @@ spec:
               app.kubernetes.io/component: worker
       containers:
         - name: worker
-          image: "conclave:0.4.0"
+          image: "conclave:0.5.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -403,9 +403,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: host
 spec:
   serviceName: rooms-hosts
@@ -463,7 +463,7 @@ spec:
               app.kubernetes.io/component: host
       containers:
         - name: host
-          image: "conclave:0.4.0"
+          image: "conclave:0.5.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -557,9 +557,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: test
   annotations:
     helm.sh/hook: test
@@ -576,7 +576,7 @@ spec:
   restartPolicy: Never
   containers:
     - name: test
-      image: "conclave:0.4.0"
+      image: "conclave:0.5.0"
       imagePullPolicy: IfNotPresent
       securityContext:
         allowPrivilegeEscalation: false
@@ -627,9 +627,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: scaling
   annotations:
     helm.sh/hook: pre-rollback
@@ -658,7 +658,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: scaling
-          image: "conclave:0.4.0"
+          image: "conclave:0.5.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -743,9 +743,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: scaling
   annotations:
     helm.sh/hook: post-rollback
@@ -774,7 +774,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: scaling
-          image: "conclave:0.4.0"
+          image: "conclave:0.5.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

@@ -7,9 +7,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: host
 spec:
   podSelector:
@@ -41,9 +41,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: gateway
 spec:
   maxUnavailable: 1
@@ -61,9 +61,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: host
 spec:
   # A shard has three replicas, however many hosts there are.
@@ -82,9 +82,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
   annotations:
     helm.sh/resource-policy: keep
 type: Opaque
@@ -100,9 +100,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: host
   annotations:
     helm.sh/resource-policy: keep
@@ -118,9 +118,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: gateway
 spec:
   type: LoadBalancer
@@ -146,9 +146,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: host
 spec:
   clusterIP: None
@@ -171,9 +171,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: gateway
 spec:
   replicas: 2
@@ -218,7 +218,7 @@ spec:
               app.kubernetes.io/component: gateway
       containers:
         - name: gateway
-          image: "conclave:0.4.0"
+          image: "conclave:0.5.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -329,9 +329,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: tables
 spec:
   replicas: 2
@@ -376,7 +376,7 @@ spec:
               app.kubernetes.io/component: tables
       containers:
         - name: tables
-          image: "conclave:0.4.0"
+          image: "conclave:0.5.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -459,9 +459,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: worker
 spec:
   replicas: 2
@@ -504,7 +504,7 @@ spec:
               app.kubernetes.io/component: worker
       containers:
         - name: worker
-          image: "conclave:0.4.0"
+          image: "conclave:0.5.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -581,9 +581,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: host
   annotations:
     conclave/node-tls-source: certManager
@@ -646,7 +646,7 @@ spec:
               app.kubernetes.io/component: host
       initContainers:
         - name: copy-certificate
-          image: "conclave:0.4.0"
+          image: "conclave:0.5.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -699,7 +699,7 @@ spec:
               mountPath: /etc/conclave-tls/nodes
       containers:
         - name: host
-          image: "conclave:0.4.0"
+          image: "conclave:0.5.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -839,9 +839,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: gateway
 spec:
   secretName: conclave-gateway-node-tls
@@ -862,9 +862,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: host
 spec:
   secretName: conclave-host-0-tls
@@ -886,9 +886,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: host
 spec:
   secretName: conclave-host-1-tls
@@ -910,9 +910,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: host
 spec:
   secretName: conclave-host-2-tls
@@ -934,9 +934,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: host
 spec:
   secretName: conclave-host-3-tls
@@ -958,9 +958,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: gateway
 spec:
   secretName: conclave-gateway-tls
@@ -982,9 +982,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
 spec:
   selector:
     matchLabels:
@@ -1018,9 +1018,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: test
   annotations:
     helm.sh/hook: test
@@ -1040,7 +1040,7 @@ spec:
   restartPolicy: Never
   containers:
     - name: test
-      image: "conclave:0.4.0"
+      image: "conclave:0.5.0"
       imagePullPolicy: IfNotPresent
       securityContext:
         allowPrivilegeEscalation: false
@@ -1110,9 +1110,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: scaling
   annotations:
     helm.sh/hook: pre-rollback
@@ -1144,7 +1144,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: scaling
-          image: "conclave:0.4.0"
+          image: "conclave:0.5.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -1249,9 +1249,9 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.4.0"
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: conclave-0.4.0
+    helm.sh/chart: conclave-0.5.0
     app.kubernetes.io/component: scaling
   annotations:
     helm.sh/hook: post-rollback
@@ -1283,7 +1283,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: scaling
-          image: "conclave:0.4.0"
+          image: "conclave:0.5.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

@@ -2,7 +2,7 @@
 global: {imageRegistry: registry.example}
 image:
   repository: conclave
-  tag: 0.4.0-rc.1
+  tag: 0.5.0-rc.1
   digest: sha256:0f1e2d3c4b5a69788796a5b4c3d2e1f00f1e2d3c4b5a69788796a5b4c3d2e1f0
   pullPolicy: Always
   pullSecrets: [registry]
@@ -111,7 +111,7 @@ hosts:
       resources: {requests: {memory: 32Mi}}
       securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
 gateways:
-  tag: 0.4.0
+  tag: 0.5.0
   autoscaling: {enabled: true, min: 3, max: 30, targetCpu: 60}
   service:
     type: LoadBalancer

@@ -14,7 +14,7 @@ impl FeatureLevel {
     pub const FIRST: FeatureLevel = FeatureLevel(1);
     /// The highest feature level that this build supports. This level has not been released yet, so new features may
     /// still be added to it.
-    pub const LATEST: FeatureLevel = FeatureLevel(4);
+    pub const LATEST: FeatureLevel = FeatureLevel(5);
 }
 
 impl fmt::Display for FeatureLevel {

@@ -142,7 +142,7 @@ pub static CONTAINERS_SIDECAR_IMAGE: Spec = Spec {
     kind: Kind::Text,
     meaning: "With kubernetes, the image of Conclave that keeps room files in step.",
     default: None,
-    example: "registry.example.com/conclave:0.4.0",
+    example: "registry.example.com/conclave:0.5.0",
     since: "0.3.0",
 };
 
