@@ -24,9 +24,8 @@ commonAnnotations: {}
 nameOverride: ""
 fullnameOverride: ""
 
-# Address on which the pods listen: "[::]" for IPv4 and IPv6, or 0.0.0.0. The default is "[::]", except for image tags
-# before 0.4.0, which cannot use it on a kernel without IPv6.
-listenAddress: ""
+# Address on which the pods listen: "[::]" for IPv4 and IPv6, or 0.0.0.0.
+listenAddress: "[::]"
 
 # Shared secret with which the nodes authenticate each other, 16 to 1024 bytes.
 clusterToken:

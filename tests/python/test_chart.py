@@ -152,11 +152,11 @@ def test_variable_of_a_role_replaces_that_of_the_store(render):
     assert [on_eks(manifests, name)["AWS_REGION"] for name in FILE_USERS] == ["near", "own", "near"]
 
 
-def test_only_images_that_can_fall_back_to_ipv4_listen_on_both_families(render):
-    for values, expected in [({}, "0.0.0.0:7080"), ({"listenAddress": "[::]"}, "[::]:7080")]:
-        manifests = render(gateways={"tag": "0.3.0"}, **values)
-        assert on_eks(manifests, "gateway")["CONCLAVE_GATEWAY_LISTEN"] == expected
-        assert on_eks(manifests, "host")["CONCLAVE_HOST_LISTEN"] == "[::]:7100"
+def test_pods_listen_on_both_families_unless_the_values_name_an_address(render):
+    for values, expected in [({}, "[::]"), ({"listenAddress": ""}, "[::]"), ({"listenAddress": "0.0.0.0"}, "0.0.0.0")]:
+        manifests = render(**values)
+        assert on_eks(manifests, "gateway")["CONCLAVE_GATEWAY_LISTEN"] == f"{expected}:7080"
+        assert on_eks(manifests, "host")["CONCLAVE_HOST_LISTEN"] == f"{expected}:7100"
 
 
 def test_containers_reach_ipv6_addresses_only_outside_the_private_ranges_and_only_if_these_are_known(render):

@@ -12,7 +12,7 @@
   value: /etc/conclave-backup/key
 {{- end }}
 {{- include "conclave.tokenVariables" . | nindent 0 }}
-{{- with (.Values.objectStore | default dict).url }}
+{{- with .Values.objectStore.url }}
 - name: CONCLAVE_CLUSTER_OBJECT_STORE
   value: {{ . | quote }}
 {{- end }}

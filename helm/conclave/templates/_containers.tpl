@@ -1,9 +1,9 @@
 {{/*
 Returns `containers` as JSON, with the names of its `namespace` and service `account`, and with `ca` if containers need
-the authority of the gateways' certificate. `helm upgrade --reuse-values` from an earlier chart leaves the values unset.
+the authority of the gateways' certificate.
 */}}
 {{- define "conclave.containers" -}}
-{{- $containers := deepCopy (.Values.containers | default dict) -}}
+{{- $containers := deepCopy .Values.containers -}}
 {{- if $containers.enabled -}}
 {{- $name := include "conclave.name" . -}}
 {{- $account := include "conclave.serviceAccount" . -}}
@@ -47,7 +47,7 @@ the authority of the gateways' certificate. `helm upgrade --reuse-values` from a
 {{- if $containers.ca -}}
 {{- $_ := set $options "gateway_ca" "/etc/conclave-tls/clients/ca.crt" -}}
 {{- end -}}
-{{- if (.Values.mail | default dict).enabled -}}
+{{- if .Values.mail.enabled -}}
 {{- $_ := set $options "smtp" (printf "%s-mail.%s:587" (include "conclave.name" .) .Release.Namespace) -}}
 {{- end -}}
 {{- include "conclave.variables" (dict "section" "containers" "options" (mergeOverwrite $options (.Values.config.containers | default dict))) | trim -}}

@@ -1,11 +1,5 @@
-{{/*
-Returns the address on which a role listens; takes the same fields as "conclave.image". `[::]` serves both IP families,
-but images before 0.4.0 fail with it on a kernel without IPv6.
-*/}}
-{{- define "conclave.listenAddress" -}}
-{{- $isOld := regexMatch "^v?0\\.[123]\\." (coalesce .tag .Values.image.tag .Chart.AppVersion) -}}
-{{- .Values.listenAddress | default ($isOld | ternary "0.0.0.0" "[::]") -}}
-{{- end -}}
+{{/* Returns the address on which the pods listen. */}}
+{{- define "conclave.listenAddress" -}}{{ .Values.listenAddress | default "[::]" }}{{- end -}}
 
 {{/* Returns those fields for IP families that the given `service` values set. */}}
 {{- define "conclave.ipFamilies" -}}

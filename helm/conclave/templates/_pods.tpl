@@ -35,7 +35,7 @@ affinity:
 {{/* The reference of the image. A role's own digest or tag, beside the values, wins over those of all roles. */}}
 {{- define "conclave.image" -}}
 {{- $image := .Values.image -}}
-{{- $repository := list (.Values.global | default dict).imageRegistry $image.repository | compact | join "/" -}}
+{{- $repository := list .Values.global.imageRegistry $image.repository | compact | join "/" -}}
 {{- $digest := .digest | default (empty .tag | ternary $image.digest "") -}}
 {{- if $digest -}}
 {{- printf "%s@%s" $repository $digest -}}

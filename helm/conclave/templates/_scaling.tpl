@@ -15,9 +15,8 @@ Returns, as JSON, what Kubernetes knows about the hosts before this release is a
 {{- $claims := 0 -}}
 {{- with lookup "apps/v1" "StatefulSet" $namespace (include "conclave.host" .) -}}
 {{- $replicas = int .spec.replicas -}}
-{{- /* Version 0.1.0 of the chart kept no record, so the running pods' variable decides. */ -}}
-{{- range (first .spec.template.spec.containers).env -}}
-{{- if and (eq .name "CONCLAVE_CLUSTER_INITIAL_HOSTS") .value -}}{{- $founders = len (splitList "," .value) -}}{{- end -}}
+{{- if not (or $founders $given) -}}
+{{- fail (printf "hosts.founders: ConfigMap %s is gone: set hosts.founders to the hosts.count with which the cluster was first installed" (include "conclave.hosts" $)) -}}
 {{- end -}}
 {{- else -}}
 {{- $pattern := printf "^data-%s-[0-9]+$" (include "conclave.host" .) -}}
@@ -112,7 +111,7 @@ spec:
               value: "true"
             {{- end }}
             - name: TIMEOUT
-              value: {{ dig "scaling" "timeout" "1h" $values.hosts | quote }}
+              value: {{ $values.hosts.scaling.timeout | quote }}
             - name: CONCLAVE_GATEWAY_HOSTS
               value: {{ include "conclave.contacts" $root | quote }}
             {{- include "conclave.tokenVariables" $root | nindent 12 }}

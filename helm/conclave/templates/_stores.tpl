@@ -5,8 +5,8 @@ Returns, as JSON, the `env`, `envFrom`, `mounts` and `volumes` with which a cont
 {{- define "conclave.stores" -}}
 {{- $root := .root -}}
 {{- $role := .role | default dict -}}
-{{- $files := $root.Values.objectStore | default dict -}}
-{{- $backup := .backups | default false | ternary ($root.Values.backup | default dict) dict -}}
+{{- $files := $root.Values.objectStore -}}
+{{- $backup := .backups | default false | ternary $root.Values.backup dict -}}
 {{- $stores := list (dict "name" "files" "prefix" "" "values" $files) -}}
 {{- if or $backup.secretName $backup.region $backup.caBundle $backup.extraEnv -}}
 {{- /* One BACKUP_AWS_* variable hides the AWS_* variables from the repository, so it gets its own copy of them. */ -}}

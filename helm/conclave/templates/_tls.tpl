@@ -1,6 +1,5 @@
 {{/*
-Returns the TLS values as JSON, completed with their defaults, because `helm upgrade --reuse-values` leaves them unset.
-Derived fields:
+Returns the TLS values as JSON, with these derived fields:
 - `enabled`: the port serves TLS.
 - `only`: the port refuses plain text.
 - `nodes.mode`: "none" without TLS.
@@ -8,10 +7,9 @@ Derived fields:
 - `clients.url`: the address that `helm test` and the notes use.
 */}}
 {{- define "conclave.tls" -}}
-{{- $given := .Values.tls | default dict -}}
 {{- $gateway := include "conclave.gateway" . -}}
-{{- $nodes := merge (dict) ($given.nodes | default dict) (dict "source" "none" "mode" "require" "hostSecrets" list "hostCertificates" 8) -}}
-{{- $clients := merge (dict) ($given.clients | default dict) (dict "source" "none" "dnsNames" list) -}}
+{{- $nodes := deepCopy .Values.tls.nodes -}}
+{{- $clients := deepCopy .Values.tls.clients -}}
 {{- /* The two sources use different names, so that neither finds a Secret that the other left behind. */ -}}
 {{- $suffixes := dict "certManager" "tls" "generated" "generated-tls" -}}
 {{- with get $suffixes $nodes.source -}}

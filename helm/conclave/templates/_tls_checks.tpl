@@ -1,7 +1,7 @@
 {{/* Fails if the values under tls.nodes contradict each other. */}}
 {{- define "conclave.checkNodeTls" -}}
 {{- $nodes := (include "conclave.tls" . | fromJson).nodes -}}
-{{- $given := dig "nodes" dict (.Values.tls | default dict) -}}
+{{- $given := .Values.tls.nodes -}}
 {{- range $name, $source := dict "issuerRef" "certManager" "hostSecrets" "secrets" "gatewaySecret" "secrets" -}}
 {{- if and (eq $nodes.source $source) (not (get $given $name)) -}}
 {{- fail (printf "tls.nodes.%s is empty: set it, because tls.nodes.source is %s" $name $source) -}}
@@ -29,7 +29,7 @@
 {{/* Fails if the values under tls.clients contradict each other or the Ingress. */}}
 {{- define "conclave.checkClientTls" -}}
 {{- $clients := (include "conclave.tls" . | fromJson).clients -}}
-{{- $given := dig "clients" dict (.Values.tls | default dict) -}}
+{{- $given := .Values.tls.clients -}}
 {{- $all := list "certManager" "secrets" "generated" -}}
 {{- $sources := dict "issuerRef" (list "certManager") "secret" (list "secrets") "dnsNames" (list "certManager" "generated") "publicCa" (list "certManager" "secrets") "address" $all "clientCaSecret" $all -}}
 {{- range $name, $usedBy := $sources -}}

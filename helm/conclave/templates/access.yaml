@@ -38,7 +38,7 @@ spec:
     {{- end }}
     {{- end }}
 {{- end }}
-{{- if dig "gateways" "enabled" false .Values.networkPolicy }}
+{{- if .Values.networkPolicy.gateways.enabled }}
 {{- $clients := (include "conclave.tls" . | fromJson).clients }}
 ---
 apiVersion: networking.k8s.io/v1
@@ -62,7 +62,7 @@ spec:
         {{- with .Values.networkPolicy.gateways.from }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
-    {{- if (.Values.mail | default dict).enabled }}
+    {{- if .Values.mail.enabled }}
     {{- /* Mail comes from any address. */}}
     - ports:
         - port: smtp
@@ -79,7 +79,7 @@ spec:
         {{- toYaml .Values.networkPolicy.metricsFrom | nindent 8 }}
     {{- end }}
 {{- end }}
-{{- if dig "egress" "enabled" false .Values.networkPolicy }}
+{{- if .Values.networkPolicy.egress.enabled }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

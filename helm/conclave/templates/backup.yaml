@@ -1,7 +1,6 @@
-{{- $backup := .Values.backup | default dict }}
+{{- $backup := .Values.backup }}
 {{- if $backup.schedule }}
 {{- $nodes := (include "conclave.tls" . | fromJson).nodes }}
-{{- $resources := dict "requests" (dict "cpu" "50m" "memory" "128Mi") "limits" (dict "memory" "1Gi") }}
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -27,23 +26,23 @@ spec:
           initContainers:
             - name: create
               {{- include "conclave.backupContainer" . | nindent 14 }}
-              args: [backup, create, --mib-per-second, {{ $backup.mibPerSecond | default 32 | int | quote }}, --verify, {{ $backup.verifyPercent | default 10 | int | quote }}]
+              args: [backup, create, --mib-per-second, {{ $backup.mibPerSecond | int | quote }}, --verify, {{ $backup.verifyPercent | int | quote }}]
               env:
                 - name: CONCLAVE_GATEWAY_HOSTS
                   value: {{ include "conclave.contacts" . | quote }}
                 {{- include "conclave.backupVariables" . | nindent 16 }}
               resources:
-                {{- toYaml ($backup.resources | default $resources) | nindent 16 }}
+                {{- toYaml $backup.resources | nindent 16 }}
           containers:
             - name: prune
               {{- include "conclave.backupContainer" . | nindent 14 }}
-              {{- if eq (toString $backup.prune) "false" }}
+              {{- if not $backup.prune }}
               args: [backup, list]
               {{- else }}
               args:
                 - backup
                 - prune
-                - --keep-last={{ $backup.keepLast | default 14 | int }}
+                - --keep-last={{ $backup.keepLast | int }}
                 {{- range $period := list "Daily" "Weekly" "Monthly" }}
                 {{- with get $backup (print "keep" $period) | int }}
                 - --keep-{{ lower $period }}={{ . }}
@@ -53,7 +52,7 @@ spec:
               env:
                 {{- include "conclave.backupVariables" . | nindent 16 }}
               resources:
-                {{- toYaml ($backup.resources | default $resources) | nindent 16 }}
+                {{- toYaml $backup.resources | nindent 16 }}
           volumes:
             {{- include "conclave.tokenVolume" . | nindent 12 }}
             {{- if $nodes.enabled }}

@@ -82,7 +82,7 @@ spec:
     - ports:
         - {port: 53, protocol: UDP}
         - {port: 53, protocol: TCP}
-      {{- with dig "egress" "dnsTo" list .Values.networkPolicy }}
+      {{- with .Values.networkPolicy.egress.dnsTo }}
       to:
         {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -102,7 +102,7 @@ spec:
     {{- include "conclave.ipv6Internet" . | nindent 4 }}
     {{- end }}
 {{- /* Policies add up, so these two widen the optional ones of access.yaml. */}}
-{{- if dig "gateways" "enabled" false .Values.networkPolicy }}
+{{- if .Values.networkPolicy.gateways.enabled }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -120,7 +120,7 @@ spec:
       from:
         - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: {{ $containers.namespace }}}}
 {{- end }}
-{{- if dig "egress" "enabled" false .Values.networkPolicy }}
+{{- if .Values.networkPolicy.egress.enabled }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

@@ -3,7 +3,7 @@
 {{- if .enabled }}
 {{- $hosts := prepend (.extraHosts | default list) .host }}
 {{- $port := .port }}
-{{- $paths := .paths | default (list "/") }}
+{{- $paths := .paths }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: Ingress

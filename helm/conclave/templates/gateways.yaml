@@ -1,13 +1,13 @@
 {{- $gateways := .Values.gateways }}
 {{- $service := $gateways.service }}
-{{- $url := (.Values.backup | default dict).url }}
+{{- $url := .Values.backup.url }}
 {{- $takesBackups := and (not (empty $url)) (eq (toString $url) (toString .Values.config.gateway.backup_repository)) }}
 {{- $stores := include "conclave.stores" (dict "root" . "role" $gateways "backups" $takesBackups) | fromJson }}
-{{- $everywhere := include "conclave.listenAddress" (dict "Values" .Values "Chart" .Chart "tag" $gateways.tag) }}
+{{- $everywhere := include "conclave.listenAddress" . }}
 {{- $tls := include "conclave.tls" . | fromJson }}
 {{- $probePort := $tls.clients.enabled | ternary 7081 7080 }}
 {{- $grpcProtocol := $service.grpcAppProtocol | default ($tls.clients.only | ternary "https" "kubernetes.io/h2c") }}
-{{- $httpProtocol := $service.httpAppProtocol | default "http" }}
+{{- $httpProtocol := $service.httpAppProtocol }}
 {{- if $tls.clients.only }}
 {{- $httpProtocol = get (dict "http" "https" "kubernetes.io/ws" "kubernetes.io/wss") $httpProtocol | default $httpProtocol }}
 {{- end }}
@@ -23,7 +23,7 @@
 {{- with $tls.clients.clientCaSecret }}
 {{- $tlsVolumes = append $tlsVolumes (dict "name" "client-ca" "secret" . "keys" (list "ca.crt")) }}
 {{- end }}
-{{- $mail := .Values.mail | default dict }}
+{{- $mail := .Values.mail }}
 {{- if and $mail.enabled $mail.tlsSecret }}
 {{- $tlsVolumes = append $tlsVolumes (dict "name" "smtp" "secret" $mail.tlsSecret "keys" (list "tls.crt" "tls.key")) }}
 {{- end }}
@@ -148,13 +148,13 @@ spec:
             - name: CONCLAVE_GATEWAY_PROBE_LISTEN
               value: "{{ $everywhere }}:7081"
             {{- end }}
-            {{- with (.Values.routes | default dict).domains }}
+            {{- with .Values.routes.domains }}
             {{- $own := $.Values.ingress.host | default "" }}
             {{- $excluded := contains "." $own | ternary (list (print "!" $own)) list }}
             - name: CONCLAVE_GATEWAY_ROUTE_DOMAINS
               value: {{ concat . $excluded | uniq | join "," | quote }}
             {{- end }}
-            {{- with (.Values.routes | default dict).loginUrl }}
+            {{- with .Values.routes.loginUrl }}
             - name: CONCLAVE_GATEWAY_ROUTE_LOGIN_URL
               value: {{ . | quote }}
             {{- end }}
@@ -172,7 +172,7 @@ spec:
               value: /etc/conclave-tls/smtp/tls.key
             {{- end }}
             {{- end }}
-            {{- with (.Values.objectStore | default dict).url }}
+            {{- with .Values.objectStore.url }}
             - name: CONCLAVE_CLUSTER_OBJECT_STORE
               value: {{ . | quote }}
             {{- end }}

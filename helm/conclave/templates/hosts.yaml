@@ -4,7 +4,7 @@
 {{- $probePort := $tls.nodes.enabled | ternary "host-probes" "nodes" }}
 {{- /* The next upgrade reads this annotation to detect a change of the source. */}}
 {{- $annotations := $tls.nodes.enabled | ternary (dict "conclave/node-tls-source" $tls.nodes.source) dict }}
-{{- $storage := merge (dict) $hosts.storage (dict "accessMode" "ReadWriteOnce") }}
+{{- $storage := $hosts.storage }}
 {{- $founders := int (include "conclave.installed" . | fromJson).founders }}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "conclave.host" .) }}
 {{- $claim := index .spec.volumeClaimTemplates 0 }}
@@ -70,7 +70,7 @@ spec:
           maxSkew: 1
           whenUnsatisfiable: {{ $hosts.spread.nodes }}
           # With Honor, a node that is drained or lost does not count, so its host may go to a node that has one already.
-          nodeTaintsPolicy: {{ $hosts.spread.nodeTaintsPolicy | default "Honor" }}
+          nodeTaintsPolicy: {{ $hosts.spread.nodeTaintsPolicy }}
           labelSelector:
             matchLabels:
               {{- include "conclave.release" . | nindent 14 }}
@@ -78,12 +78,12 @@ spec:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
           whenUnsatisfiable: {{ $hosts.spread.zones }}
-          nodeTaintsPolicy: {{ $hosts.spread.nodeTaintsPolicy | default "Honor" }}
+          nodeTaintsPolicy: {{ $hosts.spread.nodeTaintsPolicy }}
           labelSelector:
             matchLabels:
               {{- include "conclave.release" . | nindent 14 }}
               app.kubernetes.io/component: host
-      {{- $restore := (.Values.backup | default dict).restore }}
+      {{- $restore := .Values.backup.restore }}
       {{- if or $tls.nodes.enabled $restore $hosts.initContainers }}
       initContainers:
         {{- if $tls.nodes.enabled }}

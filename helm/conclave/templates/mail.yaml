@@ -1,10 +1,10 @@
-{{- $mail := .Values.mail | default dict }}
+{{- $mail := .Values.mail }}
 {{- if $mail.enabled }}
 {{- if not $mail.domains }}
 {{- fail "mail.enabled needs mail.domains: list the domains of your mailboxes" }}
 {{- end }}
-{{- $service := $mail.service | default dict }}
-{{- $type := $service.type | default "ClusterIP" }}
+{{- $service := $mail.service }}
+{{- $type := $service.type }}
 {{- if not (or (eq $type "ClusterIP") $mail.tlsSecret (include "conclave.tls" . | fromJson).clients.enabled) }}
 {{- fail "senders outside the cluster would send their tokens in plain text: set mail.tlsSecret" }}
 {{- end }}

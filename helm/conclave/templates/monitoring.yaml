@@ -1,5 +1,5 @@
 {{- $name := include "conclave.name" . }}
-{{- $monitoring := .Values.monitoring | default dict }}
+{{- $monitoring := .Values.monitoring }}
 {{- $job := printf "%s/%s" .Release.Namespace $name }}
 {{- with $monitoring.podMonitor }}
 {{- if .enabled }}
@@ -40,11 +40,11 @@ metadata:
 spec:
   {{- /* The rules watch only this release. They get its number of hosts, because a pod that is gone is no target. */}}
   {{- $alerts := $.Files.Get "alerts/rules.yaml" | replace "job=~\"conclave.*\"" (printf "job=%q" $job) | fromYaml }}
-  {{- $backup := $.Values.backup | default dict }}
+  {{- $backup := $.Values.backup }}
   {{- range $group := $alerts.groups }}
   {{- range .rules }}
   {{- if eq (.alert | default "") "ConclaveBackupOld" }}
-  {{- $hours := $backup.maxAgeHours | default 26 | int }}
+  {{- $hours := $backup.maxAgeHours | int }}
   {{- $_ := set . "expr" (replace "26 * 3600" (printf "%d * 3600" $hours) .expr) }}
   {{- if $backup.schedule }}
   {{- /* A CronJob that never starts leaves no metric. */}}

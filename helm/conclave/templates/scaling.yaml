@@ -1,5 +1,5 @@
 {{- $count := int .Values.hosts.count }}
-{{- $scaling := .Values.hosts.scaling | default dict }}
+{{- $scaling := .Values.hosts.scaling }}
 {{- $installed := include "conclave.installed" . | fromJson }}
 {{- $founders := int $installed.founders }}
 {{- $replicas := int $installed.replicas }}

@@ -1,17 +1,13 @@
-{{- /* `helm upgrade --reuse-values` from an earlier chart leaves these values unset. */}}
-{{- $resources := dict "requests" (dict "cpu" "50m" "memory" "256Mi") "limits" (dict "memory" "4Gi") }}
-{{- $tables := .Values.tables | default dict }}
+{{- $tables := .Values.tables }}
 {{- $stores := include "conclave.stores" (dict "root" . "role" $tables) | fromJson }}
-{{- $everywhere := include "conclave.listenAddress" (dict "Values" .Values "Chart" .Chart "tag" $tables.tag) }}
+{{- $everywhere := include "conclave.listenAddress" . }}
 {{- $tls := include "conclave.tls" . | fromJson }}
-{{- /* Images before 0.3.0 have no such role. */}}
-{{- if not (regexMatch "^v?0\\.[12]\\." (coalesce $tables.tag .Values.image.tag .Chart.AppVersion)) }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   {{- include "conclave.metadata" (dict "root" . "name" (printf "%s-tables" (include "conclave.name" .)) "component" "tables") | nindent 2 }}
 spec:
-  replicas: {{ dig "count" 2 $tables }}
+  replicas: {{ $tables.count }}
   strategy:
     type: RollingUpdate
     rollingUpdate:
@@ -62,14 +58,14 @@ spec:
             {{- if $tls.nodes.enabled }}
             {{- include "conclave.nodeTlsVariables" $tls.nodes | nindent 12 }}
             {{- end }}
-            {{- with (.Values.objectStore | default dict).url }}
+            {{- with .Values.objectStore.url }}
             - name: CONCLAVE_CLUSTER_OBJECT_STORE
               value: {{ . | quote }}
             {{- end }}
             {{- with include "conclave.variables" (dict "section" "tables" "options" .Values.config.tables) | trim }}
             {{- . | nindent 12 }}
             {{- end }}
-            {{- with include "conclave.variables" (dict "section" "worker" "options" (pick (.Values.config.worker | default dict) "lease" "log" "log_format")) | trim }}
+            {{- with include "conclave.variables" (dict "section" "worker" "options" (pick .Values.config.worker "lease" "log" "log_format")) | trim }}
             {{- . | nindent 12 }}
             {{- end }}
             {{- with $stores.env }}
@@ -96,7 +92,7 @@ spec:
             timeoutSeconds: 15
             failureThreshold: 6
           resources:
-            {{- toYaml ($tables.resources | default $resources) | nindent 12 }}
+            {{- toYaml $tables.resources | nindent 12 }}
           volumeMounts:
             {{- include "conclave.tokenMount" . | nindent 12 }}
             - name: cache
@@ -121,4 +117,3 @@ spec:
         {{- with concat $stores.volumes ($tables.extraVolumes | default list) }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
-{{- end }}

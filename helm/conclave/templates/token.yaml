@@ -17,7 +17,7 @@ metadata:
   {{- include "conclave.metadata" (dict "root" . "name" $name "annotations" $keep) | nindent 2 }}
 type: Opaque
 {{- /* A tool that only renders the manifests generates a new token each time. Kubernetes must refuse that change. */}}
-{{- /* A mutable secret of a chart before 0.3.0 stays mutable, because Kubernetes would refuse the rollback. */}}
+{{- /* A mutable Secret stays mutable, because Kubernetes would refuse the rollback to a revision that has it so. */}}
 {{- if or (not $kept) $kept.immutable }}
 immutable: true
 {{- end }}

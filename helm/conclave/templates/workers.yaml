@@ -1,18 +1,14 @@
-{{- /* `helm upgrade --reuse-values` from an earlier chart leaves these values unset. */}}
-{{- $resources := dict "requests" (dict "cpu" "50m" "memory" "64Mi") "limits" (dict "memory" "1Gi") }}
-{{- $workers := .Values.workers | default dict }}
+{{- $workers := .Values.workers }}
 {{- $stores := include "conclave.stores" (dict "root" . "role" $workers) | fromJson }}
-{{- $everywhere := include "conclave.listenAddress" (dict "Values" .Values "Chart" .Chart "tag" $workers.tag) }}
+{{- $everywhere := include "conclave.listenAddress" . }}
 {{- $tls := include "conclave.tls" . | fromJson }}
 {{- $containers := include "conclave.containers" . | fromJson }}
-{{- /* Images before 0.3.0 have no such role. */}}
-{{- if not (regexMatch "^v?0\\.[12]\\." (coalesce $workers.tag .Values.image.tag .Chart.AppVersion)) }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   {{- include "conclave.metadata" (dict "root" . "name" (printf "%s-worker" (include "conclave.name" .)) "component" "worker") | nindent 2 }}
 spec:
-  replicas: {{ dig "count" 2 $workers }}
+  replicas: {{ $workers.count }}
   strategy:
     type: RollingUpdate
     rollingUpdate:
@@ -60,7 +56,7 @@ spec:
             {{- if $tls.nodes.enabled }}
             {{- include "conclave.nodeTlsVariables" $tls.nodes | nindent 12 }}
             {{- end }}
-            {{- with (.Values.objectStore | default dict).url }}
+            {{- with .Values.objectStore.url }}
             - name: CONCLAVE_CLUSTER_OBJECT_STORE
               value: {{ . | quote }}
             {{- end }}
@@ -97,7 +93,7 @@ spec:
             timeoutSeconds: 15
             failureThreshold: 6
           resources:
-            {{- toYaml ($workers.resources | default $resources) | nindent 12 }}
+            {{- toYaml $workers.resources | nindent 12 }}
           volumeMounts:
             {{- include "conclave.tokenMount" . | nindent 12 }}
             {{- if $containers.ca }}
@@ -124,4 +120,3 @@ spec:
         {{- with concat $stores.volumes ($workers.extraVolumes | default list) }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
-{{- end }}

@@ -62,16 +62,15 @@ fn changing_the_host_count_runs_helm_hooks_and_restarts_no_pod() -> Result<()> {
 }
 
 #[test]
-fn chart_keeps_the_initial_host_count_if_only_the_configmap_or_the_statefulset_exists() -> Result<()> {
-    let Some(kit) = kit("chart_keeps_the_initial_host_count_if_only_the_configmap_or_the_statefulset_exists") else {
-        return Ok(());
-    };
+fn chart_takes_the_initial_host_count_from_its_record_or_asks_for_it() -> Result<()> {
+    let Some(kit) = kit("chart_takes_the_initial_host_count_from_its_record_or_asks_for_it") else { return Ok(()) };
     let first = kit.read(&golden("defaults"))?;
     let statefulset = vec![named(&first, "StatefulSet", "conclave-host")?.clone()];
     let record = vec![named(&first, "ConfigMap", "conclave-hosts")?.clone()];
     let uninstalled = |volumes| [record.clone(), claims(volumes)].concat();
     for (objects, change, expected) in [
-        (statefulset, "hosts.count=5", Ok((3, &["conclave-before-upgrade"][..]))),
+        (statefulset.clone(), "hosts.count=5", Err("set hosts.founders")),
+        (statefulset, "hosts.count=5,hosts.founders=3", Ok((3, &["conclave-before-upgrade"][..]))),
         (uninstalled(3), "hosts.count=5", Ok((3, &[]))),
         (uninstalled(5), "hosts.count=5", Ok((3, &["conclave-resume-hosts"]))),
         (uninstalled(3), "hosts.count=2", Err("install with hosts.count=3")),

@@ -55,51 +55,40 @@ fn helm_upgrade_leaves_a_mutable_token_mutable_so_that_a_rollback_is_accepted() 
 }
 
 #[test]
-fn chart_renders_with_values_reused_from_the_first_chart_version() -> Result<()> {
-    let Some(kit) = kit("chart_renders_with_values_reused_from_the_first_chart_version") else { return Ok(()) };
-    // Helm values that were added to the chart after its first release. `helm upgrade --reuse-values` leaves them
-    // unset, because it ignores the new chart's defaults and uses the old chart's.
-    let later = [
-        "global",
-        "image.digest",
-        "commonLabels",
-        "commonAnnotations",
-        "hosts.storage.accessMode",
-        "hosts.storage.labels",
-        "hosts.storage.annotations",
-        "hosts.spread.nodeTaintsPolicy",
-        "hosts.sidecars",
-        "hosts.founders",
-        "hosts.scaling",
-        "networkPolicy.gateways",
-        "networkPolicy.egress",
-        "gateways.digest",
-        "gateways.sidecars",
-        "gateways.service.httpAppProtocol",
-        "gateways.service.grpcNodePort",
-        "ingress.extraHosts",
-        "ingress.paths",
-        "httpRoute.timeouts",
-        "monitoring",
-        "gateways.service.grpcAppProtocol",
-        "tls",
-        "workers",
-        "objectStore",
-        "config.worker",
-        "tables",
-        "config.tables",
-        "listenAddress",
-        "gateways.service.ipFamilyPolicy",
-        "gateways.service.ipFamilies",
-        "backup",
-    ];
-    let none = later.map(|name| format!("{name}=null")).join(",");
-    let values = values("defaults");
-    let rendered = kit.render(&["--values", &values, "--set", &none])?;
-    ensure!(rendered == fs::read_to_string(golden("defaults"))?, "a value that is missing changes the manifests");
-    let exposed =
-        "ingress.enabled=true,ingress.host=a.example.org,httpRoute.enabled=true,httpRoute.parentRefs[0].name=a";
-    kit.render(&["--values", &values, "--set", &format!("{none},{exposed}")])?;
+fn upgrade_from_a_chart_or_image_before_the_previous_release_is_refused_with_the_step() -> Result<()> {
+    let Some(kit) = kit("upgrade_from_a_chart_or_image_before_the_previous_release_is_refused_with_the_step") else {
+        return Ok(());
+    };
+    let values = values("small");
+    let (chart, image) = ("/metadata/labels/helm.sh~1chart", "/spec/template/spec/containers/0/image");
+    for (name, field, value, is_refused) in [
+        ("rooms-host", chart, "conclave-0.1.0", true),
+        ("rooms-host", chart, "conclave-0.4.0", false),
+        ("rooms-host", image, "registry.example:5000/conclave:0.3.0", true),
+        ("rooms-gateway", image, "conclave:v0.2.0", true),
+        ("rooms-worker", image, "conclave:0.3.0", true),
+        ("rooms-tables", image, "conclave:0.4.0", false),
+        ("rooms-tables", image, "conclave:0.10.0", false),
+    ] {
+        let mut old = kit.read(&golden("small"))?;
+        for thing in old.iter_mut().filter(|thing| thing["metadata"]["name"] == name) {
+            thing.pointer_mut(field).into_iter().for_each(|field| *field = value.into());
+        }
+        match Installed::holding(kit, &old)?.upgrade(kit, &["--values", &values]) {
+            Ok(_) => ensure!(!is_refused, "{name} with {value} was accepted"),
+            Err(error) => ensure!(is_refused && error.to_string().contains("with the chart of 0.4.0"), "{error}"),
+        }
+    }
+    // `--reuse-values` leaves out the values that were added after a release's first chart.
+    for (change, step) in [
+        ("image.tag=0.3.0", "with the chart of 0.4.0"),
+        ("gateways.tag=0.1.0", "with the chart of 0.4.0"),
+        ("workers=null,tls=null", "--reset-then-reuse-values"),
+        ("backup.prune=null", "--reset-then-reuse-values"),
+    ] {
+        let refused = kit.render(&["--set", change]).err().with_context(|| format!("{change} was accepted"))?;
+        ensure!(refused.to_string().contains(step), "{change}: {refused}");
+    }
     Ok(())
 }
 

@@ -60,8 +60,8 @@ fn invalid_chart_values_are_refused_with_their_path() -> Result<()> {
 #[test]
 fn install_notes_show_the_image_tag_and_warn_of_risky_values() -> Result<()> {
     let Some(kit) = kit("install_notes_show_the_image_tag_and_warn_of_risky_values") else { return Ok(()) };
-    let notes = kit.notes(&["--set", "image.tag=0.2.0"])?;
-    ensure!(notes.starts_with("Conclave 0.2.0: 3 host(s)") && !notes.contains("WARNING"), "{notes}");
+    let notes = kit.notes(&["--set", "image.tag=0.4.0"])?;
+    ensure!(notes.starts_with("Conclave 0.4.0: 3 host(s)") && !notes.contains("WARNING"), "{notes}");
     ensure!(notes.contains("config.gateway.page=true"), "nothing says how browsers get a page: {notes}");
     for (value, warning) in [
         ("hosts.count=1", "WARNING: one host"),
