@@ -1,7 +1,7 @@
 #!/bin/bash
 # shellcheck disable=SC1091 # Sourced files are found at run time.
 # Makes the image of deploy/Dockerfile around a binary that was built here, and gives it to every node:
-# `image.sh CHECKOUT BINARY TAG...` makes localhost/conclave:TAG.
+# `image.sh CHECKOUT BINARY TAG...` makes localhost/conclave:TAG. `conclave-tables` lies beside BINARY.
 set -euo pipefail
 . "$(dirname "$(readlink -f "$0")")/common.sh"
 checkout=$1 binary=$2 tags=("${@:3}")
@@ -38,6 +38,7 @@ give pause:1
 [ -e "$work/system.tar" ] || mmdebstrap --quiet --variant=minbase "$(. /etc/os-release; echo "$VERSION_CODENAME")" "$work/system.tar"
 layer system:1 "$work/system.tar"
 objcopy --strip-debug "$binary" "$work/build/conclave"
+objcopy --strip-debug "$binary-tables" "$work/build/conclave-tables"
 sed '/^FROM rust/,/^FROM debian/{/^FROM debian/!d}' "$checkout/deploy/Dockerfile" >"$work/Dockerfile"
 for tag in "${tags[@]}"; do
     "${buildah[@]}" build --quiet --pull=false --isolation chroot --from localhost/system:1 \

@@ -29,17 +29,16 @@ const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 pub struct Step {
     pub name: &'static str,
     action: fn(&Trial) -> Result<()>,
-    /// Number of hosts after the step. `None` if no Helm release is installed then, or if hosts still run the released
-    /// version, whose `conclave status` does not report moves.
+    /// Number of hosts after the step. `None` if no Helm release is installed then.
     hosts: Option<usize>,
 }
 
 pub static STEPS: [Step; 20] = [
     Step { name: "image", action: load_image, hosts: None },
-    Step { name: "install-released", action: upgrade::install_released_version, hosts: None },
-    Step { name: "upgrade-one-host", action: upgrade::upgrade_one_host, hosts: None },
-    Step { name: "restart-old-pods", action: upgrade::restart_old_pods, hosts: None },
-    Step { name: "rollback", action: upgrade::roll_back, hosts: None },
+    Step { name: "install-released", action: upgrade::install_released_version, hosts: Some(3) },
+    Step { name: "upgrade-one-host", action: upgrade::upgrade_one_host, hosts: Some(3) },
+    Step { name: "restart-old-pods", action: upgrade::restart_old_pods, hosts: Some(3) },
+    Step { name: "rollback", action: upgrade::roll_back, hosts: Some(3) },
     Step { name: "upgrade", action: upgrade::upgrade_everything, hosts: Some(3) },
     Step { name: "install", action: |trial| trial.install_from(&checkout::root()?, NEW_TAG), hosts: Some(3) },
     Step { name: "test", action: |trial| trial.run_documented_code_block("test"), hosts: Some(3) },
